@@ -17,7 +17,7 @@ import type { Lease } from './lease.ts'
 import type { Transaction, TransactionAnswer } from './messages.ts'
 import type { Reads } from './reads.ts'
 import type { Slot, Slots } from './slots.ts'
-import { newHead, transact } from './transactions.ts'
+import { isNotRestored, newHead, transact } from './transactions.ts'
 import { type Change, unknown, Waiting } from './waiting.ts'
 
 export interface ChangesParts {
@@ -62,7 +62,12 @@ export class Changes {
     return answer
   }
 
-  /** Fails those that have waited for `timeoutMs`. Call it regularly. */
+  /** Whether any is not answered yet. */
+  get areOpen(): boolean {
+    return this.#waiting.areOpen
+  }
+
+  /** Fails those that have waited for `timeoutMs`. Call it regularly while some are open. */
   expire(timeoutMs: number): void {
     this.#waiting.expire(timeoutMs, this.#parts.noTouch)
   }
@@ -167,8 +172,9 @@ export class Changes {
   async #commit(slot: Slot, group: Group): Promise<boolean> {
     const { copy, slots, keys, onFull } = this.#parts
     const { changes, plans } = group
+    const { seen } = copy
     const transaction: Transaction = {
-      when: [slot.isFree, ...plans.flatMap(({ guards }) => comparisonsOf(guards, keys))],
+      when: [slot.isFree, ...isNotRestored(keys, seen), ...plans.flatMap(({ guards }) => comparisonsOf(guards, keys))],
       steps: [slot.taken, newHead(keys), ...plans.flatMap(({ writes }) => stepsOf(writes, keys))],
       otherwise: [
         { type: 'range', key: slot.key },
@@ -206,7 +212,8 @@ export class Changes {
         }
         // An earlier one that got no answer may still be on its way. It must not be carried out after the next plan.
         if (isUnsure && !(await slots.burn(slot))) continue
-        await copy.reached(head?.changedAt ?? 0, { signal: this.#stopping.signal })
+        if ((head?.writes ?? 0) < seen.heads) await this.#pause()
+        else await copy.reached(head?.changedAt ?? 0, { signal: this.#stopping.signal })
         for (const change of changes) {
           change.isSent = false
           change.isFresh = true

@@ -55,6 +55,8 @@ export class Copy {
   #receivedBytes: number | undefined
   /** An event could not be taken over. It would come again, so the state has to be read anew once that is mended. */
   #isStuck = false
+  /** Remembered until the pins are back, because other peers that put some back hide the signs of it. */
+  #isRestored = false
 
   constructor(parts: CopyParts) {
     this.#parts = parts
@@ -91,7 +93,8 @@ export class Copy {
    */
   async follow({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     const history = await this.#history(signal)
-    if (history !== 'same') await this.#list(signal, { isRestored: history === 'other' })
+    if (history === 'other') this.#isRestored = true
+    if (history === 'gone' || this.#isRestored || this.#isStuck) await this.#list(signal)
     const { etcd, keys } = this.#parts
     const { key, end } = keys.watched
     let events: WatchEvent[] = []
@@ -121,15 +124,18 @@ export class Copy {
 
   /** What etcd has of the revision of this copy: the same one, nothing any more, or another one. */
   async #history(signal: AbortSignal): Promise<'same' | 'gone' | 'other'> {
-    const { index, head, clusterId } = this.#seen
+    const { index, head, heads, clusterId } = this.#seen
     const { etcd, keys } = this.#parts
     const ask = async (request: Parameters<typeof rangeRequest>[0]) =>
-      readRange(await etcd.call(rangeMethod, rangeRequest(request), { signal })).rows[0]?.value
-    this.#requireCluster(await ask({ key: keys.cluster }), clusterId)
-    if (index === 0 || this.#isStuck) return 'gone'
+      readRange(await etcd.call(rangeMethod, rangeRequest(request), { signal })).rows[0]
+    this.#requireCluster((await ask({ key: keys.cluster }))?.value, clusterId)
+    if (index === 0) return 'gone'
+    // A restore may raise the revision and forget the earlier ones, which looks like a compaction.
+    const now = await ask({ key: keys.head })
+    if (now !== undefined && now.writes <= heads && Buffer.compare(now.value, head) !== 0) return 'other'
     try {
       const then = await ask({ key: keys.head, revision: index })
-      return then !== undefined && Buffer.compare(then, head) === 0 ? 'same' : 'other'
+      return then !== undefined && Buffer.compare(then.value, head) === 0 ? 'same' : 'other'
     } catch (error) {
       if (error instanceof EtcdError && error.isOutOfHistory) return error.isAheadOfHistory ? 'other' : 'gone'
       throw error
@@ -168,7 +174,7 @@ export class Copy {
   }
 
   /** Reads everything, as of one revision, into the spare space, and then replaces the state by it. */
-  async #list(signal: AbortSignal, { isRestored }: { readonly isRestored: boolean }): Promise<void> {
+  async #list(signal: AbortSignal): Promise<void> {
     const { store, state, machine, etcd, keys, clock, log } = this.#parts
     if (this.#seen.index > 0) await clock.sleep(Math.random() * listWaitMs, { signal })
     log.info({ from: this.#seen.index }, 'all of the state is read from etcd')
@@ -199,10 +205,13 @@ export class Copy {
         else if (message.length > pageBytes) limit = Math.max(1, limit >> 1)
       }
       if (seen.clusterId === null || seen.clusterId !== this.#seen.clusterId) this.#requireCluster(undefined, null)
-      const back = isRestored ? await putBack(machine.missingIn(state.spare), { etcd, keys, signal }) : 0
-      if (isRestored) log.warn({ pins: back }, 'etcd was restored from a backup: this peer has put back the pins that it lacked')
-      // What is missing then was removed by somebody.
-      if (isRestored) return await this.#list(signal, { isRestored: false })
+      if (this.#isRestored) {
+        const pins = await putBack(machine.missingIn(state.spare), { etcd, keys, signal })
+        log.warn({ pins }, 'etcd was restored from a backup: this peer has put back the pins that it lacked')
+        // What is missing from now on was removed by somebody.
+        this.#isRestored = false
+        return await this.#list(signal)
+      }
       const adopt = await machine.adopt(state.spare)
       await store.write([...state.spare.writes(seenWrites(null, seen)), state.choice()], { sync: true })
       // No `await` from here on, so that nobody sees parts of two states.

@@ -52,7 +52,8 @@ export interface EtcdConsensusSettings {
   readonly self: ClusterMember
 }
 
-const choreMs = 100
+/** Time between two looks for changes that have waited too long. */
+const expireMs = 100
 /** Time between two questions whether etcd is full. Those who change nothing would not notice. */
 const alarmMs = 5_000
 const alarmMethod = '/etcdserverpb.Maintenance/Alarm'
@@ -82,6 +83,7 @@ export class EtcdConsensus implements Consensus {
   #wasMember = false
   #removedAt: number | null = null
   #isFull = false
+  #isExpiring = false
   #isStopped = false
 
   constructor(parts: EtcdConsensusParts, settings: EtcdConsensusSettings) {
@@ -143,12 +145,6 @@ export class EtcdConsensus implements Consensus {
     this.#tasks.run('etcd reads', stop => this.#reads.run(stop))
     this.#tasks.run('etcd leadership', stop => this.#leadership.run(stop))
     this.#tasks.run('etcd membership', stop => this.#settle(stop))
-    this.#tasks.run('etcd chores', async stop => {
-      for (;;) {
-        await clock.sleep(choreMs, { signal: stop })
-        this.#changes.expire(this.#touch.patienceMs(this.#settings.proposals.timeoutMs))
-      }
-    })
     this.#tasks.run('etcd alarms', async stop => {
       for (;;) {
         await clock.sleep(alarmMs, { signal: stop })
@@ -170,6 +166,7 @@ export class EtcdConsensus implements Consensus {
     if (this.#copy.seen.index === 0) {
       return Promise.reject(new ClusterError({ code: 'not_ready' }, 'this peer is joining and has no state yet: ask another one'))
     }
+    if (!this.#isExpiring) this.#tasks.run('etcd timeouts', stop => this.#expire(stop))
     return this.#changes.propose(data, options)
   }
 
@@ -281,6 +278,15 @@ export class EtcdConsensus implements Consensus {
 
   // ---- in the background ----
 
+  async #expire(stop: AbortSignal): Promise<void> {
+    this.#isExpiring = true
+    do {
+      await this.#parts.clock.sleep(expireMs, { signal: stop })
+      this.#changes.expire(this.#touch.patienceMs(this.#settings.proposals.timeoutMs))
+    } while (this.#changes.areOpen)
+    this.#isExpiring = false
+  }
+
   async #follow(stop: AbortSignal): Promise<void> {
     const { clock, log, onFatal } = this.#parts
     while (!stop.aborted) {
@@ -321,6 +327,7 @@ export class EtcdConsensus implements Consensus {
       this.#removedAt ??= index
       this.#changes.rejectAll(removedError(this.#removedAt))
     } else this.#removedAt = null
+    this.#leadership.look()
     rpc.setMembers(members.filter(({ id }) => id !== rpc.self))
     for (const listener of this.#listeners) listener(this.status())
   }

@@ -26,7 +26,7 @@ export class Group {
     const names = new Set([...guards, ...writes].map(({ key }) => nameOf(key)))
     const bytes = writes.reduce((sum, write) => sum + write.key.length + (write.type === 'put' ? write.value.length : 0), 0)
     const isTooMuch =
-      this.#comparisons + guards.length > stepsMax - 1 ||
+      this.#comparisons + guards.length > stepsMax - ownSteps ||
       this.#steps + writes.length > stepsMax - ownSteps ||
       (this.changes.length > 0 && this.#bytes + bytes > bytesMax)
     // etcd refuses a key that is written twice. A row that another change only reads may not be what that change has read.
@@ -41,7 +41,7 @@ export class Group {
   }
 
   get isFull(): boolean {
-    return this.#comparisons >= stepsMax - 1 || this.#steps >= stepsMax - ownSteps || this.#bytes >= bytesMax
+    return this.#comparisons >= stepsMax - ownSteps || this.#steps >= stepsMax - ownSteps || this.#bytes >= bytesMax
   }
 }
 

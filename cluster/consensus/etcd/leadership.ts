@@ -3,15 +3,16 @@
  * Every change of a peer needs its lease too (`slots.ts`), so a former leader that wakes up changes nothing.
  */
 import { messageOf } from '../../../src/errors.ts'
-import type { Clock } from '../../../src/runtime/clock.ts'
+import { type Clock, sleepUnlessWoken } from '../../../src/runtime/clock.ts'
+import { deadline } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { EtcdConnection } from './connection.ts'
 import type { Copy } from './copy.ts'
 import type { Keys } from './keys.ts'
 import type { Lease } from './lease.ts'
-import type { Step } from './messages.ts'
-import { newHead, transact } from './transactions.ts'
+import type { Comparison, Step } from './messages.ts'
+import { isNotRestored, newHead, transact } from './transactions.ts'
 
 export interface LeadershipParts {
   readonly self: PeerId
@@ -27,7 +28,9 @@ export interface LeadershipParts {
   readonly onChange: () => void
 }
 
+/** Time between two looks while there is something to do, and otherwise. */
 const lookMs = 200
+const restMs = 2_000
 /** Peers that notice at the same moment that nobody leads do not all try at once. */
 const spreadMs = 200
 /** In a quiet cluster the head is renewed, so that the revision of the copies stays in the history that etcd keeps. */
@@ -38,8 +41,7 @@ const sparesAtOnce = 100
 
 export class Leadership {
   readonly #parts: LeadershipParts
-  /** Revision in which this start of the peer began to lead; 0 if it never did. */
-  #since = 0
+  #wake = () => {}
   #isEnding = false
   #wasLeader = false
   #head: Uint8Array = new Uint8Array()
@@ -49,9 +51,10 @@ export class Leadership {
     this.#parts = parts
   }
 
+  /** Read from the copy, because the answer to the election may have been lost. */
   get isLeader(): boolean {
     const { copy, lease } = this.#parts
-    return this.#since > 0 && copy.seen.leader?.since === this.#since && lease.id !== null
+    return copy.seen.leader?.lease === lease.id
   }
 
   /** `null` if nobody leads: also if the key is still that of an earlier start of this peer. */
@@ -62,11 +65,11 @@ export class Leadership {
   }
 
   async run(stop: AbortSignal): Promise<void> {
-    const { clock, log, onChange } = this.#parts
+    const { clock, copy, log, onChange } = this.#parts
     for (;;) {
       try {
         if (this.#isVacant) await this.#lead(stop)
-        else if (this.isLeader) await this.#tend()
+        else if (this.isLeader) await this.#tend(stop)
       } catch (error) {
         stop.throwIfAborted()
         log.debug({ reason: messageOf(error) }, 'cannot lead yet')
@@ -75,8 +78,15 @@ export class Leadership {
         this.#wasLeader = this.isLeader
         onChange()
       }
-      await clock.sleep(lookMs, { signal: stop })
+      const isBusy = copy.seen.leader === null || (this.isLeader && this.#lacksSpares)
+      const woken = new Promise<void>(resolve => (this.#wake = resolve))
+      await sleepUnlessWoken(clock, isBusy ? lookMs : restMs, { woken, signal: stop })
     }
+  }
+
+  /** Call it if the copy may name another leader. */
+  look(): void {
+    this.#wake()
   }
 
   /** Has another peer lead. Returns once one does, or when `signal` aborts. */
@@ -86,13 +96,23 @@ export class Leadership {
     if (!this.isLeader || copy.seen.members.every(({ id }) => id === self)) return
     try {
       await transact(this.#parts.etcd, {
-        when: [{ key: keys.leader, madeAt: this.#since }],
+        when: this.#isStillLeader,
         steps: [{ type: 'delete', key: keys.leader }, newHead(keys)]
       })
       while (this.leader === null) await clock.sleep(20, { signal })
     } catch {
       // Then the others notice when the lease ends.
     }
+  }
+
+  get #isStillLeader(): readonly Comparison[] {
+    const { keys, copy } = this.#parts
+    return [{ key: keys.leader, madeAt: copy.seen.leader?.since ?? 0 }, ...isNotRestored(keys, copy.seen)]
+  }
+
+  get #lacksSpares(): boolean {
+    const { spare, lastSpare } = this.#parts.copy.seen
+    return (spare === null ? 0 : lastSpare - spare + 1) < spares
   }
 
   get #isVacant(): boolean {
@@ -106,28 +126,27 @@ export class Leadership {
     if (!this.#isVacant || lease.id === null) return
     const put: Step = { type: 'put', key: keys.leader, value: Buffer.from(self), lease: lease.id }
     const { isDone, revision } = await transact(this.#parts.etcd, {
-      when: [{ key: keys.leader, changedAt: 0 }],
+      when: [{ key: keys.leader, changedAt: 0 }, ...isNotRestored(keys, copy.seen)],
       steps: [put, newHead(keys)]
     })
-    if (isDone) this.#since = revision
-    await copy.reached(revision, { signal: stop })
+    if (isDone) await copy.reached(revision, { signal: deadline(restMs, stop) })
   }
 
-  async #tend(): Promise<void> {
+  async #tend(stop: AbortSignal): Promise<void> {
     const { copy, keys, clock } = this.#parts
-    const { head, spare, lastSpare } = copy.seen
+    const { head, lastSpare } = copy.seen
     if (Buffer.compare(head, this.#head) !== 0) {
       this.#head = head
       this.#headMs = clock.monotonicMs()
     }
-    const isFew = (spare === null ? 0 : lastSpare - spare + 1) < spares
+    const isFew = this.#lacksSpares
     if (!isFew && clock.monotonicMs() - this.#headMs < quietMs) return
     const made = isFew ? Array.from({ length: sparesAtOnce }, (_, at) => keys.spare(lastSpare + 1 + at)) : []
     const puts = made.map((key): Step => ({ type: 'put', key, value: new Uint8Array() }))
-    const { revision } = await transact(this.#parts.etcd, {
-      when: [{ key: keys.leader, madeAt: this.#since }],
+    const { isDone, revision } = await transact(this.#parts.etcd, {
+      when: this.#isStillLeader,
       steps: [...puts, newHead(keys)]
     })
-    await copy.reached(revision, { signal: AbortSignal.timeout(quietMs) })
+    if (isDone) await copy.reached(revision, { signal: deadline(quietMs, stop) })
   }
 }

@@ -12,6 +12,10 @@ export interface KeyValue {
   readonly changedAt: number
   /** Revision in which the key was made. */
   readonly madeAt: number
+  /** How often it was written since. etcd calls this the version. */
+  readonly writes: number
+  /** The lease with which it ends; 0 if there is none. */
+  readonly lease: number
 }
 
 export interface RangeRequest {
@@ -39,6 +43,7 @@ export type Comparison =
   /** Never true for a missing key. */
   | { readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly key: Uint8Array; readonly isThere: true }
+  | { readonly key: Uint8Array; readonly writesMin: number }
 
 export type Step =
   | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array; readonly lease?: number }
@@ -105,6 +110,7 @@ const [version, madeAt, changedAt, value] = [0, 1, 2, 3]
 function writeComparison(message: MessageWriter, one: Comparison): void {
   const write = (result: number, target: number) => message.number(1, result).number(2, target).data(3, one.key)
   if ('isThere' in one) write(greater, version).number(4, 0)
+  else if ('writesMin' in one) write(greater, version).number(4, one.writesMin - 1)
   else if ('madeAt' in one) write(equal, madeAt).number(5, one.madeAt)
   else if ('changedAt' in one) write(equal, changedAt).number(6, one.changedAt)
   else write(equal, value).data(7, one.value)
@@ -229,19 +235,21 @@ function readRevision(header: Uint8Array): number {
 
 function readKeyValue(message: Uint8Array): KeyValue {
   let [key, value]: [Uint8Array, Uint8Array] = [empty, empty]
-  let [madeAt, changedAt] = [0, 0]
+  let [madeAt, changedAt, writes, lease] = [0, 0, 0, 0]
   readMessage(message, (field, number, bytes) => {
     if (field === 1) key = bytes
     else if (field === 2) madeAt = number
     else if (field === 3) changedAt = number
+    else if (field === 4) writes = number
     else if (field === 5) value = bytes
+    else if (field === 6) lease = number
   })
-  return { key, value, madeAt, changedAt }
+  return { key, value, madeAt, changedAt, writes, lease }
 }
 
 function readEvent(message: Uint8Array): WatchEvent {
   let isDeletion = false
-  let row: KeyValue = { key: empty, value: empty, madeAt: 0, changedAt: 0 }
+  let row: KeyValue = { key: empty, value: empty, madeAt: 0, changedAt: 0, writes: 0, lease: 0 }
   readMessage(message, (field, number, bytes) => {
     if (field === 1) isDeletion = number !== 0
     else if (field === 2) row = readKeyValue(bytes)

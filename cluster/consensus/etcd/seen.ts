@@ -15,6 +15,8 @@ export interface Leader {
   readonly id: PeerId
   /** Revision in which it began to lead. */
   readonly since: number
+  /** Tells which start of that peer leads. 0 if it was read from disk: then it is not this start. */
+  readonly lease: number
 }
 
 export interface Seen {
@@ -22,6 +24,8 @@ export interface Seen {
   readonly index: number
   /** The value of `head` at that revision. */
   readonly head: Uint8Array
+  /** How often `head` was written until then; 0 if that is not known. Unlike revisions, no option of a restore raises this number. */
+  readonly heads: number
   readonly clusterId: string | null
   readonly members: readonly ClusterMember[]
   readonly leader: Leader | null
@@ -34,6 +38,7 @@ export interface Seen {
 export const unseen: Seen = {
   index: 0,
   head: new Uint8Array(),
+  heads: 0,
   clusterId: null,
   members: [],
   leader: null,
@@ -75,20 +80,20 @@ export function after(
 ): { readonly seen: Seen; readonly rows: readonly AgreedRow[] } {
   const rows: AgreedRow[] = []
   let seen: Seen = { ...before, index }
-  for (const { key, value, isDeletion, changedAt, madeAt } of events) {
+  for (const { key, value, isDeletion, changedAt, madeAt, writes, lease } of events) {
     const name = keys.nameOf(key)
     switch (name.type) {
       case 'row':
         rows.push({ key: name.row, value: isDeletion ? null : value, index: changedAt })
         break
       case 'head':
-        seen = { ...seen, head: Uint8Array.from(value) }
+        seen = { ...seen, head: Uint8Array.from(value), heads: writes }
         break
       case 'cluster':
         seen = { ...seen, clusterId: isDeletion ? null : decodeCluster(value) }
         break
       case 'leader':
-        seen = { ...seen, leader: isDeletion ? null : { id: Buffer.from(value).toString() as PeerId, since: madeAt } }
+        seen = { ...seen, leader: isDeletion ? null : { id: Buffer.from(value).toString() as PeerId, since: madeAt, lease } }
         break
       case 'member': {
         const others = seen.members.filter(({ id }) => id !== name.id)
@@ -111,15 +116,15 @@ export function after(
 const placeKey = key('p/revision')
 const membersKey = key('p/members')
 const bytes = z.custom<Uint8Array>(value => value instanceof Uint8Array)
-const placeShape = z.tuple([z.number(), bytes, z.number().nullable(), z.number(), z.string().nullable(), z.number()])
+const placeShape = z.tuple([z.number(), bytes, z.number().nullable(), z.number(), z.string().nullable(), z.number(), z.number().optional()])
 const membersShape = z.array(z.tuple([z.string(), bytes]))
 
 /** Rows of the state for what has changed. */
-export function seenWrites(before: Seen | null, { index, head, members, spare, lastSpare, leader }: Seen): readonly WriteOp[] {
+export function seenWrites(before: Seen | null, { index, head, heads, members, spare, lastSpare, leader }: Seen): readonly WriteOp[] {
   const place: WriteOp = {
     type: 'put',
     key: placeKey,
-    value: seal([index, head, spare, lastSpare, leader?.id ?? null, leader?.since ?? 0])
+    value: seal([index, head, spare, lastSpare, leader?.id ?? null, leader?.since ?? 0, heads])
   }
   if (before?.members === members) return [place]
   return [place, { type: 'put', key: membersKey, value: seal(members.map(member => [member.id, encodeMember(member)])) }]
@@ -129,7 +134,16 @@ export function seenWrites(before: Seen | null, { index, head, members, spare, l
 export async function readSeen(state: Pick<Rows, 'get'>, clusterId: string | null): Promise<Seen> {
   const [place, members] = await Promise.all([state.get(placeKey), state.get(membersKey)])
   if (place === undefined || members === undefined) return { ...unseen, clusterId }
-  const [index, head, spare, lastSpare, leader, since] = placeShape.parse(unseal(place))
+  const [index, head, spare, lastSpare, leader, since, heads = 0] = placeShape.parse(unseal(place))
   const known = membersShape.parse(unseal(members)).map(([id, value]) => decodeMember(id as PeerId, value))
-  return { index, head, clusterId, members: known, leader: leader === null ? null : { id: leader as PeerId, since }, spare, lastSpare }
+  return {
+    index,
+    head,
+    heads,
+    clusterId,
+    members: known,
+    leader: leader === null ? null : { id: leader as PeerId, since, lease: 0 },
+    spare,
+    lastSpare
+  }
 }

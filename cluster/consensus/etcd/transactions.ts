@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import type { EtcdConnection } from './connection.ts'
 import type { Keys } from './keys.ts'
-import { readTransaction, type Step, type Transaction, type TransactionAnswer, transactionRequest } from './messages.ts'
+import { type Comparison, readTransaction, type Step, type Transaction, type TransactionAnswer, transactionRequest } from './messages.ts'
 
 const method = '/etcdserverpb.KV/Txn'
 
@@ -18,4 +18,9 @@ export async function transact(
 /** A new value for the key by which peers notice a change, and tell one history from another. */
 export function newHead({ head }: Pick<Keys, 'head'>): Step {
   return { type: 'put', key: head, value: randomBytes(8) }
+}
+
+/** Fails in an etcd that has fewer changes than the copy. It was restored, and new changes would hide that. */
+export function isNotRestored({ head }: Pick<Keys, 'head'>, { heads }: { readonly heads: number }): readonly Comparison[] {
+  return heads === 0 ? [] : [{ key: head, writesMin: heads }]
 }

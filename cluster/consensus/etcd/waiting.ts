@@ -98,6 +98,11 @@ export class Waiting {
     return undefined
   }
 
+  get areOpen(): boolean {
+    return this.#open.size > 0
+  }
+
+  /** None waits to be planned. */
   get isEmpty(): boolean {
     return this.#queue.length === 0
   }

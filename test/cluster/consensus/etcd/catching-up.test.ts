@@ -88,6 +88,29 @@ test('pins that a restored backup of etcd lacks are put back by the peers, also 
   assert.deepEqual([pinset.count, pinset.hash], [13, first.pinset.hash])
 })
 
+test('pins are put back also if the restored etcd has higher revisions, and has forgotten the earlier ones', { skip }, async () => {
+  await using peers = await EtcdPeers.open()
+  const first = await peers.start(1)
+  await pin(first, 'in the backup')
+  const backup = `${peers.servers.folderOf(0)}.backup`
+  await peers.servers.ctl('snapshot', 'save', backup)
+  await pin(first, 'after the backup')
+  await first.kill()
+  await peers.servers.kill(0)
+  await peers.servers.restore(0, backup)
+  await peers.servers.begin(0)
+  // What `etcdutl snapshot restore --bump-revision --mark-compacted` does, which older versions do not have.
+  let revision = 0
+  while (revision <= first.consensus.status().applied)
+    revision = JSON.parse(await peers.servers.ctl('put', 'elsewhere', 'x', '-w', 'json')).header.revision
+  await peers.servers.ctl('compact', '--physical', String(revision))
+  const again = await peers.start(1)
+  await until('changes are made again', () => pin(again, 'other history').catch(() => undefined), 30_000)
+  const { pinset } = await peers.start(2)
+  assert.ok(await pinset.get(inline('after the backup')))
+  assert.deepEqual([pinset.count, pinset.hash], [3, again.pinset.hash])
+})
+
 test('keys that somebody deletes from etcd unpin nothing, and the reason is told', { skip }, async () => {
   await using peers = await EtcdPeers.open()
   const peer = await peers.start(1)
@@ -100,6 +123,21 @@ test('keys that somebody deletes from etcd unpin nothing, and the reason is told
   await peers.start(2)
   await until('it says so', () => /another cluster/.test(peer.consensus.outage().why), 15_000)
   assert.equal(peer.pinset.count, 1)
+})
+
+test('pins are put back if etcd is restored because its keys were deleted', { skip }, async () => {
+  await using peers = await EtcdPeers.open()
+  const peer = await peers.start(1)
+  const backup = `${peers.servers.folderOf(0)}.backup`
+  await peers.servers.ctl('snapshot', 'save', backup)
+  await pin(peer, 'after the backup')
+  await peers.servers.ctl('del', '--prefix', 'flotilla/')
+  await until('it has noticed', () => /gone from etcd/.test(peer.consensus.outage().why))
+  await peers.servers.kill(0)
+  await peers.servers.restore(0, backup)
+  await peers.servers.begin(0)
+  await until('it is followed', () => peer.consensus.status().isInTouch, 30_000)
+  assert.ok(await peer.pinset.get(inline('after the backup')))
 })
 
 test('what this version cannot read in etcd is told, changes nothing, and is forgotten once it is gone', { skip }, async () => {

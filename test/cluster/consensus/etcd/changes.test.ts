@@ -24,7 +24,7 @@ test('a change that was refused for certain is not sent with those that waited b
         return { guards: [], writes: [{ type: 'put', key: data, value: data }], result: data }
       }
     },
-    copy: { seen: { index: 1 }, reached: async () => {} },
+    copy: { seen: { index: 1, heads: 1 }, reached: async () => {} },
     reads: { barrier: async () => {} },
     slots: { make: async () => new Slot(Buffer.from('slot'), 1) },
     lease: { id: 1 },
