@@ -101,8 +101,10 @@ const goneMs = 86_400_000
 /** If more of them are gone at once, a person has to confirm it. */
 const goneShare = 0.1
 const goneFew = 20
-/** A pin that does not arrive in this time is left to others. */
+/** A pin that has not arrived after this time, and for which Kubo finds no more blocks, is left to others. */
 const givenUpMs = 86_400_000
+/** Attempts that have to fail before. One fails also if Kubo is stopped. */
+const givenUpAttempts = 3
 /** Of the space, in one round: others decide at the same time. */
 const roundShare = 0.1
 /**
@@ -197,6 +199,8 @@ export class FollowedList {
     }
     await this.#except({ signal })
     await this.drop(this.#excess())
+    // Without an answer this machine may be offline, and then no pin is to blame.
+    if (reply !== undefined && isActive) await this.#giveUp()
     await this.#letGo()
     const wishes = [...this.#pins.values()].flatMap(({ cid, isWhole }) => (isWhole ? [] : (chosen.wish(cid) ?? [])))
     // The connection may be lost since the list was taken, and only this side can dial.
@@ -386,8 +390,11 @@ export class FollowedList {
     const changed: ChosenPin[] = []
     for (const pin of [...this.#pins.values()]) {
       if (pin.isWhole && !isCheck) continue
-      const isWhole = (await tracker.status(pin.cid, { version: pin.chosenAt })).status === 'pinned'
-      if (isWhole !== pin.isWhole) changed.push({ ...pin, isWhole })
+      const { status } = await tracker.status(pin.cid, { version: pin.chosenAt })
+      // A Kubo that does not answer says nothing about its pins.
+      if (status === 'cluster_error' || (status === 'pinned') === pin.isWhole) continue
+      // A pin that was lost has as much time to arrive as a new one.
+      changed.push(pin.isWhole ? { ...pin, isWhole: false, chosenAt: clock.wallMs() } : { ...pin, isWhole: true })
     }
     // Some may have been dropped meanwhile.
     const present = changed.filter(({ cid }) => this.#pins.has(keyOf(placeOf(cidBytes(cid)))))
@@ -447,15 +454,25 @@ export class FollowedList {
     this.#exceptions = except.join('\n')
   }
 
-  /** Drops pins that do not arrive, and those that are no longer in the list. */
+  /** Drops pins that do not arrive. Time alone does not show that: the pin may be large, or the machine was off. */
+  async #giveUp(): Promise<void> {
+    const { tracker, clock } = this.#parts
+    const failed: ChosenPin[] = []
+    for (const [key, pin] of [...this.#pins].filter(([, pin]) => !pin.isWhole && pin.chosenAt < clock.wallMs() - givenUpMs)) {
+      const { attemptCount, progress } = await tracker.status(pin.cid, { version: pin.chosenAt })
+      if (attemptCount < givenUpAttempts || progress?.lastBlock !== undefined) continue
+      this.#refused.add(key)
+      failed.push(pin)
+    }
+    await this.drop(failed)
+  }
+
+  /** Drops pins that are no longer in the list. */
   async #letGo(): Promise<void> {
     const { chosen, clock, follow } = this.#parts
     const list = this.#list
     if (list === undefined) return
     const nowMs = clock.wallMs()
-    const late = [...this.#pins].filter(([, pin]) => !pin.isWhole && pin.chosenAt < nowMs - givenUpMs)
-    for (const [key] of late) this.#refused.add(key)
-    if (late.length > 0) await this.drop(late.map(([, pin]) => pin))
     const changed = [...this.#pins].flatMap(([key, pin]) => {
       const isListed = list.positionOf(key) >= 0
       return isListed === (pin.goneAt === null) ? [] : [{ ...pin, goneAt: isListed ? null : nowMs }]

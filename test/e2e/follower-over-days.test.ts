@@ -1,0 +1,58 @@
+/** What days do to a follower with a real Kubo. His clock is set forward. */
+import assert from 'node:assert/strict'
+import { mkdtempDisposable } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { CID } from 'multiformats/cid'
+import { identity } from 'multiformats/hashes/identity'
+import { startFollower } from '../../cluster/following/follower.ts'
+import { linkIn } from '../../src/publications.ts'
+import { systemClock } from '../../src/runtime/clock.ts'
+import { openLog } from '../../src/runtime/log.ts'
+import { cidOf } from '../../src/text/codec.ts'
+import { inline, testCid } from '../support/cids.ts'
+import { TestKubo } from '../support/kubo.ts'
+import { TestPublisher } from '../support/publisher.ts'
+import { until } from '../support/until.ts'
+
+const dayMs = 86_400_000
+
+test('a follower keeps his pins of earlier days while his Kubo is stopped, and pins again what it has lost', async () => {
+  await using kubo = await TestKubo.start()
+  await using publisher = await TestPublisher.open(kubo)
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'flotilla-follower-'))
+  const [kept, lost, slow] = [inline('kept'), inline('lost'), testCid('on its way')]
+  // Says that it is a folder, and is none: Kubo fails at once.
+  const broken = cidOf(CID.createV1(0x70, identity.digest(Buffer.from('no folder'))))
+  await publisher.publish(new Map([kept, lost, slow, broken].map(cid => [cid, 100])), 1)
+  let aheadMs = 0
+  const clock = { ...systemClock, wallMs: () => Date.now() + aheadMs, monotonicMs: () => performance.now() + aheadMs }
+  const { ipns = '', addresses = [] } = linkIn(publisher.link) ?? {}
+  const follow = { name: 'books', ipns, addresses, space: 1e9, isPaused: false, hours: null, except: [], confirmedAt: 0, end: null }
+  const log = openLog({ level: 'silent', name: 'follower' })
+  await using follower = await startFollower(
+    { follows: () => [follow], onEnded: async () => {}, clock, log, onFatal: assert.ifError },
+    { folder: folder.path, kubo: { api: kubo.address } }
+  )
+  const counts = () => `${follower.status[0]?.pins} whole, ${follower.status[0]?.missing} missing`
+  const twoDaysLater = async () => {
+    aheadMs += 2 * dayMs
+    const laterMs = clock.wallMs() + 2_000
+    await until('he has looked a few times', () => (follower.status[0]?.heardAt ?? 0) > laterMs, 30_000)
+  }
+  const isPinned = async (cid: string) => (await kubo.call('pin/ls?type=recursive')).text.includes(cid)
+  await until('he holds two', () => counts() === '2 whole, 2 missing', 30_000)
+  for (let attempt = 0; attempt < 10 && counts() === '2 whole, 2 missing'; attempt++) await twoDaysLater()
+  assert.equal(counts(), '2 whole, 1 missing', 'only the pin that fails again and again is given up')
+
+  await kubo.call(`pin/rm?arg=${lost}`)
+  await kubo.stop()
+  await until('he misses Kubo', () => follower.kuboError, 30_000)
+  await twoDaysLater()
+  assert.equal(counts(), '2 whole, 1 missing')
+  await kubo.run()
+  await until('the lost pin is back', () => isPinned(lost), 30_000)
+  await twoDaysLater()
+  assert.deepEqual([counts(), await isPinned(kept), await isPinned(lost)], ['2 whole, 1 missing', true, true])
+})
