@@ -126,6 +126,7 @@ export function buildPublishing(
     },
     run(tasks: Tasks) {
       tasks.keep('published lists', stop => publisher.run(stop), clock)
+      tasks.keep('names of published lists', stop => publisher.announce(stop), clock)
       tasks.keep('copies of published lists', stop => keeper.run(stop), clock)
       tasks.keep('followers', stop => exchange.run(stop), clock)
     }

@@ -93,7 +93,8 @@ export class ListMaker {
     root ??= yield* this.#whole(publication, { before, head, waiting, signal })
     const block = encodeRoot(root)
     const link = linkOf(block)
-    if (link !== list?.root) yield [link, block]
+    // After a complete reading, lost blocks may have been made again.
+    if (link !== list?.root || changed === null) yield [link, block]
     const pins = root.shards.reduce((sum, shard) => sum + shard.pins, 0)
     const bytes = root.shards.reduce((sum, shard) => sum + shard.bytes, 0)
     return { root: link, pins, bytes, waiting }
@@ -151,11 +152,9 @@ export class ListMaker {
         await this.#rest(signal)
       }
       for (const [at, pins] of groups.entries()) {
-        // The present list only saves questions for sizes.
-        const present = before?.bits === bits ? await this.#pinsOf(before, from + at, { signal }).catch(() => []) : []
-        signal?.throwIfAborted()
+        const present = before === null ? [] : await this.#readable(before, { index: from + at, bits, signal })
         const listed = await this.#listed(pins, { publication, present, waiting, signal })
-        shards[from + at] = yield* this.#shard(listed, before?.shards[from + at]?.link)
+        shards[from + at] = yield* this.#shard(listed, before?.bits === bits && present.length > 0 ? before.shards[from + at]?.link : null)
         groups[at] = []
         await this.#rest(signal)
       }
@@ -172,6 +171,20 @@ export class ListMaker {
       if (isNeeded) throw error
       return null
     }
+  }
+
+  /**
+   * The pins of the present list that may belong to a part of the next one, as far as they can be read. Their sizes matter most if the cluster has lost
+   * their content: without a size they would leave the list, and followers would drop the last copies.
+   */
+  async #readable(before: ListRoot, { index, bits, signal }: { index: number; bits: number } & Abortable): Promise<readonly PlacedPin[]> {
+    const parts = 2 ** (before.bits - bits)
+    const found: (readonly PlacedPin[])[] = []
+    for (let at = Math.floor(index * parts); at < (index + 1) * parts; at++) {
+      found.push(await this.#pinsOf(before, at, { signal }).catch(() => []))
+      signal?.throwIfAborted()
+    }
+    return found.flat()
   }
 
   async #pinsOf({ shards, bits }: ListRoot, index: number, { signal }: Abortable): Promise<readonly PlacedPin[]> {

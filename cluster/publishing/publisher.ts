@@ -79,8 +79,9 @@ const waitingAtOnce = 200
 const wholeMs = 86_400_000
 /** More changed pins are not noted: all pins are read then. */
 const changedMax = 200_000
-/** Making a list takes this part of the time at most. */
+/** Making a list takes this part of the time at most, but a change waits no longer than `restMsMax` for it. */
 const share = 0.1
+const restMsMax = 30_000
 
 /** What the leader knows of a list that it has made. */
 interface Work {
@@ -209,6 +210,14 @@ export class Publisher {
     }
   }
 
+  /** Gives the names of the lists to the network while this peer leads. The DHT may take a minute, for which no change should wait. */
+  async announce(stop: AbortSignal): Promise<void> {
+    for (;;) {
+      await this.#parts.clock.sleep(idleMs, { signal: stop })
+      for (const [name, work] of [...this.#works]) await this.#put(name, work, { signal: stop })
+    }
+  }
+
   async #look(name: string, { signal }: Abortable): Promise<void> {
     const { pinset, keeper, clock, log } = this.#parts
     const publication = pinset.publications.get(name)
@@ -222,7 +231,6 @@ export class Publisher {
     try {
       if (publication.list === null || work.changed === null || work.changed.size > 0 || isWaiting || isOld)
         await this.#renew(publication, work, { isOld, signal }).finally(() => keeper.settle())
-      await this.#put(name, work, { signal })
       work.error = ''
     } catch (error) {
       signal?.throwIfAborted()
@@ -232,9 +240,8 @@ export class Publisher {
       work.changed = null
     }
     const tookMs = clock.monotonicMs() - nowMs
-    const restMs = tookMs * (1 / share - 1)
-    // The time was spent on waiting for sizes, and other changes should not wait, too.
-    work.nextMs = clock.monotonicMs() + Math.max(this.#settings.renewMs, work.waiting.size > 0 ? Math.min(waitingMs, restMs) : restMs)
+    const restMs = Math.min(tookMs * (1 / share - 1), restMsMax)
+    work.nextMs = clock.monotonicMs() + Math.max(this.#settings.renewMs, restMs)
   }
 
   async #renew(publication: AgreedPublication, work: Work, { isOld, signal }: { readonly isOld: boolean } & Abortable): Promise<void> {
@@ -289,7 +296,6 @@ export class Publisher {
     return made
   }
 
-  /** Gives the name of the list to the network. */
   async #put(name: string, work: Work, { signal }: Abortable): Promise<void> {
     const { pinset, blocks, clock, log } = this.#parts
     const publication = pinset.publications.get(name)

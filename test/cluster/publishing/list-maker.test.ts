@@ -1,0 +1,51 @@
+/** Lists that are made from all pins, although there is one already. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { PinList } from '../../../cluster/published/pin-list.ts'
+import { ListMaker } from '../../../cluster/publishing/list-maker.ts'
+import type { AgreedPublication } from '../../../cluster/state/publications.ts'
+import { Turns } from '../../../src/runtime/turns.ts'
+import type { Cid } from '../../../src/types.ts'
+import { testCid } from '../../support/cids.ts'
+import { examplePin } from '../../support/pins.ts'
+
+class Lists {
+  readonly blocks = new Map<Cid, Uint8Array>()
+  /** Pins whose content no Kubo has any more. */
+  readonly lost = new Set<Cid>()
+  #list: { readonly root: Cid } | null = null
+
+  /** Makes the list of the first `count` pins, and reads it as a follower does. */
+  async make(count: number): Promise<PinList> {
+    const block = async (cid: Cid) => this.blocks.get(cid) ?? assert.fail(`block ${cid} is missing`)
+    const list = async function* () {
+      for (let number = 0; number < count; number++) yield { ...examplePin, cid: testCid(number) }
+    }
+    const sizeOf = async (cid: Cid) => (this.lost.has(cid) ? assert.fail('nobody has it') : 100)
+    const maker = new ListMaker({ pinset: { list, get: async () => undefined }, block, sizeOf, clock: { sleep: async () => {} } })
+    const publication = { name: 'books', prefix: '', metadata: {}, addresses: [], list: this.#list } as unknown as AgreedPublication
+    const made = await Array.fromAsync(maker.make(publication, { changed: null }))
+    for (const [cid, bytes] of made) this.blocks.set(cid, bytes)
+    const [root] = made.at(-1) ?? assert.fail('no block was made')
+    this.#list = { root }
+    return PinList.read(root, { block, turns: new Turns() })
+  }
+}
+
+test('pins whose content the cluster has lost stay in a list that gets more parts, or fewer', async () => {
+  const lists = new Lists()
+  const first = await lists.make(600)
+  for (let number = 0; number < 600; number++) lists.lost.add(testCid(number))
+  const [grown, shrunk] = [await lists.make(6_000), await lists.make(600)]
+  assert.ok(first.bits < grown.bits && shrunk.bits < grown.bits)
+  assert.deepEqual([grown.count, shrunk.count], [6_000, 600])
+})
+
+test('a lost block of a list is made again, also if no pin has changed', async () => {
+  const lists = new Lists()
+  const { root, links } = await lists.make(600)
+  for (const cid of [links[0]?.link ?? assert.fail('the first part is empty'), root]) {
+    lists.blocks.delete(cid)
+    assert.equal((await lists.make(600)).root, root)
+  }
+})
