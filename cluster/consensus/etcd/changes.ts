@@ -2,6 +2,7 @@
  * Gets changes agreed by etcd. Each is planned on the copy of this peer, and carried out only if the copy was right. Changes that wait go together, in
  * groups that etcd takes whole or not at all; a few groups are under way at a time. A change is answered once the copy of this peer has it.
  */
+import { setImmediate as endOfTurn } from 'node:timers/promises'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
@@ -37,6 +38,8 @@ export interface ChangesParts {
 
 /** Groups under way. More would wait in etcd, and the plans behind them would be older. */
 const groupsMax = 6
+/** Bytes of some dozen pins. Fewer wait for the group that is under way, because a transaction costs as much as ten pins in it. */
+const furtherBytes = 2_048
 /** Changes that a group leaves out because they touch the same rows. */
 const leftOutMax = 64
 /** A pause before the same group is sent again, and as much again at random. */
@@ -49,6 +52,7 @@ export class Changes {
   readonly #running = new Set<Promise<void>>()
   /** Slots that no group uses now. */
   #free: Slot[] = []
+  #isGathering = false
 
   constructor(parts: ChangesParts, limits: ProposalLimits) {
     this.#parts = parts
@@ -84,7 +88,8 @@ export class Changes {
   }
 
   #wake(): void {
-    if (this.#running.size >= groupsMax || this.#waiting.isEmpty || this.#stopping.signal.aborted) return
+    if (this.#isGathering || this.#running.size >= groupsMax || this.#stopping.signal.aborted) return
+    if (!this.#waiting.has(this.#running.size === 0 ? 0 : furtherBytes)) return
     const work = this.#work().finally(() => {
       this.#running.delete(work)
       this.#wake()
@@ -94,7 +99,12 @@ export class Changes {
 
   /** Never rejects. */
   async #work(): Promise<void> {
+    this.#isGathering = true
+    // Changes that come in the same turn of the event loop share the group.
+    await endOfTurn()
     const group = await this.#gather()
+    this.#isGathering = false
+    this.#wake()
     if (group.changes.length === 0) return
     let slot: Slot | undefined
     try {

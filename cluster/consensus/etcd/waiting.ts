@@ -102,9 +102,10 @@ export class Waiting {
     return this.#open.size > 0
   }
 
-  /** None waits to be planned. */
-  get isEmpty(): boolean {
-    return this.#queue.length === 0
+  /** Whether some wait to be planned, with at least so many bytes together. */
+  has(bytes: number): boolean {
+    let sum = 0
+    return this.#queue.some(({ data }) => (sum += data.length) >= bytes)
   }
 
   /** These are planned again, before all others. */
