@@ -23,6 +23,8 @@ export interface FollowingParts {
 
 /** A caller gets the progress at least this often, even if nothing changed. */
 const followMs = 500
+/** A holder tells a change at once. If nobody looks at the progress, it is asked again only after this time. */
+const blindMs = 2_000
 /** A pin fails if it has had too few holders for this long. If other members can take it, they get it within seconds. */
 const shortMs = 10_000
 const unfollowed = new Error('nobody follows any more')
@@ -81,7 +83,7 @@ export class Following {
     let known = underWay
     while (!signal.aborted) {
       try {
-        const copy = await this.#parts.copies.of(peer, pin, { known, waitMs: followMs, isBlind, signal })
+        const copy = await this.#parts.copies.of(peer, pin, { known, waitMs: isBlind ? blindMs : followMs, isBlind, signal })
         // An answer can come right after the end. Then nobody looks at it, and to wait for that would never end.
         if (signal.aborted) return
         const now = fingerprint(copy as LocalStatus)

@@ -3,6 +3,7 @@
  * than the rest of a pin. The answer cannot be slowed down, so this is for answers that are small or read line by line. A long list needs a
  * stream.
  */
+import { StringDecoder } from 'node:string_decoder'
 import type { Agent, Dispatcher } from 'undici'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { LineSplitter } from './lines.ts'
@@ -43,7 +44,7 @@ export function callKubo(agent: Agent, { origin, headers, path, signal, onLine, 
   let text = ''
   let moves = 0
   const lines = new LineSplitter()
-  const decoder = new TextDecoder()
+  const decoder = new StringDecoder()
   let isOver = false
   const end = (settle: () => void) => {
     isOver = true
@@ -85,7 +86,7 @@ export function callKubo(agent: Agent, { origin, headers, path, signal, onLine, 
       },
       onResponseData(_controller, chunk) {
         try {
-          const piece = decoder.decode(chunk, { stream: true })
+          const piece = decoder.write(chunk)
           if (isByLine()) for (const line of lines.push(piece)) read(line)
           else if ((text += piece).length > textMax) throw new SyntaxError('an answer without an end')
         } catch (error) {

@@ -45,6 +45,8 @@ export class KuboRpc implements AsyncDisposable {
     this.#agent = new Agent({
       // Enough for one connection for each pin that waits for blocks, and some for short calls.
       connections: 512,
+      // Longer than between the calls of a peer at rest, which would otherwise connect for each. Proxies mostly wait a minute.
+      keepAliveTimeout: 40_000,
       headersTimeout: 0,
       bodyTimeout: 0,
       connect: { timeout: 5_000, ...(socketPath ? { socketPath } : {}) }

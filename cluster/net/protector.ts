@@ -14,6 +14,10 @@ import { xsalsa20 } from '@noble/ciphers/salsa.js'
 
 const nonceBytes = 24
 const blockBytes = 64
+/** Bytes of a key stream that are made at once for small packets, because to start the cipher costs more than a packet. */
+const aheadBytes = 2_048
+/** The cipher counts blocks in 32 bits. */
+const streamBytes = (2 ** 32 - 1) * blockBytes
 /** The first bytes of each side of any libp2p connection, with their length in front. */
 const opening = Buffer.from('\x13/multistream/1.0.0\n')
 
@@ -69,6 +73,9 @@ export class Keystream {
   readonly #key: Uint8Array
   readonly #nonce: Uint8Array
   #position: number
+  /** The key stream from the byte `#aheadFrom` on. */
+  #ahead: Uint8Array = new Uint8Array()
+  #aheadFrom = 0
 
   /** @param position byte of the key stream at which to begin */
   constructor(key: Uint8Array, nonce: Uint8Array, position = 0) {
@@ -82,6 +89,7 @@ export class Keystream {
    * @throws Error after 256 GiB, when the cipher's counter ends: the connection then breaks, and the next one has fresh nonces
    */
   apply(data: Bytes): Uint8Array {
+    if (data.byteLength <= aheadBytes - blockBytes && this.#position + aheadBytes < streamBytes) return this.#applyAhead(data)
     // The cipher can only begin at a block. So the used part of a block is filled up, and dropped from the result.
     const skip = this.#position % blockBytes
     const blocks = new Uint8Array(skip + data.byteLength)
@@ -93,6 +101,23 @@ export class Keystream {
     xsalsa20(this.#key, this.#nonce, blocks, blocks, (this.#position - skip) / blockBytes)
     this.#position += data.byteLength
     return blocks.subarray(skip)
+  }
+
+  #applyAhead(data: Bytes): Uint8Array {
+    if (this.#position + data.byteLength > this.#aheadFrom + this.#ahead.length) {
+      const block = Math.floor(this.#position / blockBytes)
+      const zeros = new Uint8Array(aheadBytes)
+      this.#ahead = xsalsa20(this.#key, this.#nonce, zeros, zeros, block)
+      this.#aheadFrom = block * blockBytes
+    }
+    const ahead = this.#ahead
+    const from = this.#position - this.#aheadFrom
+    const result = Buffer.allocUnsafe(data.byteLength)
+    let at = 0
+    for (const piece of data instanceof Uint8Array ? [data] : data)
+      for (let within = 0; within < piece.length; within++, at++) result[at] = (piece[within] as number) ^ (ahead[from + at] as number) // both in range
+    this.#position += data.byteLength
+    return result
   }
 }
 

@@ -1,5 +1,4 @@
 /** Time as a parameter, so that tests can control it. */
-import { setTimeout as sleep } from 'node:timers/promises'
 
 export interface Clock {
   /** Unix milliseconds: for timestamps that people read, never for durations. */
@@ -15,14 +14,7 @@ export interface Clock {
 export const systemClock: Clock = {
   wallMs: () => Date.now(),
   monotonicMs: () => performance.now(),
-  async sleep(ms, { signal } = {}) {
-    if (ms >= longMs) return sleepUntilRound(ms, signal)
-    try {
-      await sleep(ms, undefined, { ref: false, ...(signal && { signal }) })
-    } catch (error) {
-      throw signal?.aborted ? signal.reason : error
-    }
-  },
+  sleep: (ms, { signal } = {}) => sleep(ms, signal),
   every(ms, run) {
     const timer = setInterval(run, ms)
     timer.unref()
@@ -85,14 +77,21 @@ function inRound(ms: number, run: () => void): () => void {
   }
 }
 
-function sleepUntilRound(ms: number, signal: AbortSignal | undefined): Promise<void> {
+/** As {@link inRound}, with a timer of its own. */
+function after(ms: number, run: () => void): () => void {
+  const timer = setTimeout(run, ms).unref()
+  return () => clearTimeout(timer)
+}
+
+/** The one of Node.js makes an error with a stack for each abort, and most waits for copies are aborted. */
+function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason)
     const abort = () => {
       prevent()
       reject(signal?.reason)
     }
-    const prevent = inRound(ms, () => {
+    const prevent = (ms >= longMs ? inRound : after)(ms, () => {
       signal?.removeEventListener('abort', abort)
       resolve()
     })
@@ -100,15 +99,23 @@ function sleepUntilRound(ms: number, signal: AbortSignal | undefined): Promise<v
   })
 }
 
+const awake = new Error('woken')
+
 /** Sleeps for `ms`, or until `woken` resolves. @throws the reason of `signal` if it aborts */
 export async function sleepUnlessWoken(
   clock: Pick<Clock, 'sleep'>,
   ms: number,
   { woken, signal }: { readonly woken: Promise<void>; readonly signal?: AbortSignal | undefined }
 ): Promise<void> {
+  signal?.throwIfAborted()
   const nap = new AbortController()
-  const pause = clock.sleep(ms, { signal: signal ? AbortSignal.any([signal, nap.signal]) : nap.signal }).catch(() => {})
-  await Promise.race([pause, woken])
-  nap.abort()
+  const end = () => nap.abort(awake)
+  signal?.addEventListener('abort', end)
+  try {
+    await Promise.race([clock.sleep(ms, { signal: nap.signal }).catch(() => {}), woken])
+  } finally {
+    signal?.removeEventListener('abort', end)
+    end()
+  }
   signal?.throwIfAborted()
 }

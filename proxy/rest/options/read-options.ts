@@ -26,8 +26,17 @@ export function readOptions<Schema extends z.ZodObject>(schema: Schema, query: Q
   throw invalid(sentenceOf(error.issues[0]))
 }
 
+/** zod puts the notes together anew at each call, which takes a twentieth of the time of a pin. */
+const known = new WeakMap<z.ZodType, OptionNotes>()
+
 export function notesOf(option: z.ZodType | undefined): OptionNotes {
-  return (option?.meta() ?? {}) as OptionNotes // `meta` has what the options were given, see `kinds.ts`
+  if (option === undefined) return {}
+  let notes = known.get(option)
+  if (notes === undefined) {
+    notes = (option.meta() ?? {}) as OptionNotes // `meta` has what the options were given, see `kinds.ts`
+    known.set(option, notes)
+  }
+  return notes
 }
 
 function textOf(query: Query, names: readonly string[]): string | undefined {
