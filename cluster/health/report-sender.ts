@@ -115,7 +115,7 @@ export class Reporter implements Disposable {
 }
 
 /** The report without what changes by itself: the time, and ages. */
-function contentOf({ wallMs: _wallMs, inspectionAgeMs, recordsAgeMs, shortage, ...rest }: Report): string {
-  const ages = [inspectionAgeMs, recordsAgeMs].map(age => typeof age === 'number')
-  return JSON.stringify([rest, ages, shortage && { ...shortage, ageMs: 0 }])
+function contentOf({ wallMs: _wallMs, inspectionAgeMs, recordsAgeMs, kuboGoneMs, away, shortage, ...rest }: Report): string {
+  const ages = [inspectionAgeMs, recordsAgeMs, kuboGoneMs].map(age => typeof age === 'number')
+  return JSON.stringify([rest, ages, away?.map(([id, _ms, isHeard]) => [id, isHeard]), shortage && { ...shortage, ageMs: 0 }])
 }

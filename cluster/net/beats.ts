@@ -11,7 +11,7 @@ const shortBeatMs = 200
 /** Beats without a sign of life after which a link is given up. The peer is asked in all but the first. */
 const silentBeatsMax = 4
 /** With more members than this, each gets only every second beat, or fewer: so the questions of a peer do not grow with their number. */
-const membersMax = 20
+export const membersFew = 9
 /**
  * A beat that comes this much too late says that this process stood still, and nothing about its peers: their answers wait to be read. So it does not count.
  * At most a few in a row: a process that is always busy must give up dead links soon, too, because TCP tries again less and less often on them.
@@ -49,7 +49,7 @@ export class Beats implements Disposable {
     const isLate = this.#delay.isLate()
     for (const link of this.#links.served()) link.beat()
     const keepers = this.#links.keepers()
-    const every = Math.max(1, Math.round(keepers.length / membersMax))
+    const every = Math.max(1, Math.round(keepers.length / membersFew))
     this.#count++
     for (const [place, keeper] of keepers.entries()) {
       keeper.clearAway()
@@ -57,7 +57,8 @@ export class Beats implements Disposable {
       const hasTurn = (this.#count + place) % every === 0 && !(this.#shortBeats && keeper.isSilent)
       if (!isLate && hasTurn) keeper.beat(silentBeatsMax)
     }
-    if (this.#shortBeats !== undefined || !this.#isAnyoneSilent) return
+    // Among dozens, one is always busy for a second, and all would dial it anew just then.
+    if (every > 1 || this.#shortBeats !== undefined || !this.#isAnyoneSilent) return
     this.#shortDelay = new Delay(this.#clock, shortBeatMs)
     this.#shortBeats = this.#clock.every(shortBeatMs, () => this.#shortBeat())
   }

@@ -106,7 +106,8 @@ export async function openHost(
     // process does not count against them.
     connectionMonitor: { pingInterval: 300_000, pingTimeout: { minTimeout: 10_000, maxTimeout: 15_000 } },
     services: {
-      identify: identify(),
+      // Only answered, for clients in Go. Peers learn of each other from their greetings.
+      identify: identify({ runOnConnectionOpen: false }),
       ping: ping(),
       // libp2p shows no public addresses, not even to this program, until a third party has confirmed them. So they are read from the
       // transports.

@@ -31,6 +31,14 @@ const connectMs = 1_000
 /** Times from the beginning of one attempt to the next. */
 const retryMinMs = 100
 const retryMaxMs = 1_000
+/**
+ * In a large cluster, attempts wait this much longer for each missing member. Otherwise a dozen absent ones would keep a peer busy, and peers that have lost
+ * their links under load would add to it until no handshake ends in time. A member that starts again dials by itself.
+ */
+const crowdMs = 1_000
+const crowdMsMax = 20_000
+/** Time for a newcomer to dial first. */
+const newcomerMs = 3_000
 /** A link that broke sooner than this counts as a failure, so two peers that refuse each other try less and less often. */
 const steadyMs = 1_000
 /** Pause between two attempts to reach a peer directly while another member passes the link on. */
@@ -51,6 +59,8 @@ export interface LinkKeeperParts {
   readonly addresses: () => readonly Multiaddr[]
   /** Connects to a peer that does not answer directly. @throws ClusterError `peer_unreachable` */
   readonly reachThroughOthers: (peer: PeerId, signal: AbortSignal) => Promise<Connection>
+  /** How many members have no link, if the cluster is large; otherwise 0. */
+  readonly crowd: () => number
   readonly onChange: (isUp: boolean) => void
 }
 
@@ -111,10 +121,15 @@ export class LinkKeeper {
     return Promise.race([attempt, promise]).finally(() => signal.removeEventListener('abort', abort))
   }
 
-  /** Keeps the link up, and returns after {@link end}. */
-  async keep(): Promise<void> {
-    const { clock, log, peer } = this.#parts
+  /**
+   * Keeps the link up, and returns after {@link end}.
+   *
+   * @param options.isExpected the peer is about to dial this one, so a second connection can be saved
+   */
+  async keep({ isExpected = false } = {}): Promise<void> {
+    const { clock, log, node, peer } = this.#parts
     let failures = 0
+    if (isExpected && bestConnection(node, peer) === undefined) await this.#wait(newcomerMs)
     while (!this.#stop.signal.aborted) {
       const beganMs = clock.monotonicMs()
       try {
@@ -239,6 +254,13 @@ export class LinkKeeper {
 
   async #pause(failures: number, spentMs: number): Promise<void> {
     const longestMs = Math.max(retryMinMs, Math.min(retryMaxMs, retryMinMs * 2 ** (failures - 1)) - spentMs)
+    const { node, peer, crowd } = this.#parts
+    // The peer may have dialled during the attempt that has failed.
+    const isThere = bestConnection(node, peer) !== undefined
+    await this.#wait(longestMs + (isThere ? 0 : Math.min(crowd() * crowdMs, crowdMsMax)))
+  }
+
+  async #wait(longestMs: number): Promise<void> {
     this.#retryNow = new AbortController()
     const signal = AbortSignal.any([this.#stop.signal, this.#retryNow.signal])
     // With a random share: two peers that lost each other at the same time should not dial each other at the same time for ever.

@@ -12,7 +12,7 @@ import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.t
 import type { Log } from '../../src/runtime/log.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
-import { Beats } from './beats.ts'
+import { Beats, membersFew } from './beats.ts'
 import { behind, dial } from './dial.ts'
 import { type Host, type HostSettings, openHost } from './host.ts'
 import { InboundLink, type Services } from './inbound-link.ts'
@@ -260,7 +260,7 @@ export class Network implements Rpc, AsyncDisposable {
     for (const id of before.keys()) if (!this.#members.has(id)) this.#drop(id)
     for (const { id, addresses } of this.#members.values()) {
       const known = before.get(id)
-      if (known === undefined) this.#keep(id)
+      if (known === undefined) this.#keep(id, { isExpected: before.size >= membersFew })
       else if (known.addresses.join() !== addresses.join()) this.#keepers.get(id)?.retryNow()
     }
   }
@@ -283,11 +283,11 @@ export class Network implements Rpc, AsyncDisposable {
   }
 
   /** Keeps up the link to a member. */
-  #keep(peer: PeerId): void {
+  #keep(peer: PeerId, options: { readonly isExpected: boolean }): void {
     // There may be a link from before the peer was a member. It is taken over.
     const keeper = this.#keepers.get(peer) ?? this.#keeper(peer)
     this.#keepers.set(peer, keeper)
-    this.#tasks.run('link', () => keeper.keep())
+    this.#tasks.run('link', () => keeper.keep(options))
     if (keeper.link !== undefined) this.#announce(peer, true)
   }
 
@@ -317,6 +317,7 @@ export class Network implements Rpc, AsyncDisposable {
         if (this.#relaying === undefined || !this.#members.has(peer)) throw unreachablePeer(peer, 'it is no member')
         return this.#relaying.reach(peer, signal)
       },
+      crowd: () => (this.#members.size > membersFew ? [...this.#members.keys()].filter(peer => !this.isConnected(peer)).length : 0),
       onChange: isUp => this.#announce(peer, isUp)
     })
   }

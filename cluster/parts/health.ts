@@ -129,6 +129,13 @@ export function buildHealth(
     },
     clock
   })
+  // Asked for with each problem, and in a large cluster each of many members may report one of each other.
+  const beginnings = new WeakMap<object, ReadonlyMap<string, number>>()
+  const beginningsIn = (told: readonly [string, number][]) => {
+    const found = beginnings.get(told) ?? new Map(told)
+    beginnings.set(told, found)
+    return found
+  }
   const alerts: Alerts = new Alerts({
     problems: () => problems(observed()),
     isLeader,
@@ -136,7 +143,7 @@ export function buildHealth(
       const { leader, members } = status()
       const reports = members.flatMap(({ id }) => {
         const told = id !== self && network.isConnected(id) ? monitor.of(id)?.report.problems : undefined
-        return told ? [{ isLeader: id === leader, problems: new Map(told) }] : []
+        return told ? [{ isLeader: id === leader, problems: beginningsIn(told) }] : []
       })
       return { leader: reports.find(({ isLeader }) => isLeader)?.problems, all: reports.map(({ problems }) => problems) }
     },

@@ -262,3 +262,20 @@ test('of several addresses one that works is enough, and dead ones cost little',
   a.setMembers([{ id: b.self, addresses: [...dead, bare] }])
   await a.call(b.self, 'open', nothing)
 })
+
+test('a dozen absent members are dialled rarely, and one that comes back is linked at once', async () => {
+  const pauses: number[] = []
+  const sleep: Clock['sleep'] = (ms, options) => {
+    pauses.push(ms)
+    return endless.sleep(ms, options)
+  }
+  await using network = await openNetwork({ clock: { ...systemClock, sleep } })
+  const identity = await createIdentity()
+  const absent = [identity, ...(await Promise.all(Array.from({ length: 11 }, () => createIdentity())))]
+  network.setMembers(absent.map(({ id }) => ({ id, addresses: [] })))
+  await until('each has failed once', () => pauses.length === absent.length)
+  assert.ok(Math.min(...pauses) >= 6_000, `the pauses are ${pauses}`)
+  await using back = await openNetwork({ identity })
+  back.setMembers([memberOf(network)])
+  await until('it is linked', () => network.isConnected(identity.id))
+})
