@@ -6,8 +6,8 @@
  * that must be fetched would delay the rest. That is why calls are shared only if the last single pins were quick.
  *
  * A pin that nobody waits for stays for `gatherMs`, so that others can join its call. If somebody waits for it, the call starts as soon as
- * the last shared one has ended. If somebody watches its progress, it gets a call of its own at once, because a shared call shows no
- * progress.
+ * the last shared one has ended, and no other pin is about to join. If somebody watches its progress, it gets a call of its own at once,
+ * because a shared call shows no progress.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Cid, FetchProgress } from '../../src/types.ts'
@@ -76,6 +76,8 @@ export class PinBatches {
   /** Number of quick pins in a row. */
   #quickInARow = 0
   #running = 0
+  /** Those that run, and those that are still looked up or recorded. */
+  #begun = 0
   /**
    * Whether a shared call runs. Kubo pins one at a time, so a second call would only wait. Meanwhile more pins can gather for the next one.
    */
@@ -97,6 +99,15 @@ export class PinBatches {
    * @throws the errors of `Kubo.pin`, or the signal's reason
    */
   async pin(pin: NamedPin, options: PinningOptions): Promise<Pick<NamedPin, 'mode' | 'name'>> {
+    this.#begun++
+    try {
+      return await this.#pin(pin, options)
+    } finally {
+      this.#begun--
+    }
+  }
+
+  async #pin(pin: NamedPin, options: PinningOptions): Promise<Pick<NamedPin, 'mode' | 'name'>> {
     const { record, isOurs } = options
     const { recursive, direct, askedMs, tookMs } = await this.lookups.find(pin.cid, options)
     // It contains the root, which is all that a direct pin keeps.
@@ -153,7 +164,8 @@ export class PinBatches {
   #withOthers(member: Omit<Member, 'settle'>, isAwaited: boolean): Promise<boolean> {
     const { promise, resolve } = Promise.withResolvers<boolean>()
     this.#gathered.set(member.cid, { ...member, settle: resolve })
-    if (isAwaited || this.#gathered.size >= countMax || this.#running - (this.#parts.atRest?.() ?? 0) >= this.#concurrentPins)
+    const isHurried = isAwaited && this.#running === this.#begun
+    if (isHurried || this.#gathered.size >= countMax || this.#running - (this.#parts.atRest?.() ?? 0) >= this.#concurrentPins)
       this.#callTogether()
     else this.#gatherMore()
     return promise
