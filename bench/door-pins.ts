@@ -5,10 +5,14 @@ import { TestKubo } from '../test/support/kubo.ts'
 import { LocalCluster } from '../test/support/local-cluster.ts'
 import { installPackage } from '../test/support/package.ts'
 import type { Figure } from './door-cases.ts'
-import { settled } from './processes.ts'
-import { pidIn, pins } from './systems.ts'
+import { cpuMs, settled } from './processes.ts'
+import { type Load, pidIn, pins } from './systems.ts'
 
-const clientCounts = [1, 16, 64]
+/** For each replication: the part of the rate of Kubo that so many clients should reach. */
+const bars = new Map([
+  [1, { 1: 0.35, 64: 0.75 }],
+  [-1, { 1: 0.25, 64: 0.85 }]
+])
 const path = '/api/v0/pin/add?arg={cid}'
 /** As long as it takes until the engine of a daemon has compiled what is hot, some 12,000 pins: it then runs for weeks. */
 const warmSeconds = 40
@@ -19,28 +23,40 @@ export async function pinFigures({ rounds, seconds }: { rounds: number; seconds:
   const { program } = opened.use(await installPackage())
   const kubo = opened.use(await TestKubo.start())
   const figures: Figure[] = []
-  for (const replication of [1, -1]) {
+  for (const [replication, least] of bars) {
     await using cluster = await clusterOf(program, replication)
     const { door } = cluster.peer(await cluster.leader())
     const port = /\/tcp\/(\d+)/.exec(door)?.[1]
-    const everybody = [kubo.pid, ...cluster.peers.flatMap(({ pid, kuboDir }) => [pid, pidIn(join(kuboDir, 'pid'))])]
-    const turn = async (name: string, url: string, clients: number) => {
-      await settled(everybody, 20_000)
-      return (await pins(name, url, { clients, path, seconds })).perSecond
+    const peers = cluster.peers.map(({ pid }) => pid)
+    const kubos = [kubo.pid, ...cluster.peers.map(({ kuboDir }) => pidIn(join(kuboDir, 'pid')))]
+    /** With several addresses, a pin counts when each has made one. */
+    const turn = async (urls: readonly string[], clients: number) => {
+      await settled([...peers, ...kubos], 20_000)
+      const before = { peers: cpuMs(peers), kubos: cpuMs(kubos) }
+      const loads = await Promise.all(urls.map(url => pins('door', url, { clients: Math.ceil(clients / urls.length), path, seconds })))
+      const mean = (of: keyof Load) => loads.reduce((sum, load) => sum + load[of], 0) / loads.length
+      const [peersMs, kubosMs] = [(cpuMs(peers) - before.peers) / mean('done'), (cpuMs(kubos) - before.kubos) / mean('done')]
+      return { perSecond: mean('perSecond'), peersMs, kubosMs }
     }
-    const systems = { own: `http://127.0.0.1:${port}`, kubo: kubo.url }
-    for (const [name, url] of Object.entries(systems)) await pins(name, url, { clients: 64, path, seconds: warmSeconds })
-    for (const clients of clientCounts) {
-      const own: number[] = []
-      const alone: number[] = []
-      for (let round = 0; round < rounds; round++) {
-        own.push(await turn('flotilla', systems.own, clients))
-        alone.push(await turn('Kubo', systems.kubo, clients))
-      }
+    const url = `http://127.0.0.1:${port}`
+    await pins('door', url, { clients: 64, path, seconds: warmSeconds })
+    await turn([kubo.url], 64)
+    for (const clients of [1, 64] as const) {
+      // Many clients keep all cores busy, which three Kubos have to share in any case.
+      const direct = clients > 1 && replication === -1 ? cluster.peers.map(({ kubo }) => kubo) : [kubo.url]
+      const turns: Record<'own' | 'alone', Awaited<ReturnType<typeof turn>>>[] = []
+      for (let round = 0; round < rounds; round++) turns.push({ own: await turn([url], clients), alone: await turn(direct, clients) })
+      const values = (of: 'perSecond' | 'peersMs' | 'kubosMs') => ({
+        flotilla: turns.map(({ own }) => own[of]),
+        direct: turns.map(({ alone }) => alone[of])
+      })
       const what = `pin/add a second, ${clients} ${clients === 1 ? 'client' : 'clients'}, replication ${replication}`
-      console.log(`${what}: flotilla ${own.join(' ')}, Kubo ${alone.join(' ')}`)
-      const bar = clients === 64 && replication === 1 ? { of: 'direct', least: 0.6 } : { of: 'direct' }
-      figures.push({ what, values: { flotilla: own, direct: alone }, digits: 0, bars: [bar] })
+      console.log(`${what}: ${turns.map(({ own, alone }) => `${own.perSecond} to ${Math.round(alone.perSecond)}`).join(', ')}`)
+      figures.push(
+        { what, values: values('perSecond'), digits: 0, bars: [{ of: 'direct', least: least[clients] }] },
+        { what: '  processor time of the peers, ms a pin', values: { flotilla: values('peersMs').flotilla }, digits: 1, bars: [] },
+        { what: '  processor time of the Kubos, ms a pin', values: values('kubosMs'), digits: 1, bars: [] }
+      )
     }
   }
   return figures

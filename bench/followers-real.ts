@@ -9,6 +9,7 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
+import { levelOf } from '../cluster/published/share.ts'
 import { parseCid } from '../src/text/codec.ts'
 import type { Cid } from '../src/types.ts'
 import { TestFollower } from '../test/support/follower.ts'
@@ -73,7 +74,12 @@ const followers: Awaited<ReturnType<typeof join>>[] = []
 for (const weight of weights) followers.push(await join(weight * unit))
 say(`${count} followers with ${(unit / 1e6).toFixed(1)} to ${((unit * 10) / 1e6).toFixed(1)} MB`)
 
-/** Waits until nearly nothing changes for three rounds, or ten minutes. */
+const level = levelOf(
+  followers.map(({ space }) => space),
+  listed.bytes
+)
+
+/** Waits until each pin has its copies and nearly nothing changes for three rounds, or ten minutes. */
 async function settled(): Promise<void> {
   const endMs = performance.now() + 600_000
   let [before, sinceMs] = [[] as readonly number[], performance.now()]
@@ -87,6 +93,7 @@ async function settled(): Promise<void> {
       `${statuses.map(status => `${status?.pins}+${status?.missing}`).join(' ')}; shown: at least ${least} copies, ${alone} pins without, ${proven} proven`
     )
     if (
+      least < Math.floor(level) ||
       held.some((count, at) => Math.abs(count - (before[at] ?? 0)) > 0.01 * count) ||
       statuses.some(status => (status?.missing ?? 0) > 0.01 * pinCount)
     ) {
@@ -101,7 +108,6 @@ async function report(): Promise<void> {
   for (const { follower } of followers)
     for (const cid of (await follower.pins()).keys()) if (copies.has(cid)) copies.set(cid, (copies.get(cid) ?? 0) + 1)
   const counts = [...copies.values()]
-  const level = followers.reduce((sum, { space }) => sum + Math.min(1, (0.9 * space) / listed.bytes), 0)
   const few = counts.filter(n => n < Math.floor(level)).length
   const full = await Promise.all(
     followers.map(async ({ follower, space }) => ((await follower.status())?.bytes ?? 0) / Math.min(space, listed.bytes / 0.9))

@@ -1,114 +1,68 @@
 /**
- * What a change costs a follower: a list of many pins is made by the code of a peer and put into one real Kubo, and the code of a follower reads it through
- * another one. Then 100 pins change: 50 get other names, and 50 go and others come. The pins themselves do not exist, because a list needs only their sizes.
+ * What a change of a long list costs a follower, and when he has it. A cluster publishes many pins; then 50 go and 50 others come, three times. Peers, follower
+ * and Kubos are real, on loopback, with the intervals that people have. The content is in the CIDs, and the Kubo that should hold it is stopped, because to
+ * pin a million would take longer than all the rest.
  *
  *     node bench/published-list.ts 1000000
  */
-
-import { Kubo } from '../cluster/ipfs/kubo.ts'
-import { SigningKey } from '../cluster/published/keys.ts'
-import { PinList } from '../cluster/published/pin-list.ts'
-import { ListMaker } from '../cluster/publishing/list-maker.ts'
-import type { AgreedPublication, SignedList } from '../cluster/state/publications.ts'
-import { systemClock } from '../src/runtime/clock.ts'
-import type { Abortable } from '../src/runtime/lifetime.ts'
-import { Turns } from '../src/runtime/turns.ts'
-import type { Cid, Pin } from '../src/types.ts'
-import { testCid } from '../test/support/cids.ts'
-import { TestKubo } from '../test/support/kubo.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { inline } from '../test/support/cids.ts'
+import { runner } from '../test/support/command.ts'
+import { TestFollower } from '../test/support/follower.ts'
+import { KuboWorld } from '../test/support/kubo-world.ts'
+import { examplePin } from '../test/support/pins.ts'
+import { memoryMiB } from './processes.ts'
 
 const count = Number(process.argv[2] ?? 1_000_000)
-const pins = new Map<Cid, Pin>()
-const put = (seed: number | string, name: string) => {
-  const cid = testCid(seed)
-  pins.set(cid, {
-    cid,
-    name,
-    type: 'pin',
-    mode: 'recursive',
-    metadata: {},
-    allocations: [],
-    replicationMin: 1,
-    replicationMax: 3
-  } as unknown as Pin)
-  return cid
-}
-for (let number = 0; number < count; number++) put(number, `books/${1900 + (number % 120)}/volume-${number}.pdf`)
+const replaced = 50
+const patienceMs = 3_600_000
+const say = (text: string) => console.log(`${(performance.now() / 1_000).toFixed(0).padStart(5)} s  ${text}`)
 
-await using one = await TestKubo.start()
-await using other = await TestKubo.start()
-await other.call(`swarm/connect?arg=/ip4/127.0.0.1/tcp/${one.swarm}/p2p/${one.id}`)
-const limits = { requestTimeoutMs: 60_000, pinTimeoutMs: 600_000, unpinTimeoutMs: 600_000 }
-await using publisher = new Kubo({ api: one.address, ...limits })
-await using follower = new Kubo({ api: other.address, ...limits })
-const blockOf = (kubo: Kubo) => (cid: Cid, options: { bytesMax: number } & Abortable) => kubo.blocks.get(cid, options)
-const maker = new ListMaker({
-  pinset: {
-    get: async cid => pins.get(cid),
-    async *list() {
-      yield* pins.values()
-    }
-  },
-  block: blockOf(publisher),
-  sizeOf: async () => 5_000_000,
-  clock: systemClock
-})
-const publication: AgreedPublication = {
-  ...{
-    name: 'books',
-    seed: SigningKey.newSeed(),
-    prefix: '',
-    metadata: {},
-    hasNames: true,
-    addresses: [],
-    createdAt: 0,
-    createdBy: '',
-    list: null
+/** @returns the seconds that it took */
+async function waitFor(what: string, isTrue: () => Promise<boolean>): Promise<number> {
+  const beganMs = performance.now()
+  for (let looks = 1; !(await isTrue()); looks++) {
+    if (performance.now() - beganMs > patienceMs) throw new Error(`${what} did not come`)
+    if (looks % 120 === 0) say(`waiting for ${what}`)
+    await sleep(1_000)
   }
+  return Math.round((performance.now() - beganMs) / 1_000)
 }
 
-/** Blocks that the Kubo of the follower has got from others. */
-async function received(): Promise<number> {
-  return (JSON.parse((await other.call('bitswap/stat')).text) as { readonly BlocksReceived: number }).BlocksReceived
-}
-
-let before: PinList | undefined
-async function publish(list: SignedList | null, changed: ReadonlySet<Cid> | null): Promise<SignedList> {
-  const startedMs = performance.now()
-  const making = maker.make({ ...publication, list }, { changed })
-  let [blocks, bytes] = [0, 0]
-  let made: Awaited<ReturnType<typeof making.next>>['value'] | undefined
-  const each = async function* () {
-    for (;;) {
-      const step = await making.next()
-      made = step.value
-      if (step.done) return
-      blocks++
-      bytes += step.value[1].length
-      yield step.value
-    }
+await using world = await KuboWorld.open({ peers: 2, hasGateways: true, variables: { CLUSTER_DISABLEREPINNING: 'true' } })
+const { client, rest, metrics } = world.peer(0)
+async function add(from: number, to: number): Promise<void> {
+  const pins = async function* () {
+    for (let number = from; number < to; number++)
+      yield { ...examplePin, cid: inline(`volume ${number}`), name: `books/volume-${number}.pdf` }
   }
-  await publisher.blocks.import(each())
-  if (made === undefined || !('root' in made)) throw new Error('no list was made')
-  const madeMs = performance.now() - startedMs
-  const had = await received()
-  const readMs = performance.now()
-  before = await PinList.read(made.root, { block: blockOf(follower), before, turns: new Turns() })
-  const tookMs = performance.now() - readMs
-  console.log(
-    `${before.count} pins: ${blocks} new blocks with ${(bytes / 1e6).toFixed(1)} MB, made and stored in ${(madeMs / 1_000).toFixed(1)} s; ` +
-      `the follower fetched ${(await received()) - had} blocks in ${(tookMs / 1_000).toFixed(1)} s`
-  )
-  return { root: made.root, record: new Uint8Array(1), sequence: 1, signedAt: 0, pins: made.pins, bytes: made.bytes, waiting: 0 }
+  for await (const _ of client.importPins(pins(), { replicationMin: 1, replicationMax: 1 }));
 }
+await runner(rest)('peers', 'cordon', 'peer-0')
+await add(0, count)
+await world.kubo(1).stop()
+await runner(rest)('peers', 'uncordon', 'peer-0')
+if ((await client.overview()).leader !== (await world.idOf(0))) throw new Error('the peer without a Kubo leads: run it again')
+say(`${count} pins are agreed`)
+const { link } = await client.publish('books', { hasNames: true, addresses: [`http://${metrics}`] })
+const madeSeconds = await waitFor('the first list', async () => (await client.publications())[0]?.pins === count)
+say(`the first list is signed after ${madeSeconds} s; the peer had ${memoryMiB(world.peer(0).process.pid, 'VmHWM')} MiB at most`)
 
-const first = await publish(null, null)
-const changed = new Set<Cid>()
-for (let number = 0; number < 100; number++) {
-  const place = Math.floor((number * count) / 100)
-  changed.add(put(place, 'another name'))
-  if (number % 2 === 0) continue
-  pins.delete(testCid(place))
-  changed.add(put(`new ${number}`, 'new'))
+await using follower = await TestFollower.open()
+const received = async () => JSON.parse((await follower.kubo.call('bitswap/stat')).text) as { BlocksReceived: number; DataReceived: number }
+let had = await received()
+async function taken(title: string, pins: number): Promise<void> {
+  const seconds = await waitFor(title, async () => (await follower.status())?.listPins === pins)
+  const has = await received()
+  const megabytes = ((has.DataReceived - had.DataReceived) / 1e6).toFixed(1)
+  say(`the follower has ${title} after ${seconds} s: ${has.BlocksReceived - had.BlocksReceived} blocks, ${megabytes} MB`)
+  had = has
 }
-await publish(first, changed)
+follower.follow(link, '--space', '10000', '--name', 'books')
+await taken('the first list', count)
+for (let round = 0; round < 3; round++) {
+  await Promise.all(Array.from({ length: replaced }, (_, number) => client.unpin(inline(`volume ${round * replaced + number}`))))
+  // One more than have gone, so that the number of pins shows the list with all changes.
+  await add(count + round * (replaced + 1), count + (round + 1) * (replaced + 1))
+  await taken(`change ${round + 1}`, count + round + 1)
+}

@@ -274,3 +274,11 @@ test('who is told to stop waits for the end of the call, for Kubo may have pinne
   )
   assert.deepEqual(world.alone, [], 'nobody asks again')
 })
+
+test('awaited pins that begin together share one call, without a pause', async () => {
+  const world = new World()
+  await world.warm()
+  const cids = many(5, 'awaited')
+  await Promise.all(cids.map(cid => world.pin(cid, { awaited: 'blind' })))
+  assert.deepEqual(world.together, [cids])
+})
