@@ -163,7 +163,9 @@ export class Round {
       const pin = this.#last[at] ?? 0
       if (room < this.#size(pin)) take(pin)
     }
-    if (this.#isSettled) this.#fill(own, { used: () => used, came: () => came, take, random })
+    // The announcement may be from before he came, and then nothing seems to be missing.
+    if (isForAll) for (let at = 0; at < this.#pins.sizes.length && came < bytesMax; at++) take(at)
+    else if (this.#isSettled) this.#fill(own, { used: () => used, came: () => came, take, random })
     return { taken: [...taken], dropped: [...dropped] }
   }
 

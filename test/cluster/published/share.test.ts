@@ -109,6 +109,12 @@ test('whoever has space for the whole list takes all of it at once', () => {
   )
 })
 
+test('he does so also by an announcement that does not know him yet', () => {
+  const pins = { sizes: new Float64Array(100).fill(10), hashes: new Float64Array(100), total: 1_000 }
+  const round = new Round(pins, { level: 0, rooms: roomsOf([]), copies: new Uint8Array(100) })
+  assert.equal(round.choose({ space: 1e6, used: 0, pins: [], has: () => false, bytesMax: 1e5 }, () => 0.5).taken.length, 100)
+})
+
 test('no pin stays short of copies because those who have room have it already', () => {
   for (const seed of [1, 2, 3]) {
     const world = tenFollowers(seed)
