@@ -266,6 +266,8 @@ export class OperationRunner {
     try {
       if (operation.pin) {
         operation.startedMs = this.#parts.clock.monotonicMs()
+        // Its time in the queue says nothing about its content.
+        operation.movedMs = operation.startedMs
         operation.isOffered = false
         using _watched = this.#parts.fetches.watch(operation)
         await this.#parts.fetches.admit(operation, operation.pin, operation.abort)

@@ -597,3 +597,14 @@ test('a store that takes nothing any more fails no pin, and no promise is left t
   assert.equal(world.tracker.counts().failed, 0)
   world.store.write = write
 })
+
+test('time in the queue does not count as time without a block, so pins that have waited behind a large one do not fail', async () => {
+  await using world = await TrackerWorld.open({ pace: 3, tracker: { concurrentPins: 1, stillMax: 1 } })
+  const enough = Promise.withResolvers<void>()
+  world.fake.faults.set(`pin/add ${cid}`, { type: 'slow', until: enough.promise })
+  const waiting = many(20)
+  for (const one of [cid, ...waiting]) world.want(one)
+  const counts = () => world.tracker.counts()
+  await until('each has been tried', () => counts().pinned + counts().failed === waiting.length, 30_000).finally(enough.resolve)
+  assert.equal(counts().failed, 0)
+})
