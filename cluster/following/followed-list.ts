@@ -116,6 +116,8 @@ const soonMsPerPin = 3
 const checkMs = 3_600_000
 /** If more pins are on their way, the next look notes them. */
 const notedMax = 1_000
+/** What a fetch may exceed the size in the list: some kinds of content have blocks twice. */
+const excess = { factor: 1.05, bytes: 1 << 20 }
 
 export class FollowedList {
   readonly #parts: FollowedListParts
@@ -133,6 +135,8 @@ export class FollowedList {
   #heardAt: number | null = null
   #contact = ''
   #trouble = ''
+  /** About the last pin that was too large. */
+  #large = ''
   #gone = 0
   #roomBytes: number | undefined
   #report: { readonly changes: number; readonly held: HeldPins } | undefined
@@ -173,7 +177,7 @@ export class FollowedList {
       sequence: this.#record?.sequence ?? 0,
       listValidUntil: this.#record?.validUntil ?? null,
       heardAt: this.#heardAt,
-      problems: [this.#contact, this.#trouble, this.#goneText()].filter(text => text !== '')
+      problems: [this.#contact, this.#trouble, this.#large, this.#goneText()].filter(text => text !== '')
     }
   }
 
@@ -219,14 +223,25 @@ export class FollowedList {
     if (missing > 0 && missing <= notedMax) await this.#settle()
   }
 
-  /** A pin that turns out to be larger than the list says. */
-  async refuse(cid: Cid): Promise<void> {
-    const key = keyOf(placeOf(cidBytes(cid)))
-    const pin = this.#pins.get(key)
-    if (pin === undefined) return
-    this.#refused.add(key)
-    await this.drop([pin])
-    this.#trouble = `${cid} is larger than the list says, and was not taken`
+  /** Gives up pins that are much larger than the list says. Those that are a little larger count with their real size, because many of them add up. */
+  async checkSizes(fetched: ReadonlyMap<Cid, number>): Promise<void> {
+    const { chosen } = this.#parts
+    const refused: ChosenPin[] = []
+    const corrected: ChosenPin[] = []
+    for (const [cid, bytes] of fetched) {
+      const pin = chosen.pinOf(this.place, cid)
+      if (pin === undefined || bytes <= pin.size * excess.factor) continue
+      const key = keyOf(placeOf(cidBytes(cid)))
+      const listed = this.#list?.sizeAt(this.#list.positionOf(key)) ?? pin.size
+      if (bytes <= listed * excess.factor + excess.bytes) corrected.push({ ...pin, size: bytes })
+      else {
+        refused.push(pin)
+        this.#refused.add(key)
+        this.#large = `${cid} is larger than the list says, and was not taken`
+      }
+    }
+    await Promise.all([this.drop(refused), chosen.put(this.place, corrected)])
+    if (corrected.length > 0) await this.drop(this.#excess())
   }
 
   /** Removes pins from the choice, and from Kubo unless another list needs them. */
@@ -371,6 +386,7 @@ export class FollowedList {
       const list = await PinList.read(record.root, { block, before: this.#list, turns, signal })
       if (record !== this.#record) this.#taken = await chosen.take({ ...this.#taken, record: bytes })
       this.#record = record
+      if (list !== this.#list) this.#large = ''
       this.#list = list
       this.#trouble = ''
       const soonMs = Math.min(this.#roundMs, list.count * soonMsPerPin) * (0.75 + this.#parts.random() / 2)
@@ -387,17 +403,19 @@ export class FollowedList {
     const { chosen, tracker, clock } = this.#parts
     const isCheck = clock.monotonicMs() >= this.#checkMs
     if (isCheck) this.#checkMs = clock.monotonicMs() + checkMs
-    const changed: ChosenPin[] = []
-    for (const pin of [...this.#pins.values()]) {
+    const changed = new Map<number, boolean>()
+    for (const [key, pin] of [...this.#pins]) {
       if (pin.isWhole && !isCheck) continue
       const { status } = await tracker.status(pin.cid, { version: pin.chosenAt })
       // A Kubo that does not answer says nothing about its pins.
-      if (status === 'cluster_error' || (status === 'pinned') === pin.isWhole) continue
-      // A pin that was lost has as much time to arrive as a new one.
-      changed.push(pin.isWhole ? { ...pin, isWhole: false, chosenAt: clock.wallMs() } : { ...pin, isWhole: true })
+      if (status !== 'cluster_error' && (status === 'pinned') !== pin.isWhole) changed.set(key, !pin.isWhole)
     }
-    // Some may have been dropped meanwhile.
-    const present = changed.filter(({ cid }) => this.#pins.has(keyOf(placeOf(cidBytes(cid)))))
+    // Some may have been changed or dropped meanwhile.
+    const present = [...changed].flatMap(([key, isWhole]) => {
+      const pin = this.#pins.get(key)
+      // A pin that was lost has as much time to arrive as a new one.
+      return pin === undefined ? [] : [{ ...pin, isWhole, chosenAt: isWhole ? pin.chosenAt : clock.wallMs() }]
+    })
     if (present.length > 0) await chosen.put(this.place, present)
   }
 

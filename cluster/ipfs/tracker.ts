@@ -8,7 +8,7 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
-import type { Cid } from '../../src/types.ts'
+import type { Cid, FetchProgress } from '../../src/types.ts'
 import type { Store } from '../state/store.ts'
 import { Comparison } from './comparison.ts'
 import { Execution } from './execution.ts'
@@ -367,6 +367,11 @@ export class KuboTracker implements Tracker {
     if (!this.#isServing) return { ...status, status: 'unexpectedly_unpinned', error: 'Kubo does not have this pin', progress: null }
     await this.#comparison.lost(pin.cid)
     return this.status(pin.cid, pin)
+  }
+
+  /** What Kubo has fetched of a pin that runs, or that was among the last to end. */
+  progressOf(cid: Cid): FetchProgress | null {
+    return this.#operations.get(cid)?.progress ?? this.#operations.fetched(cid)
   }
 
   *operations(): Iterable<readonly [Cid, LocalStatus]> {

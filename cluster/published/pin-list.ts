@@ -109,6 +109,12 @@ export class PinList implements Pick<ListRoot, 'title' | 'addresses' | 'bits'> {
     return this.#shards[index]?.keys[position - (this.#starts[index] ?? 0)] ?? -1
   }
 
+  /** @returns `undefined` if there is no such position */
+  sizeAt(position: number): number | undefined {
+    const index = this.#shardAt(position)
+    return this.#shards[index]?.sizes[position - (this.#starts[index] ?? 0)]
+  }
+
   /** @returns the position of a pin; -1 if the list does not have it */
   positionOf(key: number): number {
     const index = this.bits === 0 ? 0 : Math.floor(key / 2 ** (48 - this.bits))

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
+import { signedRecord } from '../../cluster/published/ipns-record.ts'
 import { SigningKey } from '../../cluster/published/keys.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
@@ -88,10 +89,11 @@ test('a follower keeps what he has, whatever the publisher says', { timeout: 180
     new Map([...pins, [parseCid('bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy'), 1e15], [large, 10]]),
     7
   )
-  await until('the list is taken', async () => (await follower.status())?.listPins === 42)
+  await says(new RegExp(`${large} is larger than the list says`))
+  await until('it has left Kubo', async () => !(await follower.pins()).has(large))
   await publisher.publish(new Map(), 8)
-  await says(/40 pins that are here are no longer in the list|41 pins/)
-  assert.ok(((await follower.status())?.pins ?? 0) >= 40)
+  await says(/40 pins that are here are no longer in the list/)
+  assert.equal((await follower.status())?.pins, 40)
   // After a restart he still knows the number of the last list.
   await follower.kill()
   await publisher.publish(pins, 7)
@@ -101,4 +103,33 @@ test('a follower keeps what he has, whatever the publisher says', { timeout: 180
   await until('they are removed', async () => (await follower.status())?.pins === 0, 60_000)
   const left = await follower.pins()
   assert.ok(small.every(cid => !left.has(cid)))
+})
+
+test('many pins that are each a little larger than the list says take no more than the space that was given', async () => {
+  await using follower = await TestFollower.open()
+  await using publisher = await TestPublisher.open(follower.kubo)
+  const cids = await Promise.all(Array.from({ length: 20 }, () => added(follower.kubo, 200_000)))
+  await publisher.publish(new Map(cids.map(cid => [cid, 10])), 1)
+  follower.follow(publisher.link, '--space', '1000000', '--name', 'books')
+  await until('he has counted what Kubo holds, and that fits', async () => {
+    const [status, pins] = [await follower.status(), await follower.pins()]
+    const held = cids.filter(cid => pins.has(cid)).length
+    return held > 0 && held <= 5 && status?.missing === 0 && status.bytes === held * 200_000
+  })
+})
+
+test('a list whose blocks do not come holds up no other list, and can be ended', async () => {
+  await using follower = await TestFollower.open()
+  await using slow = await TestPublisher.open(follower.kubo)
+  await using other = await TestPublisher.open(follower.kubo)
+  const root = parseCid('bafyreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy')
+  slow.record = signedRecord(slow.key, { root, sequence: 1, validUntil: Date.now() + 3_600_000 }, { ttlMs: 60_000 })
+  await other.publish(new Map([[await added(follower.kubo, 1_000), 1_100]]), 1)
+  await follower.follow(slow.link, '--space', '1GB', '--name', 'slow').logs('following')
+  await until('Kubo looks for the list', async () => (await follower.kubo.call('bitswap/wantlist')).text.includes(root))
+  await follower.tell(other.link, '--space', '1GB', '--name', 'other')
+  // Kubo waits a minute for the block.
+  await until('the pin of the other list is there', async () => (await follower.status('other'))?.pins === 1, 25_000)
+  assert.equal((await follower.tell('rm', 'slow')).code, 0)
+  await until('the list is ended', async () => (await follower.status('slow')) === undefined)
 })
