@@ -19,29 +19,36 @@ export class Group {
   #comparisons = 0
   #steps = 0
   #bytes = 0
+  #isFull = false
 
   /** @returns whether it fits, and was added */
   add(change: Change, plan: Plan): boolean {
     const { guards, writes } = plan
     const names = new Set([...guards, ...writes].map(({ key }) => nameOf(key)))
     const bytes = writes.reduce((sum, write) => sum + write.key.length + (write.type === 'put' ? write.value.length : 0), 0)
-    const isTooMuch =
-      this.#comparisons + guards.length > stepsMax - ownSteps ||
-      this.#steps + writes.length > stepsMax - ownSteps ||
-      (this.changes.length > 0 && this.#bytes + bytes > bytesMax)
+    const hasRoom = () =>
+      this.#comparisons + guards.length <= stepsMax - ownSteps &&
+      this.#steps + writes.length <= stepsMax - ownSteps &&
+      (this.changes.length === 0 || this.#bytes + bytes <= bytesMax)
+    if (!hasRoom()) {
+      this.#isFull = this.changes.length > 0
+      return false
+    }
     // etcd refuses a key that is written twice. A row that another change only reads may not be what that change has read.
-    if (isTooMuch || [...names].some(name => this.#keys.has(name))) return false
+    if ([...names].some(name => this.#keys.has(name))) return false
     for (const name of names) this.#keys.add(name)
     this.#comparisons += guards.length
     this.#steps += writes.length
     this.#bytes += bytes
     this.changes.push(change)
     this.plans.push(plan)
+    this.#isFull = !hasRoom()
     return true
   }
 
+  /** Whether there is no room for another plan like the last one. A plan that is left out has to be made again, and those of an import are dear. */
   get isFull(): boolean {
-    return this.#comparisons >= stepsMax - ownSteps || this.#steps >= stepsMax - ownSteps || this.#bytes >= bytesMax
+    return this.#isFull
   }
 }
 

@@ -11,14 +11,17 @@ import { ClusterError } from '../../../../src/errors.ts'
 /** A transaction that was carried out: revision 5. */
 const done = Uint8Array.of(0x0a, 2, 0x18, 5, 0x10, 1)
 
-/** @param reach called before each transaction is sent */
-function world(reach: () => Promise<void>) {
+/** @param reach called before each transaction is sent @param rows that each change writes */
+function world(reach: () => Promise<void>, rows = 1) {
   const sent: string[] = []
+  const planned: Uint8Array[] = []
   const time = { ms: 0 }
   const parts = {
     machine: {
       async plan(data: Uint8Array) {
-        return { guards: [], writes: [{ type: 'put', key: data, value: data }], result: data }
+        planned.push(data)
+        const writes = Array.from({ length: rows }, (_, row) => ({ type: 'put', key: Uint8Array.of(...data, row), value: data }))
+        return { guards: [], writes, result: data }
       }
     },
     copy: { seen: { index: 1, heads: 1 }, reached: async () => {} },
@@ -40,7 +43,7 @@ function world(reach: () => Promise<void>) {
   } as unknown as ChangesParts
   const changes = new Changes(parts, { countMax: 100, bytesMax: 1_000, timeoutMs: 1_000 })
   return {
-    ...{ sent, time, changes },
+    ...{ sent, planned, time, changes },
     propose: (name: string) => changes.propose(Buffer.from(name), {}),
     [Symbol.asyncDispose]: () => changes.stop(new ClusterError({ code: 'not_ready' }, 'the test is over'))
   }
@@ -76,4 +79,10 @@ test('changes that come one by one while a transaction is under way share the ne
   answer.resolve()
   await Promise.all(all)
   assert.equal(opened.sent.length, 2)
+})
+
+test('changes that each need a transaction of their own, as those of an import, are planned once', async () => {
+  await using opened = world(async () => {}, 125)
+  await Promise.all(Array.from({ length: 16 }, (_, number) => opened.propose(`entry ${number}`)))
+  assert.deepEqual([opened.sent.length, opened.planned.length], [16, 16])
 })
