@@ -19,6 +19,7 @@ export interface EtcdPeer {
   readonly id: PeerId
   readonly consensus: EtcdConsensus
   readonly pinset: Pinset
+  readonly state: Spaces
   readonly invitations: Invitations
   /** Ends the peer. */
   kill(): Promise<void>
@@ -98,7 +99,7 @@ export class EtcdPeers implements AsyncDisposable {
       await consensus[Symbol.asyncDispose]()
       await store[Symbol.asyncDispose]()
     }
-    const peer: EtcdPeer = { id, consensus, pinset, invitations, kill }
+    const peer: EtcdPeer = { id, consensus, pinset, state, invitations, kill }
     this.peers.set(number, peer)
     try {
       await consensus.start({ token: invitation?.token.reveal(), onWait, signal })

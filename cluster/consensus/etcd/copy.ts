@@ -57,6 +57,8 @@ export class Copy {
   #isStuck = false
   /** Remembered until the pins are back, because other peers that put some back hide the signs of it. */
   #isRestored = false
+  /** Ends when the spare space is empty, or the store is closed. Never rejects. */
+  #clearing: Promise<void> = Promise.resolve()
 
   constructor(parts: CopyParts) {
     this.#parts = parts
@@ -74,6 +76,7 @@ export class Copy {
   /** @param clusterId of this folder; `null` if it is empty @throws Error for a damaged row */
   async load(clusterId: string | null): Promise<void> {
     this.#seen = await readSeen(this.#parts.state, clusterId)
+    this.#clearSpare()
   }
 
   /** Takes over the id of the cluster that an empty folder joins. */
@@ -180,6 +183,7 @@ export class Copy {
     log.info({ from: this.#seen.index }, 'all of the state is read from etcd')
     this.#receivedBytes = 0
     try {
+      await this.#clearing
       await state.spare.clear()
       const builder = machine.within(state.spare)
       let { key } = keys.watched
@@ -223,7 +227,12 @@ export class Copy {
     } finally {
       this.#receivedBytes = undefined
     }
-    await state.spare.clear()
+    this.#clearSpare()
+  }
+
+  /** For a million pins this takes a minute, in which the copy has to follow etcd. A store that fails tells its owner. */
+  #clearSpare(): void {
+    this.#clearing = this.#parts.state.spare.clear().catch(() => {})
   }
 }
 

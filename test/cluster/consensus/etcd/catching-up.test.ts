@@ -8,6 +8,7 @@ import { withoutEtcd } from '../../../support/etcd.ts'
 import { type EtcdPeer, EtcdPeers } from '../../../support/etcd-peers.ts'
 import { examplePin } from '../../../support/pins.ts'
 import { Relay } from '../../../support/relay.ts'
+import { collect } from '../../../support/stream.ts'
 import { until } from '../../../support/until.ts'
 
 const skip = withoutEtcd
@@ -64,6 +65,26 @@ test('a peer that was away while etcd has forgotten the time between has all aga
   await consensus.readBarrier()
   assert.deepEqual([pinset.count, pinset.hash], [2, first.pinset.hash])
   assert.equal(await pinset.get(inline('removed meanwhile')), undefined)
+})
+
+test('a peer that has read everything anew follows etcd while it still deletes its old pins', { skip }, async t => {
+  await using peers = await EtcdPeers.open()
+  const [first, away] = [await peers.start(1), await peers.start(2)]
+  await pin(away, 'old')
+  await away.kill()
+  await pin(first, 'missed')
+  await peers.servers.ctl('compact', '--physical', String(await pin(first, 'missed, too')))
+  const back = await peers.start(2)
+  const old = back.state.current
+  const clear = old.clear.bind(old)
+  const slow = Promise.withResolvers<void>()
+  using _ = { [Symbol.dispose]: slow.resolve }
+  t.mock.method(old, 'clear', () => slow.promise.then(clear))
+  await until('it has read everything', () => back.state.current !== old)
+  await pin(first, 'later')
+  await until('it has the later pin', () => back.pinset.get(inline('later')))
+  slow.resolve()
+  await until('the old pins are gone', async () => (await collect(old.everything())).length === 0)
 })
 
 test('pins that a restored backup of etcd lacks are put back by the peers, also by one that comes later', { skip }, async () => {
