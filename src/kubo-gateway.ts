@@ -2,7 +2,7 @@
 import { get } from 'node:http'
 import { get as getSecurely } from 'node:https'
 import { ClusterError, messageOf } from './errors.ts'
-import { type Abortable, deadline } from './runtime/lifetime.ts'
+import { type Abortable, Limit } from './runtime/lifetime.ts'
 import { socketAddressOf, urlOf } from './text/address.ts'
 
 /** An empty block whose CID contains it, so that a gateway answers without looking for it. */
@@ -18,17 +18,17 @@ const answerMs = 3_000
  */
 export async function findGateway(address: string, { signal }: Abortable = {}): Promise<void> {
   const place = socketAddressOf(address)
-  const limit = deadline(answerMs, signal)
+  using limit = new Limit([signal], { ms: answerMs })
   const { status, location } = await new Promise<{ status: number; location: string }>((resolve, reject) => {
     const where = 'path' in place ? { socketPath: place.path } : { host: place.host, port: place.port }
     const ask = place.tls ? getSecurely : get
-    ask({ ...where, path: nothing, agent: false, signal: limit }, answer => {
-      const { statusCode: status = 0, headers } = answer.resume()
+    ask({ ...where, path: nothing, agent: false, signal: limit.signal }, answer => {
+      const { statusCode: status = 0, headers } = answer.destroy()
       resolve({ status, location: headers.location ?? '' })
     }).on('error', reject)
   }).catch(error => {
     signal?.throwIfAborted()
-    const reason = limit.aborted ? `no answer in ${answerMs / 1_000} s` : messageOf(error)
+    const reason = limit.signal.aborted ? `no answer in ${answerMs / 1_000} s` : messageOf(error)
     throw new ClusterError({ code: 'kubo_unreachable' }, `no gateway of Kubo answers at ${urlOf(place)}: ${reason}`, { cause: error })
   })
   // Under a name such as "localhost", a gateway sends clients on to a host of its own for each CID.

@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { isFault } from '../../src/errors.ts'
-import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
+import { type Abortable, deadline, Limit } from '../../src/runtime/lifetime.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, Collected, IpfsPath, KuboIdentity, Multiaddr, PinMode, RepositorySize } from '../../src/types.ts'
 import { Blocks } from './blocks.ts'
@@ -148,7 +148,7 @@ export class Kubo implements AsyncDisposable {
    * @throws ClusterError if the CID is not a file or folder
    */
   async sizeOf(cid: Cid, { signal }: Abortable = {}): Promise<number> {
-    return (await this.#rpc.json(`files/stat?arg=/ipfs/${cid}`, file, this.#limit(signal))).CumulativeSize
+    return (await this.#json(`files/stat?arg=/ipfs/${cid}`, file, { signal })).CumulativeSize
   }
 
   /** How many nodes say that they have a CID, at most {@link providersMax}. May take long, because it asks the routing system. */
@@ -226,26 +226,26 @@ export class Kubo implements AsyncDisposable {
 
   /** Resolves a path to its present CID. */
   async resolve(path: IpfsPath, { signal }: Abortable = {}): Promise<Cid> {
-    const { Path } = await this.#rpc.json(`resolve?arg=${encodeURIComponent(path)}`, resolved, this.#limit(signal))
+    const { Path } = await this.#json(`resolve?arg=${encodeURIComponent(path)}`, resolved, { signal })
     return parseCid(Path.split('/')[2] ?? '')
   }
 
   /** @throws ClusterError `kubo_unreachable`, `kubo_error` */
   async id({ signal }: Abortable = {}): Promise<KuboIdentity> {
-    const { ID, Addresses } = await this.#rpc.json('id', identity, { signal: deadline(5_000, signal) })
+    const { ID, Addresses } = await this.#json('id', identity, { ms: 5_000, signal })
     return { id: ID, addresses: Addresses ?? [], error: '' }
   }
 
   async space({ signal }: Abortable = {}): Promise<KuboSpace> {
     // "No limit" is 2^64 - 1, which loses precision as a number. That does not matter here.
-    const { RepoSize, StorageMax } = await this.#rpc.json('repo/stat?size-only=true', space, this.#limit(signal))
+    const { RepoSize, StorageMax } = await this.#json('repo/stat?size-only=true', space, { signal })
     return { repoBytes: RepoSize, maxBytes: StorageMax }
   }
 
   /** Free bytes on the disk of the repository. `null` if Kubo does not say. */
   async diskSpace({ signal }: Abortable = {}): Promise<number | null> {
     try {
-      const { diskinfo } = await this.#rpc.json('diag/sys', system, this.#limit(signal))
+      const { diskinfo } = await this.#json('diag/sys', system, { signal })
       // On Linux, `total_space` is the free space for users other than root.
       return diskinfo ? Math.min(diskinfo.free_space, diskinfo.total_space) : null
     } catch (error) {
@@ -257,7 +257,10 @@ export class Kubo implements AsyncDisposable {
 
   /** @param options.isSizeOnly the objects are not counted, because that takes long */
   async size({ isSizeOnly, signal }: Abortable & { isSizeOnly: boolean }): Promise<Omit<RepositorySize, 'peer' | 'error'>> {
-    const text = await this.#rpc.call({ path: `repo/stat?size-only=${isSizeOnly}`, ...this.#limit(signal) })
+    const text = await this.#rpc.call({
+      path: `repo/stat?size-only=${isSizeOnly}`,
+      signal: deadline(this.#settings.requestTimeoutMs, signal)
+    })
     // Read the numbers from the text, because a number in JavaScript cannot hold 2^64 - 1.
     const figure = (name: string) => BigInt(new RegExp(`"${name}":(\\d{1,20})[,}]`).exec(text)?.[1] ?? 0)
     return { repoBytes: figure('RepoSize'), maxBytes: figure('StorageMax'), objects: figure('NumObjects') }
@@ -280,18 +283,18 @@ export class Kubo implements AsyncDisposable {
   /** Connects Kubo to a node, which may have several addresses. Does not dial if they are connected. */
   async connect(address: Multiaddr | readonly string[], { signal }: Abortable = {}): Promise<void> {
     const args = [address].flat().map(each => `arg=${encodeURIComponent(each)}`)
-    await this.#rpc.json(`swarm/connect?${args.join('&')}`, anything, { signal: deadline(10_000, signal) })
+    await this.#json(`swarm/connect?${args.join('&')}`, anything, { ms: 10_000, signal })
   }
 
   /** Peer ids of the nodes to which Kubo is connected. Leaves out connections over a relay, because Bitswap does not use them. */
   async connected({ signal }: Abortable = {}): Promise<ReadonlySet<string>> {
-    const { Peers } = await this.#rpc.json('swarm/peers', swarm, { signal: deadline(5_000, signal) })
+    const { Peers } = await this.#json('swarm/peers', swarm, { ms: 5_000, signal })
     return new Set(Peers?.filter(({ Addr }) => !Addr.includes('/p2p-circuit')).map(({ Peer }) => Peer))
   }
 
   /** The nodes to which Kubo keeps a connection, also those that people have chosen: peer ids, with their addresses. */
   async peerings({ signal }: Abortable = {}): Promise<ReadonlyMap<string, readonly string[]>> {
-    const { Peers } = await this.#rpc.json('swarm/peering/ls', peerings, { signal: deadline(5_000, signal) })
+    const { Peers } = await this.#json('swarm/peering/ls', peerings, { ms: 5_000, signal })
     return new Map(Peers?.map(({ ID, Addrs }) => [ID, Addrs ?? []]))
   }
 
@@ -332,8 +335,14 @@ export class Kubo implements AsyncDisposable {
     }
   }
 
-  #limit(signal: AbortSignal | undefined): Abortable {
-    return { signal: deadline(this.#settings.requestTimeoutMs, signal) }
+  /** A call with a time limit. Its timer ends with it, because it would otherwise wake a peer at rest. */
+  async #json<T>(
+    path: string,
+    shape: z.ZodType<T>,
+    { ms = this.#settings.requestTimeoutMs, signal }: { readonly ms?: number } & Abortable
+  ): Promise<T> {
+    using limit = new Limit([signal], { ms })
+    return await this.#rpc.json(path, shape, limit)
   }
 }
 
