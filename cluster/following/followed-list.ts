@@ -223,6 +223,19 @@ export class FollowedList {
     if (missing > 0 && missing <= notedMax) await this.#settle()
   }
 
+  /** Tells the publisher that this follower holds nothing any more. Otherwise its copies would count for an hour, and be replaced only after days. */
+  async leave({ signal }: Abortable): Promise<void> {
+    const { follow, calls, chosen, kuboId } = this.#parts
+    // Whoever follows a domain has the addresses from the list only.
+    if (this.#addresses().length === 0 && this.#record !== undefined) await this.#read(this.#record, this.#taken.record, { signal })
+    const held = { whole: new Uint8Array(), coming: new Uint8Array() }
+    const report = encodeReport(chosen.signer, {
+      ...{ ipns: follow().ipns, number: this.#nextNumber(), kuboId: kuboId(), space: 0, room: 0 },
+      ...{ heldHash: hashOfHeld(held), held, answer: null, copiesOf: null }
+    })
+    await Promise.allSettled(this.#addresses().map(address => calls.send(address, report, { signal })))
+  }
+
   /** Gives up pins that are much larger than the list says. Those that are a little larger count with their real size, because many of them add up. */
   async checkSizes(fetched: ReadonlyMap<Cid, number>): Promise<void> {
     const { chosen } = this.#parts
@@ -267,8 +280,8 @@ export class FollowedList {
 
   /** Asks the publisher, and takes his list if it is newer. @returns `undefined` if nobody answers */
   async #ask({ copiesOf, signal }: { readonly copiesOf?: Cid | undefined } & Abortable): Promise<Reply | undefined> {
-    const { follow, clock } = this.#parts
-    const addresses = [...new Set([...follow().addresses, ...(this.#list?.addresses ?? [])])]
+    const { clock } = this.#parts
+    const addresses = this.#addresses()
     const reasons: string[] = []
     let hasAnswered = false
     for (let tries = 0; tries < addresses.length; tries++) {
@@ -297,15 +310,14 @@ export class FollowedList {
 
   /** Sends the report. The publisher may ask for the list of pins, or for samples, which are sent at once. */
   async #talk(address: string, { copiesOf, signal }: { readonly copiesOf?: Cid | undefined } & Abortable): Promise<Reply> {
-    const { follow, calls, chosen, kuboId, clock } = this.#parts
+    const { follow, calls, chosen, kuboId } = this.#parts
     let reply: Reply | undefined
     let answer: Answer | null = null
     let isAsked = false
     for (let call = 0; call < 4; call++) {
       const held = this.#held()
-      this.#number = Math.max(this.#number + 1, clock.wallMs())
       const report = encodeReport(chosen.signer, {
-        ...{ ipns: follow().ipns, number: this.#number, kuboId: kuboId(), answer },
+        ...{ ipns: follow().ipns, number: this.#nextNumber(), kuboId: kuboId(), answer },
         space: this.#space(),
         room: this.#room(),
         heldHash: hashOfHeld(held),
@@ -321,6 +333,15 @@ export class FollowedList {
     }
     if (reply === undefined) throw new Error('it says nothing')
     return reply
+  }
+
+  #addresses(): readonly string[] {
+    return [...new Set([...this.#parts.follow().addresses, ...(this.#list?.addresses ?? [])])]
+  }
+
+  #nextNumber(): number {
+    this.#number = Math.max(this.#number + 1, this.#parts.clock.wallMs())
+    return this.#number
   }
 
   /** For a million pins it takes a second to put them in order, so that is done only after a change. */

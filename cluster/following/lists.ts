@@ -2,14 +2,14 @@
 import { randomInt } from 'node:crypto'
 import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { Limit, type Tasks } from '../../src/runtime/lifetime.ts'
+import { deadline, Limit, type Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Turns } from '../../src/runtime/turns.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Informer } from '../health/informer.ts'
 import type { Kubo } from '../ipfs/kubo.ts'
 import type { KuboTracker } from '../ipfs/tracker.ts'
-import { type Chosen, type ChosenPin, listsMax } from './chosen.ts'
+import { type Chosen, type ChosenPin, listsMax, type TakenList } from './chosen.ts'
 import { type Follow, FollowedList, type FollowStatus } from './followed-list.ts'
 import type { PublisherCalls } from './publisher-call.ts'
 import type { Sources } from './sources.ts'
@@ -50,6 +50,8 @@ interface Entry {
 const lookMs = 250
 const noteMs = 2_000
 const failedMs = 60_000
+/** Time for the publisher to hear that his list is ended here. The person waits. */
+const leaveMs = 3_000
 
 export class Lists {
   readonly #parts: ListsParts
@@ -109,10 +111,11 @@ export class Lists {
 
   /** Begins and ends lists as the person wishes. */
   async #follow({ mayEnd }: { readonly mayEnd: boolean }): Promise<void> {
-    const { follows, chosen, kubo, tracker, informer, calls, sources, clock, log } = this.#parts
-    for (const { name, ipns, end } of follows()) {
+    const { follows, chosen, log } = this.#parts
+    for (const follow of follows()) {
+      const { name, ipns, end } = follow
       if (end !== null) {
-        if (mayEnd) await this.#end(name, ipns, end)
+        if (mayEnd) await this.#end(follow)
         continue
       }
       if (this.#byName.has(name)) continue
@@ -121,31 +124,39 @@ export class Lists {
         log.warn({ name }, `not followed: there are ${listsMax} lists already`)
         continue
       }
-      let last = follows().find(other => other.name === name)
-      const list = new FollowedList({
-        follow: () => {
-          last = follows().find(other => other.name === name) ?? last
-          if (last === undefined) throw new Error(`${name} is not followed`)
-          return last
-        },
-        ...{ chosen, taken, kubo, tracker, calls, sources, turns: this.#turns, clock, log },
-        kuboId: () => informer.identity.id ?? '',
-        freeBytes: () => informer.freeBytes,
-        random: () => randomInt(2 ** 47) / 2 ** 47
-      })
-      this.#byName.set(name, { list, nextMs: 0, failure: '', look: undefined })
+      this.#byName.set(name, { list: this.#listOf(follow, taken), nextMs: 0, failure: '', look: undefined })
     }
   }
 
-  async #end(name: string, ipns: string, end: 'remove' | 'keep'): Promise<void> {
+  #listOf(first: WantedFollow, taken: TakenList): FollowedList {
+    const { follows, informer } = this.#parts
+    let last = first
+    return new FollowedList({
+      ...this.#parts,
+      follow: () => {
+        last = follows().find(({ name }) => name === first.name) ?? last
+        return last
+      },
+      taken,
+      turns: this.#turns,
+      kuboId: () => informer.identity.id ?? '',
+      freeBytes: () => informer.freeBytes,
+      random: () => randomInt(2 ** 47) / 2 ** 47
+    })
+  }
+
+  async #end(follow: WantedFollow): Promise<void> {
+    const { name, ipns, end } = follow
     const { chosen, tracker, clock, onEnded } = this.#parts
-    const look = this.#byName.get(name)?.look
+    const { list, look } = this.#byName.get(name) ?? {}
     look?.limit.abort(new Error('the list is no longer followed'))
     await look?.ended
     this.#byName.delete(name)
     await this.#parts.sources.release(ipns, {})
     const taken = [...chosen.lists].find(list => list.ipns === ipns)
     if (taken !== undefined) {
+      // A publisher that is away notices the silence.
+      await (list ?? this.#listOf(follow, taken)).leave({ signal: deadline(leaveMs) }).catch(() => {})
       const pins: readonly ChosenPin[] = [...chosen.of(taken.place).values()]
       const isElsewhere = ({ cid }: ChosenPin) =>
         [...chosen.lists].some(({ place }) => place !== taken.place && chosen.pinOf(place, cid) !== undefined)

@@ -73,10 +73,11 @@ export class Followers {
     return this.#known.get(`${ipns} ${id}`)?.follower
   }
 
-  /** Those who have reported lately. */
+  /** Those who have reported lately, and have not left. */
   *of(ipns: string): Iterable<Follower> {
     const oldest = this.#nowMs() - forgottenMs
-    for (const { follower } of this.#known.values()) if (follower.ipns === ipns && follower.reportedAt >= oldest) yield follower
+    for (const { follower } of this.#known.values())
+      if (follower.ipns === ipns && follower.reportedAt >= oldest && !hasLeft(follower)) yield follower
   }
 
   /** What was learnt after `change`, the oldest first. */
@@ -141,6 +142,11 @@ export function isProven({ provenAt, failedAt }: Pick<Follower, 'provenAt' | 'fa
 /** Whether others should leave pins to him: not if he has failed, or has shown nothing for a day. */
 export function isReckonedWith({ provenAt, failedAt, joinedAt, reportedAt }: Follower): boolean {
   return provenAt > failedAt || (failedAt === 0 && reportedAt - joinedAt < 86_400_000)
+}
+
+/** His last report stays known, so that no older one counts again. */
+function hasLeft({ space, whole, coming }: Follower): boolean {
+  return space === 0 && whole.length === 0 && coming.length === 0
 }
 
 function isNewer(one: Follower, other: Follower): boolean {

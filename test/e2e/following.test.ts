@@ -37,4 +37,23 @@ test('a follower holds published pins, and never touches his own', { timeout: 18
     return others.some(cid => pins.has(cid)) ? undefined : pins
   })
   assert.deepEqual([left.get(named), left.get(unnamed), left.get(later)], ['mine', '', ''])
+  await until('the cluster counts on him no more', async () => {
+    const [publication] = await client.publications()
+    return publication?.copies.followers === 0 && publication.copies.alone === 30
+  })
+})
+
+test('a follower who ends a list while his program does not run tells the publisher at its next start', async () => {
+  await using world = await KuboWorld.open({ peers: 1, hasGateways: true, variables: { CLUSTER_FLOTILLA_FOLLOWERINTERVAL: '2s' } })
+  await using follower = await TestFollower.open()
+  const { client } = world.peer(0)
+  for (const cid of await world.content(1, { bytes: 1_000 })) await client.pin(cid)
+  const { link } = await client.publish('books')
+  const copies = async () => (await client.publications())[0]?.copies
+  follower.follow(link, '--space', '10MB', '--name', 'books')
+  await until('his copy counts', async () => (await copies())?.least === 1, 90_000)
+  await follower.stop()
+  assert.equal((await follower.tell('rm', 'books')).code, 0)
+  follower.follow()
+  await until('it counts no more', async () => (await copies())?.alone === 1)
 })
