@@ -23,7 +23,7 @@ async function waitFor(what: string, isTrue: () => Promise<boolean>): Promise<nu
   const beganMs = performance.now()
   for (let looks = 1; !(await isTrue()); looks++) {
     if (performance.now() - beganMs > patienceMs) throw new Error(`${what} did not come`)
-    if (looks % 120 === 0) say(`waiting for ${what}`)
+    if (looks % 60 === 0) say(`waiting for ${what} ${JSON.stringify((await client.publications())[0]?.progress) ?? ''}`)
     await sleep(1_000)
   }
   return Math.round((performance.now() - beganMs) / 1_000)

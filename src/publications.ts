@@ -36,6 +36,8 @@ export interface Publication {
   readonly waiting: number
   /** Why the list cannot be renewed at the moment. Empty: it can. */
   readonly error: string
+  /** How many of all pins are done, while a list is made from all of them. */
+  readonly progress?: { readonly done: number; readonly pins: number } | null
   /** Copies that followers hold, as far as the answering peer knows. */
   readonly copies: OutsideCopies
 }

@@ -29,7 +29,7 @@ const listCommand: CommandModule<CommonOptions, CommonOptions> = {
 }
 
 function described(publication: Publication): readonly string[] {
-  const { name, prefix, metadata, hasNames, pins, bytes, waiting, publishedAt, error, link, copies } = publication
+  const { name, prefix, metadata, hasNames, pins, bytes, waiting, publishedAt, error, progress, link, copies } = publication
   const chosen = [
     ...(prefix === '' ? [] : [`names that begin with ${prefix}`]),
     ...Object.entries(metadata).map(([key, value]) => `${key}=${value}`)
@@ -40,6 +40,7 @@ function described(publication: Publication): readonly string[] {
       `${pins}, ${sizeOf(bytes)}${waiting > 0 ? `; ${waiting} wait for their sizes` : ''}${chosen.length > 0 ? ` (${chosen.join(', ')})` : ''}`
     ],
     ['list', publishedAt === null ? 'is being made' : `signed ${ago(publishedAt)}${hasNames ? ', with names' : ''}`],
+    ...(progress ? [['next list', `${progress.done} of ${progress.pins} pins are done`]] : []),
     ['followers', followersOf(publication)],
     ...(copies.proven > 0 ? [['copies', copies.alone > 0 ? aloneOf(publication) : `each pin has at least ${copies.least}`]] : []),
     ...(copies.aloneNamed.length > 0 && copies.proven > 0 ? [['alone', copies.aloneNamed.join(' ')]] : []),

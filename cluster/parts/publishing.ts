@@ -12,6 +12,7 @@ import { Desk } from '../publishing/desk.ts'
 import { Exchange } from '../publishing/exchange.ts'
 import { Followers } from '../publishing/followers.ts'
 import { ListMaker } from '../publishing/list-maker.ts'
+import { Making } from '../publishing/making.ts'
 import { Publisher } from '../publishing/publisher.ts'
 import { Samples } from '../publishing/samples.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -83,7 +84,8 @@ export function buildPublishing(
     const reached = open.filter(({ isLocal }) => !isLocal)
     return (reached.length > 0 ? reached : open).map(({ url }) => url)
   }
-  const publisher = new Publisher(
+  const making = new Making({ rpc: network, leader: () => consensus.status().leader, own: () => publisher.makings })
+  const publisher: Publisher = new Publisher(
     {
       ...{
         consensus,
@@ -98,8 +100,8 @@ export function buildPublishing(
         nowMs,
         requireState
       },
-      ...{ tell, clock, log },
-      maker: new ListMaker({ pinset, block, sizeOf, clock })
+      ...{ making, tell, clock, log },
+      maker: new ListMaker({ pinset, block, sizeOf, requireKubo: options => kubo.id(options), clock })
     },
     pace
   )
@@ -122,6 +124,7 @@ export function buildPublishing(
     /** Answers other members, and follows the pinset until the result is disposed of. */
     start(): Disposable {
       exchange.start()
+      making.start()
       return publisher.start()
     },
     run(tasks: Tasks) {

@@ -5,8 +5,9 @@
  * A pin needs its size, because followers choose by it. Kubo is asked for sizes that the present list does not have; a pin whose size does not come is left
  * out until it does.
  */
+import { isFault } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
+import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import { Turns } from '../../src/runtime/turns.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
@@ -35,6 +36,8 @@ export interface ListMakerParts {
   readonly block: ReadBlock
   /** Bytes of a pin. @throws if that cannot be found out now */
   readonly sizeOf: (cid: Cid, options: Abortable) => Promise<number>
+  /** @throws if Kubo does not answer */
+  readonly requireKubo: (options: Abortable) => Promise<unknown>
   readonly clock: Pick<Clock, 'sleep'>
 }
 
@@ -46,7 +49,15 @@ export interface MadeList {
   readonly waiting: ReadonlySet<Cid>
 }
 
+export interface MakeOptions extends Abortable {
+  /** Pins that may differ from the present list; `null`: all. */
+  readonly changed: ReadonlySet<Cid> | null
+  /** Called only if all pins are read. */
+  readonly onProgress?: ((progress: { readonly done: number; readonly pins: number }) => void) | undefined
+}
+
 type Block = readonly [Cid, Uint8Array]
+type Named = Pick<Pin, 'cid' | 'name'>
 
 /** Pins in memory while all are read. */
 const passPins = 250_000
@@ -73,14 +84,10 @@ export class ListMaker {
   /**
    * Yields the new blocks, the root last. Blocks of the present list are left out.
    *
-   * @param options.changed pins that may differ from the present list; `null`: all
    * @returns what was made; the same root as before if nothing has changed
-   * @throws Error if a block of the present list cannot be read: the caller makes the list again from all pins
+   * @throws Error if Kubo does not answer, or a block of the present list cannot be read: the caller makes the list again from all pins
    */
-  async *make(
-    publication: AgreedPublication,
-    { changed, signal }: { readonly changed: ReadonlySet<Cid> | null } & Abortable
-  ): AsyncGenerator<Block, MadeList, undefined> {
+  async *make(publication: AgreedPublication, { changed, onProgress, signal }: MakeOptions): AsyncGenerator<Block, MadeList, undefined> {
     const { list } = publication
     const before = list && (await this.#rootOf(list.root, { isNeeded: changed !== null, signal }))
     const waiting = new Set<Cid>()
@@ -90,7 +97,7 @@ export class ListMaker {
       const bits = bitsFor(before.shards.reduce((sum, { pins }) => sum + pins, 0) + changed.size, before.bits)
       if (bits === before.bits) root = yield* this.#patched(publication, { ...before, ...head }, { changed, waiting, signal })
     }
-    root ??= yield* this.#whole(publication, { before, head, waiting, signal })
+    root ??= yield* this.#whole(publication, { before, head, waiting, onProgress, signal })
     const block = encodeRoot(root)
     const link = linkOf(block)
     // After a complete reading, lost blocks may have been made again.
@@ -131,8 +138,9 @@ export class ListMaker {
       before,
       head,
       waiting,
+      onProgress,
       signal
-    }: { before: ListRoot | null; head: Pick<ListRoot, 'title' | 'addresses'>; waiting: Set<Cid> } & Abortable
+    }: { before: ListRoot | null; head: Pick<ListRoot, 'title' | 'addresses'>; waiting: Set<Cid> } & Omit<MakeOptions, 'changed'>
   ): AsyncGenerator<Block, ListRoot, undefined> {
     const { pinset } = this.#parts
     let count = 0
@@ -143,12 +151,14 @@ export class ListMaker {
     const bits = bitsFor(count, before?.bits)
     const passes = Math.min(2 ** bits, Math.ceil(Math.max(1, count) / passPins))
     const shards: ShardLink[] = []
+    let done = 0
+    onProgress?.({ done, pins: count })
     for (let pass = 0; pass < passes; pass++) {
       const from = Math.ceil((pass * 2 ** bits) / passes)
       const to = Math.ceil(((pass + 1) * 2 ** bits) / passes)
-      const groups = Array.from({ length: to - from }, (): Pin[] => [])
+      const groups = Array.from({ length: to - from }, (): Named[] => [])
       for await (const pin of pinset.list()) {
-        if (isPublished(publication, pin)) groups[shardOf(placeOf(cidBytes(pin.cid)), bits) - from]?.push(pin)
+        if (isPublished(publication, pin)) groups[shardOf(placeOf(cidBytes(pin.cid)), bits) - from]?.push({ cid: pin.cid, name: pin.name })
         await this.#rest(signal)
       }
       for (const [at, pins] of groups.entries()) {
@@ -156,6 +166,8 @@ export class ListMaker {
         const listed = await this.#listed(pins, { publication, present, waiting, signal })
         shards[from + at] = yield* this.#shard(listed, before?.bits === bits && present.length > 0 ? before.shards[from + at]?.link : null)
         groups[at] = []
+        done += pins.length
+        onProgress?.({ done, pins: Math.max(done, count) })
         await this.#rest(signal)
       }
     }
@@ -167,8 +179,8 @@ export class ListMaker {
     try {
       return decodeRoot(await this.#parts.block(root, { bytesMax: blockBytesMax, signal }))
     } catch (error) {
-      signal?.throwIfAborted()
       if (isNeeded) throw error
+      await this.#requireLoss(error, { signal })
       return null
     }
   }
@@ -181,8 +193,11 @@ export class ListMaker {
     const parts = 2 ** (before.bits - bits)
     const found: (readonly PlacedPin[])[] = []
     for (let at = Math.floor(index * parts); at < (index + 1) * parts; at++) {
-      found.push(await this.#pinsOf(before, at, { signal }).catch(() => []))
-      signal?.throwIfAborted()
+      try {
+        found.push(await this.#pinsOf(before, at, { signal }))
+      } catch (error) {
+        await this.#requireLoss(error, { signal })
+      }
     }
     return found.flat()
   }
@@ -195,7 +210,7 @@ export class ListMaker {
 
   /** The pins with their sizes. Those whose sizes are not known go to `waiting`. */
   async #listed(
-    pins: readonly Pin[],
+    pins: readonly Named[],
     {
       publication: { hasNames },
       present,
@@ -210,12 +225,11 @@ export class ListMaker {
       for (let pin = left.pop(); pin !== undefined; pin = left.pop()) {
         const { cid } = pin
         try {
-          const limitMs = this.#missed < missedMax ? sizeMs : hurriedMs
-          const size = known.get(cid) ?? (await this.#parts.sizeOf(cid, { signal: deadline(limitMs, signal) }))
+          const size = known.get(cid) ?? (await this.#sizeOf(cid, { signal }))
           this.#missed = 0
           listed.push({ cid, size, name: hasNames ? shortened(pin.name) : '', place: placeOf(cidBytes(cid)) })
-        } catch {
-          signal?.throwIfAborted()
+        } catch (error) {
+          await this.#requireLoss(error, { signal })
           this.#missed++
           if (waiting.size < waitingMax) waiting.add(cid)
         }
@@ -223,6 +237,18 @@ export class ListMaker {
     }
     await Promise.all(Array.from({ length: Math.min(sizesAtOnce, pins.length) }, work))
     return listed
+  }
+
+  /** Throws unless `error` is about the content. If Kubo were away for a while, all pins that came up meanwhile would leave the list. */
+  async #requireLoss(error: unknown, { signal }: Abortable): Promise<void> {
+    signal?.throwIfAborted()
+    if (isFault(error, 'kubo_unreachable')) throw error
+    if (isFault(error, 'timeout')) await this.#parts.requireKubo({ signal })
+  }
+
+  async #sizeOf(cid: Cid, { signal }: Abortable): Promise<number> {
+    using limit = new Limit([signal], { ms: this.#missed < missedMax ? sizeMs : hurriedMs })
+    return await this.#parts.sizeOf(cid, limit)
   }
 
   *#shard(pins: readonly PlacedPin[], before: Cid | null | undefined): Generator<Block, ShardLink, undefined> {

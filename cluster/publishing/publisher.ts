@@ -32,7 +32,8 @@ import type { Pinset } from '../state/pinset.ts'
 import type { AgreedPublication, PublicationChange } from '../state/publications.ts'
 import type { Catalogue } from './catalogue.ts'
 import { type Followers, isProven, isSilent } from './followers.ts'
-import { isPublished, type ListMaker, type MadeList } from './list-maker.ts'
+import { isPublished, type ListMaker, type MadeList, type MakeOptions } from './list-maker.ts'
+import type { Making, Makings } from './making.ts'
 
 export interface PublisherParts {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
@@ -42,6 +43,7 @@ export interface PublisherParts {
   readonly catalogue: Catalogue
   readonly followers: Followers
   readonly maker: ListMaker
+  readonly making: Pick<Making, 'ofLeader'>
   readonly keeper: Pick<ListKeeper, 'expect' | 'settle'>
   /** URLs of the gateway ports of the members, those first that others reach. */
   readonly gateways: (options: Abortable) => Promise<readonly string[]>
@@ -94,6 +96,7 @@ interface Work {
   wholeMs: number
   putAtMs: number
   error: string
+  progress: NonNullable<Publication['progress']> | null
 }
 
 export class Publisher {
@@ -104,6 +107,11 @@ export class Publisher {
   constructor(parts: PublisherParts, settings: PublisherSettings) {
     this.#parts = parts
     this.#settings = settings
+  }
+
+  /** Empty unless this peer leads. */
+  get makings(): Makings {
+    return new Map([...this.#works].map(([name, { error, progress }]) => [name, { error, progress }]))
   }
 
   /** Follows the changes of the pinset until the result is disposed of. */
@@ -158,14 +166,16 @@ export class Publisher {
     if (before === undefined) tell('pinset published', `the pinset ${name} was published`, { author })
     const agreed = pinset.publications.get(name)
     if (agreed === undefined) throw refused(`somebody has just ended ${name}`)
-    return this.#shown(agreed, { signal })
+    return this.#shown(agreed, { makings: new Map(), signal })
   }
 
   /** @throws ClusterError `no_leader`, `not_ready` */
   async publications({ signal }: Abortable = {}): Promise<readonly Publication[]> {
     this.#parts.requireState()
     const publications = [...this.#parts.pinset.publications.values()].sort((one, other) => (one.name < other.name ? -1 : 1))
-    return Promise.all(publications.map(publication => this.#shown(publication, { signal })))
+    if (publications.length === 0) return []
+    const makings = await this.#parts.making.ofLeader({ signal })
+    return Promise.all(publications.map(publication => this.#shown(publication, { makings, signal })))
   }
 
   /** @throws ClusterError `refused` if there is none with this name; `no_leader`, `not_ready` */
@@ -239,6 +249,7 @@ export class Publisher {
       // A block of the present list may be lost. All pins are at hand.
       work.changed = null
     }
+    work.progress = null
     const tookMs = clock.monotonicMs() - nowMs
     const restMs = Math.min(tookMs * (1 / share - 1), restMsMax)
     work.nextMs = clock.monotonicMs() + Math.max(this.#settings.renewMs, restMs)
@@ -252,7 +263,7 @@ export class Publisher {
     const changed = work.changed && new Set([...work.changed, ...waiting.splice(0, waitingAtOnce)])
     work.changed = new Set()
     if (changed === null) work.wholeMs = startedMs + wholeMs
-    const made = await this.#made(publication, { changed, signal })
+    const made = await this.#made(publication, { changed, onProgress: progress => (work.progress = progress), signal })
     // Those that were not tried now come first next time.
     work.waiting = changed === null ? made.waiting : new Set([...waiting, ...made.waiting])
     work.retryMs = startedMs + waitingMs
@@ -274,7 +285,7 @@ export class Publisher {
   }
 
   /** Makes the list, and has Kubo pin it. */
-  async #made(publication: AgreedPublication, options: { changed: ReadonlySet<Cid> | null } & Abortable): Promise<MadeList> {
+  async #made(publication: AgreedPublication, options: MakeOptions): Promise<MadeList> {
     const { maker, keeper, blocks } = this.#parts
     const making = maker.make(publication, options)
     let made: MadeList | undefined
@@ -315,7 +326,17 @@ export class Publisher {
     const known = this.#works.get(name)
     const publication = { prefix, metadata, hasNames, addresses, seed }
     if (known !== undefined && JSON.stringify(known.publication) === JSON.stringify(publication)) return known
-    const work = { changed: null, waiting: new Set<Cid>(), publication, nextMs: 0, retryMs: 0, wholeMs: 0, putAtMs: 0, error: '' }
+    const work = {
+      changed: null,
+      waiting: new Set<Cid>(),
+      publication,
+      nextMs: 0,
+      retryMs: 0,
+      wholeMs: 0,
+      putAtMs: 0,
+      error: '',
+      progress: null
+    }
     this.#works.set(name, work)
     return work
   }
@@ -325,9 +346,10 @@ export class Publisher {
     return decodeResult(result).status === 'done'
   }
 
-  async #shown(publication: AgreedPublication, { signal }: Abortable): Promise<Publication> {
+  async #shown(publication: AgreedPublication, { makings, signal }: { readonly makings: Makings } & Abortable): Promise<Publication> {
     const { name, prefix, metadata, hasNames, addresses, createdAt, createdBy, list } = publication
     const published = this.#parts.catalogue.of(publication)
+    const { error = '', progress } = makings.get(name) ?? {}
     return {
       ...{ name, prefix, metadata, hasNames, createdAt, createdBy },
       link: linkText({ ipns: published.key.ipnsName, addresses }),
@@ -335,7 +357,8 @@ export class Publisher {
       pins: list?.pins ?? 0,
       bytes: list?.bytes ?? 0,
       waiting: list?.waiting ?? 0,
-      error: this.#works.get(name)?.error ?? '',
+      error,
+      ...(progress && { progress }),
       copies: await this.#copies(published, { signal })
     }
   }

@@ -22,6 +22,7 @@ export function publicationToJson(publication: Publication): Described<typeof pu
     bytes: publication.bytes,
     waiting: publication.waiting,
     error: publication.error,
+    ...(publication.progress && { progress: publication.progress }),
     copies: {
       followers: copies.followers,
       proven: copies.proven,
@@ -41,6 +42,7 @@ export function publicationToJson(publication: Publication): Described<typeof pu
 export function publicationFromJson(json: unknown): Publication {
   const from = objectOf(json, 'published pinset')
   const copies = objectOf(from.copies ?? {}, 'copies')
+  const progress = from.progress === undefined ? undefined : objectOf(from.progress, 'progress')
   return {
     name: textField(from, 'name'),
     link: textField(from, 'link'),
@@ -54,6 +56,7 @@ export function publicationFromJson(json: unknown): Publication {
     bytes: numberField(from, 'bytes'),
     waiting: numberField(from, 'waiting'),
     error: textField(from, 'error'),
+    ...(progress && { progress: { done: numberField(progress, 'done'), pins: numberField(progress, 'pins') } }),
     copies: {
       followers: numberField(copies, 'followers'),
       proven: numberField(copies, 'proven'),

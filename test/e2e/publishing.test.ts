@@ -36,8 +36,15 @@ test('a published list follows the pins, also after the peer that made it is los
   const leader = await until('a leader', async () => (await client.overview()).leader ?? undefined)
   const ids = await Promise.all([0, 1, 2].map(number => world.idOf(number)))
   const gone = ids.indexOf(leader)
-  await world.kill(gone)
   const other = (gone + 1) % 3
+  await world.kubo(gone).stop()
+  await world.peer(other).client.unpin(cids[1]!)
+  await until(
+    'a peer that does not lead says why the list stays as it is',
+    async () => (await world.peer(other).client.publications())[0]?.error.includes('Kubo does not answer'),
+    45_000
+  )
+  await world.kill(gone)
   await until('another peer takes a change', () =>
     world
       .peer(other)
@@ -47,7 +54,7 @@ test('a published list follows the pins, also after the peer that made it is los
         () => false
       )
   )
-  const next = await listed(19, other)
+  const next = await listed(18, other)
   assert.equal(next.link, made.link)
   const after = await until('the next name is in the network', async () => {
     const found = await record(other)

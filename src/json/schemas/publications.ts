@@ -37,7 +37,11 @@ export const publicationJson = made(() =>
       pins: whole().meta({ description: 'pins in the present list' }),
       bytes: z.number(),
       waiting: whole().meta({ description: 'pins that are left out until their sizes are known' }),
-      error: z.string().meta({ description: 'why the list cannot be renewed now, if the answering peer leads; empty: it can' }),
+      error: z.string().meta({ description: 'why the list cannot be renewed now; empty: it can' }),
+      progress: z
+        .object({ done: whole(), pins: whole() })
+        .optional()
+        .meta({ description: 'how many of all pins are done, while a list is made from all of them' }),
       copies: copies()
     })
     .meta({ id: 'Publication', description: 'A published pinset.' })

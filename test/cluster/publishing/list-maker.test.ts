@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { PinList } from '../../../cluster/published/pin-list.ts'
 import { ListMaker } from '../../../cluster/publishing/list-maker.ts'
 import type { AgreedPublication } from '../../../cluster/state/publications.ts'
+import { ClusterError } from '../../../src/errors.ts'
 import { Turns } from '../../../src/runtime/turns.ts'
 import type { Cid } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
@@ -13,18 +14,30 @@ class Lists {
   readonly blocks = new Map<Cid, Uint8Array>()
   /** Pins whose content no Kubo has any more. */
   readonly lost = new Set<Cid>()
+  readonly progress: { readonly done: number; readonly pins: number }[] = []
+  /** Kubo fails so, for as many calls. */
+  outage = { code: 'timeout' as 'timeout' | 'kubo_unreachable', calls: 0 }
   #list: { readonly root: Cid } | null = null
 
   /** Makes the list of the first `count` pins, and reads it as a follower does. */
   async make(count: number): Promise<PinList> {
-    const block = async (cid: Cid) => this.blocks.get(cid) ?? assert.fail(`block ${cid} is missing`)
+    const requireKubo = async () => {
+      if (this.outage.calls-- > 0) throw new ClusterError({ code: this.outage.code }, 'Kubo does not answer')
+    }
+    const block = (cid: Cid) => requireKubo().then(() => this.blocks.get(cid) ?? assert.fail(`block ${cid} is missing`))
     const list = async function* () {
       for (let number = 0; number < count; number++) yield { ...examplePin, cid: testCid(number) }
     }
-    const sizeOf = async (cid: Cid) => (this.lost.has(cid) ? assert.fail('nobody has it') : 100)
-    const maker = new ListMaker({ pinset: { list, get: async () => undefined }, block, sizeOf, clock: { sleep: async () => {} } })
+    const sizeOf = (cid: Cid) => requireKubo().then(() => (this.lost.has(cid) ? assert.fail('nobody has it') : 100))
+    const maker = new ListMaker({
+      pinset: { list, get: async () => undefined },
+      block,
+      sizeOf,
+      requireKubo,
+      clock: { sleep: async () => {} }
+    })
     const publication = { name: 'books', prefix: '', metadata: {}, addresses: [], list: this.#list } as unknown as AgreedPublication
-    const made = await Array.fromAsync(maker.make(publication, { changed: null }))
+    const made = await Array.fromAsync(maker.make(publication, { changed: null, onProgress: progress => this.progress.push(progress) }))
     for (const [cid, bytes] of made) this.blocks.set(cid, bytes)
     const [root] = made.at(-1) ?? assert.fail('no block was made')
     this.#list = { root }
@@ -48,4 +61,22 @@ test('a lost block of a list is made again, also if no pin has changed', async (
     lists.blocks.delete(cid)
     assert.equal((await lists.make(600)).root, root)
   }
+})
+
+for (const code of ['kubo_unreachable', 'timeout'] as const)
+  test(`no list is made without the pins that came up while Kubo did not answer (${code})`, async () => {
+    const lists = new Lists()
+    await lists.make(600)
+    lists.outage = { code, calls: 100 }
+    await assert.rejects(lists.make(600), /Kubo does not answer/)
+    lists.outage.calls = 0
+    assert.equal((await lists.make(600)).count, 600)
+  })
+
+test('the making of a list tells how far it is', async () => {
+  const lists = new Lists()
+  await lists.make(6_000)
+  const done = lists.progress.map(({ done }) => done)
+  assert.ok(lists.progress.every(({ pins }) => pins === 6_000))
+  assert.deepEqual([done[0], done.some(count => count > 0 && count < 6_000), done.at(-1)], [0, true, 6_000])
 })
