@@ -17,6 +17,7 @@ import type { EtcdConnection } from './connection.ts'
 import { EtcdError } from './etcd-error.ts'
 import type { Keys } from './keys.ts'
 import { rangeRequest, readRange, readWatch, type WatchEvent, watchRequest } from './messages.ts'
+import { type KeyRange, nextRange } from './page-ranges.ts'
 import { putBack } from './putting-back.ts'
 import { after, decodeCluster, readSeen, type Seen, seenWrites, unseen } from './seen.ts'
 
@@ -186,12 +187,11 @@ export class Copy {
       await this.#clearing
       await state.spare.clear()
       const builder = machine.within(state.spare)
-      let { key } = keys.watched
       let limit = pageRows.first
       let revision: number | undefined
       let seen: Seen = unseen
-      for (let hasMore = true; hasMore; ) {
-        const request = rangeRequest({ key, end: keys.watched.end, limit, ...(revision !== undefined && { revision }) })
+      for (let asked: KeyRange | undefined = keys.watched; asked !== undefined; ) {
+        const request = rangeRequest({ ...asked, limit, ...(revision !== undefined && { revision }) })
         const message = await etcd.call(rangeMethod, request, { timeoutMs: pageMs, signal })
         const answer = readRange(message)
         revision ??= answer.revision
@@ -202,11 +202,9 @@ export class Copy {
         step.committed()
         seen = next
         this.#receivedBytes += message.length
-        const last = answer.rows.at(-1)
-        if (last !== undefined) key = Buffer.concat([last.key, new Uint8Array(1)])
-        hasMore = answer.hasMore && last !== undefined
         if (message.length < pageBytes / 2) limit = Math.min(2 * limit, pageRows.most)
         else if (message.length > pageBytes) limit = Math.max(1, limit >> 1)
+        asked = nextRange(keys.watched, { asked, page: answer, limit })
       }
       if (seen.clusterId === null || seen.clusterId !== this.#seen.clusterId) this.#requireCluster(undefined, null)
       if (this.#isRestored) {
