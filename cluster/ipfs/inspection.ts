@@ -112,13 +112,15 @@ export class Inspection {
     if (missing === undefined) return
     if (missing === null && !row.isDamaged) return
     const damage = missing ?? row.error
-    let isDamaged = false
-    await holdings.update([cid], (_, now) => {
-      // The pin may have been removed during the check.
-      if (!now?.isPinned || isOwned(cid)) return undefined
-      isDamaged = true
-      return { ...now, isDamaged, error: damage }
-    })
+    let isDamaged: boolean | undefined
+    // A row that a sweep writes at this moment is not passed to the function.
+    while (isDamaged === undefined) {
+      await holdings.update([cid], (_, now) => {
+        // The pin may have been removed during the check.
+        isDamaged = now?.isPinned === true && !isOwned(cid)
+        return now && isDamaged ? { ...now, isDamaged, error: damage } : undefined
+      })
+    }
     if (!isDamaged) return
     log.warn({ cid, damage }, 'pin is damaged')
     this.#parts.tell?.('pins damaged', `${cid} is damaged, and is being repaired: ${damage}`)
@@ -184,7 +186,8 @@ export class Inspection {
       while (!isReady()) await clock.sleep(readyMs, { signal: stop })
       const beganMs = clock.monotonicMs()
       try {
-        await this.look(cid, { signal: stop })
+        // Not shared: whoever asks for a check now must not get the answer to an earlier question.
+        await this.#look(cid, { signal: stop })
         return clock.monotonicMs() - beganMs
       } catch (error) {
         stop.throwIfAborted()
