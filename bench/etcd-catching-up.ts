@@ -69,5 +69,5 @@ async function catchUp(title: string): Promise<Daemon> {
 
 await (await catchUp('a newcomer')).process.kill()
 for (let number = 0; number < 3; number++) await first.client.unpin(testCid(`many ${number}`))
-await servers.ctl('compact', String((await etcdStatus()).header.revision))
+await servers.ctl('compact', '--physical', '--command-timeout=5m', String((await etcdStatus()).header.revision))
 await catchUp('a peer that has missed a compaction')
