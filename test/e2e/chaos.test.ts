@@ -24,7 +24,7 @@ async function chaos(words: readonly string[]): Promise<{ code: number; summary:
     ({ stdout }) => ({ code: 0, stdout }),
     (error: { code: number; stdout: string; stderr: string }) => {
       // 1 is a failed round; anything else is a harness that failed.
-      assert.equal(error.code, 1, error.stderr)
+      assert.ok(error.code === 1 && error.stdout !== '', error.stderr)
       return { code: 1, stdout: error.stdout }
     }
   )

@@ -104,7 +104,8 @@ test('200 pins get their copies, whoever leads, while each peer is killed once',
   })
   for (const client of clients) {
     const known = new Set<string>()
-    for await (const { cid } of client.allocations()) known.add(cid)
+    // The peer that was started last may still be catching up.
+    for await (const { cid } of client.allocations({ consistency: 'linearizable' })) known.add(cid)
     assert.deepEqual(
       [...acknowledged.keys()].filter(cid => !known.has(cid)),
       []

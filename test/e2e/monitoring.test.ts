@@ -94,10 +94,11 @@ test('alerts begin and end with what happens to peers, Kubos and disks', {
   await fire('NoLeader peer-1, peer-2')
   await Promise.all([world.start(1), world.start(2)])
   await remain('DiskNearlyFull peer-0')
+  // Nobody is told of a problem that ends within half a minute, and a fast machine is here sooner.
+  await until('the webhook hears of the disk', () => JSON.stringify(messages).includes('disk-nearly-full'), patienceMs)
   await rm(join(disk, 'filler'))
   await remain()
 
-  await until('the webhook hears of the disk', () => messages.length > 0, patienceMs)
   const heard = messages.flatMap(({ problems }) => problems.map(({ code, status }) => `${code} ${status}`))
   assert.deepEqual(
     heard.filter(line => line.startsWith('disk')),
