@@ -18,7 +18,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'does-not-compare-what-a-change-was-planned-on',
     file: 'consensus/etcd/changes',
-    line: 'when: [slot.isFree, ...plans.flatMap(({ guards }) => comparisonsOf(guards, keys))]',
-    wrong: 'when: [slot.isFree]'
+    line: ', ...plans.flatMap(({ guards }) => comparisonsOf(guards, keys))]',
+    wrong: ']'
   }
 ]
