@@ -135,7 +135,7 @@ export class FollowedList {
   #heardAt: number | null = null
   #contact = ''
   #trouble = ''
-  /** About the last pin that was too large. */
+  /** The problem that people see for the last pin that was too large. Empty if there was none. */
   #large = ''
   #gone = 0
   #roomBytes: number | undefined

@@ -239,7 +239,7 @@ export class ListMaker {
     return listed
   }
 
-  /** Throws unless `error` is about the content. If Kubo were away for a while, all pins that came up meanwhile would leave the list. */
+  /** Throws if `error` means that Kubo is away, not that content is lost. Otherwise all pins that are read meanwhile would leave the list. */
   async #requireLoss(error: unknown, { signal }: Abortable): Promise<void> {
     signal?.throwIfAborted()
     if (isFault(error, 'kubo_unreachable')) throw error

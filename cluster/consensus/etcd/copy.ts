@@ -228,7 +228,7 @@ export class Copy {
     this.#clearSpare()
   }
 
-  /** For a million pins this takes a minute, in which the copy has to follow etcd. A store that fails tells its owner. */
+  /** Runs in the background, because deleting many pins takes long and the copy has to follow etcd meanwhile. A store that fails tells its owner. */
   #clearSpare(): void {
     this.#clearing = this.#parts.state.spare.clear().catch(() => {})
   }

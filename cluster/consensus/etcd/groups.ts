@@ -46,7 +46,7 @@ export class Group {
     return true
   }
 
-  /** Whether there is no room for another plan like the last one. A plan that is left out has to be made again, and those of an import are dear. */
+  /** Whether there is no room for another plan like the last one. A plan that is left out has to be made again, which is slow for an import. */
   get isFull(): boolean {
     return this.#isFull
   }
