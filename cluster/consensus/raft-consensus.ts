@@ -117,7 +117,9 @@ export class RaftConsensus implements Consensus {
   }
 
   async caughtUp({ withinMs, signal }: { readonly withinMs: number } & Abortable): Promise<void> {
-    await Promise.race([this.#driver.catchUp.done, this.#parts.clock.sleep(withinMs, { signal })])
+    // The log of a newcomer is empty, so it has applied all of that at once.
+    const both = Promise.all([this.#driver.catchUp.done, this.#own.ready])
+    await Promise.race([both, this.#parts.clock.sleep(withinMs, { signal })])
   }
 
   objectionToRemoval(id: PeerId): Objection | null {

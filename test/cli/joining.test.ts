@@ -38,6 +38,17 @@ test('an invitation of one line is enough to join, and its secret is shown nowhe
   assert.equal((await client.overview()).peers.length, 3, 'a member comes back without being invited again')
 })
 
+test('a newcomer answers as soon as its log says that it is ready', async () => {
+  await using world = await TestHosts.open('a', 'b')
+  const [a, b] = world.hosts as [TestHost, TestHost]
+  await a.run('flotilla init')
+  await a.start()
+  await b.run('flotilla init --join -', { stdin: (await a.run('flotilla peers add')).out })
+  await using client = b.client()
+  await b.start()
+  assert.deepEqual(await Array.fromAsync(client.allocations()), [])
+})
+
 test('what is no invitation is refused before anything is written, and an invitation on the command line too', async () => {
   await using world = await TestHosts.open('a')
   const [a] = world.hosts as [TestHost]

@@ -34,6 +34,7 @@ export class OwnMembership {
   /** Name and addresses of this peer, for the others. */
   readonly #self: Newcomer
   #isReady = false
+  readonly #ready = Promise.withResolvers<void>()
   #isSettling = false
 
   constructor(parts: OwnMembershipParts, self: Newcomer) {
@@ -43,11 +44,17 @@ export class OwnMembership {
 
   async load(): Promise<void> {
     this.#isReady = await this.#parts.storage.isReady()
+    if (this.#isReady) this.#ready.resolve()
   }
 
   /** Whether this peer has caught up with its cluster at least once. False for a newcomer until then. */
   get isReady(): boolean {
     return this.#isReady
+  }
+
+  /** Resolves once {@link isReady} is true. */
+  get ready(): Promise<void> {
+    return this.#ready.promise
   }
 
   /** Gets the vote, and makes name and addresses known, in the background. Also for a peer that was removed and is added again. */
@@ -104,6 +111,7 @@ export class OwnMembership {
     await this.#parts.readBarrier({ signal: stop })
     await this.#parts.store.write([this.#parts.storage.readyWrite()], { sync: true })
     this.#isReady = true
+    this.#ready.resolve()
     this.#parts.onReady()
   }
 }
