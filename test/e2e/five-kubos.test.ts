@@ -102,7 +102,8 @@ describe('five Kubos', { timeout: 900_000 }, () => {
     )
     assert.match(copy.error, /^no block has come for \d+ s/)
     const isFetched = async () => (await world.kubo(holder).running()).includes('pin/add')
-    assert.ok(await isFetched())
+    // The reason is told after ten seconds, and just then the peer ends its call to Kubo and makes a new one.
+    await until('Kubo fetches it', isFetched)
     const { peers } = await client.cancel(cid)
     assert.ok([...peers.values()].filter(({ status }) => status === 'pin_error').every(({ error }) => /^it was cancelled/.test(error)))
     await until('Kubo has ended it', async () => !(await isFetched()), 1_000)

@@ -25,7 +25,10 @@ describe('status', () => {
     }
     for (const daemon of started) await daemon.process.logs('ready')
     asked = started[0] as Daemon
-    await until('two members', async () => (await asked.client.overview()).votersReached === 2)
+    await until('two members, which have told of their Kubos', async () => {
+      const { votersReached, peers } = await asked.client.overview()
+      return votersReached === 2 && peers.every(({ freeBytes }) => freeBytes !== null)
+    })
   })
   after(() => stack.disposeAsync())
 

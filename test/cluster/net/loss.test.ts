@@ -180,7 +180,8 @@ test('among thirty members each is asked less often, and a frozen one is still n
   b.child.kill('SIGSTOP')
   const since = beats
   await until('it is noticed', () => !a.isConnected(b.id))
-  assert.ok(beats - since > 4 && beats - since < 15, `after ${beats - since} beats`)
+  // It has a turn at every third beat. It is given up at the third turn at the earliest, and at the seventh if an answer was on its way.
+  assert.ok(beats - since > 6 && beats - since <= 21, `after ${beats - since} beats`)
 })
 
 test('a pause of this process is not taken for silence of its peers', async () => {
