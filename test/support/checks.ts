@@ -44,6 +44,7 @@ export async function runChecks(checks: readonly Check[], options: ChecksOptions
     failed = failed.filter(({ name }) => !second.some(result => result.name === name && result.hasPassed))
   }
   printSlowest(results)
+  printFailures(results)
   const unstarted = checks.filter(({ name }) => !results.some(result => result.name === name))
   if (unstarted.length > 0) console.log(`\nNot started, as time was up: ${unstarted.map(({ name }) => name).join(', ')}`)
   if (failed.length > 0) console.log(`\nFAILED: ${failed.map(({ name }) => name).join(', ')}`)
@@ -142,4 +143,14 @@ function print({ name, seconds, hasPassed, output }: Result): void {
 function printSlowest(results: readonly Result[]): void {
   const slowest = results.toSorted((one, other) => other.seconds - one.seconds).slice(0, 10)
   console.log(`\nThe slowest:\n${slowest.map(({ name, seconds }) => `${timeOf(seconds)}  ${name}`).join('\n')}`)
+}
+
+/** Repeats why each failed, because often only the end of a long output is kept. */
+function printFailures(results: readonly Result[]): void {
+  for (const { name, output } of results.filter(({ hasPassed }) => !hasPassed)) {
+    const lines = output.split('\n').filter(line => line.trim() !== '')
+    const summary = lines.findIndex(line => line.startsWith('✖ failing tests:'))
+    const shown = summary === -1 ? lines.slice(-4) : lines.slice(summary + 1, summary + 5)
+    console.log(`\nWhy ${name} failed:\n${shown.map(line => `  ${line.slice(0, 300)}`).join('\n')}`)
+  }
 }
