@@ -8,6 +8,7 @@ import { promisify } from 'node:util'
 import { testCid } from '../test/support/cids.ts'
 import { LocalCluster, type LocalPeer } from '../test/support/local-cluster.ts'
 import { installPackage } from '../test/support/package.ts'
+import { freeBase } from '../test/support/ports.ts'
 import { endsWithUs } from '../test/support/wards.ts'
 import { writeExport } from './export.ts'
 import { memoryMiB, settled } from './processes.ts'
@@ -139,24 +140,23 @@ export class ScaleCluster implements AsyncDisposable {
 
   /** A fourth peer, until it serves so many pins; `during` what is measured beside. It is taken out again. */
   async join(least: number, clients: number): Promise<Served & { readonly written: Written; readonly memory: number }> {
-    const { basePort, peers } = this.#cluster
     const to = await this.leader()
     const dir = join(this.#folder, `newcomer-${this.#newcomers++}`)
-    const at = (peer: number, offset: number) => `/ip4/127.0.0.1/tcp/${basePort + 10 * peer + offset}`
-    const four = peers.length + 1
+    const port = await freeBase(1)
+    const at = (offset: number) => `/ip4/127.0.0.1/tcp/${port + offset}`
     const variables = {
       CLUSTER_SECRET: JSON.parse(await readFile(join(to.dir, 'service.json'), 'utf8')).cluster.secret,
       CLUSTER_PEERNAME: 'newcomer',
-      CLUSTER_LISTENMULTIADDRESS: at(four, 2),
-      CLUSTER_RESTAPI_HTTPLISTENMULTIADDRESS: at(four, 0),
-      CLUSTER_IPFSPROXY_LISTENMULTIADDRESS: at(four, 1),
-      CLUSTER_PINSVCAPI_HTTPLISTENMULTIADDRESS: at(four, 3)
+      CLUSTER_LISTENMULTIADDRESS: at(2),
+      CLUSTER_RESTAPI_HTTPLISTENMULTIADDRESS: at(0),
+      CLUSTER_IPFSPROXY_LISTENMULTIADDRESS: at(1),
+      CLUSTER_PINSVCAPI_HTTPLISTENMULTIADDRESS: at(3)
     }
     await run(this.#program, ['init'], { env: { ...process.env, ...variables, FLOTILLA_PATH: dir } })
     let daemon: ChildProcess | undefined
     const { written, value } = await this.write(to, clients, () => {
-      daemon = this.begin({ dir }, { words: ['--bootstrap', at(0, 2)], variables })
-      return this.serves(at(four, 1), least)
+      daemon = this.begin({ dir }, { words: ['--bootstrap', `/ip4/127.0.0.1/tcp/${this.#cluster.basePort + 2}`], variables })
+      return this.serves(at(1), least)
     })
     const memory = memoryMiB(daemon?.pid ?? 0)
     const { id } = JSON.parse(await readFile(join(dir, 'identity.json'), 'utf8'))

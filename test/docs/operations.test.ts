@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { TestHost } from '../support/host.ts'
-import { freeBase } from '../support/local-cluster.ts'
+import { freeBase } from '../support/ports.ts'
 import { until } from '../support/until.ts'
 
 const folder = resolve(import.meta.dirname, '../../docs')

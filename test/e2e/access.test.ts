@@ -11,8 +11,9 @@ import { openDoors } from '../../proxy/doors.ts'
 import { Authentication } from '../../proxy/http/auth.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { testCid } from '../support/cids.ts'
-import { freePorts, type KuboConfig, TestKubo } from '../support/kubo.ts'
+import { type KuboConfig, TestKubo } from '../support/kubo.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
+import { freePorts } from '../support/ports.ts'
 
 type Headers = Readonly<Record<string, string>>
 const browser = { 'user-agent': 'Mozilla/5.0', 'accept-language': 'en', 'accept-encoding': 'gzip, deflate' }

@@ -8,8 +8,8 @@ import { findChromium, TestPage } from '../support/chromium.ts'
 import { testCid } from '../support/cids.ts'
 import { TestDaemon } from '../support/daemon.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
-import { freePorts } from '../support/kubo.ts'
 import { examplePin } from '../support/pins.ts'
+import { freePorts } from '../support/ports.ts'
 import { until } from '../support/until.ts'
 
 const chromium = findChromium()

@@ -9,7 +9,8 @@ import { after, before, describe, test } from 'node:test'
 import { inline } from '../support/cids.ts'
 import { bin } from '../support/command.ts'
 import { DaemonProcess, ownDaemon } from '../support/daemon-process.ts'
-import { freeBase, LocalCluster } from '../support/local-cluster.ts'
+import { LocalCluster } from '../support/local-cluster.ts'
+import { freeBase } from '../support/ports.ts'
 import { until } from '../support/until.ts'
 
 /** A disk of its own for the test needs the right to mount one. */

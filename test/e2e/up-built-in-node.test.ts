@@ -7,7 +7,8 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { kuboIsUp } from '../../cli/up/local-kubo.ts'
-import { freePorts, TestKubo } from '../support/kubo.ts'
+import { TestKubo } from '../support/kubo.ts'
+import { freePorts } from '../support/ports.ts'
 import { endsWithUs } from '../support/wards.ts'
 
 const program = resolve(import.meta.dirname, '../../cli/up/built-in-node/main.ts')

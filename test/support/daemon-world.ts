@@ -41,13 +41,20 @@ export class DaemonWorld implements AsyncDisposable {
     )
     const kubos = [...names, ...spare].flatMap(name => byName.get(name) ?? [])
     const world = new DaemonWorld(await Daemons.open({ peers: kubos.length }), { kubos, variables })
-    for (const number of names.keys()) await world.start(number)
-    const { client } = world.peer(0)
-    await until('every peer says how much room it has', async () => (await client.overview()).peers.every(peer => peer.freeBytes !== null))
-    await world.reaches(0, names.length)
-    for (let number = 0; number < pins; number++) await client.pin(inline(`placement ${number}`))
-    await until('all copies are there', () => [...byName.values()].reduce((sum, kubo) => sum + kubo.pins.size, 0) === 2 * pins)
-    return world
+    try {
+      for (const number of names.keys()) await world.start(number)
+      const { client } = world.peer(0)
+      await until('every peer says how much room it has', async () =>
+        (await client.overview()).peers.every(peer => peer.freeBytes !== null)
+      )
+      await world.reaches(0, names.length)
+      for (let number = 0; number < pins; number++) await client.pin(inline(`placement ${number}`))
+      await until('all copies are there', () => [...byName.values()].reduce((sum, kubo) => sum + kubo.pins.size, 0) === 2 * pins)
+      return world
+    } catch (error) {
+      await world[Symbol.asyncDispose]()
+      throw error
+    }
   }
 
   peer(number: number): Daemon {

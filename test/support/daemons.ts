@@ -7,7 +7,7 @@ import { initFolder } from '../../cli/folder/peer-folder.ts'
 import { FlotillaClient } from '../../src/client.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import { type Command, DaemonProcess, ownDaemon } from './daemon-process.ts'
-import { freeBase } from './local-cluster.ts'
+import { freeBase } from './ports.ts'
 
 export interface Daemon {
   readonly process: DaemonProcess

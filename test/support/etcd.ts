@@ -2,11 +2,11 @@
 import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { EtcdSettings } from '../../cluster/consensus/etcd/settings.ts'
+import { freeBase } from './ports.ts'
 import { until } from './until.ts'
 import { endsWithUs } from './wards.ts'
 
@@ -54,10 +54,10 @@ export class EtcdServers implements AsyncDisposable {
     scheme?: 'http' | 'https'
   } = {}): Promise<EtcdServers> {
     const folder = await mkdtemp(join(tmpdir(), 'flotilla-etcd-'))
-    const ports = await freePorts(2 * members)
+    const base = await freeBase(members)
     const all = Array.from({ length: members }, (_, at): Member => {
-      const [client = 0, peer = 0] = ports.slice(2 * at)
-      return { name: `e${at}`, client, peer, process: undefined }
+      const client = base + 10 * at
+      return { name: `e${at}`, client, peer: client + 1, process: undefined }
     })
     const servers = new EtcdServers(folder, all, { words, scheme })
     await Promise.all(all.map((_, at) => servers.begin(at)))
@@ -163,19 +163,6 @@ export class EtcdServers implements AsyncDisposable {
     if (member === undefined) throw new Error(`there is no member ${at}`)
     return member
   }
-}
-
-async function freePorts(count: number): Promise<readonly number[]> {
-  const servers = await Promise.all(
-    Array.from({ length: count }, async () => {
-      const server = createServer().listen(0, '127.0.0.1')
-      await once(server, 'listening')
-      return server
-    })
-  )
-  const ports = servers.map(server => (server.address() as { port: number }).port)
-  await Promise.all(servers.map(server => new Promise(resolve => server.close(resolve))))
-  return ports
 }
 
 async function isListening(port: number): Promise<boolean> {

@@ -11,7 +11,7 @@ import { promisify } from 'node:util'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 import { DaemonProcess, ownDaemon } from './daemon-process.ts'
 import { type KuboConfig, TestKubo } from './kubo.ts'
-import { freeBase } from './local-cluster.ts'
+import { freeBase } from './ports.ts'
 import { until } from './until.ts'
 
 const run = promisify(execFile)

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { TestHost } from './host.ts'
-import { freeBase } from './local-cluster.ts'
+import { freeBase } from './ports.ts'
 
 export class TestHosts implements AsyncDisposable {
   readonly desk: string

@@ -1,12 +1,12 @@
 /** A real, private Kubo with ports of its own. A second one can have the same content and identity. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { ensureKubo } from '../../cli/up/kubo-binary.ts'
 import { kuboIsUp, prepareKubo } from '../../cli/up/local-kubo.ts'
+import { freePorts } from './ports.ts'
 import { until } from './until.ts'
 import { endsWithUs } from './wards.ts'
 
@@ -165,26 +165,4 @@ async function kuboStarted(kubo: TestKubo): Promise<void> {
   await kubo.run()
   // The API answers before Kubo has made the first pins of a new repository.
   await until('Kubo answers pin ls', async () => (await kubo.call('pin/ls')).status === 200)
-}
-
-const givenPorts = new Set<number>()
-
-/** Three ports that were free just now. */
-export async function freePorts(): Promise<[number, number, number]> {
-  const servers = await Promise.all(
-    [0, 1, 2].map(
-      () =>
-        new Promise<ReturnType<typeof createServer>>((resolve, reject) => {
-          const server = createServer()
-          server.once('error', reject)
-          server.listen(0, '127.0.0.1', () => resolve(server))
-        })
-    )
-  )
-  const ports = servers.map(server => (server.address() as { port: number }).port)
-  await Promise.all(servers.map(server => new Promise(resolve => server.close(resolve))))
-  // Another Kubo of this process may be about to listen on one of them.
-  if (ports.some(port => givenPorts.has(port))) return freePorts()
-  for (const port of ports) givenPorts.add(port)
-  return ports as [number, number, number]
 }

@@ -2,7 +2,6 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -10,6 +9,7 @@ import { ensureKubo } from '../../cli/up/kubo-binary.ts'
 import { FlotillaClient } from '../../src/client.ts'
 import { bin } from './command.ts'
 import { type Command, DaemonProcess, ownDaemon } from './daemon-process.ts'
+import { freeBase } from './ports.ts'
 import { until } from './until.ts'
 import { endsWithUs } from './wards.ts'
 
@@ -162,26 +162,4 @@ export class LocalCluster implements AsyncDisposable {
     await Promise.all(this.#restarted.map(daemon => daemon.stop()))
     await rm(this.dir, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 })
   }
-}
-
-/** A base port whose block of ports is free. It is below 32768, because Linux may use higher ports for outgoing connections at any time. */
-export async function freeBase(peers: number): Promise<number> {
-  for (let place = process.pid; ; place++) {
-    const base = 20_000 + (place % 125) * 100
-    // Another cluster of this process may be about to listen there.
-    if (givenBases.has(base) && place < process.pid + 125) continue
-    const wanted = Array.from({ length: peers }, (_, number) => [0, 1, 2, 3, 4, 5, 6, 7].map(offset => base + 10 * number + offset)).flat()
-    givenBases.add(base)
-    if ((await Promise.all(wanted.map(isFree))).every(Boolean)) return base
-  }
-}
-
-const givenBases = new Set<number>()
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise(resolve => {
-    const server = createServer()
-    server.once('error', () => resolve(false))
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)))
-  })
 }

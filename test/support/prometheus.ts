@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { freePorts } from './kubo.ts'
+import { freePorts } from './ports.ts'
 import { until } from './until.ts'
 import { endsWithUs } from './wards.ts'
 

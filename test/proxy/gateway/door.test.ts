@@ -7,8 +7,8 @@ import { test } from 'node:test'
 import { type GatewaySettings, openGatewayDoor } from '../../../proxy/gateway/door.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import { testCid } from '../../support/cids.ts'
-import { freePorts } from '../../support/kubo.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { freePorts } from '../../support/ports.ts'
 import { until } from '../../support/until.ts'
 
 type Answer = (request: IncomingMessage, response: ServerResponse) => void

@@ -1,0 +1,49 @@
+/**
+ * Ports for programs that a test starts, kills and starts again. They come in blocks of ten. This process listens on the last port of
+ * each of its blocks until it ends, so no other test file takes a block while a program is down.
+ */
+import { createServer, type Server } from 'node:net'
+
+const blockSize = 10
+/** Linux may use ports from 32768 on for outgoing connections at any time. */
+const [firstPort, blocks] = [20_000, 1_270]
+
+/** Test files that start at the same time have neighbouring process ids. */
+let nextBlock = (process.pid * 97) % blocks
+
+/** @returns the first port of as many blocks in a row as there are peers */
+export async function freeBase(peers: number): Promise<number> {
+  for (let tries = 0; tries < blocks; tries++) {
+    if (nextBlock + peers > blocks) nextBlock = 0
+    const base = firstPort + blockSize * nextBlock
+    nextBlock += peers
+    const claims = await Promise.all(Array.from({ length: peers }, (_, number) => claim(base + blockSize * number)))
+    if (claims.every(server => server !== undefined)) return base
+    for (const server of claims) server?.close()
+  }
+  throw new Error(`there are no ${peers} free blocks of ports from ${firstPort} on`)
+}
+
+export async function freePorts(): Promise<[number, number, number]> {
+  const base = await freeBase(1)
+  return [base, base + 1, base + 2]
+}
+
+/** @returns the server that marks the block as taken, or `undefined` if one of its ports is in use */
+async function claim(base: number): Promise<Server | undefined> {
+  const mark = await listen(base + blockSize - 1)
+  if (mark === undefined) return undefined
+  const trials = await Promise.all(Array.from({ length: blockSize - 1 }, (_, offset) => listen(base + offset)))
+  await Promise.all(trials.map(server => server && new Promise(resolve => server.close(resolve))))
+  if (trials.every(server => server !== undefined)) return mark.unref()
+  mark.close()
+  return undefined
+}
+
+function listen(port: number): Promise<Server | undefined> {
+  return new Promise(resolve => {
+    const server = createServer(socket => socket.destroy())
+    server.once('error', () => resolve(undefined))
+    server.listen(port, '127.0.0.1', () => resolve(server))
+  })
+}
