@@ -156,6 +156,11 @@ export class HttpCalls implements AsyncDisposable {
     }
   }
 
+  /** The next call begins with another peer, because this one has failed in the middle of an answer. */
+  #leave(server: Server): void {
+    if (this.#servers[this.#first] === server) this.#first = (this.#first + 1) % this.#servers.length
+  }
+
   /** A body can be sent only once, so a peer that serves is found before. */
   async #findServer({ signal }: Abortable): Promise<void> {
     if (this.#servers.length === 1) return
@@ -192,6 +197,7 @@ export class HttpCalls implements AsyncDisposable {
     } catch (error) {
       // An answer that is cut off is a mistake of the peer, not of the caller.
       const fault = isFault(error, 'invalid') ? new ClusterError({ code: 'peer_unreachable', peer: null }, error.message) : error
+      if (!call.signal?.aborted || isFault(call.signal.reason, 'timeout')) this.#leave(reply.server)
       throw explained(fault, reply.server, call)
     }
     trailers ??= reply.trailers

@@ -63,6 +63,21 @@ test('a call leaves a peer that is frozen, and waits for one that is slow', asyn
   frozen.closeAllConnections()
 })
 
+test('after a peer has failed in the middle of a list, the next call begins with another one', async () => {
+  let asked = 0
+  const failing = createServer((_request, response) => {
+    asked++
+    response.write('\n', () => setTimeout(() => response.destroy(), 50))
+  })
+  await new Promise<void>(resolve => failing.listen(0, '127.0.0.1', resolve))
+  using _closing = { [Symbol.dispose]: () => void failing.close() }
+  await using second = await openTestDoor(new MemoryCluster())
+  await using client = new FlotillaClient({ address: [`http://127.0.0.1:${(failing.address() as AddressInfo).port}`, second.url] })
+  await assert.rejects(collect(client.allocations()), error => isFault(error, 'peer_unreachable'))
+  assert.deepEqual(await collect(client.allocations()), [])
+  assert.equal(asked, 1)
+})
+
 test('what may have had an effect is not repeated, and a mistake is not asked of others', async () => {
   await using broken = await breaking()
   await using second = await openTestDoor(new MemoryCluster())

@@ -1,5 +1,6 @@
 /** The lists of pins and copies of a cluster, kept up to date by its feed alone, as a program or a page would do it. */
 import type { FlotillaClient } from '../../src/client.ts'
+import { ClusterError, isFault } from '../../src/errors.ts'
 import type { Change, FeedOptions } from '../../src/feed.ts'
 import type { FeedNews } from '../../src/http/following-feed.ts'
 import type { Cid, Pin, Status } from '../../src/types.ts'
@@ -32,8 +33,8 @@ export class FeedCopy implements AsyncDisposable {
       switch (change.kind) {
         case 'reset':
           this.resets.push(`${change.lists.join(' and ')}${change.peer === null ? '' : ` of ${change.peer}`}: ${change.reason}`)
-          if (change.lists.includes('pins')) await this.#readPins()
-          if (change.lists.includes('copies')) await this.#readCopies()
+          if (change.lists.includes('pins')) await repeated(signal => this.#readPins(signal), signal)
+          if (change.lists.includes('copies')) await repeated(signal => this.#readCopies(signal), signal)
           break
         case 'pin':
           if (change.pin === null) this.pins.delete(change.cid)
@@ -53,18 +54,35 @@ export class FeedCopy implements AsyncDisposable {
     }
   }
 
-  async #readPins(): Promise<void> {
+  async #readPins(signal: AbortSignal): Promise<void> {
     this.pins.clear()
-    for await (const pin of this.#client.allocations({ consistency: 'linearizable' })) this.pins.set(pin.cid, pin)
+    for await (const pin of this.#client.allocations({ consistency: 'linearizable', signal })) this.pins.set(pin.cid, pin)
   }
 
-  async #readCopies(): Promise<void> {
-    for await (const { cid, peers } of this.#client.statuses())
+  async #readCopies(signal: AbortSignal): Promise<void> {
+    for await (const { cid, peers } of this.#client.statuses({ signal }))
       for (const [peer, { status }] of peers) this.copies.set(`${cid} ${peer}`, status)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort(new Error('the test ends'))
     await this.#reading
+  }
+}
+
+/** The lists of tests are short. The client itself waits a minute for a peer that freezes in the middle of one. */
+const listMs = 20_000
+
+/** Reads a list once more if its peer fails meanwhile. */
+async function repeated(read: (signal: AbortSignal) => Promise<void>, stop: AbortSignal): Promise<void> {
+  const late = new AbortController()
+  const timer = setTimeout(() => late.abort(new ClusterError({ code: 'timeout' }, 'the list takes too long')), listMs)
+  try {
+    await read(AbortSignal.any([stop, late.signal]))
+  } catch (error) {
+    if (!isFault(error, 'timeout') && !isFault(error, 'peer_unreachable')) throw error
+    await read(stop)
+  } finally {
+    clearTimeout(timer)
   }
 }
