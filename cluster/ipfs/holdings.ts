@@ -55,6 +55,8 @@ export function isName(name: string, present: string): boolean {
   return name === present || name.split('\0').includes(present)
 }
 
+type RowChange = (cid: Cid, now: Holding | undefined) => Holding | null | undefined
+
 const prefix = 'k/'
 const generationKey = key('p/generation')
 const errorBytesMax = 300
@@ -154,8 +156,10 @@ export class Holdings {
   /**
    * Changes rows. `change` gets the present row, and returns the new one, or `undefined` to keep it. If another writer changes a row while
    * it is read, that row is kept, because it is newer.
+   *
+   * @returns the CIDs of the rows that were kept for this reason
    */
-  async update(cids: readonly Cid[], change: (cid: Cid, now: Holding | undefined) => Holding | null | undefined): Promise<void> {
+  async update(cids: readonly Cid[], change: RowChange): Promise<readonly Cid[]> {
     const written = new Set<Cid>()
     this.#watches.add(written)
     let rows: readonly (Holding | undefined)[]
@@ -171,6 +175,12 @@ export class Holdings {
         return after === undefined ? [] : [{ cid, before, after }]
       })
     )
+    return written.size === 0 ? [] : cids.filter(cid => written.has(cid))
+  }
+
+  /** Like {@link update}, but reads a row again if another writer has changed it meanwhile. For what no sweep would find out later. */
+  async updateAll(cids: readonly Cid[], change: RowChange): Promise<void> {
+    for (let left = cids; left.length > 0; ) left = await this.update(left, change)
   }
 
   /**

@@ -112,15 +112,12 @@ export class Inspection {
     if (missing === undefined) return
     if (missing === null && !row.isDamaged) return
     const damage = missing ?? row.error
-    let isDamaged: boolean | undefined
-    // A row that a sweep writes at this moment is not passed to the function.
-    while (isDamaged === undefined) {
-      await holdings.update([cid], (_, now) => {
-        // The pin may have been removed during the check.
-        isDamaged = now?.isPinned === true && !isOwned(cid)
-        return now && isDamaged ? { ...now, isDamaged, error: damage } : undefined
-      })
-    }
+    let isDamaged = false
+    await holdings.updateAll([cid], (_, now) => {
+      // The pin may have been removed during the check.
+      isDamaged = now?.isPinned === true && !isOwned(cid)
+      return now && isDamaged ? { ...now, isDamaged, error: damage } : undefined
+    })
     if (!isDamaged) return
     log.warn({ cid, damage }, 'pin is damaged')
     this.#parts.tell?.('pins damaged', `${cid} is damaged, and is being repaired: ${damage}`)

@@ -302,7 +302,7 @@ export class KuboTracker implements Tracker {
     // If Kubo does not answer, the pin may stay for good, but the upload does not fail.
     const present = await this.#parts.kubo.nameOf({ cid, mode: 'recursive' }, { signal: this.#tasks.signal }).catch(() => null)
     if (present !== name) return
-    await this.#holdings.update([cid], (_, now) =>
+    await this.#holdings.updateAll([cid], (_, now) =>
       now?.isOurs && now.isPinned && !this.#operations.has(cid) ? { ...now, name } : undefined
     )
   }
@@ -321,13 +321,7 @@ export class KuboTracker implements Tracker {
 
   /** Leaves pins in Kubo for good, as if they had been made by hand. */
   async disown(cids: readonly Cid[]): Promise<void> {
-    let left = cids
-    while (left.length > 0) {
-      await this.#holdings.update(left, (_, now) => (now?.isOurs ? { ...now, isOurs: false, version: 0 } : undefined))
-      // A row that somebody else wrote at that moment is kept as it is.
-      const rows = await Promise.all(left.map(cid => this.#holdings.get(cid)))
-      left = left.filter((_, at) => rows[at]?.isOurs && rows[at]?.isPinned)
-    }
+    await this.#holdings.updateAll(cids, (_, now) => (now?.isOurs ? { ...now, isOurs: false, version: 0 } : undefined))
   }
 
   compare(cid: Cid): Promise<void> {

@@ -176,3 +176,14 @@ test('a sweep has a number that no row carries yet, also after a restart with th
   await again.start()
   assert.equal(await again.nextSweep(), first + 4)
 })
+
+test('a change that must not be lost is made on top of a row that is written at the same moment', async () => {
+  await using opened = await openRows()
+  const { rows } = opened
+  await rows.write([a, b].map(cid => ({ cid, before: undefined, after: row })))
+  const renamed = rows.updateAll([a, b], (_, now) => now && { ...now, name: 'new' })
+  await rows.write([{ cid: a, before: row, after: { ...row, generation: 3 } }])
+  await renamed
+  assert.deepEqual(await rows.get(a), { ...row, generation: 3, name: 'new' })
+  assert.deepEqual(await rows.get(b), { ...row, name: 'new' })
+})
