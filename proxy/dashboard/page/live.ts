@@ -35,7 +35,7 @@ const membersMs = 60_000
 /** Events that are read at once. */
 const eventsMax = 200
 const activityMs = 60_000
-const publicationsMs = 60_000
+const publicationsMs = { made: 60_000, inWork: 5_000 }
 const eventsMs = { followed: 600_000, alone: 20_000 }
 const retryMaxMs = 15_000
 const kinds = ['peers', 'problems', 'event'] as const
@@ -184,10 +184,12 @@ class Live {
     void this.#every('members', membersMs, () => this.#readMembers())
     if (/^(#\/?(events.*)?)?$/.test(location.hash)) void this.#every('events', eventsMs[pace], () => this.#readEvents())
     if (/^(#\/?)?$/.test(location.hash)) void this.#every('activity', activityMs, () => this.#readActivity())
-    if (/^(#\/?(pins\/.*)?)?$/.test(location.hash)) void this.#every('publications', publicationsMs, () => this.#readPublications())
+    const listsMs = () => publicationsMs[this.publications.some(one => one.publishedAt === null || one.progress) ? 'inWork' : 'made']
+    if (/^(#\/?(pins\/.*)?)?$/.test(location.hash)) void this.#every('publications', listsMs, () => this.#readPublications())
   }
 
-  async #every(name: string, ms: number, read: () => Promise<void>): Promise<void> {
+  /** @param ms until the next time. A function is called after `read` */
+  async #every(name: string, ms: number | (() => number), read: () => Promise<void>): Promise<void> {
     if (this.#running.has(name) || Date.now() < (this.#due.get(name) ?? 0) || (name === 'overview' && Date.now() < this.retryMs)) return
     this.#running.add(name)
     try {
@@ -199,7 +201,7 @@ class Live {
       // The overview says what is wrong. Everything else is asked for again.
     } finally {
       this.#running.delete(name)
-      this.#due.set(name, Date.now() + ms)
+      this.#due.set(name, Date.now() + (typeof ms === 'number' ? ms : ms()))
     }
   }
 

@@ -24,10 +24,12 @@ export function publishedSection(): Child {
   )
 }
 
-function cellsOf({ name, link, pins, bytes: size, publishedAt, error, copies }: Publication): readonly Child[] {
+function cellsOf({ name, link, pins, bytes: size, publishedAt, error, progress, copies }: Publication): readonly Child[] {
   const list = publishedAt === null ? 'The list is being made' : `${many(pins, 'pin')}, ${bytes(size)}`
+  const done = progress && `${count(progress.done)} of ${many(progress.pins, 'pin')}`
+  const making = done && note(publishedAt === null ? `${done} are done` : `The next list is being made: ${done} are done`)
   return [
-    [h('b', null, h('bdi', null, plain(name))), note(list), error !== '' && note(`The list is not renewed now: ${error}`)],
+    [h('b', null, h('bdi', null, plain(name))), note(list), making, error !== '' && note(`The list is not renewed now: ${error}`)],
     followersOf(copies),
     elsewhere(copies, pins),
     copyButton(`flotilla follow ${link} --space 200GB`, 'Copy for followers')

@@ -241,6 +241,18 @@ describe('the dashboard', { skip }, () => {
     await dashboard.see('no follower has a copy')
   })
 
+  test('a list that takes long shows how far it is, without a reload', async () => {
+    const [publication] = await cluster.publications()
+    assert.ok(publication)
+    const progress = { done: 1_000, pins: 500_000 }
+    cluster.publications = async () => [{ ...publication, publishedAt: null, progress }]
+    await dashboard.goTo('')
+    await dashboard.page.reload()
+    await dashboard.see('1,000 of 500,000 pins are done')
+    progress.done = 2_000
+    await dashboard.see('2,000 of 500,000 pins are done')
+  })
+
   test('its scripts had no error, and the policy had nothing to refuse', () => assert.deepEqual(dashboard.errors, []))
 })
 
