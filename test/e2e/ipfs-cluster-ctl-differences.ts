@@ -26,7 +26,15 @@ export const differences: readonly (Difference & { readonly of: Of })[] = [
 
   { of: 'ctl', row: 'More fields', call: /^--enc=json/, here: /\.ipfs_peer_addresses\[\]/ },
   { of: 'requests', row: 'More fields', call: any, here: /^x-accel-buffering: |\.(version \d|links\.|progress\.|ipfs_peer_addresses\[\])/ },
-  { of: 'clients', row: 'More fields', call: any, here: /\.(version \d|links\.|progress\.|ipfs_peer_addresses\[\])/ },
+  { of: 'requests', row: 'More fields', call: /^GET \/(id|peers)\b/, here: /^\.services\./ },
+  {
+    of: 'requests',
+    row: 'More fields',
+    call: /^GET \/id origin: /,
+    go: /^access-control-expose-headers: Content-Type, X-Stream-Output, X-Chunked-Output, X-Content-Length$/,
+    here: /^access-control-expose-headers: Content-Type, X-Stream-Output, X-Chunked-Output, X-Content-Length, x-flotilla-/
+  },
+  { of: 'clients', row: 'More fields', call: any, here: /\.(services\.|version \d|links\.|progress\.|ipfs_peer_addresses\[\])/ },
 
   { of: 'ctl', row: 'Failures', call: any, go: /Code: 500|^ {2}Message: /, here: /Code: (400|409)|^ {2}Message: / },
   { of: 'requests', row: 'Failures', call: any, go: /^500$|\.code 500$|^\.message /, here: /^(400|409)$|\.code (400|409)$|^\.message / },
