@@ -49,6 +49,8 @@ export const differences: readonly (Difference & { readonly of: Of })[] = [
     go: /UNEXPECTEDLY|unexpectedly|should be pinned|PINNING|PIN_QUEUED|QmY4AEnLaDsmALuWxkM8DTLojPL5ed5owMrYdZb31D6zcL/,
     here: /PINNED|pinned|\.error ""|^$|QmY4AEnLaDsmALuWxkM8DTLojPL5ed5owMrYdZb31D6zcL/
   },
+  // ipfs-cluster pins the direct pin once more, and lists it in whatever state it is by then.
+  { of: 'ctl', row: 'Direct pins', call: /^recover( --local)?$/, go: /: (PINNED|PINNING|PIN_QUEUED) / },
   { of: 'requests', row: 'Direct pins', call: any, go: /\.(mode "recursive"|max_depth -1)/, here: /\.(mode "direct"|max_depth 0)/ },
 
   { of: 'ctl', row: '`recover` of what is not pinned', call: /^recover bafkreifz/, go: any, here: any },

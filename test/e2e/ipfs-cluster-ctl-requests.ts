@@ -1,6 +1,7 @@
 /** Requests to the REST API as clients of ipfs-cluster send them, with what its programs never ask for: played to any cluster, it gives the answers. */
 import { type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 import { linesOf, normaliser } from '../support/answers.ts'
 import type { RunningCluster } from '../support/go-cluster.ts'
@@ -86,6 +87,8 @@ export async function playRequests(cluster: RunningCluster): Promise<ReadonlyMap
   ]) {
     await ask(`POST /pins/${a}?${option}`)
   }
+  // The other peers of ipfs-cluster hear of a change later, and until then the pin looks pinned there.
+  await sleep(2_000)
   await pinned(first, [a, b])
   await ask(`GET /pins?cids=${a},${b}`)
   await ask('GET /pins?cids=x')

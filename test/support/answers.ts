@@ -57,7 +57,7 @@ export function normaliser({ machines }: RunningCluster): (text: string) => stri
     return (
       result
         .replace(/(?!0001)\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)?/g, '<time>')
-        .replace(/\b\d+ (seconds|minutes?|hours?)( from now| ago)/g, '<soon>')
+        .replace(/\b\d+ (seconds?|minutes?|hours?)( from now| ago)/g, '<soon>')
         // Free bytes and times in nanoseconds.
         .replace(/\b\d{10,}\b/g, '<number>')
     )
