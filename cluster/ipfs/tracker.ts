@@ -321,7 +321,13 @@ export class KuboTracker implements Tracker {
 
   /** Leaves pins in Kubo for good, as if they had been made by hand. */
   async disown(cids: readonly Cid[]): Promise<void> {
-    await this.#holdings.updateAll(cids, (_, now) => (now?.isOurs ? { ...now, isOurs: false, version: 0 } : undefined))
+    let left = cids
+    while (left.length > 0) {
+      await this.#holdings.update(left, (_, now) => (now?.isOurs ? { ...now, isOurs: false, version: 0 } : undefined))
+      // Unlike `updateAll`, this also finds a row that a running operation has written while ours went to the disk.
+      const rows = await Promise.all(left.map(cid => this.#holdings.get(cid)))
+      left = left.filter((_, at) => rows[at]?.isOurs && rows[at]?.isPinned)
+    }
   }
 
   compare(cid: Cid): Promise<void> {
