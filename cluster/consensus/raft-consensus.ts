@@ -117,7 +117,7 @@ export class RaftConsensus implements Consensus {
   }
 
   async caughtUp({ withinMs, signal }: { readonly withinMs: number } & Abortable): Promise<void> {
-    // The log of a newcomer is empty, so it has applied all of that at once.
+    // `catchUp` covers only the log that this peer had at its start. A newcomer had none, and must also get the state from the others.
     const both = Promise.all([this.#driver.catchUp.done, this.#own.ready])
     await Promise.race([both, this.#parts.clock.sleep(withinMs, { signal })])
   }

@@ -178,7 +178,7 @@ export class Holdings {
     return written.size === 0 ? [] : cids.filter(cid => written.has(cid))
   }
 
-  /** Like {@link update}, but reads a row again if another writer has changed it meanwhile. For what no sweep would find out later. */
+  /** Like {@link update}, but reads a row again if another writer has changed it meanwhile. Use it if no sweep would repeat the change. */
   async updateAll(cids: readonly Cid[], change: RowChange): Promise<void> {
     for (let left = cids; left.length > 0; ) left = await this.update(left, change)
   }

@@ -3,6 +3,7 @@ import type { FlotillaClient } from '../../src/client.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
 import type { Change, FeedOptions } from '../../src/feed.ts'
 import type { FeedNews } from '../../src/http/following-feed.ts'
+import { Limit } from '../../src/runtime/lifetime.ts'
 import type { Cid, Pin, Status } from '../../src/types.ts'
 
 export class FeedCopy implements AsyncDisposable {
@@ -75,14 +76,11 @@ const listMs = 20_000
 
 /** Reads a list once more if its peer fails meanwhile. */
 async function repeated(read: (signal: AbortSignal) => Promise<void>, stop: AbortSignal): Promise<void> {
-  const late = new AbortController()
-  const timer = setTimeout(() => late.abort(new ClusterError({ code: 'timeout' }, 'the list takes too long')), listMs)
+  using limit = new Limit([stop], { ms: listMs, reason: () => new ClusterError({ code: 'timeout' }, 'the list takes too long') })
   try {
-    await read(AbortSignal.any([stop, late.signal]))
+    await read(limit.signal)
   } catch (error) {
     if (!isFault(error, 'timeout') && !isFault(error, 'peer_unreachable')) throw error
     await read(stop)
-  } finally {
-    clearTimeout(timer)
   }
 }

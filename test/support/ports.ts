@@ -8,7 +8,7 @@ const blockSize = 10
 /** Linux may use ports from 32768 on for outgoing connections at any time. */
 const [firstPort, blocks] = [20_000, 1_270]
 
-/** Test files that start at the same time have neighbouring process ids. */
+/** The factor keeps test files with neighbouring process ids from trying the same blocks first. */
 let nextBlock = (process.pid * 97) % blocks
 
 /** @returns the first port of as many blocks in a row as there are peers */
