@@ -148,6 +148,10 @@ test('beside peers of the released version, the feed tells the pins, and whose c
     'the pin, and its copy on the new peer',
     () => copy.pins.has(cid) && copy.copies.get(`${cid} ${cluster.peer(2).id}`) === 'pinned'
   )
-  const place = copy.latest.get('place')
-  assert.deepEqual(place?.kind === 'place' && place.missing.map(({ peerName }) => peerName).toSorted(), ['peer-0', 'peer-1'])
+  // Just after its start the new peer may name itself too, for example if it knows no leader yet.
+  await until('only the older peers are missing', () => {
+    const place = copy.latest.get('place')
+    const missing = place?.kind === 'place' ? place.missing.map(({ kind, peerName }) => `${kind} ${peerName}`) : []
+    return missing.toSorted().join() === 'copy peer-0,copy peer-1'
+  })
 })

@@ -168,15 +168,18 @@ test('a list that breaks off concludes nothing', async () => {
   for (const one of cids) world.want(one)
   await world.idle()
   const before = lists(world)
-  for (const type of ['late', 'close', 'error'] as const) {
+  for (const type of ['late', 'error', 'close'] as const) {
     world.fake.faults.set('pin/ls', { type, message: 'datastore closed' })
     const seen = lists(world)
     await world.tracker.recover()
     await until('an attempt', () => lists(world) > seen)
-    for (const one of cids) assert.equal((await world.status(one)).status, 'pinned')
+    // After a broken connection Kubo counts as away until it answers again.
+    for (const one of cids) assert.match((await world.status(one)).status, type === 'close' ? /^(pinned|cluster_error)$/ : /^pinned$/)
+    assert.equal(world.tracker.counts().pinned, 10)
   }
   world.fake.faults.clear()
   await until('a whole comparison', () => lists(world) > before + 5)
+  for (const one of cids) await world.untilStatus(one, 'pinned')
   assert.equal(world.fake.pinned.length, 10)
   assert.equal(world.fake.count('pin/rm'), 0)
 })
