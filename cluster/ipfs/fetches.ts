@@ -144,8 +144,10 @@ export class Fetches {
       const isStill = stoodMs >= (progress?.nodes ? pauseMs : firstBlockMs)
       if (isStill && lane !== 'still') {
         if (hasPlace) hasPlace = this.#rest(operation)
-      } else if (!isStill && lane === 'still') queue.move(cid, queue.isFull('long') ? 'first' : 'long')
-      else if (lane === 'first' && nowMs - startedMs >= longMs) this.#makeLong(operation)
+      } else if (!isStill && lane === 'still') {
+        // Each attempt seems to move at first, because Kubo reads the blocks that it has.
+        if (movedMs - startedMs >= pauseMs) queue.move(cid, queue.isFull('long') ? 'first' : 'long')
+      } else if (lane === 'first' && nowMs - startedMs >= longMs) this.#makeLong(operation)
       if (stoodMs >= operation.lookupMs) void this.#lookUp(operation)
       // A small pin is complete before this is worth checking.
       if (nowMs - startedMs >= pauseMs) this.#checkRoom(operation)

@@ -141,7 +141,9 @@ export class Queue {
   }
 
   #fill(lane: 'still' | 'long' | 'quick'): void {
-    while (!this.isFull(lane)) {
+    // A pin that has left `still` for a full `first` may stall again, so no waiting one gets its place.
+    const kept = lane === 'still' ? Math.max(0, this.#counts.first - this.#limits.first) : 0
+    while (this.#counts[lane] + kept < this.#limits[lane]) {
       const job = this.#take(this.#waiting[lane])
       if (job === undefined) return
       this.#start(job, lane)

@@ -1,7 +1,10 @@
 /** What becomes of pins that take time: their size, the nodes that have them, and the room that they need. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { KuboRoom } from '../../../cluster/ipfs/fetches.ts'
+import { Fetches, type KuboRoom } from '../../../cluster/ipfs/fetches.ts'
+import type { Operation } from '../../../cluster/ipfs/operations.ts'
+import { Queue } from '../../../cluster/ipfs/queue.ts'
+import { systemClock } from '../../../src/runtime/clock.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { TrackerWorld } from '../../support/tracker-world.ts'
@@ -107,3 +110,41 @@ test('pins can be removed from a Kubo whose disk is full, however many it refuse
   for (const one of held) world.release(one)
   await until('Kubo to let go', () => world.fake.pins.size === 0)
 })
+
+for (const [what, movingMs, places] of [
+  ['no block comes', 0, 10],
+  ['Kubo only reads the blocks that it has', 500, 10],
+  ['blocks come for some seconds', 3_000, 14]
+] as const)
+  test(`pins that are tried again take no more places than there are if ${what}`, () => {
+    let [nowMs, tick] = [0, () => {}]
+    const every = (_: number, run: () => void) => {
+      tick = run
+      return { [Symbol.dispose]: () => {} }
+    }
+    const never = () => new Promise<never>(() => {})
+    const queue = new Queue({ first: 2, long: 2, still: 10, quick: 1 })
+    const fetches = new Fetches({
+      kubo: { sizeOf: never, providers: never, missing: never, isHoldingPins: never },
+      operations: { notify: () => {}, awaited: () => null },
+      ...{ queue, room: () => null, onNoRoom: never },
+      clock: { ...systemClock, monotonicMs: () => nowMs, every }
+    })
+    const running: Operation[] = []
+    for (let number = 0; number < 100; number++) {
+      const cid = inline(`dead ${number}`)
+      const run = () => {
+        const operation = { cid, attempts: 1, startedMs: nowMs, movedMs: nowMs, progress: null } as Operation // all that is looked at
+        running.push(operation)
+        fetches.watch(operation)
+        return never()
+      }
+      queue.add({ cid, lane: 'still', isPriority: false, isAwaited: false, run })
+    }
+    for (nowMs = 250; nowMs < 15_000; nowMs += 250) {
+      for (const operation of running.filter(({ startedMs }) => nowMs - startedMs <= movingMs))
+        Object.assign(operation, { movedMs: nowMs, progress: { nodes: 3, bytes: null } })
+      tick()
+    }
+    assert.equal(running.length, places)
+  })
