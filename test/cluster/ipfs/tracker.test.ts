@@ -292,6 +292,9 @@ const pasts: Record<string, (world: TrackerWorld) => Promise<unknown>> = {
     world.fake.faults.set('pin/rm', { type: 'error', message: 'datastore is locked' })
     for (const one of [remade, untouched]) world.release(one)
     for (const one of [remade, untouched]) await until('the failure in its row', async () => (await world.holdings().get(one))?.error)
+    // An attempt that has already looked at the name would remove the pin, so Kubo fails until a later one has seen the new name.
+    world.fake.pins.set(remade, { mode: 'recursive', name: 'mine' })
+    await until('another attempt', async () => !(await world.holdings().get(remade))?.isOurs)
   },
   'an earlier version, whose rows have no names': async world => {
     await world.restart(async () => {
