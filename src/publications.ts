@@ -108,9 +108,12 @@ export function linkIn(text: string): Link | undefined {
 
 /** An address of a publisher as people type it, as a URL. @throws ClusterError `invalid` */
 export function publisherAddress(text: string): string {
-  const url = URL.parse(/^https?:\/\//i.test(text) ? text : `http://${text}`)
+  const hasScheme = /^https?:\/\//i.test(text)
+  const url = URL.parse(hasScheme ? text : `http://${text}`)
   if (
     url === null ||
+    // The first word of a multiaddress, or another scheme, would be taken for the name of a host.
+    (!hasScheme && /^\/|:\/|^https?\//i.test(text)) ||
     url.hostname === '' ||
     url.username !== '' ||
     url.search !== '' ||

@@ -11,7 +11,7 @@ interface PublishCommandOptions extends CommonOptions {
   readonly name?: string | undefined
   readonly prefix?: string | undefined
   readonly meta: readonly string[]
-  readonly names: boolean
+  readonly names?: boolean | undefined
   readonly address: readonly string[]
 }
 
@@ -71,7 +71,7 @@ interface RemoveOptions extends CommonOptions {
 
 const removeCommand: CommandModule<CommonOptions, RemoveOptions> = {
   command: 'rm <name>',
-  describe: 'End a published pinset; all pins stay, also those of followers',
+  describe: 'End a published pinset, and its link for good; all pins stay, also those of followers',
   builder: parser => parser.positional('name', { type: 'string', demandOption: true, describe: 'Name of the published pinset' }),
   async handler({ name, ...options }) {
     await using client = connect(options)
@@ -91,7 +91,7 @@ export const publishCommand: CommandModule<CommonOptions, PublishCommandOptions>
         default: [],
         describe: 'Publish only pins with this metadata, as key=value'
       })
-      .option('names', { type: 'boolean', default: false, describe: 'Publish the names of the pins too; old lists stay readable for ever' })
+      .option('names', { type: 'boolean', describe: 'Publish the names of the pins too; old lists stay readable for ever' })
       .option('address', {
         type: 'string',
         array: true,
@@ -104,18 +104,22 @@ export const publishCommand: CommandModule<CommonOptions, PublishCommandOptions>
       .example('$0 publish books --prefix books/', 'prints the line that a follower types')
       .example('$0 publish ls', 'what followers hold')
       .epilogue(
-        'Followers ask for the list at the port of the gateway (api.gateway in service.json). Publishing a name again replaces its options, and the link stays.'
+        'Followers ask for the list at the port of the gateway (api.gateway in service.json). If you publish a name again, the link stays, and so do the options that you leave out; --prefix and --meta count as one. --prefix "" means all pins, and --no-names ends --names.'
       ),
   async handler({ name, prefix, meta, names, address, ...options }) {
     if (name === undefined) throw invalid('which name? flotilla publish NAME, or "flotilla publish ls" for what is published')
     requirePublicationName(name)
     const metadata = Object.fromEntries(meta.map(entryOf))
+    const addresses = address.map(publisherAddress)
     await using client = connect(options)
+    const before = (await client.publications()).find(publication => publication.name === name)
+    // Whoever only changes the address must not publish all pins by that: a list cannot be taken back.
+    const chosen = prefix === undefined && meta.length === 0 ? before : { prefix, metadata }
     const made = await client.publish(name, {
-      hasNames: names,
-      ...(prefix !== undefined && { prefix }),
-      ...(meta.length > 0 && { metadata }),
-      ...(address.length > 0 && { addresses: address.map(publisherAddress) })
+      prefix: chosen?.prefix,
+      metadata: chosen?.metadata,
+      hasNames: names ?? before?.hasNames,
+      ...(addresses.length > 0 && { addresses })
     })
     if (options.json) return printJson(publicationToJson(made))
     printLine(`flotilla follow ${made.link} --space 200GB`)

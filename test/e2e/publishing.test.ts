@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readRecord } from '../../cluster/published/ipns-record.ts'
 import { linkIn } from '../../src/publications.ts'
+import { runner } from '../support/command.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { until } from '../support/until.ts'
 
@@ -64,4 +65,19 @@ test('a published list follows the pins, also after the peer that made it is los
   await until('the old list is gone', async () => !(await world.holders(before.root)).includes(other))
   await world.peer(other).client.unpublish('books')
   await until('the list is gone', async () => !(await world.holders(after.root)).includes(other))
+})
+
+test('publishing a name again keeps the options that are left out', async () => {
+  await using world = await KuboWorld.open({ peers: 1 })
+  const { client, rest } = world.peer(0)
+  const publish = async (...words: string[]) => {
+    const { code, err } = await runner(rest)('publish', 'books', ...words)
+    assert.equal(code, 0, err)
+    const [{ prefix, metadata, hasNames, link } = assert.fail('nothing is published')] = await client.publications()
+    return [prefix, metadata, hasNames, link.split('@')[1]]
+  }
+  await publish('--prefix', 'books/', '--meta', 'open=yes', '--names', '--address', '127.0.0.1:1')
+  assert.deepEqual(await publish('--address', '127.0.0.1:2'), ['books/', { open: 'yes' }, true, '127.0.0.1:2'])
+  assert.deepEqual(await publish('--no-names'), ['books/', { open: 'yes' }, false, '127.0.0.1:2'])
+  assert.deepEqual(await publish('--prefix', ''), ['', {}, false, '127.0.0.1:2'])
 })
