@@ -67,7 +67,7 @@ const weights = Array.from({ length: count }, (_, number) => 10 ** (number / (co
 const unit = (listed.bytes * room) / weights.reduce((sum, weight) => sum + weight, 0)
 const join = async (space: number) => {
   const follower = await TestFollower.open()
-  await follower.follow(link, '--space', `${Math.round(space)}`, '--name', 'books').logs('following')
+  await follower.follow(link, '--space', `${Math.round(space)}B`, '--name', 'books').logs('following')
   return { follower, space }
 }
 const followers: Awaited<ReturnType<typeof join>>[] = []

@@ -58,7 +58,7 @@ async function taken(title: string, pins: number): Promise<void> {
   say(`the follower has ${title} after ${seconds} s: ${has.BlocksReceived - had.BlocksReceived} blocks, ${megabytes} MB`)
   had = has
 }
-follower.follow(link, '--space', '10000', '--name', 'books')
+follower.follow(link, '--space', '10kB', '--name', 'books')
 await taken('the first list', count)
 for (let round = 0; round < 3; round++) {
   await Promise.all(Array.from({ length: replaced }, (_, number) => client.unpin(inline(`volume ${round * replaced + number}`))))

@@ -6,11 +6,13 @@ import { randomBytes } from 'node:crypto'
 import { open, readFile, rename, rm, stat } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import type { FollowStatus, WantedFollow } from '../../cluster/following/follower.ts'
 import { cannotStart, messageOf } from '../../src/errors.ts'
 import { isIpnsName } from '../../src/publications.ts'
 import { environment, pathIn } from '../config/environment.ts'
+import { lockFolder } from '../folder/lock.ts'
 import { makePrivateFolder } from '../folder/private-folder.ts'
 
 const follow = z.object({
@@ -45,6 +47,7 @@ export interface WrittenStatus {
 }
 
 const defaultKubo = '/ip4/127.0.0.1/tcp/5001'
+const turnMs = 10_000
 
 /** $FLOTILLA_FOLLOW_PATH, else `~/.flotilla-follow`. @param given on the command line */
 export function followFolder(given?: string): string {
@@ -63,9 +66,28 @@ export async function readWishes(folder: string): Promise<Wishes> {
   }
 }
 
-export async function writeWishes(folder: string, value: Wishes): Promise<void> {
+/**
+ * Commands and the process all write the file, so they take turns: otherwise one would undo the change of another.
+ * @param change is called twice, so that no folder is made if it throws
+ */
+export async function changeWishes(folder: string, change: (wishes: Wishes) => Wishes): Promise<Wishes> {
+  change(await readWishes(folder))
   await makePrivateFolder(folder)
-  await replace(join(folder, 'follow.json'), `${JSON.stringify(value, null, 2)}\n`)
+  await using _turn = await turnIn(join(folder, 'turn'))
+  const changed = change(await readWishes(folder))
+  await replace(join(folder, 'follow.json'), `${JSON.stringify(changed, null, 2)}\n`)
+  return changed
+}
+
+async function turnIn(folder: string): Promise<AsyncDisposable> {
+  await makePrivateFolder(folder)
+  for (const endMs = performance.now() + turnMs; ; await sleep(20)) {
+    try {
+      return await lockFolder(folder)
+    } catch (error) {
+      if (performance.now() > endMs) throw error
+    }
+  }
 }
 
 /** A number that changes with the file. */

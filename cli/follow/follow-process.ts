@@ -5,7 +5,7 @@ import { systemClock } from '../../src/runtime/clock.ts'
 import { type Log, openLog } from '../../src/runtime/log.ts'
 import { StrayErrors } from '../daemon/stray-errors.ts'
 import { lockFolder } from '../folder/lock.ts'
-import { readWishes, versionOfWishes, type Wishes, writeStatus, writeWishes } from './follow-file.ts'
+import { changeWishes, readWishes, versionOfWishes, type Wishes, writeStatus } from './follow-file.ts'
 
 const lookMs = 500
 const writeMs = 2_000
@@ -25,10 +25,10 @@ export async function runFollower(folder: string): Promise<void> {
     stop.abort(error)
   }
   const onEnded = async (name: string) => {
-    // Another command may have changed the file meanwhile.
-    const present = await readWishes(folder)
-    wishes = { ...present, follows: present.follows.filter(follow => follow.name !== name || follow.end === null) }
-    await writeWishes(folder, wishes)
+    wishes = await changeWishes(folder, present => ({
+      ...present,
+      follows: present.follows.filter(follow => follow.name !== name || follow.end === null)
+    }))
     log.info({ name }, 'no longer followed')
   }
   const { kubo } = wishes

@@ -2,13 +2,14 @@
 import type { CommandModule } from 'yargs'
 import type { WantedFollow } from '../../cluster/following/follower.ts'
 import { invalid } from '../../src/errors.ts'
+import type { Link } from '../../src/publications.ts'
 import { kuboAddress } from '../../src/text/address.ts'
 import { withOwnWord } from '../arguments.ts'
 import type { CommonOptions } from '../connection.ts'
 import { holderOf } from '../folder/lock.ts'
 import { noteLine, printJson, printLine } from '../output.ts'
 import { typedSize } from '../typed.ts'
-import { followFolder, readStatus, readWishes, type Wishes, writeWishes } from './follow-file.ts'
+import { changeWishes, followFolder, readStatus, readWishes, type Wishes } from './follow-file.ts'
 import { typedLink } from './link.ts'
 import { printStatus } from './shown-status.ts'
 
@@ -67,11 +68,11 @@ function changing(
 }
 
 async function changeOne(folder: string, name: string, change: (follow: WantedFollow) => Partial<WantedFollow>): Promise<void> {
-  const wishes = await readWishes(folder)
-  if (!wishes.follows.some(follow => follow.name === name))
-    throw invalid(`nothing is followed under the name ${name}: see "flotilla follow ls"`)
-  const follows = wishes.follows.map(follow => (follow.name === name ? { ...follow, ...change(follow) } : follow))
-  await writeWishes(folder, { ...wishes, follows })
+  await changeWishes(folder, wishes => {
+    if (!wishes.follows.some(follow => follow.name === name))
+      throw invalid(`nothing is followed under the name ${name}: see "flotilla follow ls"`)
+    return { ...wishes, follows: wishes.follows.map(follow => (follow.name === name ? { ...follow, ...change(follow) } : follow)) }
+  })
 }
 
 interface RemoveOptions extends NamedOptions {
@@ -132,18 +133,24 @@ export const followCommand: CommandModule<CommonOptions, FollowOptions> = {
   async handler({ link, space, name, hours, except, kubo, dir }) {
     const folder = followFolder(dir)
     const { runFollower } = await import('./follow-process.ts')
-    let wishes = await readWishes(folder)
-    if (kubo !== undefined) wishes = { ...wishes, kubo: checkedKubo(kubo) }
+    const holder = await holderOf(folder)
+    const wishes = await readWishes(folder)
+    if (kubo !== undefined) kuboAddress(kubo)
+    if (kubo !== undefined && kubo !== wishes.kubo && holder !== undefined)
+      throw invalid(`process ${holder} follows with another Kubo: stop it first, or use another --dir`)
     if (link === undefined && [space, name, hours, except].some(option => option !== undefined))
       throw invalid('which list? These options belong to a link, or to a name from "flotilla follow ls"')
-    if (link !== undefined) wishes = await withLink(wishes, link, { space, name, hours, except })
-    if (wishes.follows.length === 0)
+    if (link === undefined && wishes.follows.length === 0)
       throw invalid('nothing is followed yet: flotilla follow LINK --space 200GB, with the link from the publisher')
-    if (link !== undefined || kubo !== undefined) await writeWishes(folder, wishes)
-    const holder = await holderOf(folder)
+    const list = link === undefined ? undefined : (wishes.follows.find(follow => follow.name === link) ?? (await typedLink(link)))
+    if (list !== undefined || kubo !== undefined)
+      await changeWishes(folder, present => ({
+        ...(list === undefined ? present : withLink(present, list, { space, name, hours, except })),
+        kubo: kubo ?? present.kubo
+      }))
     if (holder !== undefined && link !== undefined)
       return printLine(`Process ${holder} takes it on: "flotilla follow ls" shows how far it is.`)
-    noteLine('The follower runs until Ctrl-C. In another terminal, "flotilla follow ls" shows what you hold.')
+    if (holder === undefined) noteLine('The follower runs until Ctrl-C. In another terminal, "flotilla follow ls" shows what you hold.')
     await runFollower(folder)
   }
 }
@@ -151,17 +158,17 @@ export const followCommand: CommandModule<CommonOptions, FollowOptions> = {
 type Typed = Pick<FollowOptions, 'space' | 'name' | 'hours' | 'except'>
 
 /** Adds a follow, or changes the options of one that exists. */
-async function withLink(wishes: Wishes, text: string, { space, name, hours, except }: Typed): Promise<Wishes> {
-  const known = wishes.follows.find(follow => follow.name === text)
-  const link = known ?? (await typedLink(text))
-  const before = known ?? wishes.follows.find(({ ipns }) => ipns === link.ipns)
+function withLink(wishes: Wishes, link: Link, { space, name, hours, except }: Typed): Wishes {
+  const before = wishes.follows.find(({ ipns }) => ipns === link.ipns)
   if (before?.end) throw invalid(`${before.name} is just being ended: try again when "flotilla follow ls" does not show it any more`)
+  if (before !== undefined && name !== undefined && name !== before.name)
+    throw invalid(`you follow this list under the name ${before.name}, which cannot be changed: leave out --name`)
   if (before === undefined && space === undefined) throw invalid('how much space do you give? Add --space, such as --space 200GB')
   const follow: WantedFollow = {
     name: before?.name ?? nameFor(wishes, name ?? link.ipns.slice(-8)),
     ipns: link.ipns,
     addresses: link.addresses.length > 0 ? link.addresses : (before?.addresses ?? []),
-    space: space === undefined ? (before?.space ?? 0) : typedSize('--space', space),
+    space: space === undefined ? (before?.space ?? 0) : typedSpace(space),
     isPaused: before?.isPaused ?? false,
     hours: hours === undefined ? (before?.hours ?? null) : typedHours(hours),
     except: except === undefined ? (before?.except ?? []) : except.filter(text => text !== ''),
@@ -178,6 +185,13 @@ function nameFor({ follows }: Wishes, name: string): string {
   return name
 }
 
+/** A forgotten unit would mean a few bytes, and all that is held would be unpinned. @throws ClusterError `invalid` */
+export function typedSpace(text: string): number {
+  const bytes = typedSize('--space', text)
+  if (!/[a-z]/i.test(text)) throw invalid(`--space ${text.trim()} has no unit: expected text like 200GB`)
+  return bytes
+}
+
 /** `22:00-06:00` as minutes of the day. @throws ClusterError `invalid` */
 export function typedHours(text: string): WantedFollow['hours'] {
   if (text === 'always') return null
@@ -187,9 +201,4 @@ export function typedHours(text: string): WantedFollow['hours'] {
   if (found.length === 0 || Math.max(fromMinute, toMinute) > 59 || Math.max(from, to) > 1_440 || from === to)
     throw invalid(`--hours "${text.slice(0, 60)}": expected text like 22:00-06:00, or "always"`)
   return [from, to]
-}
-
-function checkedKubo(api: string): string {
-  kuboAddress(api)
-  return api
 }

@@ -1,6 +1,6 @@
 /** What a follower sees of his follows. */
 import type { FollowStatus } from '../../cluster/following/follower.ts'
-import { ago, counted, momentOf, noteLine, printLine, printLines, section, sizeOf } from '../output.ts'
+import { ago, counted, momentOf, noteLine, printLine, printLines, roughly, section, sizeOf } from '../output.ts'
 import type { Wishes, WrittenStatus } from './follow-file.ts'
 
 export function printStatus(wishes: Wishes, status: WrittenStatus | undefined, { isRunning }: { readonly isRunning: boolean }): void {
@@ -19,11 +19,11 @@ export function printStatus(wishes: Wishes, status: WrittenStatus | undefined, {
     const list = status?.lists.find(list => list.name === name)
     if (end !== null) printLine(`${name}: is being ended`)
     else if (list === undefined) printLine(`${name}: has not begun yet`)
-    else printLines(described(list))
+    else printLines(described(list, { isRunning }))
   }
 }
 
-function described(status: FollowStatus): readonly string[] {
+function described(status: FollowStatus, { isRunning }: { readonly isRunning: boolean }): readonly string[] {
   const { name, title, pins, bytes, space, missing, missingBytes, listPins, listBytes, heardAt, listValidUntil, problems } = status
   const pause = status.isPaused ? 'paused' : status.isOutsideHours ? 'waits for its hours' : ''
   const share =
@@ -32,9 +32,24 @@ function described(status: FollowStatus): readonly string[] {
     ['you hold', `${counted(pins, 'pin')}, ${sizeOf(bytes)} of the ${sizeOf(space)} that you give`],
     ['missing', missing === 0 ? 'nothing' : `${counted(missing, 'pin')}, ${sizeOf(missingBytes)}${pause === '' ? ' on the way' : ''}`],
     ...(pause === '' ? [] : [['fetching', pause]]),
+    ...(pause === '' && isRunning ? nextChoice(status) : []),
     ['list', share],
     ['publisher', heardAt === null ? 'has not answered since the follower started' : `answered ${ago(heardAt)}`],
+    ...lackOfRoom(status),
     ...problems.map(problem => ['problem', problem])
   ]
   return section(title === '' || title === name ? name : `${name} (${title})`, rows)
+}
+
+/** The space is filled in steps, minutes apart. Without this row the follower would seem to have stopped. */
+function nextChoice({ pins, missing, listPins, choosesAt }: FollowStatus): readonly (readonly string[])[] {
+  if (pins + missing >= listPins) return []
+  const waitMs = choosesAt - Date.now()
+  return [['chooses', waitMs > 0 ? `again in ${roughly(waitMs)}` : 'again when the publisher has answered']]
+}
+
+function lackOfRoom({ scarceSpace }: FollowStatus): readonly (readonly string[])[] {
+  if (scarceSpace == null) return []
+  const ways = '"ipfs repo gc" removes what no pin and no file of yours needs; or raise Datastore.StorageMax, or free the disk'
+  return [['problem', `your Kubo has room for only ${sizeOf(scarceSpace)} of it: ${ways}`]]
 }

@@ -8,7 +8,7 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { Turns } from '../../src/runtime/turns.ts'
-import { cidBytes, tryCid } from '../../src/text/codec.ts'
+import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Kubo } from '../ipfs/kubo.ts'
 import type { KuboTracker } from '../ipfs/tracker.ts'
@@ -29,49 +29,9 @@ import { PinList } from '../published/pin-list.ts'
 import { proofOf } from '../published/proof.ts'
 import { budget, Round } from '../published/share.ts'
 import type { Chosen, ChosenPin, TakenList } from './chosen.ts'
+import { exceptionsOf, type Follow, type FollowStatus, isWithin } from './follow.ts'
 import type { PublisherCalls } from './publisher-call.ts'
 import type { Sources } from './sources.ts'
-
-/** What the person wants. */
-export interface Follow {
-  /** Name on this machine. */
-  readonly name: string
-  readonly ipns: string
-  /** URLs of the publisher. */
-  readonly addresses: readonly string[]
-  /** Bytes that he gives. */
-  readonly space: number
-  readonly isPaused: boolean
-  /** Minutes of the day, by the local clock, between which pins are fetched. `null`: always. */
-  readonly hours: readonly [from: number, to: number] | null
-  /** CIDs, and words in names, of pins that are never taken. */
-  readonly except: readonly string[]
-  /** Pins that were missing in the list before this time may be removed, however many they are. Unix milliseconds. */
-  readonly confirmedAt: number
-}
-
-/** For people. Times are Unix milliseconds. */
-export interface FollowStatus {
-  readonly name: string
-  readonly ipns: string
-  readonly title: string
-  readonly space: number
-  readonly isPaused: boolean
-  readonly isOutsideHours: boolean
-  /** Pins that are whole here, and their bytes. */
-  readonly pins: number
-  readonly bytes: number
-  /** Pins that were chosen, and are not whole yet. */
-  readonly missing: number
-  readonly missingBytes: number
-  readonly listPins: number
-  readonly listBytes: number
-  readonly sequence: number
-  readonly listValidUntil: number | null
-  /** When the publisher last answered. */
-  readonly heardAt: number | null
-  readonly problems: readonly string[]
-}
 
 export interface FollowedListParts {
   readonly follow: () => Follow
@@ -161,22 +121,24 @@ export class FollowedList {
   }
 
   get status(): FollowStatus {
-    const { follow } = this.#parts
+    const { follow, clock } = this.#parts
     const { name, ipns, space, isPaused } = follow()
     const status = { pins: 0, bytes: 0, missing: 0, missingBytes: 0 }
     for (const { isWhole, size } of this.#pins.values()) {
       status[isWhole ? 'pins' : 'missing']++
       status[isWhole ? 'bytes' : 'missingBytes'] += size
     }
+    const [usable, listBytes] = [this.#space(status.bytes), this.#list?.bytes ?? 0]
     return {
-      ...{ name, ipns, space, isPaused, ...status },
+      ...{ name, ipns, space, isPaused, listBytes, ...status },
       title: this.#list?.title ?? '',
-      isOutsideHours: !isWithin(follow().hours, new Date(this.#parts.clock.wallMs())),
+      scarceSpace: usable < Math.min(space * budget, listBytes) ? usable : null,
+      isOutsideHours: !isWithin(follow().hours, new Date(clock.wallMs())),
       listPins: this.#list?.count ?? 0,
-      listBytes: this.#list?.bytes ?? 0,
       sequence: this.#record?.sequence ?? 0,
       listValidUntil: this.#record?.validUntil ?? null,
       heardAt: this.#heardAt,
+      choosesAt: Math.round(clock.wallMs() + Math.max(0, this.#decideMs - clock.monotonicMs())),
       problems: [this.#contact, this.#trouble, this.#large, this.#goneText()].filter(text => text !== '')
     }
   }
@@ -302,7 +264,7 @@ export class FollowedList {
         this.#address++
       }
     }
-    const what = hasAnswered ? 'what answers is not the publisher, or not up to date' : 'the publisher does not answer'
+    const what = hasAnswered ? 'what answers is not the publisher, or not up to date' : 'no list comes from the publisher'
     this.#contact = addresses.length === 0 ? '' : `${what}, and what is here stays: ${reasons.join('; ')}`
     await this.#askNetwork({ signal })
     return undefined
@@ -553,12 +515,16 @@ export class FollowedList {
     return used
   }
 
+  #wholeBytes(): number {
+    let bytes = 0
+    for (const { isWhole, size } of this.#pins.values()) if (isWhole) bytes += size
+    return bytes
+  }
+
   /** What he gives, or what Kubo can take, if that is less. */
-  #space(): number {
+  #space(wholeBytes = this.#wholeBytes()): number {
     const { follow, freeBytes } = this.#parts
-    const missing = [...this.#pins.values()].reduce((sum, { isWhole, size }) => sum + (isWhole ? 0 : size), 0)
-    const free = freeBytes()
-    return free === null ? follow().space : Math.max(0, Math.min(follow().space, this.#used() - missing + free))
+    return Math.min(follow().space, wholeBytes + (freeBytes() ?? Number.POSITIVE_INFINITY))
   }
 
   /** What he would still take, as of the last decision. */
@@ -567,18 +533,4 @@ export class FollowedList {
     const listed = [...this.#pins.values()].reduce((sum, { size, goneAt }) => sum + (goneAt === null ? size : 0), 0)
     return Math.max(0, Math.min(this.#space() * budget - this.#used(), (this.#list?.bytes ?? 0) - listed))
   }
-}
-
-/** @param hours from and to, in minutes of the day; they may go over midnight */
-export function isWithin(hours: Follow['hours'], now: Date): boolean {
-  if (hours === null) return true
-  const [from, to] = hours
-  const minute = now.getHours() * 60 + now.getMinutes()
-  return from <= to ? minute >= from && minute < to : minute >= from || minute < to
-}
-
-function exceptionsOf(except: readonly string[]): (cid: Cid, name: string) => boolean {
-  const cids = new Set(except.flatMap(text => tryCid(text) ?? []))
-  const words = except.filter(text => tryCid(text) === undefined)
-  return (cid, name) => cids.has(cid) || words.some(word => name.includes(word))
 }

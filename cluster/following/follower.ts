@@ -10,12 +10,12 @@ import { KuboTracker } from '../ipfs/tracker.ts'
 import { ListKeeper } from '../published/list-keeper.ts'
 import { openStore } from '../state/open-store.ts'
 import { Chosen } from './chosen.ts'
-import type { FollowStatus } from './followed-list.ts'
+import type { FollowStatus } from './follow.ts'
 import { Lists, type Wishes } from './lists.ts'
 import { PublisherCalls } from './publisher-call.ts'
 import { Sources } from './sources.ts'
 
-export type { Follow, FollowStatus } from './followed-list.ts'
+export type { Follow, FollowStatus } from './follow.ts'
 export type { WantedFollow } from './lists.ts'
 
 export interface FollowerParts extends Wishes {

@@ -1,8 +1,10 @@
 /** A person without rights in a cluster holds copies of what it publishes, in a real Kubo. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { testCid } from '../support/cids.ts'
 import { TestFollower } from '../support/follower.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
+import { TestPublisher } from '../support/publisher.ts'
 import { until } from '../support/until.ts'
 
 test('a follower holds published pins, and never touches his own', { timeout: 180_000 }, async () => {
@@ -56,4 +58,25 @@ test('a follower who ends a list while his program does not run tells the publis
   assert.equal((await follower.tell('rm', 'books')).code, 0)
   follower.follow()
   await until('it counts no more', async () => (await copies())?.alone === 1)
+})
+
+test('a follower whose Kubo has too little room is told so, and when more is chosen', { timeout: 120_000 }, async () => {
+  await using follower = await TestFollower.open()
+  await using publisher = await TestPublisher.open(follower.kubo)
+  await publisher.publish(new Map([[testCid('a film'), 2e15]]), 1)
+  const running = follower.follow(publisher.link, '--space', '1000TB', '--name', 'films')
+  await running.logs('list taken')
+  const shows = (text: RegExp) => until(`${text}`, async () => text.test((await follower.tell('ls')).out), 30_000)
+  await shows(/chooses +again .*problem +your Kubo has room for only [\d.]+ .iB of it: "ipfs repo gc"/s)
+  await follower.tell('films', '--space', '1MB')
+  await shows(/of the 976\.6 KiB that you give(?!.*problem)/s)
+})
+
+test('options that a running follower cannot take on are refused', async () => {
+  await using follower = await TestFollower.open()
+  await using publisher = await TestPublisher.open(follower.kubo)
+  await follower.follow(publisher.link, '--space', '1GB', '--name', 'films').logs('following')
+  assert.match((await follower.tell('films', '--kubo', 'http://127.0.0.1:1')).err, /follows with another Kubo: stop it first/)
+  assert.match((await follower.tell(publisher.link, '--name', 'other')).err, /under the name films, which cannot be changed/)
+  assert.equal((await follower.tell(publisher.link, '--name', 'films', '--kubo', follower.kubo.address)).code, 0)
 })

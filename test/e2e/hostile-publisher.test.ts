@@ -43,7 +43,7 @@ test('two lists share one Kubo, and a person leaves out what he does not want', 
   assert.equal((await follower.tell('resume', 'other')).code, 0)
   await holds('other', 3)
   // He gives less.
-  assert.equal((await follower.tell('other', '--space', '2400')).code, 0)
+  assert.equal((await follower.tell('other', '--space', '2400B')).code, 0)
   await holds('other', 2)
   const kept = [...(await follower.pins()).keys()].filter(cid => [b, c, d].some(one => one === cid))
   // Ended without --remove, the pins are his own, and the program ends.
@@ -79,7 +79,7 @@ test('a follower keeps what he has, whatever the publisher says', { timeout: 180
   await publisher.publish(new Map([...pins].slice(1)), 6, { signer: new SigningKey(SigningKey.newSeed()) })
   await says(/signature of the record is wrong/)
   publisher.nonsense = 'no'
-  await says(/does not answer, and what is here stays/)
+  await says(/no list comes from the publisher, and what is here stays/)
   publisher.nonsense = null
   assert.equal((await follower.status())?.pins, 40)
 
@@ -110,7 +110,7 @@ test('many pins that are each a little larger than the list says take no more th
   await using publisher = await TestPublisher.open(follower.kubo)
   const cids = await Promise.all(Array.from({ length: 20 }, () => added(follower.kubo, 200_000)))
   await publisher.publish(new Map(cids.map(cid => [cid, 10])), 1)
-  follower.follow(publisher.link, '--space', '1000000', '--name', 'books')
+  follower.follow(publisher.link, '--space', '1MB', '--name', 'books')
   await until('he has counted what Kubo holds, and that fits', async () => {
     const [status, pins] = [await follower.status(), await follower.pins()]
     const held = cids.filter(cid => pins.has(cid)).length
