@@ -44,7 +44,9 @@ describe('a cluster that fails behind its doors', () => {
     assert.deepEqual(said.trailers, [])
     assert.equal(String(said.body).trim().split('\n').at(-1), `{"Pins":["${cid}"]}`)
     cluster.restart(leader)
-    await until('all three are back', async () => (await client.overview()).peers.every(({ role }) => role !== 'unreachable'), 30_000)
+    // Others may reach it before its ports are open.
+    await using back = cluster.client(leader)
+    await until('all three are back', async () => (await back.overview().catch(() => undefined))?.votersReached === 3, 30_000)
   })
 
   test('without a quorum what is passed goes on, and what pins is answered in time in the shape of an error', async () => {
