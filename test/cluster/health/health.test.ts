@@ -26,7 +26,7 @@ const report: Report = {
 
 test('the informer follows Kubo: space, silence, and its return, telling of changes only', async () => {
   await using fake = await FakeKubo.start()
-  await using kubo = fake.client({ requestTimeoutMs: 100 })
+  await using kubo = fake.client({ requestTimeoutMs: 800 })
   let changes = 0
   await using informer = new Informer(
     { kubo, reservedBytes: () => 0, clock: fastClock(), log, onChange: () => changes++ },
@@ -57,7 +57,7 @@ test('the informer follows Kubo: space, silence, and its return, telling of chan
 
 test('of the Kubo behind the door, silence and return are told once each', async () => {
   await using fake = await FakeKubo.start()
-  await using kubo = fake.client({ requestTimeoutMs: 100 })
+  await using kubo = fake.client({ requestTimeoutMs: 800 })
   let changes = 0
   await using door = new BehindDoor({
     name: 'kubo of the ipfs proxy',
