@@ -164,3 +164,4 @@ while (performance.now() - backMs < 10 * minuteMs + 60_000) {
 await shown('at the end')
 await shownByPublisher('at the end')
 for (const follower of followers) await follower[Symbol.asyncDispose]()
+await front.close()
