@@ -104,7 +104,7 @@ export const publishCommand: CommandModule<CommonOptions, PublishCommandOptions>
       .example('$0 publish books --prefix books/', 'prints the line that a follower types')
       .example('$0 publish ls', 'what followers hold')
       .epilogue(
-        'Followers ask for the list at the port of the gateway (api.gateway in service.json). If you publish a name again, the link stays, and so do the options that you leave out; --prefix and --meta count as one. --prefix "" means all pins, and --no-names ends --names.'
+        'Followers ask for the list at the port of the gateway (api.gateway in service.json). If you publish a name again, the link stays, and so do the options that you leave out; but either of --prefix and --meta replaces both. --prefix "" means all pins, and --no-names ends --names.'
       ),
   async handler({ name, prefix, meta, names, address, ...options }) {
     if (name === undefined) throw invalid('which name? flotilla publish NAME, or "flotilla publish ls" for what is published')
@@ -113,7 +113,7 @@ export const publishCommand: CommandModule<CommonOptions, PublishCommandOptions>
     const addresses = address.map(publisherAddress)
     await using client = connect(options)
     const before = (await client.publications()).find(publication => publication.name === name)
-    // Whoever only changes the address must not publish all pins by that: a list cannot be taken back.
+    // The API replaces all options. Without the earlier prefix it would publish all pins, and a list cannot be taken back.
     const chosen = prefix === undefined && meta.length === 0 ? before : { prefix, metadata }
     const made = await client.publish(name, {
       prefix: chosen?.prefix,

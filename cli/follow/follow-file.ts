@@ -47,6 +47,7 @@ export interface WrittenStatus {
 }
 
 const defaultKubo = '/ip4/127.0.0.1/tcp/5001'
+/** How long a writer waits for another one. */
 const turnMs = 10_000
 
 /** $FLOTILLA_FOLLOW_PATH, else `~/.flotilla-follow`. @param given on the command line */

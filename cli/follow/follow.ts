@@ -133,11 +133,8 @@ export const followCommand: CommandModule<CommonOptions, FollowOptions> = {
   async handler({ link, space, name, hours, except, kubo, dir }) {
     const folder = followFolder(dir)
     const { runFollower } = await import('./follow-process.ts')
-    const holder = await holderOf(folder)
     const wishes = await readWishes(folder)
-    if (kubo !== undefined) kuboAddress(kubo)
-    if (kubo !== undefined && kubo !== wishes.kubo && holder !== undefined)
-      throw invalid(`process ${holder} follows with another Kubo: stop it first, or use another --dir`)
+    if (kubo !== undefined) await checkKubo(kubo, { folder, present: wishes.kubo })
     if (link === undefined && [space, name, hours, except].some(option => option !== undefined))
       throw invalid('which list? These options belong to a link, or to a name from "flotilla follow ls"')
     if (link === undefined && wishes.follows.length === 0)
@@ -148,11 +145,19 @@ export const followCommand: CommandModule<CommonOptions, FollowOptions> = {
         ...(list === undefined ? present : withLink(present, list, { space, name, hours, except })),
         kubo: kubo ?? present.kubo
       }))
+    const holder = await holderOf(folder)
     if (holder !== undefined && link !== undefined)
       return printLine(`Process ${holder} takes it on: "flotilla follow ls" shows how far it is.`)
     if (holder === undefined) noteLine('The follower runs until Ctrl-C. In another terminal, "flotilla follow ls" shows what you hold.')
     await runFollower(folder)
   }
+}
+
+/** @throws ClusterError `invalid` if it is no address, or if a running follower uses another one */
+async function checkKubo(api: string, { folder, present }: { readonly folder: string; readonly present: string }): Promise<void> {
+  kuboAddress(api)
+  const holder = api === present ? undefined : await holderOf(folder)
+  if (holder !== undefined) throw invalid(`process ${holder} follows with another Kubo: stop it first, or use another --dir`)
 }
 
 type Typed = Pick<FollowOptions, 'space' | 'name' | 'hours' | 'except'>

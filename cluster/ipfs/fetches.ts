@@ -145,7 +145,7 @@ export class Fetches {
       if (isStill && lane !== 'still') {
         if (hasPlace) hasPlace = this.#rest(operation)
       } else if (!isStill && lane === 'still') {
-        // Each attempt seems to move at first, because Kubo reads the blocks that it has.
+        // Progress in the first seconds of an attempt does not count: Kubo also reports the blocks that it has already.
         if (movedMs - startedMs >= pauseMs) queue.move(cid, queue.isFull('long') ? 'first' : 'long')
       } else if (lane === 'first' && nowMs - startedMs >= longMs) this.#makeLong(operation)
       if (stoodMs >= operation.lookupMs) void this.#lookUp(operation)
