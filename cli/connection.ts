@@ -14,8 +14,8 @@ export interface CommonOptions {
   readonly json: boolean
 }
 
-/** Host and port, as `up` prints them. If the text can only be a host, the port may be missing. */
-const hostAndPort = /^([\w.-]+|\[[0-9a-f:.]+\])(:\d{1,5})$/i
+/** Host and port, as `up` prints them, and perhaps a path. If the text can only be a host, the port may be missing. */
+const hostAndPort = /^([\w.-]+|\[[0-9a-f:.]+\])(:\d{1,5}(?:\/.*)?)$/i
 const hostAlone = /^(localhost|[\w-]+(?:\.[\w-]+)+|\[[0-9a-f:.]+\])$/i
 
 /** The password is not an option, because every process list shows arguments. */
@@ -24,7 +24,7 @@ export function connect({ host }: Pick<CommonOptions, 'host'>): FlotillaClient {
   const address = host ?? textIn(variables, 'FLOTILLA_HOST')?.trim() ?? '/ip4/127.0.0.1/tcp/9094'
   const [, name, port = ':9094'] = hostAndPort.exec(address) ?? hostAlone.exec(address) ?? []
   if (name === undefined && !/^(\/|https?:\/\/)/i.test(address)) {
-    throw invalid(`"${address}" is not a multiaddress, URL or host:port: expected text like 127.0.0.1:9094`)
+    throw invalid(`"${address}" is not a multiaddress, URL or host:port: expected text like 127.0.0.1:9094 or https://example.org/cluster`)
   }
   return new FlotillaClient({
     address: name === undefined ? address : `http://${name}${port}`,

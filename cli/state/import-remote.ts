@@ -12,7 +12,7 @@ type Reply = Awaited<ReturnType<Agent['request']>>
 
 /** Limit without any data. A cluster with a million pins needs a while for the first line. */
 const silenceMs = 120_000
-const hostAndPort = /^([\w.-]+|\[[0-9a-f:.]+\]):\d{1,5}$/i
+const hostAndPort = /^([\w.-]+|\[[0-9a-f:.]+\]):\d{1,5}(\/.*)?$/i
 
 /**
  * @param address a REST API of flotilla or ipfs-cluster, the RPC of Kubo, or a pinning service: URL, multiaddress, or host and port
@@ -27,22 +27,21 @@ export async function* remotePins(address: string, secret: string | undefined): 
     bodyTimeout: silenceMs,
     connect: { timeout: 10_000, ...(socketPath !== null && { socketPath }) }
   })
-  const shown = socketPath ?? origin
+  const folder = folderOf(url)
+  const shown = socketPath ?? `${origin}${folder}`
   const authorization = secret === undefined ? loginOf(url) : authorizationOf(kindOf(secret))
   const headers = { ...(authorization && { authorization }), [trailerLineHeader]: '1' }
   let wasRefused = false
   const ask = async (method: 'GET' | 'POST', path: string) => {
-    const reply = await agent.request({ origin, path, method, headers })
+    const reply = await agent.request({ origin, path: `${folder}${path}`, method, headers })
     wasRefused ||= isRefusal(reply)
     return reply
   }
   try {
-    const folder = folderOf(url)
-    const isHosted = folder !== '' && isHostedPage(await documentOf(await ask('GET', `${folder}/pins?limit=1`)))
-    const lists = isHosted ? [] : await listsOf(ask)
+    const lists = await listsOf(ask, { hasPath: folder !== '' })
     for (const [method, path] of lists) yield* bytesOf(await ask(method, path), { shown, isOfCluster: method === 'GET' })
     const pageAt = async (query: string) => {
-      const page = await documentOf(await ask('GET', `${folder}/pins?${query}`))
+      const page = await documentOf(await ask('GET', `/pins?${query}`))
       if (isHostedPage(page)) return page
       // A Kubo that asks for a secret does not say what it is.
       if (wasRefused) throw unauthorized(shown)
@@ -60,7 +59,7 @@ export async function* remotePins(address: string, secret: string | undefined): 
 type Ask = (method: 'GET' | 'POST', path: string) => Promise<Reply>
 
 /** The requests that list all pins: of a cluster, or the recursive and direct ones of a Kubo. None if it is neither. */
-async function listsOf(ask: Ask): Promise<readonly (readonly ['GET' | 'POST', string])[]> {
+async function listsOf(ask: Ask, { hasPath }: { readonly hasPath: boolean }): Promise<readonly (readonly ['GET' | 'POST', string])[]> {
   const cluster = await ask('GET', '/version')
   if (typeof (await documentOf(cluster))?.version === 'string') {
     // Only flotilla has this route. Its export is one consistent snapshot.
@@ -68,6 +67,8 @@ async function listsOf(ask: Ask): Promise<readonly (readonly ['GET' | 'POST', st
     await reply.body.dump()
     return [['GET', reply.statusCode === 200 ? '/state/export' : '/allocations']]
   }
+  // Not before: a cluster would answer this with the status of all its pins.
+  if (hasPath && isHostedPage(await documentOf(await ask('GET', '/pins?limit=1')))) return []
   const kubo = await ask('POST', '/api/v0/version')
   if (typeof (await documentOf(kubo))?.Version === 'string')
     return ['recursive', 'direct'].map(type => ['POST', `/api/v0/pin/ls?type=${type}&names=true&stream=true`])
@@ -135,9 +136,9 @@ function kindOf(secret: string): string {
   return `${secret.includes(':') ? 'basic' : 'bearer'}:${secret}`
 }
 
-/** The path of a URL, which may name the list of a pinning service itself. */
+/** The path under which the API is served. A URL may also name the list itself, or `/api/v0` of a Kubo. */
 function folderOf(url: string): string {
-  return url.startsWith('/') ? '' : new URL(url).pathname.replace(/\/+$/, '').replace(/\/pins$/, '')
+  return url.startsWith('/') ? '' : new URL(url).pathname.replace(/\/+$/, '').replace(/\/(pins|allocations|state\/export|api\/v0)$/, '')
 }
 
 function loginOf(url: string): string | undefined {

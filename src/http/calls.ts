@@ -22,8 +22,8 @@ import type { HttpPlace, HttpReply, HttpTransport, OpenTransport, UploadProgress
 
 export interface ClientSettings {
   /**
-   * A multiaddress (`/ip4/127.0.0.1/tcp/9094`, `/unix/run/flotilla.sock`) or a URL. Without `basicAuth`, user and password of the URL are used.
-   * Of several, the first one that serves is used until it fails.
+   * A multiaddress (`/ip4/127.0.0.1/tcp/9094`, `/unix/run/flotilla.sock`) or a URL, which may have a path (`https://example.org/cluster`).
+   * Without `basicAuth`, user and password of the URL are used. Of several, the first one that serves is used until it fails.
    */
   readonly address: string | readonly string[]
   /** `user:password` */
@@ -62,6 +62,7 @@ interface FormCall {
 interface Server {
   /** The address in messages, without a password. */
   readonly shown: string
+  readonly hasBasePath: boolean
   readonly headers: Readonly<Record<string, string>>
   readonly transport: HttpTransport
 }
@@ -91,7 +92,8 @@ export class HttpCalls implements AsyncDisposable {
       const login = basicAuth ?? credentials
       const password = login === undefined ? {} : { authorization: `Basic ${btoa(String.fromCharCode(...utf8Bytes(login)))}` }
       const authorization = token === undefined ? password : { authorization: `Bearer ${token}` }
-      return { shown, headers: { ...authorization, [trailerLineHeader]: '1' }, transport: open(place) }
+      const headers = { ...authorization, [trailerLineHeader]: '1' }
+      return { shown, hasBasePath: place.basePath !== '', headers, transport: open(place) }
     })
     if (this.#servers.length === 0) throw invalid('the client needs the address of a peer')
   }
@@ -324,15 +326,48 @@ async function failureOf(reply: HttpReply, server: Server, call: Call): Promise<
     return explained(error, server, call)
   }
   const failure = errorFromJson(jsonOf(body))
-  if (failure === undefined) {
-    const message = `${server.shown} answers ${reply.statusCode}, but not as a cluster peer does: is it the address of the REST API?`
-    return new ClusterError({ code: 'peer_unreachable', peer: null }, message)
-  }
+  if (failure === undefined) return failureOfProxy(reply.statusCode, server)
   const told = faultFromHeader(String(reply.headers[faultHeader] ?? ''))
+  // A peer answers a wrong path with 404, too, which must not be read as "not pinned".
+  if (told === undefined && reply.statusCode === 404 && server.hasBasePath && !(await servesApi(server, call))) {
+    const message = `${server.shown} is not the address of the REST API: check the path, which the reverse proxy must remove from requests`
+    const error = new ClusterError({ code: 'peer_unreachable', peer: null }, message)
+    unsent.add(error)
+    return error
+  }
   if (told === undefined && reply.statusCode === 404 && call.isRecent)
     return new ClusterError({ code: 'older_peers' }, `the peer at ${server.shown} has a version that does not know this call: upgrade it`)
   const fault = told ?? faultOfStatus(reply, call.cid)
   return new ClusterError(fault, failure.message)
+}
+
+/** An error page of a reverse proxy, or of another server than a peer. */
+function failureOfProxy(status: number, { shown }: Server): ClusterError {
+  const unreachable: Fault = { code: 'peer_unreachable', peer: null }
+  switch (status) {
+    case 401:
+      return new ClusterError({ code: 'unauthorized' }, `the server at ${shown} wants a user and a password`)
+    case 413:
+      return new ClusterError(
+        { code: 'refused' },
+        `the server at ${shown} refuses a request of this size: raise its limit (client_max_body_size in nginx)`
+      )
+    case 502:
+    case 504:
+      return new ClusterError(unreachable, `${shown} answers ${status}: the reverse proxy got no answer from the peer`)
+    default:
+      return new ClusterError(unreachable, `${shown} answers ${status}, but not as a cluster peer does: is it the address of the REST API?`)
+  }
+}
+
+async function servesApi(server: Server, { signal }: Call): Promise<boolean> {
+  try {
+    const reply = await server.transport.request({ method: 'GET', path: '/version', headers: server.headers, signal })
+    await reply.body.dump()
+    return reply.statusCode === 200
+  } catch (error) {
+    throw explained(error, server, { signal })
+  }
 }
 
 function parsed<T>(text: string, { shown }: Server, read: (value: unknown) => T): T {
@@ -384,7 +419,8 @@ function placeOf(address: string): { readonly place: HttpPlace; readonly shown: 
   if (!/^https?:\/\//i.test(address)) {
     const socket = socketAddressOf(address)
     const shown = urlOf(socket)
-    return { place: 'path' in socket ? { origin: 'http://localhost', socketPath: socket.path } : { origin: shown }, shown }
+    const place = 'path' in socket ? { origin: 'http://localhost', socketPath: socket.path } : { origin: shown }
+    return { place: { ...place, basePath: '' }, shown }
   }
   let url: URL
   try {
@@ -393,11 +429,11 @@ function placeOf(address: string): { readonly place: HttpPlace; readonly shown: 
     // The address is not in the message, because it may contain a password.
     throw invalid('the address is not a URL like http://127.0.0.1:9094')
   }
-  if (url.pathname !== '/' || url.search !== '') {
-    throw invalid(`${url.origin} is the address of the REST API: leave out what follows`)
-  }
+  const basePath = url.pathname.replace(/\/+$/, '')
+  const shown = `${url.origin}${basePath}`
+  if (url.search !== '') throw invalid(`the address of the REST API has no query: leave out what follows ${shown}`)
   const credentials = `${decodeURIComponent(url.username)}:${decodeURIComponent(url.password)}`
-  return { place: { origin: url.origin }, shown: url.origin, ...(credentials !== ':' && { credentials }) }
+  return { place: { origin: url.origin, basePath }, shown, ...(credentials !== ':' && { credentials }) }
 }
 
 function jsonOf(text: string): unknown {

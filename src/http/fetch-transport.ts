@@ -18,17 +18,17 @@ interface BrowserRequest {
 declare const XMLHttpRequest: new () => BrowserRequest
 
 export class FetchTransport implements HttpTransport {
-  readonly #origin: string
+  readonly #base: string
   readonly #closing = new AbortController()
 
-  constructor({ origin }: HttpPlace) {
-    this.#origin = origin
+  constructor({ origin, basePath }: HttpPlace) {
+    this.#base = `${origin}${basePath}`
   }
 
   async request({ method, path, headers, body, isLong, mayPause, signal }: HttpRequest): Promise<HttpReply> {
     const silence = new Silence([this.#closing.signal, ...(signal ? [signal] : [])])
     const content = body === undefined ? {} : { body: await blobOf(body) }
-    const asked = fetch(`${this.#origin}${path}`, { method, headers, signal: silence.signal, cache: 'no-store', ...content })
+    const asked = fetch(`${this.#base}${path}`, { method, headers, signal: silence.signal, cache: 'no-store', ...content })
     const response = await silence.limited(asked, { ms: isLong ? null : answerMs, code: 'UND_ERR_HEADERS_TIMEOUT' })
     return replyOf(response, silence, mayPause ? null : silenceMs)
   }
@@ -43,7 +43,7 @@ export class FetchTransport implements HttpTransport {
         reject(stop.reason)
       }
       stop.addEventListener('abort', end, { once: true })
-      call.open('POST', `${this.#origin}${path}`)
+      call.open('POST', `${this.#base}${path}`)
       for (const [name, value] of Object.entries(headers)) call.setRequestHeader(name, value)
       call.responseType = 'blob'
       call.upload.onprogress = ({ loaded, total }) => onProgress?.({ sentBytes: loaded, totalBytes: total })

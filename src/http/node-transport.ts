@@ -7,10 +7,12 @@ const connectMs = 10_000
 
 export class NodeTransport implements HttpTransport {
   readonly #origin: string
+  readonly #basePath: string
   readonly #agent: Agent
 
-  constructor({ origin, socketPath }: HttpPlace) {
+  constructor({ origin, basePath, socketPath }: HttpPlace) {
     this.#origin = origin
+    this.#basePath = basePath
     this.#agent = new Agent({
       connect: { timeout: connectMs, ...(socketPath !== undefined && { socketPath }) },
       headersTimeout: answerMs,
@@ -23,7 +25,7 @@ export class NodeTransport implements HttpTransport {
     try {
       const reply = await this.#agent.request({
         origin: this.#origin,
-        path,
+        path: `${this.#basePath}${path}`,
         method,
         headers,
         ...(readable && { body: readable }),

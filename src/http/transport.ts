@@ -45,6 +45,8 @@ export interface HttpTransport extends AsyncDisposable {
 
 export interface HttpPlace {
   readonly origin: string
+  /** Path under which a reverse proxy serves the API, such as `/cluster`, without a slash at the end. Empty at the root. */
+  readonly basePath: string
   /** Path of a Unix socket. */
   readonly socketPath?: string | undefined
 }

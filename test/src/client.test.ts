@@ -319,7 +319,7 @@ test("a Go peer's errors are told by their status; several trailer values are al
 })
 
 test('what is no address is refused without repeating a password', () => {
-  for (const address of ['localhost:9094', '/ip4/127.0.0.1/udp/9094', '/ip4/127.0.0.1/tcp/99999', 'http://h/api', '']) {
+  for (const address of ['localhost:9094', '/ip4/127.0.0.1/udp/9094', '/ip4/127.0.0.1/tcp/99999', 'http://u:secret@h/api?x=1', '']) {
     assert.throws(
       () => new FlotillaClient({ address }),
       error => isFault(error, 'invalid'),

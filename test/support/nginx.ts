@@ -24,10 +24,15 @@ export class Nginx implements AsyncDisposable {
 
   /** @param settings lines for the place where requests are passed on, such as `proxy_http_version 1.1;` */
   static async start(program: string, ports: readonly number[], settings = ''): Promise<Nginx> {
-    const folder = await mkdtemp(join(tmpdir(), 'nginx-'))
-    const servers = ports.map(
-      port => `server { listen unix:${folder}/${port}; location / { proxy_pass http://127.0.0.1:${port}; ${settings} } }`
+    return Nginx.serve(program, folder =>
+      ports.map(port => `server { listen unix:${folder}/${port}; location / { proxy_pass http://127.0.0.1:${port}; ${settings} } }`)
     )
+  }
+
+  /** @param serversIn the `server` blocks, given the folder for their sockets */
+  static async serve(program: string, serversIn: (folder: string) => readonly string[]): Promise<Nginx> {
+    const folder = await mkdtemp(join(tmpdir(), 'nginx-'))
+    const servers = serversIn(folder)
     const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(name => `${name}_temp_path ${folder}/${name};`)
     const lines = [
       ...['daemon off;', 'master_process off;', `pid ${folder}/pid;`, `error_log ${folder}/errors;`, 'events {}'],

@@ -289,7 +289,7 @@ test('the pins of a hosted service come with their names, by a token that is no 
     [...cluster.pins.values()].map(({ name, metadata }) => [name, metadata]),
     results.map(({ pin }) => [pin.name, pin.meta])
   )
-  assert.deepEqual([...new Set(asked)], ['/psa/pins'], 'nothing else is asked of a service')
+  assert.deepEqual([...new Set(asked)], ['/psa/version', '/psa/pins'], 'nothing else is asked of a service')
   await using stranger = new CommandHost({ FLOTILLA_HOST: door.url })
   const refused = await stranger.run(['state', 'import', '--from', address])
   assert.match(refused.err, /^flotilla: http:\S+ wants a password: set FLOTILLA_FROM_AUTH=user:password, or to the token\n$/)
