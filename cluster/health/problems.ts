@@ -1,5 +1,5 @@
 /** Finds what is wrong with the cluster, the worst first: as data, and in sentences that name the cause and what to do. */
-import { gatewayAdvice } from '../../src/kubo-gateway.ts'
+import { gatewayAdvice } from '../../src/kubo/gateway.ts'
 import { formatDuration } from '../../src/text/codec.ts'
 import type { MachineDuty, PeerHealth, PeerId, Urgency } from '../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'

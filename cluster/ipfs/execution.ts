@@ -13,11 +13,13 @@ import { isDamage } from './long-calls.ts'
 import { mend } from './mending.ts'
 import type { Operation, Operations } from './operations.ts'
 import type { PinBatches } from './pin-batches.ts'
+import type { PinNames } from './pin-names.ts'
 import { hasFailed } from './sweep.ts'
 import type { LocalStatus, Wanted } from './tracker-api.ts'
 
 export interface ExecutionParts {
-  readonly kubo: Pick<Kubo, 'hasPin' | 'nameOf' | 'unpin' | 'connect' | 'links' | 'complete'>
+  readonly kubo: Pick<Kubo, 'hasPin' | 'unpin' | 'connect' | 'links' | 'complete'>
+  readonly names: Pick<PinNames, 'nameOf' | 'areHidden'>
   readonly holdings: Holdings
   readonly operations: Operations
   readonly batches: Pick<PinBatches, 'pin'>
@@ -94,7 +96,11 @@ export class Execution {
       await this.#mend(operation, { ...pin, mode: held.mode }, { damage: before.error, signal, onProgress })
     if (recorded?.isOurs || this.#takesOver) operation.isOurs = true
     // The row of an upload has no name yet, and neither have rows of earlier versions.
-    await this.#pinned(operation, recorded, { mode: held.mode, name: given ?? recorded?.name ?? held.name })
+    let known = given ?? recorded?.name
+    // An old Kubo does not tell whether it gave the upload the name of the pin, and to read all names for each upload would take too long.
+    if (known === undefined && held.name === '' && name !== '' && (await this.#parts.names.areHidden({ signal })))
+      known = eitherName('', nameInKubo(name))
+    await this.#pinned(operation, recorded, { mode: held.mode, name: known ?? held.name })
     if (!before?.isPinned || before.isDamaged || before.version === 0) this.#parts.onArrived()
   }
 
@@ -103,7 +109,7 @@ export class Execution {
    * @throws the error of Kubo, or the signal's reason
    */
   async unpin(operation: Operation, signal: AbortSignal): Promise<boolean> {
-    const { kubo, holdings, operations, clock, isSpare } = this.#parts
+    const { kubo, names, holdings, operations, clock, isSpare } = this.#parts
     const { cid } = operation
     const before = await this.#rowOf(operation)
     signal.throwIfAborted()
@@ -117,7 +123,7 @@ export class Execution {
     signal.throwIfAborted()
     if (!mayGo) {
       // The copy may stay for long, and somebody may pin it by hand meanwhile.
-      const name = before.name ?? (await kubo.nameOf({ cid, mode: before.mode }, { signal })) ?? undefined
+      const name = before.name ?? (await names.nameOf({ cid, mode: before.mode }, { signal })) ?? undefined
       signal.throwIfAborted()
       // A running sweep skips rows that have an operation. Give this one a newer generation, or the sweep would conclude that Kubo has lost
       // the pin.
@@ -162,10 +168,10 @@ export class Execution {
    * asked for a direct one. A pin without a name may be either, and counts as that of the cluster unless all its pins have one.
    */
   async #isMadeByHand(cid: Cid, { mode, name }: Holding, options: Abortable): Promise<boolean> {
-    const { kubo } = this.#parts
+    const { kubo, names } = this.#parts
     if (mode === 'direct' && (await kubo.hasPin({ cid, mode: 'recursive' }, options))) return true
     if (name === undefined) return false
-    const present = await kubo.nameOf({ cid, mode }, options)
+    const present = await names.nameOf({ cid, mode }, { ...options, isExpected: listed => isName(name, listed) })
     if (present === '') return this.#areAllNamed
     return present !== null && !isName(name, present)
   }

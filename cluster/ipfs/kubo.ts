@@ -45,6 +45,8 @@ const providerType = 4
 const providersMax = 20
 const anything = z.unknown()
 const identity = z.object({ ID: z.string(), Addresses: z.array(z.string()).nullish() })
+const versioned = z.object({ Version: z.string() })
+const agent = z.object({ AgentVersion: z.string().nullish() })
 
 /** Numbers since the peer started. Each pin of a shared call counts. */
 export interface PinRequests {
@@ -131,7 +133,7 @@ export class Kubo implements AsyncDisposable {
 
   /**
    * The name of the pin that Kubo has with this mode, or `null` if it has none. The call names the mode, because Kubo would otherwise search
-   * all recursive pins for the block.
+   * all recursive pins for the block. Before Kubo 0.38 the name is always empty: decide by `pin-names.ts` whose pin it is.
    */
   async nameOf({ cid, mode }: KuboPin, { signal }: Abortable = {}): Promise<string | null> {
     const path = `pin/ls?arg=${cid}&type=${mode}&names=true`
@@ -236,6 +238,14 @@ export class Kubo implements AsyncDisposable {
     return { id: ID, addresses: Addresses ?? [], error: '' }
   }
 
+  /** Such as `0.43.1`. `null` if Kubo answers, but does not tell it. @throws ClusterError `kubo_unreachable`, `timeout` */
+  async version({ signal }: Abortable = {}): Promise<string | null> {
+    const answer = await unlessRefused(this.#json('version', versioned, { signal }))
+    if (answer !== null) return answer.Version
+    const { AgentVersion } = await this.#json('id', agent, { signal })
+    return /^(?:kubo|go-ipfs)\/([^/]+)/.exec(AgentVersion ?? '')?.[1] ?? null
+  }
+
   async space({ signal }: Abortable = {}): Promise<KuboSpace> {
     // "No limit" is 2^64 - 1, which loses precision as a number. That does not matter here.
     const { RepoSize, StorageMax } = await this.#json('repo/stat?size-only=true', space, { signal })
@@ -244,15 +254,9 @@ export class Kubo implements AsyncDisposable {
 
   /** Free bytes on the disk of the repository. `null` if Kubo does not say. */
   async diskSpace({ signal }: Abortable = {}): Promise<number | null> {
-    try {
-      const { diskinfo } = await this.#json('diag/sys', system, { signal })
-      // On Linux, `total_space` is the free space for users other than root.
-      return diskinfo ? Math.min(diskinfo.free_space, diskinfo.total_space) : null
-    } catch (error) {
-      // Kubo may be configured to allow only some commands.
-      if (isFault(error, 'kubo_error')) return null
-      throw error
-    }
+    const diskinfo = (await unlessRefused(this.#json('diag/sys', system, { signal })))?.diskinfo
+    // On Linux, `total_space` is the free space for users other than root.
+    return diskinfo ? Math.min(diskinfo.free_space, diskinfo.total_space) : null
   }
 
   /** @param options.isSizeOnly the objects are not counted, because that takes long */
@@ -361,6 +365,16 @@ export async function covers(kubo: Pick<Kubo, 'hasPin'>, { cid, mode }: KuboPin,
 /** Whether Kubo refused a direct pin because it has a recursive one. */
 export function isPinnedRecursively(error: unknown): boolean {
   return isFault(error, 'kubo_error') && /already pinned recursively$/.test(error.message)
+}
+
+/** `null` if Kubo answers with an error: it may be configured to allow only some commands. */
+async function unlessRefused<T>(call: Promise<T>): Promise<T | null> {
+  try {
+    return await call
+  } catch (error) {
+    if (isFault(error, 'kubo_error')) return null
+    throw error
+  }
 }
 
 function isNotPinned(error: unknown): boolean {

@@ -14,9 +14,12 @@ import type { Cid, FetchProgress } from '../../src/types.ts'
 import type { Kubo } from './kubo.ts'
 import { type NamedPin, nameInKubo } from './kubo-pin.ts'
 import { Lookups, momentMs } from './lookups.ts'
+import type { PinNames } from './pin-names.ts'
 
 export interface PinBatchesParts {
   readonly kubo: Pick<Kubo, 'hasPin' | 'nameOf' | 'fewPins' | 'pin' | 'pinTogether'>
+  /** Finds a name that the lookups of an old Kubo leave out. */
+  readonly names?: Pick<PinNames, 'nameOf'>
   /** Running pins that do not count towards `concurrentPins`. */
   readonly atRest?: () => number
   /** Called with the time in milliseconds that Kubo took to say whether it has a pin. */
@@ -117,7 +120,8 @@ export class PinBatches {
     // Kubo has one pin for each CID, so a direct one that somebody made by hand becomes recursive. It stays theirs, with its name.
     const isByHand = direct !== null && !isOurs
     if (!isByHand) await record(direct)
-    const made = isByHand ? { ...pin, name: direct } : pin
+    const hidden = isByHand && direct === '' ? await this.#parts.names?.nameOf({ cid: pin.cid, mode: 'direct' }, options) : null
+    const made = isByHand ? { ...pin, name: hidden ?? direct } : pin
     await this.#make(made, options, askedMs)
     return { mode: made.mode, name: nameInKubo(made.name) }
   }

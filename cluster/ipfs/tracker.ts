@@ -23,6 +23,7 @@ import { OperationRunner, type OperationRunnerSettings } from './operation-runne
 import { type Operation, Operations } from './operations.ts'
 import { Pace } from './pace.ts'
 import { PinBatches } from './pin-batches.ts'
+import { PinNames } from './pin-names.ts'
 import { Presence } from './presence.ts'
 import { Queue } from './queue.ts'
 import { Removals } from './removals.ts'
@@ -33,6 +34,7 @@ export interface TrackerParts {
   readonly kubo: Pick<
     Kubo,
     | 'id'
+    | 'version'
     | 'hasPin'
     | 'nameOf'
     | 'pin'
@@ -95,6 +97,7 @@ export class KuboTracker implements Tracker {
   readonly #holdings: Holdings
   readonly #queue: Queue
   readonly #batches: PinBatches
+  readonly #names: PinNames
   readonly #fetches: Fetches
   readonly #tasks: Tasks
   readonly #operations = new Operations()
@@ -118,9 +121,11 @@ export class KuboTracker implements Tracker {
     const { concurrentPins } = settings
     this.#queue = new Queue({ first: concurrentPins, long: concurrentPins, still: settings.stillMax ?? stillMax, quick: quickMax })
     const pace = new Pace(concurrentPins)
+    this.#names = new PinNames({ ...parts, isUnpinning: cid => this.#operations.get(cid)?.pin === null })
     this.#batches = new PinBatches(
       {
         ...parts,
+        names: this.#names,
         atRest: () => this.#queue.count('still') + this.#queue.count('long'),
         onAnswer: ms => {
           if (pace.answered(ms, parts.clock.monotonicMs())) this.#queue.limit(pace.limit)
@@ -154,6 +159,7 @@ export class KuboTracker implements Tracker {
         holdings: this.#holdings,
         operations: this.#operations,
         batches: this.#batches,
+        names: this.#names,
         isQuiet: cid => this.#hushed.get(cid) ?? false,
         onTakenBack: () => this.#comparison.tookBack(),
         onArrived: () => this.#arrived++
@@ -300,7 +306,7 @@ export class KuboTracker implements Tracker {
   /** Writes the new name of a pin into its row if an upload has renamed it. Otherwise the pin would count as made by hand. */
   async #rename(cid: Cid, name: string): Promise<void> {
     // If Kubo does not answer, the pin may stay for good, but the upload does not fail.
-    const present = await this.#parts.kubo.nameOf({ cid, mode: 'recursive' }, { signal: this.#tasks.signal }).catch(() => null)
+    const present = await this.#names.nameOf({ cid, mode: 'recursive' }, { signal: this.#tasks.signal }).catch(() => null)
     if (present !== name) return
     await this.#holdings.updateAll([cid], (_, now) =>
       now?.isOurs && now.isPinned && !this.#operations.has(cid) ? { ...now, name } : undefined

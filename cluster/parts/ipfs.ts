@@ -1,5 +1,5 @@
 /** Builds what this peer does with its Kubo: the pins that it should hold, the room that is left, and connections to other Kubos. */
-import { findGateway } from '../../src/kubo-gateway.ts'
+import { findGateway } from '../../src/kubo/gateway.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { kuboPlace } from '../../src/text/address.ts'
 import type { Cid, PeerId } from '../../src/types.ts'

@@ -2,7 +2,7 @@
  * The gateways of Kubo that can answer: that of this peer, and others for the time in which it does not. They are checked only while there are requests.
  */
 
-import { findGateway } from '../../src/kubo-gateway.ts'
+import { findGateway } from '../../src/kubo/gateway.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 
 /** Minimum time between two checks of a gateway that does not answer. */

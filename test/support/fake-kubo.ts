@@ -58,6 +58,8 @@ export class FakeKubo implements AsyncDisposable {
   /** Calls of `pin/add` that run now, and the highest number so far. */
   running = 0
   runningMost = 0
+  /** Before 0.38 the name of a pin is only in the list of all pins. */
+  version = '0.43.1'
   repoBytes = 1_000
   maxBytes = 10_000
   diskBytes = 1e12
@@ -225,7 +227,8 @@ export class FakeKubo implements AsyncDisposable {
         if (cid !== '') {
           const pin = this.pins.get(cid)
           if (pin?.mode !== query.get('type')) return refuse(response, { message: `path '${cid}' is not pinned` })
-          line(response, { Keys: { [cid]: { Type: pin.mode, Name: query.get('names') === 'true' ? pin.name : '' } } })
+          const isNamed = query.get('names') === 'true' && Number(this.version.split('.')[1]) >= 38
+          line(response, { Keys: { [cid]: { Type: pin.mode, Name: isNamed ? pin.name : '' } } })
           break
         }
         head(response)
@@ -248,7 +251,7 @@ export class FakeKubo implements AsyncDisposable {
         break
       }
       case 'version':
-        line(response, { Version: '0.43.1' })
+        line(response, { Version: this.version })
         break
       case 'id':
         line(response, { ID: this.id, Addresses: [`/ip4/127.0.0.1/tcp/4001/p2p/${this.id}`] })

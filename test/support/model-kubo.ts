@@ -92,6 +92,10 @@ export class ModelKubo implements KuboCalls {
     return this.#serve(signal, async () => ({ id: this.identity, addresses: [], error: '' }))
   }
 
+  version({ signal }: Asked = {}): Promise<string> {
+    return this.#serve(signal, async () => '0.43.1')
+  }
+
   space({ signal }: Asked = {}) {
     return this.#serve(signal, async () => ({
       repoBytes: this.blocks.size * pinBytes,

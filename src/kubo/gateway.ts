@@ -1,9 +1,9 @@
 /** Checks that Kubo's gateway is at the configured address. */
 import { get } from 'node:http'
 import { get as getSecurely } from 'node:https'
-import { ClusterError, messageOf } from './errors.ts'
-import { type Abortable, Limit } from './runtime/lifetime.ts'
-import { socketAddressOf, urlOf } from './text/address.ts'
+import { ClusterError, messageOf } from '../errors.ts'
+import { type Abortable, Limit } from '../runtime/lifetime.ts'
+import { socketAddressOf, urlOf } from '../text/address.ts'
 
 /** An empty block whose CID contains it, so that a gateway answers without looking for it. */
 const emptyCid = 'bafkqaaa'
