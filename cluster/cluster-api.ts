@@ -173,7 +173,8 @@ export function clusterApi({
           yield progress
         }
       } finally {
-        if (pins > 0) events.tell('pins imported', `${pins} pins of an import were agreed`, { author: options?.author })
+        if (pins > 0 && !options?.isTrial)
+          events.tell('pins imported', `${pins} pins of an import were agreed`, { author: options?.author })
       }
     },
     secretStatus: options => secrets.status(options),

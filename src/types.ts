@@ -568,6 +568,8 @@ export interface ImportProgress {
   readonly expired?: number
   /** The first three of them. */
   readonly expiredFirst?: readonly Cid[]
+  /** Fields of the input that this version does not know and has left out; missing if there are none. */
+  readonly unknownFields?: readonly string[]
   readonly done: boolean
 }
 

@@ -1,5 +1,5 @@
 /**
- * Writes an export to a file or a pipe. A file is replaced as a whole or not at all; symbolic links are followed; other targets are
+ * Writes an export to a file or a pipe. A file is replaced as a whole or not at all, and never by an export without pins; symbolic links are followed; other targets are
  * refused.
  */
 import { randomBytes } from 'node:crypto'
@@ -32,7 +32,21 @@ export async function exportTarget(file: string): Promise<WriteExport> {
   if (found.isBlockDevice()) throw invalid(`${file} is a disk, and an export would overwrite it: name a file`)
   if (!found.isFile()) return bytes => writeInto(file, bytes)
   const target = await realpath(file)
-  return bytes => writeWhole(target, bytes)
+  return bytes => writeWhole(target, found.size === 0 ? bytes : unlessEmpty(bytes, file))
+}
+
+/** After a script has unpinned everything, the next export would otherwise destroy the only way back. */
+async function* unlessEmpty(bytes: AsyncIterable<Uint8Array>, file: string): AsyncIterable<Uint8Array> {
+  let length = 0
+  for await (const chunk of bytes) {
+    length += chunk.length
+    yield chunk
+  }
+  if (length === 0)
+    throw new ClusterError(
+      { code: 'refused' },
+      `there are no pins to export, so ${file} was not replaced: remove it first, or name another file`
+    )
 }
 
 /** The target of a symbolic link to a missing file; `file` itself if it is not a link. */

@@ -79,6 +79,8 @@ export const importCommand: CommandModule<CommonOptions, ImportCall> = {
       const isNew = stopped.peer.isEmpty
       if (!options.dryRun) await stopped.peer.found()
       await follow(isNew && options.dryRun ? intoNothing(source.notes) : stopped.peer.transfer.import(source.pins, asked), source, options)
+      if (isNew && !source.notes.isList)
+        noteLine('an export has no tokens and no published pinsets: if the old cluster had any, make them again')
       return
     }
     await using client = connect(options)
@@ -114,7 +116,10 @@ function sourceOf({ file, from }: ImportCall): Promise<ImportSource> {
   return importSource({ name: 'stdin', bytes: process.stdin })
 }
 
-function tellBefore({ pins, indirect, expired, expiredFirst, unusedColumns = [], bare = 0, failedThere = 0 }: SourceNotes): void {
+function tellBefore(notes: SourceNotes): void {
+  const { pins, indirect, expired, expiredFirst, unusedColumns = [], unknownFields, hasNextPage, bare = 0, failedThere = 0 } = notes
+  if (unknownFields) noteLine(`fields that this version does not know were left out: ${unknownFields.join(', ')}`)
+  if (hasNextPage) noteLine('the last page in the input has a next one, whose pins are missing: "flotilla state export" has all pins')
   if (bare === pins) tellIfBlocks(bare)
   if (failedThere > 0)
     noteLine(`${counted(failedThere, 'pin')} had failed at the service: "flotilla status --filter error" shows whether they are found now`)
@@ -129,7 +134,7 @@ async function* intoNothing({ pins, expired, expiredFirst }: SourceNotes): Async
   yield { pins: added, added, replaced: 0, unchanged: 0, ...(expired > 0 && { expired, expiredFirst }), done: true }
 }
 
-async function follow(steps: AsyncIterable<ImportProgress>, { share }: ImportSource, { json, dryRun }: ImportCall): Promise<void> {
+async function follow(steps: AsyncIterable<ImportProgress>, { share, notes }: ImportSource, { json, dryRun }: ImportCall): Promise<void> {
   using line = new ProgressLine()
   const started = performance.now()
   let last: ImportProgress = { pins: 0, added: 0, replaced: 0, unchanged: 0, done: true }
@@ -145,7 +150,7 @@ async function follow(steps: AsyncIterable<ImportProgress>, { share }: ImportSou
     const way = 'imported pins stay; solve the problem and run it again'
     throw new ClusterError(error.fault, `${error.message} (after at least ${counted(last.pins, 'pin')}: ${way})`, { cause: error })
   }
-  if (json) return printJson(importProgressToJson(last))
+  if (json) return printJson(importProgressToJson({ ...last, ...(notes.unknownFields && { unknownFields: notes.unknownFields }) }))
   const would = dryRun ? ' (dry run: nothing was changed)' : ''
   printLine(
     `${counted(last.pins, 'pin')}: ${last.added} added, ${last.replaced} replaced, ${last.unchanged} as they were${leftOut(last)}${would}`

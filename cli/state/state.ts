@@ -5,6 +5,7 @@
 import type { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { Argv, CommandModule } from 'yargs'
+import type { FlotillaClient } from '../../src/client.ts'
 import { exportBytes } from '../../src/pin-files/lines.ts'
 import type { Pin, StateExport } from '../../src/types.ts'
 import { type CommonOptions, connect } from '../connection.ts'
@@ -33,7 +34,8 @@ const exportCommand: CommandModule<CommonOptions, ExportOptions> = {
         describe: 'local: the pins that the contacted peer knows; linearizable: all changes up to now, which needs a majority'
       })
       .example('$0 state export --file pins.ndjson', 'a backup')
-      .example('$0 state export --offline > pins.ndjson', 'a backup from the folder of a stopped or crashed peer'),
+      .example('$0 state export --offline > pins.ndjson', 'a backup from the folder of a stopped or crashed peer')
+      .epilogue('An export has the pins with their options. It has no content, no tokens, and no keys of published pinsets.'),
   async handler(options) {
     const { file } = options
     const target = file === undefined || isStdout(file) ? null : await exportTarget(file)
@@ -46,7 +48,24 @@ const exportCommand: CommandModule<CommonOptions, ExportOptions> = {
     }
     await using client = connect(options)
     await write(await client.exportState({ consistency: options.consistency }), { ...options, target })
+    const lacking = await lackingInExport(client)
+    if (lacking !== undefined) noteLine(lacking)
   }
+}
+
+/** What the cluster has and a restore would not bring back. The export is written, so a failure of these calls is no error. */
+async function lackingInExport(client: FlotillaClient): Promise<string | undefined> {
+  const caller = await client.caller().catch(() => undefined)
+  // Earlier versions have neither this route nor tokens.
+  if (caller === undefined) return undefined
+  if (caller.prefix !== '')
+    return `the export has only pins whose names begin with ${caller.prefix}: for a backup, use a token without a prefix`
+  const lists = await Promise.all([client.tokens(), client.publications()]).catch(() => undefined)
+  if (lists?.every(list => list.length === 0)) return undefined
+  const what = lists
+    ? `${counted(lists[0].length, 'token')} and ${counted(lists[1].length, 'published pinset')}`
+    : 'tokens and published pinsets'
+  return `not in the export: ${what}. Only a copy of the folder of a peer keeps them`
 }
 
 async function write(

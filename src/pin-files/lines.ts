@@ -2,6 +2,7 @@
 import { invalid } from '../errors.ts'
 import { type Trailers, trailersOfLine } from '../json/fault.ts'
 import { pinToJson } from '../json/pins.ts'
+import { signed } from '../pin-requests.ts'
 import { utf8Bytes } from '../text/bytes.ts'
 import type { Pin } from '../types.ts'
 
@@ -38,9 +39,14 @@ export async function* withoutTrailerLine(body: AsyncIterable<Uint8Array>): Asyn
   return trailers
 }
 
-/** A pin as a line of an export, without its version, which is valid only in one cluster. */
+/**
+ * A pin as a line of an export, which has only the fields of ipfs-cluster. The version is valid only in one cluster. The author is in the
+ * metadata, as the cluster stores it: ipfs-cluster keeps it there, and flotilla up to 0.2.0 refuses a file with `created_by`.
+ */
 export function exportLine(pin: Pin): string {
-  return `${JSON.stringify(pinToJson({ ...pin, version: 0 }))}\n`
+  const json = pinToJson({ ...pin, version: 0 })
+  const author = json.created_by
+  return `${JSON.stringify(author === undefined ? json : { ...json, metadata: signed(json.metadata ?? {}, author), created_by: undefined })}\n`
 }
 
 /** An export as chunks of bytes. */

@@ -4,8 +4,10 @@
  * linear time.
  */
 import { ClusterError, invalid, messageOf } from '../errors.ts'
+import { fromHeaderText, streamErrorTrailer } from '../json/fault.ts'
 import { type Json, objectOf, textField } from '../json/fields.ts'
-import { pinFromJson, pinToJson, pinTypes } from '../json/pins.ts'
+import { pinFromJson, type pinToJson, pinTypes } from '../json/pins.ts'
+import { tryCid } from '../text/codec.ts'
 import { typedCid, typedTarget } from '../text/typed-cid.ts'
 import type { Cid, IpfsPath, Pin } from '../types.ts'
 import { JsonDocuments } from './json-documents.ts'
@@ -24,8 +26,14 @@ export interface PinFileNotes {
   bare?: number
   /** Pins of a pinning service that had failed there. */
   failedThere?: number
-  /** Set by a caller that wants only CIDs: the status of a pin then stands for the pin. */
-  readonly takesStatuses?: boolean
+  /** Set by a caller that wants only CIDs. Whatever is about one CID then stands for its pin, such as a status. */
+  readonly needsOnlyCids?: boolean
+  /** Set by a caller that takes only JSON documents of pins. Their unknown fields are never refused, because other programs add some. */
+  readonly takesOnlyPins?: boolean
+  /** Fields that this version does not know and has left out, at most {@link unknownFieldsMax}. */
+  unknownFields?: readonly string[]
+  /** Whether the last page of `GET /pins/page` in the file has a next one. */
+  hasNextPage?: boolean
   /** Columns of a table that are not options of a pin. */
   unusedColumns?: readonly string[]
 }
@@ -60,15 +68,18 @@ export async function* pinsInFile(bytes: AsyncIterable<Uint8Array>, notes: PinFi
   }
   reader?.end?.(last)
   notes.isExport &&= encoding.isPlain
-  if (pins > 0) return
+  if (pins > 0 || notes.takesOnlyPins) return
   if (notes.indirect > 0)
     throw new ClusterError({ code: 'refused' }, 'all pins in it are indirect: take what "ipfs pin ls --type=recursive" prints')
   throw new ClusterError({ code: 'refused' }, 'there are no pins in it: an export that has failed leaves such a file')
 }
 
-/** The CIDs of a file that {@link pinsInFile} reads, or of a list of statuses. @throws ClusterError `invalid` with the line number, `refused` if there are none */
+/**
+ * The CIDs of a file that {@link pinsInFile} reads, of what `pin ls` prints, or of any JSON documents with a `cid`.
+ * @throws ClusterError `invalid` with the line number, `refused` if there are none
+ */
 export async function* cidsInFile(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Cid, void, undefined> {
-  const notes = { isExport: true, isList: false, indirect: 0, takesStatuses: true }
+  const notes = { isExport: true, isList: false, indirect: 0, needsOnlyCids: true }
   for await (const { cid } of pinsInFile(bytes, notes)) yield cid
 }
 
@@ -112,32 +123,23 @@ function withoutRemark(text: string): string {
 }
 
 /**
- * Reads an export only, one JSON document on each line. Unknown fields are ignored, because other programs may have added them.
- * @throws ClusterError `invalid` with the line number
+ * Reads JSON documents of pins only: an export, a list or pages. Lists of CIDs are refused, because they would reset the options of
+ * existing pins. There may be no pins.
+ *
+ * @returns the pins, and notes that are complete after the last one. Reading throws ClusterError `invalid` with the line number
  */
-export async function* pinsOfExport(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Pin, void, undefined> {
-  for await (const { lines, first } of textLines(bytes, { isPlain: true })) {
-    let line = first - 1
-    for (const text of lines) {
-      line++
-      if (text.trim() !== '') yield at(line, () => pinFromJson(documentOf(text)))
-    }
-  }
-}
-
-function documentOf(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    throw new Error('it is not a JSON document')
-  }
+export function pinsOfExport(bytes: AsyncIterable<Uint8Array>): { readonly pins: AsyncIterable<Pin>; readonly notes: PinFileNotes } {
+  const notes = { isExport: true, isList: false, indirect: 0, takesOnlyPins: true }
+  return { pins: pinsInFile(bytes, notes), notes }
 }
 
 /** Chooses the reader by the first line that is not empty. The reader still has to read this line. */
 function readerOf(text: string, line: number, notes: PinFileNotes): Reader {
-  if (/^\s*[{[]/.test(text)) return jsonReader(notes)
+  if (notes.takesOnlyPins || /^\s*[{[]/.test(text)) return jsonReader(notes)
   notes.isExport = false
   notes.isList = true
+  // The name behind a CID may look like the head of a table.
+  if (tryCid(/\S+/.exec(text)?.[0] ?? '') !== undefined) return listReader(notes)
   return /^\s*"?sep=.?"?\s*$/i.test(text) ? afterSeparator(notes) : (tableReader(text, line, notes) ?? listReader(notes))
 }
 
@@ -219,20 +221,24 @@ function at<T>(line: number, work: () => T): T {
 // JSON
 
 function pinsOfDocument(value: unknown, notes: PinFileNotes): readonly Pin[] {
-  if (typeof value === 'string') {
+  if (typeof value === 'string' && !notes.takesOnlyPins) {
     notes.isExport = false
     notes.isList = true
     notes.bare = (notes.bare ?? 0) + 1
     return [plainPin(value, {})]
   }
   const given = objectOf(value, 'pin')
-  if (notes.takesStatuses && given.peer_map !== undefined) return [plainPin(textField(given, 'cid'), {})]
   const from = isOfToday(given) ? given : ofToday(given, notes)
-  if (from.cid !== undefined) {
-    requireKnown(from)
-    return [pinFromJson(from)]
-  }
+  if (from.cid !== undefined) return [pinOf(from, notes)]
   notes.isExport = false
+  if (Array.isArray(from.pins)) {
+    notes.hasNextPage = Boolean(from.next)
+    return from.pins.map(pin => pinOf(objectOf(pin, 'pin'), notes))
+  }
+  const failure = failureIn(from)
+  if (failure) throw new Error(`the call that wrote this has failed: ${failure}`)
+  if (from.trailers !== undefined) return []
+  if (notes.takesOnlyPins) return [pinOf(from, notes)]
   notes.isList = from.Keys !== undefined || from.Cid !== undefined || from.pin !== undefined || from.results !== undefined
   // `ipfs pin ls --enc=json`, and the same with --stream.
   if (from.Keys !== undefined)
@@ -242,8 +248,14 @@ function pinsOfDocument(value: unknown, notes: PinFileNotes): readonly Pin[] {
   // The answer of a pinning service, and one result of it.
   if (Array.isArray(from.results)) return from.results.map(result => hostedPin(objectOf(result, 'result'), notes))
   if (from.pin !== undefined) return [hostedPin(from, notes)]
-  requireKnown(from)
-  return [pinFromJson(from)]
+  return [pinOf(from, notes)]
+}
+
+/** The message of what stands in place of pins: an error of a command or of the REST API, or the last line of a stream that broke off. */
+function failureIn({ error, code, message, trailers }: Json): string | undefined {
+  if (trailers !== undefined) return fromHeaderText(textField(objectOf(trailers, 'trailers'), streamErrorTrailer))
+  if (typeof error === 'object' && error !== null) return textField(error as Json, 'message')
+  return code !== undefined && typeof message === 'string' ? message : undefined
 }
 
 function isOfToday({ cid, type, recursive }: Json): boolean {
@@ -270,17 +282,55 @@ function ofToday({ recursive, ...from }: Json, notes: PinFileNotes): Json {
   }
 }
 
-const example = { cid: '', type: 'pin', allocations: [], metadata: {}, origins: [], expireAt: null, timestamp: 0 } as unknown as Pin
-const knownFields = new Set([...Object.keys(pinToJson(example)), 'version'])
+/** The compiler keeps this list equal to the schema of a pin. */
+const pinFields = Object.keys({
+  replication_factor_min: true,
+  replication_factor_max: true,
+  name: true,
+  mode: true,
+  shard_size: true,
+  user_allocations: true,
+  expire_at: true,
+  metadata: true,
+  pin_update: true,
+  origins: true,
+  cid: true,
+  type: true,
+  allocations: true,
+  max_depth: true,
+  reference: true,
+  timestamp: true,
+  version: true,
+  created_by: true
+} satisfies Record<keyof ReturnType<typeof pinToJson>, true>)
+/** A pin in a page also has what was observed of its copies. */
+const knownFields = new Set([...pinFields, 'size', 'peer_map'])
+const unknownFieldsMax = 20
+const fieldLengthMax = 100
 
-/** Refuses misspelt fields, whose options would be lost. */
-function requireKnown(from: Json): void {
-  if (from.peer_map !== undefined)
+function pinOf(from: Json, notes: PinFileNotes): Pin {
+  if (notes.needsOnlyCids && from.cid !== undefined) return plainPin(textField(from, 'cid'), {})
+  // Every export and list has these two fields, and a file that was written by hand has not.
+  const isByProgram = from.max_depth !== undefined && from.timestamp !== undefined
+  if (from.peer_map !== undefined && !isByProgram)
     throw new Error('it is the status of a pin, not a pin: take "pin ls" or "state export" instead of "status"')
   for (const field in from) {
-    if (!knownFields.has(field)) throw new Error(`the field "${field}" is not known: a pin has ${[...knownFields].join(', ')}`)
+    if (knownFields.has(field)) continue
+    // A misspelt option would be lost. A field of a later version must not block a restore.
+    if (!isByProgram && !notes.takesOnlyPins) throw new Error(`the field "${field}" is not known: a pin has ${pinFields.join(', ')}`)
+    noteUnknown(field.slice(0, fieldLengthMax), notes)
   }
-  const { type, mode } = from
+  requireKnownChoices(from)
+  return pinFromJson(from)
+}
+
+function noteUnknown(field: string, notes: PinFileNotes): void {
+  const { unknownFields = [] } = notes
+  if (unknownFields.length < unknownFieldsMax && !unknownFields.includes(field)) notes.unknownFields = [...unknownFields, field]
+}
+
+/** A default in place of an unknown type or mode would pin something else than the file means. */
+function requireKnownChoices({ type, mode }: Json): void {
   // ipfs-cluster writes "bad-type" if the type is missing.
   if (type && type !== 'bad-type' && !pinTypes.some(known => known === type))
     throw new Error(`the field "type" is not one of ${pinTypes.join(', ')}`)
@@ -289,12 +339,14 @@ function requireKnown(from: Json): void {
 
 // Text
 
-/** A CID alone, or a line of `ipfs pin ls` or `ipfs pin remote ls`. */
+/** A CID alone, or a line of `ipfs pin ls`, `ipfs pin remote ls` or `flotilla pin ls`. */
 function pinsOfListLine(text: string, notes: PinFileNotes): readonly Pin[] {
   const [, cid = '', type, name = ''] =
     /^\s*(\S+)(?:\s+(recursive|direct|indirect|queued|pinning|pinned|failed)\b(?:\s(.*))?)?\s*$/.exec(text.trimEnd()) ?? []
-  if (/\| Repl\. Factor: |^\S+ {2}(?:everywhere|1 copy|\d+ (?:to \d+ )?copies)(?: {2}|$)/.test(text))
+  if (/\| Repl\. Factor: |^\S+ {2}(?:everywhere|1 copy|\d+ (?:to \d+ )?copies)(?: {2}|$)/.test(text)) {
+    if (notes.needsOnlyCids) return [plainPin(/\S+/.exec(text)?.[0] ?? '', {})]
     throw new Error('it is a list for people: take what "ipfs-cluster-ctl --enc=json pin ls" or "flotilla pin ls --json" prints')
+  }
   if (cid === '') {
     const alone = withoutRemark(text)
     if (alone !== text) return pinsOfListLine(alone, notes)

@@ -77,7 +77,7 @@ const restReaders: Readonly<Record<string, Reader>> = {
   'origins of a pin': text => readPinOptions({ origins: text }),
   'a filter': pinTypeFilter,
   'a list of CIDs': text => readOptions(statusOptions(), { cids: text }),
-  'a line of an import': text => collect(pinsOfExport(bytesOf(`{"cid":${JSON.stringify(text)}}`)))
+  'a line of an import': text => collect(pinsOfExport(bytesOf(`{"cid":${JSON.stringify(text)}}`)).pins)
 }
 
 for (const [port, readers] of [

@@ -41,8 +41,12 @@ export const stateRoutes: readonly RestRoute[] = [
       answers: importProgressJson,
       isStream: true,
       errors: { 409: 'fewer peers than `replication-min` can take the pins' },
-      answer: ({ api, options, body, signal }, reply) =>
-        sendLines(reply, api.importPins(pinsOfExport(body), { ...importOptionsOf(options), isTrial, signal }), importProgressToJson)
+      answer: ({ api, options, body, signal }, reply) => {
+        const { pins, notes } = pinsOfExport(body)
+        return sendLines(reply, api.importPins(pins, { ...importOptionsOf(options), isTrial, signal }), progress =>
+          importProgressToJson({ ...progress, ...(notes.unknownFields && { unknownFields: notes.unknownFields }) })
+        )
+      }
     })
   )
 ]

@@ -25,6 +25,10 @@ export const importProgressJson = made(() => {
       unchanged: number(),
       expired: number().optional().meta({ description: 'pins that were left out, because they have ended' }),
       expired_first: z.array(cid()).optional().meta({ description: 'the first three of them' }),
+      unknown_fields: z
+        .array(z.string())
+        .optional()
+        .meta({ description: 'fields of the pins that this version does not know, and has left out' }),
       done: z.boolean()
     })
     .meta({ id: 'ImportProgress' })

@@ -112,6 +112,16 @@ test('an export that is cut off leaves no file', async () => {
   assert.deepEqual((await readdir(folder.path)).sort(), ['identity.json', 'service.json'])
 })
 
+test('an export without pins does not replace a backup', async () => {
+  await using folder = await peerFolder()
+  await using door = await openTestDoor(new MemoryCluster())
+  const file = join(folder.path, 'pins.ndjson')
+  await writeFile(file, exportLine(examplePin))
+  const { code, err } = await folder.run('state', 'export', '--host', door.url, '--file', file)
+  assert.deepEqual([code, await readFile(file, 'utf8')], [1, exportLine(examplePin)])
+  assert.match(err, /there are no pins to export, so .* was not replaced/)
+})
+
 test('a mistake in the file is told with its line, and how to go on', async () => {
   await using folder = await peerFolder()
   const cluster = new MemoryCluster()

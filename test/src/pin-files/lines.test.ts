@@ -47,14 +47,14 @@ test('the trailers are taken from the last line, and nothing else is, in whateve
 test('a wrong pin is told with the number of its line', async () => {
   const text = `${exportLine(examplePin)}\n\n${exportLine(examplePin)}oops`
   for (const length of [1, 7, 10_000]) {
-    await assert.rejects(collect(pinsOfExport(pieces(Buffer.from(text), length))), { message: 'line 5: it is not a JSON document' })
+    await assert.rejects(collect(pinsOfExport(pieces(Buffer.from(text), length)).pins), { message: 'line 5: it is not a JSON document' })
   }
 })
 
 test('text that is no UTF-8 is refused with its line, not stored as something else', async () => {
   const text = exportLine({ ...examplePin, name: 'Müller' })
   const saved = Buffer.concat([Buffer.from(text), Buffer.from(text, 'latin1')])
-  await assert.rejects(collect(pinsOfExport(pieces(saved, 100))), { message: /^line 2 is not UTF-8/ })
+  await assert.rejects(collect(pinsOfExport(pieces(saved, 100)).pins), { message: /^line 2 is not UTF-8/ })
 })
 
 test('a file without line ends costs time by its length, and is refused at the limit of a line', async () => {

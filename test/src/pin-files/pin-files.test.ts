@@ -93,6 +93,7 @@ test('lists of ipfs, of CIDs and of tables are read, with their names', async ()
   const lists: readonly (readonly [string, string])[] = [
     [`${a}\n\n${b}\n`, ''],
     [`${a} recursive\n${b} recursive\n${inline('c')} indirect\n`, ''],
+    [`${a} recursive size,cid\n${b} recursive\n`, 'size,cid'],
     [`${a} recursive a name\n${b} recursive\n`, 'a name'],
     [`{"Keys":{"${a}":{"Type":"recursive","Name":"n"},"${b}":{"Type":"recursive"}}}`, 'n'],
     [`{"Cid":"${a}","Type":"recursive","Name":"n"}\n{"Cid":"${b}","Type":"recursive"}`, 'n'],
