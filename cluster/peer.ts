@@ -122,11 +122,12 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   })
   const { consensus, removalTime } = agreed
   const { roster, invitations } = peers
-  later.set({ consensus, invitations, pins: pins.pins, roster, reporter, ownReport: health.report })
+  later.set({ consensus, invitations, pins: pins.pins, roster, reporter, ownReport: health.report, shortPins: health.shortPins })
 
   await removalTime.start()
   peers.start()
   copies.start()
+  health.shortPins.start()
   repositories.start()
   ipfs.subscriptions.use(tokens.start())
   ipfs.subscriptions.use(publishing.start())

@@ -239,6 +239,10 @@ export interface Shortage {
   readonly arriving: number
 }
 
+/** The figures of {@link Shortage} whose pins can be listed. */
+export const shortageKinds = ['short', 'unreachable', 'arriving'] as const
+export type ShortageKind = (typeof shortageKinds)[number]
+
 /** What the whole cluster has done in ten minutes. */
 export interface ActivitySlot {
   /** When they begin, in Unix milliseconds. */
@@ -460,6 +464,18 @@ export interface PlannedPeer {
   /** Numbers of pins. */
   readonly gains: number
   readonly losses: number
+  /** Only for a peer that is drained. Absent, too, if the answering peer has a version that does not count them. */
+  readonly staying?: StayingPins
+}
+
+/** The pins that a drained peer keeps. */
+export interface StayingPins {
+  /** Pins that no other peer can take. */
+  readonly stuck: number
+  /** The first few of them. */
+  readonly named: readonly Cid[]
+  /** Pins that are on every peer. */
+  readonly everywhere: number
 }
 
 /** Selects and orders pins. A pin must match all given fields. */
@@ -491,6 +507,10 @@ export interface PinQuery {
   readonly peer?: PeerId | undefined
   /** Pins with a copy in one of these states: on `peer` if that is given, else on any holder. */
   readonly status?: readonly Status[] | undefined
+  /** The pins that {@link Shortage} counts under this name. They come in the order of their CIDs, so `order` must be absent. */
+  readonly shortage?: ShortageKind | undefined
+  /** The beginning of the CID, and behind `...` or `…` its end. The order is as for `shortage`. */
+  readonly cid?: string | undefined
   /** Limits for the time of the request, in Unix milliseconds, both inclusive. */
   readonly after?: number | undefined
   readonly before?: number | undefined

@@ -13,6 +13,7 @@ import { earlierPrograms } from './support/earlier-programs.ts'
 import { FakeKubo } from './support/fake-kubo.ts'
 import { oldestNode } from './support/oldest-node.ts'
 import { type InstalledPackage, installPackage } from './support/package.ts'
+import { until } from './support/until.ts'
 
 const run = promisify(execFile)
 const oldest = await oldestNode()
@@ -101,7 +102,7 @@ describe('the package', () => {
         const host = ['--host', rest]
         const cid = testCid(1)
         assert.equal(await flotilla(...host, 'pin', 'add', '--wait', cid), `${cid}  pinned by 1 peer\n`)
-        assert.match(await flotilla(...host, 'status'), /1 pin agreed[\s\S]*Nothing is wrong/)
+        await until('its copy is counted', async () => /1 pin agreed[\s\S]*Nothing is wrong/.test(await flotilla(...host, 'status')))
         assert.equal(JSON.parse(await flotilla(...host, 'state', 'export')).cid, cid)
         const page = await fetch(`${urlOf(socketAddressOf(rest))}/webui/app.js`)
         assert.match(page.headers.get('content-type') ?? '', /^text\/javascript/, await page.text())

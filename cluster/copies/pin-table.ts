@@ -2,8 +2,10 @@
 import type { ListOptions } from '../../src/api.ts'
 import { invalid } from '../../src/errors.ts'
 import { type Abortable, Limit, unlessAborted } from '../../src/runtime/lifetime.ts'
-import { cidBytes } from '../../src/text/codec.ts'
+import { type CidPattern, matchesCid, tryCidPattern } from '../../src/text/cid-pattern.ts'
+import { cidBytes, tryCid } from '../../src/text/codec.ts'
 import {
+  type Cid,
   type PeerId,
   type PeerStatus,
   type Pin,
@@ -13,12 +15,14 @@ import {
   type ShownPin,
   type Status
 } from '../../src/types.ts'
-import { compare, meets, type PageOptions, type PinFinder } from '../state/pin-finder.ts'
+import { compare, isEmpty, meets, type PageOptions, type PinFinder } from '../state/pin-finder.ts'
 import { isNamePlace, placeOf } from '../state/pin-rows.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Criteria } from '../state/search-run.ts'
+import type { CidPage } from './cid-search.ts'
 import { type Copy, holds } from './copies.ts'
 import type { KnownPeer } from './enough-copies.ts'
+import type { ShortPins } from './shortage.ts'
 import type { CopiesOnPeer, ShownCopies } from './shown-copies.ts'
 import type { Unsettled } from './unsettled.ts'
 
@@ -27,6 +31,8 @@ export interface PinTableParts {
   readonly pinset: Pick<Pinset, 'get'>
   readonly shown: Pick<ShownCopies, 'on'>
   readonly unsettled: Pick<Unsettled, 'of'>
+  readonly shortPins: Pick<ShortPins, 'list'>
+  readonly cidsLike: (pattern: CidPattern, after: Cid | null) => Promise<CidPage>
   /** All members, sorted by id. */
   readonly members: () => readonly KnownPeer[]
   /** @throws ClusterError `not_ready` */
@@ -59,6 +65,8 @@ interface Found {
   readonly next: Uint8Array | null
   /** `null` if it is not known. */
   readonly total: number | null
+  /** Pins that are known to match, if the total is not. */
+  readonly least?: number
 }
 
 export class PinTable {
@@ -71,8 +79,6 @@ export class PinTable {
   async findPins({ signal, ...query }: PinQuery & ListOptions = {}): Promise<PinsPage> {
     this.#parts.requireState()
     const { search, metadata, peer, status, after, before } = query
-    const { seen, ...wished } = wishedPage(query)
-    const options = { ...wished, signal }
     const criteria: Criteria = {
       ...(search && { part: search }),
       ...(metadata && Object.keys(metadata).length > 0 && { metadata }),
@@ -80,10 +86,53 @@ export class PinTable {
       ...(after !== undefined && { after }),
       ...(before !== undefined && { before })
     }
+    if (query.shortage !== undefined || query.cid !== undefined) return this.#inCidOrder(query, criteria, { signal })
+    const { seen, ...wished } = wishedPage(query)
+    const options = { ...wished, signal }
     const found = status === undefined ? await this.#page(criteria, options) : await this.#inState(new Set(status), criteria, options)
-    const { pins, next, total } = found
+    const { pins, next, total, least = 0 } = found
     const shown = seen + pins.length
-    return { pins, total: total ?? shown, isTotalExact: total !== null, next: next && cursorOf({ place: next, seen: shown }) }
+    return {
+      pins,
+      total: total ?? Math.max(least, shown),
+      isTotalExact: total !== null,
+      next: next && cursorOf({ place: next, seen: shown })
+    }
+  }
+
+  /** A page of the pins that a count of copies names, or that a search for CIDs does. */
+  async #inCidOrder(query: PinQuery, criteria: Criteria, options: Abortable): Promise<PinsPage> {
+    const { pinset, shortPins, cidsLike } = this.#parts
+    const { shortage, status, order, cursor, ...rest } = query
+    if (order !== undefined)
+      throw invalid('pins that are chosen by shortage or by cid come in the order of their CIDs: leave out the order')
+    const { limit } = wishedPage(rest)
+    const pattern = cidPatternOf(query)
+    const wanted = status && new Set(status)
+    let { after, seen } = cidCursorIn(cursor)
+    const pins: ShownPin[] = []
+    const endMs = performance.now() + lookMs
+    let counted: number | null = null
+    do {
+      options.signal?.throwIfAborted()
+      const part = shortage === undefined ? await cidsLike(pattern, after) : await shortPins.list(shortage, after, options)
+      counted = part.total
+      after = part.next
+      const cids = part.cids.filter(cid => matchesCid(pattern, cid))
+      for (let at = 0; at < cids.length; ) {
+        const some = cids.slice(at, at + limit - pins.length)
+        at += some.length
+        const agreed = (await Promise.all(some.map(cid => pinset.get(cid)))).flatMap(pin => (pin && meets(pin, criteria) ? [pin] : []))
+        pins.push(...(await this.#withCopies(agreed, options)).filter(pin => wanted === undefined || isIn(pin, wanted, criteria)))
+        if (at === cids.length || (pins.length < limit && performance.now() < endMs)) continue
+        after = some.at(-1) ?? after
+        break
+      }
+    } while (after !== null && pins.length < limit && performance.now() < endMs)
+    seen += pins.length
+    const isUnfiltered = query.cid === undefined && status === undefined && isEmpty(criteria)
+    const total = after === null ? seen : isUnfiltered ? counted : null
+    return { pins, total: total ?? seen, isTotalExact: total !== null, next: after && `${after}.${seen}` }
   }
 
   async #page(criteria: Criteria, options: PageOptions): Promise<Found> {
@@ -152,7 +201,8 @@ export class PinTable {
         options
       ),
       next: rest.length > limit ? (page.at(-1)?.place ?? null) : null,
-      total: answers.includes(null) ? null : pins.length
+      total: answers.includes(null) ? null : pins.length,
+      least: pins.length
     }
   }
 
@@ -180,6 +230,24 @@ function statusOf({ name }: KnownPeer, copy: Copy): PeerStatus {
   return { peerName: name, ipfsId: null, ipfsAddresses: [], ...copy }
 }
 
+/** Without `cid`, a pattern that all CIDs match. @throws ClusterError `invalid` */
+export function cidPatternOf({ cid }: PinQuery): CidPattern {
+  const pattern = cid === undefined ? { start: '', end: '' } : tryCidPattern(cid)
+  if (pattern === undefined) throw invalid('no CID begins like this: expected the beginning of one, such as bafybeig or QmYwAP')
+  return pattern
+}
+
+/** @throws ClusterError `invalid` for a cursor of another order */
+function cidCursorIn(text: string | undefined): { readonly after: Cid | null; readonly seen: number } {
+  if (!text) return { after: null, seen: 0 }
+  const [, cid = '', seen] = /^(\w+)\.(\d{1,15})$/.exec(text) ?? []
+  const after = tryCid(cid)
+  if (after === undefined) throw invalid(wrongCursor)
+  return { after, seen: Number(seen) }
+}
+
+const wrongCursor = 'this cursor is not of a page in this order: expected "next" of the page before'
+
 export function cursorOf({ place, seen }: Cursor): string {
   return `${Buffer.from(place ?? []).toString('base64url')}.${seen}`
 }
@@ -197,6 +265,6 @@ function cursorIn(text: string | undefined, isByName: boolean): Cursor {
   const [, bytes = '', seen] = /^([\w-]{14,400})\.(\d{1,15})$/.exec(text) ?? []
   const place = Buffer.from(bytes, 'base64url')
   const isPlace = ['n/', 'd/'].includes(place.toString('latin1', 0, 2)) && (isByName || !isNamePlace(place))
-  if (!isPlace) throw invalid('this cursor is not of a page in this order: expected "next" of the page before')
+  if (!isPlace) throw invalid(wrongCursor)
   return { place, seen: Number(seen) }
 }

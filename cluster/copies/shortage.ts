@@ -4,14 +4,22 @@
  *
  * The leader counts for all. A peer without a leader that counts does it itself. While everybody has everything this costs nothing, and while
  * a few pins are missing, only these are looked up. Otherwise all pins are read, at a slow pace.
+ *
+ * The count keeps the first CIDs of each kind, so that a few pins among millions are listed without a search. A list that is longer goes on
+ * by reading the pins behind them.
  */
+import { decode, encode } from 'cborg'
+import { z } from 'zod'
+import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { cidBytes } from '../../src/text/codec.ts'
-import type { Cid, PeerId, Pin, Shortage } from '../../src/types.ts'
+import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
+import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
+import { type Cid, type PeerId, type Pin, type Shortage, type ShortageKind, shortageKinds } from '../../src/types.ts'
+import type { Rpc } from '../net/rpc.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { CidPage } from './cid-search.ts'
 import type { Lacking } from './lacking.ts'
-import type { LackingPage, LackingPin } from './messages.ts'
+import { bytes, type LackingPage, type LackingPin } from './messages.ts'
 
 /** A member, as far as its copies are concerned. */
 export interface CopyHolder {
@@ -25,6 +33,7 @@ export interface CopyHolder {
 }
 
 export interface ShortPinsParts {
+  readonly rpc: Pick<Rpc, 'call' | 'handle'>
   readonly pinset: Pick<Pinset, 'get' | 'list' | 'count'>
   readonly lacking: Pick<Lacking, 'of'>
   readonly members: () => readonly CopyHolder[]
@@ -34,6 +43,7 @@ export interface ShortPinsParts {
   readonly isAnyUnplaced: () => boolean
   /** What the leader has counted: `null` while it is counting, `undefined` if there is none, or if it counts nothing. */
   readonly ofLeader: () => Shortage | null | undefined
+  readonly leader: () => PeerId | null
   readonly clock: Clock
 }
 
@@ -46,12 +56,24 @@ const restFactor = 2
 const turnMax = 200
 /** A peer that has not answered counts as silent for this time. */
 const muteMs = 10_000
+/** CIDs of each kind that a count keeps. */
+const keptMaxDefault = 10_000
+/** CIDs in one part of a list, and pins that are read for one. */
+const listedMax = 1_000
+const readMax = 10_000
+const answerMs = 10_000
+
+const method = 'pins/short'
+const question = z.tuple([z.enum(shortageKinds), bytes.nullable()])
+const answer = z.tuple([z.array(bytes), bytes.nullable(), z.number().nullable()])
 
 interface Count {
   /** The members as they were. If one of them comes or goes, the figures are wrong from one moment to the next. */
   readonly basis: string
   readonly atMs: number
   readonly figures: Omit<Shortage, 'ageMs'>
+  /** The first pins of each kind, in the order of CID bytes. */
+  readonly kept: Readonly<Record<ShortageKind, readonly Cid[]>>
 }
 
 export class ShortPins {
@@ -59,21 +81,53 @@ export class ShortPins {
   #count: Count | null = null
   readonly #muteUntilMs = new Map<PeerId, number>()
 
-  constructor(parts: ShortPinsParts) {
+  readonly #keptMax: number
+
+  constructor(parts: ShortPinsParts, { keptMax = keptMaxDefault } = {}) {
     this.#parts = parts
+    this.#keptMax = keptMax
+  }
+
+  /** Answers calls from other members. */
+  start(): void {
+    this.#parts.rpc.handle(method, async (_from, payload, { signal }) => {
+      const [kind, after] = question.parse(decode(payload))
+      const { cids, next, total } = await this.#ownList(kind, after && cidFromBytes(after), { signal })
+      return encode([cids.map(cidBytes), next && cidBytes(next), total])
+    })
   }
 
   /** What this peer has counted, for its report. `null` while that is unknown. */
   get own(): Shortage | null {
     const { clock } = this.#parts
-    if (this.#count === null || this.#count.basis !== basisOf(this.#members())) return null
-    return { ...this.#count.figures, ageMs: Math.round(clock.monotonicMs() - this.#count.atMs) }
+    const count = this.#validCount()
+    return count && { ...count.figures, ageMs: Math.round(clock.monotonicMs() - count.atMs) }
   }
 
   /** The figures of the cluster. `null` while they are being counted. */
   get current(): Shortage | null {
     const told = this.#parts.ofLeader()
     return told === undefined ? this.own : told
+  }
+
+  /**
+   * A part of the pins that {@link current} counts as `kind`, from behind `after`.
+   *
+   * @throws ClusterError `not_ready` if a peer has just stopped answering
+   */
+  async list(kind: ShortageKind, after: Cid | null, { signal }: Abortable = {}): Promise<CidPage> {
+    const { rpc, ofLeader } = this.#parts
+    const leader = ofLeader() === undefined ? null : this.#parts.leader()
+    if (leader === null) return this.#ownList(kind, after, { signal })
+    try {
+      const reply = await rpc.call(leader, method, encode([kind, after && cidBytes(after)]), { signal: deadline(answerMs, signal) })
+      const [cids, next, total] = answer.parse(decode(reply))
+      return { cids: cids.map(cidFromBytes), next: next && cidFromBytes(next), total }
+    } catch {
+      signal?.throwIfAborted()
+      // The leader is gone, or has a version that does not know the call.
+      return this.#ownList(kind, after, { signal })
+    }
   }
 
   async run(stop: AbortSignal): Promise<void> {
@@ -88,9 +142,9 @@ export class ShortPins {
       const basis = basisOf(members)
       const beganMs = clock.monotonicMs()
       if (basis === this.#count?.basis && beganMs < restUntilMs) continue
-      const figures = await this.#look(members, { signal: stop })
-      if (figures === null) continue
-      this.#count = { basis, atMs: beganMs, figures }
+      const counted = await this.#look(members, { signal: stop })
+      if (counted === null) continue
+      this.#count = { basis, atMs: beganMs, ...counted }
       const endedMs = clock.monotonicMs()
       restUntilMs = endedMs + restFactor * (endedMs - beganMs)
     }
@@ -101,12 +155,68 @@ export class ShortPins {
     return this.#parts.members().map(member => ((this.#muteUntilMs.get(member.id) ?? 0) > nowMs ? { ...member, isSilent: true } : member))
   }
 
+  #validCount(): Count | null {
+    return this.#count?.basis === basisOf(this.#members()) ? this.#count : null
+  }
+
+  async #ownList(kind: ShortageKind, after: Cid | null, options: Abortable): Promise<CidPage> {
+    const count = this.#validCount()
+    if (count === null) return { ...(await this.#search(kind, after, options)), total: null }
+    const [kept, total] = [count.kept[kind], count.figures[kind]]
+    const first = after && cidBytes(after)
+    const from = first === null ? 0 : kept.findIndex(cid => Buffer.compare(cidBytes(cid), first) > 0)
+    const cids = from === -1 ? [] : kept.slice(from, from + listedMax)
+    if (cids.length === 0 && kept.length < total) return { ...(await this.#search(kind, after, options)), total }
+    return { cids, next: from + cids.length === total ? null : (cids.at(-1) ?? null), total }
+  }
+
+  /** Judges the next pins as a count would. */
+  async #search(kind: ShortageKind, after: Cid | null, options: Abortable): Promise<Omit<CidPage, 'total'>> {
+    try {
+      const judge = await this.#judge(this.#members(), after, options)
+      const cids: Cid[] = []
+      let read = 0
+      for await (const pin of this.#parts.pinset.list({ after: after ?? undefined })) {
+        const flaw = await judge.flawOf(pin)
+        if (flaw === kind || (flaw !== null && kind === 'short')) cids.push(pin.cid)
+        if (++read === readMax || cids.length === listedMax) return { cids, next: pin.cid }
+      }
+      return { cids, next: null }
+    } catch (error) {
+      if (error instanceof Silence) throw new ClusterError({ code: 'not_ready' }, `${error.message}: try again`, { cause: error })
+      throw error
+    }
+  }
+
   /** @returns `null` if a peer did not answer: it counts as silent from now on */
-  async #look(members: readonly CopyHolder[], { signal }: Abortable): Promise<Count['figures'] | null> {
-    const { pinset, lacking, isAnyUnplaced, wasWithout, clock } = this.#parts
-    const tally = { pins: pinset.count, short: 0, unreachable: 0, arriving: 0 }
+  async #look(members: readonly CopyHolder[], { signal }: Abortable): Promise<Pick<Count, 'figures' | 'kept'> | null> {
+    const { pinset, isAnyUnplaced } = this.#parts
+    const figures = { pins: pinset.count, short: 0, unreachable: 0, arriving: 0 }
+    const kept: Record<ShortageKind, Cid[]> = { short: [], unreachable: [], arriving: [] }
     const isAnySilent = members.some(({ isSilent }) => isSilent)
-    if (!isAnySilent && !isAnyUnplaced() && !members.some(({ isBusy }) => isBusy)) return tally
+    if (!isAnySilent && !isAnyUnplaced() && !members.some(({ isBusy }) => isBusy)) return { figures, kept }
+    const note = (kind: ShortageKind, cid: Cid) => {
+      if (++figures[kind] <= this.#keptMax) kept[kind].push(cid)
+    }
+    try {
+      const judge = await this.#judge(members, null, { signal })
+      const isSmall = !isAnySilent && !isAnyUnplaced() && [...judge.lists.values()].every(({ isWhole }) => isWhole)
+      for await (const pin of isSmall ? this.#named(judge.lists) : this.#all({ signal })) {
+        const flaw = await judge.flawOf(pin)
+        if (flaw === null) continue
+        note('short', pin.cid)
+        if (flaw !== 'short') note(flaw, pin.cid)
+      }
+      return { figures, kept }
+    } catch (error) {
+      if (error instanceof Silence) return null
+      throw error
+    }
+  }
+
+  /** For the pins behind `first`. It throws {@link Silence}, too, if a peer does not answer. */
+  async #judge(members: readonly CopyHolder[], first: Cid | null, { signal }: Abortable): Promise<Judge> {
+    const { lacking, wasWithout, clock } = this.#parts
     const ask = async (peer: PeerId, after: Cid | null) => {
       try {
         return await lacking.of(peer, after, { signal })
@@ -116,29 +226,10 @@ export class ShortPins {
         throw new Silence(peer, error)
       }
     }
-    try {
-      const lists = new Map(
-        await Promise.all(
-          members
-            .filter(({ isSilent }) => !isSilent)
-            .map(async ({ id }) => [id, new SortedPins(await ask(id, null), after => ask(id, after))] as const)
-        )
-      )
-      const isSmall = !isAnySilent && !isAnyUnplaced() && [...lists.values()].every(({ isWhole }) => isWhole)
-      const judge = new Judge({ members, lists, wasWithout })
-      for await (const pin of isSmall ? this.#named(lists) : this.#all({ signal })) {
-        const name = cidBytes(pin.cid)
-        for (const list of lists.values()) if (!list.covers(name)) await list.goOn(name)
-        const flaw = judge.flawOf(pin, name)
-        if (flaw === null) continue
-        tally.short++
-        if (flaw !== 'short') tally[flaw]++
-      }
-      return tally
-    } catch (error) {
-      if (error instanceof Silence) return null
-      throw error
-    }
+    const lists = members
+      .filter(({ isSilent }) => !isSilent)
+      .map(async ({ id }) => [id, new SortedPins(await ask(id, first), after => ask(id, after))] as const)
+    return new Judge({ members, lists: new Map(await Promise.all(lists)), wasWithout })
   }
 
   /** The pins that some peer lacks, in the order of CID bytes. */
@@ -235,11 +326,20 @@ class Judge {
     this.#everybody = [...this.#byId.keys()]
   }
 
-  /** `arriving`: no peer has had the pin yet. `unreachable`: no copy can be reached. `short`: some can. `null`: there are enough. */
-  flawOf({ cid, type, allocations, replicationMin, version }: Pin, name: Uint8Array): 'short' | 'unreachable' | 'arriving' | null {
+  get lists(): JudgeParts['lists'] {
+    return this.#parts.lists
+  }
+
+  /**
+   * `arriving`: no holder has had the pin yet. `unreachable`: no copy can be reached. `short`: some can. `null`: there are enough.
+   * Call it in the order of CID bytes.
+   */
+  async flawOf({ cid, type, allocations, replicationMin, version }: Pin): Promise<ShortageKind | null> {
     // A meta-pin only refers to other pins and has no content.
     if (type === 'meta-pin') return null
     const { lists, wasWithout } = this.#parts
+    const name = cidBytes(cid)
+    for (const list of lists.values()) if (!list.covers(name)) await list.goOn(name)
     const asked: string[] = []
     const copies: string[] = []
     let wasHeld = false

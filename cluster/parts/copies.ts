@@ -1,5 +1,6 @@
 /** Builds what this peer knows of copies on all peers, and what repairs or cancels them. */
 import { Cancelling } from '../copies/cancelling.ts'
+import { cidsLike } from '../copies/cid-search.ts'
 import { Copies } from '../copies/copies.ts'
 import { Following } from '../copies/following.ts'
 import { Lacking } from '../copies/lacking.ts'
@@ -59,7 +60,16 @@ export function buildCopies({ self, clock }: Basis, { network, state, pinset, ag
     statuses,
     recovery,
     cancelling,
-    table: new PinTable({ finder, pinset, shown, unsettled, members: () => roster.peers, requireState }),
+    table: new PinTable({
+      finder,
+      pinset,
+      shown,
+      unsettled,
+      shortPins: { list: (...args) => later.parts.shortPins.list(...args) },
+      cidsLike: (pattern, after) => cidsLike(state, pattern, after),
+      members: () => roster.peers,
+      requireState
+    }),
     following: new Following({ pinset, copies, clock, members: () => roster.peers, requireState }),
     lost: new LostPins({ self, tracker, pinset, copies, isLost, members, onChange: () => later.parts.reporter.touch(), clock }),
     /** Answers calls from other members. */

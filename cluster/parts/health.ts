@@ -108,6 +108,8 @@ export function buildHealth(
     }
   })
   const shortPins = new ShortPins({
+    rpc: network,
+    leader: () => status().leader,
     pinset,
     lacking,
     members: () => {

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import type { Consensus } from '../consensus/consensus.ts'
+import type { ShortPins } from '../copies/shortage.ts'
 import type { Report } from '../health/report.ts'
 import type { Reporter } from '../health/report-sender.ts'
 import type { Invitations } from '../peers/invitations.ts'
@@ -22,6 +23,8 @@ export interface LaterParts {
   /** Many parts have it send a report soon; the report has something of each. */
   readonly reporter: Pick<Reporter, 'touch'>
   readonly ownReport: () => Report
+  /** Pages of pins list what it has counted; it counts by the reports. */
+  readonly shortPins: Pick<ShortPins, 'list'>
 }
 
 export class Later {

@@ -2,9 +2,11 @@
  * Pages of the pins that the holder of a token with a prefix sees. The indexes of the cluster know only one name for each CID, and not his. So
  * all his pins are read for each page, and only their places are kept.
  */
+import { invalid } from '../../src/errors.ts'
+import { matchesCid } from '../../src/text/cid-pattern.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin, PinQuery, PinsPage, ShownPin } from '../../src/types.ts'
-import { cursorOf, isIn, wishedPage } from '../copies/pin-table.ts'
+import { cidPatternOf, cursorOf, isIn, wishedPage } from '../copies/pin-table.ts'
 import { compare, meets } from '../state/pin-finder.ts'
 import { placeOf } from '../state/pin-rows.ts'
 
@@ -27,11 +29,14 @@ export async function ownPage(
   shown: (cids: readonly Cid[]) => Promise<readonly ShownPin[]>
 ): Promise<PinsPage> {
   const { search, metadata, peer, status, after, before } = query
+  if (query.shortage !== undefined)
+    throw invalid('copies are counted for the whole cluster, and this token is for some of the pins: choose them by status')
+  const pattern = cidPatternOf(query)
   const wanted = status && new Set(status)
   const { isByName, isReverse, limit, place, seen } = wishedPage(query)
   const found: Place[] = []
   for await (const pin of pins)
-    if (meets(pin, { part: search, metadata, peer, after, before }))
+    if (matchesCid(pattern, pin.cid) && meets(pin, { part: search, metadata, peer, after, before }))
       found.push({ cid: pin.cid, place: placeOf(pin, cidBytes(pin.cid), isByName) })
   const rest = found
     .sort((one, other) => compare(one.place, other.place, isReverse))

@@ -25,6 +25,7 @@ export function explained(cid: Cid, pin: Pin | undefined, parts: ExplanationPart
   const isEverywhere = pin ? pin.allocations.length === 0 : min === -1
   const { chosen, problem } = pin || isEverywhere ? { chosen: pin?.allocations ?? [], problem: '' } : tried(cid, { min, max }, candidates)
   const next = pin && !isEverywhere ? nextOf(pin, candidates) : []
+  const staying = pin && !isEverywhere ? relocate({ ...pin, current: pin.allocations, preferred: [], candidates }) : chosen
   const strangers = chosen.filter(id => !candidates.some(candidate => candidate.id === id))
   const peers = candidates.map((candidate): PeerPlacement => {
     const { id, freeBytes, places = [] } = candidate
@@ -33,7 +34,7 @@ export function explained(cid: Cid, pin: Pin | undefined, parts: ExplanationPart
     const unknown =
       unsaid.length === 0 ? '' : `; it has no tag ${unsaid.join(', ')} (informer.tags.tags), so it counts as a place of its own`
     const reason = isChosen
-      ? reasonOfHolder(candidate, pin !== undefined, parts)
+      ? reasonOfHolder(candidate, { isPinned: pin !== undefined, isEverywhere, stays: staying.includes(id) }, parts)
       : reasonOfOther(candidate, { chosen, next, max, candidates })
     return {
       peer: id,
@@ -77,10 +78,19 @@ function nextOf({ cid, allocations: current, replicationMin }: Pin, candidates: 
   return relocate(placement, { isFilling: true }).filter(id => !current.includes(id))
 }
 
-function reasonOfHolder(candidate: Candidate, isPinned: boolean, { awayMs, delayMs }: ExplanationParts): string {
+interface Holding {
+  readonly isPinned: boolean
+  readonly isEverywhere: boolean
+  /** No other peer would take its place now. */
+  readonly stays: boolean
+}
+
+function reasonOfHolder(candidate: Candidate, { isPinned, isEverywhere, stays }: Holding, { awayMs, delayMs }: ExplanationParts): string {
   const { id, isLeaving, isDraining, isLost, freeBytes } = candidate
   const away = awayMs(id) === 0 ? '' : `has been away for ${formatDuration(Math.round(awayMs(id) / 1_000) * 1_000)}`
   if (!isPinned) return 'would get it'
+  if (isEverywhere) return `should hold it, as every peer${away && `, but ${away}`}`
+  if (isDraining && stays) return 'should hold it; it is being drained, but no other peer can take the pin'
   if (isLeaving) return 'should hold it, but is leaving: another peer will replace it'
   if (isDraining) return 'should hold it, but is being drained: another peer will replace it'
   if (isLost) return `should hold it, but ${away}: another peer will replace it if the pin has too few copies without it`
@@ -95,6 +105,7 @@ function reasonOfOther(
   const excuse = excuseOf(candidate, candidates)
   if (excuse !== undefined) return `${excuse}, so it gets no new pins`
   if (!canTake(candidate)) return 'gets no new pins now'
-  const why = chosen.length >= max ? 'not needed, because there are enough copies' : 'not needed now'
+  // Placement knows the holders. Whether they have their copies is a matter of the status.
+  const why = chosen.length >= max ? 'not chosen, because the pin has as many holders as asked for' : 'not chosen now'
   return next.includes(candidate.id) ? `${why}; it would be the next` : `${why}; others come first`
 }

@@ -1,9 +1,9 @@
 /**
  * Counts how many pins each peer would gain and lose if nothing changed from now on. This is what `upkeep/repinning.ts` will do next, or would do
- * if a peer were drained.
+ * if a peer were drained. For a drained peer it also counts the pins that stay there.
  */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import type { PeerId, PlannedPeer } from '../../src/types.ts'
+import type { Cid, PeerId, PlannedPeer } from '../../src/types.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { type Candidate, relocate } from './allocator.ts'
 
@@ -15,6 +15,8 @@ export interface PlanParts {
   readonly isOn: boolean
 }
 
+/** Pins that cannot move, and are named for each peer. */
+const namedMax = 3
 /** Pins between two turns of the event loop, which take some milliseconds. */
 const turnMax = 200
 
@@ -24,18 +26,37 @@ export async function planned(
 ): Promise<readonly PlannedPeer[]> {
   const gains = new Map<PeerId, number>()
   const losses = new Map<PeerId, number>()
+  const stuck = new Map<PeerId, number>()
+  const named = new Map<PeerId, readonly Cid[]>()
+  const drained = new Set(candidates.filter(({ isDraining }) => isDraining).map(({ id }) => id))
+  let everywhere = 0
   const count = (counts: Map<PeerId, number>, peer: PeerId) => counts.set(peer, (counts.get(peer) ?? 0) + 1)
   const isFilling = isOn && candidates.every(({ isAlive, isLost }) => isAlive && !isLost)
   let read = 0
   for await (const { cid, type, allocations: current, replicationMin, replicationMax } of pinset.list()) {
     if (++read % turnMax === 0) await new Promise(resolve => setImmediate(resolve))
     signal?.throwIfAborted()
-    if (current.length === 0) continue
+    if (current.length === 0) {
+      if (type !== 'meta-pin') everywhere++
+      continue
+    }
     const placement = { cid, replicationMin, replicationMax, current, preferred: [], candidates }
     const holders = relocate(placement, { isFilling: isFilling && type === 'pin' })
+    for (const peer of holders) {
+      if (!drained.has(peer)) continue
+      count(stuck, peer)
+      const known = named.get(peer) ?? []
+      if (known.length < namedMax) named.set(peer, [...known, cid])
+    }
     if (holders === current) continue
     for (const peer of holders) if (!current.includes(peer)) count(gains, peer)
     for (const peer of current) if (!holders.includes(peer)) count(losses, peer)
   }
-  return candidates.map(({ id }) => ({ peer: id, peerName: nameOf(id), gains: gains.get(id) ?? 0, losses: losses.get(id) ?? 0 }))
+  return candidates.map(({ id }) => ({
+    peer: id,
+    peerName: nameOf(id),
+    gains: gains.get(id) ?? 0,
+    losses: losses.get(id) ?? 0,
+    ...(drained.has(id) && { staying: { stuck: stuck.get(id) ?? 0, named: named.get(id) ?? [], everywhere } })
+  }))
 }

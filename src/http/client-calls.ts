@@ -13,7 +13,7 @@ import type {
   RepositoriesOptions,
   StatusesOptions
 } from '../api.ts'
-import { invalid } from '../errors.ts'
+import { ClusterError, invalid } from '../errors.ts'
 import type { Change, FeedOptions, FeedPage } from '../feed.ts'
 import { type AddedFile, type AddOptions, addedFileFromJson, writeAddOptions } from '../json/add.ts'
 import { changeToJson, outcomeFromJson } from '../json/changes.ts'
@@ -33,13 +33,14 @@ import {
 import { writeImportOptions, writePinFilter, writePinOptions } from '../json/options.ts'
 import { overviewFromJson } from '../json/overview.ts'
 import { peerInfoFromJson, versionFromJson } from '../json/peers.ts'
-import { pinsPageFromJson, writePinQuery } from '../json/pin-query.ts'
+import { isFiltered, pinsPageFromJson, writePinQuery } from '../json/pin-query.ts'
 import { pinFromJson, pinStatusFromJson, progressFromJson } from '../json/pins.ts'
 import { placementFromJson, planFromJson } from '../json/placement.ts'
-import { activityFromJson, shortageFromJson } from '../json/problems.ts'
+import { activityFromJson } from '../json/problems.ts'
 import { outsideCopiesFromJson, publicationFromJson, writePublishOptions } from '../json/publications.ts'
 import { collectedFromJson, repositorySizeFromJson } from '../json/repositories.ts'
 import { secretStatusFromJson } from '../json/secret.ts'
+import { shortageFromJson } from '../json/shortage.ts'
 import { callerFromJson, madeTokenFromJson, removedTokenFromJson, tokenFromJson, writeTokenOptions } from '../json/tokens.ts'
 import { exportBytes } from '../pin-files/lines.ts'
 import { type PinPage, pagesOf } from '../pin-page.ts'
@@ -233,7 +234,10 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
   }
 
   async findPins({ signal, ...query }: PinQuery & Abortable = {}): Promise<PinsPage> {
-    return this.#calls.document('/pins/page', { query: writePinQuery(query), isRecent: true, signal }, pinsPageFromJson)
+    const read = (value: unknown) => (isFiltered(value, query) ? pinsPageFromJson(value) : undefined)
+    const page = await this.#calls.document('/pins/page', { query: writePinQuery(query), isRecent: true, signal }, read)
+    if (page !== undefined) return page
+    throw new ClusterError({ code: 'older_peers' }, 'the peer has a version that cannot choose pins by shortage or by CID: upgrade it')
   }
 
   async explain(cid: Cid, { signal }: Abortable = {}): Promise<PinPlacement> {

@@ -5,12 +5,26 @@ import type { PinQuery, PinsPage, ShownPin } from '../types.ts'
 import { flagField, type Json, nullableNumberField, objectOf, textField, wholeField } from './fields.ts'
 import { copiesFromJson, peerStatusToJson, pinFromJson, pinToJson } from './pins.ts'
 
-export function writePinQuery({ search, metadata, peer, status, after, before, order, limit, cursor }: PinQuery): URLSearchParams {
+export function writePinQuery({
+  search,
+  metadata,
+  peer,
+  status,
+  after,
+  before,
+  order,
+  limit,
+  cursor,
+  shortage,
+  cid
+}: PinQuery): URLSearchParams {
   const query = new URLSearchParams()
   if (search) query.set('search', search)
   for (const [key, value] of Object.entries(metadata ?? {})) query.set(`meta-${key}`, value)
   if (peer) query.set('peer', peer)
   if (status !== undefined) query.set('status', status.join(','))
+  if (shortage) query.set('shortage', shortage)
+  if (cid) query.set('cid', cid)
   if (after !== undefined) query.set('after', formatTime(after))
   if (before !== undefined) query.set('before', formatTime(before))
   if (order) query.set('order', order)
@@ -19,13 +33,20 @@ export function writePinQuery({ search, metadata, peer, status, after, before, o
   return query
 }
 
-export function pinsPageToJson({ pins, total, isTotalExact, next }: PinsPage): Json {
-  return { pins: pins.map(shownPinToJson), total, total_is_exact: isTotalExact, next }
+/** Repeats the filters that earlier versions ignore, so that a client can tell their answers from a filtered one. */
+export function pinsPageToJson({ pins, total, isTotalExact, next }: PinsPage, { shortage, cid }: PinQuery = {}): Json {
+  return { pins: pins.map(shownPinToJson), total, total_is_exact: isTotalExact, next, ...(shortage && { shortage }), ...(cid && { cid }) }
 }
 
 function shownPinToJson(pin: ShownPin): Json {
   const copies = Object.fromEntries([...pin.copies].map(([peer, one]) => [peer, peerStatusToJson(one)]))
   return { ...pinToJson(pin), size: pin.size, peer_map: copies }
+}
+
+/** Whether the peer has applied all filters of the query. */
+export function isFiltered(value: unknown, { shortage, cid }: PinQuery): boolean {
+  const from = objectOf(value, 'page of pins')
+  return (!shortage || from.shortage === shortage) && (!cid || from.cid === cid)
 }
 
 /** @throws ClusterError `invalid` */

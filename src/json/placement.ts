@@ -2,7 +2,7 @@
 
 import { invalid } from '../errors.ts'
 import { parseCid, parsePeerId } from '../text/codec.ts'
-import type { PinPlacement, PlannedPeer } from '../types.ts'
+import type { PinPlacement, PlannedPeer, StayingPins } from '../types.ts'
 import { flagField, type Json, nullableNumberField, numberField, objectOf, requiredField, textField, textsField } from './fields.ts'
 import type { Described } from './schemas/made.ts'
 import type { placementJson, planJson } from './schemas/placement.ts'
@@ -53,7 +53,15 @@ export function placementFromJson(json: unknown): PinPlacement {
 }
 
 export function planToJson(peers: readonly PlannedPeer[]): Described<typeof planJson> {
-  return { peers: peers.map(({ peer, peerName, gains, losses }) => ({ peer, peername: peerName, gains, losses })) }
+  return {
+    peers: peers.map(({ peer, peerName, gains, losses, staying }) => ({
+      peer,
+      peername: peerName,
+      gains,
+      losses,
+      ...(staying && { staying: { ...staying, named: [...staying.named] } })
+    }))
+  }
 }
 
 /** @throws ClusterError `invalid` */
@@ -62,8 +70,14 @@ export function planFromJson(json: unknown): readonly PlannedPeer[] {
     peer: requiredField(one, 'peer', parsePeerId),
     peerName: textField(one, 'peername'),
     gains: numberField(one, 'gains'),
-    losses: numberField(one, 'losses')
+    losses: numberField(one, 'losses'),
+    ...(one.staying != null && { staying: stayingFromJson(objectOf(one.staying, 'staying')) })
   }))
+}
+
+function stayingFromJson(from: Json): StayingPins {
+  const named = Array.isArray(from.named) ? from.named.map(cid => parseCid(String(cid))) : []
+  return { stuck: numberField(from, 'stuck'), named, everywhere: numberField(from, 'everywhere') }
 }
 
 function listOf(value: unknown): readonly Json[] {

@@ -1,19 +1,8 @@
 /** Problems as data, and the figures beside them. ipfs-cluster does not have them. */
 import { invalid } from '../errors.ts'
 import { parsePeerId } from '../text/codec.ts'
-import { type ActivitySlot, type Help, type Problem, type ProblemCode, type Shortage, urgencies } from '../types.ts'
-import {
-  choiceField,
-  instant,
-  instantOf,
-  type Json,
-  listField,
-  nullableNumberField,
-  numberField,
-  objectOf,
-  parsedField,
-  textField
-} from './fields.ts'
+import { type ActivitySlot, type Help, type Problem, type ProblemCode, urgencies } from '../types.ts'
+import { choiceField, instant, instantOf, type Json, listField, numberField, objectOf, parsedField, textField } from './fields.ts'
 
 /** `GET /health/activity`. */
 export function activityToJson(slots: readonly ActivitySlot[]): readonly Json[] {
@@ -55,24 +44,4 @@ export function problemFromJson(value: unknown): Problem {
 function helpFromJson(value: unknown): Help {
   const from = objectOf(value, 'help')
   return { text: textField(from, 'text'), ...(from.command != null && { command: textField(from, 'command') }) }
-}
-
-/** `GET /health/pins`. All fields are `null` while the pins are being counted. */
-export function shortageToJson(shortage: Shortage | null): Json {
-  const { ageMs = null, pins = null, short = null, unreachable = null, arriving = null } = shortage ?? {}
-  return { age_ms: ageMs, pins, short, unreachable, arriving }
-}
-
-/** @throws ClusterError `invalid` */
-export function shortageFromJson(value: unknown): Shortage | null {
-  const from = objectOf(value, 'shortage')
-  const ageMs = nullableNumberField(from, 'age_ms')
-  if (ageMs === null) return null
-  return {
-    ageMs,
-    pins: numberField(from, 'pins'),
-    short: numberField(from, 'short'),
-    unreachable: numberField(from, 'unreachable'),
-    arriving: numberField(from, 'arriving')
-  }
 }

@@ -64,6 +64,12 @@ test('the pins without enough copies are counted as the Kubos have them, with a 
     (({ short, unreachable }) => ({ short, unreachable }))(await agrees(world, { cids, asked: [0, 1], what: 'a Kubo was emptied' })),
     emptied
   )
+  const holders = await Promise.all(cids.map(cid => world.holders(cid)))
+  for (const number of [0, 1]) {
+    const { pins: listed, total } = await world.peer(number).client.findPins({ shortage: 'unreachable' })
+    assert.deepEqual(listed.map(({ cid }) => cid).sort(), cids.filter((_, at) => holders[at]?.length === 0).sort())
+    assert.equal(total, emptied.unreachable)
+  }
 
   const begun = await until('the beginning is told', async () =>
     (await collect(world.peer(1).client.events())).find(({ kind, problem }) => kind === 'alert_begins' && problem?.id === lost.id)

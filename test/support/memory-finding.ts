@@ -1,8 +1,10 @@
 /** `findPins` over a few pins in memory. The cursor is the number of pins before the page. */
+import { cidPatternOf } from '../../cluster/copies/pin-table.ts'
 import { compare, meets } from '../../cluster/state/pin-finder.ts'
 import { placeOf } from '../../cluster/state/pin-rows.ts'
+import { matchesCid } from '../../src/text/cid-pattern.ts'
 import { cidBytes } from '../../src/text/codec.ts'
-import type { Cid, Pin, PinQuery, PinStatus, PinsPage } from '../../src/types.ts'
+import type { Cid, Pin, PinQuery, PinStatus, PinsPage, ShortageKind, Status } from '../../src/types.ts'
 
 export function pageIn(pins: readonly Pin[], query: PinQuery, copiesOf: (cid: Cid) => PinStatus['peers']): PinsPage {
   const { search, metadata, peer, status, after, before, order = 'newest', limit = 50, cursor = '0' } = query
@@ -10,10 +12,23 @@ export function pageIn(pins: readonly Pin[], query: PinQuery, copiesOf: (cid: Ci
   const isReverse = order === 'newest' || order === 'name-descending'
   const place = (pin: Pin) => placeOf(pin, cidBytes(pin.cid), isByName)
   const found = pins
-    .filter(pin => meets(pin, { part: search, metadata, peer, after, before }))
+    .filter(pin => matchesCid(cidPatternOf(query), pin.cid) && meets(pin, { part: search, metadata, peer, after, before }))
     .map(pin => ({ ...pin, size: 12, copies: new Map([...copiesOf(pin.cid)].filter(([, copy]) => copy.status !== 'remote')) }))
     .filter(({ copies }) => status === undefined || [...copies.values()].some(copy => status.includes(copy.status)))
+    .filter(
+      ({ copies }) =>
+        query.shortage === undefined ||
+        isCounted(
+          query.shortage,
+          [...copies.values()].map(copy => copy.status)
+        )
+    )
     .sort((one, other) => compare(place(one), place(other), isReverse))
   const end = Number(cursor) + limit
   return { pins: found.slice(Number(cursor), end), total: found.length, isTotalExact: true, next: end < found.length ? String(end) : null }
+}
+
+function isCounted(kind: ShortageKind, copies: readonly Status[]): boolean {
+  if (kind === 'short') return copies.some(status => status !== 'pinned')
+  return !copies.includes('pinned') && copies.includes('cluster_error') === (kind === 'unreachable')
 }

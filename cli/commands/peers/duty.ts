@@ -2,10 +2,10 @@
 import type { CommandModule } from 'yargs'
 import { planToJson } from '../../../src/json/placement.ts'
 import { parseDuration } from '../../../src/text/codec.ts'
-import type { MachineDuty } from '../../../src/types.ts'
+import type { MachineDuty, PlannedPeer } from '../../../src/types.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { memberNamed } from '../../members.ts'
-import { printJson, printLine, printLines, tableOf } from '../../output.ts'
+import { counted, printJson, printLine, printLines, tableOf } from '../../output.ts'
 
 interface DutyOptions extends CommonOptions {
   readonly peer: string
@@ -23,7 +23,7 @@ const duties: readonly { readonly name: string; readonly duty: MachineDuty; read
     name: 'drain',
     duty: 'drained',
     describe: 'Move all pins of a peer to others; each copy stays until the new ones are complete',
-    told: 'is being drained: "flotilla status" shows how many pins are left on it. Pins that no other peer can take stay'
+    told: 'is being drained: "flotilla status" shows how many pins are left on it. Pins that no other peer can take stay: "flotilla peers plan" counts them'
   },
   {
     name: 'maintenance',
@@ -70,12 +70,23 @@ export const planCommand: CommandModule<CommonOptions, PlanOptions> = {
     const drained = drain === undefined ? undefined : await memberNamed(client, drain)
     const peers = await client.plan({ drained })
     if (options.json) printJson(planToJson(peers))
-    else
-      printLines(
-        tableOf(
-          ['PEER', 'GETS', 'GIVES'],
-          peers.map(({ peer, peerName, gains, losses }) => [peerName || peer, gains, losses])
-        )
-      )
+    else {
+      const rows = peers.map(({ peer, peerName, gains, losses }) => [peerName || peer, gains, losses])
+      printLines([...tableOf(['PEER', 'GETS', 'GIVES'], rows), ...peers.flatMap(stayingLines)])
+    }
   }
+}
+
+function stayingLines({ peer, peerName, staying }: PlannedPeer): readonly string[] {
+  if (staying === undefined) return []
+  const { stuck, named, everywhere } = staying
+  const name = peerName || peer
+  const examples = `${named.join(', ')}${stuck > named.length ? ', ...' : ''}`
+  const lines = [
+    stuck > 0 &&
+      `${counted(stuck, 'pin')} cannot move from ${name}, because no other peer can take ${stuck === 1 ? 'it' : 'them'} (${examples}): add a peer, make room, or ask for fewer copies.`,
+    everywhere > 0 &&
+      `${counted(everywhere, 'pin')} ${everywhere === 1 ? 'is' : 'are'} on every peer, and ${name} keeps ${everywhere === 1 ? 'it' : 'them'} while it is a member.`
+  ].filter(line => line !== false)
+  return lines.length === 0 ? [] : ['', ...lines]
 }

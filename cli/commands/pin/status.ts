@@ -2,13 +2,25 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { CommandModule } from 'yargs'
 import type { FlotillaClient } from '../../../src/client.ts'
-import { invalid } from '../../../src/errors.ts'
+import { ClusterError, invalid } from '../../../src/errors.ts'
 import { statusFilter } from '../../../src/json/options.ts'
 import { overviewToJson } from '../../../src/json/overview.ts'
 import { pinStatusToJson } from '../../../src/json/pins.ts'
+import { hasAllCopies } from '../../../src/json/shortage.ts'
 import { recordsAgeMs } from '../../../src/records-age.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
-import type { Cid, Overview, PeerHealth, PeerStatus, PinStatus, Status } from '../../../src/types.ts'
+import {
+  type Cid,
+  type Overview,
+  type PeerHealth,
+  type PeerStatus,
+  type PinStatus,
+  pageLimitMax,
+  type Shortage,
+  type ShortageKind,
+  type Status,
+  shortageKinds
+} from '../../../src/types.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { counted, momentOf, printJson, printLine, printLines, roughly, sizeOf, tableOf } from '../../output.ts'
 import { copiesOutside, outsideCopies } from '../outside-copies.ts'
@@ -18,6 +30,7 @@ interface StatusOptions extends CommonOptions {
   readonly cid?: string | undefined
   readonly local?: boolean | undefined
   readonly filter?: string | undefined
+  readonly shortage?: ShortageKind | undefined
   readonly watch: boolean
 }
 
@@ -31,8 +44,15 @@ export const statusCommand: CommandModule<CommonOptions, StatusOptions> = {
         nargs: 1,
         describe: 'List pins with a copy in this state: error, queued, pinning, pinned, …; separate several states by commas'
       })
+      .option('shortage', {
+        type: 'string',
+        nargs: 1,
+        choices: shortageKinds,
+        describe: 'List the pins that have too few copies (short), no copy in reach (unreachable), or no copy yet (arriving)'
+      })
       .option('watch', { type: 'boolean', default: false, describe: 'Repeat every two seconds, until Ctrl-C' })
       .conflicts('filter', 'cid')
+      .conflicts('shortage', ['cid', 'filter', 'local'])
       .example('$0 status', 'the peers, the number of pins in each state, and problems')
       .example('$0 status --json | jq .problems', 'problems, for a script')
       .example('$0 status --filter error', 'failed pins, with the peer and the reason')
@@ -59,10 +79,18 @@ const watchMs = 2_000
 interface Shown extends CommonOptions {
   readonly cid: Cid | undefined
   readonly filter: readonly Status[] | undefined
+  readonly shortage?: ShortageKind | undefined
   readonly local?: boolean | undefined
 }
 
-async function show(client: FlotillaClient, { cid, filter, ...options }: Shown): Promise<void> {
+async function show(client: FlotillaClient, { cid, filter, shortage, ...options }: Shown): Promise<void> {
+  if (shortage !== undefined) {
+    for await (const status of shortPins(client, shortage)) {
+      if (options.json) printJson(pinStatusToJson(status))
+      else printLines(describeCopies(status))
+    }
+    return
+  }
   if (filter !== undefined) {
     for await (const status of client.statuses({ filter, local: options.local })) {
       if (options.json) printJson(pinStatusToJson(status))
@@ -74,7 +102,7 @@ async function show(client: FlotillaClient, { cid, filter, ...options }: Shown):
   if (cid === undefined) {
     const overview = await client.overview()
     if (options.json) printJson(overviewToJson(overview))
-    else printLines([...describeOverview(overview), ...(await outsideCopies(client)).flatMap(line => ['', line])])
+    else printLines([...describeOverview(overview, await shortageOf(client)), ...(await outsideCopies(client)).flatMap(line => ['', line])])
     return
   }
   const status = await client.status(cid, { local: options.local })
@@ -82,7 +110,48 @@ async function show(client: FlotillaClient, { cid, filter, ...options }: Shown):
   else printLines([...describeStatus(status), ...[await copiesOutside(client, cid)].flatMap(line => (line === '' ? [] : ['', line]))])
 }
 
-function describeOverview(overview: Overview): readonly string[] {
+async function* shortPins(client: FlotillaClient, shortage: ShortageKind): AsyncIterable<PinStatus> {
+  let cursor: string | undefined
+  do {
+    const { pins, next } = await client.findPins({ shortage, limit: pageLimitMax, cursor })
+    for (const { cid, name, allocations, origins, metadata, timestamp, copies } of pins)
+      yield { cid, name, allocations, origins, metadata, created: timestamp, peers: copies }
+    cursor = next ?? undefined
+  } while (cursor !== undefined)
+}
+
+async function shortageOf(client: FlotillaClient): Promise<Shortage | null> {
+  try {
+    return await client.shortage()
+  } catch (error) {
+    // The rest of the status is most needed when the peer is in trouble.
+    if (!(error instanceof ClusterError)) throw error
+    return null
+  }
+}
+
+/** Says that nothing is wrong only if the count of copies proves it. */
+export function describeHealth(overview: Pick<Overview, 'pins' | 'copies' | 'problems'>, shortage: Shortage | null): readonly string[] {
+  const { short = 0, unreachable = 0, arriving = 0 } = shortage ?? {}
+  const line = (kind: ShortageKind, pins: number, what: string) =>
+    pins === 0 ? [] : [`${counted(pins, 'pin')} ${pins === 1 ? 'has' : 'have'} ${what}: flotilla status --shortage ${kind}`]
+  const lacking = [
+    ...line('unreachable', unreachable, 'no copy that can be reached'),
+    ...line('arriving', arriving, 'no copy yet'),
+    ...line('short', short > unreachable + arriving ? short : 0, 'fewer copies than asked for')
+  ]
+  if (overview.problems.length > 0)
+    return [...lacking, ...(lacking.length > 0 ? [''] : []), 'Problems:', ...overview.problems.map(problem => `- ${problem}`)]
+  if (lacking.length > 0) return lacking
+  if (hasAllCopies(shortage, overview)) return ['Nothing is wrong.']
+  return [
+    shortage === null
+      ? 'Whether all pins have their copies is not known: they are being counted, or this token does not see the count.'
+      : 'No problem is known. The copies of the latest changes are not counted yet.'
+  ]
+}
+
+function describeOverview(overview: Overview, shortage: Shortage | null): readonly string[] {
   const { peers, leader, term } = overview
   const nameOf = (id: string | null) => peers.find(peer => peer.id === id)?.name || id
   return [
@@ -94,7 +163,7 @@ function describeOverview(overview: Overview): readonly string[] {
     '',
     `${counted(overview.pins, 'pin')} agreed; copies: ${copiesOf(overview)}`,
     '',
-    ...(overview.problems.length === 0 ? ['Nothing is wrong.'] : ['Problems:', ...overview.problems.map(problem => `- ${problem}`)])
+    ...describeHealth(overview, shortage)
   ]
 }
 

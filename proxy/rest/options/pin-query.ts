@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { statusFilter } from '../../../src/json/options.ts'
 import { type Described, made } from '../../../src/json/schemas/made.ts'
 import { parsePeerId } from '../../../src/text/codec.ts'
-import { type PinQuery, pageLimitMax, pinOrders } from '../../../src/types.ts'
+import { type PinQuery, pageLimitMax, pinOrders, shortageKinds } from '../../../src/types.ts'
 import { moment } from './filters.ts'
 import { count, oneOf, option, parsed, text } from './kinds.ts'
 
@@ -18,6 +18,10 @@ export const pinQuery = made(() =>
       description: 'only pins with a copy in one of these states, with commas between them; the words are those of `GET /pins`',
       examples: ['error']
     }),
+    shortage: oneOf(shortageKinds).meta({
+      description: 'only the pins that `GET /health/pins` counts under this name, in the order of their CIDs; not for a token with a prefix'
+    }),
+    cid: text().meta({ description: 'the beginning of the CID, and behind `...` its end; in the order of CIDs', examples: ['bafybeig'] }),
     peer: parsed(parsePeerId).meta({ description: 'only pins that this peer should hold; with `status`, its copies alone count' }),
     after: parsed(moment).meta({ description: 'only pins made since then, such as `2026-05-11T10:17:41Z`', format: 'date-time' }),
     before: parsed(moment).meta({ description: 'only pins made until then', format: 'date-time' }),
@@ -34,6 +38,18 @@ export const pinQuery = made(() =>
   })
 )
 
-export function pinQueryOf({ search, metadata, status, peer, after, before, order, limit, cursor }: Described<typeof pinQuery>): PinQuery {
-  return { search, metadata, status, peer, after, before, order, limit, cursor }
+export function pinQueryOf({
+  search,
+  metadata,
+  status,
+  shortage,
+  cid,
+  peer,
+  after,
+  before,
+  order,
+  limit,
+  cursor
+}: Described<typeof pinQuery>): PinQuery {
+  return { search, metadata, status, shortage, cid, peer, after, before, order, limit, cursor }
 }

@@ -14,6 +14,6 @@ export const findingRoutes: readonly RestRoute[] = [
     query: pinQuery,
     answers: pinsPageJson,
     answer: async ({ api, options, signal, reader }, reply) =>
-      sendJson(reply, 200, pinsPageToJson(await api.findPins({ ...pinQueryOf(options), signal, reader })))
+      sendJson(reply, 200, pinsPageToJson(await api.findPins({ ...pinQueryOf(options), signal, reader }), pinQueryOf(options)))
   })
 ]

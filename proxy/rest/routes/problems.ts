@@ -1,7 +1,8 @@
 /** Routes for what is wrong, as data. ipfs-cluster has none of them. */
 import { z } from 'zod'
-import { activityToJson, shortageToJson } from '../../../src/json/problems.ts'
+import { activityToJson } from '../../../src/json/problems.ts'
 import { made } from '../../../src/json/schemas/made.ts'
+import { shortageToJson } from '../../../src/json/shortage.ts'
 import { sendJson } from '../../http/reply.ts'
 import type { RestRoute } from '../route.ts'
 

@@ -18,7 +18,12 @@ export const pinsPageJson = made(() =>
       ),
       total: z.int().min(0).meta({ description: 'number of all pins that match, on all pages' }),
       total_is_exact: z.boolean().meta({ description: '`false`: there are at least `total`' }),
-      next: z.string().nullable().meta({ description: 'the `cursor` of the next page; `null` behind the last one' })
+      next: z.string().nullable().meta({ description: 'the `cursor` of the next page; `null` behind the last one' }),
+      shortage: z
+        .string()
+        .optional()
+        .meta({ description: 'the option of this name; a peer of version 0.2.0 ignores it, and leaves it out' }),
+      cid: z.string().optional().meta({ description: 'the option of this name, likewise' })
     })
     .meta({ id: 'PinsPage', description: 'A part of the pins that match, as a table shows them.' })
 )

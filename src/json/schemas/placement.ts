@@ -33,7 +33,15 @@ export const planJson = made(() =>
           peer: peerId(),
           peername: z.string(),
           gains: z.int().min(0).meta({ description: 'pins that the peer will get from others' }),
-          losses: z.int().min(0).meta({ description: 'pins that it will give to others' })
+          losses: z.int().min(0).meta({ description: 'pins that it will give to others' }),
+          staying: z
+            .object({
+              stuck: z.int().min(0).meta({ description: 'pins that no other peer can take' }),
+              named: z.array(cid()).meta({ description: 'the first few of them' }),
+              everywhere: z.int().min(0).meta({ description: 'pins that are on every peer, and so stay on this one' })
+            })
+            .optional()
+            .meta({ description: 'only for a peer that is drained: the pins that stay on it' })
         })
       )
     })

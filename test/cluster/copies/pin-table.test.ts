@@ -2,6 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encode } from 'cborg'
+import { CID } from 'multiformats/cid'
+import { sha256 } from 'multiformats/hashes/sha2'
+import { cidsLike } from '../../../cluster/copies/cid-search.ts'
 import { Copies } from '../../../cluster/copies/copies.ts'
 import type { KnownPeer } from '../../../cluster/copies/enough-copies.ts'
 import { encodePage, methods } from '../../../cluster/copies/messages.ts'
@@ -12,7 +15,8 @@ import { PinFinder } from '../../../cluster/state/pin-finder.ts'
 import { SearchIndex } from '../../../cluster/state/search-index.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
-import type { PeerId, Status } from '../../../src/types.ts'
+import { cidBytes, parseCid } from '../../../src/text/codec.ts'
+import type { Cid, PeerId, PinQuery, Status } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { examplePin } from '../../support/pins.ts'
 import { PinsetWorld } from '../../support/pinset-world.ts'
@@ -23,7 +27,9 @@ const copy = (status: LocalStatus['status']): LocalStatus => {
   return { status, error: '', attemptCount: 0, priorityPin: false, timestamp: 1, progress: null }
 }
 
-async function open(failing: ReadonlyMap<PeerId, readonly number[]> = new Map()) {
+const byBytes = (one: Cid, another: Cid) => Buffer.compare(cidBytes(one), cidBytes(another))
+
+async function open(failing: ReadonlyMap<PeerId, readonly number[]> = new Map(), asking = members) {
   const world = await PinsetWorld.open()
   const numbers = Array.from({ length: 30 }, (_, number) => number)
   await world.merge(...numbers.map(number => ({ ...examplePin, cid: testCid(number), name: `pin ${number}`, timestamp: 1_000 + number })))
@@ -65,16 +71,28 @@ async function open(failing: ReadonlyMap<PeerId, readonly number[]> = new Map())
       return { isWhole: true, operations, applied: world.index, kuboError: '' }
     }
   }
+  const short = [3, 4, 7, 12, 20, 21, 28].map(number => testCid(number)).sort(byBytes)
   const table = new PinTable({
+    // Two CIDs at a time, so that pages and parts end at different pins.
+    shortPins: {
+      async list(_kind, after) {
+        const from = after === null ? 0 : short.indexOf(after) + 1
+        const cids = short.slice(from, from + 2)
+        return { cids, next: from + 2 < short.length ? (cids.at(-1) ?? null) : null, total: short.length }
+      }
+    },
+    cidsLike: (pattern, after) => cidsLike(world.state, pattern, after),
     finder: new PinFinder({ state: world.state, pinset: world.pinset, index }),
     pinset: world.pinset,
     shown,
     unsettled,
-    members: () => members,
+    members: () => asking,
     requireState: () => {}
   })
   return {
     table,
+    world,
+    short,
     asked,
     async [Symbol.asyncDispose]() {
       subscription[Symbol.dispose]()
@@ -123,5 +141,48 @@ test('a cursor of another order, and a page that is too long, are refused', asyn
   const { next } = await opened.table.findPins({ order: 'name', limit: 1 })
   for (const query of [{ cursor: next ?? '' }, { cursor: 'x' }, { limit: 201 }, { limit: 0 }]) {
     await assert.rejects(opened.table.findPins(query), error => isFault(error, 'invalid'))
+  }
+})
+
+async function allPages(table: PinTable, query: PinQuery): Promise<readonly Cid[]> {
+  const cids: Cid[] = []
+  for (let cursor: string | undefined; ; ) {
+    const { pins, next, total } = await table.findPins({ ...query, cursor })
+    cids.push(...pins.map(({ cid }) => cid))
+    if (next === null) return total === cids.length ? cids : assert.fail(`${cids.length} pins, but a total of ${total}`)
+    cursor = next
+  }
+}
+
+test('the pins of a count are listed page by page, each once, also with other filters', async () => {
+  await using opened = await open(new Map([[self, [3, 5, 20]]]), members.slice(0, 1))
+  const { table, short } = opened
+  const { total, isTotalExact } = await table.findPins({ shortage: 'short', limit: 1 })
+  assert.deepEqual([total, isTotalExact], [short.length, true])
+  for (const limit of [1, 2, 3, 50]) assert.deepEqual(await allPages(table, { shortage: 'short', limit }), short)
+  const of = (...numbers: number[]) => numbers.map(number => testCid(number)).sort(byBytes)
+  assert.deepEqual(await allPages(table, { shortage: 'short', search: 'pin 2', limit: 2 }), of(20, 21, 28))
+  assert.deepEqual(await allPages(table, { shortage: 'short', status: ['pin_error'], limit: 1 }), of(3, 20))
+  for (const query of [{ shortage: 'short', order: 'name' }, { shortage: 'short', cursor: 'x.1' }, { cid: 'photo' }] as const)
+    await assert.rejects(table.findPins(query), error => isFault(error, 'invalid'))
+})
+
+test('pins are found by every beginning of their CID, and as lists abbreviate it', async () => {
+  await using opened = await open(new Map(), members.slice(0, 1))
+  const digests = await Promise.all(Array.from({ length: 2_100 }, (_, number) => sha256.digest(Buffer.from(`${number}`))))
+  const old = digests.map(digest => parseCid(CID.createV0(digest).toString()))
+  await opened.world.merge(...old.map(cid => ({ ...examplePin, cid })))
+  const all = [...old, ...Array.from({ length: 30 }, (_, number) => testCid(number))].sort(byBytes)
+  for (const cid of [all[0], all[29], all[30], all.at(-1)]) {
+    assert.ok(cid)
+    for (let length = 3; length <= cid.length; length++) {
+      const start = cid.slice(0, length)
+      assert.deepEqual(
+        await allPages(opened.table, { cid: start }),
+        all.filter(one => one.startsWith(start)),
+        start
+      )
+    }
+    assert.deepEqual(await allPages(opened.table, { cid: `${cid.slice(0, 2)}…${cid.slice(-6)}` }), [cid])
   }
 })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { CidPage } from '../../../cluster/copies/cid-search.ts'
 import { holds } from '../../../cluster/copies/copies.ts'
 import { Lacking } from '../../../cluster/copies/lacking.ts'
 import { methods } from '../../../cluster/copies/messages.ts'
@@ -7,9 +8,9 @@ import { type CopyHolder, ShortPins } from '../../../cluster/copies/shortage.ts'
 import type { Holding } from '../../../cluster/ipfs/holdings.ts'
 import type { LocalStatus } from '../../../cluster/ipfs/tracker-api.ts'
 import { ClusterError } from '../../../src/errors.ts'
-import { systemClock } from '../../../src/runtime/clock.ts'
+import { type Clock, systemClock } from '../../../src/runtime/clock.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
-import type { Cid, PeerId, Pin, Shortage } from '../../../src/types.ts'
+import { type Cid, type PeerId, type Pin, type Shortage, type ShortageKind, shortageKinds } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { MemoryNetwork } from '../../support/memory-rpc.ts'
 import { examplePin } from '../../support/pins.ts'
@@ -38,13 +39,15 @@ class World implements AsyncDisposable {
   readonly older = new Set<PeerId>()
   readonly applied = new Map<PeerId, number>()
   readonly short: ShortPins
+  /** That of the second peer, which has the first as its leader. */
+  readonly follower: ShortPins
   kuboOf = (id: PeerId): string => id
   lists = 0
   ofLeader: Shortage | null | undefined
   readonly #stop = new AbortController()
   readonly #running: Promise<void>
 
-  constructor(allocations: readonly (readonly PeerId[])[]) {
+  constructor(allocations: readonly (readonly PeerId[])[], settings: { keptMax?: number } = {}) {
     this.pins = allocations
       .map((holders, number) => ({
         ...examplePin,
@@ -58,12 +61,13 @@ class World implements AsyncDisposable {
     const network = new MemoryNetwork()
     const byCid = new Map(this.pins.map(pin => [pin.cid, pin]))
     const after = (cid?: Cid) => (cid === undefined ? 0 : this.pins.findIndex(pin => pin.cid === cid) + 1)
-    const [lacking] = ids.map(id => {
+    const [first, second] = ids.map(id => {
       const rpc = network.open(id)
       rpc.setMembers(ids.map(member => ({ id: member })))
       const call = rpc.call.bind(rpc)
       rpc.call = async (to, method, ...rest) => {
-        if (method === methods.lacking && this.older.has(to)) throw new ClusterError({ code: 'not_ready' }, `${to} does not know the call`)
+        if ((method === methods.lacking || method === 'pins/short') && this.older.has(to))
+          throw new ClusterError({ code: 'not_ready' }, `${to} does not know the call`)
         return call(to, method, ...rest)
       }
       const world = this
@@ -92,18 +96,24 @@ class World implements AsyncDisposable {
         applied: () => this.applied.get(id) ?? 1
       })
       served.start()
-      return served
+      return { rpc, lacking: served }
     })
-    assert.ok(lacking)
-    this.short = new ShortPins({
-      pinset: { get: async cid => byCid.get(cid), list: () => this.#list(), count: this.pins.length },
-      lacking,
+    assert.ok(first && second)
+    const parts = {
+      pinset: {
+        get: async (cid: Cid) => byCid.get(cid),
+        list: (from: { after?: Cid | undefined } = {}) => this.#list(after(from.after)),
+        count: this.pins.length
+      },
+      leader: () => a,
       members: () => ids.map((id): CopyHolder => ({ id, kubo: this.kuboOf(id), isSilent: this.silent.has(id), isBusy: true })),
       wasWithout: () => false,
       isAnyUnplaced: () => false,
-      ofLeader: () => this.ofLeader,
-      clock: { ...systemClock, sleep: (ms, options) => systemClock.sleep(ms / 100, options) }
-    })
+      clock: { ...systemClock, sleep: (ms, options) => systemClock.sleep(ms / 100, options) } satisfies Clock
+    }
+    this.short = new ShortPins({ ...parts, ...first, ofLeader: () => this.ofLeader }, settings)
+    this.follower = new ShortPins({ ...parts, ...second, ofLeader: () => this.short.own })
+    this.short.start()
     this.#running = this.short.run(this.#stop.signal).catch(() => {})
   }
 
@@ -125,22 +135,28 @@ class World implements AsyncDisposable {
     await this.#running
   }
 
-  async *#list(): AsyncIterable<Pin> {
+  async *#list(from: number): AsyncIterable<Pin> {
     this.lists++
-    yield* this.pins
+    yield* this.pins.slice(from)
   }
 
   #counted() {
-    const tally = { short: 0, unreachable: 0, arriving: 0 }
+    const { short, unreachable, arriving } = this.flawed()
+    return { short: short.length, unreachable: unreachable.length, arriving: arriving.length }
+  }
+
+  /** The pins of each kind, as the rows give them. */
+  flawed(): Record<ShortageKind, Cid[]> {
+    const tally: Record<ShortageKind, Cid[]> = { short: [], unreachable: [], arriving: [] }
     for (const pin of this.pins) {
       const holders = ids.filter(id => holds(id, pin))
       const copies = holders.filter(id => !this.silent.has(id) && isWhole(this.rowsOf(id).get(pin.cid)))
       if (new Set(copies.map(this.kuboOf)).size >= new Set(holders.map(this.kuboOf)).size) continue
-      tally.short++
+      tally.short.push(pin.cid)
       if (copies.length > 0) continue
       const wasHeld = holders.some(id => this.silent.has(id) || (!this.older.has(id) && this.rowsOf(id).has(pin.cid)))
-      if (wasHeld) tally.unreachable++
-      else tally.arriving++
+      if (wasHeld) tally.unreachable.push(pin.cid)
+      else tally.arriving.push(pin.cid)
     }
     return tally
   }
@@ -202,4 +218,47 @@ test('the figures of the leader are those of all, and none are shown from before
   assert.deepEqual(world.short.current, told)
   world.ofLeader = null
   assert.equal(world.short.current, null)
+})
+
+async function listed(short: ShortPins, kind: ShortageKind): Promise<readonly Cid[]> {
+  const all: Cid[] = []
+  let after: Cid | null = null
+  do {
+    const part: CidPage = await short.list(kind, after)
+    all.push(...part.cids)
+    after = part.next
+  } while (after !== null)
+  return all
+}
+
+test('the pins that are counted are listed by any peer, without reading the others', async () => {
+  await using world = new World(Array.from({ length: 300 }, (_, number) => (number % 100 === 0 ? [a] : [a, b])))
+  const [damaged, fresh] = world.pins.filter(({ allocations }) => allocations.length === 1)
+  assert.ok(damaged && fresh)
+  world.rowsOf(a).set(damaged.cid, { ...row, isDamaged: true })
+  world.rowsOf(a).delete(fresh.cid)
+  await world.settles('two are missing')
+  for (const short of [world.short, world.follower]) {
+    assert.deepEqual(await short.list('unreachable', null), { cids: [damaged.cid], next: null, total: 1 })
+    assert.deepEqual(await short.list('arriving', null), { cids: [fresh.cid], next: null, total: 1 })
+    assert.deepEqual(await short.list('short', damaged.cid), { cids: [fresh.cid], next: null, total: 2 })
+  }
+  assert.equal(world.lists, 0)
+})
+
+test('a list goes on behind the pins that the count has kept, and without a leader that lists', async () => {
+  const places = [[a, b], [b, c], [c], [b], []]
+  await using world = new World(
+    Array.from({ length: 3_000 }, (_, number) => places[number % places.length] ?? []),
+    { keptMax: 70 }
+  )
+  world.silent.add(c)
+  for (const { cid } of world.pins.slice(0, 1_000)) world.rowsOf(b).delete(cid)
+  await world.settles('a peer is silent, and another one lacks pins')
+  for (const kind of shortageKinds) {
+    assert.ok(world.flawed()[kind].length > 70, kind)
+    assert.deepEqual(await listed(world.follower, kind), world.flawed()[kind], kind)
+  }
+  world.older.add(a)
+  assert.deepEqual(await listed(world.follower, 'unreachable'), world.flawed().unreachable)
 })

@@ -1,0 +1,27 @@
+/** The last lines of `flotilla status`. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { describeHealth } from '../../../cli/commands/pin/status.ts'
+
+const overview = { pins: 9, copies: { pinned: 18 }, problems: [] }
+const counted = { ageMs: 0, pins: 9, short: 0, unreachable: 0, arriving: 0 }
+
+test('"Nothing is wrong" needs a count that covers all pins and finds no copy missing', () => {
+  assert.deepEqual(describeHealth(overview, counted), ['Nothing is wrong.'])
+  assert.match(describeHealth(overview, null).join(), /is not known/)
+  assert.match(describeHealth({ ...overview, pins: 10 }, counted).join(), /not counted yet/)
+  assert.match(describeHealth({ ...overview, copies: { pinned: 16, pin_queued: 2 } }, counted).join(), /not counted yet/)
+})
+
+test('each figure comes with the command that lists its pins', () => {
+  assert.deepEqual(describeHealth(overview, { ...counted, short: 1, arriving: 1 }), [
+    '1 pin has no copy yet: flotilla status --shortage arriving'
+  ])
+  assert.deepEqual(describeHealth({ ...overview, problems: ['b is away'] }, { ...counted, short: 5, unreachable: 2 }), [
+    '2 pins have no copy that can be reached: flotilla status --shortage unreachable',
+    '5 pins have fewer copies than asked for: flotilla status --shortage short',
+    '',
+    'Problems:',
+    '- b is away'
+  ])
+})
