@@ -163,6 +163,8 @@ export const problemCodes = [
   'state-differs',
   'log-entry-skipped',
   'etcd-full',
+  'etcd-member-unusable',
+  'etcd-unsupported',
   'peer-unreachable',
   'peers-not-connected',
   'peers-relayed',
@@ -402,6 +404,8 @@ export interface Overview {
   readonly problems: readonly string[]
   /** The same problems as data, in the same order. Absent if the peer has a version that does not report them. */
   readonly problemDetails?: readonly Problem[]
+  /** What is worth knowing but no problem, as sentences. Absent if there is nothing. */
+  readonly notes?: readonly string[]
 }
 
 /** Which secrets of the network a member knows. */

@@ -40,6 +40,17 @@ export interface Objection {
   readonly isForceable: boolean
 }
 
+/** One of `consensus.etcd.endpoints`, as this peer finds it. */
+export interface EtcdMember {
+  readonly endpoint: string
+  /** Such as `3.5.18`. Absent if it is not known. */
+  readonly version?: string
+  /** Why it cannot be used, although others can. */
+  readonly fault?: 'learner' | 'no-leader' | 'unusable'
+  /** With `unusable`: the error, without a full stop. */
+  readonly reason?: string
+}
+
 export interface ConsensusStatus {
   readonly clusterId: string
   /** What this peer is, for people. */
@@ -96,6 +107,8 @@ export interface Consensus extends AsyncDisposable {
   /** Returns once this peer has applied what was agreed when it started, as far as it can know, or after `withinMs`. */
   caughtUp(options: { readonly withinMs: number } & Abortable): Promise<void>
   status(): ConsensusStatus
+  /** Only if the peers agree by etcd. */
+  etcdMembers?(): readonly EtcdMember[]
   /** Parts of the status that are cheap to ask for, because every pin needs them several times. */
   readonly members: readonly ClusterMember[]
   /** The members whose clocks tell the time of the cluster: what most of them have reached. */

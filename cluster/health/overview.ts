@@ -1,6 +1,7 @@
 /** The state of the cluster for an administrator: every peer, the pins by status, and the problems. */
 import type { Overview, PeerHealth, PeerId, Problem, Role, Status } from '../../src/types.ts'
 import type { ConsensusStatus } from '../consensus/consensus.ts'
+import { etcdNotes } from './etcd-problems.ts'
 import type { Found } from './problem.ts'
 import { type Observed, problemsOf } from './problems.ts'
 
@@ -10,6 +11,8 @@ export function overview(observed: Observed, dated?: (problem: Found) => Problem
   const consensus = status()
   const peers = peersOf(observed, consensus)
   const problems = problemsOf(observed, peers)
+  const answering = peers.filter(({ role }) => role !== 'unreachable')
+  const notes = etcdNotes(answering, peer => observed.known(peer)?.report)
   return {
     clusterId: consensus.clusterId,
     answeredBy: self,
@@ -21,7 +24,8 @@ export function overview(observed: Observed, dated?: (problem: Found) => Problem
     pins: pins(),
     copies: copiesOf(peers),
     problems: problems.map(({ sentences }) => sentences),
-    ...(dated && { problemDetails: problems.map(dated) })
+    ...(dated && { problemDetails: problems.map(dated) }),
+    ...(notes.length > 0 && { notes })
   }
 }
 

@@ -3,6 +3,7 @@ import { gatewayAdvice } from '../../src/kubo/gateway.ts'
 import { formatDuration } from '../../src/text/codec.ts'
 import type { MachineDuty, PeerHealth, PeerId, Urgency } from '../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'
+import { etcdProblems } from './etcd-problems.ts'
 import { gaps } from './gaps.ts'
 import type { Known } from './monitor.ts'
 import { namesOf } from './names.ts'
@@ -53,6 +54,7 @@ export function problemsOf(observed: Observed, peers: Peers): readonly Found[] {
     ...unavailable(consensus, observed),
     ...(consensus.problems ?? []).map(text => foundIn('log-entry-skipped', { about: text, urgency: 'act' }, text)),
     ...(consensus.limitation === undefined ? [] : [foundIn('etcd-full', { urgency: 'act' }, consensus.limitation)]),
+    ...etcdProblems(answering, reportOf),
     ...silentPeers(peers, observed, leader?.restoring),
     ...silentKubos(peers, observed, leader?.restoring),
     ...failedPins(peers, reportOf),

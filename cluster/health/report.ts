@@ -80,6 +80,10 @@ const shape = z.object({
       stuck: z.object({ count: z.number(), named: z.array(z.string()) }).optional()
     })
     .optional(),
+  /** If the peers agree by etcd: what it finds at each endpoint (`EtcdMember`). A later version may know more faults. */
+  etcdMembers: z
+    .array(z.object({ endpoint: z.string(), version: z.string().optional(), fault: z.string().optional(), reason: z.string().optional() }))
+    .optional(),
   /** Peers that it is removing from the cluster. */
   leaving: z.array(z.string()).optional(),
   /** The first CIDs that it should hold and its Kubo does not have. */

@@ -182,6 +182,7 @@ export function buildHealth(
       gateway,
       diskRoom,
       status,
+      etcdMembers: consensus.etcdMembers?.(),
       pinset,
       neighbours,
       missing,

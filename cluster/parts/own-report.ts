@@ -1,7 +1,7 @@
 /** Builds the report that this peer sends to the others. Fields that have nothing to say are left out. */
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Shortage } from '../../src/types.ts'
-import type { ConsensusStatus } from '../consensus/consensus.ts'
+import type { ConsensusStatus, EtcdMember } from '../consensus/consensus.ts'
 import type { LostPins } from '../copies/lost-pins.ts'
 import type { MissingPins } from '../copies/missing-pins.ts'
 import type { Absences } from '../health/absences.ts'
@@ -32,6 +32,7 @@ export interface OwnReportParts {
   readonly gateway: Pick<BehindDoor, 'error'> | undefined
   readonly diskRoom: Pick<DiskRoom, 'scarceBytes'>
   readonly status: () => ConsensusStatus
+  readonly etcdMembers: readonly EtcdMember[] | undefined
   readonly pinset: Pick<Pinset, 'hash'>
   readonly neighbours: Pick<Neighbours, 'missed' | 'throughPeers'>
   readonly missing: Pick<MissingPins, 'own'>
@@ -62,6 +63,7 @@ export function ownReport(parts: OwnReportParts): Report {
     gateway,
     diskRoom,
     status,
+    etcdMembers,
     pinset,
     neighbours,
     missing,
@@ -106,6 +108,7 @@ export function ownReport(parts: OwnReportParts): Report {
     ...(tracker.inspectionError && { inspectionError: tracker.inspectionError }),
     inspectionAgeMs: tracker.inspectionAgeMs,
     recordsAgeMs: tracker.recordsAgeMs,
+    ...(etcdMembers && { etcdMembers: [...etcdMembers] }),
     applied: status().applied,
     stateHash: pinset.hash,
     kubosMissed: neighbours.missed,

@@ -26,12 +26,22 @@ groups:
       - alert: FlotillaLogEntrySkipped
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="log-entry-skipped"}) > 120
         annotations:
-          summary: 'A change was skipped, because this version does not know it{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'A damaged change was skipped{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaEtcdFull
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="etcd-full"}) > 120
         annotations:
           summary: 'etcd is full, so pins can only be removed{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaEtcdMemberUnusable
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="etcd-member-unusable"}) > 120
+        annotations:
+          summary: 'A member of etcd cannot be used{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaEtcdUnsupported
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="etcd-unsupported"}) > 120
+        annotations:
+          summary: 'etcd has a version that is not supported{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaPeerUnreachable
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="peer-unreachable"}) > 120
@@ -159,7 +169,7 @@ groups:
           summary: 'Messages about problems do not arrive{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaProblem
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|not-ready|no-leader|state-differs|log-entry-skipped|etcd-full|peer-unreachable|peers-not-connected|peers-relayed|kubo-unreachable|kubo-full|kubo-nearly-full|kubo-shared|kubos-not-connected|kubos-relayed|disk-nearly-full|pins-failed|pins-lost|pins-lost-everywhere|pins-cannot-move|pins-not-imported|pin-checks-refused|too-few-peers-for-pins|ipfs-proxy-broken|gateway-broken|unexpected-error|no-secret|two-secrets|other-cluster|tokens-unknown|notices-undelivered"}) > 120
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|not-ready|no-leader|state-differs|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|peer-unreachable|peers-not-connected|peers-relayed|kubo-unreachable|kubo-full|kubo-nearly-full|kubo-shared|kubos-not-connected|kubos-relayed|disk-nearly-full|pins-failed|pins-lost|pins-lost-everywhere|pins-cannot-move|pins-not-imported|pin-checks-refused|too-few-peers-for-pins|ipfs-proxy-broken|gateway-broken|unexpected-error|no-secret|two-secrets|other-cluster|tokens-unknown|notices-undelivered"}) > 120
         annotations:
           summary: 'There is a problem: {{ $labels.code }}{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'

@@ -34,7 +34,8 @@ export function overviewToJson(overview: Overview): Json {
     pins: overview.pins,
     copies: overview.copies,
     problems: overview.problems,
-    ...(overview.problemDetails && { problem_details: overview.problemDetails.map(problemToJson) })
+    ...(overview.problemDetails && { problem_details: overview.problemDetails.map(problemToJson) }),
+    ...(overview.notes && { notes: overview.notes })
   }
 }
 
@@ -54,7 +55,8 @@ export function overviewFromJson(value: unknown): Overview {
     pins: numberField(from, 'pins'),
     copies: copiesFromJson(from.copies ?? {}),
     problems: listField(from, 'problems', asItIs),
-    ...(Array.isArray(from.problem_details) && { problemDetails: from.problem_details.map(problemFromJson) })
+    ...(Array.isArray(from.problem_details) && { problemDetails: from.problem_details.map(problemFromJson) }),
+    ...(Array.isArray(from.notes) && { notes: listField(from, 'notes', asItIs) })
   }
 }
 

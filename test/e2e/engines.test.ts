@@ -108,6 +108,11 @@ test('a peer that is frozen for ten lease times loses no pin and does nothing wh
     },
     30_000
   )
+  // Also with an etcd that is as old as that of Debian.
+  assert.deepEqual(
+    overview.problemDetails?.filter(({ code }) => code.startsWith('etcd')),
+    []
+  )
   for (let at = 0; at < 30; at++) await one.client.pin(inline(`frozen ${at}`), { replicationMin: 1, replicationMax: 1 })
   const holders = async (client: FlotillaClient) =>
     (await collect(client.allocations())).map(({ cid, allocations }) => [cid, ...allocations])

@@ -46,12 +46,15 @@ export class EtcdPeers implements AsyncDisposable {
     number: number,
     {
       etcd = this.servers.settings,
+      firstEndpoint = number,
       invitation,
       timeoutMs = 8_000,
       signal,
       onWait
     }: {
       etcd?: EtcdSettings
+      /** Index of the endpoint that it tries first. */
+      firstEndpoint?: number
       invitation?: MadeInvitation
       timeoutMs?: number
       signal?: AbortSignal
@@ -87,7 +90,7 @@ export class EtcdPeers implements AsyncDisposable {
         machine: pinset,
         clock: systemClock,
         log: openLog({ level: 'silent', name: `p${number}` }),
-        random: below => Math.floor(Math.random() * below),
+        random: below => (below === etcd.endpoints.length ? firstEndpoint % below : Math.floor(Math.random() * below)),
         admissions: invitations,
         onFatal: error => this.fatal.push(error)
       },

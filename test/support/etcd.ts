@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { EtcdSettings } from '../../cluster/consensus/etcd/settings.ts'
+import { EtcdLinks } from './etcd-links.ts'
 import { freeBase } from './ports.ts'
 import { until } from './until.ts'
 import { endsWithUs } from './wards.ts'
@@ -23,6 +24,13 @@ export const withoutEtcd: string | false = (() => {
   }
 })()
 
+/** What can be wrong with one member: it does not reach the others, its process stands still, or its clients do not reach it. */
+export const memberFaults = ['cut off', 'frozen', 'unreachable'] as const
+export type MemberFault = (typeof memberFaults)[number]
+
+/** Behind a relay, a member listens so many ports above the one that others know. */
+const relayOffset = 2
+
 interface Member {
   readonly name: string
   readonly client: number
@@ -32,26 +40,32 @@ interface Member {
 
 export class EtcdServers implements AsyncDisposable {
   readonly #folder: string
-  readonly #members: readonly Member[]
+  readonly #members: Member[]
+  #links: EtcdLinks | undefined
   readonly #words: readonly string[]
   readonly #scheme: string
 
-  private constructor(folder: string, members: readonly Member[], { words, scheme }: { words: readonly string[]; scheme: string }) {
+  private constructor(folder: string, members: Member[], { words, scheme }: { words: readonly string[]; scheme: string }) {
     this.#folder = folder
     this.#members = members
     this.#words = words
     this.#scheme = scheme
   }
 
-  /** @param options.words more options for each member */
+  /**
+   * @param options.words more options for each member
+   * @param options.hasRelays needed for {@link fail}
+   */
   static async start({
     members = 1,
     words = [],
-    scheme = 'http'
+    scheme = 'http',
+    hasRelays = false
   }: {
     members?: number
     words?: readonly string[]
     scheme?: 'http' | 'https'
+    hasRelays?: boolean
   } = {}): Promise<EtcdServers> {
     const folder = await mkdtemp(join(tmpdir(), 'flotilla-etcd-'))
     const base = await freeBase(members)
@@ -60,6 +74,8 @@ export class EtcdServers implements AsyncDisposable {
       return { name: `e${at}`, client, peer: client + 1, process: undefined }
     })
     const servers = new EtcdServers(folder, all, { words, scheme })
+    if (hasRelays) servers.#links = new EtcdLinks()
+    for (const member of all) await servers.#relay(member)
     await Promise.all(all.map((_, at) => servers.begin(at)))
     return servers
   }
@@ -92,18 +108,69 @@ export class EtcdServers implements AsyncDisposable {
     const { name, client, peer } = member
     const [clients, peers] = [`${this.#scheme}://127.0.0.1:${client}`, `http://127.0.0.1:${peer}`]
     const cluster = this.#members.map(one => `${one.name}=http://127.0.0.1:${one.peer}`).join()
+    const offset = this.#links ? relayOffset : 0
     const options = {
       '--name': name,
       '--data-dir': this.folderOf(at),
-      '--listen-client-urls': clients,
+      '--listen-client-urls': `${this.#scheme}://127.0.0.1:${client + offset}`,
       '--advertise-client-urls': clients,
-      '--listen-peer-urls': peers,
+      '--listen-peer-urls': `http://127.0.0.1:${peer + offset}`,
       '--initial-advertise-peer-urls': peers,
       '--initial-cluster': cluster,
       '--log-level': 'error'
     }
     member.process = endsWithUs(spawn('etcd', [...Object.entries(options).flat(), ...this.#words, ...words], { stdio: 'ignore' }))
-    await until('etcd listens', () => isListening(client), 20_000)
+    await until('etcd listens', () => isListening(client + offset), 20_000)
+  }
+
+  /** Starts one more member, without a vote. @returns its endpoint */
+  async addLearner(): Promise<string> {
+    const client = await freeBase(1)
+    const at = this.#members.length
+    const member: Member = { name: `e${at}`, client, peer: client + 1, process: undefined }
+    const add = () => this.ctl('member', 'add', member.name, '--learner', '--peer-urls', `http://127.0.0.1:${member.peer}`)
+    // etcd refuses until its members have been connected for five seconds.
+    await until('etcd takes a learner', () => add().catch(() => undefined), 30_000)
+    this.#members.push(member)
+    await this.#relay(member)
+    await this.begin(at, ['--initial-cluster-state', 'existing'])
+    const endpoint = `${this.#scheme}://127.0.0.1:${client}`
+    await until(
+      'the learner answers',
+      () =>
+        this.ctlAt([endpoint], 'get', 'any', '--consistency', 's').then(
+          () => true,
+          () => false
+        ),
+      30_000
+    )
+    return endpoint
+  }
+
+  /** @returns what ends the fault */
+  async fail(at: number, fault: MemberFault): Promise<() => Promise<void>> {
+    if (fault === 'frozen') {
+      await this.kill(at, 'SIGSTOP')
+      return () => this.kill(at, 'SIGCONT')
+    }
+    if (this.#links === undefined) throw new Error('the members have no relays')
+    const { client, peer } = this.#member(at)
+    const heal = this.#links.cut(fault === 'cut off' ? peer : client)
+    return async () => heal()
+  }
+
+  /** Returns once each member answers a linearizable read. */
+  async whole(): Promise<void> {
+    for (const endpoint of this.endpoints)
+      await until(
+        `${endpoint} works`,
+        () =>
+          this.ctlAt([endpoint], 'get', 'any').then(
+            () => true,
+            () => false
+          ),
+        30_000
+      )
   }
 
   /** Where a member listens for the others. */
@@ -145,8 +212,12 @@ export class EtcdServers implements AsyncDisposable {
     }).then(({ at }) => at)
   }
 
-  async ctl(...words: string[]): Promise<string> {
-    const env = { ...process.env, ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: this.endpoints.join() }
+  ctl(...words: string[]): Promise<string> {
+    return this.ctlAt(this.endpoints, ...words)
+  }
+
+  async ctlAt(endpoints: readonly string[], ...words: string[]): Promise<string> {
+    const env = { ...process.env, ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: endpoints.join() }
     return (await run('etcdctl', words, { env, maxBuffer: 64 << 20 })).stdout
   }
 
@@ -155,7 +226,12 @@ export class EtcdServers implements AsyncDisposable {
       await this.kill(at, 'SIGCONT')
       await this.kill(at)
     }
+    await this.#links?.[Symbol.asyncDispose]()
     await rm(this.#folder, { recursive: true, force: true })
+  }
+
+  async #relay({ client, peer }: Member): Promise<void> {
+    for (const port of [client, peer]) await this.#links?.open({ port, target: port + relayOffset })
   }
 
   #member(at: number): Member {

@@ -41,16 +41,17 @@ export const healthCommand: CommandModule<CommonOptions, HealthOptions> = {
     if (options.alive) return mustAnswer(options)
     if (options.notify) return (await import('./notify.ts')).sendTest(options)
     await using client = connect(options)
-    const { problems, problemDetails = [] } = await client.overview()
+    const { problems, problemDetails = [], notes = [] } = await client.overview()
     if (options.json)
       printJson({
         healthy: problems.length === 0,
         problems,
-        ...(problemDetails.length > 0 && { details: problemDetails.map(problemToJson) })
+        ...(problemDetails.length > 0 && { details: problemDetails.map(problemToJson) }),
+        ...(notes.length > 0 && { notes })
       })
     else for (const [at, problem] of problems.entries()) printLine(`${problem}${ageOf(problemDetails[at])}`)
     // Not on stdout, which is empty if all is well.
-    if (!options.json) for (const line of await outsideCopies(client)) noteLine(line)
+    if (!options.json) for (const line of [...notes, ...(await outsideCopies(client))]) noteLine(line)
     if (problems.length > 0) throw new Failed('unhealthy')
   }
 }

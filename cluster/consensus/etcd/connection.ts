@@ -1,13 +1,14 @@
 /**
- * gRPC to etcd over one HTTP/2 connection at a time. After every fault that is not an answer of etcd, the next call opens another connection, to
- * the next endpoint: with TLS 1.3, a refused certificate ends the calls, but not the connection. Certificates are read for each connection, so
- * new files need no restart.
+ * gRPC to etcd over one HTTP/2 connection at a time. After every fault that is not an answer of etcd, and after an answer that this member cannot
+ * serve, the next call opens another connection, to the next endpoint. With TLS 1.3, a refused certificate ends the calls, but not the connection.
+ * Certificates are read for each connection, so new files need no restart.
  */
 import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders } from 'node:http2'
 import { messageOf } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import { Endpoints } from './endpoints.ts'
 import { codes, EtcdError } from './etcd-error.ts'
 import { Frames, framed } from './frames.ts'
 import { loginRequest, readLogin } from './messages.ts'
@@ -16,6 +17,8 @@ import type { EtcdSettings } from './settings.ts'
 interface Session {
   readonly http: ClientHttp2Session
   readonly endpoint: string
+  /** {@link Endpoints.attempt} when it was opened. */
+  readonly attempt: number
   /** Why it ended. */
   failure: unknown
   /** The certificate of this peer has expired. Go answers that with the same alert as to any bad one. */
@@ -27,11 +30,15 @@ interface Call {
   readonly session: Session
   /** Resolves when nothing more comes. @throws EtcdError */
   readonly end: Promise<void>
+  /** Gives the call up. That is no fault of the member. */
+  readonly stop: () => void
 }
 
 /** Time for a connection, and for an answer. Long enough for a busy disk, and short enough for clients that wait while etcd chooses a leader. */
 const connectMs = 1_500
 const answerMs = 3_000
+/** Calls that are under way at a failover get this long for their answer. A refusal tells their callers more than a cut connection. */
+const drainMs = 200
 const login = '/etcdserverpb.Auth/Authenticate'
 /** Code of HTTP/2 for a stream that nobody needs any more. */
 const cancel = 8
@@ -40,16 +47,22 @@ const windowBytes = 8 << 20
 
 export class EtcdConnection implements Disposable {
   readonly #settings: EtcdSettings
-  #next = 0
+  readonly #endpoints: Endpoints
+  readonly #failovers: Disposable
+  /** For the next call. */
   #session: Promise<Session> | undefined
+  /** The same one, also while it connects. */
+  #current: Session | undefined
   /** Of the user. Each connection uses the last one. */
   #token: Promise<string> | undefined
   #isClosed = false
 
-  constructor(settings: EtcdSettings) {
+  constructor(settings: EtcdSettings, endpoints = new Endpoints(settings.endpoints)) {
     this.#settings = settings
-    // Peers that start together do not all use the same member.
-    this.#next = Math.floor(Math.random() * settings.endpoints.length)
+    this.#endpoints = endpoints
+    this.#failovers = endpoints.onFailover(() => {
+      if (this.#current !== undefined && this.#current.endpoint !== endpoints.current) this.#drain(this.#current)
+    })
   }
 
   /**
@@ -79,7 +92,7 @@ export class EtcdConnection implements Disposable {
     try {
       call.stream.write(framed(request))
       const frames = new Frames()
-      for await (const bytes of call.stream) yield frames.add(bytes)
+      for await (const bytes of call.stream.iterator({ destroyOnReturn: false })) yield frames.add(bytes)
       await call.end
       throw new EtcdError('etcd has ended the watch', { endpoint: call.session.endpoint })
     } catch (error) {
@@ -94,18 +107,21 @@ export class EtcdConnection implements Disposable {
       if (told instanceof EtcdError && told.isOldLogin) this.#token = undefined
       throw told
     } finally {
-      call.stream.close(cancel)
+      call.stop()
     }
   }
 
   /** The next call opens another connection. */
   renew(): void {
-    void this.#session?.then(session => session.http.destroy()).catch(() => {})
-    this.#session = undefined
+    const session = this.#current
+    if (session === undefined) return
+    this.#forget(session)
+    session.http.destroy()
   }
 
   [Symbol.dispose](): void {
     this.#isClosed = true
+    this.#failovers[Symbol.dispose]()
     this.renew()
   }
 
@@ -119,7 +135,7 @@ export class EtcdConnection implements Disposable {
       token
     }: { readonly timeoutMs: number; readonly onSend: (() => boolean) | undefined; readonly token: string | undefined } & Abortable
   ): Promise<Uint8Array> {
-    const { stream, session, end } = await this.#open(path, token, signal)
+    const { stream, session, end, stop } = await this.#open(path, token, signal)
     const frames = new Frames()
     let answer: Uint8Array | undefined
     stream.on('data', bytes => {
@@ -131,7 +147,7 @@ export class EtcdConnection implements Disposable {
     }, timeoutMs)
     try {
       if (onSend?.() === false) {
-        stream.close(cancel)
+        stop()
         throw new EtcdError('nobody waits for this any more', { endpoint: session.endpoint, isRefusal: true })
       }
       stream.end(framed(request))
@@ -167,7 +183,11 @@ export class EtcdConnection implements Disposable {
       this.#drop(session, error)
       throw new EtcdError(messageOf(error), { endpoint, cause: error })
     }
-    const stop = () => stream.close(cancel)
+    let isCanceled = false
+    const stop = () => {
+      isCanceled = true
+      stream.close(cancel)
+    }
     signal?.addEventListener('abort', stop, { once: true })
     const end = new Promise<void>((resolve, reject) => {
       let status: string | undefined
@@ -185,31 +205,49 @@ export class EtcdConnection implements Disposable {
       stream.on('close', () => {
         signal?.removeEventListener('abort', stop)
         if (status === '0') return resolve()
-        if (status !== undefined)
-          return reject(new EtcdError(message, { code: Number(status), isRefusal: isRefusal(Number(status), message), endpoint }))
-        if (!signal?.aborted) this.#drop(session, failure)
+        if (status !== undefined) {
+          const error = new EtcdError(message, { code: Number(status), isRefusal: isRefusal(Number(status), message), endpoint })
+          if (error.isOfMember) {
+            this.#drain(session)
+            this.#endpoints.failOver(session.attempt)
+          }
+          return reject(error)
+        }
+        if (!isCanceled) this.#drop(session, failure)
         const cause = session.failure ?? failure
         reject(new EtcdError(saidBy(session, cause, 'the connection was cut'), { endpoint, cause }))
       })
     })
     // Whoever gave up waiting does not hear of it.
     end.catch(() => {})
-    return { stream, session, end }
+    return { stream, session, end, stop }
   }
 
   #drop(session: Session, failure: unknown): void {
     session.failure ??= failure
-    void this.#session?.then(
-      present => {
-        if (present === session) this.#session = undefined
-      },
-      () => {}
-    )
+    this.#forget(session)
     session.http.destroy()
+    this.#endpoints.failOver(session.attempt)
+  }
+
+  /** Not `http.close()`, which would wait for a watch, and for calls that the member never answers. */
+  #drain(session: Session): void {
+    if (session !== this.#current) return
+    this.#forget(session)
+    setTimeout(() => {
+      session.failure ??= new Error('this peer has moved on to another member')
+      session.http.destroy()
+    }, drainMs).unref()
+  }
+
+  #forget(session: Session): void {
+    if (session !== this.#current) return
+    this.#current = undefined
+    this.#session = undefined
   }
 
   #connected(): Promise<Session> {
-    if (this.#isClosed) return Promise.reject(new EtcdError('this peer stops', { endpoint: '' }))
+    if (this.#isClosed) return Promise.reject(stopping())
     if (this.#session !== undefined) return this.#session
     const session = this.#connect()
     this.#session = session
@@ -220,39 +258,39 @@ export class EtcdConnection implements Disposable {
   }
 
   async #connect(): Promise<Session> {
-    const { endpoints, caFile, certFile, keyFile } = this.#settings
-    const endpoint = endpoints[this.#next++ % endpoints.length] ?? ''
-    const [ca, cert, key] = await Promise.all([caFile, certFile, keyFile].map(file => this.#file(file, endpoint)))
+    const { caFile, certFile, keyFile } = this.#settings
+    const [ca, cert, key] = await Promise.all([caFile, certFile, keyFile].map(file => this.#file(file, this.#endpoints.current)))
     // Loaded here, because peers without etcd do not need it.
     const { connect } = await import('node:http2')
+    if (this.#isClosed) throw stopping()
+    const { current: endpoint, attempt } = this.#endpoints
     const http = connect(endpoint, {
       settings: { initialWindowSize: windowBytes },
       ...(ca && { ca }),
       ...(cert && { cert }),
       ...(key && { key })
     })
-    const session: Session = { http, endpoint, failure: undefined, isExpired: cert !== undefined && hasExpired(cert) }
+    const session: Session = { http, endpoint, attempt, failure: undefined, isExpired: cert !== undefined && hasExpired(cert) }
+    this.#current = session
     http.on('error', error => {
       session.failure ??= error
     })
-    const forget = () => {
-      void this.#session?.then(
-        present => {
-          if (present === session) this.#session = undefined
-        },
-        () => {}
-      )
-    }
-    http.on('close', forget)
+    http.on('close', () => this.#forget(session))
     http.on('goaway', () => {
-      forget()
+      this.#forget(session)
       http.close()
     })
     await new Promise<void>((resolve, reject) => {
       const fail = () => {
         clearTimeout(timer)
+        this.#endpoints.failOver(attempt)
         const cause = session.failure
-        reject(new EtcdError(saidBy(session, cause, `no connection within ${connectMs} ms`), { endpoint, cause }))
+        // A server without TLS closes the connection, or resets it if it has not read all of the handshake. Node.js explains only the first.
+        const isReset = endpoint.startsWith('https:') && (cause as NodeJS.ErrnoException | undefined)?.code === 'ECONNRESET'
+        const said = isReset
+          ? 'disconnected before secure TLS was established'
+          : saidBy(session, cause, `no connection within ${connectMs} ms`)
+        reject(new EtcdError(said, { endpoint, cause }))
       }
       const timer = setTimeout(() => http.destroy(), connectMs)
       http.once('connect', () => {
@@ -293,6 +331,10 @@ export class EtcdConnection implements Disposable {
   }
 }
 
+function stopping(): EtcdError {
+  return new EtcdError('this peer stops', { endpoint: '' })
+}
+
 function saidBy({ isExpired }: Session, cause: unknown, otherwise: string): string {
   if (cause === undefined) return otherwise
   return isExpired ? `alert certificate expired: ${messageOf(cause)}` : messageOf(cause)
@@ -309,7 +351,7 @@ function hasExpired(pem: Buffer): boolean {
 
 /** Codes with which etcd may also answer if it does not know whether the call was carried out. */
 function isRefusal(code: number, message: string): boolean {
-  if (code === codes.unavailable) return /no leader|not capable|unhealthy/.test(message)
+  if (code === codes.unavailable) return /no leader|not capable|unhealthy|for learner/.test(message)
   return code !== codes.timeout && code !== 1 && code !== 2 && code !== 13
 }
 

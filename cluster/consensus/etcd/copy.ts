@@ -1,7 +1,7 @@
 /**
  * The copy of the cluster that this peer has on disk. It follows etcd by a watch, from the revision that it has. It reads everything anew if the
  * history behind that revision is gone, or is another one: then etcd was restored from a backup, and gets back first what the backup lacks. Until the
- * new state is whole, the old one serves.
+ * new state is whole, the old one serves. A watch that has lost events begins again, at the revision before the loss.
  *
  * The copy never follows the loss of the whole cluster: without the key `cluster`, or with that of another one, it stays as it is, and says so.
  */
@@ -16,10 +16,11 @@ import { IndexWaiters } from '../index-waiters.ts'
 import type { EtcdConnection } from './connection.ts'
 import { EtcdError } from './etcd-error.ts'
 import type { Keys } from './keys.ts'
-import { rangeRequest, readRange, readWatch, type WatchEvent, watchRequest } from './messages.ts'
+import { rangeRequest, readRange, readWatch, type WatchAnswer, type WatchEvent, watchRequest } from './messages.ts'
 import { type KeyRange, nextRange } from './page-ranges.ts'
 import { putBack } from './putting-back.ts'
 import { after, decodeCluster, readSeen, type Seen, seenWrites, unseen } from './seen.ts'
+import { requireNoGap, StallDetector, WatchGapError } from './watch-gaps.ts'
 
 export const rangeMethod = '/etcdserverpb.KV/Range'
 const watchMethod = '/etcdserverpb.Watch/Watch'
@@ -52,6 +53,11 @@ const listWaitMs = 3_000
 export class Copy {
   readonly #parts: CopyParts
   readonly #waiters = new IndexWaiters()
+  readonly #stalls = new StallDetector()
+  /** Ends the watch. Set only while the copy waits for its next message. */
+  #idleWatch: AbortController | undefined
+  /** Revision of the copy when a watch last had a gap. */
+  #gapAt: number | undefined
   #seen: Seen = unseen
   #receivedBytes: number | undefined
   /** An event could not be taken over. It would come again, so the state has to be read anew once that is mended. */
@@ -90,40 +96,69 @@ export class Copy {
     if (this.#seen.index < index) await this.#waiters.wait(index, options)
   }
 
+  /** Call it with each read of etcd. @param options.isBehind the read has found a change that the copy lacks */
+  checkWatch({ isBehind }: { readonly isBehind: boolean }): void {
+    if (this.#idleWatch === undefined || !this.#stalls.isStalled({ isBehind, nowMs: this.#parts.clock.monotonicMs() })) return
+    this.#idleWatch.abort(new WatchGapError(`the watch is silent, although etcd has changes after revision ${this.#seen.index}`))
+  }
+
   /**
    * Follows etcd until the connection fails.
    *
-   * @throws EtcdError; UnfitError; ClusterError `storage_failed`
+   * @throws EtcdError; WatchGapError; UnfitError; ClusterError `storage_failed`
    */
   async follow({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     const history = await this.#history(signal)
     if (history === 'other') this.#isRestored = true
     if (history === 'gone' || this.#isRestored || this.#isStuck) await this.#list(signal)
-    const { etcd, keys } = this.#parts
-    const { key, end } = keys.watched
-    let events: WatchEvent[] = []
-    // All messages that have come meanwhile are taken over at once, because a write of each would cost more than everything else.
-    for await (const messages of etcd.watch(watchMethod, watchRequest({ key, end, from: this.#seen.index + 1 }), { signal })) {
-      const answers = messages.map(readWatch)
-      const canceled = answers.find(({ isCanceled }) => isCanceled)
-      if (canceled) throw new EtcdError(canceled.reason || 'etcd has ended the watch', { endpoint: '' })
-      const latest = answers.at(-1)
-      if (latest === undefined) continue
-      events = events.concat(...answers.map(answer => answer.events))
-      // Several messages may have parts of one revision: only after the last one is there a place from which to go on.
-      if (latest.isPart) continue
-      const last = events.at(-1)
-      if (last !== undefined) {
-        this.#isStuck = true
-        await this.#take(events, last.changedAt)
-        this.#isStuck = false
+    const { etcd, keys, onFollowing } = this.#parts
+    const stalled = new AbortController()
+    // From the revision that the copy has, not the next one: if that is compacted, etcd has to refuse the watch, and not leave out its deletions.
+    const request = watchRequest({ ...keys.watched, from: this.#seen.index })
+    let answers: WatchAnswer[] = []
+    try {
+      this.#stalls.reset()
+      this.#idleWatch = stalled
+      // All messages that have come meanwhile are taken over at once, because a write of each would cost more than everything else.
+      for await (const messages of etcd.watch(watchMethod, request, { signal: AbortSignal.any([signal, stalled.signal]) })) {
+        this.#stalls.reset()
+        answers = answers.concat(messages.map(readWatch))
+        const canceled = answers.find(({ isCanceled }) => isCanceled)
+        if (canceled) throw new EtcdError(canceled.reason || 'etcd has ended the watch', { endpoint: '' })
+        // Several messages may have parts of one revision: only after the last one is there a place from which to go on.
+        if (answers.at(-1)?.isPart !== false) continue
+        this.#idleWatch = undefined
+        await this.#takeAnswers(answers, signal)
+        this.#idleWatch = stalled
+        answers = []
+        onFollowing()
       }
-      // A quiet watch says now and then up to where nothing has happened. The answer to its beginning says nothing about events.
-      const isQuiet = latest.events.length === 0 && !latest.isCreated
-      if (isQuiet && latest.revision > this.#seen.index) this.#reach({ ...this.#seen, index: latest.revision })
-      events = []
-      this.#parts.onFollowing()
+    } finally {
+      this.#idleWatch = undefined
     }
+  }
+
+  /** The revision of the copy moves only with events. That of a message without any would hide those that were lost before it. */
+  async #takeAnswers(answers: readonly WatchAnswer[], signal: AbortSignal): Promise<void> {
+    const { etcd, keys } = this.#parts
+    const { index } = this.#seen
+    const events = answers.flatMap(answer => answer.events).filter(({ changedAt }) => changedAt > index)
+    const last = events.at(-1)
+    if (last === undefined) return
+    // A watch that lags is served from the history. That was whole if the revision of the copy is still in it; if not, this read fails.
+    if (answers.some(({ revision, events: [first] }) => first !== undefined && first.changedAt < revision))
+      await etcd.call(rangeMethod, rangeRequest({ key: keys.head, revision: index }), { signal })
+    try {
+      requireNoGap(this.#seen, events, keys)
+    } catch (error) {
+      // If another watch has the same gap, only a list gets past it.
+      this.#isStuck = this.#gapAt === index
+      this.#gapAt = index
+      throw error instanceof WatchGapError ? error : unfit(error)
+    }
+    this.#isStuck = true
+    await this.#take(events, last.changedAt)
+    this.#isStuck = false
   }
 
   /** What etcd has of the revision of this copy: the same one, nothing any more, or another one. */

@@ -11,7 +11,7 @@ import type { Rpc } from '../../net/rpc.ts'
 import type { Spaces } from '../../state/spaces.ts'
 import type { RowMachine } from '../../state/state-machine.ts'
 import type { Store } from '../../state/store.ts'
-import type { ClusterMember, Consensus, ConsensusStatus, Objection, Outage, Proposed } from '../consensus.ts'
+import type { ClusterMember, Consensus, ConsensusStatus, EtcdMember, Objection, Outage, Proposed } from '../consensus.ts'
 import { clusterIdOf, copyIdentityWrite } from '../folder-identity.ts'
 import type { Admissions } from '../members/changes.ts'
 import { removedError } from '../members/view.ts'
@@ -19,16 +19,18 @@ import type { ProposalLimits } from '../proposals/proposals.ts'
 import { Changes } from './changes.ts'
 import { EtcdConnection } from './connection.ts'
 import { Copy, UnfitError } from './copy.ts'
+import { Endpoints } from './endpoints.ts'
 import { isMistake, whyNoAnswer } from './etcd-error.ts'
 import { Keys } from './keys.ts'
 import { Leadership } from './leadership.ts'
 import { Lease } from './lease.ts'
+import { MemberProbes } from './member-probes.ts'
 import { Membership } from './membership.ts'
-import { alarmRequest, readAlarms } from './messages.ts'
 import { Reads } from './reads.ts'
 import type { EtcdSettings } from './settings.ts'
 import { Slots } from './slots.ts'
 import { Touch } from './touch.ts'
+import { WatchGapError } from './watch-gaps.ts'
 
 export interface EtcdConsensusParts {
   readonly store: Store
@@ -54,9 +56,6 @@ export interface EtcdConsensusSettings {
 
 /** Time between two looks for changes that have waited too long. */
 const expireMs = 100
-/** Time between two questions whether etcd is full. Those who change nothing would not notice. */
-const alarmMs = 5_000
-const alarmMethod = '/etcdserverpb.Maintenance/Alarm'
 /** Pause before the watch begins anew, and before that if somebody has to mend something first. */
 const againMs = 200
 const mendingMs = 5_000
@@ -67,7 +66,7 @@ export class EtcdConsensus implements Consensus {
   readonly #parts: EtcdConsensusParts
   readonly #settings: EtcdConsensusSettings
   readonly #tasks: Tasks
-  /** Changes and leases have a connection of their own, so that a slow one does not end the watch. */
+  /** Changes and leases have a connection of their own, so that they do not wait behind a list or a watch. Both go to the same member. */
   readonly #etcd: EtcdConnection
   readonly #watching: EtcdConnection
   readonly #copy: Copy
@@ -77,6 +76,8 @@ export class EtcdConsensus implements Consensus {
   readonly #leadership: Leadership
   readonly #membership: Membership
   readonly #touch: Touch
+  readonly #endpoints: Endpoints
+  readonly #probes: MemberProbes
   readonly #listeners = new Set<(status: ConsensusStatus) => void>()
   #clusterId = ''
   /** This peer has been a member, with this folder. */
@@ -93,8 +94,14 @@ export class EtcdConsensus implements Consensus {
     this.#parts = parts
     this.#settings = settings
     this.#tasks = new Tasks(logFailures(parts.log))
-    this.#etcd = new EtcdConnection(settings.etcd)
-    this.#watching = new EtcdConnection(settings.etcd)
+    // Peers that start together do not all use the same member.
+    this.#endpoints = new Endpoints(settings.etcd.endpoints, parts.random(settings.etcd.endpoints.length))
+    this.#etcd = new EtcdConnection(settings.etcd, this.#endpoints)
+    this.#watching = new EtcdConnection(settings.etcd, this.#endpoints)
+    const onFull = (isFull: boolean) => {
+      this.#isFull = isFull
+    }
+    this.#probes = new MemberProbes({ keys, clock, onFull }, settings.etcd)
     this.#touch = new Touch(settings.etcd, { clock, onChange })
     const shared = { ...parts, etcd: this.#etcd, keys }
     this.#copy = new Copy({ ...shared, etcd: this.#watching, onChange, onFollowing: () => this.#touch.followed(null) })
@@ -108,9 +115,7 @@ export class EtcdConsensus implements Consensus {
         slots,
         lease: this.#lease,
         noTouch: () => this.#touch.noTouch(),
-        onFull: isFull => {
-          this.#isFull = isFull
-        }
+        onFull
       },
       settings.proposals
     )
@@ -133,7 +138,7 @@ export class EtcdConsensus implements Consensus {
     readonly token?: Uint8Array | undefined
     readonly onWait?: ((reason: string) => void) | undefined
   } & Abortable = {}): Promise<void> {
-    const { store, rpc, clock } = this.#parts
+    const { store, rpc } = this.#parts
     const known = await clusterIdOf(store, rpc.self, 'etcd')
     await this.#copy.load(known ?? null)
     this.#clusterId = known ?? (await this.#once(options => this.#membership.cluster(options), { onWait, signal }))
@@ -145,14 +150,7 @@ export class EtcdConsensus implements Consensus {
     this.#tasks.run('etcd reads', stop => this.#reads.run(stop))
     this.#tasks.run('etcd leadership', stop => this.#leadership.run(stop))
     this.#tasks.run('etcd membership', stop => this.#settle(stop))
-    this.#tasks.run('etcd alarms', async stop => {
-      for (;;) {
-        await clock.sleep(alarmMs, { signal: stop })
-        // Without the right to ask, changes still tell it.
-        const answer = await this.#etcd.call(alarmMethod, alarmRequest, { signal: stop }).catch(() => undefined)
-        if (answer) this.#isFull = readAlarms(answer)
-      }
-    })
+    this.#tasks.run('etcd probes', stop => this.#probes.run(stop))
     if (known === undefined) {
       await this.#once(options => this.#membership.join({ token, ...options }), { onWait, signal })
       await store.write([copyIdentityWrite({ clusterId: this.#clusterId, nodeId: rpc.self })], { sync: true })
@@ -240,6 +238,14 @@ export class EtcdConsensus implements Consensus {
     }
   }
 
+  etcdMembers(): readonly EtcdMember[] {
+    const { current } = this.#endpoints
+    // Without etcd as a whole, no member is to blame. And the member that serves this peer works, whatever its last probe has found.
+    return this.#probes.members.map(({ fault, reason, ...member }) =>
+      fault === undefined || !this.#touch.isIn || member.endpoint === current ? member : { ...member, fault, ...(reason && { reason }) }
+    )
+  }
+
   get members(): readonly ClusterMember[] {
     return this.#copy.seen.members
   }
@@ -295,7 +301,8 @@ export class EtcdConsensus implements Consensus {
       } catch (error) {
         if (stop.aborted) return
         if (isFault(error, 'storage_failed')) return onFatal(error)
-        log.info({ reason: messageOf(error) }, 'etcd is not followed now')
+        if (error instanceof WatchGapError) log.warn({ reason: error.message }, 'the watch of etcd has lost events: they are read again')
+        else log.info({ reason: messageOf(error) }, 'etcd is not followed now')
         this.#touch.followed(error)
         await clock.sleep(error instanceof UnfitError ? mendingMs : againMs * (0.5 + Math.random()), { signal: stop }).catch(() => {})
       }

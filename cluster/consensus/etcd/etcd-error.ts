@@ -43,6 +43,21 @@ export class EtcdError extends Error {
     return this.code === codes.exhausted && /space exceeded/.test(this.message)
   }
 
+  /** The member is cut off from the others, or they are electing a leader. */
+  get hasNoLeader(): boolean {
+    return this.code === codes.unavailable && /no leader/.test(this.message)
+  }
+
+  /** The member has no vote yet, and serves nothing. The code is `unavailable` up to etcd 3.5, and `precondition` since 3.6. */
+  get isFromLearner(): boolean {
+    return /not supported for learner/.test(this.message)
+  }
+
+  /** Another member may answer better. */
+  get isOfMember(): boolean {
+    return this.code === codes.unavailable || this.isFromLearner || /not capable/.test(this.message)
+  }
+
   /** The revision that was asked for is gone, or has never been. */
   get isOutOfHistory(): boolean {
     return this.code === codes.outOfRange
@@ -90,16 +105,31 @@ function reasons({ user, prefix, caFile, certFile }: EtcdSettings, endpoint: str
       `etcd at ${endpoint} does not use TLS: write http:// in consensus.etcd.endpoints`
     ],
     [/no leader/, 'etcd has no leader, because most of its members do not answer: start them'],
+    [
+      /for learner/,
+      `the member of etcd at ${endpoint} is a learner, which serves nothing: name its voting members in consensus.etcd.endpoints`
+    ],
+    [/corrupt cluster/, 'etcd has found that the data of its members differ: "etcdctl alarm list" names the one to replace'],
     [/space exceeded/, 'etcd is full']
   ]
 }
 
 /** A sentence without a capital and a full stop. */
 export function whyNoAnswer(error: unknown, settings: EtcdSettings): string {
+  return (
+    knownReason(error, settings) ??
+    `etcd does not answer at ${endpointOf(error, settings)} (${messageOf(error)}): start it, or correct consensus.etcd.endpoints`
+  )
+}
+
+/** As {@link whyNoAnswer}; `undefined` if nothing is known but that there is no answer. */
+export function knownReason(error: unknown, settings: EtcdSettings): string | undefined {
   const said = error instanceof EtcdError && error.cause !== undefined ? `${error.message} ${messageOf(error.cause)}` : messageOf(error)
-  const endpoint = error instanceof EtcdError ? error.endpoint : settings.endpoints.join(', ')
-  const known = reasons(settings, endpoint).find(([pattern]) => pattern.test(said))
-  return known?.[1] ?? `etcd does not answer at ${endpoint} (${messageOf(error)}): start it, or correct consensus.etcd.endpoints`
+  return reasons(settings, endpointOf(error, settings)).find(([pattern]) => pattern.test(said))?.[1]
+}
+
+function endpointOf(error: unknown, settings: EtcdSettings): string {
+  return error instanceof EtcdError ? error.endpoint : settings.endpoints.join(', ')
 }
 
 /** Waiting does not help: the settings of this peer, or the rights in etcd, have to be changed. */

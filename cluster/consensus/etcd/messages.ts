@@ -65,7 +65,6 @@ export interface TransactionAnswer {
 
 export interface WatchAnswer {
   readonly revision: number
-  readonly isCreated: boolean
   readonly isCanceled: boolean
   readonly reason: string
   /** The revisions before this one are gone. 0: the watch can go on. */
@@ -141,10 +140,8 @@ export function watchRequest({
   readonly end: Uint8Array
   readonly from: number
 }): Uint8Array {
-  const progress = 4
   const parts = 8
-  return new MessageWriter().message(1, create => create.data(1, key).data(2, end).number(3, from).flag(progress, true).flag(parts, true))
-    .bytes
+  return new MessageWriter().message(1, create => create.data(1, key).data(2, end).number(3, from).flag(parts, true)).bytes
 }
 
 export function grantRequest({ id, seconds }: { readonly id: number; readonly seconds: number }): Uint8Array {
@@ -160,8 +157,8 @@ export function loginRequest({ user, password }: { readonly user: string; readon
   return new MessageWriter().text(1, user).text(2, password).bytes
 }
 
-/** Asks which alarms are raised. */
-export const alarmRequest = new Uint8Array()
+/** Asks for the status of a member, or which alarms are raised. */
+export const emptyRequest = new Uint8Array()
 
 // ---- answers ----
 
@@ -191,10 +188,9 @@ export function readTransaction(message: Uint8Array): TransactionAnswer {
 
 export function readWatch(message: Uint8Array): WatchAnswer {
   const events: WatchEvent[] = []
-  const found = { revision: 0, isCreated: false, isCanceled: false, reason: '', compactedAt: 0, isPart: false }
+  const found = { revision: 0, isCanceled: false, reason: '', compactedAt: 0, isPart: false }
   readMessage(message, (field, number, bytes) => {
     if (field === 1) found.revision = readRevision(bytes)
-    else if (field === 3) found.isCreated = number !== 0
     else if (field === 4) found.isCanceled = number !== 0
     else if (field === 5) found.compactedAt = number
     else if (field === 6) found.reason = Buffer.from(bytes).toString()
@@ -219,6 +215,16 @@ export function readAlarms(message: Uint8Array): boolean {
     if (field === 2) readMessage(alarm, (kind, number) => void (kind === 2 && number === noSpace && (isFull = true)))
   })
   return isFull
+}
+
+/** Alarms are among the errors of a status, as text such as `memberID:1 alarm:NOSPACE`. */
+export function readStatus(message: Uint8Array): { readonly version: string; readonly isFull: boolean } {
+  const found = { version: '', isFull: false }
+  readMessage(message, (field, _, bytes) => {
+    if (field === 2) found.version = Buffer.from(bytes).toString()
+    else if (field === 8) found.isFull ||= Buffer.from(bytes).includes('NOSPACE')
+  })
+  return found
 }
 
 export function readLogin(message: Uint8Array): string {

@@ -31,6 +31,8 @@ interface Look {
 /** Time between two reads, and time for an answer: together less than the two seconds after which a peer has to know that it is cut off. */
 const lookMs = 700
 const answerMs = 1_000
+/** After a read that failed. The next one goes to another member. */
+const againMs = 150
 
 export class Reads {
   readonly #parts: ReadsParts
@@ -64,8 +66,11 @@ export class Reads {
   /** Looks at regular times. */
   async run(stop: AbortSignal): Promise<void> {
     for (;;) {
-      await this.#look().catch(() => {})
-      await this.#parts.clock.sleep(lookMs, { signal: stop })
+      const pauseMs = await this.#look().then(
+        () => lookMs,
+        () => againMs
+      )
+      await this.#parts.clock.sleep(pauseMs, { signal: stop })
     }
   }
 
@@ -88,9 +93,11 @@ export class Reads {
     try {
       const answer = await transact(etcd, { when: [], steps }, { timeoutMs: answerMs })
       const [head, left] = answer.ranges
-      this.#agreed = Math.max(this.#agreed, head?.rows[0]?.changedAt ?? 0)
+      const look = { agreed: head?.rows[0]?.changedAt ?? 0, isSpareGone: spare !== null && left?.rows.length === 0 }
+      this.#agreed = Math.max(this.#agreed, look.agreed)
       onLook(null)
-      return { agreed: head?.rows[0]?.changedAt ?? 0, isSpareGone: spare !== null && left?.rows.length === 0 }
+      copy.checkWatch({ isBehind: look.agreed > copy.seen.index || (look.isSpareGone && copy.seen.spare === spare) })
+      return look
     } catch (error) {
       onLook(error)
       throw error

@@ -5,9 +5,12 @@ import type { Outage } from '../consensus.ts'
 import { UnfitError } from './copy.ts'
 import { EtcdError, whyNoAnswer } from './etcd-error.ts'
 import type { EtcdSettings } from './settings.ts'
+import { WatchGapError } from './watch-gaps.ts'
 
 /** Without any answer for so long, this peer is cut off. A choice of a new leader in etcd is no such silence: then its members answer. */
 const cutOffMs = 1_500
+/** Refusals for longer than this are no election, and do not end by themselves. */
+const electionMs = 10_000
 
 export class Touch {
   readonly #settings: EtcdSettings
@@ -16,6 +19,9 @@ export class Touch {
   #lookError: unknown = null
   #followError: unknown = null
   #cutOffSinceMs: number | null = null
+  /** Endpoints that were silent since the last answer. */
+  readonly #silent = new Set<string>()
+  #failingSinceMs: number | null = null
   #hasCaughtUp = false
 
   constructor(settings: EtcdSettings, { clock, onChange }: { readonly clock: Pick<Clock, 'monotonicMs'>; readonly onChange: () => void }) {
@@ -35,11 +41,20 @@ export class Touch {
   /** @param error of the last small read, or `null` */
   looked(error: unknown): void {
     const isSilent = error !== null && !(error instanceof EtcdError && error.isRefusal)
-    if (!isSilent) this.#cutOffSinceMs = null
-    else this.#cutOffSinceMs ??= this.#clock.monotonicMs()
+    const nowMs = this.#clock.monotonicMs()
+    this.#cutOffSinceMs = isSilent ? (this.#cutOffSinceMs ?? nowMs) : null
+    this.#failingSinceMs = error === null ? null : (this.#failingSinceMs ?? nowMs)
+    if (!isSilent) this.#silent.clear()
+    else if (error instanceof EtcdError) this.#silent.add(error.endpoint)
+    // While the peer goes round the members, the answer of one says more than the silence of another.
+    if (isSilent && this.#lookError !== null && !this.#areAllSilent) return
     this.#change(() => {
       this.#lookError = error
     })
+  }
+
+  get #areAllSilent(): boolean {
+    return this.#settings.endpoints.every(endpoint => this.#silent.has(endpoint))
   }
 
   /** @param error that has ended the watch, or `null` while it goes on */
@@ -58,7 +73,7 @@ export class Touch {
   /** How long a change or a read may wait. */
   patienceMs(timeoutMs: number): number {
     const isCutOff = this.#cutOffSinceMs !== null && this.#clock.monotonicMs() - this.#cutOffSinceMs >= cutOffMs
-    return isCutOff ? Math.min(cutOffMs, timeoutMs) : timeoutMs
+    return isCutOff && this.#areAllSilent ? Math.min(cutOffMs, timeoutMs) : timeoutMs
   }
 
   /** @param receivedBytes of the state, if it is being read */
@@ -70,12 +85,13 @@ export class Touch {
     }
     const error = this.#lookError ?? this.#followError
     if (error !== null) {
-      const why = whyNoAnswer(error, this.#settings)
+      const why = error instanceof WatchGapError ? `${error.message}, so this peer asks again` : whyNoAnswer(error, this.#settings)
+      const isBrief = this.#clock.monotonicMs() - (this.#failingSinceMs ?? Number.POSITIVE_INFINITY) < electionMs
       return {
         what: 'etcd cannot be used',
         until: 'etcd can be used',
         why,
-        isMending: error instanceof EtcdError && error.isRefusal,
+        isMending: error instanceof WatchGapError || (error instanceof EtcdError && error.isRefusal && isBrief),
         ...rest
       }
     }

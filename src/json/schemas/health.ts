@@ -63,7 +63,8 @@ export const overviewJson = made(() =>
       pins: number().meta({ description: 'number of agreed pins' }),
       copies: z.partialRecord(z.enum(statuses), number()).meta({ description: 'number of copies in each status' }),
       problems: z.array(z.string()).meta({ description: 'what is wrong, in sentences, the worst first; empty if nothing is' }),
-      problem_details: z.array(problemJson()).optional().meta({ description: 'the same problems as data, in the same order' })
+      problem_details: z.array(problemJson()).optional().meta({ description: 'the same problems as data, in the same order' }),
+      notes: z.array(z.string()).optional().meta({ description: 'what is worth knowing but no problem, in sentences' })
     })
     .meta({ id: 'Overview', description: 'The state of the whole cluster.' })
 )

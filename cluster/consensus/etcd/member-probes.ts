@@ -1,0 +1,101 @@
+/**
+ * Asks each endpoint regularly whether it works, which version it has, and whether etcd is full. A peer fails over without these answers; they are for
+ * people, who would not notice a bad member until a second one fails.
+ */
+import { messageOf } from '../../../src/errors.ts'
+import type { Clock } from '../../../src/runtime/clock.ts'
+import type { EtcdMember } from '../consensus.ts'
+import { EtcdConnection } from './connection.ts'
+import { rangeMethod } from './copy.ts'
+import { codes, EtcdError, knownReason } from './etcd-error.ts'
+import type { Keys } from './keys.ts'
+import { emptyRequest, rangeRequest, readAlarms, readStatus } from './messages.ts'
+import type { EtcdSettings } from './settings.ts'
+
+export interface MemberProbesParts {
+  readonly keys: Keys
+  readonly clock: Clock
+  /** Called with each answer to whether etcd is full. Peers that change nothing would not notice otherwise. */
+  readonly onFull: (isFull: boolean) => void
+}
+
+const statusMethod = '/etcdserverpb.Maintenance/Status'
+const alarmMethod = '/etcdserverpb.Maintenance/Alarm'
+/** Time between two probes of a member, and after one that failed. */
+const probeMs = 5_000
+const againMs = 1_000
+/** A member is reported once it has failed for so long, because all members fail during an election. */
+const failingMs = 4_000
+/** Unlike the status, the list of alarms is an entry in the Raft log of etcd, so it is asked for rarely. */
+const alarmMs = 60_000
+
+export class MemberProbes {
+  readonly #parts: MemberProbesParts
+  readonly #settings: EtcdSettings
+  readonly #members = new Map<string, EtcdMember>()
+  #nextAlarmMs = Number.NEGATIVE_INFINITY
+
+  constructor(parts: MemberProbesParts, settings: EtcdSettings) {
+    this.#parts = parts
+    this.#settings = settings
+    for (const endpoint of settings.endpoints) this.#members.set(endpoint, { endpoint })
+  }
+
+  get members(): readonly EtcdMember[] {
+    return [...this.#members.values()]
+  }
+
+  async run(stop: AbortSignal): Promise<void> {
+    await Promise.all([...this.#members.keys()].map(endpoint => this.#monitor(endpoint, stop)))
+  }
+
+  async #monitor(endpoint: string, signal: AbortSignal): Promise<void> {
+    const { clock, keys } = this.#parts
+    const etcd = new EtcdConnection({ ...this.#settings, endpoints: [endpoint] })
+    // Also ends a login, and a connection that is being made.
+    signal.addEventListener('abort', () => etcd[Symbol.dispose](), { once: true })
+    let failingSinceMs: number | undefined
+    for (;;) {
+      try {
+        // A linearizable read: a member whose disk hangs still answers the question for its status.
+        await etcd.call(rangeMethod, rangeRequest({ key: keys.head }), { signal })
+        const version = await this.#status(etcd, signal)
+        this.#members.set(endpoint, { endpoint, ...(version !== undefined && { version }) })
+        failingSinceMs = undefined
+      } catch (error) {
+        signal.throwIfAborted()
+        failingSinceMs ??= clock.monotonicMs()
+        const fault = this.#faultOf(error)
+        if (fault.fault === 'learner' || clock.monotonicMs() - failingSinceMs >= failingMs) {
+          const version = this.#members.get(endpoint)?.version
+          this.#members.set(endpoint, { endpoint, ...(version !== undefined && { version }), ...fault })
+        }
+      }
+      await clock.sleep(failingSinceMs === undefined ? probeMs : againMs, { signal })
+    }
+  }
+
+  /** @returns the version; `undefined` if the user may not ask: etcd 3.6.0 to 3.6.11 tell only root */
+  async #status(etcd: EtcdConnection, signal: AbortSignal): Promise<string | undefined> {
+    const { clock, onFull } = this.#parts
+    try {
+      const { version, isFull } = readStatus(await etcd.call(statusMethod, emptyRequest, { signal }))
+      onFull(isFull)
+      return version
+    } catch (error) {
+      if (!(error instanceof EtcdError && error.code === codes.denied)) throw error
+    }
+    if (clock.monotonicMs() < this.#nextAlarmMs) return undefined
+    this.#nextAlarmMs = clock.monotonicMs() + alarmMs
+    // Without the right to ask for this either, changes still tell it.
+    const alarms = await etcd.call(alarmMethod, emptyRequest, { signal }).catch(() => undefined)
+    if (alarms) onFull(readAlarms(alarms))
+    return undefined
+  }
+
+  #faultOf(error: unknown): Pick<EtcdMember, 'fault' | 'reason'> {
+    if (error instanceof EtcdError && error.isFromLearner) return { fault: 'learner' }
+    if (error instanceof EtcdError && error.hasNoLeader) return { fault: 'no-leader' }
+    return { fault: 'unusable', reason: knownReason(error, this.#settings) ?? messageOf(error) }
+  }
+}
