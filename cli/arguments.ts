@@ -18,6 +18,17 @@ export function marked(words: readonly string[]): readonly string[] {
   ]
 }
 
+/** Joins `--space 200 GB`, as sizes are printed, which the shell has split into two words. */
+export function withWholeSizes(words: readonly string[]): readonly string[] {
+  const joined: string[] = []
+  const options = optionsIn(words)
+  for (const word of options) {
+    const followsNumber = /(^| )--(space|max-bytes)[ =][\d.]+$/.test(joined.slice(-2).join(' '))
+    joined.push(followsNumber && /^([kmgtp]i?b?|b)$/i.test(word) ? `${joined.pop()}${word}` : word)
+  }
+  return [...joined, ...words.slice(options.length)]
+}
+
 /** The words before `--`. */
 export function optionsIn(words: readonly string[]): readonly string[] {
   const end = words.indexOf('--')

@@ -21,10 +21,18 @@ const isLong = process.argv.includes('daemon') || process.argv.includes('import'
 const neededModules = 'child_process cluster dgram dns/promises fs/promises http2 https perf_hooks tty worker_threads zlib'
 const heapSizes = isLong ? ['--min-semi-space-size=8', '--max-semi-space-size=8'] : []
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
+hideLogins()
 // The sources use `await using`, which Node.js has from version 24 on. The program is compiled without it.
 if (major >= 24 || (isMade && (major === 23 || (major === 22 && minor >= 19)))) await run()
 else if (isCheckout) await runWith(fileURLToPath(new URL('../node_modules/node/bin/node', import.meta.url)))
 else fail(`flotilla needs Node 22.19 or newer; this is ${process.versions.node}`)
+
+/** Every user of a machine sees the arguments of a process. The title overwrites them, and `process.argv` keeps its copy. */
+function hideLogins() {
+  const words = process.argv.slice(2)
+  const shown = words.map(word => word.replace(/^((?:--[\w-]+=)?https?:\/\/)[^/]*@/i, '$1*@'))
+  if (shown.some((word, at) => word !== words[at])) process.title = ['flotilla', ...shown].join(' ')
+}
 
 /** Whether no source was changed after `bundle.js` has made the program. */
 function isMadeFromSources() {

@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { FlotillaClient } from '../src/client.ts'
 import { invalid, messageOf } from '../src/errors.ts'
+import { withoutLogin } from '../src/secret.ts'
 import { contentOf, environment, pathIn, textIn, type Variables } from './config/environment.ts'
 
 /** Options of every command. */
@@ -24,7 +25,9 @@ export function connect({ host }: Pick<CommonOptions, 'host'>): FlotillaClient {
   const address = host ?? textIn(variables, 'FLOTILLA_HOST')?.trim() ?? '/ip4/127.0.0.1/tcp/9094'
   const [, name, port = ':9094'] = hostAndPort.exec(address) ?? hostAlone.exec(address) ?? []
   if (name === undefined && !/^(\/|https?:\/\/)/i.test(address)) {
-    throw invalid(`"${address}" is not a multiaddress, URL or host:port: expected text like 127.0.0.1:9094 or https://example.org/cluster`)
+    throw invalid(
+      `"${withoutLogin(address)}" is not a multiaddress, URL or host:port: expected text like 127.0.0.1:9094 or https://example.org/cluster`
+    )
   }
   return new FlotillaClient({
     address: name === undefined ? address : `http://${name}${port}`,

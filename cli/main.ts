@@ -5,7 +5,8 @@
 import type { Argv, CommandModule } from 'yargs'
 import yargs from 'yargs'
 import { ClusterError, invalid, isFault, messageOf } from '../src/errors.ts'
-import { endOfOptions, marked, optionsIn, unmarked, unmarkedValues } from './arguments.ts'
+import { withoutLogin } from '../src/secret.ts'
+import { endOfOptions, marked, optionsIn, unmarked, unmarkedValues, withWholeSizes } from './arguments.ts'
 import type { CommonOptions } from './connection.ts'
 import { Failed, noteLine, printJson } from './output.ts'
 import { ownVersion } from './own-version.ts'
@@ -29,7 +30,7 @@ export async function main(words: readonly string[]): Promise<void> {
 
 export function commandLine(words: readonly string[], version: string) {
   return (
-    withCommands(withoutUnreadHelp(yargs(marked(words).map(withDefaultLevel))))
+    withCommands(withoutUnreadHelp(yargs(marked(withWholeSizes(words)).map(withDefaultLevel))))
       .scriptName('flotilla')
       .option(endOfOptions, { type: 'boolean', hidden: true, global: true })
       .middleware(given => void Object.assign(given, unmarkedValues(given)), true)
@@ -42,7 +43,7 @@ export function commandLine(words: readonly string[], version: string) {
       .wrap(Math.min(100, process.stdout.columns || 80))
       // Mistakes in the call are thrown, and printed by `main`.
       .fail((message, error) => {
-        throw error ?? Object.assign(new Error(sentenceOf(unmarked(message), words)), { name: 'YError' })
+        throw error ?? Object.assign(new Error(withoutLogins(sentenceOf(unmarked(message), words), words)), { name: 'YError' })
       })
       .exitProcess(false)
   )
@@ -166,6 +167,14 @@ function sentenceOf(message: string, words: readonly string[]): string {
   if (message.startsWith('Did you mean')) return `unknown command: ${message.replace('Did', 'did')}`
   const line = message.replace(/\s*\n\s*/g, ' ')
   return `${line.charAt(0).toLowerCase()}${line.slice(1)}`
+}
+
+/** yargs repeats the words that it cannot place, and one of them may be an address with a password. */
+function withoutLogins(message: string, words: readonly string[]): string {
+  const values = words.map(word => word.replace(/^--[\w-]+=/, '')).filter(value => withoutLogin(value) !== value)
+  return values
+    .flatMap(value => [value, value.toLowerCase()])
+    .reduce((text, value) => text.replaceAll(value, () => withoutLogin(value)), message)
 }
 
 /** The value of `--wait` is optional. Without this change, yargs would read the following CID as its value. */

@@ -4,6 +4,7 @@
  */
 
 import { invalid } from './errors.ts'
+import { withoutLogin } from './secret.ts'
 
 export interface PublishOptions {
   /** Only pins whose names begin with it. Default: all pins. */
@@ -122,7 +123,7 @@ export function publisherAddress(text: string): string {
     text.length > 300
   )
     throw invalid(
-      `"${text.slice(0, 120)}" is no address of a publisher: expected text like archive.example:9098 or https://archive.example`
+      `"${withoutLogin(text).slice(0, 120)}" is no address of a publisher: expected text like archive.example:9098 or https://archive.example${text.includes('@') ? ', without a login' : ''}`
     )
   return `${url.origin}${url.pathname.replace(/\/+$/, '')}`
 }

@@ -43,3 +43,13 @@ export function authorizationOf(secret: string): string {
   if (kind === 'bearer') return `Bearer ${rest}`
   return kind === 'basic' ? `Basic ${Buffer.from(rest).toString('base64')}` : secret
 }
+
+/**
+ * An address for a message, with `***` in place of its login. It need not be valid: mistyped addresses are those that errors repeat, and a password may
+ * contain any character. So everything up to the last `@` is hidden. Call it before the text is shortened.
+ */
+export function withoutLogin(address: string): string {
+  const at = address.lastIndexOf('@')
+  if (at < 0 || !address.slice(0, at).includes(':')) return address
+  return `${/^[^:@]{0,40}:\/\//.exec(address)?.[0] ?? ''}***${address.slice(at)}`
+}

@@ -4,7 +4,7 @@
  */
 import { validateHeaderName, validateHeaderValue } from 'node:http'
 import { isIP } from 'node:net'
-import { type AccessRule, authorizationOf, Secret } from '../../src/secret.ts'
+import { type AccessRule, authorizationOf, Secret, withoutLogin } from '../../src/secret.ts'
 import { socketAddressOf } from '../../src/text/address.ts'
 import { formatDuration, parseBoolean, parseDuration, tryPeerId } from '../../src/text/codec.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
@@ -225,7 +225,8 @@ export const endpoints: Kind<readonly string[]> = bracketed(
   list('a list of addresses such as https://10.0.0.1:2379', item => {
     const text = /^https?:\/\//i.test(item.trim()) ? item.trim() : `http://${item.trim()}`
     const url = URL.canParse(text) ? new URL(text) : undefined
-    const isPlain = url !== undefined && url.hostname !== '' && url.username === '' && url.pathname === '/' && url.search === ''
+    const isPlain =
+      url !== undefined && url.hostname !== '' && url.username === '' && url.password === '' && url.pathname === '/' && url.search === ''
     return isPlain ? url.origin : undefined
   })
 )
@@ -490,9 +491,10 @@ function attempt<T>(parse: () => T): T | undefined {
   }
 }
 
-/** A text in an error, at most 80 characters of it. */
+/** A text in an error, at most 80 characters of it, and without the logins of addresses. */
 export function shown(value: unknown): string {
+  const hidden = (_key: string, item: unknown) => (typeof item === 'string' ? withoutLogin(item) : item)
   // Fails if lists or objects are nested ten thousand times.
-  const text = attempt(() => JSON.stringify(value) ?? 'nothing') ?? 'nested too deeply'
+  const text = attempt(() => JSON.stringify(value, hidden) ?? 'nothing') ?? 'nested too deeply'
   return text.length <= 80 ? text : `${text.slice(0, 80)}…`
 }

@@ -1,6 +1,7 @@
 /** Multiaddresses of doors and Kubos as the socket addresses and URLs that Node takes. */
 
 import { invalid } from '../errors.ts'
+import { withoutLogin } from '../secret.ts'
 import { parseMultiaddr } from './codec.ts'
 
 /** A TCP endpoint or the path of a Unix socket. `tls` is true if the multiaddress asks for it. */
@@ -19,7 +20,7 @@ export function socketAddressOf(multiaddr: string): SocketAddress {
   const isKnown = ['ip4', 'ip6', 'dns', 'dns4', 'dns6'].includes(kind ?? '') && ['', 'http', 'https', 'tls', 'tls/http'].includes(scheme)
   if (!isKnown || transport !== 'tcp' || !/^\d{1,5}$/.test(port ?? '') || Number(port) > 65_535) {
     throw invalid(
-      `"${multiaddr.slice(0, 120)}" is no address for HTTP: expected text like /ip4/127.0.0.1/tcp/9094 or /unix/run/flotilla.sock`
+      `"${withoutLogin(multiaddr).slice(0, 120)}" is no address for HTTP: expected text like /ip4/127.0.0.1/tcp/9094 or /unix/run/flotilla.sock`
     )
   }
   return { host: host ?? '', port: Number(port), tls: scheme === 'https' || scheme.startsWith('tls') }
@@ -52,7 +53,9 @@ export function kuboAddress(api: string): { readonly origin: string; readonly so
     return 'path' in address ? { origin: 'http://unix', socketPath: address.path } : { origin: urlOf(address), socketPath: null }
   }
   if (!URL.canParse(api) || !/^https?:$/.test(new URL(api).protocol)) {
-    throw invalid(`"${api.slice(0, 120)}" is no address of Kubo's API: expected text like /ip4/127.0.0.1/tcp/5001 or http://127.0.0.1:5001`)
+    throw invalid(
+      `"${withoutLogin(api).slice(0, 120)}" is no address of Kubo's API: expected text like /ip4/127.0.0.1/tcp/5001 or http://127.0.0.1:5001`
+    )
   }
   return { origin: new URL(api).origin, socketPath: null }
 }

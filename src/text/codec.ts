@@ -9,6 +9,7 @@ import { CID } from 'multiformats/cid'
 import { decode as decodeMultihash } from 'multiformats/hashes/digest'
 import { invalid } from '../errors.ts'
 import { Recent } from '../runtime/recent.ts'
+import { withoutLogin } from '../secret.ts'
 import type { Cid, IpfsPath, Multiaddr, PeerId } from '../types.ts'
 import { bytesOfCid, textOfCid } from './base32.ts'
 import { textOfOldCid } from './base58.ts'
@@ -119,7 +120,7 @@ export function parseMultiaddr(text: string): Multiaddr {
   const parts = text.split('/')
   const looksRight = text.startsWith('/') && parts.length >= 3 && parts.slice(1).every(part => part !== '')
   if (!looksRight) {
-    throw invalid(`"${shorten(text)}" is not a multiaddress: expected text like /ip4/127.0.0.1/tcp/9096`)
+    throw invalid(`"${shorten(withoutLogin(text))}" is not a multiaddress: expected text like /ip4/127.0.0.1/tcp/9096`)
   }
   return text as Multiaddr
 }

@@ -4,6 +4,7 @@
  */
 
 import { invalid } from '../errors.ts'
+import { withoutLogin } from '../secret.ts'
 import type { Cid, IpfsPath } from '../types.ts'
 import { isPath, parseCid, parseTarget, tryCid } from './codec.ts'
 
@@ -27,7 +28,8 @@ export function typedTarget(text: string): Cid | IpfsPath {
 export function typedCid(text: string): Cid {
   // Text that can only be a CID is not told to be no path.
   const target = /[/:?#]/.test(text) ? typedTarget(text) : (tryCid(text) ?? parseCid(seen(bareText(text))))
-  if (isPath(target)) throw invalid(`"${text}" is a path, and only a CID can be named here: expected text like bafybei… or Qm…`)
+  if (isPath(target))
+    throw invalid(`"${withoutLogin(text)}" is a path, and only a CID can be named here: expected text like bafybei… or Qm…`)
   return target
 }
 
@@ -68,13 +70,15 @@ function gatewayPath(text: string): string {
   // In such a host name, "-" stands for a dot and "--" for "-".
   const name = root.replace(/--|-/g, sign => (sign === '--' ? '-' : '.'))
   if (url !== undefined && namespace === 'ipns') return `/ipns/${name}${decoded(url.pathname, text)}`
-  throw invalid(`"${text}" is not the address of a gateway: expected https://ipfs.io/ipfs/<cid> or https://<cid>.ipfs.dweb.link`)
+  throw invalid(
+    `"${withoutLogin(text)}" is not the address of a gateway: expected https://ipfs.io/ipfs/<cid> or https://<cid>.ipfs.dweb.link`
+  )
 }
 
 function decoded(part: string, text: string): string {
   try {
     return decodeURIComponent(part)
   } catch {
-    throw invalid(`"${text}" has a % without two digits behind it: expected an address as a browser copies it`)
+    throw invalid(`"${withoutLogin(text)}" has a % without two digits behind it: expected an address as a browser copies it`)
   }
 }

@@ -8,6 +8,7 @@ import { createReadStream, type Stats } from 'node:fs'
 import { lstat, readdir, readlink, stat } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
 import { invalid, messageOf } from '../../../src/errors.ts'
+import { withoutLogin } from '../../../src/secret.ts'
 import { noteLine } from '../../output.ts'
 
 interface FolderOptions {
@@ -134,7 +135,7 @@ interface Found {
 function sourceOf(path: string): Source {
   if (path === '-') return '-'
   if (!/^https?:\/\//i.test(path)) return Buffer.from(path)
-  if (!URL.canParse(path)) throw invalid(`"${path}" is no web address: expected text like https://example.org/file.pdf`)
+  if (!URL.canParse(path)) throw invalid(`"${withoutLogin(path)}" is no web address: expected text like https://example.org/file.pdf`)
   const url = new URL(path)
   // The message must not repeat the password.
   if (url.username !== '' || url.password !== '')
