@@ -7,8 +7,8 @@ import { isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Kubo } from '../ipfs/kubo.ts'
 import { type PeeringCalls, Peerings } from '../ipfs/peerings.ts'
+import { kuboNodesMax } from '../published/messages.ts'
 
-const nodesMax = 16
 const endMs = 3_000
 
 export class Sources implements AsyncDisposable {
@@ -26,7 +26,7 @@ export class Sources implements AsyncDisposable {
 
   /** Connects to the nodes that have the content of a list, and keeps the connections until {@link release}. Those that do not answer are left out. */
   async connect(list: string, addresses: readonly string[], { signal }: Abortable): Promise<void> {
-    const nodes = [...Map.groupBy(addresses, address => address.replace(/.*\/p2p\//, ''))].slice(0, nodesMax)
+    const nodes = [...Map.groupBy(addresses, address => address.replace(/.*\/p2p\//, ''))].slice(0, kuboNodesMax)
     if (nodes.length === 0) return
     this.#needed.set(list, new Set(nodes.map(([id]) => id)))
     this.#isTidy = false

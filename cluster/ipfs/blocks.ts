@@ -1,5 +1,7 @@
 /** Single blocks in Kubo, and signed IPNS records: what lists of published pins need. */
 import { encode, Tagged } from 'cborg'
+import { z } from 'zod'
+import { isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
@@ -13,17 +15,27 @@ const nameMs = 60_000
 /** Bytes of blocks in one call. */
 const callBytes = 16 << 20
 const answerBytesMax = 1 << 20
+const stat = z.object({ Size: z.number() })
+/** `Extra` is the record in base64. */
+const routingValue = z.object({ Extra: z.string() })
 
 export class Blocks {
-  readonly #rpc: Pick<KuboRpc, 'bytes'>
+  readonly #rpc: Pick<KuboRpc, 'bytes' | 'parse'>
 
-  constructor(rpc: Pick<KuboRpc, 'bytes'>) {
+  constructor(rpc: Pick<KuboRpc, 'bytes' | 'parse'>) {
     this.#rpc = rpc
   }
 
   /** @param options.isOffline only if Kubo has the block already @throws ClusterError `timeout`, `kubo_error`, `kubo_unreachable` */
   get(cid: Cid, { bytesMax, isOffline = false, signal }: { bytesMax: number; isOffline?: boolean } & Abortable): Promise<Uint8Array> {
     return this.#rpc.bytes(`block/get?arg=${cid}${isOffline ? '&offline=true' : ''}`, { bytesMax, signal: deadline(blockMs, signal) })
+  }
+
+  /** The bytes of a block. Fetches it like {@link get}. */
+  async size(cid: Cid, { isOffline = false, signal }: { isOffline?: boolean } & Abortable): Promise<number> {
+    const options = { bytesMax: answerBytesMax, signal: deadline(blockMs, signal) }
+    const answer = await this.#rpc.bytes(`block/stat?arg=${cid}${isOffline ? '&offline=true' : ''}`, options)
+    return this.#rpc.parse(Buffer.from(answer).toString(), stat).Size
   }
 
   /**
@@ -57,13 +69,30 @@ export class Blocks {
   /** Publishes a signed IPNS record. Kubo keeps it if the network does not take it. */
   async putName(ipns: string, record: Uint8Array, { signal }: Abortable = {}): Promise<void> {
     const options = { file: [record], bytesMax: answerBytesMax, signal: deadline(nameMs, signal) }
-    await this.#rpc.bytes(`name/put?arg=${ipns}&allow-offline=true`, options)
+    try {
+      await this.#rpc.bytes(`name/put?arg=${ipns}&allow-offline=true`, options)
+    } catch (error) {
+      if (!isUnknownCommand(error)) throw error
+      await this.#rpc.bytes(`routing/put?arg=/ipns/${ipns}&allow-offline=true`, options)
+    }
   }
 
   /** The signed IPNS record that Kubo knows or finds. The caller has to check it. */
-  getName(ipns: string, { signal }: Abortable = {}): Promise<Uint8Array> {
-    return this.#rpc.bytes(`name/get?arg=${ipns}`, { bytesMax: answerBytesMax, signal: deadline(nameMs, signal) })
+  async getName(ipns: string, { signal }: Abortable = {}): Promise<Uint8Array> {
+    const options = { bytesMax: answerBytesMax, signal: deadline(nameMs, signal) }
+    try {
+      return await this.#rpc.bytes(`name/get?arg=${ipns}`, options)
+    } catch (error) {
+      if (!isUnknownCommand(error)) throw error
+      const answer = await this.#rpc.bytes(`routing/get?arg=/ipns/${ipns}`, options)
+      return Buffer.from(this.#rpc.parse(Buffer.from(answer).toString(), routingValue).Extra, 'base64')
+    }
   }
+}
+
+/** Kubo has `name/put` and `name/get` since 0.40. Older versions answer 404, and do the same by `routing/put` and `routing/get`. */
+function isUnknownCommand(error: unknown): boolean {
+  return isFault(error, 'kubo_error') && error.fault.status === 404
 }
 
 /** A section of a CAR file: its length, and its parts. @see https://ipld.io/specs/transport/car/carv1/ */

@@ -11,6 +11,7 @@ import { Catalogue } from '../publishing/catalogue.ts'
 import { Desk } from '../publishing/desk.ts'
 import { Exchange } from '../publishing/exchange.ts'
 import { Followers } from '../publishing/followers.ts'
+import { addressesForFollowers } from '../publishing/kubo-addresses.ts'
 import { ListMaker } from '../publishing/list-maker.ts'
 import { Making } from '../publishing/making.ts'
 import { Publisher } from '../publishing/publisher.ts'
@@ -106,8 +107,8 @@ export function buildPublishing(
     pace
   )
   const kubos = () => {
-    const others = members().flatMap(peer => (peer === self ? [] : (monitor.of(peer)?.report.ipfsAddresses ?? [])))
-    return [...informer.identity.addresses, ...others].filter(address => address.includes('/p2p/'))
+    const others = members().flatMap(peer => (peer === self ? [] : [monitor.of(peer)?.report.ipfsAddresses ?? []]))
+    return addressesForFollowers([informer.identity.addresses, ...others], Math.random)
   }
   const isPublishing = () => pinset.publications.size > 0
   const exchange = new Exchange({ rpc: network, members, followers, isPublishing, clock }, { start: randomBytes(8).toString('hex') })

@@ -78,7 +78,11 @@ export const keyBytes = 6
 export const reportPinsMax = 2_500_000
 export const reportBytesMax = (reportPinsMax + 10_000) * keyBytes
 export const replyBytesMax = 32 << 20
-const kubosMax = 64
+/** Addresses of Kubos in a reply, and the characters of each. */
+export const kubosMax = 64
+export const kuboAddressMax = 500
+/** Kubos that a follower connects to. */
+export const kuboNodesMax = 16
 const blocksMax = 32
 const strictly = { strict: true, allowIndefinite: false, allowUndefined: false, allowInfinity: false, allowNaN: false }
 const bytes = (least: number, most = least) =>
@@ -110,7 +114,7 @@ const report = z.tuple([
 const reply = z.tuple([
   z.literal(1),
   bytes(0, 10 << 10),
-  z.array(z.string().max(500)).max(kubosMax),
+  z.array(z.string().max(kuboAddressMax)).max(kubosMax),
   z.boolean(),
   z.tuple([bytes(16), z.array(cid).max(blocksMax)]).nullable(),
   bytes(0, replyBytesMax).nullable(),

@@ -14,7 +14,7 @@ export interface DeskParts {
   readonly counts: (published: Published, options: Abortable) => Promise<Counted | null>
   readonly followers: Followers
   readonly samples: Samples
-  /** Addresses of the Kubos of all members. */
+  /** Addresses of the Kubos of the members. They may differ from call to call. */
   readonly kubos: () => readonly string[]
   readonly clock: Clock
 }

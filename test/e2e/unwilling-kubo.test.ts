@@ -1,13 +1,12 @@
 /** A Kubo that waits for a garbage collection, refuses to look for missing blocks, or cannot count them: none of this is damage, and no pin fails for it. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
-import { resolve } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, IpfsPath, PeerStatus } from '../../src/types.ts'
 import { TestDaemon } from '../support/daemon.ts'
 import { type KuboConfig, TestKubo } from '../support/kubo.ts'
+import { documentedPaths } from '../support/kubo-paths.ts'
 import { until } from '../support/until.ts'
 
 async function added(kubo: TestKubo, text: string, options = ''): Promise<Cid> {
@@ -105,14 +104,6 @@ test('pins without any byte are whole, also when they are checked', { timeout: 6
   }
   assert.doesNotMatch(daemon.log, /damaged/)
 })
-
-/** The paths that docs/reference/access.md says a peer needs. */
-function documentedPaths(): readonly string[] {
-  const page = readFileSync(resolve(import.meta.dirname, '..', '..', 'docs', 'reference', 'access.md'), 'utf8')
-  const [, section = ''] = page.split('## What a peer asks of its Kubo')
-  const rows = (section.split('\n## ')[0] ?? '').split('\n').filter(line => line.startsWith('| `/api'))
-  return rows.flatMap(row => [...(row.split('|')[1] ?? '').matchAll(/`([^`]+)`/g)].map(([, path = '']) => path))
-}
 
 /** A Kubo that allows its peer only `paths`, and that peer. */
 async function limited(paths: readonly string[], opened: AsyncDisposableStack) {
