@@ -33,7 +33,7 @@ const wishes = z.object({ kubo: z.string(), follows: z.array(follow) })
 
 /** What the person wants. */
 export interface Wishes {
-  /** Address of the RPC API of his Kubo. */
+  /** Address of the RPC API of the follower's Kubo. It may have a password: only `kubo-login.ts` reads it. */
   readonly kubo: string
   readonly follows: readonly WantedFollow[]
 }
@@ -43,6 +43,8 @@ export interface WrittenStatus {
   readonly writtenAt: number
   readonly kuboError: string
   readonly kuboMaxBytes: number | null
+  /** What the version of Kubo lacks; empty if nothing. Absent in the status of version 0.2.0. */
+  readonly kuboWarning?: string
   readonly lists: readonly FollowStatus[]
 }
 

@@ -3,9 +3,11 @@ import { startFollower } from '../../cluster/following/follower.ts'
 import { messageOf } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { type Log, openLog } from '../../src/runtime/log.ts'
+import { environment } from '../config/environment.ts'
 import { StrayErrors } from '../daemon/stray-errors.ts'
 import { lockFolder } from '../folder/lock.ts'
 import { changeWishes, readWishes, versionOfWishes, type Wishes, writeStatus } from './follow-file.ts'
+import { kuboLogin } from './kubo-login.ts'
 
 const lookMs = 500
 const writeMs = 2_000
@@ -31,13 +33,13 @@ export async function runFollower(folder: string): Promise<void> {
     }))
     log.info({ name }, 'no longer followed')
   }
-  const { kubo } = wishes
+  const kubo = kuboLogin(wishes.kubo, environment())
   {
     await using follower = await startFollower(
       { follows: () => wishes.follows, onEnded, clock: systemClock, log, onFatal },
-      { folder, kubo: { api: kubo } }
+      { folder, kubo }
     )
-    log.info({ folder, kubo, lists: wishes.follows.map(({ name }) => name) }, 'following')
+    log.info({ folder, kubo: kubo.api, lists: wishes.follows.map(({ name }) => name) }, 'following')
     let writtenMs = Number.NEGATIVE_INFINITY
     while (!stop.signal.aborted && wishes.follows.length > 0) {
       const found = await versionOfWishes(folder)
@@ -48,8 +50,8 @@ export async function runFollower(folder: string): Promise<void> {
       }
       if (performance.now() - writtenMs >= writeMs) {
         writtenMs = performance.now()
-        const { kuboError, kuboMaxBytes, status } = follower
-        await writeStatus(folder, { writtenAt: Date.now(), kuboError, kuboMaxBytes, lists: status }).catch(error =>
+        const { kuboError, kuboWarning, kuboMaxBytes, status } = follower
+        await writeStatus(folder, { writtenAt: Date.now(), kuboError, kuboWarning, kuboMaxBytes, lists: status }).catch(error =>
           log.warn({ reason: messageOf(error) }, 'the status cannot be written')
         )
       }

@@ -3,13 +3,15 @@ import type { CommandModule } from 'yargs'
 import type { WantedFollow } from '../../cluster/following/follower.ts'
 import { invalid } from '../../src/errors.ts'
 import type { Link } from '../../src/publications.ts'
-import { kuboAddress } from '../../src/text/address.ts'
 import { withOwnWord } from '../arguments.ts'
+import { environment } from '../config/environment.ts'
 import type { CommonOptions } from '../connection.ts'
 import { holderOf } from '../folder/lock.ts'
 import { noteLine, printJson, printLine } from '../output.ts'
 import { typedSize } from '../typed.ts'
+import { changedExceptions } from './exceptions.ts'
 import { changeWishes, followFolder, readStatus, readWishes, type Wishes } from './follow-file.ts'
+import { kuboLogin } from './kubo-login.ts'
 import { typedLink } from './link.ts'
 import { printStatus } from './shown-status.ts'
 
@@ -23,6 +25,7 @@ interface FollowOptions extends FolderOptions {
   readonly name?: string | undefined
   readonly hours?: string | undefined
   readonly except?: readonly string[] | undefined
+  readonly allow?: readonly string[] | undefined
   readonly kubo?: string | undefined
 }
 
@@ -33,7 +36,7 @@ const folderOption = {
 
 const listCommand: CommandModule<CommonOptions, FolderOptions> = {
   command: ['ls', 'list'],
-  describe: 'Show what you hold and for whom, the space that it takes, and what is missing',
+  describe: 'Show what you hold and for whom, the space that it takes, and what you do not hold and why',
   builder: parser => parser.option('dir', folderOption),
   async handler({ dir, json }) {
     const folder = followFolder(dir)
@@ -102,7 +105,7 @@ const removeCommand: CommandModule<CommonOptions, RemoveOptions> = {
 export const followCommand: CommandModule<CommonOptions, FollowOptions> = {
   builder: parser =>
     withOwnWord(parser)
-      .positional('link', { type: 'string', describe: 'Link from the publisher, or his domain; without it, goes on with what is followed' })
+      .positional('link', { type: 'string', describe: 'Link from the publisher, or its domain; without it, goes on with what is followed' })
       .option('space', { type: 'string', describe: 'Space that you give, such as 200GB' })
       .option('name', { type: 'string', describe: 'Your name for it [default: from the link]' })
       .option('hours', { type: 'string', describe: 'Fetch only in these hours, such as 22:00-06:00; "always" ends that' })
@@ -110,8 +113,9 @@ export const followCommand: CommandModule<CommonOptions, FollowOptions> = {
         type: 'string',
         array: true,
         nargs: 1,
-        describe: 'CID, or a part of the names, of pins that you do not want; can be repeated. "" ends that'
+        describe: 'Add an exception: the CID of a pin that you do not want, or a part of the names of pins; can be repeated. "" removes all'
       })
+      .option('allow', { type: 'string', array: true, nargs: 1, describe: 'Remove an exception; can be repeated' })
       .option('kubo', { type: 'string', describe: 'RPC API of your Kubo [default: /ip4/127.0.0.1/tcp/5001]' })
       .option('dir', folderOption)
       .hide('host')
@@ -129,22 +133,31 @@ export const followCommand: CommandModule<CommonOptions, FollowOptions> = {
       .command(removeCommand)
       .example('$0 follow k51…@archive.example:9098 --space 200GB', 'runs until Ctrl-C; the next start goes on')
       .example('$0 follow', 'go on with all that is followed, for a service manager')
-      .example('$0 follow ls', 'what you hold, and for whom'),
-  async handler({ link, space, name, hours, except, kubo, dir }) {
+      .example('$0 follow ls', 'what you hold, and for whom')
+      .epilogue(
+        'Login at a Kubo with API.Authorizations: FLOTILLA_KUBO_AUTH=basic:user:password or bearer:token, or user:password@ in the URL of --kubo.'
+      ),
+  async handler({ link, space, name, hours, except, allow, kubo, dir }) {
     const folder = followFolder(dir)
     const { runFollower } = await import('./follow-process.ts')
     const wishes = await readWishes(folder)
+    // A mistake in the address or the login is refused before anything is stored.
+    kuboLogin(kubo ?? wishes.kubo, environment())
     if (kubo !== undefined) await checkKubo(kubo, { folder, present: wishes.kubo })
-    if (link === undefined && [space, name, hours, except].some(option => option !== undefined))
+    if (link === undefined && [space, name, hours, except, allow].some(option => option !== undefined))
       throw invalid('which list? These options belong to a link, or to a name from "flotilla follow ls"')
     if (link === undefined && wishes.follows.length === 0)
       throw invalid('nothing is followed yet: flotilla follow LINK --space 200GB, with the link from the publisher')
     const list = link === undefined ? undefined : (wishes.follows.find(follow => follow.name === link) ?? (await typedLink(link)))
-    if (list !== undefined || kubo !== undefined)
-      await changeWishes(folder, present => ({
-        ...(list === undefined ? present : withLink(present, list, { space, name, hours, except })),
+    if (list !== undefined || kubo !== undefined) {
+      const { follows } = await changeWishes(folder, present => ({
+        ...(list === undefined ? present : withLink(present, list, { space, name, hours, except, allow })),
         kubo: kubo ?? present.kubo
       }))
+      const changed = follows.find(({ ipns }) => ipns === list?.ipns)
+      if (changed && (except ?? allow))
+        noteLine(`Exceptions of ${changed.name}: ${changed.except.map(text => `"${text}"`).join(', ') || 'none'}`)
+    }
     const holder = await holderOf(folder)
     if (holder !== undefined && link !== undefined)
       return printLine(`Process ${holder} takes it on: "flotilla follow ls" shows how far it is.`)
@@ -153,17 +166,16 @@ export const followCommand: CommandModule<CommonOptions, FollowOptions> = {
   }
 }
 
-/** @throws ClusterError `invalid` if it is no address, or if a running follower uses another one */
+/** @throws ClusterError `invalid` if a running follower uses another one */
 async function checkKubo(api: string, { folder, present }: { readonly folder: string; readonly present: string }): Promise<void> {
-  kuboAddress(api)
   const holder = api === present ? undefined : await holderOf(folder)
   if (holder !== undefined) throw invalid(`process ${holder} follows with another Kubo: stop it first, or use another --dir`)
 }
 
-type Typed = Pick<FollowOptions, 'space' | 'name' | 'hours' | 'except'>
+type Typed = Pick<FollowOptions, 'space' | 'name' | 'hours' | 'except' | 'allow'>
 
 /** Adds a follow, or changes the options of one that exists. */
-function withLink(wishes: Wishes, link: Link, { space, name, hours, except }: Typed): Wishes {
+function withLink(wishes: Wishes, link: Link, { space, name, hours, except, allow }: Typed): Wishes {
   const before = wishes.follows.find(({ ipns }) => ipns === link.ipns)
   if (before?.end) throw invalid(`${before.name} is just being ended: try again when "flotilla follow ls" does not show it any more`)
   if (before !== undefined && name !== undefined && name !== before.name)
@@ -176,7 +188,7 @@ function withLink(wishes: Wishes, link: Link, { space, name, hours, except }: Ty
     space: space === undefined ? (before?.space ?? 0) : typedSpace(space),
     isPaused: before?.isPaused ?? false,
     hours: hours === undefined ? (before?.hours ?? null) : typedHours(hours),
-    except: except === undefined ? (before?.except ?? []) : except.filter(text => text !== ''),
+    except: changedExceptions(before?.except ?? [], { except, allow }),
     confirmedAt: before?.confirmedAt ?? 0,
     end: null
   }

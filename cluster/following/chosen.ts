@@ -1,5 +1,5 @@
 /**
- * The pins that a follower has chosen, of all lists that he follows: rows on disk, written before Kubo is asked, and the same in memory. Several lists may
+ * The pins that a follower has chosen, of all lists that it follows: rows on disk, written before Kubo is asked, and the same in memory. Several lists may
  * have the same pin; it is wanted as long as one of them needs it.
  */
 import { decode, encode } from 'cborg'
@@ -22,6 +22,8 @@ export interface ChosenPin {
   readonly chosenAt: number
   /** Since when the list does not have it any more; `null`: it has. */
   readonly goneAt: number | null
+  /** A newer version, and the bytes of this pin that are part of it, too. They count once while that one is chosen. */
+  readonly successor?: { readonly key: number; readonly sharedBytes: number } | undefined
 }
 
 /** The last list that was taken. */
@@ -35,12 +37,15 @@ export interface TakenList {
 
 const pinPrefix = 'q/'
 const listPrefix = 'r/'
+/** Rows of their own, because version 0.2.0 refuses a row of a pin with more fields. */
+const successorPrefix = 'p/successor/'
 /** Row of the secret key by which publishers know this follower. */
 const keyRow = key(listPrefix)
 /** Every pin of ours in Kubo has this name. With another one, or none, it was made anew by hand. */
 export const pinName = 'followed with flotilla'
 export const listsMax = 100
 const pinShape = z.tuple([z.number(), z.boolean(), z.int(), z.int().nullable()])
+const successorShape = z.tuple([z.number(), z.number()])
 const listShape = z.tuple([z.int().min(0).max(255), z.instanceof(Uint8Array)])
 
 export class Chosen {
@@ -71,9 +76,15 @@ export class Chosen {
       chosen.#lists.set(ipns, { ipns, place, record })
     }
     for await (const [row, value] of store.rows(prefixRange(pinPrefix))) {
-      const { cid, place } = pinOfRow(row)
+      const { cid, place } = pinOfRow(pinPrefix, row)
       const [size, isWhole, chosenAt, goneAt] = pinShape.parse(decode(value))
-      chosen.#at(place).set(keyOf(placeOf(cidBytes(cid))), { cid, size, isWhole, chosenAt, goneAt })
+      chosen.#at(place).set(keyOfCid(cid), { cid, size, isWhole, chosenAt, goneAt })
+    }
+    for await (const [row, value] of store.rows(prefixRange(successorPrefix))) {
+      const { cid, place } = pinOfRow(successorPrefix, row)
+      const [key, sharedBytes] = successorShape.parse(decode(value))
+      const pin = chosen.pinOf(place, cid)
+      if (pin !== undefined) chosen.#at(place).set(keyOfCid(cid), { ...pin, successor: { key, sharedBytes } })
     }
     return chosen
   }
@@ -111,29 +122,32 @@ export class Chosen {
   }
 
   pinOf(place: number, cid: Cid): ChosenPin | undefined {
-    return this.#at(place).get(keyOf(placeOf(cidBytes(cid))))
+    return this.#at(place).get(keyOfCid(cid))
   }
 
   async put(place: number, pins: readonly ChosenPin[]): Promise<void> {
-    const writes = pins.map(pin => {
-      this.#at(place).set(keyOf(placeOf(cidBytes(pin.cid))), pin)
-      return { type: 'put', key: rowOf(pin.cid, place), value: encode([pin.size, pin.isWhole, pin.chosenAt, pin.goneAt]) } as const
+    const writes = pins.flatMap(pin => {
+      const { cid, size, isWhole, chosenAt, goneAt, successor } = pin
+      const ofSuccessor = this.#successorWrites(place, cid, successor)
+      this.#at(place).set(keyOfCid(cid), pin)
+      return [{ type: 'put', key: rowOf(pinPrefix, cid, place), value: encode([size, isWhole, chosenAt, goneAt]) } as const, ...ofSuccessor]
     })
     await this.#write(writes)
   }
 
   async remove(place: number, pins: readonly Pick<ChosenPin, 'cid'>[]): Promise<void> {
     await this.#write(
-      pins.map(({ cid }) => {
-        this.#at(place).delete(keyOf(placeOf(cidBytes(cid))))
-        return { type: 'delete', key: rowOf(cid, place) } as const
+      pins.flatMap(({ cid }) => {
+        const ofSuccessor = this.#successorWrites(place, cid, undefined)
+        this.#at(place).delete(keyOfCid(cid))
+        return [{ type: 'delete', key: rowOf(pinPrefix, cid, place) } as const, ...ofSuccessor]
       })
     )
   }
 
   /** The pin that Kubo should have of a CID. */
   wish(cid: Cid): Wanted | undefined {
-    const name = keyOf(placeOf(cidBytes(cid)))
+    const name = keyOfCid(cid)
     let version = 0
     for (const [place, pins] of this.#pins) {
       const pin = pins.get(name)
@@ -149,12 +163,18 @@ export class Chosen {
     // A row has one more byte than its CID, and 255 is behind all places.
     const range = prefixRange(pinPrefix, after && Buffer.concat([cidBytes(after), Uint8Array.of(255)]))
     for await (const [row] of this.#store.rows(range)) {
-      const { cid } = pinOfRow(row)
+      const { cid } = pinOfRow(pinPrefix, row)
       if (cid === last) continue
       last = cid
       const wish = this.wish(cid)
       if (wish !== undefined) yield wish
     }
+  }
+
+  #successorWrites(place: number, cid: Cid, successor: ChosenPin['successor']): readonly WriteOp[] {
+    if (successor === this.pinOf(place, cid)?.successor) return []
+    const row = rowOf(successorPrefix, cid, place)
+    return [successor ? { type: 'put', key: row, value: encode([successor.key, successor.sharedBytes]) } : { type: 'delete', key: row }]
   }
 
   #at(place: number): Map<number, ChosenPin> {
@@ -174,10 +194,15 @@ export class Chosen {
 
 const writesMax = 5_000
 
-function rowOf(cid: Cid, place: number): Uint8Array {
-  return key(pinPrefix, Buffer.concat([cidBytes(cid), Uint8Array.of(place)]))
+/** The key of a pin in lists and reports. */
+export function keyOfCid(cid: Cid): number {
+  return keyOf(placeOf(cidBytes(cid)))
 }
 
-function pinOfRow(row: Uint8Array): { readonly cid: Cid; readonly place: number } {
-  return { cid: cidFromBytes(row.slice(pinPrefix.length, -1)), place: row.at(-1) ?? 0 }
+function rowOf(prefix: string, cid: Cid, place: number): Uint8Array {
+  return key(prefix, Buffer.concat([cidBytes(cid), Uint8Array.of(place)]))
+}
+
+function pinOfRow(prefix: string, row: Uint8Array): { readonly cid: Cid; readonly place: number } {
+  return { cid: cidFromBytes(row.slice(prefix.length, -1)), place: row.at(-1) ?? 0 }
 }

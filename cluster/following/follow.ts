@@ -1,6 +1,4 @@
-/** What the person wants of one list, and what he is told of it. */
-import { tryCid } from '../../src/text/codec.ts'
-import type { Cid } from '../../src/types.ts'
+/** The settings of one followed list, and its status. */
 
 /** What the person wants. */
 export interface Follow {
@@ -9,7 +7,7 @@ export interface Follow {
   readonly ipns: string
   /** URLs of the publisher. */
   readonly addresses: readonly string[]
-  /** Bytes that he gives. */
+  /** Bytes that the list may take. */
   readonly space: number
   readonly isPaused: boolean
   /** Minutes of the day, by the local clock, between which pins are fetched. `null`: always. */
@@ -45,6 +43,50 @@ export interface FollowStatus {
   /** From when on more pins are chosen. That needs an answer of the publisher. */
   readonly choosesAt: number
   readonly problems: readonly string[]
+  /** Pins of the list that were not chosen. Absent until a list was read, and in the status of version 0.2.0, like the next two. */
+  readonly notHeld?: NotHeld | undefined
+  readonly delisted?: Delisted | undefined
+  readonly exceptions?: readonly ExceptionStatus[] | undefined
+}
+
+export interface Amount {
+  readonly pins: number
+  readonly bytes: number
+}
+
+/** Each pin counts for the first reason that applies. */
+export type NotHeldReason =
+  | 'excepted'
+  /** It turned out to be much larger than the list says. */
+  | 'wrongSize'
+  /** It did not arrive within a day. */
+  | 'unavailable'
+  /** It is being compared with a pin that has left the list, of which it may be the new version. */
+  | 'comparing'
+  /** It is larger than all the space. */
+  | 'tooLarge'
+  /** It fits only when the pins that have left the list are unpinned. */
+  | 'waitsForDelisted'
+  /** It is larger than the free space. */
+  | 'noRoom'
+  /** It fits, and may be chosen in a later round. */
+  | 'notChosen'
+
+export type NotHeld = Readonly<Partial<Record<NotHeldReason, Amount>>>
+
+/** Chosen pins that are no longer in the list. Bytes that a newer version has, too, do not count. */
+export interface Delisted extends Amount {
+  /** When the first of them is unpinned. `null`: none is, until the user agrees or a newer version is complete. */
+  readonly unpinsAt: number | null
+}
+
+export interface ExceptionStatus {
+  /** As in {@link Follow.except}. */
+  readonly text: string
+  /** Pins of the list that it matches. */
+  readonly pins: number
+  /** Why it matches nothing, or has no effect. Empty if it works. */
+  readonly problem: string
 }
 
 /** @param hours from and to, in minutes of the day; they may go over midnight */
@@ -53,10 +95,4 @@ export function isWithin(hours: Follow['hours'], now: Date): boolean {
   const [from, to] = hours
   const minute = now.getHours() * 60 + now.getMinutes()
   return from <= to ? minute >= from && minute < to : minute >= from || minute < to
-}
-
-export function exceptionsOf(except: readonly string[]): (cid: Cid, name: string) => boolean {
-  const cids = new Set(except.flatMap(text => tryCid(text) ?? []))
-  const words = except.filter(text => tryCid(text) === undefined)
-  return (cid, name) => cids.has(cid) || words.some(word => name.includes(word))
 }

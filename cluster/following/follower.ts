@@ -1,6 +1,6 @@
 /**
  * A follower: holds a share of the pins that others publish, in the Kubo of a person who has no rights in their clusters. It uses the same store and tracker
- * as a peer, so pins that the person made by hand are never touched.
+ * as a peer, so pins that the person made by hand stay.
  */
 import { join } from 'node:path'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
@@ -11,11 +11,13 @@ import { ListKeeper } from '../published/list-keeper.ts'
 import { openStore } from '../state/open-store.ts'
 import { Chosen } from './chosen.ts'
 import type { FollowStatus } from './follow.ts'
+import { KuboCheck } from './kubo-check.ts'
 import { Lists, type Wishes } from './lists.ts'
 import { PublisherCalls } from './publisher-call.ts'
 import { Sources } from './sources.ts'
 
-export type { Follow, FollowStatus } from './follow.ts'
+export { exceptedTarget, versionsOf } from './exceptions.ts'
+export type { ExceptionStatus, Follow, FollowStatus, NotHeldReason } from './follow.ts'
 export type { WantedFollow } from './lists.ts'
 
 export interface FollowerParts extends Wishes {
@@ -32,6 +34,8 @@ export interface Follower extends AsyncDisposable {
   readonly status: readonly FollowStatus[]
   /** Why Kubo does not answer. Empty if it does. */
   readonly kuboError: string
+  /** What the version of Kubo lacks. Empty if nothing. */
+  readonly kuboWarning: string
   /** Bytes that Kubo may store in all (`Datastore.StorageMax`). `null` while it is unknown. */
   readonly kuboMaxBytes: number | null
   /** Has the lists looked at now, after the wishes have changed. */
@@ -74,21 +78,26 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
   const calls = opened.use(new PublisherCalls())
   const sources = opened.use(new Sources(kubo))
   const tasks = opened.use(new Tasks(logFailures(log)))
-  const lists = new Lists({ ...parts, chosen, kubo, tracker, informer, calls, sources, tasks })
-  const keeper = new ListKeeper({ store, kubo, clock, log, lists: () => lists.roots() })
+  const keeper: ListKeeper = new ListKeeper({ store, kubo, clock, log, lists: () => lists.roots() })
+  const lists = new Lists({ ...parts, chosen, kubo, tracker, informer, calls, sources, keeper, tasks })
+  const check = new KuboCheck({ kubo, clock, log }, { hasLogin: Boolean(settings.kubo.authorization) })
   informer.start()
   await lists.begin()
   opened.use(tracker.onEveryChange(cid => lists.moved(cid)))
   tracker.start()
   tasks.keep('lists', stop => lists.run(stop), clock)
   tasks.keep('copies of lists', stop => keeper.run(stop), clock)
+  tasks.keep('check of Kubo', stop => check.run(stop), clock)
   const owned = opened.move()
   return {
     get status() {
       return lists.status
     },
     get kuboError() {
-      return tracker.kuboError || informer.identity.error
+      return check.refusal || tracker.kuboError || informer.identity.error
+    },
+    get kuboWarning() {
+      return check.warning
     },
     get kuboMaxBytes() {
       return informer.maxBytes

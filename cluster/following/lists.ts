@@ -1,4 +1,4 @@
-/** All followed lists. Each is looked at when its time has come, and none waits for another: a publisher may take hours to send his. */
+/** All followed lists. Each is looked at when its time has come, and none waits for another: a publisher may take hours to send its list. */
 import { randomInt } from 'node:crypto'
 import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -9,6 +9,7 @@ import type { Cid } from '../../src/types.ts'
 import type { Informer } from '../health/informer.ts'
 import type { Kubo } from '../ipfs/kubo.ts'
 import type { KuboTracker } from '../ipfs/tracker.ts'
+import type { ListKeeper } from '../published/list-keeper.ts'
 import { type Chosen, type ChosenPin, listsMax, type TakenList } from './chosen.ts'
 import type { Follow, FollowStatus } from './follow.ts'
 import { FollowedList } from './followed-list.ts'
@@ -16,7 +17,7 @@ import type { PublisherCalls } from './publisher-call.ts'
 import type { Sources } from './sources.ts'
 
 export interface WantedFollow extends Follow {
-  /** The person has ended it: its pins leave Kubo, or stay as his own. `null`: it goes on. */
+  /** The person has ended it: its pins leave Kubo, or stay as manual pins. `null`: it goes on. */
   readonly end: 'remove' | 'keep' | null
 }
 
@@ -36,6 +37,7 @@ export interface ListsParts extends Wishes {
   readonly informer: Informer
   readonly calls: PublisherCalls
   readonly sources: Sources
+  readonly keeper: Pick<ListKeeper, 'isTidy'>
   readonly tasks: Pick<Tasks, 'runToEnd'>
 }
 
@@ -51,7 +53,7 @@ interface Entry {
 const lookMs = 250
 const noteMs = 2_000
 const failedMs = 60_000
-/** Time for the publisher to hear that his list is ended here. The person waits. */
+/** Time for the publisher to hear that its list is ended here. The person waits. */
 const leaveMs = 3_000
 
 export class Lists {
@@ -73,7 +75,7 @@ export class Lists {
   }
 
   *roots(): Iterable<readonly [Cid, string]> {
-    for (const { list } of this.#byName.values()) if (list.root !== undefined) yield [list.root, list.status.name]
+    for (const [name, { list }] of this.#byName) if (list.root !== undefined) yield [list.root, name]
   }
 
   hurry(): void {
@@ -173,8 +175,8 @@ export class Lists {
 
   /** Whether nothing is left in Kubo that has to be removed. */
   get #isTidy(): boolean {
-    const { tracker } = this.#parts
-    if (tracker.recordsAgeMs === null || tracker.isPartial) return false
+    const { tracker, keeper } = this.#parts
+    if (!keeper.isTidy || tracker.recordsAgeMs === null || tracker.isPartial) return false
     for (const [, { status }] of tracker.operations()) if (status.startsWith('unpin')) return false
     return true
   }

@@ -1,5 +1,5 @@
 /**
- * Has Kubo hold the present lists: in a cluster those of all its published pinsets, at a follower those that he follows. So a list survives the loss of
+ * Has Kubo hold the present lists: in a cluster those of all its published pinsets, at a follower those that it follows. So a list survives the loss of
  * others. These pins are not part of a pinset. A row on disk has their roots, written before Kubo is asked to pin them: only these are ever removed.
  */
 import { decode, encode } from 'cborg'
@@ -36,9 +36,17 @@ export class ListKeeper {
   readonly #held = new Set<Cid>()
   /** The root of a list that is being made, or is not yet agreed. */
   #next: Cid | null = null
+  /** The roots that were wanted in the last pass. `undefined` while a pass runs, and after one that failed. */
+  #settled: readonly Cid[] | undefined
 
   constructor(parts: ListKeeperParts) {
     this.#parts = parts
+  }
+
+  /** Whether no pin of a list that has ended is left in Kubo. */
+  get isTidy(): boolean {
+    const wanted = new Map(this.#parts.lists())
+    return this.#settled?.every(cid => wanted.has(cid)) ?? false
   }
 
   /** Notes a root that Kubo is about to pin as part of an import. It stays until {@link settle}, and then for as long as it is agreed. */
@@ -69,6 +77,7 @@ export class ListKeeper {
   async #settle({ signal }: Abortable): Promise<void> {
     const { lists, kubo } = this.#parts
     const wanted = new Map(lists())
+    this.#settled = undefined
     for (const [cid, name] of wanted) {
       if (this.#held.has(cid)) continue
       const pin = { cid, mode: 'recursive' } as const
@@ -84,6 +93,7 @@ export class ListKeeper {
       this.#held.delete(cid)
       await this.#write(new Set([...(await this.#read())].filter(other => other !== cid)))
     }
+    this.#settled = [...wanted.keys()]
   }
 
   async #read(): Promise<ReadonlySet<Cid>> {

@@ -11,8 +11,9 @@
  * | `t/` index | term that begins with that entry | consensus/log/storage.ts |
  * | `g/` index | configuration that became effective there | consensus/log/storage.ts |
  * | `v/` index, digest | a list of members, and who signed that it is in the log there | consensus/members/vouchers.ts |
- * | `q/` cid bytes, place | at a follower: a pin that he has chosen of the list at this place | following/chosen.ts |
- * | `r/` name | at a follower: the last list that he took | following/chosen.ts |
+ * | `q/` cid bytes, place | at a follower: a pin that it has chosen of the list at this place | following/chosen.ts |
+ * | `r/` name | at a follower: the last list that it took | following/chosen.ts |
+ * | `p/successor/` cid bytes, place | at a follower: the new version of a chosen pin | following/chosen.ts |
  * | `p/generation` | number of the last comparison with Kubo | ipfs/holdings.ts |
  * | `p/inspection` | how far the look at the blocks of the pins has come | ipfs/inspection.ts |
  * | `p/lists` | roots of published lists that this peer's Kubo has for the cluster | published/list-keeper.ts |

@@ -48,4 +48,13 @@ test('a person follows a domain', { skip: whyNoMachines() ?? false, timeout: 180
   await until('he holds all pins', async () => (await status())?.pins === 5, 90_000)
   const { heardAt } = (await status()) ?? {}
   assert.ok(heardAt, 'he asks the publisher, whose address is in the list')
+
+  // With an address in the DNS, a Kubo that has no DHT and knows no other node is enough.
+  const remote = world.add('10.7.0.3/24')
+  stack.use(await MachineKubo.start(remote, '10.7.0.3'))
+  remote.askNames('127.0.0.1')
+  await run(remote, nameServer, '_dnslink.archive.example', 'flotilla=10.7.0.1:9098', `dnslink=/ipns/${ipns}`).says('ready')
+  const folder = join(world.folder, 'without-dht')
+  run(remote, bin, 'follow', 'archive.example', '--space', '10MB', '--dir', folder)
+  await until('it holds all pins', async () => (await readStatus(folder))?.lists[0]?.pins === 5, 90_000)
 })

@@ -1,8 +1,11 @@
 /** A person without rights in a cluster holds copies of what it publishes, in a real Kubo. */
 import assert from 'node:assert/strict'
+import { readFile } from 'node:fs/promises'
 import { test } from 'node:test'
-import { testCid } from '../support/cids.ts'
+import { inline, testCid } from '../support/cids.ts'
 import { TestFollower } from '../support/follower.ts'
+import type { KuboConfig } from '../support/kubo.ts'
+import { documentedPaths } from '../support/kubo-paths.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { TestPublisher } from '../support/publisher.ts'
 import { until } from '../support/until.ts'
@@ -39,6 +42,11 @@ test('a follower holds published pins, and never touches his own', { timeout: 18
     return others.some(cid => pins.has(cid)) ? undefined : pins
   })
   assert.deepEqual([left.get(named), left.get(unnamed), left.get(later)], ['mine', '', ''])
+  assert.deepEqual(
+    [...left.values()].filter(name => name !== ''),
+    ['mine'],
+    'the pin of the list itself is gone, too'
+  )
   await until('the cluster counts on him no more', async () => {
     const [publication] = await client.publications()
     return publication?.copies.followers === 0 && publication.copies.alone === 30
@@ -60,16 +68,16 @@ test('a follower who ends a list while his program does not run tells the publis
   await until('it counts no more', async () => (await copies())?.alone === 1)
 })
 
-test('a follower whose Kubo has too little room is told so, and when more is chosen', { timeout: 120_000 }, async () => {
+test('a follower whose Kubo has too little room is told so, and one that gives too little space, too', { timeout: 120_000 }, async () => {
   await using follower = await TestFollower.open()
   await using publisher = await TestPublisher.open(follower.kubo)
   await publisher.publish(new Map([[testCid('a film'), 2e15]]), 1)
   const running = follower.follow(publisher.link, '--space', '1000TB', '--name', 'films')
   await running.logs('list taken')
   const shows = (text: RegExp) => until(`${text}`, async () => text.test((await follower.tell('ls')).out), 30_000)
-  await shows(/chooses +again .*problem +your Kubo has room for only [\d.]+ .iB of it: "ipfs repo gc"/s)
+  await shows(/not held +1 pin, .*larger than all your space.*problem +your Kubo has room for only [\d.]+ .iB of it: "ipfs repo gc"/s)
   await follower.tell('films', '--space', '1MB')
-  await shows(/of the 976\.6 KiB that you give(?!.*problem)/s)
+  await shows(/of the 976\.6 KiB that you give(?!.*your Kubo has room).*problem +no pin fits into the space that you give/s)
 })
 
 test('options that a running follower cannot take on are refused', async () => {
@@ -79,4 +87,29 @@ test('options that a running follower cannot take on are refused', async () => {
   assert.match((await follower.tell('films', '--kubo', 'http://127.0.0.1:1')).err, /follows with another Kubo: stop it first/)
   assert.match((await follower.tell(publisher.link, '--name', 'other')).err, /under the name films, which cannot be changed/)
   assert.equal((await follower.tell(publisher.link, '--name', 'films', '--kubo', follower.kubo.address)).code, 0)
+})
+
+test('a follower logs in to its Kubo, and shows the password nowhere', async () => {
+  const configure = (config: KuboConfig) => {
+    const Authorizations = {
+      all: { AuthSecret: 'bearer:all', AllowedPaths: ['/api/v0'] },
+      ann: { AuthSecret: 'basic:ann:hunter2', AllowedPaths: documentedPaths() }
+    }
+    config.API = { ...config.API, Authorizations }
+  }
+  await using follower = await TestFollower.open({ configure, authorization: 'Bearer all' })
+  await using publisher = await TestPublisher.open(follower.kubo, 'Bearer all')
+  await publisher.publish(new Map([[inline('a novel'), 100]]), 1)
+  const address = (password: string) => follower.kubo.url.replace('//', `//ann:${password}@`)
+  const shows = (text: RegExp) => until(`${text}`, async () => text.exec((await follower.tell('ls')).out)?.input, 30_000)
+
+  const refused = follower.follow(publisher.link, '--space', '1MB', '--kubo', address('hunter2-mistyped'))
+  const shown = await shows(/it refuses the login: start the follower with FLOTILLA_KUBO_AUTH/)
+  await follower.stop()
+  const running = follower.follow('--kubo', address('hunter2'))
+  await shows(/you hold +1 pin/)
+  const processList = process.platform === 'linux' ? await readFile(`/proc/${running.pid}/cmdline`, 'utf8') : ''
+  await follower.kubo.stop()
+  const texts = [shown, refused.output, processList, await shows(/Your Kubo does not answer/), running.output]
+  assert.doesNotMatch([...texts, (await follower.tell('ls', '--json')).out].join('\n'), /hunter2/)
 })

@@ -29,6 +29,14 @@ test('two lists share one Kubo, and a person leaves out what he does not want', 
   await holds('one', 2)
   await holds('other', 2)
   assert.ok(!(await follower.pins()).has(unwanted))
+  const shows = (text: RegExp) => until(`${text}`, async () => text.test((await follower.tell('ls')).out), 30_000)
+  await follower.tell('one', '--except', `https://gateway.example/ipfs/${a}`, '--except', b)
+  await shows(
+    new RegExp(`3 pins, .*left out by your exceptions.*${unwanted}: 1 pin.*${a}: 1 pin.*${b}: has no effect, .*another list`, 's')
+  )
+  await until('the excepted pin has left Kubo', async () => !(await follower.pins()).has(a))
+  await follower.tell('one', '--allow', a, '--allow', b)
+  await holds('one', 2)
   // Paused, he fetches nothing, and keeps what he has.
   assert.equal((await follower.tell('pause', 'other')).code, 0)
   await until('he pauses', async () => (await follower.status('other'))?.isPaused)

@@ -29,7 +29,8 @@ export class TestFollower implements AsyncDisposable {
   /** Runs the program until {@link stop}. */
   follow(...words: string[]): DaemonProcess {
     const env = { ...process.env, ...this.#variables }
-    this.#process = new DaemonProcess([process.execPath, bin, 'follow', ...words, '--kubo', this.kubo.address], { env })
+    const kubo = words.includes('--kubo') ? [] : ['--kubo', this.kubo.address]
+    this.#process = new DaemonProcess([process.execPath, bin, 'follow', ...words, ...kubo], { env })
     return this.#process
   }
 

@@ -1,10 +1,10 @@
 /**
- * A DNS server with one TXT record, for a machine of its own: `node test/support/name-server.ts _dnslink.archive.example dnslink=/ipns/k51…` listens on port 53
+ * A DNS server with the TXT records of one name, for a machine of its own: `node test/support/name-server.ts _dnslink.archive.example dnslink=/ipns/k51…` listens on port 53
  * of 127.0.0.1. All other names do not exist.
  */
 import { createSocket } from 'node:dgram'
 
-const [name = '', text = ''] = process.argv.slice(2)
+const [name = '', ...texts] = process.argv.slice(2)
 const socket = createSocket('udp4')
 
 socket.on('message', (question, from) => {
@@ -21,7 +21,12 @@ socket.on('message', (question, from) => {
   head.writeUInt16BE(question.readUInt16BE(0), 0)
   head.writeUInt16BE(isKnown ? 0x8180 : 0x8183, 2)
   head.writeUInt16BE(1, 4)
-  head.writeUInt16BE(isKnown ? 1 : 0, 6)
+  head.writeUInt16BE(isKnown ? texts.length : 0, 6)
+  socket.send(isKnown ? [head, asked, ...texts.flatMap(record)] : [head, asked], from.port, from.address)
+})
+socket.bind(53, '127.0.0.1', () => console.log('the name server is ready'))
+
+function record(text: string): readonly Buffer[] {
   const data = Buffer.concat([Buffer.of(text.length), Buffer.from(text)])
   const answer = Buffer.alloc(12)
   answer.writeUInt16BE(0xc00c, 0) // the name in the question
@@ -29,6 +34,5 @@ socket.on('message', (question, from) => {
   answer.writeUInt16BE(1, 4)
   answer.writeUInt32BE(60, 6)
   answer.writeUInt16BE(data.length, 10)
-  socket.send(isKnown ? [head, asked, answer, data] : [head, asked], from.port, from.address)
-})
-socket.bind(53, '127.0.0.1', () => console.log('the name server is ready'))
+  return [answer, data]
+}

@@ -22,8 +22,8 @@ export class TestPublisher implements AsyncDisposable {
   /** Answers with this text and status 500. */
   nonsense: string | null = null
 
-  private constructor(kubo: TestKubo) {
-    this.#kubo = new Kubo({ api: kubo.address, requestTimeoutMs: 5_000, pinTimeoutMs: 5_000, unpinTimeoutMs: 5_000 })
+  private constructor(kubo: TestKubo, authorization: string | null) {
+    this.#kubo = new Kubo({ api: kubo.address, authorization, requestTimeoutMs: 5_000, pinTimeoutMs: 5_000, unpinTimeoutMs: 5_000 })
     this.#server = createServer((request, response) => {
       request.resume().on('end', () => {
         if (this.nonsense !== null) return response.writeHead(500).end(this.nonsense)
@@ -33,8 +33,8 @@ export class TestPublisher implements AsyncDisposable {
     })
   }
 
-  static async open(kubo: TestKubo): Promise<TestPublisher> {
-    const publisher = new TestPublisher(kubo)
+  static async open(kubo: TestKubo, authorization: string | null = null): Promise<TestPublisher> {
+    const publisher = new TestPublisher(kubo, authorization)
     await new Promise<void>(resolve => publisher.#server.listen(0, '127.0.0.1', resolve))
     return publisher
   }

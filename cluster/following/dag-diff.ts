@@ -1,0 +1,84 @@
+/**
+ * Compares an old DAG that Kubo holds with a new one, level by level, and fetches the blocks that only the new one has. A block that both have is not
+ * descended into, so the work grows with the difference and not with the DAGs. Content that has moved to another depth may count as different: the
+ * figures are never too small.
+ */
+import { CID } from 'multiformats/cid'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Cid } from '../../src/types.ts'
+import type { Blocks } from '../ipfs/blocks.ts'
+import type { Kubo } from '../ipfs/kubo.ts'
+
+export type DiffKubo = Pick<Kubo, 'links'> & { readonly blocks: Pick<Blocks, 'size'> }
+
+/** Bytes of the blocks that only the old DAG has, and of those that only the new one has. */
+export interface Difference {
+  readonly removedBytes: number
+  readonly addedBytes: number
+}
+
+/** One DAG. Its blocks are read breadth first. */
+interface Side {
+  readonly seen: Set<Cid>
+  /** Blocks of the present level that are still to be read. */
+  level: Cid[]
+  nextLevel: Cid[]
+  bytes: number
+}
+
+/** Blocks that are read at the same time. A limit can be exceeded by so many. */
+const readsMax = 8
+/** CIDs in memory, some 100 bytes each. */
+const seenMax = 1_000_000
+const rawCodec = 0x55
+
+export class DagDiff {
+  readonly #kubo: DiffKubo
+  readonly #old: Side
+  readonly #new: Side
+
+  constructor(kubo: DiffKubo, roots: { readonly old: Cid; readonly new: Cid }) {
+    this.#kubo = kubo
+    this.#old = { seen: new Set([roots.old]), level: [roots.old], nextLevel: [], bytes: 0 }
+    this.#new = { seen: new Set([roots.new]), level: [roots.new], nextLevel: [], bytes: 0 }
+  }
+
+  /** As far as the DAGs were compared. */
+  get difference(): Difference {
+    return { removedBytes: this.#old.bytes, addedBytes: this.#new.bytes }
+  }
+
+  get isDone(): boolean {
+    return this.#old.level.length + this.#new.level.length === 0
+  }
+
+  get isTooLarge(): boolean {
+    return this.#old.seen.size + this.#new.seen.size > seenMax
+  }
+
+  /** Reads a few blocks. After an error it can be called again. @throws ClusterError if a block does not arrive, or Kubo fails */
+  async step({ signal }: Abortable): Promise<void> {
+    // The old side first: it is local, and may show that the DAGs are unrelated before much is fetched.
+    const side = this.#old.level.length > 0 ? this.#old : this.#new
+    const cids = side.level.slice(-readsMax)
+    const blocks = await Promise.all(cids.map(cid => this.#read(cid, { isOffline: side === this.#old, signal })))
+    side.level.length -= cids.length
+    for (const { bytes, links } of blocks) {
+      side.bytes += bytes
+      for (const link of links) {
+        if (!side.seen.has(link)) side.nextLevel.push(link)
+        side.seen.add(link)
+      }
+    }
+    if (this.#old.level.length + this.#new.level.length > 0) return
+    this.#old.level = this.#old.nextLevel.splice(0).filter(cid => !this.#new.seen.has(cid))
+    this.#new.level = this.#new.nextLevel.splice(0).filter(cid => !this.#old.seen.has(cid))
+  }
+
+  async #read(cid: Cid, { isOffline, signal }: { readonly isOffline: boolean } & Abortable) {
+    const bytes = await this.#kubo.blocks.size(cid, { isOffline, signal })
+    const links = CID.parse(cid).code === rawCodec ? [] : await this.#kubo.links(cid, { signal })
+    if (links === null) throw new Error(`Kubo does not list the links of ${cid}`)
+    return { bytes, links }
+  }
+}

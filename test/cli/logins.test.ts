@@ -1,0 +1,43 @@
+/** A password in an address reaches no message, wherever the address is typed. */
+import assert from 'node:assert/strict'
+import { mkdtempDisposable } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { typedLink } from '../../cli/follow/link.ts'
+import { publisherAddress } from '../../src/publications.ts'
+import { kuboAddress, socketAddressOf } from '../../src/text/address.ts'
+import { typedCid } from '../../src/text/typed-cid.ts'
+import { start } from '../support/command.ts'
+
+test('readers of addresses repeat no password, however wrong the address is', async () => {
+  const readers = [kuboAddress, socketAddressOf, publisherAddress, typedLink, (text: string) => typedLink(`k51${'q'.repeat(59)}@${text}`)]
+  for (const password of ['hunter2', 'a/hunter2', 'a@hunter2', 'a hunter2', `hunter2${'x'.repeat(300)}`]) {
+    const isSilent = (error: Error) => /expected text like/.test(error.message) && !error.message.includes('hunter2')
+    for (const before of ['', 'http://', 'htp://', 'http:/', '/dns4/'])
+      for (const read of readers) await assert.rejects(async () => read(`${before}ann:${password}@127.0.0.1:port`), isSilent)
+    assert.throws(
+      () => typedCid(`https://ann:${password}@gateway.example/file`),
+      (error: Error) => !error.message.includes('hunter2')
+    )
+  }
+})
+
+test('commands and the configuration repeat no password', async () => {
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'flotilla-logins-'))
+  const address = 'http://ann:hunter2@127.0.0.1:1'
+  const calls: readonly (readonly [string[], Record<string, string>?])[] = [
+    [['id', '--host', 'ann:hunter2@127.0.0.1:1']],
+    [['id', address]],
+    [['add', `${address}x`, '--host', '127.0.0.1:1']],
+    [['publish', 'books', '--address', address, '--host', '127.0.0.1:1']],
+    [['init'], { CLUSTER_ETCD_ENDPOINTS: `http://127.0.0.1:1,${address}` }],
+    [['init'], { CLUSTER_IPFSHTTP_NODEMULTIADDRESS: address }]
+  ]
+  for (const [words, variables] of calls) {
+    const { code, out, err } = await start(words, { FLOTILLA_PATH: folder.path, ...variables })
+    assert.notEqual(code, 0, err)
+    assert.match(err, /\*\*\*@127\.0\.0\.1/)
+    assert.doesNotMatch(out + err, /hunter2/)
+  }
+})
