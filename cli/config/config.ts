@@ -369,6 +369,12 @@ export const rows = {
       false,
       'Whether pins that the Kubo of this peer had before are removed when the cluster unpins them. Set true if ipfs-cluster made these pins. By default they stay, because another program may need them.'
     ),
+    checkKuboDisk: row(
+      'check_kubo_disk',
+      flag,
+      true,
+      'Whether the free space on the disk of `$IPFS_PATH` limits what the Kubo of this peer takes. Set false if its blocks are on another disk or in S3, or if it runs with `--repo-dir`: then only `Datastore.StorageMax` counts.'
+    ),
     strictPinning: row(
       'strict_pinning',
       flag,

@@ -62,7 +62,8 @@ export function peerSettings(
       authorization: flotilla.kuboAuthorization && authorizationOf(flotilla.kuboAuthorization.reveal()),
       requestTimeoutMs: ipfshttp.ipfsRequestTimeoutMs,
       pinTimeoutMs: ipfshttp.pinTimeoutMs,
-      unpinTimeoutMs: ipfshttp.unpinTimeoutMs
+      unpinTimeoutMs: ipfshttp.unpinTimeoutMs,
+      checksDisk: flotilla.checkKuboDisk
     },
     doorKubo: doorKubo === ipfshttp.nodeMultiaddress ? null : doorKubo,
     gateway: api.gateway?.nodeMultiaddress[0] ?? null,

@@ -1,6 +1,6 @@
 /**
  * Decides which pins this peer should hold, and which copies its Kubo may remove. A copy is removed only if nobody wants the pin any more,
- * or if enough other holders have it: as many as the minimum have asked their Kubo and found it there.
+ * or if enough other holders have it: as many as the minimum have had their Kubo read all its blocks.
  */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
@@ -22,7 +22,7 @@ export interface HolderParts {
   readonly kuboId: () => string | null
 }
 
-type ServedTracker = Pick<Tracker, 'start' | 'want' | 'expect' | 'release' | 'recover' | 'hasPin'> & AsyncDisposable
+type ServedTracker = Pick<Tracker, 'start' | 'want' | 'expect' | 'release' | 'recover' | 'hasPin' | 'verify'> & AsyncDisposable
 
 /** Time limit for another holder, which asks its Kubo. That may be busy. */
 const answerMs = 10_000
@@ -57,10 +57,11 @@ export class Holder {
   start(tracker: ServedTracker): Disposable {
     const { rpc, pinset } = this.#parts
     this.#tracker = tracker
-    rpc.handle(methods.held, async (_from, payload, { signal }) => {
-      const question = decodeHeldQuestion(payload)
-      return encodeHeld((await this.#isHeld(question, tracker, { signal })) ? (this.#parts.kuboId() ?? rpc.self) : null)
-    })
+    for (const method of [methods.verified, methods.held])
+      rpc.handle(method, async (_from, payload, { signal }) => {
+        const question = decodeHeldQuestion(payload)
+        return encodeHeld((await this.#isHeld(question, tracker, { signal })) ? this.#parts.kuboId() : null)
+      })
     const subscriptions = new DisposableStack()
     subscriptions.use(
       pinset.onChange(changes => {
@@ -106,6 +107,8 @@ export class Holder {
       if (pin.type === 'meta-pin') return true
       if (this.#isOurs(pin)) return false
       const kubos = await Promise.all(pin.allocations.map(peer => this.#ask(peer, pin, { signal })))
+      // The pin may have come back to this peer while the others were reading.
+      if ((await pinset.get(cid))?.version !== pin.version) return false
       // Members that share a Kubo have one copy. If one of them should hold the pin, none of them may remove it.
       const own = kuboId()
       if (own === null || kubos.includes(own)) return false
@@ -137,7 +140,7 @@ export class Holder {
     const question = {
       // Only holders are asked, and this peer is none.
       own: () => null,
-      method: methods.held,
+      method: methods.verified,
       payload: () => encodeHeldQuestion({ cid, version }),
       read: decodeHeld,
       answerMs,
@@ -147,8 +150,9 @@ export class Holder {
   }
 
   /** Answers `false` if this peer has not applied `version` yet: by an older version, it may be about to remove its copy. */
-  async #isHeld({ cid, version }: HeldQuestion, tracker: Pick<Tracker, 'hasPin'>, options: Abortable): Promise<boolean> {
+  async #isHeld({ cid, version }: HeldQuestion, tracker: Pick<Tracker, 'verify'>, options: Abortable): Promise<boolean> {
     const pin = await this.#parts.pinset.get(cid)
-    return pin !== undefined && pin.version >= version && this.#isOurs(pin) && (await tracker.hasPin(pin, options))
+    if (pin === undefined || pin.version < version || !this.#isOurs(pin) || !(await tracker.verify(pin, options))) return false
+    return (await this.wish(cid))?.mode === pin.mode
   }
 }

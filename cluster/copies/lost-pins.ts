@@ -45,10 +45,10 @@ export class LostPins {
 
   /** What this peer reports. `undefined` if its Kubo has lost nothing. */
   get word(): Report['lost'] {
-    const count = this.#parts.tracker.counts().lost
+    const { lost: count, unreadable } = this.#parts.tracker.counts()
     if (count === 0) return undefined
     const named = [...this.#nowhere.keys().take(namedMax)]
-    return { count, ...(named.length > 0 && { nowhere: { count: this.#nowhere.size, named } }) }
+    return { count, ...(unreadable && { unreadable }), ...(named.length > 0 && { nowhere: { count: this.#nowhere.size, named } }) }
   }
 
   async run(stop: AbortSignal): Promise<void> {

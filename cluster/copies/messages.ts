@@ -17,7 +17,9 @@ export const methods = {
   page: 'pins/page',
   unsettled: 'pins/unsettled',
   lacking: 'pins/lacking',
+  /** Asked by peers of 0.2.0, which answer it without reading the blocks. Remove after 0.3.0. */
   held: 'pins/held',
+  verified: 'pins/verified',
   found: 'pins/found',
   recover: 'pins/recover',
   cancel: 'pins/cancel'
@@ -196,7 +198,7 @@ export function decodeLacking(payload: Uint8Array): LackingPage {
   return { applied, pins: pins.map(([cid, wasHeld]) => ({ cid: cidFromBytes(cid), wasHeld })), next: next && cidFromBytes(next) }
 }
 
-/** Asks whether the peer should hold `cid` by `version` or a later one, and its Kubo has the pin now. */
+/** Asks whether the peer should hold `cid` by `version` or a later one, and its Kubo can read all of it now. */
 export interface HeldQuestion {
   readonly cid: Cid
   readonly version: number

@@ -1,5 +1,6 @@
 /** Pairs of members that do not reach each other, as problems. Members report whom they reach only through another one, and whom not at all. */
 import type { PeerHealth, PeerId, ProblemCode, Urgency } from '../../src/types.ts'
+import { settingsAtFault } from './kubo-problems.ts'
 import { type Found, found } from './problem.ts'
 import type { Report } from './report.ts'
 
@@ -36,10 +37,17 @@ export function gaps(peers: readonly PeerHealth[], reportOf: (peer: PeerId) => R
     ),
     ...kubos.tell(
       'kubos-relayed',
-      { urgency: 'later', way: wayOnForKubos },
+      { urgency: 'later', way: wayOnForKubos, causes: ids => settingsAtFault(ids, present, reportOf) },
       names => `The Kubos of ${names} are connected only through their peers, which is slower`
     )
   ]
+}
+
+interface Advice {
+  readonly urgency: Urgency
+  readonly way: string
+  /** Sentences about settings of these peers that may be the cause. */
+  readonly causes?: (peers: readonly PeerId[]) => readonly string[]
 }
 
 /** Pairs of present peers. Both ends may report a pair. */
@@ -62,18 +70,14 @@ class Pairs {
   }
 
   /** @returns a problem for all pairs that have the same members between them */
-  tell(
-    code: ProblemCode,
-    { urgency, way }: { readonly urgency: Urgency; readonly way: string },
-    describe: (names: string, through: string) => string
-  ): Found[] {
+  tell(code: ProblemCode, { urgency, way, causes }: Advice, describe: (names: string, through: string) => string): Found[] {
     const groups = Map.groupBy(this.#known.values(), ({ through }) => [...through].sort().join(' and '))
     return [...groups].map(([through, pairs]) => {
       const names = pairs.map(({ names }) => names).sort()
       const more = names.length - namedMax
       const rest = more > 0 ? [more === 1 ? '1 more pair' : `${more} more pairs`] : []
       const basis = { about: through, urgency, peers: [...new Set(pairs.flatMap(({ ids }) => ids))], figures: { pairs: pairs.length } }
-      return found(code, basis, describe([...names.slice(0, namedMax), ...rest].join(', '), through), way)
+      return found(code, basis, describe([...names.slice(0, namedMax), ...rest].join(', '), through), way, ...(causes?.(basis.peers) ?? []))
     })
   }
 }

@@ -5,6 +5,7 @@ import type { MachineDuty, PeerHealth, PeerId, Urgency } from '../../src/types.t
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'
 import { etcdProblems } from './etcd-problems.ts'
 import { gaps } from './gaps.ts'
+import { failedChecks, unconnectedKubos, unfitKubos, unreadablePins } from './kubo-problems.ts'
 import type { Known } from './monitor.ts'
 import { namesOf } from './names.ts'
 import { type Found, found, foundIn, upperFirst } from './problem.ts'
@@ -57,10 +58,12 @@ export function problemsOf(observed: Observed, peers: Peers): readonly Found[] {
     ...etcdProblems(answering, reportOf),
     ...silentPeers(peers, observed, leader?.restoring),
     ...silentKubos(peers, observed, leader?.restoring),
+    ...unreadablePins(answering, reportOf),
     ...failedPins(peers, reportOf),
     ...gaps(peers, reportOf),
     ...lostPins(answering, reportOf),
-    ...refusedChecks(answering, reportOf),
+    ...failedChecks(answering, reportOf),
+    ...unfitKubos(answering, reportOf),
     ...brokenIpfsProxies(answering, reportOf),
     ...brokenGateways(answering, reportOf),
     ...undeliveredNotices(answering, reportOf),
@@ -209,30 +212,27 @@ function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, diskBytes: numb
   if (diskBytes === undefined)
     return found('kubo-full', of(id, 'act'), `${name}: its Kubo is full (Datastore.StorageMax), so it takes no new pins`, wayToRoom)
   const what = `${name}: the disk of its Kubo is full, ${Math.floor(diskBytes / 2 ** 20)} MiB are left, so it takes no new pins`
-  return found('kubo-full', of(id, 'act', { free_bytes: diskBytes }), what, 'make room on the disk, add a peer, or remove pins')
+  return found(
+    'kubo-full',
+    of(id, 'act', { free_bytes: diskBytes }),
+    what,
+    'make room on the disk, add a peer, or remove pins',
+    wayPastDiskCheck
+  )
 }
 
+const wayPastDiskCheck = 'If its blocks are on another disk than $IPFS_PATH, set flotilla.check_kubo_disk to false'
 const wayToRoom = 'raise that limit if its disk has room, add a peer, or remove pins'
 
 /** Kubos that were emptied, replaced or damaged, and do not have all their pins again. */
 function lostPins(answering: Peers, reportOf: ReportOf): Found[] {
   return answering.flatMap(({ id, name, kuboError }) => {
-    const count = kuboError === '' ? (reportOf(id)?.lost?.count ?? 0) : 0
-    if (count === 0) return []
+    const lost = kuboError === '' ? reportOf(id)?.lost : undefined
+    const count = (lost?.count ?? 0) - (lost?.unreadable ?? 0)
+    if (count <= 0) return []
     const [pins, them] = count === 1 ? ['pin', 'it'] : ['pins', 'them']
     const what = `${name}: its Kubo has lost ${count} ${pins}, wholly or in part, and is getting ${them} again`
     return [found('pins-lost', of(id, 'mending', { pins: count }), what, 'Until then, leave the Kubos of the other peers as they are')]
-  })
-}
-
-/** Kubos that do not let their peer look for missing blocks. */
-function refusedChecks(answering: Peers, reportOf: ReportOf): Found[] {
-  return answering.flatMap(({ id, name }) => {
-    const error = reportOf(id)?.inspectionError
-    if (!error) return []
-    const what = `${name}: whether its pins are whole cannot be checked, because its Kubo refuses: ${error.replace(/\.$/, '')}`
-    const way = 'Allow /api/v0/dag/stat and /api/v0/block/stat to the secret of this peer (API.Authorizations)'
-    return [found('pin-checks-refused', of(id, 'later'), what, way)]
   })
 }
 
@@ -361,31 +361,6 @@ function stuckPins(stuck: NonNullable<Report['restoring']>['stuck']): Found[] {
   const { count, named } = stuck
   const what = `${count} ${count === 1 ? 'pin' : 'pins'} (${namesOf(named, count)}) cannot move away from drained or lost peers, because no other peer can take ${count === 1 ? 'it' : 'them'}`
   return [found('pins-cannot-move', { urgency: 'act', figures: { pins: count } }, what, 'add a peer, or make room in the Kubos')]
-}
-
-/** Kubos without a connection to each other. Both sides report it, but each pair is named once: by the Kubo that lacks most connections. */
-function unconnectedKubos(answering: Peers, reportOf: ReportOf): Found[] {
-  // Kubos that do not answer have their own problem.
-  const present = new Map(answering.flatMap(peer => (peer.kuboError === '' ? [[peer.id, peer.name]] : [])))
-  const told = new Set<string>()
-  return [...present]
-    .map(([id, name]) => ({ id, name, missed: (reportOf(id)?.kubosMissed ?? []).filter(other => other !== id && present.has(other)) }))
-    .sort((a, b) => b.missed.length - a.missed.length)
-    .flatMap(({ id, name, missed }) => {
-      const others = missed.filter(other => !told.has(`${other} ${id}`))
-      for (const other of others) told.add(`${id} ${other}`)
-      if (others.length === 0) return []
-      const names = others.slice(0, namedMax).map(other => present.get(other))
-      if (others.length > namedMax) names.push(`${others.length - namedMax} more`)
-      return [
-        found(
-          'kubos-not-connected',
-          { about: id, urgency: 'act', peers: [id, ...others] },
-          `${name}: its Kubo has no connection to the Kubo of ${names.join(', ')}, so neither can fetch from the other`,
-          `One must reach the swarm port of the other (4001 unless Addresses.Swarm says otherwise); "kubos not connected" in the log of ${name} has the reason`
-        )
-      ]
-    })
 }
 
 const namedMax = 4

@@ -30,12 +30,25 @@ const shape = z.object({
   kuboDiskBytes: z.number().optional(),
   /** Bytes that its Kubo may store in all (`Datastore.StorageMax`). */
   maxBytes: z.number().optional(),
+  /** Version and settings of its Kubo. Absent while that does not answer. */
+  kuboSetup: z
+    .object({
+      /** `null` if Kubo does not tell it. */
+      version: z.string().nullable(),
+      /** Entries of `Swarm.AddrFilters`: their number, and the first few. */
+      addressFilters: z.object({ count: z.number(), named: z.array(z.string()) }).optional(),
+      /** Settings that keep it from sending blocks. */
+      disabledBitswap: z.array(z.string()).optional()
+    })
+    .optional(),
   /** Its Kubo refuses to show whether pins are whole. */
   inspectionError: z.string().optional(),
   /** Wanted pins that its Kubo once had, and does not have whole now. Absent if there are none. */
   lost: z
     .object({
       count: z.number(),
+      /** Those among them with blocks that its Kubo cannot read. */
+      unreadable: z.number().optional(),
       /** Those among them that no peer has whole: their number, and the first few. */
       nowhere: z.object({ count: z.number(), named: z.array(z.string()) }).optional()
     })

@@ -6,6 +6,7 @@ import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
 import { key, numberKey, numberOf, prefixRange } from '../state/keys.ts'
 import type { Store, WriteOp } from '../state/store.ts'
+import { isUnreadable } from './damage.ts'
 
 export interface Holding {
   /**
@@ -90,6 +91,11 @@ export class Holdings {
   /** The number of wanted pins that Kubo once had, and does not have whole now. As exact as {@link held}. */
   get lost(): number {
     return this.#counts.lost
+  }
+
+  /** Those among {@link lost} with blocks that Kubo cannot read. */
+  get unreadable(): number {
+    return this.#counts.unreadable
   }
 
   /** The generation of rows that the tracker writes now: newer than the running sweep, older than the next one. */
@@ -233,6 +239,7 @@ export function isLost({ isPinned, isDamaged, version, error }: Holding): boolea
 class Counts {
   held = 0
   lost = 0
+  unreadable = 0
 
   add(holding: Holding | null | undefined): void {
     this.#count(holding, 1)
@@ -242,20 +249,23 @@ class Counts {
     this.#count(holding, -1)
   }
 
-  take({ held, lost }: Counts): void {
+  take({ held, lost, unreadable }: Counts): void {
     this.held = held
     this.lost = lost
+    this.unreadable = unreadable
   }
 
   correct({ by, from }: { readonly by: Counts; readonly from: Counts }): void {
     this.held += by.held - from.held
     this.lost += by.lost - from.lost
+    this.unreadable += by.unreadable - from.unreadable
   }
 
   #count(holding: Holding | null | undefined, step: 1 | -1): void {
     if (!holding || holding.version === 0) return
     if (holding.isPinned && !holding.isDamaged) this.held += step
     else if (isLost(holding)) this.lost += step
+    if (holding.isDamaged && isLost(holding) && isUnreadable(holding.error)) this.unreadable += step
   }
 }
 

@@ -9,9 +9,10 @@ import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
-import type { Cid } from '../../src/types.ts'
+import type { Cid, PinMode } from '../../src/types.ts'
 import { key } from '../state/keys.ts'
 import type { Store } from '../state/store.ts'
+import { isUnreadable } from './damage.ts'
 import type { Holdings } from './holdings.ts'
 import type { Kubo } from './kubo.ts'
 import type { KuboPin } from './kubo-pin.ts'
@@ -45,6 +46,9 @@ const readyMs = 1_000
 /** A pin is skipped after this many checks during which Kubo stopped answering. */
 const attemptsMax = 2
 
+/** A proxy may answer with a whole web page. */
+const reasonMax = 200
+
 const placeKey = key('p/inspection')
 
 interface Place {
@@ -58,12 +62,14 @@ interface Place {
 
 export class Inspection {
   readonly #parts: InspectionParts
-  readonly #looks = new Map<Cid, Promise<void>>()
+  readonly #looks = new Map<Cid, Promise<PinMode | null>>()
   #place: Place = { cursor: null, beganMs: 0, wholeSinceMs: 0 }
   /** Whether this round runs without rests. */
   #isHurried = false
   #isAsked = false
   #refusal = ''
+  /** The last check that failed for another reason than a refusal. It ends once that pin, or all pins, could be checked. */
+  #failure: { readonly cid: Cid; readonly reason: string } | null = null
   /** Pins that could not be checked in this round, or between two rounds in the last one. */
   #unchecked = 0
   #wake = Promise.withResolvers<void>()
@@ -72,9 +78,9 @@ export class Inspection {
     this.#parts = parts
   }
 
-  /** Why Kubo does not let this peer check pins. Empty if it does. */
+  /** Why Kubo does not let this peer check some pins, or all. Empty if it does. */
   get refusal(): string {
-    return this.#refusal
+    return this.#refusal || (this.#failure ? `${this.#failure.reason} (${this.#failure.cid})` : '')
   }
 
   /** Within this time every pin was checked or fetched. `null` before the end of the first round, and if some could not be checked. */
@@ -94,9 +100,10 @@ export class Inspection {
    * Checks one pin now. Parallel calls for the same pin share the check, and the signal of the first one. If Kubo does not say whether the
    * pin is whole, nothing is concluded.
    *
+   * @returns the mode of the pin if Kubo has read all its blocks; otherwise `null`
    * @throws ClusterError `kubo_unreachable`, or the signal's reason
    */
-  look(cid: Cid, options: Abortable): Promise<void> {
+  look(cid: Cid, options: Abortable): Promise<PinMode | null> {
     const running = this.#looks.get(cid)
     if (running !== undefined) return running
     const look = this.#look(cid, options).finally(() => this.#looks.delete(cid))
@@ -104,13 +111,13 @@ export class Inspection {
     return look
   }
 
-  async #look(cid: Cid, { signal }: Abortable): Promise<void> {
+  async #look(cid: Cid, { signal }: Abortable): Promise<PinMode | null> {
     const { holdings, isOwned, onDamaged, log } = this.#parts
     const row = await holdings.get(cid)
-    if (!row?.isPinned || isOwned(cid)) return
+    if (!row?.isPinned || isOwned(cid)) return null
     const missing = await this.#missing({ cid, mode: row.mode }, { signal })
-    if (missing === undefined) return
-    if (missing === null && !row.isDamaged) return
+    if (missing === undefined) return null
+    if (missing === null && !row.isDamaged) return row.mode
     const damage = missing ?? row.error
     let isDamaged = false
     await holdings.updateAll([cid], (_, now) => {
@@ -118,10 +125,11 @@ export class Inspection {
       isDamaged = now?.isPinned === true && !isOwned(cid)
       return now && isDamaged ? { ...now, isDamaged, error: damage } : undefined
     })
-    if (!isDamaged) return
+    if (!isDamaged) return null
     log.warn({ cid, damage }, 'pin is damaged')
-    this.#parts.tell?.('pins damaged', `${cid} is damaged, and is being repaired: ${damage}`)
+    this.#parts.tell?.('pins damaged', `${cid} is damaged${isUnreadable(damage) ? '' : ', and is being repaired'}: ${damage}`)
     await onDamaged(cid, damage)
+    return null
   }
 
   /** Like `Kubo.missing`, but `undefined` if Kubo does not say. */
@@ -130,12 +138,14 @@ export class Inspection {
     try {
       const missing = await kubo.missing(pin, options)
       this.#refusal = ''
+      if (this.#failure?.cid === pin.cid) this.#failure = null
       return missing
     } catch (error) {
       if (!isFault(error, 'kubo_error')) throw error
       const { status } = error.fault
       this.#unchecked++
       this.#refusal = status === 401 || status === 403 ? error.message : ''
+      if (this.#refusal === '') this.#failure = { cid: pin.cid, reason: error.message.slice(0, reasonMax) }
       log.warn({ cid: pin.cid, status, reason: error.message }, 'kubo does not say whether a pin is whole')
       return undefined
     }
@@ -158,6 +168,7 @@ export class Inspection {
       }
       if (this.#isAsked || cids.length > 0) continue
       this.#isHurried = false
+      if (this.#unchecked === 0) this.#failure = null
       await this.#goTo({ ...this.#place, cursor: null, wholeSinceMs: this.#place.beganMs })
     }
   }
@@ -190,6 +201,7 @@ export class Inspection {
         stop.throwIfAborted()
         if (isFault(error, 'kubo_unreachable')) onUnreachable(error.message)
         if (isFault(error, 'kubo_unreachable') && attempts < attemptsMax) continue
+        this.#unchecked++
         log.warn({ cid, reason: messageOf(error) }, 'blocks of a pin could not be looked at')
         return clock.monotonicMs() - beganMs
       }

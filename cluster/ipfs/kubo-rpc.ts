@@ -204,14 +204,26 @@ export function brokenOff(message: string): ClusterError {
 export function kuboError(status: number, text: string): ClusterError {
   let message = text.trim()
   let kuboCode = 0
+  let isOfCommand = status === 200
   try {
     const parsed = failure.parse(JSON.parse(text))
     message = parsed.Message
     kuboCode = parsed.Code ?? 0
+    isOfCommand ||= status === 500
   } catch {
     // If Kubo refuses a call before running the command, the answer is plain text.
   }
-  return new ClusterError({ code: 'kubo_error', status, kuboCode }, message || `Kubo answered with status ${status}`)
+  const error = new ClusterError({ code: 'kubo_error', status, kuboCode }, message || `Kubo answered with status ${status}`)
+  if (isOfCommand) commandFailures.add(error)
+  return error
+}
+
+/** Kept beside the errors, because their faults are part of the API. */
+const commandFailures = new WeakSet<Error>()
+
+/** Whether Kubo ran the command, and it failed. Not so if Kubo refused the call, or something in front of it answered. */
+export function hasCommandFailed(error: Error): boolean {
+  return commandFailures.has(error)
 }
 
 /** Kubo itself never answers so. A proxy in front of it does if Kubo is gone, starts, or takes too long. */

@@ -20,6 +20,8 @@ export interface KuboSettings extends KuboRpcSettings {
   /** A pin fails after this time without a new block, and is tried again later. Within this time Kubo is called several times. */
   readonly pinTimeoutMs: number
   readonly unpinTimeoutMs: number
+  /** `false` if the blocks are not on the disk that Kubo measures, which is that of `$IPFS_PATH`. Default: `true`. */
+  readonly checksDisk?: boolean
 }
 
 export interface KuboSpace {
@@ -45,6 +47,8 @@ const providerType = 4
 const providersMax = 20
 const anything = z.unknown()
 const identity = z.object({ ID: z.string(), Addresses: z.array(z.string()).nullish() })
+const strings = z.object({ Strings: z.array(z.string()).nullish() })
+const configured = z.object({ Value: z.record(z.string(), z.unknown()).nullish() })
 const versioned = z.object({ Version: z.string() })
 const agent = z.object({ AgentVersion: z.string().nullish() })
 
@@ -254,6 +258,7 @@ export class Kubo implements AsyncDisposable {
 
   /** Free bytes on the disk of the repository. `null` if Kubo does not say. */
   async diskSpace({ signal }: Abortable = {}): Promise<number | null> {
+    if (this.#settings.checksDisk === false) return null
     const diskinfo = (await unlessRefused(this.#json('diag/sys', system, { signal })))?.diskinfo
     // On Linux, `total_space` is the free space for users other than root.
     return diskinfo ? Math.min(diskinfo.free_space, diskinfo.total_space) : null
@@ -292,8 +297,31 @@ export class Kubo implements AsyncDisposable {
 
   /** Peer ids of the nodes to which Kubo is connected. Leaves out connections over a relay, because Bitswap does not use them. */
   async connected({ signal }: Abortable = {}): Promise<ReadonlySet<string>> {
+    const connections = [...(await this.connections({ signal }))]
+    return new Set(connections.filter(([, addresses]) => !addresses.every(isRelayed)).map(([id]) => id))
+  }
+
+  /** The remote addresses of all connections, by peer id. */
+  async connections({ signal }: Abortable = {}): Promise<ReadonlyMap<string, readonly string[]>> {
     const { Peers } = await this.#json('swarm/peers', swarm, { ms: 5_000, signal })
-    return new Set(Peers?.filter(({ Addr }) => !Addr.includes('/p2p-circuit')).map(({ Peer }) => Peer))
+    const byPeer = Map.groupBy(Peers ?? [], ({ Peer }) => Peer)
+    return new Map([...byPeer].map(([id, connections]) => [id, connections.map(({ Addr }) => Addr)]))
+  }
+
+  /** Closes one connection, if it is there. @param address with `/p2p/<id>`: Kubo does not find a relayed connection by the peer id alone */
+  async disconnect(address: string, { signal }: Abortable = {}): Promise<void> {
+    await this.#json(`swarm/disconnect?arg=${encodeURIComponent(address)}`, anything, { ms: 5_000, signal })
+  }
+
+  /** Networks that Kubo neither dials nor accepts connections from (`Swarm.AddrFilters`). Empty also if it does not say. */
+  async addressFilters({ signal }: Abortable = {}): Promise<readonly string[]> {
+    return (await unlessRefused(this.#json('swarm/filters', strings, { signal })))?.Strings ?? []
+  }
+
+  /** The settings that are `false`, and keep Kubo from sending blocks to others. Empty also if it does not say. */
+  async disabledBitswapSettings({ signal }: Abortable = {}): Promise<readonly string[]> {
+    const settings = (await unlessRefused(this.#json('config?arg=Bitswap', configured, { signal })))?.Value
+    return ['Libp2pEnabled', 'ServerEnabled'].filter(key => settings?.[key] === false).map(key => `Bitswap.${key}`)
   }
 
   /** The nodes to which Kubo keeps a connection, also those that people have chosen: peer ids, with their addresses. */
@@ -360,6 +388,11 @@ const probeMs = 1_000
 /** Whether Kubo keeps at least these blocks. A recursive pin also keeps the root, which is all that a direct one needs. */
 export async function covers(kubo: Pick<Kubo, 'hasPin'>, { cid, mode }: KuboPin, options: Abortable): Promise<boolean> {
   return (await kubo.hasPin({ cid, mode }, options)) || (mode === 'direct' && (await kubo.hasPin({ cid, mode: 'recursive' }, options)))
+}
+
+/** Whether a connection with this remote address leads over a circuit relay. */
+export function isRelayed(address: string): boolean {
+  return address.includes('/p2p-circuit')
 }
 
 /** Whether Kubo refused a direct pin because it has a recursive one. */

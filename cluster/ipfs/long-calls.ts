@@ -7,8 +7,9 @@ import { ClusterError, isFault } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, FetchProgress, PinMode } from '../../src/types.ts'
+import { unreadablePrefix } from './damage.ts'
 import { type KuboPin, type NamedPin, nameInKubo } from './kubo-pin.ts'
-import { brokenOff, hasStalled, type KuboRpc } from './kubo-rpc.ts'
+import { brokenOff, hasCommandFailed, hasStalled, type KuboRpc } from './kubo-rpc.ts'
 import { Patience } from './patience.ts'
 
 export interface Fetching extends Abortable {
@@ -29,8 +30,13 @@ const added = z.object({ Pins: z.array(z.string()).nullish(), Progress: z.number
 const walks = z.object({
   /** Only in the last line. */
   UniqueBlocks: z.number().nullish(),
+  /** Only before Kubo 0.21, where the last line looks like the others. */
+  NumBlocks: z.number().nullish(),
   DagStats: z.array(z.object({ Size: z.number().default(0), NumBlocks: z.number().default(0) })).nullish()
 })
+
+/** The answer after all blocks were read: of `dag/stat`, of the same before Kubo 0.21, or of `block/stat`. */
+const summary = z.union([z.object({ UniqueBlocks: z.number() }), z.object({ NumBlocks: z.number() }), z.object({ Key: z.string() })])
 
 export class LongCalls {
   readonly #parts: LongCallsParts
@@ -50,16 +56,18 @@ export class LongCalls {
 
   /** See `Kubo.missing`. */
   async missing({ cid, mode }: KuboPin, { signal }: Abortable): Promise<string | null> {
+    const { rpc } = this.#parts
     try {
       const path = `${walkOf(mode)}?arg=${cid}&progress=false&offline=true`
-      await this.#parts.rpc.call({ path, signal }, { mayTakeLong: true })
+      rpc.parse(await rpc.call({ path, signal }, { mayTakeLong: true }), summary)
       return null
     } catch (error) {
       if (!isFault(error, 'kubo_error')) throw error
       const [, block] = /could not find (\w+)$/.exec(error.message) ?? []
       if (block !== undefined) return `block ${block} is missing`
-      if (unreadable.test(error.message)) return `its blocks cannot be read: ${error.message}`
       if (isWithoutBytes(error)) return null
+      // Whatever the reason is called: Kubo has tried to read the blocks, and could not.
+      if (hasCommandFailed(error) && !/context canceled$/.test(error.message)) return `${unreadablePrefix}${error.message}`
       throw error
     }
   }
@@ -70,8 +78,10 @@ export class LongCalls {
       async ({ onMove, idleMs }) => {
         // A proxy in front of Kubo may drop the trailer with an error, so the last line has to be there.
         let isWhole = mode === 'direct'
+        let hasNoSummary = false
         const onLine = (line: unknown) => {
-          const { UniqueBlocks, DagStats } = walks.parse(line)
+          const { UniqueBlocks, NumBlocks, DagStats } = walks.parse(line)
+          hasNoSummary ||= Boolean(NumBlocks)
           const [walked] = DagStats ?? []
           if (walked) onMove({ nodes: walked.NumBlocks, bytes: walked.Size })
           // An empty block has no links.
@@ -84,6 +94,7 @@ export class LongCalls {
           if (isWithoutBytes(error)) return
           throw error
         }
+        if (hasNoSummary) isWhole = (await this.missing({ cid, mode }, { signal })) === null
         if (!isWhole) throw brokenOff('Kubo stopped reading the blocks of the pin, and did not say why')
       },
       { onProgress }
@@ -179,14 +190,6 @@ function linksIn(node: unknown): readonly Cid[] {
   if (typeof node !== 'object' || node === null) return []
   const { '/': link } = node as { readonly '/'?: unknown }
   return typeof link === 'string' ? [parseCid(link)] : Object.values(node).flatMap(linksIn)
-}
-
-/** Errors of blocks that are there, but damaged on the disk. */
-const unreadable = /different hash than requested|failed to decode|unexpected EOF|input\/output error/
-
-/** Whether a sentence of `Kubo.missing` tells of damage. Rows of version 0.1.0 may also have the words of a Kubo that refused to look. */
-export function isDamage(sentence: string): boolean {
-  return sentence.endsWith(' is missing') || unreadable.test(sentence)
 }
 
 /** `dag/stat` fails at its end if all blocks are empty, because it divides by their size. */

@@ -12,6 +12,7 @@ import { deadline, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { isLoopback } from '../../src/text/address.ts'
 import type { KuboIdentity, PeerId } from '../../src/types.ts'
+import { type DialingCalls, dial } from './dialing.ts'
 import type { Kubo } from './kubo.ts'
 import type { Peerings } from './peerings.ts'
 import { jittered, retryMinMs } from './retries.ts'
@@ -26,7 +27,7 @@ export interface MemberKubo {
 }
 
 export interface NeighboursParts {
-  readonly kubo: Pick<Kubo, 'connected' | 'connect'>
+  readonly kubo: Pick<Kubo, 'connected'> & DialingCalls
   readonly peerings: Pick<Peerings, 'keep'>
   readonly clock: Clock
   readonly log: Log
@@ -73,6 +74,8 @@ const dialsMax = 8
 const headStartMs = 2_000
 /** After this many failed dials the peers are the way. */
 const directDials = 2
+/** From this dial on, some 15 s after the first, a relayed connection is closed. Until then Kubo may use it for hole punching. */
+const relayedDials = 3
 const retryMaxMs = 300_000
 /**
  * A connection that breaks sooner counts as a failed dial, because Kubo's connection manager closes connections above
@@ -268,18 +271,19 @@ export class Neighbours implements AsyncDisposable {
   /** Dials a Kubo, and if it does not answer, through the peers. @returns whether that was needed */
   async #reach({ id, addresses, member, dials }: Neighbour, signal: AbortSignal): Promise<boolean> {
     const { kubo, addressThroughPeers } = this.#parts
+    const options = { replacesRelayed: dials >= relayedDials, signal }
     try {
       if (addresses.length === 0) throw new Error(noAddress)
-      await kubo.connect(addresses, { signal })
+      await dial(kubo, id, addresses, options)
       return false
     } catch (error) {
       // The first dial may only have come too early, or the other side is dialling.
       if (dials < directDials || signal.aborted) throw error
       try {
-        await kubo.connect([`${await addressThroughPeers(member.peer)}/p2p/${id}`], { signal })
+        await dial(kubo, id, [`${await addressThroughPeers(member.peer)}/p2p/${id}`], options)
         return true
-      } catch {
-        throw error
+      } catch (tunnelError) {
+        throw new Error(`${messageOf(error)}; through the peers: ${messageOf(tunnelError)}`, { cause: error })
       }
     }
   }

@@ -51,6 +51,8 @@ export interface TrackerCounts {
   readonly pinned: number
   /** Wanted pins that this peer's Kubo once had, and does not have whole now. */
   readonly lost: number
+  /** Those among them with blocks that Kubo cannot read. Absent if there are none. */
+  readonly unreadable?: number
 }
 
 export interface Tracker extends AsyncDisposable {
@@ -83,6 +85,11 @@ export interface Tracker extends AsyncDisposable {
   compare(cid: Cid): Promise<void>
   /** Whether Kubo has the pin now, and it is not known to be damaged. `false` while an operation for the CID is under way. */
   hasPin(pin: Pick<Wanted, 'cid' | 'mode'>, options?: Abortable): Promise<boolean>
+  /**
+   * Like {@link hasPin}, but Kubo also has to read all blocks. A copy that it cannot read becomes damaged. `false` while a long read goes on:
+   * ask again later.
+   */
+  verify(pin: Pick<Wanted, 'cid' | 'mode'>, options?: Abortable): Promise<boolean>
   /**
    * The status by operation and row, without asking Kubo. `cluster_error` for a copy in a Kubo that does not answer.
    *

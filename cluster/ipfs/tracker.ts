@@ -17,7 +17,7 @@ import { Holdings } from './holdings.ts'
 import { Inspection } from './inspection.ts'
 import { Kept } from './kept.ts'
 import { covers, type Kubo } from './kubo.ts'
-import { nameInKubo } from './kubo-pin.ts'
+import { type KuboPin, nameInKubo } from './kubo-pin.ts'
 import { settled, shown } from './local-status.ts'
 import { OperationRunner, type OperationRunnerSettings } from './operation-runner.ts'
 import { type Operation, Operations } from './operations.ts'
@@ -29,6 +29,7 @@ import { Queue } from './queue.ts'
 import { Removals } from './removals.ts'
 import { meets } from './sweep.ts'
 import type { LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.ts'
+import { Verifications } from './verifications.ts'
 
 export interface TrackerParts {
   readonly kubo: Pick<
@@ -106,6 +107,7 @@ export class KuboTracker implements Tracker {
   readonly #execution: Execution
   readonly #presence: Presence
   readonly #inspection: Inspection
+  readonly #verifications: Verifications
   readonly #removals: Removals
   readonly #runner: OperationRunner
   /** Pins that Kubo is to make without announcing them. */
@@ -204,6 +206,10 @@ export class KuboTracker implements Tracker {
         if (operation) operation.damage = damage
       }
     })
+    this.#verifications = new Verifications(
+      { read: (pin, options) => this.#readAll(pin, options), tasks: this.#tasks, clock: parts.clock },
+      settings
+    )
     this.#removals = new Removals(
       {
         ...parts,
@@ -346,6 +352,11 @@ export class KuboTracker implements Tracker {
     return (await covers(kubo, { cid, mode }, { signal })) && !this.#operations.has(cid) && !(await this.#holdings.get(cid))?.isDamaged
   }
 
+  async verify(pin: Pick<Wanted, 'cid' | 'mode'>, options: Abortable = {}): Promise<boolean> {
+    // The pin may go while its blocks are read.
+    return (await this.hasPin(pin, options)) && (await this.#verifications.isWhole(pin, options)) && this.hasPin(pin, options)
+  }
+
   async status(cid: Cid, wish: Pick<Wanted, 'version'> | null): Promise<LocalStatus> {
     const operation = this.#operations.get(cid)
     if (operation) return this.#shown(operation)
@@ -423,7 +434,8 @@ export class KuboTracker implements Tracker {
       failed: failed + failures,
       unpinning: unpinning + unpins,
       pinned: this.#holdings.held,
-      lost: this.#holdings.lost
+      lost: this.#holdings.lost,
+      ...(this.#holdings.unreadable > 0 && { unreadable: this.#holdings.unreadable })
     }
   }
 
@@ -435,6 +447,17 @@ export class KuboTracker implements Tracker {
 
   #shown(operation: Operation): LocalStatus {
     return shown(operation, { kuboError: this.#presence.error, nowMs: this.#parts.clock.monotonicMs() })
+  }
+
+  async #readAll({ cid, mode }: KuboPin, options: Abortable): Promise<boolean> {
+    try {
+      const read = await this.#inspection.look(cid, options)
+      return read === 'recursive' || read === mode
+    } catch (error) {
+      if (!isFault(error, 'kubo_unreachable')) throw error
+      this.#presence.lost(error.message)
+      return false
+    }
   }
 
   /** Checks that Kubo lists a pin and has all its blocks. */

@@ -8,6 +8,7 @@ import { Inventory } from '../copies/inventory.ts'
 import { MissingPins } from '../copies/missing-pins.ts'
 import { BehindDoor } from '../health/behind-door.ts'
 import { Informer } from '../health/informer.ts'
+import { KuboSetup } from '../health/kubo-setup.ts'
 import type { Monitor } from '../health/monitor.ts'
 import { Holdings, isLost } from '../ipfs/holdings.ts'
 import { Kubo } from '../ipfs/kubo.ts'
@@ -71,6 +72,7 @@ export function buildIpfs({ clock, log, settings, opened }: Basis, { store, netw
   const informer: Informer = opened.use(
     new Informer({ kubo, reservedBytes: () => tracker.missingBytes, clock, log, onChange }, { intervalMs: settings.informerIntervalMs })
   )
+  const kuboSetup = opened.use(new KuboSetup({ kubo, clock, log, onChange }, { intervalMs: settings.informerIntervalMs }))
   const behindDoor = (name: string, setting: string, ask: (options: Abortable) => Promise<unknown>) =>
     opened.use(new BehindDoor({ name, setting, ask, clock, log, onChange }))
   const otherKubo = settings.doorKubo === null ? undefined : opened.use(new Kubo({ ...settings.kubo, api: settings.doorKubo }))
@@ -88,6 +90,7 @@ export function buildIpfs({ clock, log, settings, opened }: Basis, { store, netw
     /** Listeners of this peer, which end before the tracker does. */
     subscriptions,
     informer,
+    kuboSetup,
     doorKubo,
     gateway,
     inventory: new Inventory({ rpc: network, tracker, kubo, isRecorded }),
@@ -99,6 +102,7 @@ export function buildIpfs({ clock, log, settings, opened }: Basis, { store, netw
     },
     start() {
       informer.start()
+      kuboSetup.start()
       doorKubo?.start()
       gateway?.start()
     }

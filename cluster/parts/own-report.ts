@@ -9,6 +9,7 @@ import type { Alerts } from '../health/alerts.ts'
 import type { BehindDoor } from '../health/behind-door.ts'
 import type { DiskRoom } from '../health/disk-room.ts'
 import type { Informer } from '../health/informer.ts'
+import type { KuboSetup } from '../health/kubo-setup.ts'
 import type { Notices } from '../health/notices.ts'
 import type { Report } from '../health/report.ts'
 import type { Neighbours } from '../ipfs/neighbours.ts'
@@ -28,6 +29,7 @@ export interface OwnReportParts {
   readonly clock: Clock
   readonly tracker: Pick<Tracker, 'kuboError' | 'kuboGoneMs' | 'counts' | 'inspectionAgeMs' | 'inspectionError' | 'recordsAgeMs'>
   readonly informer: Pick<Informer, 'identity' | 'maxBytes' | 'scarceDiskBytes'>
+  readonly kuboSetup: Pick<KuboSetup, 'reportSection'>
   readonly doorKubo: Pick<BehindDoor, 'error'> | undefined
   readonly gateway: Pick<BehindDoor, 'error'> | undefined
   readonly diskRoom: Pick<DiskRoom, 'scarceBytes'>
@@ -59,6 +61,7 @@ export function ownReport(parts: OwnReportParts): Report {
     clock,
     tracker,
     informer,
+    kuboSetup,
     doorKubo,
     gateway,
     diskRoom,
@@ -95,6 +98,7 @@ export function ownReport(parts: OwnReportParts): Report {
     ...(network.relayed.length > 0 && { relayed: network.relayed.map(([peer, relay]) => [peer, relay]) }),
     ...(word && { restoring: word }),
     ...(stray !== null && { strayError: stray }),
+    ...(kuboSetup.reportSection && { kuboSetup: kuboSetup.reportSection }),
     ...(doorKubo?.error && { doorError: doorKubo.error }),
     ...(gateway?.error && { gatewayError: gateway.error }),
     ...(diskRoom.scarceBytes !== null && { scarceBytes: diskRoom.scarceBytes }),

@@ -7,6 +7,7 @@ import { ClusterError } from '../../src/errors.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import type { Cid, Collected, Pin, PinStatus } from '../../src/types.ts'
 import type { PinStatuses } from '../copies/status.ts'
+import { isUnreadable } from '../ipfs/damage.ts'
 import { covers, type Kubo } from '../ipfs/kubo.ts'
 import type { Tracker } from '../ipfs/tracker-api.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -87,7 +88,14 @@ export class CarefulCollection {
     const { kubo, tracker, pinset, isOurs, isLost } = this.#parts
     const pin = await pinset.get(cid)
     if (pin === undefined || pin.type === 'meta-pin' || (await covers(kubo, pin, { signal }))) return
-    if ((await kubo.missing(pin, { signal })) !== null) {
+    const damage = await kubo.missing(pin, { signal })
+    // All of it may be here, and readable again later.
+    if (damage !== null && isUnreadable(damage))
+      throw new ClusterError(
+        { code: 'refused' },
+        `nothing was collected: ${cid} is whole on no peer, and may be here (${damage}). Once it is whole again, or unpinned, garbage can be collected`
+      )
+    if (damage !== null) {
       // Without its root nothing of it is here.
       if (!(await isLost(cid)) || (await kubo.missing({ cid, mode: 'direct' }, { signal })) !== null) return
       throw new ClusterError(

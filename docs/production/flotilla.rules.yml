@@ -78,6 +78,16 @@ groups:
         annotations:
           summary: 'Peers have the same Kubo, so their copies count as one{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKuboOutdated
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-outdated"}) > 120
+        annotations:
+          summary: 'A Kubo is older than flotilla needs for all its features{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKuboServesNoBlocks
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-serves-no-blocks"}) > 120
+        annotations:
+          summary: 'A Kubo is configured to send no blocks to others{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaKubosNotConnected
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubos-not-connected"}) > 120
         annotations:
@@ -102,6 +112,11 @@ groups:
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-lost"}) > 120
         annotations:
           summary: 'A Kubo has lost pins, and is getting them again{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaPinsUnreadable
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-unreadable"}) > 120
+        annotations:
+          summary: 'A Kubo cannot read some of its pins{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaPinsLostEverywhere
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-lost-everywhere"}) > 120
@@ -169,7 +184,7 @@ groups:
           summary: 'Messages about problems do not arrive{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaProblem
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|not-ready|no-leader|state-differs|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|peer-unreachable|peers-not-connected|peers-relayed|kubo-unreachable|kubo-full|kubo-nearly-full|kubo-shared|kubos-not-connected|kubos-relayed|disk-nearly-full|pins-failed|pins-lost|pins-lost-everywhere|pins-cannot-move|pins-not-imported|pin-checks-refused|too-few-peers-for-pins|ipfs-proxy-broken|gateway-broken|unexpected-error|no-secret|two-secrets|other-cluster|tokens-unknown|notices-undelivered"}) > 120
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|not-ready|no-leader|state-differs|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|peer-unreachable|peers-not-connected|peers-relayed|kubo-unreachable|kubo-full|kubo-nearly-full|kubo-shared|kubo-outdated|kubo-serves-no-blocks|kubos-not-connected|kubos-relayed|disk-nearly-full|pins-failed|pins-lost|pins-unreadable|pins-lost-everywhere|pins-cannot-move|pins-not-imported|pin-checks-refused|too-few-peers-for-pins|ipfs-proxy-broken|gateway-broken|unexpected-error|no-secret|two-secrets|other-cluster|tokens-unknown|notices-undelivered"}) > 120
         annotations:
           summary: 'There is a problem: {{ $labels.code }}{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'

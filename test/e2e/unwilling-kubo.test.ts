@@ -102,7 +102,7 @@ test('pins without any byte are whole, also when they are checked', { timeout: 6
     await client.recover(cid)
     assert.deepEqual([(await copyOf(daemon, cid))?.status, (await copyOf(daemon, cid))?.error], ['pinned', ''], cid)
   }
-  assert.doesNotMatch(daemon.log, /damaged/)
+  assert.doesNotMatch(daemon.log, /damaged|does not say whether/)
 })
 
 /** A Kubo that allows its peer only `paths`, and that peer. */

@@ -45,6 +45,8 @@ export class FakeKubo implements AsyncDisposable {
   #isDirectNext = false
   /** Peer ids of connected nodes. */
   readonly connections = new Set<string>()
+  /** Nodes that are connected only over a circuit relay. Kubo dials no other address meanwhile. */
+  readonly relayed = new Set<string>()
   /** Peerings: peer ids with their addresses. */
   readonly peerings = new Map<string, string[]>()
   /** Every CID in a call of `pin/add`. */
@@ -203,6 +205,10 @@ export class FakeKubo implements AsyncDisposable {
     }
   }
 
+  #addressOf(id: string): string {
+    return `/ip4/127.0.0.1/tcp/4001${this.relayed.has(id) ? '/p2p/relay/p2p-circuit' : ''}`
+  }
+
   /** The output before a late fault. */
   #first(command: string): object {
     return command === 'pin/ls' ? { Cid: [...this.pins.keys()][0], Type: 'recursive' } : { Progress: 1, Bytes: 100 }
@@ -277,8 +283,14 @@ export class FakeKubo implements AsyncDisposable {
         line(response, { Path: cid })
         break
       case 'swarm/peers':
-        line(response, { Peers: [...this.connections].map(Peer => ({ Addr: '/ip4/127.0.0.1/tcp/4001', Peer })) })
+        line(response, { Peers: [...this.connections].map(Peer => ({ Addr: this.#addressOf(Peer), Peer })) })
         break
+      case 'swarm/disconnect': {
+        const id = cid.replace(/.*\/p2p\//, '')
+        if (cid === `${this.#addressOf(id)}/p2p/${id}`) for (const ids of [this.connections, this.relayed]) ids.delete(id)
+        line(response, { Strings: [] })
+        break
+      }
       case 'swarm/connect':
         for (const address of query.getAll('arg')) this.connections.add(address.replace(/.*\/p2p\//, ''))
         line(response, { Strings: [`connect ${cid} success`] })

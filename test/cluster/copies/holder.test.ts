@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Holder } from '../../../cluster/copies/holder.ts'
+import { decodeHeld, encodeHeld, encodeHeldQuestion, methods } from '../../../cluster/copies/messages.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
@@ -16,6 +17,9 @@ class Member {
   /** The only other pin. */
   successor: Pin | undefined
   hasPin = false
+  isReadable = true
+  /** Called while its Kubo reads the blocks. */
+  onRead = () => {}
   kuboId: string | null
   barrier: () => Promise<void> = async () => {}
   readonly told: string[] = []
@@ -44,7 +48,11 @@ class Member {
       want: ({ version }) => void this.told.push(`want ${version}`),
       release: (_cid, index) => void this.told.push(`release ${index}`),
       recover: async () => 0,
-      hasPin: async () => this.hasPin
+      hasPin: async () => this.hasPin,
+      verify: async () => {
+        this.onRead()
+        return this.hasPin && this.isReadable
+      }
     })
   }
 
@@ -162,4 +170,28 @@ test('a pin that was replaced stays in Kubo until its successor is there, or is 
   third.replace(successor)
   third.successor = undefined
   assert.equal(await isSpare(third), true)
+})
+
+test('a holder whose Kubo lists the pin but cannot read it does not count, and neither does one of 0.2.0, which does not read it', async () => {
+  const network = new MemoryNetwork()
+  const [first, second] = [new Member(a, network), new Member(b, network)]
+  const earlier = network.open(c)
+  earlier.setMembers([a, b, c].map(id => ({ id })))
+  earlier.handle(methods.held, async () => encodeHeld('kubo of c'))
+  for (const member of [first, second]) member.apply(on([b, c], 1), 5)
+  Object.assign(second, { hasPin: true, isReadable: false })
+  const isHeldForEarlier = async () => decodeHeld(await earlier.call(b, methods.held, encodeHeldQuestion({ cid, version: 5 }), {})) !== null
+  assert.deepEqual([await isSpare(first), await isHeldForEarlier()], [false, false])
+  second.isReadable = true
+  assert.deepEqual([await isSpare(first), await isHeldForEarlier()], [true, true])
+})
+
+test('a copy stays if the pin changes on either side while the other one is read', async () => {
+  for (const changing of [0, 1] as const) {
+    const members = three()
+    for (const member of members) member.apply(on([b]), 5)
+    members[1].hasPin = true
+    members[1].onRead = () => members[changing].apply(on([a]), 6)
+    assert.equal(await isSpare(members[0]), false)
+  }
 })

@@ -256,3 +256,18 @@ test('a node that is reached through a relay only does not count as connected', 
   fake.faults.set('swarm/peers', { type: 'body', text: '{"Peers":null}' })
   assert.deepEqual(await kubo.connected(), new Set())
 })
+
+test('a repair ends also on a Kubo before 0.21, whose walk has no summary', async () => {
+  await using fake = await FakeKubo.start()
+  await using kubo = fake.client()
+  fake.faults.set('dag/stat', { type: 'body', text: '{"Size":100,"NumBlocks":2}\n' })
+  await kubo.complete({ cid: inline('old'), mode: 'recursive' })
+  assert.equal(fake.count('dag/stat'), 2)
+})
+
+test('the disk of a Kubo whose blocks are elsewhere is not measured', async () => {
+  await using fake = await FakeKubo.start()
+  await using measured = fake.client()
+  await using elsewhere = fake.client({ checksDisk: false })
+  assert.deepEqual([await measured.diskSpace(), await elsewhere.diskSpace()], [fake.diskBytes, null])
+})

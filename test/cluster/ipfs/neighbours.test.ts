@@ -237,3 +237,28 @@ test('a Kubo that refuses peerings is connected as others are, and that is told 
     ['kubo takes no peerings']
   )
 })
+
+test('a connection over a circuit relay does not count: it is left to hole punching at first, and then replaced', async () => {
+  await using world = await World.start()
+  const { fake } = world
+  fake.connections.add('b')
+  fake.relayed.add('b')
+  world.others = [member('b')]
+  await until('it is connected', () => world.neighbours.connected.includes('b'))
+  assert.deepEqual([...fake.relayed], [])
+  const before = fake.calls.slice(
+    0,
+    fake.calls.findIndex(call => call.startsWith('swarm/disconnect'))
+  )
+  assert.equal(before.filter(call => call.startsWith('swarm/connect')).length, 3)
+})
+
+test('Kubos that keep only a relayed connection are missed, and the log has the reason of both ways', async () => {
+  const reasons: string[] = []
+  await using world = await World.start({ ...log, warn: ({ reason }: { reason: string }) => void reasons.push(reason) } as typeof log)
+  world.fake.relayed.add('b')
+  world.fake.faults.set('swarm/disconnect', { type: 'body', text: '{}' })
+  world.others = [member('b')]
+  await until('it is missed', () => world.neighbours.missed.length > 0 && reasons.length > 1)
+  assert.match(reasons.at(-1) ?? '', /only through a circuit relay.*; through the peers: no link$/)
+})
