@@ -2,6 +2,7 @@
 import { invalid, messageOf } from '../errors.ts'
 import { parseCid, parseDuration, parseMultiaddr, parsePeerId } from '../text/codec.ts'
 import { formatTime } from '../text/time.ts'
+import { typedCid } from '../text/typed-cid.ts'
 import type { ChangeOutcome, PinOptions, WishedChange } from '../types.ts'
 import {
   flagField,
@@ -34,13 +35,22 @@ export function changeOfLine(line: string): WishedChange {
   try {
     return changeOf(objectOf(JSON.parse(line), 'line'))
   } catch (error) {
-    return {
-      cid: null,
-      // The outcome names what was asked for.
-      options: /"unpin"\s*:/.test(line) ? null : {},
-      error: error instanceof SyntaxError ? `the line is not JSON: ${messageOf(error)}` : messageOf(error)
-    }
+    return unreadableChange(line, error instanceof SyntaxError ? `the line is not JSON: ${messageOf(error)}` : messageOf(error))
   }
+}
+
+/** As {@link changeOfLine}, for an item of a list. */
+export function changeOfDocument(value: unknown): WishedChange {
+  try {
+    return changeOf(objectOf(value, 'change'))
+  } catch (error) {
+    return unreadableChange(JSON.stringify(value), messageOf(error))
+  }
+}
+
+/** @param text from which the outcome takes what was asked for */
+export function unreadableChange(text: string, error: string): WishedChange {
+  return { cid: null, options: /"unpin"\s*:/.test(text) ? null : {}, error }
 }
 
 function changeOf(from: Json): WishedChange {
@@ -48,7 +58,7 @@ function changeOf(from: Json): WishedChange {
   const isPin = from.pin !== undefined
   const strange = Object.keys(from).find(key => !(isPin ? ['pin', ...optionNames] : ['unpin']).includes(key))
   if (strange !== undefined) throw invalid(`the field "${strange}" is not one of ${isPin ? optionNames.join(', ') : 'a removal'}`)
-  return { cid: requiredField(from, isPin ? 'pin' : 'unpin', parseCid), options: isPin ? optionsOf(from) : null }
+  return { cid: requiredField(from, isPin ? 'pin' : 'unpin', typedCid), options: isPin ? optionsOf(from) : null }
 }
 
 function optionsOf(from: Json): PinOptions {

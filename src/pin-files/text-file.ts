@@ -5,7 +5,7 @@
 import { isUtf8 } from 'node:buffer'
 import { pipeline } from 'node:stream'
 import { createGunzip } from 'node:zlib'
-import { invalid } from '../errors.ts'
+import { type ClusterError, invalid } from '../errors.ts'
 import { GrowingBytes } from '../runtime/growing-bytes.ts'
 import { lineBytesMax } from './lines.ts'
 
@@ -15,11 +15,15 @@ interface LineGroup {
   readonly first: number
   /** The group is a piece of one line, which goes on in the next group. */
   readonly isPiece?: boolean
+  /** Numbers of the lines that are not UTF-8, with {@link LineOptions.isTolerant}. Their text is garbled. */
+  readonly undecodable?: ReadonlySet<number>
 }
 
 interface LineOptions {
   /** Gives lines of more than 1 MiB in pieces, which end with a comma, if the file is JSON: its lines can be as long as the file. */
   readonly inPieces?: boolean
+  /** Marks lines that are not UTF-8, and goes on. */
+  readonly isTolerant?: boolean
 }
 
 /** Observations about the file, filled in while it is read. */
@@ -45,38 +49,48 @@ const otherFormats: readonly (readonly [start: readonly number[], problem: strin
 export async function* textLines(
   bytes: AsyncIterable<Uint8Array>,
   notes: TextNotes,
-  { inPieces = false }: LineOptions = {}
+  { inPieces = false, isTolerant = false }: LineOptions = {}
 ): AsyncGenerator<LineGroup, void, undefined> {
   const rest = new GrowingBytes()
   let first = 1
   let isJson: boolean | undefined
+  const groupOf = (end: Uint8Array): LineGroup => {
+    const group = decoded(Buffer.concat([rest.take(), end]), first)
+    const [line] = group.undecodable ?? []
+    if (line !== undefined && !isTolerant) throw notUtf8(line)
+    return group
+  }
   for await (const chunk of asUtf8(unpacked(bytes, notes), notes)) {
     const end = chunk.lastIndexOf(lineFeed) + 1
     if (end > 0) {
-      const lines = textOf(Buffer.concat([rest.take(), chunk.subarray(0, end)]), first).split('\n')
-      lines.pop()
-      yield { lines, first }
-      first += lines.length
+      const group = groupOf(chunk.subarray(0, end - 1))
+      yield group
+      first += group.lines.length
     }
     const news = chunk.subarray(end)
     isJson ??= /^\s*[[{]/.test(Buffer.from(chunk.subarray(0, 1_000)).toString('latin1'))
     const cut = inPieces && isJson && rest.length + news.length > pieceBytes ? news.lastIndexOf(comma) + 1 : 0
-    if (cut > 0) yield { lines: [textOf(Buffer.concat([rest.take(), news.subarray(0, cut)]), first)], first, isPiece: true }
+    if (cut > 0) yield { ...groupOf(news.subarray(0, cut)), isPiece: true }
     rest.add(news.subarray(cut))
     if (rest.length > lineBytesMax) throw invalid(`line ${first} is longer than ${lineBytesMax >> 20} MiB`)
   }
-  yield { lines: [textOf(rest.take(), first)], first }
+  yield groupOf(new Uint8Array())
 }
 
 /** Decodes whole lines, so that no character is cut. */
-function textOf(block: Buffer, first: number): string {
-  if (isUtf8(block)) return block.toString('utf8')
-  let line = first
-  for (let at = 0, end = 0; end !== -1; at = end + 1, line++) {
+function decoded(block: Buffer, first: number): LineGroup {
+  const lines = block.toString('utf8').split('\n')
+  if (isUtf8(block)) return { lines, first }
+  const undecodable = new Set<number>()
+  for (let at = 0, end = 0, line = first; end !== -1; at = end + 1, line++) {
     end = block.indexOf(lineFeed, at)
-    if (!isUtf8(block.subarray(at, end === -1 ? undefined : end))) break
+    if (!isUtf8(block.subarray(at, end === -1 ? undefined : end))) undecodable.add(line)
   }
-  throw invalid(`line ${line} is not UTF-8: an editor has saved the file in another encoding, such as ANSI. Save it as UTF-8`)
+  return { lines, first, undecodable }
+}
+
+export function notUtf8(line: number): ClusterError {
+  return invalid(`line ${line} is not UTF-8: an editor has saved the file in another encoding, such as ANSI. Save it as UTF-8`)
 }
 
 /** The same bytes, with at least `headBytes` in the first chunk if the file is that long. */

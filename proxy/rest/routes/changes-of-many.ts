@@ -1,10 +1,12 @@
 /** The route by which programs change many pins. */
-import { invalid } from '../../../src/errors.ts'
-import { changeOfLine, outcomeToJson } from '../../../src/json/changes.ts'
+import type { ClusterApi } from '../../../src/api.ts'
+import { ClusterError, invalid } from '../../../src/errors.ts'
+import { outcomeToJson, unreadableChange } from '../../../src/json/changes.ts'
 import { changeOutcomeJson, wishedChangeJson } from '../../../src/json/schemas/changes.ts'
-import { linesOf } from '../../../src/pin-files/lines.ts'
-import type { WishedChange } from '../../../src/types.ts'
+import { changesInFile } from '../../../src/pin-files/change-files.ts'
+import type { ChangeOutcome, WishedChange } from '../../../src/types.ts'
 import { sendLines } from '../../http/reply.ts'
+import { ReadAhead } from '../read-ahead.ts'
 import { type RestRoute, route } from '../route.ts'
 
 const keyMax = 255
@@ -20,15 +22,39 @@ export const changesOfManyRoutes: readonly RestRoute[] = [
     answers: changeOutcomeJson,
     isStream: true,
     errors: { 409: 'the `Idempotency-Key` belongs to a call with other changes' },
-    answer: ({ api, body, signal }, reply) => {
+    answer: async ({ api, body, signal }, reply) => {
       const key = reply.request.headers['idempotency-key']
       if (key !== undefined && (typeof key !== 'string' || key === '' || key.length > keyMax))
         throw invalid(`Idempotency-Key invalid: expected a text of at most ${keyMax} characters`)
-      return sendLines(reply, api.changePins(changesIn(body), { key, signal }), outcomeToJson)
+      using bytes = new ReadAhead(body, reply.raw)
+      await sendLines(reply, outcomesOf(changesInFile(bytes), { api, key, signal }), outcomeToJson)
     }
   })
 ]
 
-async function* changesIn(body: AsyncIterable<Uint8Array>): AsyncIterable<WishedChange> {
-  for await (const line of linesOf(body)) if (line.trim() !== '') yield changeOfLine(line)
+/**
+ * If the rest of the body cannot be read, the changes before it are finished and reported first. The reason is a last outcome, because most clients
+ * see no trailers. If nothing has begun, the whole call is refused.
+ */
+async function* outcomesOf(
+  changes: AsyncIterable<WishedChange>,
+  { api, key, signal }: { readonly api: ClusterApi; readonly key: string | undefined; readonly signal: AbortSignal }
+): AsyncIterable<ChangeOutcome> {
+  let failure: ClusterError | undefined
+  const readable = async function* () {
+    let count = 0
+    try {
+      for await (const change of changes) {
+        count++
+        yield change
+      }
+    } catch (error) {
+      // A call with a key begins when all of its changes have arrived.
+      if (!(error instanceof ClusterError) || count === 0 || key !== undefined) throw error
+      failure = invalid(`only the first ${count} changes were read: ${error.message}`, error)
+      yield unreadableChange('', failure.message)
+    }
+  }
+  yield* api.changePins(readable(), { key, signal })
+  if (failure !== undefined) throw failure
 }

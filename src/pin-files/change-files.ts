@@ -1,0 +1,45 @@
+/** Reads changes of pins from a body or a file, in the encodings and layouts in which pins are read. */
+import { invalid } from '../errors.ts'
+import { changeOfDocument, changeOfLine, unreadableChange } from '../json/changes.ts'
+import type { WishedChange } from '../types.ts'
+import { JsonDocuments } from './json-documents.ts'
+import { lineBytesMax } from './lines.ts'
+import { notUtf8, textLines } from './text-file.ts'
+
+/**
+ * With a change on each line, a line that cannot be read becomes a change that says why, and the next line is read. In other layouts, such as a
+ * JSON list, the next change cannot be found after broken JSON, so that ends the reading.
+ *
+ * @throws ClusterError `invalid` with the line number
+ */
+export async function* changesInFile(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<WishedChange, void, undefined> {
+  /** `null`: a change on each line. */
+  let documents: JsonDocuments | null | undefined
+  /** The pieces so far of a long line with one change. */
+  let begun = { text: '', isUtf8: true }
+  const groups = textLines(bytes, { isPlain: true }, { inPieces: true, isTolerant: true })
+  for await (const { lines, first, isPiece = false, undecodable } of groups) {
+    for (const [at, text] of lines.entries()) {
+      const line = first + at
+      if (begun.text === '' && text.trim() === '') continue
+      if (documents === undefined) documents = isOtherLayout(text) ? new JsonDocuments() : null
+      if (documents !== null) {
+        if (undecodable?.has(line)) throw notUtf8(line)
+        for (const { value } of documents.take(text, line, isPiece)) yield changeOfDocument(value)
+        continue
+      }
+      begun = { text: begun.text + text, isUtf8: begun.isUtf8 && !undecodable?.has(line) }
+      if (begun.text.length > lineBytesMax) throw invalid(`line ${line} is longer than ${lineBytesMax >> 20} MiB`)
+      if (isPiece) continue
+      yield begun.isUtf8 ? changeOfLine(begun.text) : unreadableChange(begun.text, notUtf8(line).message)
+      begun = { text: '', isUtf8: true }
+    }
+  }
+  documents?.end()
+}
+
+/** Whether the first line begins a list or an indented document, or has several changes, as after `curl -d @file`, which drops line ends. */
+function isOtherLayout(line: string): boolean {
+  // In a string, the quote would have a backslash before it, or be its end, behind which no letter follows.
+  return /^\s*(\[|\{\s*$)|\}\s*\{\s*"[a-z]/.test(line)
+}
