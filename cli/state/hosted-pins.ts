@@ -23,9 +23,13 @@ export function isHostedPage(value: unknown): value is HostedPage {
 
 /**
  * @param ask with the query of `GET /pins`
+ * @param onProgress called after each page
  * @throws ClusterError `peer_unreachable` if the service does not list all of its pins
  */
-export async function* hostedPins(ask: (query: string) => Promise<HostedPage>): AsyncGenerator<Uint8Array, void, undefined> {
+export async function* hostedPins(
+  ask: (query: string) => Promise<HostedPage>,
+  onProgress: (listed: number, all: number) => void = () => {}
+): AsyncGenerator<Uint8Array, void, undefined> {
   let before: string | undefined
   let last: ReadonlySet<string> = new Set()
   let [told, promised] = [0, 0]
@@ -35,6 +39,7 @@ export async function* hostedPins(ask: (query: string) => Promise<HostedPage>): 
     told += news.length
     promised ||= count
     yield Buffer.from(`${JSON.stringify({ results: news })}\n`)
+    onProgress(told, promised)
     const oldest = results.at(-1)
     if (results.length >= count || news.length === 0 || oldest === undefined) break
     last = new Set(results.map(({ requestid }) => requestid))

@@ -6,7 +6,9 @@ import { withoutTrailerLine } from '../../src/pin-files/lines.ts'
 import { Agent } from '../../src/runtime/http-agent.ts'
 import { authorizationOf } from '../../src/secret.ts'
 import { kuboAddress } from '../../src/text/address.ts'
+import { counted, noteLine, ProgressLine } from '../output.ts'
 import { hostedPins, isHostedPage } from './hosted-pins.ts'
+import { statusText, withRetries } from './retries.ts'
 
 type Reply = Awaited<ReturnType<Agent['request']>>
 
@@ -32,22 +34,38 @@ export async function* remotePins(address: string, secret: string | undefined): 
   const authorization = secret === undefined ? loginOf(url) : authorizationOf(kindOf(secret))
   const headers = { ...(authorization && { authorization }), [trailerLineHeader]: '1' }
   let wasRefused = false
-  const ask = async (method: 'GET' | 'POST', path: string) => {
-    const reply = await agent.request({ origin, path: `${folder}${path}`, method, headers })
+  using line = new ProgressLine()
+  let progress = ''
+  const onWait = (status: number, waitMs: number) => {
+    line.show('')
+    noteLine(`${shown} answers ${statusText(status)}${progress && ` after ${progress}`}: next attempt in ${Math.ceil(waitMs / 1_000)} s`)
+  }
+  const ask: Ask = async (method, path, { isProbe = false } = {}) => {
+    const reply = await withRetries(() => agent.request({ origin, path: `${folder}${path}`, method, headers }), { shown, isProbe, onWait })
     wasRefused ||= isRefusal(reply)
     return reply
   }
   try {
-    const lists = await listsOf(ask, { hasPath: folder !== '' })
+    const lists = await listsOf((method, path) => ask(method, path, { isProbe: true }), { hasPath: folder !== '' })
     for (const [method, path] of lists) yield* bytesOf(await ask(method, path), { shown, isOfCluster: method === 'GET' })
     const pageAt = async (query: string) => {
-      const page = await documentOf(await ask('GET', `/pins?${query}`))
+      const reply = await ask('GET', `/pins?${query}`)
+      const page = await documentOf(reply)
       if (isHostedPage(page)) return page
+      const answer = `GET /pins answers ${statusText(reply.statusCode)}${reasonIn(page)}`
+      if (progress !== '')
+        throw new ClusterError({ code: 'peer_unreachable', peer: null }, `the list of ${shown} broke off after ${progress}: ${answer}`)
       // A Kubo that asks for a secret does not say what it is.
       if (wasRefused) throw unauthorized(shown)
-      throw invalid(`${shown} is neither the REST API of a cluster (port 9094), the RPC of a Kubo (port 5001) nor a pinning service`)
+      throw invalid(
+        `${shown} is neither the REST API of a cluster (port 9094), the RPC of a Kubo (port 5001) nor a pinning service: ${answer}`
+      )
     }
-    if (lists.length === 0) yield* hostedPins(pageAt)
+    if (lists.length > 0) return
+    yield* hostedPins(pageAt, (listed, all) => {
+      progress = `${listed} of ${counted(all, 'pin')}`
+      line.show(`${progress} listed`)
+    })
   } catch (error) {
     if (error instanceof ClusterError) throw error
     throw new ClusterError({ code: 'peer_unreachable', peer: null }, `${shown} cannot be read: ${messageOf(error)}`, { cause: error })
@@ -56,7 +74,7 @@ export async function* remotePins(address: string, secret: string | undefined): 
   }
 }
 
-type Ask = (method: 'GET' | 'POST', path: string) => Promise<Reply>
+type Ask = (method: 'GET' | 'POST', path: string, options?: { readonly isProbe?: boolean }) => Promise<Reply>
 
 /** The requests that list all pins: of a cluster, or the recursive and direct ones of a Kubo. None if it is neither. */
 async function listsOf(ask: Ask, { hasPath }: { readonly hasPath: boolean }): Promise<readonly (readonly ['GET' | 'POST', string])[]> {
@@ -82,6 +100,13 @@ async function documentOf(reply: Reply): Promise<Readonly<Record<string, unknown
   } catch {
     return undefined
   }
+}
+
+/** @see https://ipfs.github.io/pinning-services-api-spec/#section/Schemas/Failure */
+function reasonIn(document: Readonly<Record<string, unknown>> | undefined): string {
+  const { reason, details } = (document?.error ?? {}) as { readonly reason?: unknown; readonly details?: unknown }
+  const text = [reason, details].filter(part => typeof part === 'string').join(': ')
+  return text && `, ${text.slice(0, 300)}`
 }
 
 function isRefusal({ statusCode }: Reply): boolean {

@@ -1,0 +1,65 @@
+/** Repeats a request to a server that limits its rate or has a passing failure, as hosted pinning services do in the middle of a long list. */
+import { STATUS_CODES } from 'node:http'
+import { setTimeout } from 'node:timers/promises'
+import { ClusterError } from '../../src/errors.ts'
+
+interface Reply {
+  readonly statusCode: number
+  readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>
+  readonly body: { dump(): Promise<void> }
+}
+
+interface RetryOptions {
+  /** The server, for messages. */
+  readonly shown: string
+  /** The request only finds out what the server is. Some answer 500 for a route that they lack, so that is not repeated. */
+  readonly isProbe: boolean
+  readonly onWait: (status: number, waitMs: number) => void
+  readonly sleep?: (ms: number) => Promise<unknown>
+}
+
+/** Without `Retry-After` these take four minutes, which outlasts a limit per minute and a restart. */
+const attemptsMax = 10
+const firstWaitMs = 1_000
+const waitMsMax = 60_000
+const retryAfterMsMax = 3_600_000
+
+/**
+ * @returns the first reply that is neither 429 nor a 5XX that may pass
+ * @throws ClusterError `peer_unreachable` with the last status
+ */
+export async function withRetries<R extends Reply>(
+  request: () => Promise<R>,
+  { shown, isProbe, onWait, sleep = setTimeout }: RetryOptions
+): Promise<R> {
+  for (let attempt = 1; ; attempt++) {
+    const reply = await request()
+    const { statusCode: status } = reply
+    if (status !== 429 && (status < 500 || status === 501 || (status === 500 && isProbe))) return reply
+    await reply.body.dump()
+    const waitMs = Math.max(retryAfterMs(reply), Math.min(waitMsMax, firstWaitMs * 2 ** (attempt - 1)))
+    if (attempt === attemptsMax || waitMs > retryAfterMsMax) {
+      const why =
+        waitMs > retryAfterMsMax ? `and asks to wait ${Math.ceil(waitMs / 60_000)} minutes` : `to ${attemptsMax} attempts in a row`
+      throw new ClusterError(
+        { code: 'peer_unreachable', peer: null },
+        `${shown} answers ${statusText(status)} ${why}: nothing was imported, run the command again later`
+      )
+    }
+    onWait(status, waitMs)
+    await sleep(waitMs)
+  }
+}
+
+/** `429 Too Many Requests` */
+export function statusText(status: number): string {
+  return `${status} ${STATUS_CODES[status] ?? ''}`.trimEnd()
+}
+
+/** Seconds or a date; 0 if the header is missing or invalid. @see https://www.rfc-editor.org/rfc/rfc9110#field.retry-after */
+function retryAfterMs({ headers }: Reply): number {
+  const text = String(headers['retry-after'] ?? '').trim()
+  if (/^\d+(\.\d+)?$/.test(text)) return Number(text) * 1_000
+  // The clock of the server may differ from this one.
+  return Date.parse(text) - (Date.parse(String(headers.date)) || Date.now()) || 0
+}
