@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { FlotillaClient } from '../src/client.ts'
 import { invalid, messageOf } from '../src/errors.ts'
 import { withoutLogin } from '../src/secret.ts'
-import { contentOf, environment, pathIn, textIn, type Variables } from './config/environment.ts'
+import { contentOf, decodeText, environment, isEmptyIn, pathIn, textIn, type Variables } from './config/environment.ts'
 
 /** Options of every command. */
 export interface CommonOptions {
@@ -31,18 +31,44 @@ export function connect({ host }: Pick<CommonOptions, 'host'>): FlotillaClient {
   }
   return new FlotillaClient({
     address: name === undefined ? address : `http://${name}${port}`,
-    basicAuth: textIn(variables, 'FLOTILLA_BASIC_AUTH'),
-    token: tokenIn(variables)
+    ...loginIn(variables)
   })
 }
 
-function tokenIn(variables: Variables): string | undefined {
+/**
+ * An empty token or password is refused. The call would go out without it, and a port that has no passwords lets such a caller do everything.
+ * @throws ClusterError `invalid`, whose message contains no secret
+ */
+function loginIn(variables: Variables): { readonly token?: string; readonly basicAuth?: string } {
+  const token = textIn(variables, 'FLOTILLA_TOKEN')
+  if (token !== undefined) return { token: tokenOf(token, 'FLOTILLA_TOKEN') }
   const file = pathIn(variables, 'FLOTILLA_TOKEN_FILE')
-  const token = textIn(variables, 'FLOTILLA_TOKEN')?.trim()
-  if (token !== undefined || file === undefined) return token
+  if (file !== undefined) return { token: tokenOf(tokenFileText(file), `the file ${file} of FLOTILLA_TOKEN_FILE`) }
+  const empty = ['FLOTILLA_TOKEN', 'FLOTILLA_TOKEN_FILE', 'FLOTILLA_BASIC_AUTH'].find(name => isEmptyIn(variables, name))
+  if (empty !== undefined) throw invalid(`${empty} is set, but empty: give it a value, or unset it`)
+  const basicAuth = textIn(variables, 'FLOTILLA_BASIC_AUTH')
+  if (basicAuth === undefined) return {}
+  if (/^[^:]*:\s*$/.test(basicAuth)) throw invalid('FLOTILLA_BASIC_AUTH has no password: expected user:password')
+  return { basicAuth }
+}
+
+const reasons: Readonly<Record<string, string>> = { ENOENT: 'it names no file', EACCES: 'this user may not' }
+
+function tokenFileText(file: string): string {
   try {
-    return contentOf(readFileSync(file, 'utf8')).trim()
+    return contentOf(decodeText(readFileSync(file)))
   } catch (error) {
-    throw invalid(`FLOTILLA_TOKEN_FILE cannot be read: ${messageOf(error)}`, error)
+    // The error of the system names the path, and that may be the token itself.
+    throw invalid(`FLOTILLA_TOKEN_FILE cannot be read: ${reasons[(error as NodeJS.ErrnoException).code ?? ''] ?? messageOf(error)}`)
   }
+}
+
+/** @param text a token, also that of a reverse proxy, or what `token add --json` prints */
+function tokenOf(text: string, source: string): string {
+  const token = /^\s*\{.*"token":\s*"([^"]+)"/s.exec(text)?.[1] ?? text.trim()
+  if (token === '') throw invalid(`${source} is empty: put into it the token that "flotilla token add" prints`)
+  // `jq -r .token` prints "null" for the error of a command.
+  if (/[^!-~]|^\{|^(null|undefined)$/.test(token))
+    throw invalid(`${source} has something else than a token: expected the one line that "flotilla token add" prints`)
+  return token
 }

@@ -36,6 +36,7 @@ export function commandLine(words: readonly string[], version: string) {
       .middleware(given => void Object.assign(given, unmarkedValues(given)), true)
       .demandCommand(1, 'which command? See flotilla --help')
       .check(requireOnce)
+      .check((_, known) => requirePlainNumbers(optionsIn(words), known))
       .recommendCommands()
       .strictCommands()
       .strictOptions()
@@ -152,6 +153,18 @@ function requireOnce(given: Readonly<Record<string, unknown>>, known: unknown): 
   const lists = new Set(array.flatMap(name => [name, ...(alias[name] ?? [])]))
   const twice = Object.entries(given).find(([name, value]) => Array.isArray(value) && !/^(_|--)$/.test(name) && !lists.has(name))
   if (twice !== undefined) throw invalid(`--${twice[0]} is given more than once: expected one value`)
+  return true
+}
+
+/** Refuses what yargs would misread as a number: 1.000, a thousand in much of Europe, as one, and the empty text of an unset variable as 0. */
+function requirePlainNumbers(words: readonly string[], known: unknown): true {
+  const { number, alias } = known as { number: readonly string[]; alias: Readonly<Record<string, readonly string[]>> }
+  const names = new Set(number.flatMap(name => [name, ...(alias[name] ?? [])]))
+  for (const [at, word] of words.entries()) {
+    const [, name = '', value = words[at + 1] ?? ''] = /^--([\w-]+)(?:=(.*))?$/s.exec(word) ?? []
+    if (names.has(name) && /^\s*(\d{1,3}([.,' ]\d{3})+)?\s*$/.test(value))
+      throw invalid(`--${name} takes a number in digits alone, such as 1000, not "${value}"`)
+  }
   return true
 }
 

@@ -23,6 +23,18 @@ export function typedExpiry(option: string, text: string): Pick<PinOptions, 'exp
 }
 
 /**
+ * Parses for how long something is valid: a duration, a time, or a day, at whose end it ends.
+ * @returns milliseconds from now
+ * @throws ClusterError `invalid`
+ */
+export function typedValidity(option: string, text: string): number {
+  const endsAt = momentOrDay(text, 'end')
+  if (endsAt === undefined) return typedDuration(text)
+  if (endsAt <= Date.now()) throw invalid(`${option} "${text}" is in the past: expected a later time`)
+  return endsAt - Date.now()
+}
+
+/**
  * Parses a time in the past, or a duration before now.
  * @param edge whether a date means its first or its last moment
  * @throws ClusterError `invalid`
@@ -30,15 +42,17 @@ export function typedExpiry(option: string, text: string): Pick<PinOptions, 'exp
 export function typedMoment(option: string, text: string, edge: 'start' | 'end'): number {
   const ms = momentOrDay(text, edge)
   if (ms !== undefined) return ms
-  if (/^\s*[\d.]+ ?[a-zµ]/.test(text)) return Date.now() - typedDuration(text)
+  if (/^\s*[\d.]+ ?[a-zµ]/i.test(text)) return Date.now() - typedDuration(text, 'past')
   throw invalid(`${option} takes a time like 2026-05-11T10:17:41Z, a date like 2026-05-11, or a duration like 2h or 3d, not "${text}"`)
 }
 
 /**
- * Parses weeks, days and the units of Go: `2w`, `1d12h`, also in words, as in `3 days`. A day has 24 hours.
- * @throws ClusterError `invalid`
+ * Parses weeks, days and the units of Go: `2w`, `1d12h`, also in words, as in `3 days`. A day has 24 hours. Whole months or years
+ * (`3 months`, `3mo`, `1y`) are those of the calendar, from now on in `direction`.
  */
-export function typedDuration(text: string): number {
+function typedDuration(text: string, direction: 'future' | 'past' = 'future'): number {
+  const [, count, unit = ''] = /^\s*(\d{1,4})\s*(mo|months?|y|yrs?|years?)\s*$/i.exec(text) ?? []
+  if (count !== undefined) return monthsMs(Number(count) * (/^y/i.test(unit) ? 12 : 1) * (direction === 'past' ? -1 : 1))
   const short = text
     .replace(/\s/g, '')
     .replace(/(?<=\d)(weeks?|days?|h(ou)?rs?|min(ute)?s?|sec(ond)?s?)(?![a-z])/gi, word => word.charAt(0).toLowerCase())
@@ -52,6 +66,15 @@ export function typedDuration(text: string): number {
   }
 }
 
+/** The time between now and the same day of another month; the last day of that month if it has no such day. */
+function monthsMs(months: number): number {
+  const now = new Date()
+  const then = new Date(now)
+  then.setMonth(now.getMonth() + months)
+  if (then.getDate() !== now.getDate()) then.setDate(0)
+  return Math.abs(then.getTime() - now.getTime())
+}
+
 const sizeUnits = ['', 'k', 'm', 'g', 't', 'p']
 
 /** Parses bytes such as `500`, `10GB` (powers of 1000) or `10GiB` (powers of 1024). @throws ClusterError `invalid` */
@@ -59,6 +82,9 @@ export function typedSize(option: string, text: string): number {
   const [, number = '', unit = '', binary = ''] = /^\s*(\d+(?:\.\d+)?)\s*([kmgtp]?)(i?)b?\s*$/i.exec(text) ?? []
   const bytes = Math.round(Number(number) * (binary === '' ? 1_000 : 1_024) ** sizeUnits.indexOf(unit.toLowerCase()))
   if (number === '' || !Number.isSafeInteger(bytes)) throw invalid(`${option} "${text}" is not a size: expected text like 10GB or 500MiB`)
+  // Neither a fraction of a byte nor three zeros are meant as decimals: in much of Europe, the dot separates thousands.
+  if (/^[1-9]\d{0,2}\.\d{3}$/.test(number) && (unit === '' || number.endsWith('.000')))
+    throw invalid(`${option} "${text}" can mean two sizes: write it without a separator of thousands`)
   return bytes
 }
 

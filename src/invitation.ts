@@ -40,13 +40,20 @@ export function formatInvitation({ clusterId, secret, addresses, token }: Invita
   return `${token ? heads.withToken : heads.withoutToken}${Buffer.from(JSON.stringify(json)).toString('base64url')}`
 }
 
-/** @throws ClusterError `invalid`, whose message contains nothing of the text */
+/**
+ * Finds the invitation in a text, also if a mail program has quoted and wrapped it.
+ * @throws ClusterError `invalid`, whose message contains nothing of the text
+ */
 export function parseInvitation(text: string): Invitation {
-  const line = text.trim()
-  const head = headOf(line)
-  if (head === undefined) throw invalid('an invitation is one line that "flotilla peers add" prints on a member')
+  const found = [...text.replace(/[\s>\p{Cf}]/gu, '').matchAll(/(flotilla-invitation-[12]:)(?=([\w-]*))/g)]
+  if (found.length === 0) throw invalid('an invitation is one line that "flotilla peers add" prints on a member')
+  // Words behind the invitation are joined to it, and decode to bytes behind the end of its JSON, which has no other brace.
+  const documents = new Set(found.map(([, , encoded = '']) => /^[^}]*\}?/.exec(Buffer.from(encoded, 'base64url').toString())?.[0] ?? ''))
+  if (documents.size > 1) throw invalid('the text has several invitations: take only one of them')
+  const [document = ''] = documents
+  const head = found[0]?.[1]
   try {
-    const from = objectOf(JSON.parse(Buffer.from(line.slice(head.length), 'base64url').toString()), 'invitation')
+    const from = objectOf(JSON.parse(document), 'invitation')
     const secret = Buffer.from(textField(from, 'secret'), 'hex')
     const addresses = listField(from, 'addresses', parseMultiaddr)
     const clusterId = textField(from, 'cluster')
@@ -60,7 +67,7 @@ export function parseInvitation(text: string): Invitation {
 }
 
 export function looksLikeInvitation(text: string): boolean {
-  return headOf(text) !== undefined
+  return Object.values(heads).some(head => text.includes(head))
 }
 
 /** @throws Error whose message contains a part of the text */
@@ -68,8 +75,4 @@ export function parseToken(text: string): Secret<Uint8Array> {
   const token = Buffer.from(text, 'base64url')
   if (token.length !== tokenBytes) throw new Error('the token is damaged')
   return new Secret<Uint8Array>(token)
-}
-
-function headOf(text: string): string | undefined {
-  return Object.values(heads).find(head => text.startsWith(head))
 }

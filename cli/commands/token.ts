@@ -1,10 +1,11 @@
 /** `flotilla token`: makes, lists and removes tokens with limited rights. */
 import type { CommandModule } from 'yargs'
+import { invalid } from '../../src/errors.ts'
 import { madeTokenToJson, removedTokenToJson, tokenToJson } from '../../src/json/tokens.ts'
 import { type ListedToken, type Right, requireTokenName, rights } from '../../src/tokens.ts'
 import { type CommonOptions, connect } from '../connection.ts'
 import { ago, momentOf, noteLine, printJson, printLine, printLines, sizeOf, tableOf } from '../output.ts'
-import { typedDuration, typedSize } from '../typed.ts'
+import { typedSize, typedValidity } from '../typed.ts'
 
 interface AddOptions extends CommonOptions {
   readonly name: string
@@ -23,7 +24,10 @@ const addCommand: CommandModule<CommonOptions, AddOptions> = {
       .positional('name', { type: 'string', demandOption: true, describe: 'Name of the token, in lists and on what it changes' })
       .option('may', { choices: rights, default: 'pin' as Right, describe: 'What the holder may do; each right includes those before it' })
       .option('prefix', { type: 'string', describe: 'The holder sees and changes only pins whose names begin with this' })
-      .option('for', { type: 'string', describe: 'Validity, such as 12h or 90d [default: until "token rm"]' })
+      .option('for', {
+        type: 'string',
+        describe: 'Validity, such as 12h, 90d or 6mo, or its last day (2027-05-11) [default: until "token rm"]'
+      })
       .option('max-pins', { type: 'number', describe: 'Most pins under the prefix' })
       .option('max-bytes', { type: 'string', describe: 'Most bytes of these pins, such as 10GB' })
       .example('$0 token add site --prefix site/ --for 90d --max-pins 1000', 'a token for one customer')
@@ -33,11 +37,13 @@ const addCommand: CommandModule<CommonOptions, AddOptions> = {
       ),
   async handler({ name, may, prefix, for: time, 'max-pins': pinsMax, 'max-bytes': size, ...options }) {
     requireTokenName(name)
+    // An empty prefix mostly comes from an unset variable in a script, and the customer would get the pins of everybody.
+    if (prefix === '') throw invalid('--prefix is empty: leave it out for a token for all pins')
     await using client = connect(options)
     const made = await client.addToken(name, {
       may,
       ...(prefix !== undefined && { prefix }),
-      ...(time !== undefined && { forMs: typedDuration(time) }),
+      ...(time !== undefined && { forMs: typedValidity('--for', time) }),
       ...(pinsMax !== undefined && { pinsMax }),
       ...(size !== undefined && { bytesMax: typedSize('--max-bytes', size) })
     })

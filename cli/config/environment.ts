@@ -22,6 +22,25 @@ export function textIn(variables: Variables, name: string): string | undefined {
   return text.trim() === '' ? undefined : text
 }
 
+/** Whether a variable is set and has nothing in it, as after a command substitution that has failed. */
+export function isEmptyIn(variables: Variables, name: string): boolean {
+  return variables[name] !== undefined && textIn(variables, name) === undefined
+}
+
+/**
+ * Decodes UTF-8, or UTF-16 with a byte-order mark, which some editors and shells of Windows write.
+ * @throws Error if the encoding is another one
+ */
+export function decodeText(bytes: Uint8Array): string {
+  const [first, second] = bytes
+  const encoding = first === 0xff && second === 0xfe ? 'utf-16le' : first === 0xfe && second === 0xff ? 'utf-16be' : 'utf-8'
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes)
+  } catch (error) {
+    throw new Error('it is not UTF-8: an editor has saved it in another encoding, such as ANSI. Save it as UTF-8', { cause: error })
+  }
+}
+
 /**
  * A text without what is not part of it: a byte-order mark and line ends, which come from a file or from `echo`, and quotes around the
  * whole, which `docker run --env-file` keeps. Blanks at the ends stay, because they may belong to a password.

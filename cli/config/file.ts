@@ -6,8 +6,9 @@ import { homedir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { cannotStart, reasonOf } from '../../src/errors.ts'
 import { type ConfigChanges, doorOnRequest, places } from './config.ts'
-import { environment, pathIn, textIn, type Variables } from './environment.ts'
+import { decodeText, environment, isEmptyIn, pathIn, textIn, type Variables } from './environment.ts'
 import { withJsonValue } from './json-edit.ts'
+import { credentials } from './kinds.ts'
 import { type ParsedConfig, parseConfig, put } from './parse.ts'
 
 /** The folder of a peer: $FLOTILLA_PATH, else $IPFS_CLUSTER_PATH, else ~/.flotilla. */
@@ -29,6 +30,7 @@ export async function loadConfig(file: string, variables: Variables = environmen
 }
 
 const names = ['CLUSTER_ID', 'CLUSTER_PRIVATEKEY', ...places.map(({ row }) => row.variable)]
+const passwordNames = places.filter(({ row }) => row.kind === credentials).map(({ row }) => row.variable)
 
 /**
  * Adds the values of variables whose name ends with `_FILE`, as Docker and Kubernetes provide secrets: `CLUSTER_SECRET_FILE` names the file
@@ -40,6 +42,8 @@ export async function withValuesOfFiles(variables: Variables): Promise<Variables
   const read: Record<string, string | undefined> = { ...variables }
   for (const name of names) {
     const file = pathIn(variables, `${name}_FILE`)
+    if (isEmptyIn(variables, `${name}_FILE`) && passwordNames.includes(name) && variables[name] === undefined)
+      throw cannotStart(`the variable ${name}_FILE is empty, so the port would need no password: name a file, or unset it`)
     if (file === undefined) continue
     // Somebody may have put the secret itself there, so only what looks like a path is shown.
     const named = /^[/.~$]/.test(textIn(variables, `${name}_FILE`) ?? '') ? `the file ${file} of the variable` : 'the file of the variable'
@@ -104,20 +108,6 @@ export async function editConfig(file: string, change: Readonly<Record<string, u
 /** Reads a text by {@link decodeText}. @throws Error if the encoding is another one, and the errors of reading the file */
 export async function readText(file: string): Promise<string> {
   return decodeText(await readFile(file))
-}
-
-/**
- * Decodes UTF-8, or UTF-16 with a byte-order mark, which some editors and shells of Windows write.
- * @throws Error if the encoding is another one
- */
-export function decodeText(bytes: Uint8Array): string {
-  const [first, second] = bytes
-  const encoding = first === 0xff && second === 0xfe ? 'utf-16le' : first === 0xfe && second === 0xff ? 'utf-16be' : 'utf-8'
-  try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes)
-  } catch (error) {
-    throw new Error('it is not UTF-8: an editor has saved it in another encoding, such as ANSI. Save it as UTF-8', { cause: error })
-  }
 }
 
 async function textOf(file: string): Promise<string> {

@@ -9,8 +9,9 @@ import { ClusterError, cannotStart, invalid, messageOf } from '../../src/errors.
 import { type Invitation, looksLikeInvitation, parseInvitation, parseToken } from '../../src/invitation.ts'
 import { listField, objectOf, parsedField, textField } from '../../src/json/fields.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
-import { contentOf, textIn, type Variables } from '../config/environment.ts'
-import { decodeText, readText } from '../config/file.ts'
+import { contentOf, decodeText, isEmptyIn, textIn, type Variables } from '../config/environment.ts'
+import { readText } from '../config/file.ts'
+import { noteLine } from '../output.ts'
 
 /** The cluster to join, and a token that lets in this peer once. */
 export type JoinTarget = Omit<Invitation, 'secret'>
@@ -23,6 +24,9 @@ export type JoinTarget = Omit<Invitation, 'secret'>
 export async function readInvitation(source: string | undefined, variables: Variables): Promise<Invitation | undefined> {
   if (source === undefined) {
     const given = textIn(variables, 'FLOTILLA_INVITATION')
+    // No error, because a template for all peers leaves it empty for the first one.
+    if (isEmptyIn(variables, 'FLOTILLA_INVITATION'))
+      noteLine('FLOTILLA_INVITATION is set, but empty: this peer gets no invitation to a cluster')
     return given === undefined ? undefined : parseInvitation(given)
   }
   if (looksLikeInvitation(source)) {
@@ -38,13 +42,27 @@ export async function readInvitation(source: string | undefined, variables: Vari
   }
 }
 
-/** A line from a terminal, where nobody should have to know that Ctrl-D ends the input. */
+/** Lines from a terminal, where nobody should have to know that Ctrl-D ends the input: until the invitation is whole, or a line is empty. */
 async function pasted(): Promise<string> {
   const { createInterface } = await import('node:readline')
-  process.stderr.write('Paste the invitation, and press Enter:\n')
+  process.stderr.write('Paste the invitation, and press Enter; an empty line ends the input:\n')
   using lines = createInterface({ input: process.stdin })
-  for await (const line of lines) if (line.trim() !== '') return line
-  return ''
+  let text = ''
+  for await (const line of lines) {
+    if (line.trim() === '' && text !== '') break
+    text += line.trim()
+    if (isInvitation(text)) break
+  }
+  return text
+}
+
+function isInvitation(text: string): boolean {
+  try {
+    parseInvitation(text)
+    return true
+  } catch {
+    return false
+  }
 }
 
 function fileOf(folder: string): string {

@@ -6,7 +6,7 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { ClusterApi } from '../../src/api.ts'
 import { isFault } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { cidBytes, cidFromBytes, tryCid } from '../../src/text/codec.ts'
+import { otherVersionOf, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 
 export class PinnedRoots {
@@ -55,8 +55,6 @@ export function shownHost({ host = '', 'x-forwarded-host': forwarded }: Incoming
 
 /** The CID in versions 0 and 1, if it has both. They name the same content, and Kubo redirects browsers to version 1. */
 function bothVersions(cid: Cid): readonly Cid[] {
-  const bytes = cidBytes(cid)
-  if (bytes[0] === 0x12) return [cid, cidFromBytes(Uint8Array.of(1, 0x70, ...bytes))]
-  const isOldToo = bytes[0] === 1 && bytes[1] === 0x70 && bytes[2] === 0x12 && bytes[3] === 0x20
-  return isOldToo ? [cid, cidFromBytes(bytes.slice(2))] : [cid]
+  const other = otherVersionOf(cid)
+  return other === undefined ? [cid] : [cid, other]
 }

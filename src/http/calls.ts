@@ -87,6 +87,8 @@ export class HttpCalls implements AsyncDisposable {
 
   /** @throws ClusterError `invalid` if an address is invalid */
   constructor({ address, basicAuth, token }: ClientSettings, open: OpenTransport) {
+    // A port without passwords would take the calls for those of a caller who may do everything.
+    if (token?.trim() === '') throw invalid('the token is empty: give it a value, or leave it out')
     this.#servers = [address].flat().map(one => {
       const { place, shown, credentials } = placeOf(one)
       const login = basicAuth ?? credentials

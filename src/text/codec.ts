@@ -80,6 +80,13 @@ function unusualCid(bytes: Uint8Array): Cid {
   return cid
 }
 
+/** The CID in version 1 for one in version 0, and the other way round. Only dag-pb with SHA-256 has both; they name the same content. */
+export function otherVersionOf(cid: Cid): Cid | undefined {
+  const bytes = cidBytes(cid)
+  if (bytes[0] === 0x12) return cidFromBytes(Uint8Array.of(1, 0x70, ...bytes))
+  return bytes[0] === 1 && bytes[1] === 0x70 && bytes[2] === 0x12 && bytes[3] === 0x20 ? cidFromBytes(bytes.slice(2)) : undefined
+}
+
 /** The same CID is decoded several times within milliseconds, for rows and for messages. */
 const recentBytes = new Recent<Cid, Uint8Array>(512)
 

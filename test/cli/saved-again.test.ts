@@ -100,14 +100,23 @@ const samples: Readonly<Record<string, Sample>> = {
         const found = await readInvitation(join(folder, 'invitation'), {})
         return [found?.clusterId, found?.secret?.reveal(), found?.addresses]
       }),
-    alsoRead: { 'in quotes': text => `"${text.trim()}"\n` },
-    alsoRefused: { 'cut off': [text => text.slice(0, -40), /the invitation is damaged/] }
+    alsoRead: {
+      'in quotes': text => `"${text.trim()}"\n`,
+      'as "peers add --json" prints it': text => JSON.stringify({ invitation: text.trim(), id: 'a' }),
+      'quoted and wrapped in a mail': text => `Ann wrote:\r\n${text.trim().replace(/.{1,19}/g, '> > $&\r\n')}> > Regards\r\nThanks!`,
+      'twice in a thread': text => `${text}> ${text}`
+    },
+    alsoRefused: {
+      'cut off': [text => text.slice(0, -40), /the invitation is damaged/],
+      'with another one': [text => `${text}${text.replace(/:.{12}/, ':')}`, /several invitations/]
+    }
   },
   'an export': {
     text: await readFile(join(own, 'go-export.ndjson'), 'utf8').then(text => text.replace('sharded', 'Zürich')),
     read: pinsOf,
     alsoRead: {
       ...packed,
+      "with a field of one's own": text => text.replace('{', '{"remarks":"",'),
       'laid out by an editor': text =>
         JSON.stringify(
           text
@@ -119,7 +128,6 @@ const samples: Readonly<Record<string, Sample>> = {
         )
     },
     alsoRefused: {
-      "with a field of one's own": [text => text.replace('{', '{"remarks":"",'), /line 1: the field "remarks" is not known/],
       'with a word in capitals': [text => text.replace('"direct"', '"DIRECT"'), /line 2: the field "mode" is neither/],
       'with one factor taken out': [
         text => text.replace('"replication_factor_min":2', '"replication_factor_min":null'),

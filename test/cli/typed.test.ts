@@ -1,7 +1,7 @@
 /** Times as people type and copy them, in a time zone whose clocks change. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, suite, test } from 'node:test'
-import { typedExpiry, typedMoment } from '../../cli/typed.ts'
+import { typedExpiry, typedMoment, typedSize, typedValidity } from '../../cli/typed.ts'
 import { ClusterError } from '../../src/errors.ts'
 
 const refusal = (sentence: RegExp) => (error: unknown) =>
@@ -50,6 +50,29 @@ test('durations have weeks and days', () => {
   for (const [text, count] of Object.entries(hours)) {
     assert.deepEqual(typedExpiry('--expire-in', text), { expireInMs: count * 3_600_000 }, text)
   }
+})
+
+test('months and years are those of the calendar, and a validity may end on a day', t => {
+  t.mock.timers.enable({ apis: ['Date'], now: new Date(2027, 0, 31, 12) })
+  const ends = {
+    '1 month': [2027, 1, 28],
+    '3 months': [2027, 3, 30],
+    '6mo': [2027, 6, 31],
+    '1y': [2028, 0, 31],
+    '2 Years': [2029, 0, 31]
+  } as const
+  for (const [text, [year, month, day]] of Object.entries(ends))
+    assert.equal(Date.now() + typedValidity('--for', text), new Date(year, month, day, 12).getTime(), text)
+  assert.equal(typedMoment('--after', '2 months', 'start'), new Date(2026, 10, 30, 12).getTime())
+  assert.equal(Date.now() + typedValidity('--for', '2027-05-11'), new Date(2027, 4, 11, 23, 59, 59).getTime())
+  assert.equal(typedValidity('--for', '3m'), 180_000)
+  assert.throws(() => typedValidity('--for', '3M'), refusal(/is not a duration/))
+  assert.throws(() => typedValidity('--for', '2027-01-30'), refusal(/^--for "2027-01-30" is in the past/))
+})
+
+test('a dot in a size that can only be meant between thousands is refused', () => {
+  for (const text of ['500.000', '1.000GB']) assert.throws(() => typedSize('--max-bytes', text), refusal(/can mean two sizes/), text)
+  assert.equal(typedSize('--max-bytes', '1.25 GB'), 1_250_000_000)
 })
 
 test('a time that cannot be meant is refused', () => {

@@ -1,9 +1,11 @@
 /** `flotilla events`: the latest decisions and observations of the peers, with their reasons. */
 import type { CommandModule } from 'yargs'
 import { eventToJson } from '../../../src/json/monitoring.ts'
+import { formatTime } from '../../../src/text/time.ts'
 import type { ClusterEvent } from '../../../src/types.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { momentOf, printJson, printLine } from '../../output.ts'
+import { typedMoment } from '../../typed.ts'
 
 interface EventsOptions extends CommonOptions {
   readonly follow: boolean
@@ -18,16 +20,22 @@ export const eventsCommand: CommandModule<CommonOptions, EventsOptions> = {
       .option('limit', { type: 'number', describe: 'Print only the newest ones' })
       .option('before', {
         type: 'string',
-        describe: 'Print only events before this time, such as 2026-05-11T10:17:41Z, or before the event with this id'
+        describe: 'Print only events before a time (2026-05-11 10:17:41 UTC), a date, a duration before now (2h), or the event with this id'
       })
       .example('$0 events --follow', 'moving pins, and problems as they begin and end'),
   async handler(options) {
+    const before = options.before === undefined ? undefined : cursorOf(options.before)
     await using client = connect(options)
-    for await (const event of client.events({ follow: options.follow, limit: options.limit, before: options.before })) {
+    for await (const event of client.events({ follow: options.follow, limit: options.limit, before })) {
       if (options.json) printJson(eventToJson(event))
       else printLine(describe(event))
     }
   }
+}
+
+/** The id of an event, which is its number and the id of its peer, or a time as the peer reads it. */
+function cursorOf(text: string): string {
+  return /^\d+-\w{20,}$/.test(text.trim()) ? text.trim() : formatTime(typedMoment('--before', text, 'start'))
 }
 
 const marks = { decision: '', alert_begins: 'ALERT ', alert_ends: 'over: ' } as const

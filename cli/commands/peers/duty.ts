@@ -1,11 +1,11 @@
 /** `flotilla peers cordon|drain|maintenance|uncordon <peer>`: sets the duty of a member. */
 import type { CommandModule } from 'yargs'
 import { planToJson } from '../../../src/json/placement.ts'
-import { parseDuration } from '../../../src/text/codec.ts'
 import type { MachineDuty, PlannedPeer } from '../../../src/types.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { memberNamed } from '../../members.ts'
 import { counted, printJson, printLine, printLines, tableOf } from '../../output.ts'
+import { typedValidity } from '../../typed.ts'
 
 interface DutyOptions extends CommonOptions {
   readonly peer: string
@@ -41,11 +41,11 @@ export const dutyCommands: readonly CommandModule<CommonOptions, DutyOptions>[] 
     const named = parser.positional('peer', { type: 'string', demandOption: true, describe: 'Id or name of the peer' })
     if (duty !== 'maintenance') return named
     return named
-      .option('for', { type: 'string', demandOption: true, describe: 'Duration, such as 30m or 2h' })
+      .option('for', { type: 'string', demandOption: true, describe: 'Duration, such as 30m, 2h or 1d, or the time at which it ends' })
       .example('$0 peers maintenance --for 2h peer-b', 'before its machine is restarted')
   },
   async handler({ peer, for: time, ...options }) {
-    const forMs = time === undefined ? undefined : parseDuration(time)
+    const forMs = time === undefined ? undefined : typedValidity('--for', time)
     await using client = connect(options)
     const id = await memberNamed(client, peer)
     await client.setDuty(id, duty, { forMs })

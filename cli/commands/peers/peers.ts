@@ -12,7 +12,7 @@ import { configFileOf, loadConfig, peerFolder } from '../../config/file.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { memberNamed } from '../../members.ts'
 import { momentOf, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
-import { typedDuration } from '../../typed.ts'
+import { typedValidity } from '../../typed.ts'
 import { dutyCommands, planCommand } from './duty.ts'
 import { describePeer } from './id.ts'
 
@@ -60,7 +60,10 @@ const addCommand: CommandModule<CommonOptions, AddOptions> = {
   describe: 'Print an invitation for one new peer; run it on the machine of a member',
   builder: parser =>
     parser
-      .option('for', { type: 'string', describe: 'Validity of the invitation, such as 2h or 3d [default: 1d]' })
+      .option('for', {
+        type: 'string',
+        describe: 'Validity of the invitation, such as 2h or 3d, or its last day (2027-05-11) [default: 1d]'
+      })
       .option('peer', { type: 'string', describe: 'Id of the only peer that can use it; needed for a peer that was removed' })
       .example('$0 peers add | ssh new-host flotilla init --join -', 'the new peer joins when its daemon starts')
       .epilogue(
@@ -69,7 +72,7 @@ const addCommand: CommandModule<CommonOptions, AddOptions> = {
       ),
   async handler({ for: time, peer, ...options }) {
     const asked = {
-      ...(time !== undefined && { forMs: typedDuration(time) }),
+      ...(time !== undefined && { forMs: typedValidity('--for', time) }),
       ...(peer !== undefined && { peer: parsePeerId(peer) })
     }
     const { config } = await loadConfig(configFileOf(peerFolder()))

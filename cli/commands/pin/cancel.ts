@@ -6,6 +6,7 @@ import { typedCid } from '../../../src/text/typed-cid.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { forEachGiven, givenItems } from '../../given.ts'
 import { printJson, printLines } from '../../output.ts'
+import { namingOtherVersion } from './other-version.ts'
 import { describeStatus } from './status.ts'
 
 interface PinCancelOptions extends CommonOptions {
@@ -30,7 +31,7 @@ export const pinCancelCommand: CommandModule<CommonOptions, PinCancelOptions> = 
     await using given = await givenItems(cids, { typed: typedCid, listed: cidsInFile })
     await using client = connect(options)
     await forEachGiven(given, {
-      call: cid => client.cancel(cid, { local }),
+      call: cid => namingOtherVersion(client, client.cancel(cid, { local })),
       show: (status, position) =>
         options.json ? printJson(pinStatusToJson(status)) : printLines([...(position === 0 ? [] : ['']), ...describeStatus(status)]),
       json: options.json

@@ -7,6 +7,7 @@ import type { PinPlacement } from '../../../src/types.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { forEachGiven, givenItems } from '../../given.ts'
 import { printJson, printLines, sizeOf, tableOf } from '../../output.ts'
+import { noteOtherVersion } from './other-version.ts'
 
 interface PinExplainOptions extends CommonOptions {
   readonly cids: readonly string[]
@@ -28,7 +29,11 @@ export const pinExplainCommand: CommandModule<CommonOptions, PinExplainOptions> 
     await using given = await givenItems(cids, { typed: typedCid, listed: cidsInFile })
     await using client = connect(options)
     await forEachGiven(given, {
-      call: cid => client.explain(cid),
+      async call(cid) {
+        const placement = await client.explain(cid)
+        if (!placement.isPinned) await noteOtherVersion(client, cid)
+        return placement
+      },
       show: (placement, position) =>
         options.json ? printJson(placementToJson(placement)) : printLines([...(position === 0 ? [] : ['']), ...describe(placement)]),
       json: options.json

@@ -14,6 +14,7 @@ import { typedMoment } from '../../typed.ts'
 import { pinCancelCommand } from './cancel.ts'
 import { pinExplainCommand } from './explain.ts'
 import { allocationsOf, pinOptionsOf, type TypedPinOptions, withPinOptions } from './options.ts'
+import { namingOtherVersion } from './other-version.ts'
 import { pinRecoverCommand } from './recover.ts'
 import { pinUpdateCommand } from './update.ts'
 import { tellAgreed, tellPassedOver, tellPinned, waitOption } from './wait.ts'
@@ -97,7 +98,7 @@ const removeCommand: CommandModule<CommonOptions, RemoveOptions> = {
     await using given = await givenItems(options.targets, { typed: typedTarget, listed: cidsInFile })
     await using client = connect(options)
     await forEachGiven<Cid | IpfsPath, Pin>(given, {
-      call: target => client.unpin(target),
+      call: target => namingOtherVersion(client, client.unpin(target)),
       show: pin => (options.json ? printJson(pinToJson(pin)) : printLine(`${pin.cid}  unpinned`)),
       json: options.json
     })
@@ -148,7 +149,7 @@ const listCommand: CommandModule<CommonOptions, ListOptions> = {
     await using client = connect(options)
     if (given.count > 0)
       return await forEachGiven(given, {
-        call: cid => client.allocation(cid),
+        call: cid => namingOtherVersion(client, client.allocation(cid)),
         show: (pin, position) => {
           if (options.json) printJson(pinToJson(pin))
           // A program that reads the output counts on a line for each pin, as in the list of all.

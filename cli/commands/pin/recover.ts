@@ -7,6 +7,7 @@ import type { PinStatus } from '../../../src/types.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { forEachGiven, givenItems } from '../../given.ts'
 import { printJson, printLine, printLines } from '../../output.ts'
+import { namingOtherVersion } from './other-version.ts'
 import { describeStatus } from './status.ts'
 
 interface PinRecoverOptions extends CommonOptions {
@@ -33,7 +34,8 @@ export async function recoverPins(words: readonly string[], options: CommonOptio
   await using client = connect(options)
   const show = (status: PinStatus, position: number) =>
     options.json ? printJson(pinStatusToJson(status)) : printLines([...(position === 0 ? [] : ['']), ...describeStatus(status)])
-  if (given.count > 0) return await forEachGiven(given, { call: cid => client.recover(cid), show, json: options.json })
+  if (given.count > 0)
+    return await forEachGiven(given, { call: cid => namingOtherVersion(client, client.recover(cid)), show, json: options.json })
   let count = 0
   for await (const status of client.recoverAll()) show(status, count++)
   if (options.json) return

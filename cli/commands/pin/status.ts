@@ -24,6 +24,7 @@ import {
 import { type CommonOptions, connect } from '../../connection.ts'
 import { counted, momentOf, printJson, printLine, printLines, roughly, sizeOf, tableOf } from '../../output.ts'
 import { copiesOutside, outsideCopies } from '../outside-copies.ts'
+import { noteOtherVersion } from './other-version.ts'
 import { fetchedText } from './progress.ts'
 
 interface StatusOptions extends CommonOptions {
@@ -108,6 +109,7 @@ async function show(client: FlotillaClient, { cid, filter, shortage, ...options 
   const status = await client.status(cid, { local: options.local })
   if (options.json) printJson(pinStatusToJson(status))
   else printLines([...describeStatus(status), ...[await copiesOutside(client, cid)].flatMap(line => (line === '' ? [] : ['', line]))])
+  if ([...status.peers.values()].some(one => one.status.startsWith('unpin'))) await noteOtherVersion(client, cid)
 }
 
 async function* shortPins(client: FlotillaClient, shortage: ShortageKind): AsyncIterable<PinStatus> {

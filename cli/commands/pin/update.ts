@@ -4,6 +4,7 @@ import type { WaitLevel } from '../../../src/api.ts'
 import { typedCid, typedTarget } from '../../../src/text/typed-cid.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { pinOptionsOf, withExpiry } from './options.ts'
+import { namingOtherVersion } from './other-version.ts'
 import { tellAgreed, tellPinned, waitOption } from './wait.ts'
 
 interface UpdateOptions extends CommonOptions {
@@ -31,7 +32,7 @@ export const pinUpdateCommand: CommandModule<CommonOptions, UpdateOptions> = {
     const target = typedTarget(to)
     const asked = pinOptionsOf({ name, expireIn })
     await using client = connect(options)
-    const pin = await client.pin(target, { ...asked, pinUpdate })
+    const pin = await namingOtherVersion(client, client.pin(target, { ...asked, pinUpdate }))
     if (wait) await tellPinned(client, pin, { waitFor: wait, json: options.json })
     else tellAgreed(pin, options)
   }

@@ -100,6 +100,7 @@ test('a secret comes from the file that its variable names, and from one place o
   )
   await writeFile(word, '\n')
   await assert.rejects(loadConfig(file, { CLUSTER_SECRET_FILE: word }), /CLUSTER_SECRET_FILE is empty/)
+  await assert.rejects(loadConfig(file, { CLUSTER_RESTAPI_BASICAUTHCREDENTIALS_FILE: '' }), /is empty, so the port would need no password/)
 })
 
 test('a file that cannot be read is named, with a way out', async () => {

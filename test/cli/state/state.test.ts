@@ -266,6 +266,10 @@ test('the pins of a Kubo, and those of a cluster, come directly from there', asy
   const locked = await folder.run('state', 'import', '--from', closed.url, '--host', otherDoor.url)
   assert.match(locked.err, /wants a password: set FLOTILLA_FROM_AUTH=user:password, or to the token\n$/)
 
+  await using nothing = await openTestDoor(new MemoryCluster())
+  const empty = await folder.run('state', 'import', '--from', nothing.url.replace('//', '//ann:hunter2@'))
+  assert.match(empty.err, /^flotilla: http:\/\/\*\*\*@127.*there are no pins in it/)
+
   cluster.lateFault = new Error('gone')
   const cut = await folder.run('state', 'import', '--from', door.url, '--host', otherDoor.url)
   assert.match(cut.err, /^flotilla: the list of http:.* broke off: /)
@@ -303,6 +307,33 @@ test('the pins of a hosted service come with their names, by a token that is no 
   await using stranger = new CommandHost({ FLOTILLA_HOST: door.url })
   const refused = await stranger.run(['state', 'import', '--from', address])
   assert.match(refused.err, /^flotilla: http:\S+ wants a password: set FLOTILLA_FROM_AUTH=user:password, or to the token\n$/)
+})
+
+test('a hosted service that limits its rate is waited for, and one that refuses a later page is named with its status', async () => {
+  const results = ['a', 'b'].map((name, place) => ({
+    requestid: name,
+    created: `2026-05-1${2 - place}T10:17:41Z`,
+    pin: { cid: inline(name) }
+  }))
+  let failures = [429]
+  await using service = createServer((request, response) => {
+    const { pathname, searchParams } = new URL(request.url ?? '', 'http://service')
+    const isLater = searchParams.has('before')
+    response.statusCode = pathname !== '/pins' ? 404 : ((isLater ? failures.shift() : undefined) ?? 200)
+    const page = isLater ? { count: 1, results: results.slice(1) } : { count: 2, results: results.slice(0, 1) }
+    response.end(JSON.stringify(response.statusCode === 200 ? page : { error: { reason: 'PLAN_ENDED' } }))
+  }).listen(0, '127.0.0.1')
+  await once(service, 'listening')
+  const address = `http://127.0.0.1:${(service.address() as AddressInfo).port}`
+  await using door = await openTestDoor(new MemoryCluster())
+  await using host = new CommandHost({ FLOTILLA_HOST: door.url })
+  const { out, err } = await host.run(['state', 'import', '--from', address])
+  assert.equal(err, `${address} answers 429 Too Many Requests after 1 of 2 pins: next attempt in 1 s\n`)
+  assert.equal(out, '2 pins: 2 added, 0 replaced, 0 as they were\n')
+  failures = [402]
+  const refused = await host.run(['state', 'import', '--from', address])
+  assert.equal(refused.code, 1)
+  assert.match(refused.err, /broke off after 1 of 2 pins: GET \/pins answers 402 Payment Required, PLAN_ENDED\n$/)
 })
 
 test('many CIDs without types are named, as "ipfs pin ls -q" gives blocks for pins', async () => {

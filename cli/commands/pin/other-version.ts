@@ -1,0 +1,30 @@
+/** Content that is pinned as `Qm…` is `bafy…` in the address bar of a browser. These are two pins, so the commands name the one that exists. */
+import type { FlotillaClient } from '../../../src/client.ts'
+import { ClusterError, isFault } from '../../../src/errors.ts'
+import { otherVersionOf } from '../../../src/text/codec.ts'
+import type { Cid } from '../../../src/types.ts'
+import { noteLine } from '../../output.ts'
+
+/** The result of `call`. An error `not_pinned` gets the other version of its CID, if that is pinned. */
+export async function namingOtherVersion<T>(client: FlotillaClient, call: Promise<T>): Promise<T> {
+  try {
+    return await call
+  } catch (error) {
+    const hint = isFault(error, 'not_pinned') ? await hintFor(client, error.fault.cid) : undefined
+    if (hint === undefined || !(error instanceof ClusterError)) throw error
+    throw new ClusterError(error.fault, `${error.message}, but ${hint}`, { cause: error })
+  }
+}
+
+/** For a CID that seems not to be pinned, where that is no error. */
+export async function noteOtherVersion(client: FlotillaClient, cid: Cid): Promise<void> {
+  const hint = await hintFor(client, cid)
+  if (hint !== undefined) noteLine(hint)
+}
+
+async function hintFor(client: FlotillaClient, cid: Cid): Promise<string | undefined> {
+  const other = otherVersionOf(cid)
+  // A hint must not replace the result by an error of its own.
+  const pin = other && (await client.allocation(other).catch(() => undefined))
+  return pin && `the same content is pinned as ${pin.cid}`
+}
