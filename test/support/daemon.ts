@@ -17,8 +17,13 @@ export class TestDaemon implements AsyncDisposable {
   readonly door: string
   readonly rest: string
   readonly #process: DaemonProcess
+  readonly #login: string | undefined
 
-  private constructor(process: DaemonProcess, { folder, kubo, rest }: { folder: string; kubo: string; rest: string }) {
+  private constructor(
+    process: DaemonProcess,
+    { folder, kubo, rest, login }: { folder: string; kubo: string; rest: string; login: string | undefined }
+  ) {
+    this.#login = login
     this.#process = process
     this.folder = folder
     this.door = kubo
@@ -30,11 +35,12 @@ export class TestDaemon implements AsyncDisposable {
    * @param kubo multiaddress of Kubo's API
    * @param how.variables environment variables of the daemon
    * @param how.command starts the daemon
+   * @param how.login `user:password` for {@link client}
    */
   static async start(
     kubo: string,
     changes: ConfigChanges = {},
-    { variables = {}, command = ownDaemon }: { variables?: Readonly<Record<string, string>>; command?: Command } = {}
+    { variables = {}, command = ownDaemon, login }: { variables?: Readonly<Record<string, string>>; command?: Command; login?: string } = {}
   ): Promise<TestDaemon> {
     const folder = await mkdtemp(join(tmpdir(), 'flotilla-peer-'))
     const anyPort = [parseMultiaddr('/ip4/127.0.0.1/tcp/0')]
@@ -58,7 +64,7 @@ export class TestDaemon implements AsyncDisposable {
     })
     try {
       const { rest, kubo } = JSON.parse(await child.logs('ready')) as { rest: readonly string[]; kubo: readonly string[] }
-      const daemon = new TestDaemon(child, { folder, kubo: kubo[0] ?? '', rest: rest[0] ?? '' })
+      const daemon = new TestDaemon(child, { folder, kubo: kubo[0] ?? '', rest: rest[0] ?? '', login })
       await using client = daemon.client()
       await until('it leads and knows its Kubo', async () => {
         const { leader, peers } = await client.overview()
@@ -73,7 +79,7 @@ export class TestDaemon implements AsyncDisposable {
   }
 
   client(): FlotillaClient {
-    return new FlotillaClient({ address: this.rest })
+    return new FlotillaClient({ address: this.rest, basicAuth: this.#login })
   }
 
   get pid(): number {
