@@ -105,7 +105,12 @@ export class Fetches {
     const { room } = this.#parts
     const { diskBytes, reserveBytes } = room() ?? { diskBytes: null, reserveBytes: 0 }
     const missing = missingOf(operation)
-    if (diskBytes === null || diskBytes - reserveBytes >= (missing ?? 0) || (await this.#isComplete(pin, { signal }))) return
+    if (diskBytes === null || diskBytes - reserveBytes >= (missing ?? 0)) return
+    if (await this.#isComplete(pin, { signal })) {
+      // Kubo may need long to walk the blocks, and the pin must not be aborted for lack of room meanwhile.
+      operation.mostBytes = Math.max(operation.mostBytes, operation.size ?? 0)
+      return
+    }
     await this.#giveAway(operation, { missing, diskBytes })
     signal?.throwIfAborted()
   }

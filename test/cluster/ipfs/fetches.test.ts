@@ -72,6 +72,7 @@ test('nothing is fetched to a full disk, and what is there already is pinned', a
   await using world = await TrackerWorld.open({ pace: 20, room: () => ({ ...plenty, diskBytes }) })
   world.tracker.start()
   world.fake.sizes.set(cid, 5_000_000)
+  world.fake.lost.set(cid, inline('most of it'))
   const enough = Promise.withResolvers<void>()
   world.fake.faults.set('pin/add', { type: 'slow', until: enough.promise })
   world.want(cid)
@@ -90,6 +91,19 @@ test('nothing is fetched to a full disk, and what is there already is pinned', a
   assert.equal(world.fake.count(`pin/add ${missing}`), 0)
   diskBytes = 1e12
   await world.untilStatus(missing, 'pinned')
+  await world.untilStatus(cid, 'pinned')
+})
+
+test('a pin that is larger than the free disk is made if its blocks are there, however long Kubo walks them', async () => {
+  await using world = await TrackerWorld.open({ pace: 20, room: () => ({ ...plenty, diskBytes: 2_000_000 }) })
+  world.tracker.start()
+  world.fake.sizes.set(cid, 5_000_000)
+  const enough = Promise.withResolvers<void>()
+  world.fake.faults.set('pin/add', { type: 'slow', until: enough.promise })
+  world.want(cid)
+  await until('the second attempt runs', () => world.fake.count(`pin/add ${cid}`) === 2 && world.fake.running === 1)
+  assert.equal(world.tracker.missingBytes, 0)
+  enough.resolve()
   await world.untilStatus(cid, 'pinned')
 })
 
