@@ -20,8 +20,10 @@ export interface Difference {
 /** One DAG. Its blocks are read breadth first. */
 interface Side {
   readonly seen: Set<Cid>
-  /** Blocks of the present level that are still to be read. */
+  /** Blocks of the present level whose sizes are still to be read. */
   level: Cid[]
+  /** Those whose links are still to be read, which takes the whole block. */
+  readonly measured: Cid[]
   nextLevel: Cid[]
   bytes: number
 }
@@ -39,8 +41,8 @@ export class DagDiff {
 
   constructor(kubo: DiffKubo, roots: { readonly old: Cid; readonly new: Cid }) {
     this.#kubo = kubo
-    this.#old = { seen: new Set([roots.old]), level: [roots.old], nextLevel: [], bytes: 0 }
-    this.#new = { seen: new Set([roots.new]), level: [roots.new], nextLevel: [], bytes: 0 }
+    this.#old = { seen: new Set([roots.old]), level: [roots.old], measured: [], nextLevel: [], bytes: 0 }
+    this.#new = { seen: new Set([roots.new]), level: [roots.new], measured: [], nextLevel: [], bytes: 0 }
   }
 
   /** As far as the DAGs were compared. */
@@ -49,7 +51,7 @@ export class DagDiff {
   }
 
   get isDone(): boolean {
-    return this.#old.level.length + this.#new.level.length === 0
+    return this.#unfinished === undefined
   }
 
   get isTooLarge(): boolean {
@@ -58,27 +60,36 @@ export class DagDiff {
 
   /** Reads a few blocks. After an error it can be called again. @throws ClusterError if a block does not arrive, or Kubo fails */
   async step({ signal }: Abortable): Promise<void> {
-    // The old side first: it is local, and may show that the DAGs are unrelated before much is fetched.
-    const side = this.#old.level.length > 0 ? this.#old : this.#new
-    const cids = side.level.slice(-readsMax)
-    const blocks = await Promise.all(cids.map(cid => this.#read(cid, { isOffline: side === this.#old, signal })))
-    side.level.length -= cids.length
-    for (const { bytes, links } of blocks) {
-      side.bytes += bytes
-      for (const link of links) {
-        if (!side.seen.has(link)) side.nextLevel.push(link)
-        side.seen.add(link)
-      }
-    }
-    if (this.#old.level.length + this.#new.level.length > 0) return
+    const side = this.#unfinished
+    if (side === undefined) return
+    if (side.level.length > 0) await this.#measure(side, { signal })
+    else await this.#descend(side, { signal })
+    if (!this.isDone) return
     this.#old.level = this.#old.nextLevel.splice(0).filter(cid => !this.#new.seen.has(cid))
     this.#new.level = this.#new.nextLevel.splice(0).filter(cid => !this.#old.seen.has(cid))
   }
 
-  async #read(cid: Cid, { isOffline, signal }: { readonly isOffline: boolean } & Abortable) {
-    const bytes = await this.#kubo.blocks.size(cid, { isOffline, signal })
-    const links = CID.parse(cid).code === rawCodec ? [] : await this.#kubo.links(cid, { signal })
-    if (links === null) throw new Error(`Kubo does not list the links of ${cid}`)
-    return { bytes, links }
+  /** The old side first: it is local, and its sizes may show that the DAGs are unrelated before much is fetched. */
+  get #unfinished(): Side | undefined {
+    return [this.#old, this.#new].find(({ level, measured }) => level.length + measured.length > 0)
+  }
+
+  async #measure(side: Side, { signal }: Abortable): Promise<void> {
+    const cids = side.level.slice(-readsMax)
+    const sizes = await Promise.all(cids.map(cid => this.#kubo.blocks.size(cid, { isOffline: side === this.#old, signal })))
+    side.level.length -= cids.length
+    side.bytes += sizes.reduce((sum, size) => sum + size, 0)
+    side.measured.push(...cids.filter(cid => CID.parse(cid).code !== rawCodec))
+  }
+
+  async #descend(side: Side, { signal }: Abortable): Promise<void> {
+    const cids = side.measured.slice(-readsMax)
+    const links = await Promise.all(cids.map(cid => this.#kubo.links(cid, { signal })))
+    if (links.includes(null)) throw new Error('Kubo does not list the links of a block')
+    side.measured.length -= cids.length
+    for (const link of links.flatMap(some => some ?? [])) {
+      if (!side.seen.has(link)) side.nextLevel.push(link)
+      side.seen.add(link)
+    }
   }
 }

@@ -207,9 +207,12 @@ export class FollowedList {
 
   /** Any answer may bring a new list, by which pins are excepted or delisted. */
   async #ask(options: { readonly copiesOf?: Cid | undefined } & Abortable): Promise<Reply | undefined> {
+    const before = this.#list
     const reply = await this.#subscription.ask(options)
     await this.#except(options)
     await this.#expire()
+    // The rest of the look may take a while, and the figures of the last list would be shown for the new one.
+    if (this.#list !== before) this.#summarize()
     return reply
   }
 

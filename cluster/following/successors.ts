@@ -49,6 +49,8 @@ export class Successors {
   /** By the key of the old pin, then by that of the candidate: the free bytes and the time from which on another attempt may succeed. */
   readonly #tried = new Map<number, Map<number, { readonly freeBytes: number; readonly atMs: number }>>()
   #running: Comparison | undefined
+  /** The last search that found nothing to compare. It reads the whole list, so it is not repeated while little has changed. */
+  #inVain: { readonly state: string; readonly freeBytes: number; readonly untilMs: number } | undefined
 
   constructor(parts: SuccessorsParts) {
     this.#parts = parts
@@ -61,14 +63,18 @@ export class Successors {
 
   /** Begins a comparison if none runs, and if there is anything to compare. */
   async begin(search: Search): Promise<void> {
-    const { kubo, block } = this.#parts
-    const { list, signal } = search
+    const { kubo, block, clock } = this.#parts
+    const { list, freeBytes, signal } = search
     const pins = this.#parts.pins()
     for (const key of this.#tried.keys()) if (!pins.has(key)) this.#tried.delete(key)
     if (this.#running !== undefined) return
     const olds = [...pins.values()].filter(pin => pin.isWhole && pin.goneAt !== null && !hasSuccessor(pin, pins))
     if (olds.length === 0) return
-    const all = { sizes: list.sizes(), keys: list.keys() }
+    const [state, last] = [`${list.root} ${pins.size} ${olds.length}`, this.#inVain]
+    if (last?.state === state && freeBytes <= last.freeBytes && clock.monotonicMs() < last.untilMs) return
+    const goneAt = olds.reduce((first, old) => Math.min(first, old.goneAt ?? first), Number.POSITIVE_INFINITY)
+    const recent = [...pins].flatMap(([key, pin]) => (pin.goneAt === null && pin.chosenAt >= goneAt ? [list.positionOf(key)] : []))
+    const all = { sizes: list.sizes(), recent }
     for (const old of olds.sort((one, other) => other.size - one.size).slice(0, oldPinsMax)) {
       const position = this.#candidateFor(old, all, search)
       if (position === undefined) continue
@@ -78,6 +84,7 @@ export class Successors {
       }
       return
     }
+    this.#inVain = { state, freeBytes, untilMs: clock.monotonicMs() + retryMs }
   }
 
   /** Goes on with the comparison. @returns the old pin and its new version as they are to be chosen, if one was found; otherwise nothing */
@@ -126,10 +133,11 @@ export class Successors {
 
   /**
    * The position of the pin that is nearest in size. A pin that fits into the free space is left to the usual choice, and compared only once it is chosen.
+   * @param all.recent positions of the pins that were chosen lately
    */
   #candidateFor(
     old: ChosenPin,
-    { sizes, keys }: { readonly sizes: Float64Array; readonly keys: Float64Array },
+    { sizes, recent }: { readonly sizes: Float64Array; readonly recent: readonly number[] },
     { list, freeBytes, isRefused }: Search
   ): number | undefined {
     const pins = this.#parts.pins()
@@ -139,15 +147,20 @@ export class Successors {
     for (const key of tried?.keys() ?? []) if (list.positionOf(key) < 0) tried?.delete(key)
     let best: number | undefined
     let bestDistance = Number.POSITIVE_INFINITY
-    for (let at = 0; at < sizes.length; at++) {
-      const [size = 0, key = -1] = [sizes[at], keys[at]]
+    const consider = (at: number) => {
+      const size = sizes[at] ?? -1
       const distance = Math.abs(size - old.size)
-      if (distance >= bestDistance || size < old.size * sharedShare) continue
-      const chosen = pins.get(key)
-      const isPossible = chosen ? chosen.chosenAt >= (old.goneAt ?? 0) : size > freeBytes && size - old.size <= freeBytes
-      const retry = tried?.get(key)
-      const mayTry = retry ? freeBytes >= retry.freeBytes && nowMs >= retry.atMs : (tried?.size ?? 0) < candidatesMax
-      if (isPossible && mayTry && !isRefused(at)) [best, bestDistance] = [at, distance]
+      if (distance >= bestDistance || size < old.size * sharedShare || isRefused(at)) return
+      const key = list.keyAt(at)
+      const [chosen, retry] = [pins.get(key), tried?.get(key)]
+      const isPossible = chosen ? chosen.chosenAt >= (old.goneAt ?? 0) : needsSharing(size)
+      if (isPossible && (!retry || (freeBytes >= retry.freeBytes && nowMs >= retry.atMs))) [best, bestDistance] = [at, distance]
+    }
+    const needsSharing = (size: number) => size > freeBytes && size - old.size <= freeBytes
+    if (tried !== undefined && tried.size >= candidatesMax) for (const key of tried.keys()) consider(list.positionOf(key))
+    else {
+      for (const at of recent) consider(at)
+      for (let at = 0; at < sizes.length; at++) if (needsSharing(sizes[at] ?? 0)) consider(at)
     }
     return best
   }

@@ -59,11 +59,14 @@ test('an unrelated pin is no new version, whatever size it claims, and is compar
 test('a version whose new blocks do not fit is taken when there is more room', async () => {
   const { folder, find, state } = world()
   const next = folder(files(40, 100))
-  assert.equal(await find(next, 50_000, () => true), undefined, 'an excepted pin')
-  assert.equal(state.fetched, 0)
   assert.equal(await find(next, 5_000), undefined)
   assert.ok(state.fetched < 40)
   assert.equal((await find(next, 41_000))?.sharedBytes, 60_000)
+})
+
+test('nothing is fetched of a version that is excepted', async () => {
+  const { folder, find, state } = world()
+  assert.deepEqual([await find(folder(files(1, 100)), 5_000, () => true), state.fetched], [undefined, 0])
 })
 
 test('a comparison whose blocks do not arrive is repeated later', async () => {
