@@ -308,8 +308,24 @@ suite('the IPFS proxy', () => {
 
   test('an upload reaches nothing beside itself', () => {
     assert.equal(refusal('pin', 'a/', 'add', '?pin=false&cid-version=1'), undefined)
-    for (const option of ['to-files=/x', 'nocopy=true', 'fscache=1', 'of-a-newer-kubo=1'])
-      assert.match(refusal('pin', 'a/', 'add', `?${option}`) ?? '', /the option/)
+    for (const option of [
+      ...['to-files=/x', 'to-files=false', 'to-files', 'of-a-newer-kubo=1', 'of-a-newer-kubo=false'],
+      ...['nocopy=true', 'fscache=1', 'nocopy', 'nocopy=', 'nocopy=no', 'nocopy=false&nocopy=true', 'nocopy=false&%6Eocopy=T']
+    ])
+      assert.match(refusal('pin', 'a/', 'add', `?${option}`) ?? '', /the option/, option)
+  })
+
+  test('what clients send is allowed if it is switched off, or if Kubo does not act on it', () => {
+    const calls = [
+      ['add', 'trickle=False&only-hash=False&wrap-with-directory=False&pin=True&raw-leaves=False&nocopy=False'],
+      ['add', 'fscache=false&nocopy=0&inline=false&inline-limit=32&silent=false'],
+      ['add', 'ignore=a&ignore=b&ignore-rules-path=%2Frules&dereference-symlinks=true&repo-dir=%2Frepo'],
+      ['add', 'preload=false&headers=%5Bobject+Object%5D&file-import-concurrency=5'],
+      ['dag/put', 'format=cbor&input-enc=json'],
+      ['ls', 'arg=x&long=true&human=true&sort-size=true&resolve-size=true'],
+      ['dag/export', 'arg=x&local-only=true']
+    ] as const
+    for (const [name, query] of calls) assert.equal(refusal('pin', 'a/', name, `?${query}`), undefined, query)
   })
 
   test('a holder gets no answer of Kubo about pins, and Kubo never sees the token', async () => {

@@ -4,6 +4,7 @@
  */
 import type { Caller } from '../../../src/api.ts'
 import { allows } from '../../../src/tokens.ts'
+import { flagOf } from '../commands/call.ts'
 import { commandIn } from '../commands/read-call.ts'
 import type { RequestHead } from '../http/head.ts'
 import { isOfApi, readQuery, splitTarget } from '../http/target.ts'
@@ -11,21 +12,36 @@ import { isOfApi, readQuery, splitTarget } from '../http/target.ts'
 /** Options that every command has. The `ipfs` program also sends those that are only for itself, such as `api`. */
 const common = [
   ...['arg', 'encoding', 'enc', 'stream-channels', 'timeout', 'offline', 'local', 'L', 'cid-base', 'upgrade-cidv0-in-output', 'help', 'h'],
-  ...['api', 'api-auth', 'debug', 'D', 'flotilla-wait']
+  ...['api', 'api-auth', 'repo-dir', 'config-file', 'config', 'c', 'debug', 'D', 'flotilla-wait']
 ]
+
+/** Options that libraries send although the command does not have them. Kubo ignores them. */
+const ignored: Readonly<Record<string, readonly string[]>> = {
+  // kubo-rpc-client and ipfs-http-client put all of their own options into the query.
+  '*': ['headers', 'verbose', 'preload'],
+  add: ['block-write-concurrency', 'file-import-concurrency', 'enable-sharding-experiment', 'shard-split-threshold'],
+  'block/get': ['path', 'local-resolve'],
+  'block/put': ['version'],
+  'dag/resolve': ['path'],
+  id: ['peer-id'],
+  // `format` and `input-enc` come from py-ipfs-http-client.
+  'dag/put': ['version', 'format', 'input-enc'],
+  // From Kubo's own client for Go.
+  ls: ['resolve-size']
+}
 
 /** Commands that pass to Kubo and only read content whose CID or path the client knows, with their options. */
 export const readable: Readonly<Record<string, readonly string[]>> = {
   cat: ['offset', 'o', 'length', 'l', 'progress', 'p'],
   get: ['output', 'o', 'archive', 'a', 'compress', 'C', 'compression-level', 'l', 'progress', 'p'],
-  ls: ['headers', 'v', 'resolve-type', 'size', 'stream', 's'],
+  ls: ['headers', 'v', 'resolve-type', 'size', 'stream', 's', 'long', 'l', 'human', 'H', 'sort-size', 'S'],
   refs: ['format', 'edges', 'e', 'unique', 'u', 'recursive', 'r', 'max-depth'],
   resolve: ['recursive', 'r', 'dht-record-count', 'dhtrc', 'dht-timeout', 'dhtt'],
   'name/resolve': ['recursive', 'r', 'nocache', 'n', 'stream', 's', 'dht-record-count', 'dhtrc', 'dht-timeout', 'dhtt'],
   'block/get': [],
   'block/stat': [],
   'dag/get': ['output-codec'],
-  'dag/export': ['progress', 'p'],
+  'dag/export': ['progress', 'p', 'local-only'],
   'dag/resolve': [],
   'dag/stat': ['progress', 'p'],
   id: ['format', 'f', 'peerid-base'],
@@ -36,7 +52,7 @@ export const readable: Readonly<Record<string, readonly string[]>> = {
 /**
  * Why a caller may not make a request, in one sentence.
  * @param path decoded; `undefined` if it cannot be decoded
- * @returns `undefined` if he may
+ * @returns `undefined` if it may
  */
 export function holderRefusal(
   { author, may, prefix }: Pick<Caller, 'author' | 'may' | 'prefix'>,
@@ -51,15 +67,27 @@ export function holderRefusal(
   if (known !== undefined) {
     const { command } = known
     if (!allows(may, command.right) || (prefix !== '' && !command.isForHolders)) return `${refused} ${known.name}`
-    return command.arguments === 'files'
-      ? strangeOption(refused, head, [...Object.keys(command.options), ...command.kuboOptions])
-      : undefined
+    if (command.arguments !== 'files') return undefined
+    const options = [...Object.keys(command.options), ...command.kuboOptions]
+    return optionRefusal(refused, head, { name: known.name, options, offFlags: command.offFlags ?? [] })
   }
   const options = Object.hasOwn(readable, name) ? readable[name] : undefined
-  return options === undefined ? `${refused} ${name}` : strangeOption(refused, head, options)
+  return options === undefined ? `${refused} ${name}` : optionRefusal(refused, head, { name, options, offFlags: [] })
 }
 
-function strangeOption(refused: string, { target }: RequestHead, known: readonly string[]): string | undefined {
-  const strange = [...readQuery(splitTarget(target).query).keys()].find(option => !common.includes(option) && !known.includes(option))
-  return strange === undefined ? undefined : `${refused} the option ${strange}`
+interface AllowedOptions {
+  /** The command. */
+  readonly name: string
+  readonly options: readonly string[]
+  /** Allowed only if they are switched off. */
+  readonly offFlags: readonly string[]
+}
+
+function optionRefusal(refused: string, { target }: RequestHead, { name, options, offFlags }: AllowedOptions): string | undefined {
+  const lists = [common, options, ignored['*'], ignored[name]]
+  for (const [option, values] of readQuery(splitTarget(target).query)) {
+    const isOff = offFlags.includes(option) && values.every(value => flagOf(value) === false)
+    if (!isOff && !lists.some(list => list?.includes(option))) return `${refused} the option ${option}`
+  }
+  return undefined
 }

@@ -95,8 +95,8 @@ function readOptions(values: ReadonlyMap<string, readonly string[]>, names: Opti
   return read
 }
 
-/** A flag without a value is on. */
-function flagOf(value: string | undefined): boolean | undefined {
+/** A flag without a value is on. `undefined` if Kubo cannot read the value. */
+export function flagOf(value: string | undefined): boolean | undefined {
   if (value === undefined) return undefined
   if (/^(|1|t|true)$/i.test(value)) return true
   return /^(0|f|false)$/i.test(value) ? false : undefined

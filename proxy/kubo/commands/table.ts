@@ -39,8 +39,10 @@ export interface AnsweredCommand extends Row {
 export interface UploadCommand extends Row {
   readonly arguments: 'files'
   readonly upload: Upload
-  /** Further options that go to Kubo. Tokens allow only these, because others reach beyond the upload: `to-files`, `nocopy`. */
+  /** Further options that go to Kubo. Tokens allow only these, because others, such as `to-files`, reach beyond the upload. */
   readonly kuboOptions: readonly string[]
+  /** Flags that reach beyond the upload only if they are on. Libraries send them switched off, which tokens allow. */
+  readonly offFlags?: readonly string[]
 }
 
 export type Command = AnsweredCommand | UploadCommand
@@ -49,7 +51,9 @@ const sizeOptions: Options = { 'size-only': ['flag', 's'], human: ['flag', 'H'] 
 const fastProvide: Options = { 'fast-provide-root': ['flag'], 'fast-provide-dag': ['flag'], 'fast-provide-wait': ['flag'] }
 
 const addOptions = [
-  ...['quiet', 'q', 'quieter', 'Q', 'progress', 'p', 'recursive', 'r', 'hidden', 'H', 'dereference-args', 'stdin-name', 'n', 'w'],
+  ...['quiet', 'q', 'quieter', 'Q', 'progress', 'p', 'n', 'w'],
+  // The `ipfs` program applies these when it reads the files. The daemon does not read them, so it opens no file of rules.
+  ...['recursive', 'r', 'hidden', 'H', 'ignore', 'ignore-rules-path', 'dereference-args', 'dereference-symlinks', 'stdin-name'],
   ...['trickle', 't', 'chunker', 's', 'raw-leaves', 'cid-version', 'hash', 'inline', 'inline-limit'],
   ...['max-file-links', 'max-directory-links', 'max-hamt-fanout', 'empty-dirs', 'E'],
   ...['preserve-mode', 'preserve-mtime', 'mode', 'mtime', 'mtime-nsecs', ...Object.keys(fastProvide)]
@@ -100,7 +104,8 @@ export const table: Readonly<Record<string, Command>> = {
     isForCluster: call => !call.flag('only-hash', false) && call.flag('pin', true),
     arguments: 'files',
     upload: add,
-    kuboOptions: addOptions
+    kuboOptions: addOptions,
+    offFlags: ['nocopy', 'fscache']
   },
   'block/put': {
     right: 'pin',
@@ -125,12 +130,13 @@ export const table: Readonly<Record<string, Command>> = {
   'dag/import': {
     right: 'pin',
     isForHolders: true,
-    does: 'Each root becomes a pin of the cluster. A failure is reported in its line as `PinErrorMsg`. With `pin-roots=false` or `local-only` the call passes to Kubo.',
-    options: { 'pin-roots': ['flag'], 'local-only': ['flag'] },
-    isForCluster: call => call.flag('pin-roots', true) && !call.flag('local-only', false),
+    does: 'Each root becomes a pin of the cluster. A failure is reported in its line as `PinErrorMsg`. With `pin-roots=false` the call passes to Kubo.',
+    options: { 'pin-roots': ['flag'] },
+    // Also with `local-only`: a Kubo that has this option names no root, and an older one ignores it and pins them.
+    isForCluster: call => call.flag('pin-roots', true),
     arguments: 'files',
     upload: dagImport,
-    kuboOptions: ['silent', 'stats', 'allow-big-block', ...Object.keys(fastProvide)]
+    kuboOptions: ['silent', 'stats', 'local-only', 'allow-big-block', ...Object.keys(fastProvide)]
   },
   'repo/stat': {
     right: 'read',

@@ -42,7 +42,6 @@ describe('a call is read as Kubo reads it', () => {
     '/api/v0/block/put',
     '/api/v0/block/put?pin=0',
     '/api/v0/dag/import?pin-roots=false',
-    '/api/v0/dag/import?local-only=true',
     '/api/v0/pin/add?arg=a&recursive=maybe',
     '/api/v0/pin/add?arg=a&name=x&name=y',
     '/api/v0/pin/add?arg=a&encoding=nope',
@@ -50,6 +49,10 @@ describe('a call is read as Kubo reads it', () => {
     '/api/v0/pin/add?arg=a&timeout=soon'
   ]
   for (const target of others) test(`${target} is Kubo's to answer`, () => assert.equal(readCall(target), undefined))
+
+  test('an import with local-only is for the cluster, because a Kubo without this option pins the roots', () => {
+    for (const value of ['true', 'maybe']) assert.equal(readCall(`/api/v0/dag/import?local-only=${value}`)?.call.name, 'dag/import')
+  })
 
   test('options by their short names, empty ones are on', () => {
     const call = readCall('/api/v0/pin/ls?t=direct&q&s=&n=x&enc=text')?.call
