@@ -91,7 +91,10 @@ export function readAddOptions(query: Query): AddOptions {
   return { ...common, command: 'add', kubo }
 }
 
-/** Sets every option, because Kubo's defaults depend on its configuration. */
+/**
+ * Sets every option that changes a CID, because Kubo's defaults depend on its `Import` settings. A Kubo ignores options that it does not know,
+ * and one that lacks the limits of links has these values built in.
+ */
 function unixfsOptions(asked: Described<typeof addOptions>): Record<string, string> {
   const { hash = 'sha2-256', nocopy: isNotCopied = false } = asked
   const isOldHash = hash === 'sha2-256'
@@ -103,6 +106,9 @@ function unixfsOptions(asked: Described<typeof addOptions>): Record<string, stri
     'cid-version': version,
     'raw-leaves': String(asked['raw-leaves'] ?? (version === '1' || isNotCopied)),
     trickle: String(asked.layout === 'trickle'),
+    'max-file-links': '174',
+    'max-directory-links': '0',
+    'max-hamt-fanout': '256',
     progress: String(asked.progress ?? false),
     nocopy: String(isNotCopied)
   }

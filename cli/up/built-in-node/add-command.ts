@@ -20,6 +20,9 @@ export function addCommand(parts: NodeParts): Command {
       progress: 'flag',
       chunker: ['size-262144', 'default'],
       hash: ['sha2-256'],
+      'max-file-links': ['174'],
+      'max-directory-links': ['0'],
+      'max-hamt-fanout': ['256'],
       trickle: off,
       nocopy: off
     },
