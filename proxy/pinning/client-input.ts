@@ -7,6 +7,7 @@ import { parseCid, parseMultiaddr } from '../../src/text/codec.ts'
 import { type Moment, parseMoment } from '../../src/text/moment.ts'
 import type { Cid } from '../../src/types.ts'
 import { byReach } from './addresses.ts'
+import { storedMoment } from './created.ts'
 
 const states = ['queued', 'pinning', 'pinned', 'failed'] as const
 export type State = (typeof states)[number]
@@ -45,6 +46,8 @@ export interface ListFilter {
   /** `undefined` for all states. */
   readonly states: ReadonlySet<State> | undefined
   readonly before: Moment | undefined
+  /** The decimals of a second that `before` has. A `Date` of JavaScript keeps 3 of the 9 in `created`. */
+  readonly beforeDecimals: number
   readonly after: Moment | undefined
   readonly limit: number
   readonly meta: Readonly<Record<string, string>>
@@ -84,6 +87,7 @@ export function readFilter(query: Query): ListFilter {
     match: match as Match,
     states: wanted.length === 0 || states.every(state => wanted.includes(state)) ? undefined : new Set(wanted as State[]),
     before: momentIn(query, 'before'),
+    beforeDecimals: /[.,](\d+)/.exec(textsIn(query, 'before')[0] ?? '')?.[1]?.length ?? 0,
     after: momentIn(query, 'after'),
     limit: Number(limit),
     meta: meta === undefined ? {} : metaOf(jsonOf(meta))
@@ -95,7 +99,7 @@ function momentIn(query: Query, key: string): Moment | undefined {
   // A plus in a query means a space. Some clients do not escape the one in a time zone.
   const moment = text === undefined ? undefined : parseMoment(text.replace(' ', '+'))
   if (text !== undefined && moment === undefined) throw invalid(`${key} invalid: expected a time such as 2026-05-11T10:17:41Z`)
-  return moment
+  return moment && storedMoment(moment)
 }
 
 /** Several values may be separated by commas, or sent by repeating the key. The specification has one form, and Kubo's client uses the other. */

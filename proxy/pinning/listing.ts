@@ -3,10 +3,10 @@ import type { ClusterApi, Reader } from '../../src/api.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
 import { type Requested, requestsOf } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { cidBytes } from '../../src/text/codec.ts'
-import { isSameMoment, type Moment, momentOf } from '../../src/text/moment.ts'
+import { isSameMoment, type Moment } from '../../src/text/moment.ts'
 import type { Cid, PinStatus } from '../../src/types.ts'
 import { isMatch, type ListFilter } from './client-input.ts'
+import { createdOf, momentIn } from './created.ts'
 import type { RequestOwner } from './ledger.ts'
 import { stateOf } from './state.ts'
 
@@ -19,9 +19,11 @@ interface ListLimits {
   readonly beyondMax: number
   /** Requests that are checked for one page. */
   readonly lookedAtMax: number
+  /** Results beyond `limit` that have the time of the last one. If there are more, the page has none of them. */
+  readonly tiedMax: number
 }
 
-export const listLimits: ListLimits = { countedMax: 1_000, beyondMax: 100, lookedAtMax: 10_000 }
+export const listLimits: ListLimits = { countedMax: 1_000, beyondMax: 100, lookedAtMax: 10_000, tiedMax: 1_000 }
 /** Pins whose status is read at a time. */
 const pageMax = 1_000
 /** The cluster reports at most this many unfinished pins. With fewer the list is complete. */
@@ -37,19 +39,27 @@ interface RequestWithStatus extends Requested {
   readonly status: PinStatus
 }
 
-/** @throws ClusterError `refused` if the limit of checked requests is reached without a match */
-export async function pageOf(
-  api: Api,
-  filter: ListFilter,
-  {
-    owner,
-    limits = listLimits,
-    ...call
-  }: { readonly owner: RequestOwner; readonly limits?: ListLimits; readonly reader: Reader } & Abortable
-): Promise<Page> {
+interface PageCall extends Abortable {
+  readonly owner: RequestOwner
+  readonly limits?: ListLimits
+  readonly reader: Reader
+}
+
+/**
+ * The next page begins before the time of the last result, so a page goes beyond `limit` to include all requests of that time. A shorter
+ * page would be taken for the last one by some clients.
+ *
+ * @throws ClusterError `refused` if the limit of checked requests is reached without a match, or if the page would skip requests
+ */
+export async function pageOf(api: Api, filter: ListFilter, { owner, limits = listLimits, ...call }: PageCall): Promise<Page> {
+  await requireWholePage(api, filter, { owner, limits, ...call })
   const { limit, before, states } = filter
   const enough = Math.max(limit + limits.beyondMax, before === undefined ? limits.countedMax : 0)
   const found: (Requested & { readonly status?: PinStatus })[] = []
+  const isTiedWithLast = (item: Requested) => {
+    const last = found[Math.min(limit, found.length) - 1]
+    return last !== undefined && isTied(item, last, filter)
+  }
   let lookedAt = 0
   const take = async (some: readonly Requested[]) => {
     const fitting = some.filter(item => fits(item, filter))
@@ -57,24 +67,26 @@ export async function pageOf(
     else for (const item of await withStatus(api, fitting, call)) if (states.has(stateOf(item.pin, item.status).state)) found.push(item)
     lookedAt += some.length
   }
-  const source = await candidates(api, filter, owner, call)
-  let page: Requested[] = []
-  for await (const item of source) {
-    page.push(item)
-    if (page.length < Math.min(pageMax, enough - found.length)) continue
-    await take(page)
-    page = []
-    if (found.length >= enough || lookedAt >= limits.lookedAtMax) break
+  let batch: Requested[] = []
+  let isCut = false
+  for await (const item of await candidates(api, filter, owner, call)) {
+    batch.push(item)
+    if (batch.length < (found.length < enough ? Math.min(pageMax, enough - found.length) : limits.beyondMax)) continue
+    await take(batch)
+    batch = []
+    const mayGrow = isTiedWithLast(item) && found.length <= limit + limits.tiedMax && lookedAt < limits.lookedAtMax + limits.tiedMax
+    isCut = !mayGrow && (found.length >= enough || lookedAt >= limits.lookedAtMax)
+    if (isCut) break
   }
-  await take(page)
-  const isCut = lookedAt >= limits.lookedAtMax && found.length <= limit
+  await take(batch)
   if (isCut && found.length === 0) {
     throw new ClusterError(
       { code: 'refused' },
       `none of the ${lookedAt} youngest requests is one of these: ask for a cid, for an exact name, or for some before a time`
     )
   }
-  const results = await withStatus(api, wholeMoments(found, limit), call)
+  const tied = found.slice(limit).filter(isTiedWithLast).length
+  const results = await withStatus(api, found.slice(0, tied > limits.tiedMax ? limit : limit + tied), call)
   return { count: Math.max(found.length, results.length + Number(isCut)), results }
 }
 
@@ -126,16 +138,30 @@ async function withStatus(
   return items.flatMap(({ pin, request, status = statuses.get(pin.cid) }) => (status === undefined ? [] : [{ pin, request, status }]))
 }
 
-/** Cuts the page between two times: the next page begins after the time of the last item, so items of one time must be on one page. */
-function wholeMoments<Item extends Requested>(found: readonly Item[], limit: number): readonly Item[] {
-  const next = found[limit]
-  if (next === undefined) return found.slice(0, limit)
-  const end = found.findIndex(item => isSameMoment(momentIn(item), momentIn(next)))
-  return found.slice(0, end > 0 ? Math.min(end, limit) : limit)
+/** Whether a client that continues before `last` would miss `item`, because it cannot tell their times apart. */
+function isTied(item: Requested, last: Requested, { beforeDecimals }: ListFilter): boolean {
+  const [one, other] = [createdOf(item), createdOf(last)]
+  const keepsNanoseconds = beforeDecimals > 6
+  return keepsNanoseconds ? isSameMoment(one, other) : one.ms === other.ms
 }
 
-export function momentIn({ pin, request }: Requested): Moment {
-  return momentOf(request.created, cidBytes(pin.cid))
+/** @throws ClusterError `refused` if `before` was cut to a millisecond with more requests than the last page could hold */
+async function requireWholePage(
+  api: Api,
+  filter: ListFilter,
+  { owner, limits, ...call }: PageCall & { readonly limits: ListLimits }
+): Promise<void> {
+  const { before, beforeDecimals } = filter
+  if (before === undefined || beforeDecimals !== 3 || before.ms === 0) return
+  const millisecond = { ...filter, before: { ms: before.ms + 1, part: 0 }, after: { ms: before.ms - 1, part: 999_999 } }
+  let count = 0
+  for await (const _ of await candidates(api, millisecond, owner, call)) {
+    if (++count <= limits.tiedMax) continue
+    throw new ClusterError(
+      { code: 'refused' },
+      `more than ${limits.tiedMax} requests have the millisecond of before, so this page would skip some: send created with all its decimals`
+    )
+  }
 }
 
 function order(one: Moment, other: Moment): number {

@@ -11,9 +11,10 @@ import { addPath, type Handler, type Method } from '../http/paths.ts'
 import { begin, sendEmpty, sendJson } from '../http/reply.ts'
 import { delegatesOf } from './addresses.ts'
 import { type ListFilter, readFilter, readPin, type WantedPin } from './client-input.ts'
+import { createdOf } from './created.ts'
 import { pinningErrors } from './errors.ts'
 import { idOf, Ledger, type RequestOwner, RequestTimes } from './ledger.ts'
-import { momentIn, pageOf } from './listing.ts'
+import { pageOf } from './listing.ts'
 import { stateOf } from './state.ts'
 
 /** Time to wait for the status of a new request. After it the response goes without. */
@@ -109,7 +110,7 @@ function toJson(requested: Requested, status: PinStatus | undefined): Json {
   return {
     requestid: idOf(requested),
     status: state,
-    created: formatMoment(momentIn(requested)),
+    created: formatMoment(createdOf(requested)),
     pin: {
       cid: pin.cid,
       ...(name !== '' && { name }),

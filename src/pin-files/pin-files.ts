@@ -369,7 +369,9 @@ function fromRemoteList({ Cid: cid, Status: status, Name: name }: Json): Json {
 function hostedPin({ status, created, pin }: Json, notes: PinFileNotes): Pin {
   const { cid, name, meta, origins } = objectOf(pin, 'pin')
   if (status === 'failed') notes.failedThere = (notes.failedThere ?? 0) + 1
-  return plainPin(textField({ cid }, 'cid'), { name: name ?? '', metadata: meta, origins, timestamp: created })
+  const read = plainPin(textField({ cid }, 'cid'), { name: name ?? '', metadata: meta, origins, timestamp: created })
+  // flotilla's own service shows pins without a time in 1969.
+  return read.timestamp < 0 ? { ...read, timestamp: 0 } : read
 }
 
 function kuboPin(cid: string, { Type: type, Name: name }: Json, notes: PinFileNotes): readonly Pin[] {

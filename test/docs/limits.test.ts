@@ -39,6 +39,7 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['pin that a client of the pinning service', kib(constantOf('proxy/http/api-door.ts', 'bodyMaxBytes'))],
   ['requests of the pinning service for one CID', `${kib(requestsBytesMax)}, which is some hundred`],
   ['results of the pinning service', `${pageLimits.countedMax}, or ${pageLimits.beyondMax} beyond the page`],
+  ['results beyond', `${pageLimits.tiedMax}`],
   ['requests that the pinning service looks at', `${pageLimits.lookedAtMax}`],
   ['line of an import', mib(constantOf('src/pin-files/lines.ts', 'lineBytesMax'))],
   ['pin, with its name', mib(constantOf('cluster/state/state-machine.ts', 'operationBytesMax'))],

@@ -139,7 +139,7 @@ test('what a list costs is bounded, and what it counts', async () => {
   const cluster = new MemoryCluster()
   for (let at = 0; at < 60; at++) await cluster.pin(testCid(at), { name: `pin ${at}`, timestamp: 1_000 + at })
   const owner = { user: '', isAlone: true }
-  const limits = { countedMax: 30, beyondMax: 5, lookedAtMax: 20 }
+  const limits = { countedMax: 30, beyondMax: 5, lookedAtMax: 20, tiedMax: 20 }
   const ask = (query: Record<string, string>) =>
     pageOf(cluster, readFilter(query), { owner, limits, reader: { takenBytes: 0, isAwaited: false, giveUp() {}, onDone() {} } })
   const wide = { ...limits, lookedAtMax: 1_000 }

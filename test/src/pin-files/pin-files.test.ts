@@ -168,6 +168,8 @@ test('what a pinning service knows of a pin is kept, and what had failed there i
     assert.deepEqual(pins, [pinFromJson({ cid: a, name: 'n', metadata: pin.meta, origins: pin.origins, timestamp: created })])
     assert.deepEqual([notes.isList, notes.isExport, notes.failedThere], [true, false, 1])
   }
+  const undated = await read(JSON.stringify({ ...results[0], created: '1969-12-31T23:50:00.123400123Z' }))
+  assert.equal(undated.pins[0]?.timestamp, 0)
 })
 
 test('a list for commands has CIDs and paths, one a line, and nothing is lost of what else a line says', async () => {
