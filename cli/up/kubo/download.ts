@@ -1,4 +1,4 @@
-/** Fetches the official build of Kubo from the site of its makers, and checks it against the checksum that is published there. */
+/** Fetches the official build of Kubo from the first site that has it. The program is not run before the archive has matched its checksum. */
 import { createHash } from 'node:crypto'
 import { createWriteStream } from 'node:fs'
 import { chmod, mkdtemp, rm } from 'node:fs/promises'
@@ -7,40 +7,58 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGunzip } from 'node:zlib'
+import { messageOf } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
-import { environment, textIn } from '../../config/environment.ts'
-import { keepKubo, kuboVersion } from './cache.ts'
+import { environment } from '../../config/environment.ts'
+import { keepKubo } from './cache.ts'
+import { type KuboArchive, kuboArchive } from './release.ts'
 
-const site = 'https://dist.ipfs.tech'
-/** Names that the makers use for processors, where they differ. */
-const processors: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' }
 const programInArchive = 'kubo/ipfs'
 const silenceMs = 30_000
 
+interface DownloadOptions extends Abortable {
+  /** Default: the official build for this machine. */
+  readonly archive?: KuboArchive
+}
+
 /**
- * The variables `KUBO_DIST_URL` and `GO_IPFS_DIST_URL` name another site, as for the npm package `kubo`.
  * @returns the path of the program in the cache
- * @throws Error with the reason
+ * @throws Error with the reason for each site
  */
-export async function downloadKubo({ signal }: Abortable): Promise<string> {
-  const variables = environment()
-  const from = (textIn(variables, 'KUBO_DIST_URL') ?? textIn(variables, 'GO_IPFS_DIST_URL') ?? site).trim().replace(/\/+$/, '')
-  const processor = processors[process.arch] ?? process.arch
-  const url = `${from}/kubo/v${kuboVersion}/kubo_v${kuboVersion}_${process.platform}-${processor}.tar.gz`
+export async function downloadKubo({ archive = kuboArchive(environment(), process), signal }: DownloadOptions): Promise<string> {
+  const failures: string[] = []
+  for (const url of archive.urls) {
+    try {
+      return await downloadFrom(url, archive.checksum, { signal })
+    } catch (error) {
+      signal?.throwIfAborted()
+      failures.push(`${withoutLogin(url)}: ${messageOf(error).replaceAll(url, withoutLogin(url))}`)
+    }
+  }
+  throw new Error(failures.join('; '))
+}
+
+function withoutLogin(url: string): string {
+  return url.replace(/\/\/[^/]*@/, '//')
+}
+
+/** @param checksum `null`: the one that is published beside the archive */
+async function downloadFrom(url: string, checksum: string | null, { signal }: Abortable): Promise<string> {
   // Loaded only here, because undici is large. Its agent uses the proxy that the environment names.
   const { EnvHttpProxyAgent, fetch } = await import('undici')
   const dispatcher = new EnvHttpProxyAgent({ headersTimeout: silenceMs, bodyTimeout: silenceMs })
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-kubo-'))
-  const get = async (address: string) => {
-    const answer = await fetch(address, { dispatcher, signal: signal ?? null })
-    if (!answer.ok || answer.body === null) throw new Error(`${address} answers with status ${answer.status}`)
+  const get = async (suffix: string) => {
+    const answer = await fetch(`${url}${suffix}`, { dispatcher, signal: signal ?? null })
+    if (!answer.ok || answer.body === null)
+      throw new Error(`${suffix === '' ? 'it' : `its ${suffix} file`} answers with status ${answer.status}`)
     return answer
   }
   try {
-    const [published = ''] = (await (await get(`${url}.sha512`)).text()).trim().split(/\s+/)
+    const expected = checksum ?? (await (await get('.sha512')).text()).trim().split(/\s+/)[0]
     const program = join(folder, 'ipfs')
     const hash = createHash('sha512')
-    const { body } = await get(url)
+    const { body } = await get('')
     const hashed = async function* () {
       for await (const chunk of body ?? []) {
         hash.update(chunk)
@@ -50,7 +68,7 @@ export async function downloadKubo({ signal }: Abortable): Promise<string> {
     await pipeline(Readable.from(hashed()), createGunzip(), source => fileIn(source, programInArchive), createWriteStream(program), {
       signal
     })
-    if (hash.digest('hex') !== published) throw new Error(`${url} does not match its published checksum`)
+    if (hash.digest('hex') !== expected) throw new Error('it does not match the checksum of the official build')
     await chmod(program, 0o755)
     return await keepKubo(program, { signal })
   } finally {

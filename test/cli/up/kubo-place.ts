@@ -4,6 +4,7 @@ import { execFile } from 'node:child_process'
 import { access, chmod, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
+import type { KuboArchive } from '../../../cli/up/kubo/release.ts'
 import { kuboVersion } from '../../../cli/up/kubo-binary.ts'
 
 /** Scripts in the place of a Kubo. */
@@ -16,6 +17,7 @@ const files = { ensureKubo: join(folder, 'kubo-binary.ts'), downloadKubo: join(f
 interface Getting {
   readonly by?: keyof typeof files
   readonly explicit?: string
+  readonly archive?: KuboArchive
   readonly variables?: Readonly<Record<string, string>>
 }
 
@@ -51,11 +53,11 @@ export class KuboPlace implements AsyncDisposable {
   }
 
   /** Calls one of the functions that give a Kubo. */
-  get({ by = 'ensureKubo', explicit, variables = {} }: Getting = {}): Promise<Answer> {
+  get({ by = 'ensureKubo', explicit, archive, variables = {} }: Getting = {}): Promise<Answer> {
     const script = `
       const { ${by} } = await import(${JSON.stringify(files[by])})
       let said = ''
-      const answer = await ${by}({ explicit: ${JSON.stringify(explicit)}, say: line => (said += line + '\\n') })
+      const answer = await ${by}({ explicit: ${JSON.stringify(explicit)}, archive: ${JSON.stringify(archive)}, say: line => (said += line + '\\n') })
         .then(found => ({ found, error: '' }), error => ({ found: '', error: error.message }))
       console.log(JSON.stringify({ ...answer, said }))`
     const env = {
