@@ -6,13 +6,16 @@ import { tmpdir } from 'node:os'
 import { delimiter, dirname, join, resolve } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { promisify } from 'node:util'
+import { build } from 'esbuild'
 import { socketAddressOf, urlOf } from '../src/text/address.ts'
 import { testCid } from './support/cids.ts'
 import { DaemonProcess } from './support/daemon-process.ts'
 import { earlierPrograms } from './support/earlier-programs.ts'
 import { FakeKubo } from './support/fake-kubo.ts'
+import { MemoryCluster } from './support/memory-cluster.ts'
 import { oldestNode } from './support/oldest-node.ts'
 import { type InstalledPackage, installPackage } from './support/package.ts'
+import { openTestDoor } from './support/rest.ts'
 import { until } from './support/until.ts'
 
 const run = promisify(execFile)
@@ -79,6 +82,20 @@ describe('the package', () => {
         ]) {
           const { stdout } = await run(node, words, { cwd: installed.folder })
           assert.equal(stdout, 'peer_unreachable\n')
+        }
+      })
+
+      test('its client works in a bundle of either kind, without settings for the bundler', async () => {
+        await using door = await openTestDoor(new MemoryCluster())
+        const cid = testCid(1)
+        const contents = `import { FlotillaClient } from 'flotilla'
+          new FlotillaClient({ address: '${door.url}' }).pin('${cid}').then(pin => console.log(pin.cid))`
+        for (const [format, file] of [['esm', 'app.mjs'] as const, ['cjs', 'app.cjs'] as const]) {
+          const outfile = join(installed.folder, file)
+          const stdin = { contents, resolveDir: installed.folder }
+          const { warnings } = await build({ stdin, outfile, bundle: true, platform: 'node', format })
+          assert.deepEqual(warnings, [])
+          assert.equal((await run(node, [outfile])).stdout, `${cid}\n`, format)
         }
       })
 

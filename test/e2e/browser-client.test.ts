@@ -21,7 +21,7 @@ describe('the client in a page', { skip }, () => {
   before(async () => {
     const variables = { CLUSTER_RESTAPI_CORSALLOWEDORIGINS: 'http://127.0.0.1:*', CLUSTER_RESTAPI_CORSALLOWEDMETHODS: 'GET,POST,DELETE' }
     world = await KuboWorld.open({ peers: 3, variables })
-    const { text } = await bundled({ platform: 'browser' })
+    const { text } = await bundled()
     site = createServer(({ url }, response) => {
       response.setHeader('content-type', url === '/client.js' ? 'text/javascript' : 'text/html')
       response.end(url === '/client.js' ? text : '<title>a page</title>')

@@ -27,20 +27,11 @@ clusterApiSuite('the client for browsers', async () => {
 })
 
 test(`its bundle has at most ${bytesMax >> 10} KiB, and needs nothing of Node.js`, async () => {
-  const { text, warnings } = await bundled({ platform: 'browser' })
+  const { text, warnings } = await bundled()
   const { length } = gzipSync(text)
   assert.ok(length <= bytesMax, `${length} bytes`)
   assert.deepEqual(warnings, [])
   assert.doesNotMatch(text, /\bfrom\s*"node:|\brequire\(/)
-})
-
-test('a program for Node.js can be bundled, too', async () => {
-  const { text } = await bundled({ platform: 'node' })
-  const bundle = await import(`data:text/javascript;base64,${Buffer.from(text).toString('base64')}`)
-  await using door = await openTestDoor(new MemoryCluster())
-  const client = new bundle.FlotillaClient({ address: door.url })
-  assert.equal((await client.pin(testCid(1))).cid, testCid(1))
-  await client[Symbol.asyncDispose]()
 })
 
 test('a peer that is gone, or not open to pages, is a fault', async () => {

@@ -1,4 +1,4 @@
-/** The client as a bundler makes it for the programs of users. */
+/** The client as a bundler makes it for the web pages of users. */
 import { resolve } from 'node:path'
 import { build } from 'esbuild'
 
@@ -9,19 +9,15 @@ interface Bundle {
   readonly warnings: readonly string[]
 }
 
-export async function bundled({ platform }: { readonly platform: 'browser' | 'node' }): Promise<Bundle> {
+export async function bundled(): Promise<Bundle> {
   const { outputFiles, warnings } = await build({
-    entryPoints: [resolve(root, platform === 'browser' ? 'src/browser.ts' : 'src/index.ts')],
+    entryPoints: [resolve(root, 'src/browser.ts')],
     absWorkingDir: root,
     bundle: true,
     minify: true,
     write: false,
     format: 'esm',
-    platform,
-    // Packages of CommonJS in a bundle of ES modules ask for it.
-    ...(platform === 'node' && {
-      banner: { js: "import { createRequire } from 'node:module'; const require = createRequire(process.execPath);" }
-    })
+    platform: 'browser'
   })
   return { text: outputFiles[0]?.text ?? '', warnings: warnings.map(({ text }) => text) }
 }

@@ -33,6 +33,7 @@ export async function installPackage(root = ownRoot): Promise<InstalledPackage> 
     const pages = join(dist, 'program/page')
     for (const words of [
       ['proxy/dashboard/bundle.js', pages],
+      ['cli/bundle-client.js', dist],
       ['cli/bundle.js', dist]
     ] as const) {
       // Earlier versions have none.
