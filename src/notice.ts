@@ -1,4 +1,5 @@
 /** A message about problems that begin and end, for a receiver outside of the cluster. */
+import type { Abortable } from './runtime/lifetime.ts'
 import type { PeerId, Problem } from './types.ts'
 
 export interface NoticedProblem extends Pick<Problem, 'id' | 'since' | 'text' | 'help'> {
@@ -23,3 +24,13 @@ export interface Notice {
   /** Since when no notice has arrived, in Unix milliseconds. Absent if none is late. */
   readonly undeliveredSince?: number
 }
+
+export interface NoticeReceiver {
+  /** Rejects if the notice did not arrive, with a reason that has no secrets and completes "the receiver …". */
+  send(notice: Notice, options: Abortable): Promise<void>
+  /** It keeps no state, so it wants to hear of each problem again and again. */
+  readonly needsRepeats: boolean
+}
+
+/** The receiver has answered that it does not take this notice. It may take another one. */
+export class NoticeRefusedError extends Error {}

@@ -1,10 +1,13 @@
 /** What each kind of problem is, in a few words: for alerts that cannot show its sentence. A new kind does not compile without them. */
-import type { ProblemCode } from './types.ts'
+import type { ProblemCode, Urgency } from './types.ts'
 
 /** The name of the alert for a problem, such as `FlotillaKuboFull`. */
 export function alertNameOf(code: string): string {
   return `Flotilla${code.replace(/(?:^|-)(\w)/g, (_, letter: string) => letter.toUpperCase())}`
 }
+
+/** The label `severity` of an alert. */
+export const severities: Readonly<Record<Urgency, string>> = { act: 'critical', mending: 'warning', later: 'info' }
 
 /** Without a full stop. The names of the peers may stand behind it, in brackets. */
 export const problemTitles: Readonly<Record<ProblemCode, string>> = {

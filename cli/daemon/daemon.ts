@@ -188,7 +188,7 @@ async function runPeer({ config, log, doors, stray }: PeerRun, settings: PeerSet
     await using waiting = waitingDoor(doors, { reason: () => why, log, startsWithinMs: patienceMs })
     const [{ startPeer }, { openDoors }] = await Promise.all([import('../../cluster/peer.ts'), import('../../proxy/doors.ts')])
     const { notifyUrl } = config.flotilla
-    const notify = notifyUrl ? new Webhook(notifyUrl).send : undefined
+    const notify = notifyUrl ? new Webhook(notifyUrl) : undefined
     const parts = { clock: systemClock, log, onFatal, onLeft, onWait, strayError: () => stray.sentence, notify }
     await using peer = await startPeer(parts, settings, { signal })
     await waiting[Symbol.asyncDispose]()

@@ -2,8 +2,8 @@
  * Sends messages about problems to the address of `flotilla.notify_url`. The address may have a secret in each of its parts, so no error has any
  * of them. Redirects are not followed, because they could take the message, and the login, to another host.
  */
-import type { Notice, NoticedProblem } from '../../src/notice.ts'
-import { alertNameOf } from '../../src/problem-titles.ts'
+import { type Notice, type NoticedProblem, type NoticeReceiver, NoticeRefusedError } from '../../src/notice.ts'
+import { alertNameOf, severities } from '../../src/problem-titles.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Secret } from '../../src/secret.ts'
 import { formatTime } from '../../src/text/time.ts'
@@ -11,13 +11,16 @@ import { momentOf, roughly, visible } from '../output.ts'
 import { ownVersion } from '../own-version.ts'
 
 const answerMs = 10_000
-/** ntfy takes 4 KiB of text. */
 const lineLengthMax = 380
+/** Of the whole text: Discord takes 2,000 characters, and ntfy 4,096 bytes. */
+const textMax = { length: 2_000, bytes: 4_000 }
+/** Statuses that may be due to what a message says, or to its size. 403 is that of a filter in front of the receiver. */
+const refusals = [400, 403, 413, 422, 500]
 const lateMs = 120_000
-/** Alertmanager ends an alert after some minutes unless it knows a later end. */
+/** Alertmanager resolves an alert after some minutes unless it knows a later end. But a cluster that has fallen silent is not well. */
 const alertMsMax = 30 * 86_400_000
 
-export class Webhook {
+export class Webhook implements NoticeReceiver {
   readonly #url: URL
   readonly #headers: Readonly<Record<string, string>>
 
@@ -36,7 +39,7 @@ export class Webhook {
   }
 
   /** @throws Error with a reason that completes "the receiver …" */
-  readonly send = async (notice: Notice, options: Abortable): Promise<void> => {
+  async send(notice: Notice, options: Abortable): Promise<void> {
     await this.#post(this.#isAlertmanager ? alertsOf(notice) : messageOf(notice), options)
   }
 
@@ -46,6 +49,10 @@ export class Webhook {
     await this.#post(
       this.#isAlertmanager ? [{ labels: { alertname: 'FlotillaTest' }, annotations: { summary: text } }] : { text, problems: [] }
     )
+  }
+
+  get needsRepeats(): boolean {
+    return this.#isAlertmanager
   }
 
   get #isAlertmanager(): boolean {
@@ -70,6 +77,7 @@ export class Webhook {
     // Its text is of no use, and may never end.
     answer.body?.cancel().catch(() => {})
     if (answer.ok) return
+    if (refusals.includes(answer.status)) throw new NoticeRefusedError(`answers with status ${answer.status}`)
     const isElsewhere = answer.status >= 300 && answer.status < 400
     throw new Error(`answers with status ${answer.status}${isElsewhere ? ', which sends to another address: that is not followed' : ''}`)
   }
@@ -87,7 +95,7 @@ function messageOf({ clusterId, peerName, problems, undeliveredSince }: Notice) 
   const isLate = undeliveredSince !== undefined && (problems.length === 0 || Date.now() - undeliveredSince > lateMs)
   const late = isLate ? [`Messages arrive again. None had arrived since ${momentOf(undeliveredSince)}.`] : []
   return {
-    text: [...late, ...problems.map(lineOf)].map(safe).join('\n'),
+    text: textOf([...late, ...problems.map(lineOf)]),
     cluster: clusterId,
     peer: peerName,
     problems: problems.map(({ since, until, ...problem }) => ({
@@ -100,23 +108,48 @@ function messageOf({ clusterId, peerName, problems, undeliveredSince }: Notice) 
 
 const beginnings = { act: 'Please act', mending: 'Being mended', later: 'Can wait' } as const
 
-function lineOf({ status, urgency = 'act', text, help, since, until = since }: NoticedProblem): string {
+function lineOf({ status, code, urgency = 'act', text, help, since, until = since }: NoticedProblem): string {
   if (status === 'ends') return `Over after ${roughly(Math.max(0, until - since))}: ${text}`
-  return `${beginnings[urgency]}: ${[text, ...help.map(({ text }) => text)].join(' ')}`
+  // Pins are tried again, but that mends nothing if no node has their content.
+  const beginning = code === 'pins-failed' ? 'Please check' : beginnings[urgency]
+  return `${beginning}: ${[text, ...help.map(({ text }) => text)].join(' ')}`
+}
+
+/** Each line gets an equal share of the limits, and what a short one leaves goes to those behind it. */
+function textOf(lines: readonly string[]): string {
+  let text = ''
+  for (const [at, line] of lines.entries()) {
+    if (at > 0) text += '\n'
+    const share = (left: number) => Math.floor(left / (lines.length - at)) - 1
+    const length = Math.min(lineLengthMax, share(textMax.length - text.length))
+    text += shortened(safe(line), { length, bytes: share(textMax.bytes - Buffer.byteLength(text)) })
+  }
+  return text
+}
+
+function shortened(line: string, max: typeof textMax): string {
+  const fits = (text: string) => text.length <= max.length && Buffer.byteLength(text) <= max.bytes
+  if (fits(line)) return line
+  let start = ''
+  for (const character of line) {
+    if (!fits(`${start}${character}…`)) break
+    start += character
+  }
+  return `${start}…`
 }
 
 /** Names of pins and peers come from others. In chats, `<!channel>` and `@all` would call everybody. */
 function safe(line: string): string {
-  const short = line.length > lineLengthMax ? `${line.slice(0, lineLengthMax)}…` : line
-  return visible(short).replaceAll('<', '‹').replaceAll('>', '›').replaceAll('@', '@\u2060')
+  return visible(line).replaceAll('<', '‹').replaceAll('>', '›').replaceAll('@', '@\u2060')
 }
 
-/** For `POST /api/v2/alerts` of an Alertmanager. The labels of the end must be those of the beginning, so they have nothing that changes. */
+/** For `POST /api/v2/alerts` of an Alertmanager. The labels of the end must be those of the beginning: only the severity changes, and then `Notices` ends the old one. */
 function alertsOf({ clusterId, problems }: Notice) {
-  return problems.map(({ id, code, since, until, text, help }) => ({
-    labels: { alertname: alertNameOf(code), cluster: clusterId, problem: id },
+  return problems.map(({ id, code, urgency, since, until, text, help }) => ({
+    labels: { alertname: alertNameOf(code), cluster: clusterId, problem: id, ...(urgency && { severity: severities[urgency] }) },
     annotations: { summary: text, description: help.map(({ text }) => text).join(' ') },
     startsAt: new Date(since).toISOString(),
-    endsAt: new Date(until ?? Date.now() + alertMsMax).toISOString()
+    // The two times may be from the clocks of two peers, and an end before the beginning is refused.
+    endsAt: new Date(Math.max(since, until ?? Date.now() + alertMsMax)).toISOString()
   }))
 }

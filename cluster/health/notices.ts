@@ -4,17 +4,15 @@
  * a while, and only problems that came and went meanwhile have to wait.
  */
 import { messageOf } from '../../src/errors.ts'
-import type { Notice, NoticedProblem } from '../../src/notice.ts'
+import { type Notice, type NoticedProblem, type NoticeReceiver, NoticeRefusedError } from '../../src/notice.ts'
 import { problemTitles } from '../../src/problem-titles.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import type { PeerId, Problem } from '../../src/types.ts'
+import { type PeerId, type Problem, urgencies } from '../../src/types.ts'
 import { codeOf } from './problem.ts'
+import { Repeats } from './repeats.ts'
 import type { Report } from './report.ts'
 import type { Mark, Told } from './told.ts'
-
-/** Sends a notice. Rejects if it did not arrive, with a reason that has no secrets and completes "the receiver …". */
-export type SendNotice = (notice: Notice, options: Abortable) => Promise<void>
 
 /** What a member with a receiver reports. */
 export type NoticesWord = NonNullable<Report['notices']>
@@ -33,7 +31,7 @@ export interface NoticesParts {
     readonly isConnected: boolean
     readonly notices?: NoticesWord | undefined
   }[]
-  readonly send: SendNotice
+  readonly receiver: NoticeReceiver
   readonly told: Told
   /** The report of this peer has changed. */
   readonly touch: () => void
@@ -49,7 +47,7 @@ const endMsMax = 3_600_000
 /** Between two notices. What begins and ends meanwhile shares the next one. */
 const paceMs = 10_000
 const retryMsMax = 300_000
-/** In one notice, so that every receiver takes it. */
+/** In one notice, so that each has room for a sentence. */
 const problemsMax = 10
 const episodesMax = 200
 
@@ -60,11 +58,16 @@ interface Episode {
   readonly seenMs: number
   /** When it was not there any more, on the monotonic clock and in Unix milliseconds. */
   gone: { readonly ms: number; readonly at: number } | null
+  /** How often the receiver has refused a notice with it. */
+  refusals: number
+  /** The receiver knew of it before this peer did, so with an urgency that this peer may not have seen. */
+  readonly isInherited: boolean
 }
 
 export class Notices {
   readonly #parts: NoticesParts
   readonly #episodes = new Map<string, Episode>()
+  readonly #repeats = new Repeats()
   #failure: { readonly error: string; readonly at: number; readonly since: number; readonly times: number } | null = null
   #nextMs = 0
 
@@ -90,37 +93,59 @@ export class Notices {
 
   /** Sends what is due, if that is up to this peer. */
   async look({ signal }: Abortable = {}): Promise<void> {
-    const { clock, members, told } = this.#parts
+    const { clock, members, told, receiver } = this.#parts
+    const problems = this.#parts.problems()
+    // A peer is removed only on request, and then no longer speaks for the cluster.
+    if (problems.some(({ code }) => code === 'removed')) return
     for (const { notices } of members()) if (notices) told.merge(notices.told)
     told.forget(clock.wallMs())
-    this.#watch()
-    const due = this.#due()
+    this.#watch(problems)
+    if (!this.#isSender()) return this.#repeats.settle(clock.monotonicMs())
+    if (clock.monotonicMs() < this.#nextMs) return
+    const batch = this.#batchOf(this.#due())
     const isLate = this.#failure !== null
-    if ((due.length === 0 && !isLate) || clock.monotonicMs() < this.#nextMs || !this.#isSender()) return
-    await this.#send(due.slice(0, problemsMax), { signal })
+    if ((batch.length > 0 || isLate) && (await this.#send(batch, { signal }))) this.#noteSent(batch)
+    if (receiver.needsRepeats && this.#failure === null) await this.#repeat({ signal })
   }
 
-  #watch(): void {
-    const { problems, told, clock } = this.#parts
+  #watch(problems: readonly Problem[]): void {
+    const { told, clock } = this.#parts
     const nowMs = clock.monotonicMs()
     const gone = { ms: nowMs, at: clock.wallMs() }
     // The receiver cannot be told that it is told nothing.
-    const present = new Map(problems().flatMap(problem => (problem.code === 'notices-undelivered' ? [] : [[problem.id, problem]])))
+    const present = new Map(problems.flatMap(problem => (problem.code === 'notices-undelivered' ? [] : [[problem.id, problem]])))
     for (const [id, problem] of present) {
-      const episode = this.#episodes.get(id) ?? { problem, seenMs: nowMs, gone: null }
+      const episode = this.#episodes.get(id) ?? { problem, seenMs: nowMs, gone: null, refusals: 0, isInherited: this.#isOpen(id) }
       this.#episodes.set(id, episode)
+      if (this.#isOpen(id) && episode.problem !== null && episode.problem.urgency !== problem.urgency)
+        this.#repeats.noteEnd(this.#noticed(id, { ...episode, gone }), nowMs)
       episode.problem = problem
       episode.gone = null
     }
     for (const [id, { isOver }] of told.marks)
-      if (!isOver && !this.#episodes.has(id)) this.#episodes.set(id, { problem: null, seenMs: nowMs, gone })
+      if (!isOver && !this.#episodes.has(id)) this.#episodes.set(id, { problem: null, seenMs: nowMs, gone, refusals: 0, isInherited: true })
     for (const [id, episode] of this.#episodes) {
       if (present.has(id)) continue
       episode.gone ??= gone
-      if (this.#isSettled(id, episode)) this.#episodes.delete(id)
+      if (this.#isSettled(id, episode)) this.#close(id, episode)
     }
     // The oldest are first.
     for (const [id, { gone }] of this.#episodes) if (this.#episodes.size > episodesMax && gone !== null) this.#episodes.delete(id)
+  }
+
+  /** The receiver was told of its beginning, and not yet of its end. */
+  #isOpen(id: string): boolean {
+    return this.#parts.told.marks.get(id)?.isOver === false
+  }
+
+  #close(id: string, episode: Episode): void {
+    const { told, clock } = this.#parts
+    this.#episodes.delete(id)
+    if ((told.marks.get(id)?.at ?? 0) < (episode.gone?.at ?? 0)) return
+    const { urgency: last, ...ended } = this.#noticed(id, episode)
+    // Version 0.2.0 sent alerts without a severity.
+    for (const urgency of episode.isInherited ? [...urgencies, undefined] : [last])
+      this.#repeats.noteEnd({ ...ended, ...(urgency && { urgency }) }, clock.monotonicMs())
   }
 
   /** Whether nobody has to be told any more of a problem that is not there. */
@@ -139,16 +164,35 @@ export class Notices {
     const ends: NoticedProblem[] = []
     for (const [id, episode] of this.#episodes) {
       const mark = told.marks.get(id)
-      const isTold = mark !== undefined && !mark.isOver
+      const isTold = this.#isOpen(id)
       if (episode.gone === null) {
-        if (!isTold && nowMs - episode.seenMs >= beginMs) begins.push(this.#noticed(id, episode, mark))
+        if (!isTold && nowMs - episode.seenMs >= beginMs) begins.push(this.#noticed(id, episode))
         continue
       }
       const hasLasted = isTold || episode.gone.ms - episode.seenMs >= beginMs
       if (hasLasted && leader() !== null && nowMs - episode.gone.ms >= patience(mark) && !this.#isHidden(episode))
-        ends.push(this.#noticed(id, episode, mark))
+        ends.push(this.#noticed(id, episode))
     }
     return [...begins, ...ends]
+  }
+
+  /** Problems that were refused wait behind the others and go alone, the second time with their title only. So none holds up another. */
+  #batchOf(due: readonly NoticedProblem[]): readonly NoticedProblem[] {
+    const refusalsOf = ({ id }: NoticedProblem) => this.#episodes.get(id)?.refusals ?? 0
+    const [first] = due.toSorted((one, other) => refusalsOf(one) - refusalsOf(other))
+    if (first === undefined || refusalsOf(first) === 0) return due.filter(problem => refusalsOf(problem) === 0).slice(0, problemsMax)
+    if (refusalsOf(first) === 1) return [first]
+    return [{ ...first, text: titleOf(first.id), peers: [], help: [{ text: 'The health of the cluster has the details.' }] }]
+  }
+
+  async #repeat({ signal }: Abortable): Promise<void> {
+    const { clock } = this.#parts
+    // Also those that are gone, until their end is told.
+    const open = [...this.#episodes].flatMap(([id, episode]) =>
+      this.#isOpen(id) && episode.problem !== null ? [this.#noticed(id, { ...episode, gone: null })] : []
+    )
+    const due = this.#repeats.due(open, clock.monotonicMs())
+    if (due.length > 0 && (await this.#send(due, { signal }))) this.#repeats.settle(clock.monotonicMs())
   }
 
   /** A peer that does not answer does not tell of its problems, but may still have them. */
@@ -170,8 +214,9 @@ export class Notices {
     return first === own
   }
 
-  async #send(problems: readonly NoticedProblem[], { signal }: Abortable): Promise<void> {
-    const { self, name, clusterId, send, told, touch, clock } = this.#parts
+  /** @returns whether it has arrived */
+  async #send(problems: readonly NoticedProblem[], { signal }: Abortable): Promise<boolean> {
+    const { self, name, clusterId, receiver, touch, clock } = this.#parts
     const since = this.#failure?.since
     const notice: Notice = {
       clusterId: clusterId(),
@@ -181,35 +226,44 @@ export class Notices {
       ...(since !== undefined && { undeliveredSince: since })
     }
     try {
-      await send(notice, { signal })
+      await receiver.send(notice, { signal })
     } catch (error) {
       signal?.throwIfAborted()
       const at = clock.wallMs()
       const times = (this.#failure?.times ?? 0) + 1
       this.#failure = { error: messageOf(error), at, since: since ?? at, times }
       this.#nextMs = clock.monotonicMs() + Math.min(paceMs * 2 ** (times - 1), retryMsMax)
+      for (const { id } of error instanceof NoticeRefusedError ? problems : []) {
+        const episode = this.#episodes.get(id)
+        if (episode !== undefined) episode.refusals++
+      }
       touch()
-      return
+      return false
     }
     this.#failure = null
     this.#nextMs = clock.monotonicMs() + paceMs
+    return true
+  }
+
+  #noteSent(problems: readonly NoticedProblem[]): void {
+    const { told, touch, clock } = this.#parts
     for (const { id, since, status } of problems) {
       told.note(id, { since, isOver: status === 'ends' }, clock.wallMs())
-      if (status === 'ends') this.#episodes.delete(id)
+      const episode = this.#episodes.get(id)
+      if (status === 'ends' && episode !== undefined) this.#close(id, episode)
     }
     // Soon, so that nobody tells it again if this peer is lost.
     touch()
   }
 
-  #noticed(id: string, { problem, gone }: Episode, mark: Mark | undefined): NoticedProblem {
-    const { self, name, members } = this.#parts
+  #noticed(id: string, { problem, gone }: Episode): NoticedProblem {
+    const { self, name, members, told } = this.#parts
     const nameOf = (peer: PeerId) => (peer === self ? name : (members().find(({ id }) => id === peer)?.name ?? peer))
-    const code = codeOf(id)
-    const known = problem ?? { since: mark?.since ?? 0, text: `${code === undefined ? id : problemTitles[code]}.`, peers: [], help: [] }
+    const known = problem ?? { since: told.marks.get(id)?.since ?? 0, text: titleOf(id), peers: [], help: [] }
     return {
       id,
       status: gone === null ? 'begins' : 'ends',
-      code: code ?? id,
+      code: codeOf(id) ?? id,
       ...(problem && { urgency: problem.urgency }),
       since: known.since,
       ...(gone && { until: gone.at }),
@@ -218,6 +272,11 @@ export class Notices {
       help: gone === null ? known.help : []
     }
   }
+}
+
+function titleOf(id: string): string {
+  const code = codeOf(id)
+  return `${code === undefined ? id : problemTitles[code]}.`
 }
 
 /** How long a problem must be away until it counts as over. */

@@ -1,5 +1,6 @@
 /** Builds what peers tell each other about themselves, and what people see of that: the overview, and alerts. */
 import { statfs } from 'node:fs/promises'
+import type { NoticeReceiver } from '../../src/notice.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import { type CopyHolder, ShortPins } from '../copies/shortage.ts'
 import { Absences } from '../health/absences.ts'
@@ -8,7 +9,7 @@ import { Alerts } from '../health/alerts.ts'
 import { DiskRoom } from '../health/disk-room.ts'
 import type { Events } from '../health/events.ts'
 import type { Monitor } from '../health/monitor.ts'
-import { Notices, type SendNotice } from '../health/notices.ts'
+import { Notices } from '../health/notices.ts'
 import { overview, problems } from '../health/overview.ts'
 import type { Observed } from '../health/problems.ts'
 import type { Report } from '../health/report.ts'
@@ -96,7 +97,7 @@ export function buildHealth(
     readonly upkeep: UpkeepParts
     readonly events: Events
     readonly strayError: () => string | null
-    readonly notify: SendNotice | undefined
+    readonly notify: NoticeReceiver | undefined
   }
 ) {
   const status = () => consensus.status()
@@ -164,7 +165,7 @@ export function buildHealth(
         status()
           .members.filter(({ id }) => id !== self)
           .map(({ id, name }) => ({ id, name: name || id, isConnected: network.isConnected(id), notices: monitor.of(id)?.report.notices })),
-      send: notify,
+      receiver: notify,
       told: new Told({ folder: settings.dataFolder, log }),
       touch: () => reporter.touch(),
       clock

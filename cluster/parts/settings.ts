@@ -1,10 +1,11 @@
 /** What the owner of a peer passes to it, and what its parts are built from. */
+
+import type { NoticeReceiver } from '../../src/notice.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { EtcdSettings } from '../consensus/etcd/settings.ts'
 import type { DriverSettings } from '../consensus/settings.ts'
-import type { SendNotice } from '../health/notices.ts'
 import type { KuboSettings } from '../ipfs/kubo.ts'
 import type { TrackerSettings } from '../ipfs/tracker.ts'
 import type { NetworkSettings } from '../net/network.ts'
@@ -30,7 +31,7 @@ export interface PeerParts {
   /** The last error that nobody has caught, for `health`. `null` if there was none lately. */
   readonly strayError?: () => string | null
   /** Tells somebody of problems. Without it, other members may. */
-  readonly notify?: SendNotice | undefined
+  readonly notify?: NoticeReceiver | undefined
   /** Called with the reason, in one sentence, while this peer waits for a cluster to join. */
   readonly onWait?: (reason: string) => void
 }

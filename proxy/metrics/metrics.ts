@@ -5,10 +5,12 @@
  *
  * @see https://prometheus.io/docs/practices/naming/
  */
+
 import { Counter, Gauge, Registry } from 'prom-client'
 import type { ClusterApi } from '../../src/api.ts'
+import { severities } from '../../src/problem-titles.ts'
 import type { Publication } from '../../src/publications.ts'
-import { type Overview, problemCodes, type Shortage, type Urgency } from '../../src/types.ts'
+import { type Overview, problemCodes, type Shortage } from '../../src/types.ts'
 
 export interface MetricsParts {
   readonly api: Pick<ClusterApi, 'overview' | 'shortage' | 'publications'>
@@ -89,9 +91,6 @@ export const problemAges = {
   help: 'How long each present problem has lasted, by the labels code, severity and peer',
   labels: ['code', 'severity', 'peer']
 } as const
-
-/** In the words that Prometheus users know. */
-export const severities: Readonly<Record<Urgency, string>> = { act: 'critical', mending: 'warning', later: 'info' }
 
 interface PublicationRow extends Metric {
   /** Without a result the sample is left out. */

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { Webhook } from '../../../cli/daemon/webhook.ts'
-import type { Notice, NoticedProblem } from '../../../src/notice.ts'
+import { type Notice, type NoticedProblem, NoticeRefusedError } from '../../../src/notice.ts'
 import { Secret } from '../../../src/secret.ts'
 import type { PeerId } from '../../../src/types.ts'
 
@@ -94,6 +94,36 @@ test('names from others call nobody in a chat, and are whole in the data', async
   assert.equal(body.problems[0].text, name)
 })
 
+test('the text of a large outage fits Discord in characters and ntfy in bytes, and has a line for each problem', async () => {
+  await using receiver = await Receiver.open()
+  for (const character of ['x', '語', '😀', '@', '\u202e']) {
+    const problems = Array.from({ length: 10 }, (_, number) => ({ ...full, text: `peer-${number} ${character.repeat(500)}` }))
+    await at(`http://${receiver.host}`).send({ ...noticeOf(...problems), undeliveredSince: 1 }, {})
+    const text: string = receiver.received.at(-1)?.body.text
+    assert.ok(text.length <= 2_000 && Buffer.byteLength(text) <= 4_096 && text.isWellFormed(), character)
+    assert.deepEqual(
+      text.match(/^Please act: peer-\d/gm),
+      problems.map((_, number) => `Please act: peer-${number}`)
+    )
+  }
+})
+
+test('pins that fail are not said to be mended, because their content may be nowhere', async () => {
+  await using receiver = await Receiver.open()
+  await at(`http://${receiver.host}`).send(
+    noticeOf({ ...full, code: 'pins-failed', urgency: 'mending', text: '2 pins failed.', help: [] }),
+    {}
+  )
+  assert.equal(receiver.received[0]?.body.text, 'Please check: 2 pins failed.')
+})
+
+test('a message that is refused is told apart from a receiver that is busy or away', async () => {
+  for (const [status, isRefused] of Object.entries({ 400: true, 413: true, 429: false, 503: false })) {
+    await using receiver = await Receiver.open(reply => reply.writeHead(Number(status)).end())
+    await assert.rejects(at(`http://${receiver.host}`).send(noticeOf(full), {}), error => error instanceof NoticeRefusedError === isRefused)
+  }
+})
+
 test('an Alertmanager gets alerts, and the labels of the end are those of the beginning', async () => {
   await using receiver = await Receiver.open()
   const webhook = at(`http://${receiver.host}/api/v2/alerts`)
@@ -101,6 +131,8 @@ test('an Alertmanager gets alerts, and the labels of the end are those of the be
   await webhook.send(noticeOf({ ...full, status: 'ends', until: full.since + 1_000, text: 'A Kubo is full.', peers: [] }), {})
   const [begins, ends] = receiver.received.map(({ body }) => body[0])
   assert.equal(begins.labels.alertname, 'FlotillaKuboFull')
+  assert.equal(begins.labels.severity, 'critical')
+  assert.deepEqual([webhook.needsRepeats, at(`http://${receiver.host}/hook`).needsRepeats], [true, false])
   assert.deepEqual(begins.labels, ends.labels)
   assert.ok(Date.parse(begins.endsAt) > Date.now())
   assert.equal(ends.endsAt, '2027-01-02T03:04:06.000Z')

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { Notices, type NoticesWord } from '../../../cluster/health/notices.ts'
 import { Told } from '../../../cluster/health/told.ts'
-import type { Notice } from '../../../src/notice.ts'
+import { type Notice, NoticeRefusedError } from '../../../src/notice.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import type { PeerId, Problem, ProblemCode } from '../../../src/types.ts'
@@ -21,6 +21,8 @@ class World implements AsyncDisposable {
   readonly down = new Set<PeerId>()
   leader: PeerId | null = a
   problems: Problem[] = []
+  refuses: (notice: Notice) => boolean = () => false
+  needsRepeats = false
   readonly folder: string
   #nowMs = 0
   readonly #peers = new Map<PeerId, { readonly notices: Notices; readonly told: Told }>()
@@ -52,10 +54,14 @@ class World implements AsyncDisposable {
         [a, b, c]
           .filter(id => id !== self)
           .map(id => ({ id, name: `peer-${id}`, isConnected: !this.down.has(id), notices: this.#reports.get(id) })),
-      send: async notice => {
-        const error = this.hindered.get(self)
-        if (error !== undefined) throw new Error(error)
-        this.sent.push(notice)
+      receiver: {
+        needsRepeats: this.needsRepeats,
+        send: async notice => {
+          const error = this.hindered.get(self)
+          if (error !== undefined) throw new Error(error)
+          if (this.refuses(notice)) throw new NoticeRefusedError('answers with status 400')
+          this.sent.push(notice)
+        }
       },
       told,
       touch: () => this.#reports.set(self, notices.word),
@@ -206,4 +212,67 @@ test('after a restart of all peers nothing is told again, and what has ended mea
   await world.pass({ seconds: 300 })
   assert.deepEqual(world.told.slice(2), ['kubo-full ends (peer-a)'])
   assert.equal(world.sent.at(-1)?.problems[0]?.text, 'A Kubo is full.')
+})
+
+test('a peer that was removed sends nothing', async () => {
+  await using world = await World.open(a)
+  world.problems = [problem('removed', a)]
+  await world.pass({ seconds: 600 })
+  assert.deepEqual(world.sent, [])
+})
+
+test('a problem that the receiver refuses holds up no other, and arrives with its title', async () => {
+  await using world = await World.open(a)
+  world.refuses = ({ problems }) => problems.some(({ text, code }) => text === 'kubo-full.' || code === 'no-secret')
+  world.problems = [problem('no-secret'), problem('kubo-full', b), problem('two-secrets')]
+  await world.pass({ seconds: 900 })
+  world.problems.push(problem('peer-unreachable', c))
+  await world.pass({ seconds: 400 })
+  assert.deepEqual(
+    world.sent.flatMap(({ problems }) => problems.map(({ text }) => text)),
+    ['two-secrets.', 'A Kubo is full.', 'peer-unreachable.']
+  )
+})
+
+/** Peers with a receiver that keeps no state. */
+async function withAlertmanager(...peers: readonly PeerId[]) {
+  const world = await World.open()
+  world.needsRepeats = true
+  for (const peer of peers) await world.start(peer)
+  /** What it gets in this time, each once. */
+  const hears = async (seconds: number) => {
+    world.sent.length = 0
+    await world.pass({ seconds })
+    return [...new Set(world.sent.flatMap(({ problems }) => problems.map(({ urgency, status }) => `${urgency} ${status}`)))].sort()
+  }
+  return { world, hears, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+}
+
+test('an Alertmanager hears of an open problem every minute, also from the next sender, and of its end for five minutes', async () => {
+  await using opened = await withAlertmanager(a, b, c)
+  const { world, hears } = opened
+  world.problems = [problem('kubo-full', b)]
+  await world.pass({ seconds: 600 })
+  assert.deepEqual(await hears(60), ['act begins'])
+  assert.equal(world.sent.length, 1)
+  world.down.add(a)
+  world.leader = c
+  assert.deepEqual(await hears(65), ['act begins'])
+  world.problems = []
+  await world.pass({ seconds: 70 })
+  for (let minute = 0; minute < 5; minute++) assert.deepEqual(await hears(60), ['act ends'])
+  await world.pass({ seconds: 60 })
+  assert.deepEqual(await hears(600), [])
+})
+
+test('there an alert ends if its severity changes, and under each severity if that is not known after a restart', async () => {
+  await using opened = await withAlertmanager(a)
+  const { world, hears } = opened
+  world.problems = [{ ...problem('peer-unreachable', b), urgency: 'mending' }]
+  assert.deepEqual(await hears(120), ['mending begins'])
+  world.problems = [problem('peer-unreachable', b)]
+  assert.deepEqual(await hears(15), ['act begins', 'mending ends'])
+  world.problems = []
+  await world.start(a)
+  assert.deepEqual(await hears(120), ['act ends', 'later ends', 'mending ends', 'undefined ends'])
 })
