@@ -40,6 +40,7 @@ for (let round = 1; round <= rounds; round++) {
       if (round === 1 && at === 0) console.log(`  ${problem}`)
       await heal()
       await servers.whole()
+      for (const peer of peers) await pinAfterReturn(peer)
       await until('health is silent about it', async () => (await problemWith(endpoint)) === undefined, waitMs)
     }
   }
@@ -83,6 +84,13 @@ async function pin({ client }: Daemon): Promise<void> {
     counts.failed++
     console.log(`  a pin failed: ${error.message}`)
   })
+}
+
+/** A leader of etcd before 3.4.31 and 3.5.13 that wakes from a pause longer than a lease revokes all leases, and one change is refused. */
+async function pinAfterReturn({ client }: Daemon): Promise<void> {
+  const cid = inline(`pin ${++counts.pins}`)
+  const refused = (error: Error) => console.log(`  refused after the member came back, and sent again: ${error.message}`)
+  await until('a pin', () => client.pin(cid).catch(error => sleep(100).then(() => refused(error))), waitMs)
 }
 
 /** The longest time that a pin took. */

@@ -26,7 +26,7 @@ export interface ChangesParts {
   readonly copy: Copy
   readonly reads: Pick<Reads, 'barrier'>
   readonly slots: Slots
-  readonly lease: Pick<Lease, 'id'>
+  readonly lease: Pick<Lease, 'id' | 'renewNow'>
   readonly etcd: Pick<EtcdConnection, 'call'>
   readonly keys: Keys
   readonly clock: Clock
@@ -214,6 +214,7 @@ export class Changes {
         if (ahead !== 0) {
           // The lease has ended, so this peer was away for long; or etcd was restored from a backup.
           this.#free = []
+          this.#parts.lease.renewNow()
           for (const change of changes) {
             change.isSent = isUnsure
             change.fail(this.#parts.noTouch())
@@ -330,6 +331,7 @@ export class Changes {
     }
     // Without the lease of this peer there are no slots.
     if (error.code !== codes.denied && error.code !== codes.notFound) return false
+    if (error.code === codes.notFound) this.#parts.lease.renewNow()
     for (const change of changes) change.fail(this.#parts.noTouch())
     return true
   }

@@ -21,6 +21,8 @@ interface Session {
   readonly attempt: number
   /** Why it ended. */
   failure: unknown
+  /** This peer has given it up, so its end is no fault of the member. */
+  isRetired: boolean
   /** The certificate of this peer has expired. Go answers that with the same alert as to any bad one. */
   readonly isExpired: boolean
 }
@@ -61,7 +63,7 @@ export class EtcdConnection implements Disposable {
     this.#settings = settings
     this.#endpoints = endpoints
     this.#failovers = endpoints.onFailover(() => {
-      if (this.#current !== undefined && this.#current.endpoint !== endpoints.current) this.#drain(this.#current)
+      if (this.#current?.endpoint !== endpoints.current) this.retire()
     })
   }
 
@@ -111,10 +113,16 @@ export class EtcdConnection implements Disposable {
     }
   }
 
-  /** The next call opens another connection. */
+  /** Ends the calls that are under way, unless they are answered at once. The next one opens another connection, to the same member. */
+  retire(): void {
+    if (this.#current !== undefined) this.#drain(this.#current)
+  }
+
+  /** As {@link retire}, without waiting for any answer. */
   renew(): void {
     const session = this.#current
     if (session === undefined) return
+    session.isRetired = true
     this.#forget(session)
     session.http.destroy()
   }
@@ -227,15 +235,16 @@ export class EtcdConnection implements Disposable {
     session.failure ??= failure
     this.#forget(session)
     session.http.destroy()
-    this.#endpoints.failOver(session.attempt)
+    if (!session.isRetired) this.#endpoints.failOver(session.attempt)
   }
 
   /** Not `http.close()`, which would wait for a watch, and for calls that the member never answers. */
   #drain(session: Session): void {
     if (session !== this.#current) return
+    session.isRetired = true
     this.#forget(session)
     setTimeout(() => {
-      session.failure ??= new Error('this peer has moved on to another member')
+      session.failure ??= new Error('this peer has given the connection up')
       session.http.destroy()
     }, drainMs).unref()
   }
@@ -270,7 +279,14 @@ export class EtcdConnection implements Disposable {
       ...(cert && { cert }),
       ...(key && { key })
     })
-    const session: Session = { http, endpoint, attempt, failure: undefined, isExpired: cert !== undefined && hasExpired(cert) }
+    const session: Session = {
+      http,
+      endpoint,
+      attempt,
+      failure: undefined,
+      isRetired: false,
+      isExpired: cert !== undefined && hasExpired(cert)
+    }
     this.#current = session
     http.on('error', error => {
       session.failure ??= error
@@ -283,7 +299,7 @@ export class EtcdConnection implements Disposable {
     await new Promise<void>((resolve, reject) => {
       const fail = () => {
         clearTimeout(timer)
-        this.#endpoints.failOver(attempt)
+        if (!session.isRetired) this.#endpoints.failOver(attempt)
         const cause = session.failure
         // A server without TLS closes the connection, or resets it if it has not read all of the handshake. Node.js explains only the first.
         const isReset = endpoint.startsWith('https:') && (cause as NodeJS.ErrnoException | undefined)?.code === 'ECONNRESET'

@@ -105,7 +105,14 @@ export class EtcdConsensus implements Consensus {
     this.#touch = new Touch(settings.etcd, { clock, onChange })
     const shared = { ...parts, etcd: this.#etcd, keys }
     this.#copy = new Copy({ ...shared, etcd: this.#watching, onChange, onFollowing: () => this.#touch.followed(null) })
-    this.#reads = new Reads({ ...shared, etcd: this.#watching, copy: this.#copy, onLook: error => this.#touch.looked(error) })
+    this.#reads = new Reads({
+      ...shared,
+      etcd: this.#watching,
+      copy: this.#copy,
+      onLook: error => this.#touch.looked(error),
+      // etcd never answers a call that it has passed on to a lost leader. It is sent again now, and not after its timeout.
+      onElection: () => this.#etcd.retire()
+    })
     this.#lease = new Lease(shared, { seconds: Math.ceil(settings.etcd.leaseMs / 1_000) })
     const slots = new Slots({ ...shared, lease: this.#lease })
     const copied = { ...shared, copy: this.#copy, reads: this.#reads }

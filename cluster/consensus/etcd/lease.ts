@@ -3,7 +3,7 @@
  * change anything with what it had decided before.
  */
 import { messageOf } from '../../../src/errors.ts'
-import type { Clock } from '../../../src/runtime/clock.ts'
+import { type Clock, sleepUnlessWoken } from '../../../src/runtime/clock.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { EtcdConnection } from './connection.ts'
 import { grantRequest, leaseRequest, readLease } from './messages.ts'
@@ -27,6 +27,7 @@ export class Lease {
   #id: number | null = null
   #endMs = Number.NEGATIVE_INFINITY
   #failure: unknown
+  #wake = () => {}
 
   /** @param options.seconds that etcd waits for a sign of life */
   constructor(parts: LeaseParts, { seconds }: { readonly seconds: number }) {
@@ -51,7 +52,8 @@ export class Lease {
       try {
         await this.#renew()
         this.#failure = undefined
-        await clock.sleep((1_000 * this.#seconds) / renewals, { signal: stop })
+        const woken = new Promise<void>(resolve => (this.#wake = resolve))
+        await sleepUnlessWoken(clock, (1_000 * this.#seconds) / renewals, { woken, signal: stop })
       } catch (error) {
         if (stop.aborted) return
         this.#failure = error
@@ -59,6 +61,14 @@ export class Lease {
         await clock.sleep(againMs, { signal: stop }).catch(() => {})
       }
     }
+  }
+
+  /**
+   * Call it if etcd does not know a slot or the lease. Changes fail until there is another one, which should not wait for the next renewal.
+   * A leader of an older etcd that wakes from a long pause revokes all leases.
+   */
+  renewNow(): void {
+    this.#wake()
   }
 
   /** Ends it now, so that others need not wait. */

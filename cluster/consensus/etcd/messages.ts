@@ -58,6 +58,8 @@ export interface Transaction {
 
 export interface TransactionAnswer {
   readonly revision: number
+  /** Of Raft in etcd: grows with each election. */
+  readonly term: number
   readonly isDone: boolean
   /** Of the ranges that were asked for, in order. */
   readonly ranges: readonly RangeAnswer[]
@@ -167,7 +169,7 @@ export function readRange(message: Uint8Array): RangeAnswer {
   let revision = 0
   let hasMore = false
   readMessage(message, (field, number, bytes) => {
-    if (field === 1) revision = readRevision(bytes)
+    if (field === 1) revision = readHeader(bytes).revision
     else if (field === 2) rows.push(readKeyValue(bytes))
     else if (field === 3) hasMore = number !== 0
   })
@@ -176,21 +178,21 @@ export function readRange(message: Uint8Array): RangeAnswer {
 
 export function readTransaction(message: Uint8Array): TransactionAnswer {
   const ranges: RangeAnswer[] = []
-  let revision = 0
+  let header = { revision: 0, term: 0 }
   let isDone = false
   readMessage(message, (field, number, bytes) => {
-    if (field === 1) revision = readRevision(bytes)
+    if (field === 1) header = readHeader(bytes)
     else if (field === 2) isDone = number !== 0
     else if (field === 3) readMessage(bytes, (kind, _, answer) => void (kind === 1 && ranges.push(readRange(answer))))
   })
-  return { revision, isDone, ranges }
+  return { ...header, isDone, ranges }
 }
 
 export function readWatch(message: Uint8Array): WatchAnswer {
   const events: WatchEvent[] = []
   const found = { revision: 0, isCanceled: false, reason: '', compactedAt: 0, isPart: false }
   readMessage(message, (field, number, bytes) => {
-    if (field === 1) found.revision = readRevision(bytes)
+    if (field === 1) found.revision = readHeader(bytes).revision
     else if (field === 4) found.isCanceled = number !== 0
     else if (field === 5) found.compactedAt = number
     else if (field === 6) found.reason = Buffer.from(bytes).toString()
@@ -233,10 +235,13 @@ export function readLogin(message: Uint8Array): string {
   return token
 }
 
-function readRevision(header: Uint8Array): number {
-  let revision = 0
-  readMessage(header, (field, number) => void (field === 3 && (revision = number)))
-  return revision
+function readHeader(message: Uint8Array): { revision: number; term: number } {
+  const header = { revision: 0, term: 0 }
+  readMessage(message, (field, number) => {
+    if (field === 3) header.revision = number
+    else if (field === 4) header.term = number
+  })
+  return header
 }
 
 function readKeyValue(message: Uint8Array): KeyValue {

@@ -18,6 +18,8 @@ export interface ReadsParts {
   readonly clock: Clock
   /** Called after each read, with its error or `null`. */
   readonly onLook: (error: unknown) => void
+  /** Called when etcd has elected a leader since the last read. */
+  readonly onElection: () => void
 }
 
 /** What a read has found. */
@@ -40,6 +42,7 @@ export class Reads {
   /** The read that has not begun yet. */
   #next: Promise<Look> | undefined
   #agreed = 0
+  #term = 0
 
   constructor(parts: ReadsParts) {
     this.#parts = parts
@@ -86,7 +89,7 @@ export class Reads {
   }
 
   async #ask(): Promise<Look> {
-    const { etcd, copy, keys, onLook } = this.#parts
+    const { etcd, copy, keys, onLook, onElection } = this.#parts
     const { spare } = copy.seen
     const steps: Step[] = [{ type: 'range', key: keys.head }]
     if (spare !== null) steps.push({ type: 'range', key: keys.spare(spare) })
@@ -95,6 +98,8 @@ export class Reads {
       const [head, left] = answer.ranges
       const look = { agreed: head?.rows[0]?.changedAt ?? 0, isSpareGone: spare !== null && left?.rows.length === 0 }
       this.#agreed = Math.max(this.#agreed, look.agreed)
+      if (this.#term !== 0 && answer.term > this.#term) onElection()
+      this.#term = answer.term
       onLook(null)
       copy.checkWatch({ isBehind: look.agreed > copy.seen.index || (look.isSpareGone && copy.seen.spare === spare) })
       return look

@@ -1,7 +1,11 @@
 /** One bad member of etcd is no outage. `npm run bench:etcd-failover` measures how long the pause is. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http2'
+import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
 import { EtcdConnection } from '../../../../cluster/consensus/etcd/connection.ts'
+import { Endpoints } from '../../../../cluster/consensus/etcd/endpoints.ts'
 import { decodeResult, encodeOperation } from '../../../../cluster/state/operations.ts'
 import { inline } from '../../../support/cids.ts'
 import { type MemberFault, withoutEtcd } from '../../../support/etcd.ts'
@@ -90,6 +94,35 @@ test('a new peer whose first endpoint is a learner founds the cluster, pins, and
     await until('it names the learner', () => faultsOf(peer) === `${learner} learner`)
     await peer.kill()
   }
+})
+
+test('a peer whose lease etcd has revoked gets another one with its next change, and does not wait for the renewal', { skip }, async () => {
+  await using peers = await EtcdPeers.open()
+  const peer = await peers.start(1, { etcd: { ...peers.servers.settings, leaseMs: 3_600_000 } })
+  await until('it is ready', () => peer.consensus.isReady)
+  await pin(peer, 'before')
+  await peers.servers.ctl('lease', 'revoke', (await peers.servers.ctl('lease', 'list')).trim().split('\n').at(-1) ?? '')
+  await until('it pins again', () =>
+    pin(peer, 'after').then(
+      () => true,
+      () => false
+    )
+  )
+})
+
+test('calls that are under way at an election are ended, and the peer stays with its member', async () => {
+  await using server = createServer().listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const endpoints = new Endpoints([endpoint])
+  const files = { caFile: null, certFile: null, keyFile: null }
+  using etcd = new EtcdConnection({ endpoints: [], ...files, prefix: '', user: '', password: null, leaseMs }, endpoints)
+  server.on('stream', stream => {
+    stream.on('error', () => {})
+    etcd.retire()
+  })
+  await assert.rejects(etcd.call('/test', new Uint8Array(), { timeoutMs }), /given the connection up/)
+  assert.equal(endpoints.attempt, 0)
 })
 
 test('without a majority no member is blamed, and the outage is not said to end by itself', { skip }, async () => {
