@@ -19,8 +19,8 @@ export class Touch {
   #lookError: unknown = null
   #followError: unknown = null
   #cutOffSinceMs: number | null = null
-  /** Endpoints that were silent since the last answer. */
-  readonly #silent = new Set<string>()
+  /** Reads without an answer since the last one with. Each has gone to the next endpoint. */
+  #silentReads = 0
   #failingSinceMs: number | null = null
   #hasCaughtUp = false
 
@@ -44,8 +44,7 @@ export class Touch {
     const nowMs = this.#clock.monotonicMs()
     this.#cutOffSinceMs = isSilent ? (this.#cutOffSinceMs ?? nowMs) : null
     this.#failingSinceMs = error === null ? null : (this.#failingSinceMs ?? nowMs)
-    if (!isSilent) this.#silent.clear()
-    else if (error instanceof EtcdError) this.#silent.add(error.endpoint)
+    this.#silentReads = isSilent ? this.#silentReads + 1 : 0
     // While the peer goes round the members, the answer of one says more than the silence of another.
     if (isSilent && this.#lookError !== null && !this.#areAllSilent) return
     this.#change(() => {
@@ -53,8 +52,9 @@ export class Touch {
     })
   }
 
+  /** One round is not enough: each member is silent until it has noticed that the leader is lost. */
   get #areAllSilent(): boolean {
-    return this.#settings.endpoints.every(endpoint => this.#silent.has(endpoint))
+    return this.#silentReads > this.#settings.endpoints.length
   }
 
   /** @param error that has ended the watch, or `null` while it goes on */
