@@ -24,14 +24,26 @@ test('systemd accepts the units', { skip: !hasProgram('systemd-analyze') && 'sys
   assert.deepEqual(complaints, [])
 })
 
-test('nftables accepts the rules', { skip: !hasProgram('nft') && 'nftables is not installed' }, t => {
-  // In a network of its own, since even a check reads the present rules.
-  const { status, stderr } = spawnSync('unshare', ['-rn', 'nft', '--check', '--file', join(folder, 'firewall.nft')], {
+test('the firewall loads, also twice, leaves the rules of other programs, and has the ports that other machines need', {
+  skip: !hasProgram('nft') && 'nftables is not installed'
+}, t => {
+  const withOptional = text('firewall.nft').replace(/# (.* accept)$/gm, '$1')
+  const script = 'nft add table ip docker && nft --file "$1" && nft --file - && nft list ruleset'
+  // In a network of its own.
+  const { status, stdout, stderr } = spawnSync('unshare', ['-rn', 'sh', '-c', `cat | { ${script}; }`, 'sh', join(folder, 'firewall.nft')], {
+    input: withOptional,
     encoding: 'utf8',
     env: searching
   })
   if (/unshare|Operation not permitted/.test(stderr)) return t.skip(`no network of its own here: ${stderr.trim()}`)
   assert.equal(status, 0, stderr)
+  assert.match(stdout, /^table ip docker/m)
+  const listed = readFileSync(join(root, 'docs/installation.md'), 'utf8').match(/(?<=^\| )\d{4}\b/gm) ?? []
+  const behindNginx = ['9094', '9095', '9097']
+  const needed = listed.filter(port => !behindNginx.includes(port))
+  const open = stdout.match(/(?<=dport )\d{4}\b/g) ?? []
+  // Kubo has TCP and UDP.
+  assert.deepEqual(open.toSorted(), [...needed, '4001'].toSorted())
 })
 
 interface Container {
