@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { pipeline, type Readable } from 'node:stream'
 import { constants, createGunzip, createGzip } from 'node:zlib'
 import { ClusterError, invalid, messageOf } from '../src/errors.ts'
+import { diskFaultOf } from '../src/runtime/disk-fault.ts'
 import { ProgressLine, sizeOf } from './output.ts'
 
 const chunkBytes = 64 << 10
@@ -50,7 +51,7 @@ export async function keptInput(bytes: AsyncIterable<Uint8Array>): Promise<Store
   try {
     await handle.writeFile(pipeline(counting(), createGzip({ level: constants.Z_BEST_SPEED }), () => {}))
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
+    if (diskFaultOf(error) !== 'full') throw error
     const way = 'set TMPDIR to a folder with more room'
     throw new ClusterError({ code: 'refused' }, `the input does not fit into ${tmpdir()}: ${way}; nothing was changed`, {
       cause: error

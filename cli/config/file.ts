@@ -5,6 +5,7 @@ import { link, open, readFile, realpath, rename, rm } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { cannotStart, reasonOf } from '../../src/errors.ts'
+import { reasonOfWrite } from '../../src/runtime/disk-fault.ts'
 import { type ConfigChanges, doorOnRequest, places } from './config.ts'
 import { decodeText, environment, isEmptyIn, pathIn, textIn, type Variables } from './environment.ts'
 import { withJsonValue } from './json-edit.ts'
@@ -135,7 +136,7 @@ async function writeWhole(file: string, text: string, { replace }: { replace: bo
     throw cannotStart(
       isThere
         ? `${file} exists already; --force overwrites it`
-        : `the configuration cannot be written to ${file}: ${reasonOf(error, reasons)}`,
+        : `the configuration cannot be written to ${file}: ${reasonOfWrite(error, reasons)}`,
       error
     )
   } finally {
@@ -162,7 +163,6 @@ const reasons: Readonly<Record<string, string>> = {
   EISDIR: 'it is a folder',
   ENOENT: 'its folder does not exist',
   ENOTDIR: 'a file is in the way of its folder',
-  ENOSPC: 'the disk is full',
   EROFS: 'the file system is read-only'
 }
 

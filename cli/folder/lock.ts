@@ -10,7 +10,8 @@ import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { link, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { ClusterError, cannotStart, reasonOf } from '../../src/errors.ts'
+import { ClusterError, cannotStart } from '../../src/errors.ts'
+import { reasonOfWrite } from '../../src/runtime/disk-fault.ts'
 
 interface FolderLock extends AsyncDisposable {
   /** Releases the folder. A stale lock that was taken over is restored, because its process may run in another container. */
@@ -47,7 +48,7 @@ export async function lockFolder(folder: string, { pid = process.pid }: { pid?: 
     if (error instanceof ClusterError) throw error
     // On a full disk only the second file may fail. The next attempt must not find this process as the holder.
     if ((await contentOf(file).catch(() => undefined)) === mine) await rm(file, { force: true }).catch(() => {})
-    throw cannotStart(`the folder ${folder} cannot be used: ${reasonOf(error, reasons)}`, error)
+    throw cannotStart(`the folder ${folder} cannot be used: ${reasonOfWrite(error, reasons)}`, error)
   } finally {
     await rm(fresh, { force: true }).catch(() => {}) // if the folder cannot be written, there is no such file
   }
@@ -194,6 +195,5 @@ const reasons: Readonly<Record<string, string>> = {
   EPERM: 'this user may not write there',
   ENOENT: 'it does not exist, "flotilla init" makes it',
   ENOTDIR: 'it is a file',
-  ENOSPC: 'the disk is full',
   EROFS: 'the file system is read-only'
 }

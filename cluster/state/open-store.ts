@@ -2,6 +2,7 @@
 import { access, mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ClusterError, cannotStart, messageOf } from '../../src/errors.ts'
+import { reasonOfWrite } from '../../src/runtime/disk-fault.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { GroupCommitStore } from './engine.ts'
 import { openLevelDb } from './leveldb.ts'
@@ -92,8 +93,8 @@ const reasons: readonly (readonly [RegExp, string])[] = [
 ]
 
 function reason(error: unknown, folder: string): string {
-  const said = messageOf(error instanceof Error && error.cause !== undefined ? error.cause : error)
+  const cause = error instanceof Error && error.cause !== undefined ? error.cause : error
   // The folder may have any name, also "blocks".
-  const text = said.replaceAll(folder, '')
-  return reasons.find(([pattern]) => pattern.test(text))?.[1] ?? said
+  const text = messageOf(cause).replaceAll(folder, '')
+  return reasons.find(([pattern]) => pattern.test(text))?.[1] ?? reasonOfWrite(cause, {})
 }

@@ -1,4 +1,6 @@
 /** What an error of a disk asks of people: room, or a repair. */
+import { constants } from 'node:os'
+import { reasonOf } from '../errors.ts'
 
 export type DiskFault =
   /** Nothing more can be written until there is room: the disk is full, a quota is used up, or a file would pass its size limit. */
@@ -22,11 +24,21 @@ const words: readonly (readonly [DiskFault, RegExp])[] = [
 
 /** The fault of the disk that caused `error`; `null` if there is none. */
 export function diskFaultOf(error: unknown): DiskFault | null {
-  for (const { code = '', message } of chainOf(error)) {
-    const fault = codes[code] ?? words.find(([, pattern]) => pattern.test(message))?.[0]
+  for (const link of chainOf(error)) {
+    const fault = codes[codeOf(link)] ?? words.find(([, pattern]) => pattern.test(link.message))?.[0]
     if (fault !== undefined) return fault
   }
   return null
+}
+
+/** As `reasonOf`, for a write that may have met a full disk. */
+export function reasonOfWrite(error: unknown, reasons: Readonly<Record<string, string>>): string {
+  return diskFaultOf(error) === 'full' ? 'the disk is full, or a quota is used up' : reasonOf(error, reasons)
+}
+
+/** libuv has no name for EDQUOT, so Node.js gives only its number, and "Unknown system error". */
+function codeOf({ code = '', errno }: NodeJS.ErrnoException): string {
+  return errno === -constants.errno.EDQUOT ? 'EDQUOT' : code
 }
 
 /** An error, and those behind it. */

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
+import { constants } from 'node:os'
 import { test } from 'node:test'
 import { cannotStart } from '../../../src/errors.ts'
-import { diskFaultOf } from '../../../src/runtime/disk-fault.ts'
+import { diskFaultOf, reasonOfWrite } from '../../../src/runtime/disk-fault.ts'
 
 const withCode = (code: string) => Object.assign(new Error('write failed'), { code })
 
@@ -18,6 +19,14 @@ test('a full disk is known by code or by the words of the C library, and a quota
     assert.equal(diskFaultOf(new Error(words)), 'full', words)
   assert.equal(diskFaultOf(new Error('IO error: /data/000003.log: Read-only file system')), 'read_only')
   assert.equal(diskFaultOf(new Error('IO error: /data/000003.log: Input/output error')), 'broken')
+})
+
+test('an exceeded quota is a full disk also as Node.js reports it: by its number alone', () => {
+  const errno = -constants.errno.EDQUOT
+  const code = `Unknown system error ${errno}`
+  const quota = Object.assign(new Error(`${code}: ${code}, write`), { errno, code, syscall: 'write' })
+  assert.equal(diskFaultOf(cannotStart('the folder cannot be used', quota)), 'full')
+  assert.equal(reasonOfWrite(quota, {}), 'the disk is full, or a quota is used up')
 })
 
 test('the fault is found behind other errors, and not in the name of a folder', () => {
