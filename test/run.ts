@@ -38,7 +38,7 @@ const long = [
   'test/package.test.ts',
   // Every route in every way, and every page by clicks.
   'test/proxy/every-route.test.ts',
-  'test/proxy/dashboard/clicks.test.ts',
+  'test/proxy/dashboard/{clicks,reverse-proxy}.test.ts',
   // Real etcds that are killed, cut off, restored and filled.
   'test/cluster/consensus/{etcd/**,promises.test.ts}',
   // Random runs by the hundred.

@@ -16,6 +16,19 @@ const lookMs = 300
 /** Paths that need no password. */
 export const pagePaths: readonly string[] = [home, ...Object.keys(pageTypes).map(name => `${home}/${name}`)]
 
+/** The file that `/?file=app.js` names. The page loads its files so, because a query keeps whatever path a reverse proxy gives the page. */
+function fileIn(url = ''): PageFileName | undefined {
+  const name = /\?file=([\w.-]+)$/.exec(url)?.[1] ?? ''
+  return name !== 'index.html' && Object.hasOwn(pageTypes, name) ? (name as PageFileName) : undefined // it is a key
+}
+
+/** Whether a `GET` is for a script, a style sheet or an icon of the page. They have no data, so any origin may load them without a password. */
+export function isPageFile(url: string): boolean {
+  const [path = ''] = url.split('?', 1)
+  if (path === '/' || path === home || path === `${home}/index.html`) return fileIn(url) !== undefined
+  return pagePaths.includes(path)
+}
+
 interface DashboardParts {
   readonly log: Log
   readonly members: MemberPages
@@ -45,6 +58,8 @@ export function addDashboard(app: FastifyInstance, { log, members }: DashboardPa
     }
   }
   const sendPage = async (reply: FastifyReply) => {
+    const file = fileIn(reply.request.raw.url)
+    if (file !== undefined) return send(file, reply)
     await Promise.race([members.look(), new Promise(resolve => setTimeout(resolve, lookMs).unref())])
     await send('index.html', reply, pageHeaders(members.origins))
   }
@@ -52,7 +67,8 @@ export function addDashboard(app: FastifyInstance, { log, members }: DashboardPa
   app.route({
     method: ['GET', 'HEAD'],
     url: '/',
-    handler: (request, reply) => (wantsPage(request.raw.headers) ? sendPage(reply) : refuse(reply, restErrors, 404, 'not found'))
+    handler: (request, reply) =>
+      wantsPage(request.raw.headers) || fileIn(request.raw.url) ? sendPage(reply) : refuse(reply, restErrors, 404, 'not found')
   })
   addPath(app, home, { GET: (_call, reply) => sendPage(reply) })
   for (const name of Object.keys(pageTypes) as PageFileName[])

@@ -17,7 +17,7 @@ import { Callers } from './callers.ts'
 import { type CertificateFiles, followCertificate, readCertificate } from './certificate.ts'
 import { closeLingering } from './closing.ts'
 import { allowOrigin, type CorsSettings, defaultCors, foreignRefusal, isNamed } from './cors.ts'
-import { HostNames, isOwnPage, wantsPage } from './host-names.ts'
+import { HostNames, isOwnPage, proxiedPageRefusal, wantsPage } from './host-names.ts'
 import { RefusedSecrets, type SecretMetrics } from './refused-secrets.ts'
 import { begin, type ErrorForm, refuse, sendError, sendJson, stoppingName } from './reply.ts'
 import { requestLog } from './request-log.ts'
@@ -64,6 +64,8 @@ interface Service {
   readonly openPaths: readonly string[]
   /** Whether this port sends a page at `/`, which may use all routes. */
   readonly hasPage?: boolean
+  /** Whether a `GET` of this URL is for a file of that page, which everybody may load. */
+  readonly isPageFile?: (url: string) => boolean
   /** Whether users get a token from `POST /token`. */
   readonly hasTokens: boolean
   /** Serves web pages: any origin may read, under any host name, and a slash at the end of a path stays. */
@@ -297,6 +299,8 @@ function passes(request: FastifyRequest, reply: FastifyReply, checks: Checks): b
     refuse(reply, service.errors, 403, strange)
     return false
   }
+  // Even a page that may call nothing has to load, to be able to say so.
+  if ((raw.method === 'GET' || raw.method === 'HEAD') && service.isPageFile?.(raw.url ?? '')) return true
   const cors = corsFor(raw, checks)
   return cors instanceof Promise ? cors.then(known => maySee(request, reply, checks, known)) : maySee(request, reply, checks, cors)
 }
@@ -343,20 +347,23 @@ function mayCall(
   if (service.isForPages) return true
   const isOwn = service.hasPage && isOwnPage(raw.headers, checks.hostNames)
   const foreign = isOwn ? undefined : foreignRefusal(raw, cors, service.section)
+  const refusal = foreign && ((service.hasPage && proxiedPageRefusal(raw.headers)) || foreign)
   // Browsers do not show the text of a refused preflight, so the reason is logged.
-  if (foreign !== undefined) refusedPages.warn({ reason: foreign }, 'a page was refused')
+  if (refusal !== undefined) refusedPages.warn({ reason: refusal }, 'a page was refused')
   if (isPreflight) {
     begin(reply, 204).end()
     return false
   }
-  if (foreign !== undefined) {
-    refuse(reply, service.errors, 403, foreign)
+  if (refusal !== undefined) {
+    refuse(reply, service.errors, 403, refusal)
     return false
   }
   const [path = '/', ...query] = (raw.url ?? '/').split('?')
   // A redirect to a path that begins with `//` would lead to another host. Browsers treat a backslash as a slash.
   if (path.length > 1 && path.endsWith('/') && !/^\/[/\\]/.test(path)) {
-    begin(reply, 307, { Location: [path.slice(0, -1), ...query].join('?') }).end()
+    // For browsers it is relative, so that it keeps the path under which a reverse proxy serves this port.
+    const target = wantsPage(raw.headers) ? `../${path.split('/').at(-2)}` : path.slice(0, -1)
+    begin(reply, 307, { Location: [target, ...query].join('?') }).end()
     return false
   }
   return true

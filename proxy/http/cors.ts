@@ -3,7 +3,7 @@
  * response from a page, and browsers send simple requests without a preflight. So requests that a page may not make are also refused.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { faultHeader, indexHeader, recordsAgeHeader, trailerLineHeader } from '../../src/json/fault.ts'
+import { faultHeader, indexHeader, ownPageHeader, recordsAgeHeader, trailerLineHeader } from '../../src/json/fault.ts'
 
 export interface CorsSettings {
   /**
@@ -142,6 +142,8 @@ function quoted(text: string): string {
 }
 
 function areAllowed(list: string, { allowedHeaders }: CorsSettings): boolean {
+  // It proves that a request is from our own page only as long as no other page may send it.
+  if (list.toLowerCase().includes(ownPageHeader)) return false
   if (allowedHeaders.includes('*')) return true
   const allowed = new Set([...alwaysAllowedHeaders, ...allowedHeaders.map(name => name.toLowerCase())])
   return list

@@ -5,7 +5,8 @@
  * Programs may use any name. Browsers that come by HTTPS through a server in front of the door may too: that server has a certificate for the name, which a
  * stranger cannot have.
  */
-import { isIP } from 'node:net'
+import { BlockList, isIP } from 'node:net'
+import { ownPageHeader } from '../../src/json/fault.ts'
 
 /** Headers of a request, as in Node's `headers`. */
 interface ShownHeaders {
@@ -17,6 +18,7 @@ interface ShownHeaders {
   readonly 'accept-encoding'?: string | readonly string[] | undefined
   readonly 'accept-language'?: string | undefined
   readonly 'sec-fetch-site'?: string | readonly string[] | undefined
+  readonly [ownPageHeader]?: string | readonly string[] | undefined
   readonly 'sec-fetch-mode'?: string | readonly string[] | undefined
 }
 
@@ -24,6 +26,13 @@ interface ShownHeaders {
 const localEndings = /(^|\.)(localhost|local|internal|home\.arpa)$/
 /** Maximum of characters of a name in messages and in the log. */
 const shownMax = 200
+
+/** Addresses at which no site of the internet can be. */
+const privateAddresses = new BlockList()
+for (const subnet of ['10.0.0.0/8', '100.64.0.0/10', '127.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '::1/128', 'fc00::/7']) {
+  const [address = '', bits] = subnet.split('/')
+  privateAddresses.addSubnet(address, Number(bits), isIP(address) === 6 ? 'ipv6' : 'ipv4')
+}
 
 export class HostNames {
   readonly #names: ReadonlySet<string>
@@ -44,11 +53,20 @@ export class HostNames {
     return isOwn
   }
 
+  /** Whether a page of this origin may be ours behind a reverse proxy. Anybody can have a public IP address, so that must be listed. */
+  isKnownOrigin(origin: string): boolean {
+    const host = /^https?:\/\/([^/]+)$/.exec(origin)?.[1]
+    if (host === undefined) return false
+    const name = plain(host.replace(/:\d*$/, ''))
+    const version = isIP(name)
+    return version === 0 ? this.isKnown(host) : this.#names.has(name) || privateAddresses.check(name, version === 6 ? 'ipv6' : 'ipv4')
+  }
+
   /** @returns one sentence that names the setting to change; `undefined` if the request may pass */
   refusal(headers: ShownHeaders): string | undefined {
     const { host } = headers
     if (host === undefined || this.isKnown(host) || !isOfBrowserWithoutTls(headers)) return undefined
-    const name = JSON.stringify(plain(host.replace(/:\d*$/, '')).slice(0, shownMax)).replace(/[^ -~]/g, '?')
+    const name = quoted(host.replace(/:\d*$/, ''))
     return `a browser may not use this address under the name ${name}: if it is a name of this machine, add it to flotilla.host_names`
   }
 }
@@ -61,11 +79,27 @@ export function wantsPage({ accept = '' }: ShownHeaders): boolean {
 /**
  * Whether the request comes from a page that the same port has sent. Browsers say so over HTTPS and on this machine, where the name is genuine. Otherwise the
  * origin must be the address that was asked, and its name one that nobody else can have.
+ *
+ * A reverse proxy may replace `Host`, or drop its port. Then our page is known by its header: a page of another origin would need a preflight
+ * for it, and none allows it (`cors.ts`). A page that has taken over a name can send it, and is known by its origin.
  */
 export function isOwnPage(headers: ShownHeaders, names: HostNames): boolean {
   const { host = '', origin, 'sec-fetch-site': site } = headers
   if (site !== undefined) return site === 'same-origin'
-  return origin === `http://${host}` && names.isKnown(host)
+  if (origin === `http://${host}` && names.isKnown(host)) return true
+  return origin !== undefined && headers[ownPageHeader] !== undefined && names.isKnownOrigin(origin)
+}
+
+/** For a refused request: the settings to change if it comes from our page under an unknown name, else `undefined`. */
+export function proxiedPageRefusal(headers: ShownHeaders): string | undefined {
+  const name = /^https?:\/\/(.+?)(:\d+)?$/.exec(headers.origin ?? '')?.[1]
+  if (name === undefined || headers[ownPageHeader] === undefined || headers['sec-fetch-site'] !== undefined) return undefined
+  return `the dashboard may not change anything under the name ${quoted(name)}: if it is the name of your reverse proxy, add it to flotilla.host_names`
+}
+
+/** The name may reach a terminal. */
+function quoted(name: string): string {
+  return JSON.stringify(plain(name).slice(0, shownMax)).replace(/[^ -~]/g, '?')
 }
 
 /** The name in lower case, without the brackets of IPv6 and without a dot at the end. */

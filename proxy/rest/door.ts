@@ -2,7 +2,7 @@
 import type { ClusterApi } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { MemberPages } from '../dashboard/member-pages.ts'
-import { addDashboard, pagePaths } from '../dashboard/routes.ts'
+import { addDashboard, isPageFile, pagePaths } from '../dashboard/routes.ts'
 import { type ApiDoorParts, type ApiDoorSettings, openApiDoor } from '../http/api-door.ts'
 import { restErrors, sendEmpty, sendError } from '../http/reply.ts'
 import type { Door } from '../http/server.ts'
@@ -27,7 +27,8 @@ const service = {
   errors: restErrors,
   openPaths: ['/health', ...pagePaths],
   hasTokens: true,
-  hasPage: true
+  hasPage: true,
+  isPageFile
 } as const
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */

@@ -22,6 +22,9 @@ export const streamErrorTrailer = 'x-stream-error'
  */
 export const trailerLineHeader = 'x-flotilla-trailer-line'
 
+/** The dashboard sends it to the address from which it came. See `isOwnPage` in `proxy/http/host-names.ts`. */
+export const ownPageHeader = 'x-flotilla-own-page'
+
 export type Trailers = Readonly<Record<string, string | readonly string[] | undefined>>
 
 /** No item of a stream begins like this. */

@@ -87,7 +87,8 @@ const panels: readonly Panel[] = [
     size: [24, 7],
     unit: 's',
     queries: [{ expression: `sort_desc(${ages})` }],
-    look: { noValue: 'All is well' },
+    // The table is also empty if Prometheus reaches no peer.
+    look: { noValue: 'No peer reports a problem' },
     transformations: [
       {
         id: 'organize',

@@ -10,6 +10,9 @@ const program = findChromium()
 /** Why tests in a browser cannot run. */
 export const skip = program === undefined ? 'no Chromium is installed' : false
 
+/** Names that lead to this machine. The browser does not know that, so it sends them no `Sec-Fetch-Site` by plain HTTP. */
+const proxyNames = ['nas.local', 'unlisted.example']
+
 export class Dashboard implements AsyncDisposable {
   readonly page: Page
   readonly door: TestDoor
@@ -33,11 +36,12 @@ export class Dashboard implements AsyncDisposable {
     cluster.feed = (options = {}) => copiesOf(cluster, options)
     const door = await openTestDoor(cluster, settings)
     // Without a sandbox, because root may run the tests in a container.
-    const browser = await chromium.launch({ executablePath: program ?? '', args: ['--no-sandbox', '--disable-dev-shm-usage'] })
+    const names = `--host-resolver-rules=${proxyNames.map(name => `MAP ${name} 127.0.0.1`).join(',')}`
+    const browser = await chromium.launch({ executablePath: program ?? '', args: ['--no-sandbox', '--disable-dev-shm-usage', names] })
     const context = await browser.newContext({ viewport: { width: 1_280, height: 800 } })
     // Nothing but this machine is asked, whatever addresses a test makes up.
     await context.route(
-      url => url.hostname !== '127.0.0.1',
+      url => url.hostname !== '127.0.0.1' && !proxyNames.includes(url.hostname),
       route => route.abort()
     )
     const page = await context.newPage()

@@ -420,8 +420,8 @@ export class Harbour extends MemoryCluster {
         ...{ role: isAway ? ('unreachable' as const) : at === 0 ? ('leader' as const) : ('follower' as const) },
         ...{ lagEntries: isAway ? null : 0, appliedIndex: isAway ? null : 2_511_873, stateHash: isAway ? '' : '2511873:5f0c' },
         freeBytes: isAway ? null : isTroubled && name === 'plover' ? 212 * GB : maxBytes - usedBytes,
-        queued: [isBusy ? 120 : 0, 0, isBusy ? 41 : 1, isBusy ? 388 : 0, 0][at] ?? 0,
-        pinning: isAway ? 0 : ([isBusy ? 10 : 0, 1, isBusy ? 10 : 0, isBusy ? 10 : 1, 1][at] ?? 0),
+        queued: [isBusy ? 120 : 0, 0, isBusy ? 41 : 0, isBusy ? 388 : 0, 0][at] ?? 0,
+        pinning: isAway ? 0 : isBusy ? ([10, 1, 10, 10, 1][at] ?? 0) : 0,
         failed: isTroubled && name === 'egret' ? 3 : 0,
         inspectionAgeMs: ([19, 21, 30, 44, 12][at] ?? 0) * hourMs,
         recordsAgeMs: 12_000,
@@ -439,9 +439,7 @@ export class Harbour extends MemoryCluster {
         peers
       },
       pins: this.#total,
-      copies: isTroubled
-        ? { pinned: 3_159_836, pinning: 31, pin_queued: 549, pin_error: 3 }
-        : { pinned: 3_612_954, pinning: 3, pin_queued: 1 },
+      copies: isTroubled ? { pinned: 3_159_836, pinning: 31, pin_queued: 549, pin_error: 3 } : { pinned: 3_612_954 },
       problems: this.#problems().map(({ text }) => text),
       problemDetails: this.#problems()
     }

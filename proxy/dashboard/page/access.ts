@@ -2,6 +2,7 @@
 import { type ListedToken, type Right, rights } from '../../../src/tokens.ts'
 import { live } from './live.ts'
 import { type Child, h } from './nodes.ts'
+import { pageClient } from './own-address.ts'
 import { type Page, repeated } from './page.ts'
 import { attempt, button, changing, code, command, head, open, refusal, say, table } from './parts.ts'
 import { bytes, count, many, plain, span, when } from './words.ts'
@@ -28,6 +29,17 @@ export function accessPage(): Page {
     }
     live.onChange()
   }
+  let isOpen = false
+  pageClient()
+    .caller()
+    .then(
+      ({ name }) => {
+        isOpen = name === ''
+        live.onChange()
+      },
+      // Refused, as it should be.
+      () => {}
+    )
   const end = repeated(lookMs, read)
   const add = changing('New token', () => tokenDialog(() => void read()), 'primary')
   return {
@@ -37,6 +49,14 @@ export function accessPage(): Page {
         titleOf(tokens),
         failure || 'A token lets a program or a person use the cluster, on every peer. Ended here, it is worthless everywhere.',
         add
+      ),
+      h(
+        'p',
+        null,
+        isOpen && h('b', null, 'This peer also answers callers without a token, who may do everything. '),
+        'A port refuses callers without a token only if it has passwords, or if its peer has ',
+        h('code', null, 'flotilla.require_token'),
+        '.'
       ),
       tokens !== undefined &&
         tokens.length > 0 &&

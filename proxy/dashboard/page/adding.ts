@@ -9,7 +9,7 @@ import { live } from './live.ts'
 import { h } from './nodes.ts'
 import { attempt, button, command, open, refusal, say, sentence } from './parts.ts'
 import { type Copies, knownSizes, standing } from './standing.ts'
-import { many } from './words.ts'
+import { many, plain } from './words.ts'
 
 /** Something that was added since the page was opened. */
 export interface Arrival {
@@ -21,7 +21,16 @@ export interface Arrival {
   copies: Copies
   /** Why it has failed; empty if it has not. */
   failure: string
+  /** Paths of the hidden files and folders that were left out. */
+  readonly hidden: readonly string[]
   readonly stop: AbortController
+}
+
+/** What was dropped or chosen. */
+export interface Selection {
+  readonly files: readonly FileToAdd[]
+  /** Paths of the files and folders that were left out, because their names begin with a dot. */
+  readonly hidden: readonly string[]
 }
 
 /** The newest first. */
@@ -29,8 +38,8 @@ export let arrivals: readonly Arrival[] = []
 
 const uploadsMax = 2
 const lookMs = 1_000
-/** What is safe stays on top for this time. */
-const safeMs = 60_000
+/** What is complete stays on top for this time. */
+const completeMs = 60_000
 /** While the feed tells the copies, this page looks more seldom. */
 const followedMs = 15_000
 /** CIDs in one question. */
@@ -46,14 +55,25 @@ export function forget(arrival: Arrival): void {
 }
 
 /** Makes a pin of each file and of each folder. */
-export function addFiles(files: readonly FileToAdd[], options: PinOptions = {}): void {
+export function addFiles({ files, hidden }: Selection, options: PinOptions = {}): void {
   const groups = Map.groupBy(files, file => (file.path.includes('/') ? file.path.slice(0, file.path.indexOf('/')) : file))
   for (const [top, group] of groups) {
-    const arrival = arrive(typeof top === 'string' ? top : top.path, { sent: 0 })
+    const arrival = arrive(typeof top === 'string' ? top : top.path, {
+      sent: 0,
+      hidden: typeof top === 'string' ? hidden.filter(path => path.startsWith(`${top}/`)) : []
+    })
     waiting.push(() => upload(arrival, group, options))
   }
   next()
   if (groups.size > 0) location.hash = '#/pins'
+  if (hidden.length === 0) return
+  const named = `${hidden
+    .slice(0, 3)
+    .map(path => plain(path, 40))
+    .join(', ')}${hidden.length > 3 ? ', …' : ''}`
+  say(
+    `${groups.size === 0 ? 'Nothing was added. ' : ''}${many(hidden.length, 'hidden name')} left out: ${named}. “Add files or a CID” can include them.`
+  )
 }
 
 function next(): void {
@@ -91,7 +111,7 @@ async function upload(arrival: Arrival, files: readonly FileToAdd[], options: Pi
   live.onChange()
 }
 
-function arrive(name: string, known: Partial<Pick<Arrival, 'cid' | 'sent'>>): Arrival {
+function arrive(name: string, known: Partial<Pick<Arrival, 'cid' | 'sent' | 'hidden'>>): Arrival {
   const arrival: Arrival = {
     name,
     cid: undefined,
@@ -99,6 +119,7 @@ function arrive(name: string, known: Partial<Pick<Arrival, 'cid' | 'sent'>>): Ar
     sent: 1,
     copies: new Map(),
     failure: '',
+    hidden: [],
     stop: new AbortController(),
     ...known
   }
@@ -116,7 +137,7 @@ function follow(): void {
   let lookedMs = 0
   let asked = ''
   timer ??= setInterval(async () => {
-    const open = arrivals.filter(one => one.failure === '' && (one.cid === undefined || standing(one.copies).kind !== 'safe'))
+    const open = arrivals.filter(one => one.failure === '' && (one.cid === undefined || standing(one.copies).kind !== 'complete'))
     if (open.length === 0) {
       clearInterval(timer)
       timer = undefined
@@ -145,9 +166,9 @@ function hear(cid: Cid, peer: PeerId, copy: PeerStatus): void {
 }
 
 function take(arrival: Arrival, copies: Copies): void {
-  const isSafe = standing(copies).kind === 'safe'
+  const isComplete = standing(copies).kind === 'complete'
   // Then it is a row as the others.
-  if (isSafe && standing(arrival.copies).kind !== 'safe') setTimeout(() => forget(arrival), safeMs)
+  if (isComplete && standing(arrival.copies).kind !== 'complete') setTimeout(() => forget(arrival), completeMs)
   arrival.copies = copies
   arrival.size ??= [...copies.values()].map(({ progress }) => progress?.size).find(size => size !== undefined)
 }
@@ -155,14 +176,28 @@ function take(arrival: Arrival, copies: Copies): void {
 /** Opens the window of the browser for files. */
 export function chooseFiles({
   isFolder = false,
+  withHidden = false,
   onChosen = addFiles
 }: {
   isFolder?: boolean
-  onChosen?: (files: readonly FileToAdd[]) => void
+  withHidden?: boolean
+  onChosen?: (selection: Selection) => void
 } = {}): void {
   const input = h('input', { type: 'file', multiple: true, webkitdirectory: isFolder })
-  input.onchange = () => onChosen([...(input.files ?? [])].map(fileOf))
+  input.onchange = () => {
+    const files = [...(input.files ?? [])].map(fileOf)
+    onChosen(withHidden ? { files, hidden: [] } : withoutHidden(files))
+  }
   input.click()
+}
+
+/** As `flotilla add`: names inside a folder that begin with a dot are left out. What was picked itself is not. */
+function withoutHidden(files: readonly FileToAdd[]): Selection {
+  const hiddenPart = ({ path }: FileToAdd) => /^.*?\/\.[^/]*/s.exec(path)?.[0]
+  return {
+    files: files.filter(file => hiddenPart(file) === undefined),
+    hidden: [...new Set(files.flatMap(file => hiddenPart(file) ?? []))]
+  }
 }
 
 /** @param text CIDs, links or paths, one on each line */
@@ -175,13 +210,15 @@ export function addDialog(text = ''): void {
     area.value = text
     const fields = optionsFields()
     const refused = refusal()
+    const withHidden = h('input', { type: 'checkbox' })
     const choose = (isFolder: boolean) =>
       chooseFiles({
         isFolder,
-        onChosen: files => {
+        withHidden: withHidden.checked,
+        onChosen: selection => {
           const options = fields.options()
           box.close()
-          addFiles(files, options)
+          addFiles(selection, options)
         }
       })
     const add = () => {
@@ -205,7 +242,8 @@ export function addDialog(text = ''): void {
           null,
           button('Files', () => choose(false)),
           button('A folder', () => choose(true))
-        )
+        ),
+        h('label.bar', null, withHidden, 'Include the hidden files of a chosen folder, such as .env')
       ),
       h('label', null, h('span', null, 'Or what is on IPFS already: CIDs, links or paths, one on each line'), area),
       fields.node,
@@ -246,24 +284,36 @@ function fileOf(file: File): FileToAdd {
 }
 
 /** Files and folders that were dropped, with their places in the folders. */
-export async function droppedFiles(transfer: DataTransfer): Promise<readonly FileToAdd[]> {
+export async function droppedFiles(transfer: DataTransfer): Promise<Selection> {
   // After the first pause the browser forgets the items.
   const entries = [...transfer.items].flatMap(item => item.webkitGetAsEntry() ?? [])
-  return entries.length === 0 ? [...transfer.files].map(fileOf) : (await Promise.all(entries.map(filesIn))).flat()
+  if (entries.length === 0) return withoutHidden([...transfer.files].map(fileOf))
+  const found: Found = { files: [], hidden: [] }
+  for (const entry of entries) await collect(entry, found)
+  return found
 }
 
-async function filesIn(entry: FileSystemEntry): Promise<readonly FileToAdd[]> {
+interface Found {
+  readonly files: FileToAdd[]
+  readonly hidden: string[]
+}
+
+/** Does not enter hidden folders, because `.git` may have more files than all the rest. */
+async function collect(entry: FileSystemEntry, found: Found): Promise<void> {
   const path = entry.fullPath.replace(/^\//, '')
   if (entry.isFile) {
     const content = await new Promise<File>((resolve, reject) => (entry as FileSystemFileEntry).file(resolve, reject))
-    return [{ path, content }]
+    found.files.push({ path, content })
+    return
   }
   const reader = (entry as FileSystemDirectoryEntry).createReader()
-  const files: FileToAdd[] = []
   for (;;) {
     // A reader gives some hundred entries at a time.
     const entries = await new Promise<readonly FileSystemEntry[]>((resolve, reject) => reader.readEntries(resolve, reject))
-    if (entries.length === 0) return files
-    for (const one of entries) files.push(...(await filesIn(one)))
+    if (entries.length === 0) return
+    for (const one of entries) {
+      if (one.name.startsWith('.')) found.hidden.push(`${path}/${one.name}`)
+      else await collect(one, found)
+    }
   }
 }

@@ -4,6 +4,7 @@ import type { ServiceName } from '../../../src/types.ts'
 import { madeToken, tokenDialog } from './access.ts'
 import { live, type Member } from './live.ts'
 import { type Child, h } from './nodes.ts'
+import { isLocalPage, ownAddress } from './own-address.ts'
 import type { Page } from './page.ts'
 import { changing, code, fill, head } from './parts.ts'
 import { may } from './rights.ts'
@@ -144,11 +145,7 @@ function urlOf({ id, info }: Member, service: ServiceName): { readonly url: stri
   const isSource = id === live.overview?.answeredBy && id === live.home
   const place = info && placeOf(info, service, isSource ? location.hostname : undefined)
   // A server in front of this port may have another address.
-  return place && isSource && service === 'rest' ? { url: location.origin, isLocal: place.isLocal && isHere() } : place
-}
-
-function isHere(): boolean {
-  return /^(localhost|127\.[\d.]+|\[::1\])$/.test(location.hostname)
+  return place && isSource && service === 'rest' ? { url: ownAddress, isLocal: place.isLocal && isLocalPage } : place
 }
 
 function multiaddrOf(url: string): string {

@@ -4,6 +4,7 @@ import { live } from './live.ts'
 import { type Child, h } from './nodes.ts'
 import type { Page } from './page.ts'
 import { head, tabs } from './parts.ts'
+import { withPinLinks } from './pin-links.ts'
 import { problemsNow } from './problems.ts'
 import { dayName, hourOf, many, plain, span } from './words.ts'
 
@@ -43,6 +44,7 @@ function titleOf(events: readonly ClusterEvent[] | undefined): Child {
   if (events === undefined) return h('span.bone', { '--wide': '240px' }, '\u00a0')
   const problems = problemsNow().length
   if (problems > 0) return `${many(problems, 'thing is', 'things are')} wrong now.`
+  if (live.isRestricted || live.overview?.problems.length) return 'Events'
   const last = events.find(({ kind }) => kind === 'alert_ends')
   if (last) return `Quiet since ${dayName(last.timestamp) === 'Today' ? '' : `${dayName(last.timestamp)}, `}${hourOf(last.timestamp)}.`
   return events.length === 0 ? 'Nothing has happened yet.' : 'All is quiet.'
@@ -80,8 +82,8 @@ function keyOf({ id, timestamp, peer, text }: ClusterEvent): string {
 function text(event: ClusterEvent, all: readonly ClusterEvent[]): HTMLElement {
   const { author } = event
   const by = author?.name ? h('small.over', null, `by ${plain(author.name, 60)}`) : null
-  const said = h('bdi', null, plain(event.text, 1_000))
-  if (event.kind !== 'alert_begins') return h('p', null, said, ' ', by)
+  if (event.kind !== 'alert_begins') return h('p', null, h('bdi', null, withPinLinks(plain(event.text, 1_000))), ' ', by)
+  const said = h('bdi', { title: plain(event.text, 1_000) }, withPinLinks(plain(withoutCommands(event.text), 1_000)))
   const end = endOf(event, all)
   return h(
     'p',
@@ -90,6 +92,13 @@ function text(event: ClusterEvent, all: readonly ClusterEvent[]): HTMLElement {
     ' ',
     end ? h('small.over', null, `over after ${span(end.timestamp - event.timestamp)}`) : h('small.over.alarmed', null, 'not over yet')
   )
+}
+
+/** Ends before the first advice that names a command. The first page has the advice, or a button for it. */
+function withoutCommands(text: string): string {
+  const command = text.indexOf('"flotilla ')
+  const end = command === -1 ? -1 : Math.max(text.lastIndexOf(': ', command), text.lastIndexOf('. ', command))
+  return end === -1 ? text : `${text.slice(0, end)}.`
 }
 
 /** The end of a problem that began with `begin`; `undefined` while it lasts. */

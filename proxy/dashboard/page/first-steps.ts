@@ -4,19 +4,21 @@ import { invite } from './invitations.ts'
 import { live } from './live.ts'
 import { type Child, h } from './nodes.ts'
 import { changing, code, fill, head } from './parts.ts'
+import { problemsNow } from './problems.ts'
 import { may } from './rights.ts'
-import { spaceOf } from './vessel.ts'
+import { freeBytesOf } from './vessel.ts'
 import { bytes, list, many, plain } from './words.ts'
 
 export function firstSteps(): Child {
   const { members } = live
-  const free = members.reduce((sum, member) => sum + (spaceOf(member).free ?? 0), 0)
+  const free = freeBytesOf(members)
   const names = members.length > 5 ? '' : `, ${list(members.map(({ name }) => plain(name, 40)))},`
   const isAlone = members.length === 1
+  const isReady = free !== null && free > 0 && live.hindrance === '' && problemsNow().every(({ urgency }) => urgency === 'later')
   return [
     head(
-      'Your cluster is ready.',
-      `It has ${isAlone ? 'one peer' : many(members.length, 'peer')}${names} with ${bytes(free)} free, and no pins yet. A pin is content that the cluster keeps for you.`
+      isReady ? 'Your cluster is ready.' : 'There are no pins yet.',
+      `${isReady ? `It has ${isAlone ? 'one peer' : many(members.length, 'peer')}${names} with ${bytes(free)} free, and no pins yet. ` : ''}A pin is content that the cluster keeps for you.`
     ),
     may('pin') &&
       h(

@@ -2,19 +2,33 @@
  * What several pages show of the cluster, kept up to date while somebody looks. All calls go through the typed client, to this peer first and to
  * the other members if it is lost.
  */
-import { FlotillaClient, isFault } from '../../../src/browser.ts'
+import { isFault, messageOf } from '../../../src/errors.ts'
 import type { Change } from '../../../src/feed.ts'
+import type { ClientCalls } from '../../../src/http/client-calls.ts'
 import type { FeedNews } from '../../../src/http/following-feed.ts'
+import { trailerLineHeader } from '../../../src/json/fault.ts'
+import { hasAllCopies } from '../../../src/json/shortage.ts'
 import type { Publication } from '../../../src/publications.ts'
 import { placeOf } from '../../../src/text/service-place.ts'
 import type { CallerRights } from '../../../src/tokens.ts'
-import type { ActivitySlot, Cid, ClusterEvent, Overview, PeerHealth, PeerId, PeerInfo, PeerStatus, Shortage } from '../../../src/types.ts'
+import type {
+  ActivitySlot,
+  Cid,
+  ClusterEvent,
+  Overview,
+  PeerHealth,
+  PeerId,
+  PeerInfo,
+  PeerStatus,
+  PinQuery,
+  PinsPage,
+  Shortage
+} from '../../../src/types.ts'
+import { isLocalPage, ownAddress, pageClient } from './own-address.ts'
 
 /** What the Kubo of a peer stores. */
 export interface Room {
   readonly usedBytes: number
-  /** `null` if Kubo has no limit. */
-  readonly maxBytes: number | null
 }
 
 export interface Member extends PeerHealth {
@@ -30,7 +44,8 @@ type CopyListener = (cid: Cid, peer: PeerId, copy: PeerStatus) => void
 type Connection = 'asking' | 'live' | 'offline' | 'locked'
 
 /** The feed tells at once what is new. Figures are read at intervals, more often if there is no feed. */
-const overviewMs = { followed: 15_000, alone: 5_000 }
+const overviewMs = { followed: 15_000, alone: 5_000, unsettled: 3_000 }
+const failedMs = 5_000
 const membersMs = 60_000
 /** Events that are read at once. */
 const eventsMax = 200
@@ -41,32 +56,45 @@ const retryMaxMs = 15_000
 const kinds = ['peers', 'problems', 'event'] as const
 /** Pins in the address of the feed. */
 const watchedMax = 40
-const loginKey = 'flotilla-login'
+/** Failed pins that the first page names. */
+const failedNamedMax = 3
+/** A peer names this many of its failed copies. Among more, failed pins are found by reading others, too. */
+const failedListedMax = 1_000
+/** One host may serve several clusters under different paths. */
+const loginKey = `flotilla-login ${ownAddress}`
 
 class Live {
   connection: Connection = 'asking'
   overview: Overview | undefined
-  /** Who reads this page, and what he may do. */
+  /** Who reads this page, and what they may do. */
   caller: CallerRights | undefined
   /** When the overview was made. */
   seenMs = 0
   /** The next attempt after a failure. */
   retryMs = 0
-  /** The first peer that has answered. If another one answers now, this one is lost. */
+  /** Why no peer answers. */
+  failure = ''
+  /** The peer that has last answered at the address of the page. */
   home: PeerId | undefined
+  /** Whether the address of the page has failed, and another member answers. */
+  isFailedOver = false
   /** The newest first. */
   events: readonly ClusterEvent[] | undefined
   /** Whether the peers know earlier ones. */
   hasEarlierEvents = false
   shortage: Shortage | null = null
+  /** The first pins that have a failed copy, and their number. */
+  failed: PinsPage | undefined
   activity: readonly ActivitySlot[] | undefined
   publications: readonly Publication[] = []
   /** Whether a login was refused, and not only missing. */
   isRefused = false
   /** Draws the page again. */
   onChange: () => void = () => {}
-  #client = new FlotillaClient({ address: location.origin, ...loginOf(sessionStorage.getItem(loginKey)) })
-  #addresses = location.origin
+  /** Addresses of the other members. */
+  #others: readonly string[] = []
+  #isLastAnswerOwn = true
+  #client = this.#newClient()
   #failures = 0
   readonly #infos = new Map<PeerId, PeerInfo>()
   readonly #rooms = new Map<PeerId, Room>()
@@ -82,8 +110,19 @@ class Live {
   /** Pins whose copies the feed tells. */
   #watched: readonly Cid[] = []
 
-  get client(): FlotillaClient {
+  get client(): ClientCalls {
     return this.#client
+  }
+
+  /** Whether the reader's token has a prefix, and so sees neither problems nor figures of the cluster. */
+  get isRestricted(): boolean {
+    return (this.caller?.prefix ?? '') !== ''
+  }
+
+  /** Selects the pins that have a failed copy. */
+  get failedQuery(): PinQuery {
+    const isMany = this.overview?.peers.some(({ failed }) => failed > failedListedMax) ?? false
+    return { status: ['pin_error'], ...(isMany && { shortage: 'short' }) }
   }
 
   /** Always in the same order. */
@@ -163,7 +202,7 @@ class Live {
   }
 
   /** The cluster wants to know who asks. */
-  lock(): void {
+  #lock(): void {
     this.connection = 'locked'
     this.isRefused = this.isSignedIn
     this.onChange()
@@ -171,18 +210,37 @@ class Live {
 
   #connect(): void {
     this.#unfollow()
-    this.#client = new FlotillaClient({ address: this.#addresses.split(' '), ...loginOf(sessionStorage.getItem(loginKey)) })
+    this.#client = this.#newClient()
+  }
+
+  #newClient(): ClientCalls {
+    const onAnswer = (isOwn: boolean) => (this.#isLastAnswerOwn = isOwn)
+    return pageClient({ others: this.#others, login: sessionStorage.getItem(loginKey), onAnswer })
+  }
+
+  /** The feed does not tell when the count of copies changes. */
+  #overviewMs(): number {
+    if (this.connection === 'offline') return 0
+    const { overview, shortage } = this
+    const isSettled = this.isRestricted || (overview?.problems.length === 0 && hasAllCopies(shortage, overview))
+    return !isSettled ? overviewMs.unsettled : overviewMs[this.#isFollowing ? 'followed' : 'alone']
   }
 
   #look(): void {
     if (document.hidden || this.connection !== 'live') this.#unfollow()
     if (document.hidden || this.connection === 'locked') return
     const pace = this.#isFollowing ? 'followed' : 'alone'
-    void this.#every('overview', this.connection === 'offline' ? 0 : overviewMs[pace], () => this.#readOverview())
+    void this.#every(
+      'overview',
+      () => this.#overviewMs(),
+      () => this.#readOverview()
+    )
     if (this.connection !== 'live') return
     void this.#follow()
     void this.#every('members', membersMs, () => this.#readMembers())
     if (/^(#\/?(events.*)?)?$/.test(location.hash)) void this.#every('events', eventsMs[pace], () => this.#readEvents())
+    if (this.overview?.copies.pin_error) void this.#every('failed', failedMs, () => this.#readFailed())
+    else this.failed = undefined
     if (/^(#\/?)?$/.test(location.hash)) void this.#every('activity', activityMs, () => this.#readActivity())
     const listsMs = () => publicationsMs[this.publications.some(one => one.publishedAt === null || one.progress) ? 'inWork' : 'made']
     if (/^(#\/?(pins\/.*)?)?$/.test(location.hash)) void this.#every('publications', listsMs, () => this.#readPublications())
@@ -272,12 +330,14 @@ class Live {
       this.shortage = shortage
       this.caller = caller
       this.seenMs = Date.now()
-      this.home ??= this.overview.answeredBy
+      this.isFailedOver = !this.#isLastAnswerOwn
+      if (!this.isFailedOver) this.home = overview.answeredBy
       this.connection = 'live'
       this.retryMs = this.#failures = 0
     } catch (error) {
-      if (isFault(error, 'unauthorized')) return this.lock()
+      if (isFault(error, 'unauthorized')) return this.#lock()
       this.connection = 'offline'
+      this.failure = messageOf(error)
       this.retryMs = Date.now() + Math.min(retryMaxMs, 1_000 * 2 ** this.#failures++)
       this.onChange()
     }
@@ -285,23 +345,23 @@ class Live {
 
   async #readMembers(): Promise<void> {
     const readRooms = async () => {
-      for await (const { peer, repoBytes, maxBytes, error } of this.#client.repositories({ sizeOnly: true }))
-        if (error === '') this.#rooms.set(peer, { usedBytes: Number(repoBytes), maxBytes: maxBytes > 2n ** 60n ? null : Number(maxBytes) })
+      for await (const { peer, repoBytes, error } of this.#client.repositories({ sizeOnly: true }))
+        if (error === '') this.#rooms.set(peer, { usedBytes: Number(repoBytes) })
     }
     const readInfos = async () => {
       for await (const info of this.#client.peers()) if (info.error === '' || !this.#infos.has(info.id)) this.#infos.set(info.id, info)
     }
     await Promise.allSettled([readRooms(), readInfos()])
-    const others = [...this.#infos.values()].flatMap(info => (info.id === this.home ? [] : (placeOf(info, 'rest')?.url ?? [])))
-    const addresses = [...new Set([location.origin, ...others.map(url => new URL(url).origin)])].join(' ')
-    // A new client asks the own peer first, which may be back.
-    if (addresses === this.#addresses && this.overview?.answeredBy !== this.home) this.#connect()
-    if (addresses === this.#addresses) return
-    this.#addresses = addresses
-    this.#connect()
-    // The others learn now whose page this is, and answer it when this peer is lost.
-    for (const address of addresses.split(' ').slice(1))
-      void new FlotillaClient({ address, ...loginOf(sessionStorage.getItem(loginKey)) }).version().catch(() => {})
+    const places = [...this.#infos.values()].flatMap(info => (info.id === this.home ? [] : (placeOf(info, 'rest') ?? [])))
+    // On another machine than that of the peers, their loopback addresses are those of other programs, which must not get the login.
+    const origins = places.filter(({ isLocal }) => !isLocal || isLocalPage).map(({ url }) => new URL(url).origin)
+    const others = [...new Set(origins)].filter(origin => origin !== location.origin)
+    const isSame = others.join() === this.#others.join()
+    this.#others = others
+    // A new client asks the own address first, which may be back.
+    if (!isSame || this.isFailedOver) this.#connect()
+    // The others learn from the preflight whose page this is, and answer it when this peer is lost.
+    if (!isSame) for (const address of others) void fetch(`${address}/health`, { headers: { [trailerLineHeader]: '1' } }).catch(() => {})
   }
 
   async #readEvents(): Promise<void> {
@@ -320,6 +380,10 @@ class Live {
     return events.reverse()
   }
 
+  async #readFailed(): Promise<void> {
+    this.failed = await this.#client.findPins({ ...this.failedQuery, limit: failedNamedMax })
+  }
+
   async #readActivity(): Promise<void> {
     this.activity = await this.#client.activity()
   }
@@ -333,11 +397,6 @@ class Live {
 function anybodyOfOlder(error: unknown): CallerRights {
   if (isFault(error, 'older_peers')) return { name: '', may: 'administer', prefix: '' }
   throw error
-}
-
-/** Tokens have no colon. */
-function loginOf(text: string | null): { readonly basicAuth?: string; readonly token?: string } {
-  return text === null ? {} : text.includes(':') ? { basicAuth: text } : { token: text }
 }
 
 export const live = new Live()

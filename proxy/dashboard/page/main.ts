@@ -1,4 +1,5 @@
 /** The frame: which page is open, where others are, and whom the page talks to. */
+import { messageOf } from '../../../src/errors.ts'
 import type { Right } from '../../../src/tokens.ts'
 import { accessPage } from './access.ts'
 import { addDialog, addFiles, droppedFiles } from './adding.ts'
@@ -9,14 +10,14 @@ import { type Child, h, nodesOf, update } from './nodes.ts'
 import { overviewPage, verdict } from './overview.ts'
 import type { Page } from './page.ts'
 import { palette } from './palette.ts'
-import { say, undoLast } from './parts.ts'
+import { say, sentence, undoLast } from './parts.ts'
 import { peersPage } from './peers.ts'
 import { pinPage } from './pin.ts'
 import { pinsPage } from './pins.ts'
 import { problemsNow } from './problems.ts'
 import { may } from './rights.ts'
 import { signInPage } from './sign-in.ts'
-import { isAway } from './vessel.ts'
+import { isAway, isDown } from './vessel.ts'
 import { count, plain } from './words.ts'
 
 interface Entry {
@@ -48,19 +49,20 @@ function byId<E extends HTMLElement>(id: string): E {
 }
 const main = byId('main')
 const addButton = byId<HTMLButtonElement>('add')
+const signOutButton = byId<HTMLButtonElement>('sign-out')
 const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')
 
 let page: Page | undefined
 let entry: Entry | undefined
 let isLate = false
-let told = live.home
+let wasFailedOver = false
 
 function badge(problems: number): Child {
   return problems > 0 && h('span.badge', { title: `${problems} need you` }, problems)
 }
 
 function peersNote(): string {
-  const here = live.members.filter(member => !isAway(member)).length
+  const here = live.members.filter(member => !isDown(member)).length
   return here === live.members.length ? String(here) : `${here} of ${live.members.length}`
 }
 
@@ -91,6 +93,7 @@ function draw(): void {
 function drawFrame(isLocked: boolean): void {
   const isKnown = live.overview !== undefined && !isLocked
   addButton.hidden = !isKnown || !may('pin')
+  signOutButton.hidden = isLocked || !live.isSignedIn
   addButton.setAttribute('aria-disabled', String(live.hindrance !== ''))
   const links = shown().map(({ path, text, note }) => {
     const beside = note?.()
@@ -101,27 +104,22 @@ function drawFrame(isLocked: boolean): void {
   const problems = isKnown ? problemsNow().length : 0
   const title = !isKnown ? 'flotilla' : entry === all[0] ? `${verdict().tab} · flotilla` : `${entry?.text} · flotilla`
   document.title = problems > 0 ? `(${problems}) ${title}` : title
-  const image = problems > 0 ? 'webui/icon-alarm.svg' : 'webui/icon.svg'
+  const image = problems > 0 ? '?file=icon-alarm.svg' : '?file=icon.svg'
   if (icon && icon.getAttribute('href') !== image) icon.setAttribute('href', image)
 }
 
 /** Whom the page talks to. If that changes, it says so. */
 function source(): Child {
-  const { overview, source: peer, home, connection } = live
+  const { overview, source: peer, home, connection, isFailedOver } = live
   const keys = [h('br'), h('kbd', null, navigator.platform.startsWith('Mac') ? '⌘ K' : 'Ctrl K'), ' goes anywhere']
   if (connection === 'offline') return [h('b.alarmed', null, 'No peer answers'), keys]
   if (overview === undefined) return 'Asking…'
   const name = plain(peer?.name ?? '', 40)
-  const isOther = home !== undefined && overview.answeredBy !== home
   const lost = home === undefined ? '' : plain(live.nameOf(home), 40)
-  if (told !== overview.answeredBy && told !== undefined)
-    say(
-      isOther
-        ? `${lost} did not answer. This page goes on with ${name}; nothing you did is lost.`
-        : `${name} is back, and this page talks to it again.`
-    )
-  told = overview.answeredBy
-  const isLost = isOther && live.members.some(member => member.id === home && isAway(member))
+  if (isFailedOver !== wasFailedOver)
+    say(isFailedOver ? `${lost} did not answer. This page goes on with ${name}.` : `${name} is back, and this page talks to it again.`)
+  wasFailedOver = isFailedOver
+  const isLost = isFailedOver && live.members.some(member => member.id === home && isAway(member))
   return [isLost && h('b.alarmed', null, `${lost} does not answer. `), 'Live from ', h('bdi', null, name), keys]
 }
 
@@ -129,7 +127,7 @@ function nobody(): Child {
   return h(
     'div.head',
     null,
-    h('div', null, h('h1', null, 'No peer answers.'), h('p', null, 'This page asks again and again, and goes on by itself.'))
+    h('div', null, h('h1', null, 'No peer answers.'), h('p', null, `${sentence(plain(live.failure, 600))} This page keeps asking.`))
   )
 }
 
@@ -155,6 +153,7 @@ addEventListener('hashchange', () => {
   main.focus()
 })
 addButton.addEventListener('click', add)
+signOutButton.addEventListener('click', () => live.signOut())
 // As an address, the link would open another page.
 document.querySelector('.skip')?.addEventListener('click', event => {
   event.preventDefault()
@@ -200,7 +199,7 @@ addEventListener('drop', event => {
   if (addButton.hidden) return
   if (live.hindrance !== '') return say(live.hindrance)
   document.querySelector('dialog')?.close()
-  void droppedFiles(event.dataTransfer).then(files => addFiles(files))
+  void droppedFiles(event.dataTransfer).then(addFiles, error => say(`Nothing was added: ${messageOf(error)}`))
 })
 
 live.onChange = draw

@@ -51,8 +51,9 @@ export async function attempt(work: () => Promise<unknown>, onFailure: (text: st
     live.refresh()
     return true
   } catch (error) {
-    if (isFault(error, 'unauthorized') && !live.isSignedIn) live.lock()
-    else onFailure(sentence(messageOf(error)))
+    // A refused origin is the same fault as a missing login. The overview tells them apart.
+    if (isFault(error, 'unauthorized')) live.refresh()
+    onFailure(sentence(messageOf(error)))
     return false
   }
 }

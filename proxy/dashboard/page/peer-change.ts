@@ -3,7 +3,8 @@ import type { MachineDuty, PlannedPeer } from '../../../src/types.ts'
 import { live, type Member } from './live.ts'
 import { type Child, h, nodesOf } from './nodes.ts'
 import { attempt, button, command, open, refusal, say } from './parts.ts'
-import { fleet, isAway, spaceOf, vessel, widthOf } from './vessel.ts'
+import { readNames, withPinLinks } from './pin-links.ts'
+import { fleet, isAway, isDown, spaceOf, vessel, widthOf } from './vessel.ts'
 import { count, list, many, plain, share } from './words.ts'
 
 const awayMs = 2 * 3_600_000
@@ -38,6 +39,9 @@ export function changePeer(member: Member, first?: Choice): void {
         const moves = now === 'drained' || now === 'remove'
         plan ??= moves ? live.client.plan({ drained: member.id }) : undefined
         const planned = moves ? await plan?.catch(() => undefined) : undefined
+        await readNames(planned?.find(({ peer }) => peer === member.id)?.staying?.named ?? [])
+        // Asked for again at the next choice.
+        if (moves && planned === undefined) plan = undefined
         if (now === chosen) result.replaceChildren(h('h3', null, 'What follows'), ...nodesOf(consequences(member, now, planned)))
       }
       const save = async (force: boolean) => {
@@ -128,14 +132,20 @@ function offersFor(member: Member): ReadonlyMap<Choice, Offer> {
       'maintenance',
       { title: 'Away for two hours', text: 'For updates and repairs. Nobody misses it, nothing is copied.', words: 'maintenance --for 2h' }
     ],
-    ['drained', { title: 'Empty it', text: 'Its copies go to the others. Do this before you take a machine away.', words: 'drain' }],
+    [
+      'drained',
+      {
+        title: 'Empty it',
+        text: 'Its copies go to the others, as far as they can. Do this before you take a machine away.',
+        words: 'drain'
+      }
+    ],
     remove
   ])
 }
 
 function consequences(member: Member, chosen: Choice, plan: readonly PlannedPeer[] | undefined): Child {
-  const others = live.members.filter(other => other.id !== member.id && !isAway(other))
-  const copies = many(member.pinned, 'copy', 'copies')
+  const others = live.members.filter(other => other.id !== member.id && !isDown(other) && (other.duty ?? 'full') === 'full')
   switch (chosen) {
     case 'full':
       return h('p', null, 'Nothing moves.')
@@ -145,44 +155,86 @@ function consequences(member: Member, chosen: Choice, plan: readonly PlannedPeer
         null,
         others.length > 0
           ? `New pins go to ${list(others.map(({ name }) => plain(name, 40)))}. Nothing moves.`
-          : 'Nobody takes new pins then: it is the only peer.'
+          : 'No other peer takes new pins now.'
       )
     case 'maintenance':
-      return h('p', null, `For two hours, ${many(member.pinned, 'pin')} can have one copy fewer. Then others take over, if it is not back.`)
-    case 'drained':
-      return moves(member, plan, `${copies} move. Each stays until another peer has it, and you can stop at any time.`)
-    case 'remove':
-      return moves(
-        member,
-        plan,
-        `${copies} are made again on the others. If the only copy of a pin is here, or the majority would be lost, the cluster refuses.`
+      return h(
+        'p',
+        null,
+        `For two hours, ${many(member.pinned, 'pin')} can have one copy fewer, and those that no other peer has cannot be read while it is off. Then others take over, if it is not back.`
       )
+    case 'drained':
+    case 'remove':
+      return moves(member, plan, chosen === 'remove')
   }
 }
 
-/** The space before and after. The bytes of the moved pins are not known, only their number. */
-function moves(member: Member, plan: readonly PlannedPeer[] | undefined, text: string): Child {
-  if (plan === undefined) return h('p', null, text)
-  const moved = plan.reduce((sum, { gains }) => sum + gains, 0)
-  const { used: all } = spaceOf(member)
+/** All figures are those of the plan. */
+function moves(member: Member, plan: readonly PlannedPeer[] | undefined, isRemoval: boolean): Child {
+  const own = plan?.find(({ peer }) => peer === member.id)
+  const refuses = isRemoval && h('p', null, 'If the only copy of a pin is here, or the majority would be lost, the cluster refuses.')
+  if (plan === undefined || own === undefined) return [h('p.alarmed', null, 'The cluster did not say what would move.'), refuses]
+  const { losses, staying } = own
+  const { stuck = 0, named = [], everywhere = 0 } = staying ?? {}
+  const moving = isRemoval
+    ? `${many(losses, 'copy is', 'copies are')} made again on the others.`
+    : `${many(losses, 'copy moves', 'copies move')}. Each stays until another peer has it, and you can stop at any time.`
+  const fate = isRemoval ? `${stuck === 1 ? 'It' : 'They'} will have one copy fewer.` : `${stuck === 1 ? 'It stays' : 'They stay'} here.`
+  return [
+    h('p', null, losses === 0 ? 'Nothing moves.' : moving),
+    stuck > 0 &&
+      h(
+        'p',
+        null,
+        h('b.alarmed', null, `${many(stuck, 'pin')} cannot move, because no other peer can take ${stuck === 1 ? 'it' : 'them'}: `),
+        withPinLinks(`${named.join(', ')}${stuck > named.length ? ', …' : '.'}`, { isNamed: true }),
+        ` ${fate} Add a peer, make room, or ask for fewer copies.`
+      ),
+    everywhere > 0 &&
+      h(
+        'p',
+        null,
+        `${many(everywhere, 'pin is', 'pins are')} on every peer, and so ${isRemoval ? 'will have one copy fewer' : 'will stay here'}.`
+      ),
+    staying === undefined &&
+      h('p', null, 'Pins that no other peer can take do not move. This peer has a version that does not count them.'),
+    isDown(member) &&
+      losses > 0 &&
+      h('p.alarmed', null, 'Its copies cannot be read now, so a pin that no other peer has cannot be copied.'),
+    refuses,
+    spaceAfter(member, plan, { losses, left: isRemoval ? null : staying && stuck + everywhere })
+  ]
+}
+
+/**
+ * The space before and after. The bytes of the moved pins are not known, only their number.
+ *
+ * @param figures.left pins that stay on `member`: `null` if it is removed, `undefined` if that is not known
+ */
+function spaceAfter(
+  member: Member,
+  plan: readonly PlannedPeer[],
+  { losses, left }: { readonly losses: number; readonly left: number | null | undefined }
+): Child {
+  const pinBytes = spaceOf(member).used / Math.max(1, member.pinned)
+  const ownFoot = left === null ? 'removed' : left === undefined ? `−${count(losses)}` : left === 0 ? 'empty' : `keeps ${count(left)}`
   const vessels = live.members.map(other => {
     const { used, max } = spaceOf(other)
     const gains = plan.find(({ peer }) => peer === other.id)?.gains ?? 0
     const isOwn = other.id === member.id
-    const after = isOwn ? 0 : used + (moved > 0 ? (all * gains) / moved : 0)
+    const after = !isOwn ? used + gains * pinBytes : left === null ? 0 : Math.max(0, used - losses * pinBytes)
     return vessel({
       key: other.id,
       name: other.name,
-      kind: isAway(other) ? 'away' : '',
+      kind: isDown(other) ? 'away' : '',
       size: widthOf(max),
       level: max === null ? 0 : share(used, max),
-      after: max === null || (isAway(other) && !isOwn) ? undefined : share(after, max),
-      foot: isOwn ? 'empty' : isAway(other) ? 'away' : `+${count(gains)}`
+      after: max === null ? undefined : share(after, max),
+      foot: isOwn ? ownFoot : isAway(other) ? 'away' : isDown(other) ? 'its Kubo is away' : `+${count(gains)}`
     })
   })
   return [
-    h('p', null, text),
     fleet(vessels, 'Space before and after'),
-    h('small', null, 'Dashed: the space used afterwards, if the moved pins are of usual size.')
+    h('small', null, 'Dashed: the space used afterwards, if the moved pins are of usual size. Copies that are due anyway are included.')
   ]
 }

@@ -7,7 +7,7 @@ import { type Page, repeated } from './page.ts'
 import { changing, head, table } from './parts.ts'
 import { changePeer } from './peer-change.ts'
 import { may } from './rights.ts'
-import { dutyOf, isAway, isLow, spaceOf, workOf } from './vessel.ts'
+import { dutyOf, isAway, isDown, isLow, spaceOf, workOf } from './vessel.ts'
 import { bytes, count, many, numberWord, plain, share, span } from './words.ts'
 
 const lookMs = 30_000
@@ -36,22 +36,31 @@ export function peersPage(): Page {
 
 function titleOf(members: readonly Member[]): string {
   const here = members.filter(member => !isAway(member)).length
+  const withoutKubo = members.filter(member => !isAway(member) && isDown(member)).length
+  if (withoutKubo > 0) {
+    const kubos = many(withoutKubo, 'Kubo is', 'Kubos are')
+    return here === members.length
+      ? `${many(here, 'peer')}, but ${kubos} away.`
+      : `${here} of ${many(members.length, 'peer')} there, and ${kubos} away.`
+  }
   if (members.length === 1) return 'One peer.'
   return here === members.length
     ? `${many(here, 'peer')}, all there.`
     : `${here} of ${many(members.length, 'peer')} ${here === 1 ? 'is' : 'are'} there.`
 }
 
-/** How many more may fail. */
+/** How many more may fail before pins cannot be changed. Votes say nothing about copies. */
 function outlook(members: readonly Member[]): string {
   const { voters = 0, votersReached = 0 } = live.overview ?? {}
   const spare = votersReached - Math.floor(voters / 2) - 1
   if (members.length === 1) return 'With three, any one of them may fail.'
-  if (voters === 0) return 'Any of them may fail, and the cluster goes on.'
-  if (spare < 0) return 'More than half are away, so pins can be read but not changed.'
-  if (spare === 0) return 'If one more fails, pins can be read but not changed.'
+  if (members.some(member => !isAway(member) && isDown(member))) return 'The copies in a Kubo that is away cannot be read.'
+  if (live.overview?.leader === null && voters === 0) return 'Pins cannot be changed now.'
+  if (voters === 0) return 'Any of them may fail, and pins can still be changed.'
+  if (spare < 0) return 'More than half are away, so pins cannot be changed.'
+  if (spare === 0) return 'If one more fails, pins cannot be changed.'
   const word = numberWord(spare)
-  return `${word.charAt(0).toUpperCase()}${word.slice(1)}${votersReached < voters ? ' more' : ''} may fail${spare > 1 ? ' at once' : ''}, and the cluster goes on.`
+  return `${word.charAt(0).toUpperCase()}${word.slice(1)}${votersReached < voters ? ' more' : ''} may fail${spare > 1 ? ' at once' : ''}, and pins can still be changed.`
 }
 
 function rowOf(member: Member): { readonly key: string; readonly cells: readonly Child[] } {
@@ -76,8 +85,11 @@ function rowOf(member: Member): { readonly key: string; readonly cells: readonly
         away ? 'unknown' : room,
         !away && max !== null && h(isLow(member) ? 'span.meter.low' : 'span.meter', { '--level': `${Math.round(100 * share(used, max))}%` })
       ],
-      [count(pinned), inspectionAgeMs !== null && h('small', null, `checked within ${span(inspectionAgeMs)}`)],
-      away ? 'unknown' : workOf(member) || 'idle',
+      [
+        live.isRestricted ? 'unknown' : count(pinned),
+        inspectionAgeMs !== null && h('small', null, `checked within ${span(inspectionAgeMs)}`)
+      ],
+      isDown(member) || live.isRestricted ? 'unknown' : workOf(member) || 'idle',
       plain(version, 40),
       ...(may('administer') ? [changing('Change…', () => changePeer(member), '', `Change… ${plain(name, 60)}`)] : [])
     ]

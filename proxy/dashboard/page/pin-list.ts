@@ -22,9 +22,11 @@ type Start = Pick<PinQuery, 'before' | 'cursor'>
 
 export class PinList {
   readonly query: PinQuery
-  /** Of all pins that match. `undefined` until the first page is there. */
+  /** Rows of the list. `undefined` until the first page is there. */
   total: number | undefined
   isTotalExact = true
+  /** Pins that match. More than {@link total} while a list that has no order by time has not been read to its end. */
+  matches = 0
   readonly #pins = new Map<number, ShownPin>()
   /** Where pages begin, with what asks for them. */
   readonly #starts = new Map<number, Start>([[0, {}]])
@@ -36,6 +38,11 @@ export class PinList {
   constructor(query: PinQuery, find: Find) {
     this.query = query
     this.#find = find
+  }
+
+  /** Other lists are in the order of CIDs, and grow while they are scrolled. */
+  get #isByTime(): boolean {
+    return this.query.shortage === undefined && this.query.cid === undefined
   }
 
   at(place: number): ShownPin | undefined {
@@ -67,7 +74,8 @@ export class PinList {
     const missing = () => {
       if (this.total === undefined) return 0
       const last = Math.min(end, this.total)
-      for (let place = first; place < last; place++) if (!this.#pins.has(place)) return place
+      // A list that grows is read up to the place.
+      for (let place = Math.max(0, Math.min(first, this.total - 1)); place < last; place++) if (!this.#pins.has(place)) return place
       return undefined
     }
     if (missing() === undefined) return false
@@ -92,7 +100,8 @@ export class PinList {
     const page = await this.#find({ ...this.query, limit: pageSize, ...asked })
     if (asked.before === undefined) {
       const known = start + page.pins.length + (page.next === null ? 0 : 1)
-      this.total = page.isTotalExact ? page.total : Math.max(page.total, known)
+      this.total = !this.#isByTime ? known : page.isTotalExact ? page.total : Math.max(page.total, known)
+      this.matches = page.total
       this.isTotalExact = page.isTotalExact
     }
     this.#put(start, page, asked)
@@ -101,7 +110,7 @@ export class PinList {
 
   /** @returns whether this has come nearer to the place */
   async #jump(place: number, attempt: number): Promise<boolean> {
-    if (this.#anchors.length === 0) return false
+    if (this.#anchors.length === 0 || !this.#isByTime) return false
     if (!this.#anchors.some(anchor => anchor.place > place)) await this.#findOldest()
     const at = this.#anchors.findLastIndex(anchor => anchor.place <= place)
     const [before, behind] = [this.#anchors[at], this.#anchors[at + 1]]

@@ -12,7 +12,7 @@ import { attempt, changing, copyButton, head, say } from './parts.ts'
 import { changeDialog, unpin } from './pin-changes.ts'
 import { copiesOutside } from './published.ts'
 import { may } from './rights.ts'
-import { type Copies, knownSizes, linkTo, markOf, type Standing, shareOf, standing } from './standing.ts'
+import { type Copies, knownSizes, linkTo, markOf, type Standing, shareOf, standing, withSilentKubos } from './standing.ts'
 import { fleet, two, vessel } from './vessel.ts'
 import { bytes, dayOf, hourOf, list, many, numberWord, plain, span, when } from './words.ts'
 
@@ -34,11 +34,11 @@ export function pinPage(text: string): Page {
   let isCalm = false
   let turns = 0
   const read = async () => {
-    // A safe pin seldom changes.
+    // A complete pin seldom changes.
     const pause = isCalm ? calmTurns : live.isFollowing ? followedTurns : 1
     if (cid === undefined || turns++ % pause !== 0) return
     known = await readPin(cid, known?.placement)
-    isCalm = known.pin === null || standing(known.copies).kind === 'safe'
+    isCalm = known.pin === null || standing(known.copies, known.pin).kind === 'complete'
     live.watch(owner, isCalm ? [] : [cid], (_cid, peer, copy) => {
       if (known) known = { ...known, copies: new Map([...known.copies, [peer, copy]]) }
     })
@@ -90,9 +90,10 @@ function missing(cid: Cid): Child {
   ]
 }
 
-function shown(pin: Pin, { copies, placement, outside }: Known, again: () => void): Child {
+function shown(pin: Pin, { copies: reported, placement, outside }: Known, again: () => void): Child {
+  const copies = withSilentKubos(reported)
   const { cid, name } = pin
-  const where = standing(copies)
+  const where = standing(copies, pin)
   const size = knownSizes.get(cid) ?? [...copies.values()].map(({ progress }) => progress?.size).find(one => one !== undefined)
   const link = linkTo(cid)
   const remove = () => {
@@ -110,7 +111,7 @@ function shown(pin: Pin, { copies, placement, outside }: Known, again: () => voi
   const act =
     where.kind === 'busy'
       ? changing('Stop fetching', () => void stop())
-      : where.kind === 'safe'
+      : where.kind === 'complete'
         ? null
         : changing('Try again', () => void recover())
   return [
@@ -122,7 +123,12 @@ function shown(pin: Pin, { copies, placement, outside }: Known, again: () => voi
         null,
         h('small', null, h('a', { href: '#/pins' }, 'Pins')),
         h('h1', null, name === '' ? 'No name' : h('bdi', null, plain(name))),
-        h('p', null, h(where.kind === 'failed' ? 'b.alarmed' : 'b', null, `${titleOf(where)}. `), explained(where, copies, pin))
+        h(
+          'p',
+          null,
+          h(where.kind === 'failed' || where.kind === 'unreachable' ? 'b.alarmed' : 'b', null, `${titleOf(where)}. `),
+          explained(where, copies)
+        )
       ),
       h(
         'div.bar',
@@ -138,27 +144,31 @@ function shown(pin: Pin, { copies, placement, outside }: Known, again: () => voi
   ]
 }
 
-function titleOf({ kind, have, want }: Standing): string {
-  return kind === 'safe' ? 'Safe' : kind === 'failed' && have === 0 ? 'Nobody has it' : `${have} of ${many(want, 'copy', 'copies')}`
+function titleOf({ kind, have, want, word }: Standing): string {
+  return kind === 'complete' || (have === 0 && kind !== 'busy') ? word : `${have} of ${many(want, 'copy', 'copies')}`
 }
 
-function explained({ kind, have }: Standing, copies: Copies, { replicationMin }: Pin): string {
+function explained({ kind, have }: Standing, copies: Copies): string {
   const names = (mark: ReturnType<typeof markOf>) =>
     list([...copies].flatMap(([id, copy]) => (markOf(copy) === mark ? [plain(live.nameOf(id), 40)] : [])))
   const holders = names('pinned')
   const has = `${holders || 'Nobody'} ${have < 2 ? 'has' : 'have'}`
   switch (kind) {
-    case 'safe':
+    case 'complete':
       return have === 1
-        ? `${has} it, and no other peer. If that machine is lost, so is this.`
+        ? `${has} it, in one Kubo. If that is lost, so is this.`
         : `${has} it. You can lose ${have === 2 ? 'either of them' : `any ${numberWord(have - 1)} of them`}.`
     case 'busy':
-      return `${replicationMin > 0 && have >= replicationMin ? 'Safe already: ' : ''}${has} all of it. ${have === 0 ? 'It is' : 'More copies are'} on the way.`
+      return `${has} all of it. ${have === 0 ? 'It is' : 'More copies are'} on the way.`
     case 'short':
-      return `${has} it, and ${names('away')} cannot be asked. New copies are made if that stays so.`
+      return names('away') === ''
+        ? `${has} it. No other peer is chosen for the missing copies.`
+        : `${has} it, and ${names('away')} cannot be asked.`
+    case 'unreachable':
+      return `No peer that answers has it. ${names('away') || 'Its holders'} cannot be asked, and no new copy can be made until a machine that has it is back.`
     case 'failed':
       return have === 0
-        ? 'No peer found anybody who has it. Start a machine that has it, and it arrives by itself.'
+        ? 'No peer could fetch it; the reasons are below. If a machine has it, start that, and it arrives by itself.'
         : `${has} it. ${names('failed')} could not get all of it.`
   }
 }
@@ -175,7 +185,7 @@ function copyVessel({ id, name }: Member, copy: PeerStatus | undefined, size: nu
     waiting: two('Waits', ''),
     failed: two('Failed', ''),
     away: two('Away', ''),
-    none: h('span', null, 'not needed')
+    none: h('span', null, 'not chosen')
   }[mark]
   const last = progress?.lastBlock === undefined ? '' : `last block ${span(Date.now() - progress.lastBlock)} ago`
   const next = nextAttempt !== undefined && nextAttempt > Date.now() ? ` Tries again in ${span(nextAttempt - Date.now())}.` : ''
@@ -207,7 +217,7 @@ function facts(
       ? 'on every peer'
       : replicationMin === replicationMax
         ? String(replicationMax)
-        : `${replicationMax}, and never fewer than ${replicationMin}`
+        : `${replicationMax}, and at least ${replicationMin}`
   const known: readonly (readonly [Child, Child])[] = [
     ['CID', h('span.address', null, h('code', null, cid), copyButton(cid))],
     ...(size === undefined ? [] : [['Size', bytes(size)] as const]),
@@ -235,7 +245,7 @@ function history({ timestamp, replicationMax }: Pin, copies: Copies): HTMLElemen
     markOf(copy) === 'pinned' && copy.timestamp > 0 ? [[copy.timestamp, `${plain(live.nameOf(id), 60)} has all of it`] as const] : []
   )
   const wanted = replicationMax === -1 ? 'a copy on every peer' : many(replicationMax, 'copy', 'copies')
-  const lines = [...arrived, [timestamp, `Added, with ${wanted}`] as const].sort(([one], [other]) => other - one)
+  const lines = [...arrived, [timestamp, `Added, asking for ${wanted}`] as const].sort(([one], [other]) => other - one)
   return h(
     'section',
     null,

@@ -1,4 +1,5 @@
 /** The list of pins: any number of them to search and to scroll, with what was just added on top. */
+import { tryCidPattern } from '../../../src/text/cid-pattern.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid, PeerId, PeerStatus, PinQuery, ShownPin } from '../../../src/types.ts'
 import { type Arrival, addDialog, arrivals, forget } from './adding.ts'
@@ -9,6 +10,7 @@ import type { Page } from './page.ts'
 import { button, changing, copyButton } from './parts.ts'
 import { copiesDialog, recoverPins, unpin } from './pin-changes.ts'
 import { PinList } from './pin-list.ts'
+import { failedPins } from './problems.ts'
 import { may } from './rights.ts'
 import { scrolling } from './scrolling.ts'
 import { cells, knownSizes, linkTo, standing } from './standing.ts'
@@ -26,7 +28,14 @@ const arrivalsMax = 6
 const filters = {
   all: { text: 'All', none: 'No pins.' },
   busy: { text: 'On their way', none: 'Nothing is on its way.', status: ['pinning', 'pin_queued'] },
-  failed: { text: 'Need you', none: 'Nothing needs you.', status: ['pin_error'] }
+  failed: { text: 'Failed', none: 'No peer that answers has a failed copy.' },
+  short: { text: 'Too few copies', none: 'The last count found no pin with too few copies.', shortage: 'short' },
+  arriving: { text: 'No copy yet', none: 'The last count found no new pin without a copy.', shortage: 'arriving' },
+  unreachable: {
+    text: 'Need you',
+    none: 'No pin has lost its last copy. Pins that no peer has had are under “No copy yet”.',
+    shortage: 'unreachable'
+  }
 } as const
 type Filter = keyof typeof filters
 
@@ -38,6 +47,10 @@ export function pinsPage(params: URLSearchParams): Page {
 class PinsPage {
   #search: string
   #filter: Filter
+  /** Only the pins of this holder. */
+  #peer: PeerId | undefined
+  /** No name has the search in it, and it may be the beginning of a CID. */
+  #isByCid = false
   #list: PinList
   /** The place of the row that the keys move. */
   #at = 0
@@ -45,7 +58,8 @@ class PinsPage {
   readonly #picked = new Map<Cid, ShownPin>()
   readonly #removed = new Set<Cid>()
   #gaps: readonly number[] = []
-  #pins = -1
+  /** The figures for which the list was read. */
+  #figures = ''
   #typing: ReturnType<typeof setTimeout> | undefined
   #failure = ''
   #readMs = 0
@@ -77,7 +91,8 @@ class PinsPage {
   constructor(params: URLSearchParams) {
     this.#search = params.get('q') ?? ''
     const state = params.get('state') ?? 'all'
-    this.#filter = state in filters ? (state as Filter) : 'all'
+    this.#filter = shownFilters().find(filter => filter === state) ?? 'all'
+    this.#peer = live.members.find(({ id }) => id === params.get('peer'))?.id
     this.#input.value = this.#search
     this.#input.oninput = () => {
       clearTimeout(this.#typing)
@@ -103,14 +118,17 @@ class PinsPage {
     const pins = live.overview?.pins ?? 0
     if (pins === 0 && arrivals.length === 0 && this.#list.total === 0) return firstSteps()
     const { members } = live
-    const { pinning = 0, pin_queued: queued = 0, pin_error: failed = 0 } = live.overview?.copies ?? {}
+    const { pinning = 0, pin_queued: queued = 0 } = live.overview?.copies ?? {}
+    const [failed, unreachable] = [failedPins(), live.shortage?.unreachable ?? 0]
     const busy = pinning + queued
     const state =
-      failed > 0
-        ? `, ${many(failed, 'copy needs', 'copies need')} you`
-        : busy > 0
-          ? `, ${many(busy, 'copy on its way', 'copies on their way')}`
-          : ''
+      unreachable > 0
+        ? `, ${count(unreachable)} cannot be read`
+        : failed > 0
+          ? `, ${live.failed?.isTotalExact ? '' : 'at least '}${count(failed)} failed`
+          : busy > 0
+            ? `, ${many(busy, 'copy on its way', 'copies on their way')}`
+            : ''
     update(this.#title, nodesOf([many(pins, 'pin'), h('span.soft', null, state)]))
     this.#frame.className = isCrowd() ? 'pins many' : 'pins'
     this.#frame.style.setProperty('--peers', String(members.length))
@@ -120,13 +138,15 @@ class PinsPage {
     update(this.#titles, [...titles, ...names])
     update(
       this.#tabs,
-      (Object.keys(filters) as Filter[]).map(filter => this.#tab(filter))
+      shownFilters().map(filter => this.#tab(filter))
     )
     this.#drawArrivals()
     this.#drawChoice()
     // The newest pins are on top, so a new one moves all others.
-    if (pins !== this.#pins && this.#pins !== -1 && this.#rows.range[0] === 0) void this.#renew()
-    this.#pins = pins
+    const chosen = filters[this.#filter]
+    const figures = `${pins} ${'shortage' in chosen ? live.shortage?.[chosen.shortage] : ''} ${this.#filter === 'failed' ? failed : ''}`
+    if (figures !== this.#figures && this.#figures !== '' && this.#rows.range[0] === 0) void this.#renew()
+    this.#figures = figures
     this.#drawRows()
     return this.#nodes
   }
@@ -136,12 +156,19 @@ class PinsPage {
       this.#input.value = ''
       this.#show({ search: '', filter })
     }
-    return h('button', { type: 'button', 'aria-pressed': String(this.#filter === filter), onclick: choose }, filters[filter].text)
+    return h(
+      'button',
+      { type: 'button', 'aria-pressed': String(this.#filter === filter && this.#peer === undefined), onclick: choose },
+      filters[filter].text
+    )
   }
 
   #show({ search, filter }: { readonly search: string; readonly filter: Filter }): void {
     this.#search = search
     this.#filter = filter
+    this.#peer = undefined
+    this.#isByCid = false
+    this.#figures = ''
     this.#at = 0
     this.#list = this.#newList()
     this.#rows.reach(0)
@@ -153,16 +180,22 @@ class PinsPage {
 
   #newList(): PinList {
     const chosen = filters[this.#filter]
-    const query: PinQuery = { ...(this.#search !== '' && { search: this.#search }), ...('status' in chosen && { status: chosen.status }) }
+    const query: PinQuery = {
+      ...(this.#search !== '' && (this.#isByCid ? { cid: tryCid(this.#search) ?? this.#search } : { search: this.#search })),
+      ...(this.#filter === 'failed' && live.failedQuery),
+      ...('status' in chosen && { status: chosen.status }),
+      ...('shortage' in chosen && { shortage: chosen.shortage }),
+      ...(this.#peer && { peer: this.#peer })
+    }
     return new PinList(query, asked => live.client.findPins(asked))
   }
 
   /** Reads the list again, and shows the old one until then. */
   async #renew(): Promise<void> {
-    const list = this.#newList()
+    const [before, list] = [this.#list, this.#newList()]
     const [first, end] = this.#rows.range
     await list.load(first, Math.max(end, 1)).catch(() => {})
-    if (list.total === undefined || JSON.stringify(list.query) !== JSON.stringify(this.#list.query)) return
+    if (list.total === undefined || before !== this.#list) return
     this.#list = list
     this.#readMs = Date.now()
     this.#drawRows(() => true)
@@ -179,7 +212,7 @@ class PinsPage {
       this.#failure = ''
       if (!isChanged) return
       this.#readMs = Date.now()
-      await this.#findCid(list)
+      this.#findCid(list)
       this.#drawRows(() => true)
       // The rows may have moved on meanwhile.
       await this.#load()
@@ -190,14 +223,12 @@ class PinsPage {
   }
 
   /** A CID is no part of a name. */
-  async #findCid(list: PinList): Promise<void> {
-    const cid = list.total === 0 ? tryCid(this.#search) : undefined
-    if (cid === undefined) return
-    const pin = await live.client.allocation(cid).catch(() => undefined)
-    if (pin === undefined) return
-    const { peers } = await live.client.status(cid)
-    list.total = 1
-    list.replace(0, { ...pin, size: null, copies: peers })
+  #findCid(list: PinList): void {
+    if (list.total !== 0 || this.#isByCid) return
+    const cid = tryCid(this.#search) ?? this.#search
+    if (tryCidPattern(cid) === undefined) return
+    this.#isByCid = true
+    this.#list = this.#newList()
   }
 
   async #readAgain(): Promise<void> {
@@ -222,8 +253,12 @@ class PinsPage {
 
   /** What was just added, or removed, is not shown a second time. */
   #hidden(): ReadonlySet<Cid> {
-    const added = this.#search === '' && this.#filter === 'all' ? arrivals.flatMap(({ cid }) => cid ?? []) : []
+    const added = this.#isFiltered ? [] : arrivals.flatMap(({ cid }) => cid ?? [])
     return new Set([...added, ...this.#removed])
+  }
+
+  get #isFiltered(): boolean {
+    return this.#search !== '' || this.#filter !== 'all' || this.#peer !== undefined
   }
 
   #placeOf(row: number): number {
@@ -234,21 +269,27 @@ class PinsPage {
     const gaps = this.#list.placesOf(this.#hidden())
     const isOther = gaps.join() !== this.#gaps.join()
     this.#gaps = gaps
-    const { total, isTotalExact } = this.#list
+    const { total, isTotalExact, matches } = this.#list
     const length = Math.max(0, (total ?? 0) - gaps.length)
     this.#rows.show(length, isOther ? () => true : isStale)
     this.#box.setAttribute('aria-rowcount', String(length))
-    const isSearch = this.#search !== '' || this.#filter !== 'all'
-    const found = `${isTotalExact ? '' : 'at least '}${many(length, 'pin')} found`
+    const isSearch = this.#isFiltered
+    const what = this.#peer ? `on ${plain(live.nameOf(this.#peer), 40)}` : this.#filter === 'unreachable' ? 'cannot be read now' : 'found'
+    const found = `${isTotalExact ? '' : 'at least '}${many(Math.max(0, matches - gaps.length), 'pin')} ${what}`
     this.#found.textContent = !isSearch ? '' : total === undefined ? 'Looking…' : found
     this.#box.hidden = total !== undefined && length === 0
-    this.#drawNothing(total !== undefined && length === 0 && arrivals.length === 0)
+    this.#drawNothing(total !== undefined && length === 0 && (isSearch || arrivals.length === 0))
   }
 
   #drawNothing(isEmpty: boolean): void {
     const cid = tryCid(this.#search)
     const text =
-      this.#failure || (cid ? 'This is not pinned.' : this.#search !== '' ? 'No pin has this in its name.' : filters[this.#filter].none)
+      this.#failure ||
+      (cid
+        ? 'This is not pinned.'
+        : this.#search !== ''
+          ? `No pin has this in its name${this.#isByCid ? ', or at the beginning of its CID' : ''}.`
+          : filters[this.#filter].none)
     this.#nothing.hidden = !isEmpty && this.#failure === ''
     update(this.#nothing, nodesOf([h('h2', null, plain(text)), cid && may('pin') && changing('Pin it', () => addDialog(cid), 'primary')]))
   }
@@ -259,7 +300,7 @@ class PinsPage {
       return h('div.row.coming', { role: 'row', 'aria-rowindex': place + 1 }, h('span'), h('span.name', { role: 'gridcell' }, '…'))
     const { cid, name, size, timestamp, copies } = pin
     if (size !== null) knownSizes.set(cid, size)
-    const { word, kind } = standing(copies)
+    const { word, kind } = standing(copies, pin)
     const isPicked = this.#picked.has(cid)
     const box = h('input', {
       type: 'checkbox',
@@ -269,7 +310,7 @@ class PinsPage {
       onchange: () => this.#pick(pin)
     })
     const title = name === '' ? h('span.soft', null, 'No name') : h('bdi', null, plain(name))
-    const soft = kind === 'failed' ? '.alarmed' : kind === 'safe' ? '.soft' : ''
+    const soft = kind === 'failed' || kind === 'unreachable' ? '.alarmed' : kind === 'complete' ? '.soft' : ''
     return h(
       place === this.#at ? 'div.row.at' : 'div.row',
       { role: 'row', id: `pin-${place}`, 'aria-rowindex': place + 1, 'aria-selected': String(isPicked) },
@@ -355,8 +396,13 @@ class PinsPage {
     const rest = arrivals.length - arrivalsMax
     const more = rest > 0 && h('p.soft.more', { 'data-key': 'more' }, `and ${count(rest)} more`)
     update(this.#fresh, nodesOf([arrivals.slice(0, arrivalsMax).map(arrivalRow), more]))
-    this.#fresh.hidden = arrivals.length === 0
+    this.#fresh.hidden = arrivals.length === 0 || this.#isFiltered
   }
+}
+
+/** Copies are counted for the whole cluster, which a token with a prefix does not see. */
+function shownFilters(): readonly Filter[] {
+  return (Object.keys(filters) as Filter[]).filter(filter => !live.isRestricted || !('shortage' in filters[filter]))
 }
 
 const keys = new WeakMap<Arrival, string>()
@@ -364,20 +410,13 @@ let lastKey = 0
 
 /** A larger row, with the progress on each peer in its column. */
 function arrivalRow(arrival: Arrival): HTMLElement {
-  const { name, cid, size, sent, copies, failure } = arrival
+  const { name, cid, size, sent, copies, failure, hidden } = arrival
   const key = keys.get(arrival) ?? String(++lastKey)
   keys.set(arrival, key)
-  const { word, kind, have } = standing(copies)
+  const { word, kind } = standing(copies)
   const link = cid && linkTo(cid)
   const title = name === '' ? (cid ? short(cid) : 'No name') : h('bdi', null, plain(name))
-  const state =
-    failure !== ''
-      ? 'Not added'
-      : sent < 1
-        ? `Sending ${Math.floor(sent * 100)} %`
-        : kind === 'safe'
-          ? `Safe, ${many(have, 'copy', 'copies')}`
-          : word
+  const state = failure !== '' ? 'Not added' : sent < 1 ? `Sending ${Math.floor(sent * 100)} %` : word
   return h(
     'div.row',
     { 'data-key': key },
@@ -387,8 +426,10 @@ function arrivalRow(arrival: Arrival): HTMLElement {
       null,
       cid ? h('a', { href: `#/pins/${cid}` }, title) : h('b', null, title),
       link && copyButton(link, 'Copy link'),
+      hidden.length > 0 &&
+        h('span.soft.reason', { title: plain(hidden.join(', '), 600) }, `${many(hidden.length, 'hidden name')} left out`),
       failure !== '' && h('span.alarmed.reason', { title: plain(failure, 600) }, plain(failure)),
-      (failure !== '' || kind === 'safe' || sent < 1) &&
+      (failure !== '' || kind === 'complete' || sent < 1) &&
         button(sent < 1 && failure === '' ? 'Stop' : 'Close', () => forget(arrival), 'quiet')
     ),
     h('span.num', null, size === undefined ? '' : bytes(size)),

@@ -4,8 +4,11 @@ import { live, type Member } from './live.ts'
 import { type Child, h } from './nodes.ts'
 import { attempt, changing, say, sign } from './parts.ts'
 import { changePeer } from './peer-change.ts'
+import { pinLink, withPinLinks } from './pin-links.ts'
 import { may } from './rights.ts'
-import { bytes, count, hourOf, list, many, plain, span } from './words.ts'
+import { needingAction } from './verdict.ts'
+import { isAway } from './vessel.ts'
+import { bytes, count, hourOf, many, plain, span } from './words.ts'
 
 const waitMs = 2 * 3_600_000
 
@@ -16,12 +19,8 @@ interface Question {
   readonly answers: readonly (HTMLElement | false)[]
 }
 
-/** A problem that somebody should answer, although the cluster goes on without. */
-const questions: ReadonlySet<string> = new Set(['peer-unreachable', 'pins-failed'])
-
-/** What somebody should see to. The cluster mends the others by itself. */
 export function problemsNow(): readonly Problem[] {
-  return (live.overview?.problemDetails ?? []).filter(({ urgency, code }) => urgency !== 'mending' || questions.has(code))
+  return live.overview === undefined ? [] : needingAction(live.overview)
 }
 
 /** The worst first. Only its first answer stands out. */
@@ -34,12 +33,48 @@ export function problemList(problems: readonly Problem[]): Child {
       'li',
       { 'data-key': problem.id },
       sign(),
-      h('h2', null, h('bdi', null, plain(title, 400))),
+      h('h2', null, h('bdi', null, withPinLinks(plain(title, 600), { isNamed: true }))),
       text !== '' && h('p', null, h('bdi', null, plain(text, 1_200))),
       shown.length > 0 && h('div.bar', null, shown)
     )
   }
-  return problems.length > 0 && h('ul.problems', { 'aria-label': 'What needs you' }, problems.map(row))
+  const rows = [...problems.map(row), ...failedRow()]
+  return rows.length > 0 && h('ul.problems', { 'aria-label': 'Problems' }, rows)
+}
+
+/** One row for all peers, without the sign of an alarm: the cause is usually content that nobody offers. */
+function failedRow(): readonly HTMLElement[] {
+  const { failed } = live
+  if (failed === undefined || failed.total === 0) return []
+  const { pins, total, isTotalExact } = failed
+  const named = pins.map(({ cid, name }, at) => [at > 0 && ', ', pinLink(cid, name)])
+  return [
+    h(
+      'li',
+      { 'data-key': 'pins-failed' },
+      h('span'),
+      h(
+        'h2',
+        null,
+        `${isTotalExact ? '' : 'At least '}${many(failedPins(), 'pin')} could not be fetched: `,
+        named,
+        total > pins.length && ', …'
+      ),
+      h('p', null, 'The page of a pin has the reason. The peers keep trying.'),
+      h(
+        'div.bar',
+        null,
+        h('a.button', { href: '#/pins?state=failed' }, 'Show them'),
+        may('pin') && changing('Try again now', () => void recoverAll())
+      )
+    )
+  ]
+}
+
+/** Pins with a failed copy, not copies. If there are too many to count, those of the peer that has most. */
+export function failedPins(): number {
+  const { total = 0, isTotalExact = true } = live.failed ?? {}
+  return isTotalExact ? total : Math.max(total, ...live.members.map(member => (isAway(member) ? 0 : member.failed)))
 }
 
 function questionOf({ code, peers, figures, since, text, help }: Problem): Question {
@@ -68,16 +103,15 @@ function questionOf({ code, peers, figures, since, text, help }: Problem): Quest
           isAdmin && changing('Move pins away…', () => changePeer(member, 'drained'))
         ]
       }
-    case 'pins-failed': {
-      const failed = figures.pins ?? 0
-      return {
-        title: `${many(failed, 'pin')} could not be fetched by ${list(peers.map(id => live.nameOf(id)))}`,
-        text: 'Their content is missing, or nobody offers it. They are tried again by themselves.',
-        answers: [
-          h('a.button', { href: '#/pins?state=failed' }, 'Show them'),
-          may('pin') && changing('Try again now', () => void recoverAll(failed))
-        ]
-      }
+    case 'pins-lost-everywhere':
+      return { title: text, text: advice, answers: [h('a.button', { href: '#/pins?state=unreachable' }, 'Show all that cannot be read')] }
+    case 'too-few-peers-for-pins':
+      return { title: text, text: advice, answers: [h('a.button', { href: '#/pins?state=short' }, 'Show all with too few copies')] }
+    case 'pins-cannot-move': {
+      const lost = problemsNow().flatMap(one => (one.figures.pins_copied === undefined ? [] : one.peers))
+      const sources = live.members.filter(({ id, duty }) => duty === 'drained' || lost.includes(id))
+      const answers = sources.map(({ id, name }) => h('a.button', { href: `#/pins?peer=${id}` }, `Show what is left on ${plain(name, 40)}`))
+      return { title: text, text: advice, answers }
     }
   }
   return { title: text, text: advice, answers: [] }
@@ -85,9 +119,8 @@ function questionOf({ code, peers, figures, since, text, help }: Problem): Quest
 
 function whatHappens({ pinned }: Member, figures: Problem['figures'], since: number): string | undefined {
   const { pins_copied: copied, seconds_until_copied: seconds } = figures
-  const copies = many(pinned, 'copy', 'copies')
   if (seconds !== undefined)
-    return `Probably: most do within minutes. If it does not, its ${copies} are made again on the others from ${hourOf(Math.max(Date.now(), since) + seconds * 1_000)} on.`
+    return `If it does not, pins that have too few copies without it are copied from their other holders, from ${hourOf(Math.max(Date.now(), since) + seconds * 1_000)} on.`
   if (copied === undefined) return undefined
   return `Until you say so, its copies are made again on the others: ${count(copied)} of ${count(pinned)} so far. If it returns, the rest stays as it is.`
 }
@@ -107,8 +140,8 @@ async function collect({ name }: Member): Promise<void> {
   if (isDone) say(`${many(removed, 'block')} removed. ${plain(name, 60)} has as much room as it can get in this way.`)
 }
 
-async function recoverAll(failed: number): Promise<void> {
-  say(`${many(failed, 'pin')}: every peer tries again.`)
+async function recoverAll(): Promise<void> {
+  say('Every peer tries its failed pins again.')
   await attempt(async () => {
     for await (const _ of live.client.recoverAll());
   })

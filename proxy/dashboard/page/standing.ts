@@ -1,13 +1,14 @@
 /** Where a pin stands, in words and as marks. */
 
 import { placeOf as servicePlace } from '../../../src/text/service-place.ts'
-import type { Cid, PeerId, PeerStatus, Status } from '../../../src/types.ts'
+import type { Cid, PeerId, PeerStatus, Pin, Status } from '../../../src/types.ts'
 import { live, type Member } from './live.ts'
 import { h } from './nodes.ts'
+import { isLocalPage } from './own-address.ts'
 import { plain, share } from './words.ts'
 
-/** `short`: a copy is on a peer that is away. */
-export type Kind = 'safe' | 'busy' | 'short' | 'failed'
+/** `complete`: all copies are there, which may be one. `short`: a holder is away, or missing. `unreachable`: no copy can be reached. */
+export type Kind = 'complete' | 'busy' | 'short' | 'failed' | 'unreachable'
 
 export interface Standing {
   readonly kind: Kind
@@ -43,7 +44,7 @@ export const markWords: Readonly<Record<Mark, string>> = {
   waiting: 'waits',
   failed: 'failed',
   away: 'is away',
-  none: 'not needed'
+  none: 'not chosen'
 }
 
 export function markOf(copy: PeerStatus | undefined): Mark {
@@ -57,13 +58,18 @@ export function shareOf(copy: PeerStatus | undefined): number {
   return bytes && size ? Math.min(0.99, share(bytes, size)) : 0
 }
 
-export function standing(copies: Copies): Standing {
+/** @param pin says how many copies there should be. Without it, as many as there are holders */
+export function standing(reported: Copies, pin?: Pick<Pin, 'replicationMin' | 'allocations'>): Standing {
+  const copies = withSilentKubos(reported)
   const wanted = [...copies.values()].filter(copy => markOf(copy) !== 'none')
   const of = (mark: Mark) => wanted.filter(copy => markOf(copy) === mark)
-  const [have, want] = [of('pinned').length, wanted.length]
+  const holders = [...copies].flatMap(([id, copy]) => (markOf(copy) === 'none' ? [] : [id]))
+  const have = kubosAmong(holders.filter(id => markOf(copies.get(id)) === 'pinned'))
+  const want = Math.max(kubosAmong([...holders, ...(pin?.allocations ?? [])]), pin?.replicationMin ?? 0)
   const said = (kind: Kind, word: string) => ({ kind, have, want, word })
   if (want === 0) return said('busy', 'Waiting')
-  if (have === want) return said('safe', 'Safe')
+  if (have === want) return said('complete', have === 1 ? 'One copy only' : `Safe, ${have} copies`)
+  if (have === 0 && (of('away').length > 0 || wanted.length === 0)) return said('unreachable', 'Cannot be read')
   const failed = of('failed').length
   if (failed > 0) return said('failed', have === 0 ? 'Nobody has it' : `${have} of ${want}, ${failed === 1 ? 'one' : failed} failed`)
   const fetching = of('pinning')
@@ -72,8 +78,23 @@ export function standing(copies: Copies): Standing {
   return of('waiting').length > 0 ? said('busy', `${have} of ${want}, waiting`) : said('short', `${have} of ${want} there`)
 }
 
+/** A copy that waits for a Kubo which does not answer is not on its way. */
+export function withSilentKubos(copies: Copies): Copies {
+  const isSilent = (id: PeerId) => live.overview?.peers.some(peer => peer.id === id && peer.kuboError !== '')
+  return new Map(
+    [...copies].map(([id, copy]) => [id, markOf(copy) === 'waiting' && isSilent(id) ? { ...copy, status: 'cluster_error' } : copy])
+  )
+}
+
+/** Members that share a Kubo have one copy. */
+function kubosAmong(peers: readonly PeerId[]): number {
+  const shared = live.overview?.problemDetails?.filter(({ code }) => code === 'kubo-shared') ?? []
+  return new Set(peers.map(id => shared.find(problem => problem.peers.includes(id)) ?? id)).size
+}
+
 /** One mark for each peer, in the order of the columns. @param isLarge also with numbers */
-export function cells(copies: Copies, isLarge = false): readonly HTMLElement[] {
+export function cells(reported: Copies, isLarge = false): readonly HTMLElement[] {
+  const copies = withSilentKubos(reported)
   return live.members.map(({ id, name }) => {
     const copy = copies.get(id)
     const mark = markOf(copy)
@@ -107,6 +128,5 @@ export function linkTo(cid: Cid): string | undefined {
 
 function gatewayOf({ info, id }: Member): string | undefined {
   const place = info && servicePlace(info, 'gateway', id === live.overview?.answeredBy ? location.hostname : undefined)
-  const isHere = /^(localhost|127\.|\[::1\])/.test(location.hostname)
-  return place === undefined || (place.isLocal && !isHere) ? undefined : place.url
+  return place === undefined || (place.isLocal && !isLocalPage) ? undefined : place.url
 }

@@ -69,11 +69,23 @@ export function isAway({ role }: Member): boolean {
   return role === 'unreachable'
 }
 
+/** Whether its copies are out of reach: the peer is away, or its Kubo is. */
+export function isDown(member: Member): boolean {
+  return isAway(member) || member.kuboError !== ''
+}
+
+/** Of all members that know theirs; `null` if none does. */
+export function freeBytesOf(members: readonly Member[]): number | null {
+  const known = members.flatMap(member => spaceOf(member).free ?? [])
+  return known.length === 0 ? null : known.reduce((sum, free) => sum + free, 0)
+}
+
 /** Used, free and all bytes of the Kubo of a peer, as far as they are known. */
-export function spaceOf({ room, freeBytes }: Member): { readonly used: number; readonly free: number | null; readonly max: number | null } {
+export function spaceOf(member: Member): { readonly used: number; readonly free: number | null; readonly max: number | null } {
+  const { room, freeBytes } = member
   const used = room?.usedBytes ?? 0
-  // The disk may have less room than Kubo may use.
-  const free = freeBytes ?? (room?.maxBytes ? Math.max(0, room.maxBytes - used) : null)
+  // Not from Kubo's limit: the disk may have less room.
+  const free = isDown(member) ? null : freeBytes
   return { used, free, max: room === undefined || free === null ? null : used + free }
 }
 
@@ -109,12 +121,12 @@ export function memberVessel(member: Member): HTMLElement {
     key: member.id,
     name: member.name,
     note: away && !isExpected ? h('span.alarmed', null, 'away') : member.role === 'leader' && 'leads',
-    kind: away ? (isExpected ? 'away expected' : 'away') : isLow(member) ? 'low' : '',
+    kind: away ? (isExpected ? 'away expected' : 'away') : isDown(member) ? 'away' : isLow(member) ? 'low' : '',
     link: '#/peers',
     size: widthOf(max),
     level: max === null ? 0 : share(used, max),
-    top: away ? two('?', max === null ? 'free' : `of ${bytes(max)}`) : room,
-    bottom: two(count(member.pinned), member.pinned === 1 ? 'copy' : 'copies'),
+    top: room,
+    bottom: two(count(member.pinned), `${member.pinned === 1 ? 'copy' : 'copies'}${isDown(member) ? ', out of reach' : ''}`),
     foot: away
       ? `${isExpected ? 'maintenance, away ' : ''}${silence}`
       : member.kuboError !== ''

@@ -1,7 +1,10 @@
 /** What people do on the dashboard, in a real browser. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { parseMultiaddr } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
@@ -22,6 +25,8 @@ describe('the dashboard', { skip }, () => {
   const cluster = new MemoryCluster()
   const opened = new AsyncDisposableStack()
   let dashboard: Dashboard
+  /** The body of the last upload that reached Kubo. */
+  let sent = ''
 
   before(async () => {
     for (let at = 0; at < pins; at++)
@@ -34,7 +39,8 @@ describe('the dashboard', { skip }, () => {
     const kubo = opened.use(
       await ScriptedKubo.start({
         async add(request, response) {
-          for await (const _ of request);
+          sent = ''
+          for await (const part of request) sent += part
           response.writeHead(200, { 'content-type': 'application/json', trailer: 'X-Stream-Error' })
           response.end(`${JSON.stringify({ Name: 'photo.jpg', Hash: uploaded, Size: '12' })}\n`)
         },
@@ -52,12 +58,19 @@ describe('the dashboard', { skip }, () => {
     await page.getByLabel('Find by name or CID').fill('PAGE-17.')
     await dashboard.see('1 pin found')
     await page.getByRole('link', { name: 'letters/page-17.jpg' }).click()
-    await dashboard.see('Safe.')
+    await dashboard.see('Safe, 2 copies.')
     await dashboard.press('Unpin')
     await until('it is unpinned', () => !cluster.pins.has(testCid(17)))
     await dashboard.press('Undo')
     const pin = await until('it is back', () => cluster.pins.get(testCid(17)))
     assert.deepEqual([pin.name, pin.replicationMin, pin.replicationMax], ['letters/page-17.jpg', 1, 2])
+  })
+
+  test('a pin is found by its CID as the list shows it', async () => {
+    const cid = testCid(42)
+    await dashboard.goTo(`pins?q=${cid.slice(0, 7)}…${cid.slice(-5)}`)
+    await dashboard.see('1 pin found')
+    await dashboard.see('letters/page-42.jpg')
   })
 
   test('the list scrolls to its end', async () => {
@@ -98,6 +111,60 @@ describe('the dashboard', { skip }, () => {
     await row.getByText('Safe, 3 copies').first().waitFor()
   })
 
+  test('a dropped or chosen folder is uploaded without its hidden files, unless they are asked for', async () => {
+    const { page } = dashboard
+    const root = await mkdtemp(join(tmpdir(), 'dropped-'))
+    opened.defer(() => rm(root, { recursive: true }))
+    const site = join(root, '.site')
+    for (const path of ['index.html', '.env', 'a.b/.git/config', 'a.b/page.html']) {
+      await mkdir(dirname(join(site, path)), { recursive: true })
+      await writeFile(join(site, path), `content of ${path}\n`)
+    }
+    const uploadedBy = async (act: () => Promise<void>) => {
+      await dashboard.goTo('pins')
+      await page.reload()
+      await dashboard.see(/^\d+ pins/)
+      const answered = page.waitForResponse(/\/add/)
+      await act()
+      await (await answered).finished()
+      return [...sent.matchAll(/content of (\S+)/g)].map(([, path]) => path).sort()
+    }
+    const drop = async () => {
+      const session = await page.context().newCDPSession(page)
+      const data = { items: [], files: [site], dragOperationsMask: 1 }
+      for (const type of ['dragEnter', 'dragOver', 'drop'] as const)
+        await session.send('Input.dispatchDragEvent', { type, x: 600, y: 400, data })
+    }
+    const choose = (withHidden: boolean) => async () => {
+      await dashboard.press('Add files or a CID')
+      await page.getByLabel('Include the hidden files').setChecked(withHidden)
+      const [chooser] = await Promise.all([page.waitForEvent('filechooser'), dashboard.press('A folder')])
+      await chooser.setFiles(site)
+    }
+    for (const act of [drop, choose(false)]) {
+      assert.deepEqual(await uploadedBy(act), ['a.b/page.html', 'index.html'])
+      await page.getByRole('region', { name: 'Just added' }).getByText('2 hidden names left out').waitFor()
+    }
+    assert.deepEqual(await uploadedBy(choose(true)), ['.env', 'a.b/.git/config', 'a.b/page.html', 'index.html'])
+  })
+
+  test('a pin without a copy is counted once, and its figure leads to it alone', async () => {
+    const { page } = dashboard
+    const known = cluster.overview
+    cluster.overview = async options => ({ ...(await known.call(cluster, options)), copies: { pin_error: 2 } })
+    cluster.held.add(testCid(9))
+    cluster.failures.set(testCid(9), 'nobody has it')
+    await dashboard.goTo('')
+    await page.reload()
+    await dashboard.see('1 pin could not be fetched: letters/page-9.jpg')
+    await page.getByRole('link', { name: 'Show the pin without a copy' }).click()
+    await dashboard.see('1 pin found')
+    assert.match(await page.getByRole('grid').getByRole('row').innerText(), /letters\/page-9.jpg.*Nobody has it/s)
+    cluster.failures.clear()
+    cluster.release(testCid(9))
+    cluster.overview = known
+  })
+
   test('an invitation is shown once, with what to do with it, and can be ended', async () => {
     const { page } = dashboard
     await dashboard.goTo('peers')
@@ -110,12 +177,22 @@ describe('the dashboard', { skip }, () => {
     await until('it is worthless', async () => (await cluster.invitations()).length === 0)
   })
 
-  test('a peer is emptied after its dialog has said what moves', async () => {
+  test('a peer is emptied after its dialog has said what moves, and what cannot', async () => {
     const { page } = dashboard
     await dashboard.goTo('peers')
     await dashboard.press('Change… peer-1')
     await page.getByText('Empty it').click()
     await dashboard.see('Each stays until another peer has it')
+    await page.keyboard.press('Escape')
+    const staying = { stuck: 3, named: [testCid(5)], everywhere: 2 }
+    cluster.plan = async () => [{ peer: memoryPeers[1], peerName: 'peer-1', gains: 0, losses: 15, staying }]
+    await dashboard.press('Change… peer-1')
+    const dialog = page.getByRole('dialog')
+    await page.getByText('Remove it for good').click()
+    await dialog.getByText(/3 pins cannot move.*They will have one copy fewer/).waitFor()
+    await page.getByText('Empty it').click()
+    await dialog.getByText('15 copies move').waitFor()
+    assert.match(await dialog.innerText(), /3 pins cannot move.*letters\/page-5.jpg.*2 pins are on every peer.*keeps 5/s)
     await dashboard.press('Empty peer-1')
     await until('it is drained', () => cluster.duties.get(memoryPeers[1]) === 'drained')
   })
@@ -270,9 +347,11 @@ test('who is unknown signs in, for this tab', { skip }, async () => {
   await page.reload()
   await dashboard.see('peer-1')
   assert.equal(await page.evaluate('localStorage.length'), 0)
+  await dashboard.press('Sign out')
+  await dashboard.see('Who are you?')
 })
 
-test('the holder of a token sees only the buttons that he may press', { skip }, async () => {
+test('the holder of a token sees only the buttons that they may press', { skip }, async () => {
   const cluster = new MemoryCluster()
   await cluster.pin(testCid(1), { name: 'a pin' })
   const { token } = await cluster.addToken('reader', { may: 'read' })
@@ -282,10 +361,10 @@ test('the holder of a token sees only the buttons that he may press', { skip }, 
   await page.getByLabel('Token, or user:password').fill(token.reveal())
   await dashboard.press('Come in')
   await dashboard.see('peer-1')
-  assert.deepEqual(await page.getByRole('button').allTextContents(), [])
+  assert.deepEqual(await page.getByRole('button').allTextContents(), ['Sign out'])
   await dashboard.goTo(`pins/${testCid(1)}`)
   await dashboard.see('a pin')
-  await dashboard.see('Safe.')
+  await dashboard.see('Safe, 3 copies.')
   assert.deepEqual(await page.getByRole('button', { name: /unpin|change|add/i }).allTextContents(), [])
 })
 

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { pageTypes } from '../../../proxy/dashboard/page-files.ts'
+import { defaultCors } from '../../../proxy/http/cors.ts'
+import { ownPageHeader } from '../../../src/json/fault.ts'
 import { parseMultiaddr } from '../../../src/text/codec.ts'
 import { testCid } from '../../support/cids.ts'
 import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
@@ -105,4 +107,41 @@ test('a name that was pointed to this machine is not that of its page', async ()
       .end()
   })
   assert.equal(status, 403)
+})
+
+test('behind a proxy that replaces Host, the page is known by a header that no other page may send', async () => {
+  const cors = { ...defaultCors, allowedOrigins: ['*'], allowedHeaders: ['*'] }
+  await using door = await openTestDoor(new MemoryCluster(), { cors, hostNames: ['ipfs.example.org', '203.0.113.7'] })
+  const url = `${door.url}/pins/${testCid(1)}`
+  const pin = (headers: Readonly<Record<string, string>>) => fetch(url, { method: 'POST', headers })
+  const marked = { [ownPageHeader]: '1' }
+  for (const origin of [
+    'http://nas.local',
+    'http://192.168.1.5:8080',
+    'http://[fd00::1]',
+    'http://ipfs.example.org',
+    'http://203.0.113.7'
+  ]) {
+    assert.equal((await pin({ origin, ...marked })).status, 200, origin)
+    assert.equal((await pin({ origin })).status, 403, `another site at ${origin}`)
+    assert.equal((await pin({ origin, ...marked, 'sec-fetch-site': 'cross-site' })).status, 403)
+  }
+  for (const origin of ['http://unlisted.example', 'http://203.0.113.8', 'http://nas.local.unlisted.example'])
+    assert.match(await (await pin({ origin, ...marked })).text(), /add it to flotilla\.host_names/, origin)
+  assert.equal((await pin({ origin: 'null', ...marked })).status, 403)
+  // Browsers keep what a preflight for GET has allowed, and then send a POST without one.
+  const allowed = async (names: string) => {
+    const headers = { origin: 'http://nas.local', 'access-control-request-method': 'GET', 'access-control-request-headers': names }
+    return (await fetch(url, { method: 'OPTIONS', headers })).headers.get('access-control-allow-headers')
+  }
+  assert.equal(await allowed('x-other'), 'x-other')
+  assert.equal(await allowed(`x-other,${ownPageHeader}`), null)
+})
+
+test('a page under any name gets its files, and no data with them', async () => {
+  await using door = await openTestDoor(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+  const get = (path: string) => fetch(`${door.url}${path}`, { headers: { origin: 'http://unlisted.example' } })
+  for (const path of ['/?file=app.js', '/webui?file=app.js', '/webui/index.html?file=app.js', '/webui/app.js'])
+    assert.match((await get(path)).headers.get('content-type') ?? '', /javascript/, path)
+  for (const path of ['/id?file=app.js', '/?file=constructor']) assert.equal((await get(path)).status, 401, path)
 })

@@ -1,0 +1,81 @@
+/** The dashboard in a real browser, behind a reverse proxy that replaces `Host`, has it under a path, and may lead to several peers. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer, request } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { test } from 'node:test'
+import { testCid } from '../../support/cids.ts'
+import { Dashboard, skip } from '../../support/dashboard.ts'
+import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
+import { openTestDoor } from '../../support/rest.ts'
+import { until } from '../../support/until.ts'
+
+/** Serves `upstream()` under `/cluster`, and does not add a slash to that path, as Traefik's `StripPrefix`. */
+async function openProxy(upstream: () => string) {
+  const outside: string[] = []
+  const server = createServer((asked, answer) => {
+    const { url = '', method, headers } = asked
+    if (!url.startsWith('/cluster')) {
+      outside.push(url)
+      return void answer.writeHead(404).end()
+    }
+    const target = new URL(url.slice('/cluster'.length) || '/', upstream())
+    const passed = request(target, { method, headers: { ...headers, host: target.host } }, got =>
+      got.pipe(answer.writeHead(got.statusCode ?? 502, got.headers))
+    )
+    asked.pipe(passed).on('error', () => answer.destroy())
+    answer.on('close', () => passed.destroy())
+  }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  return {
+    port: (server.address() as AddressInfo).port,
+    outside,
+    async [Symbol.asyncDispose]() {
+      server.closeAllConnections()
+      await server[Symbol.asyncDispose]()
+    }
+  }
+}
+
+test('behind a reverse proxy', { skip }, async t => {
+  const [cluster, second] = [new MemoryCluster(), new MemoryCluster()]
+  await using dashboard = await Dashboard.open(cluster)
+  const { page } = dashboard
+  let upstream = dashboard.door.url
+  await using proxy = await openProxy(() => upstream)
+  const pin = async (cid: string) => {
+    await dashboard.press('Add files or a CID')
+    await page.getByLabel('Or what is on IPFS already').fill(cid)
+    await dashboard.press(/^Add$/)
+  }
+
+  await t.test('the page reads and pins under a path, with and without a slash at its end', async () => {
+    for (const path of ['/cluster/', '/cluster', '/cluster/webui', '/cluster/webui/']) {
+      await page.goto(`http://nas.local:${proxy.port}${path}`)
+      await pin(testCid(path))
+      await until(`it is pinned from ${path}`, () => cluster.pins.has(testCid(path)))
+    }
+    assert.deepEqual(proxy.outside, [])
+  })
+
+  await t.test('under a name that anybody could have, it changes nothing and names the setting', async () => {
+    await page.goto(`http://unlisted.example:${proxy.port}/cluster/`)
+    await pin(testCid('refused'))
+    await dashboard.see(/"unlisted.example".*flotilla.host_names/)
+    assert.ok(!cluster.pins.has(testCid('refused')))
+  })
+
+  await t.test('another peer behind the same address is no failure of the first', async () => {
+    const known = second.overview.bind(second)
+    second.overview = async options => ({ ...(await known(options)), answeredBy: memoryPeers[1] })
+    await using other = await openTestDoor(second)
+    await page.goto(`http://nas.local:${proxy.port}/cluster/`)
+    await dashboard.see('Live from peer-0')
+    upstream = other.url
+    // A change makes the page read the overview.
+    await pin(testCid('second'))
+    await page.getByText('Live from peer-1').waitFor({ timeout: 20_000 })
+    assert.doesNotMatch(await page.locator('#toasts').innerText(), /did not answer|is back/)
+    await page.close()
+  })
+})
