@@ -65,7 +65,9 @@ export async function readWishes(folder: string): Promise<Wishes> {
   try {
     return wishes.parse(JSON.parse(text))
   } catch (error) {
-    throw cannotStart(`${file} cannot be read: ${error instanceof z.ZodError ? z.prettifyError(error) : messageOf(error)}`, error)
+    if (error instanceof z.ZodError) throw cannotStart(`${file} cannot be read: ${z.prettifyError(error)}`, error)
+    // The message of `JSON.parse` quotes the text, which may have the password of Kubo.
+    throw cannotStart(`${file} is not JSON: look for a missing or extra comma, quote or bracket`)
   }
 }
 

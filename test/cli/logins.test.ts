@@ -1,9 +1,10 @@
 /** A password in an address reaches no message, wherever the address is typed. */
 import assert from 'node:assert/strict'
-import { mkdtempDisposable } from 'node:fs/promises'
+import { mkdtempDisposable, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { readWishes } from '../../cli/follow/follow-file.ts'
 import { typedLink } from '../../cli/follow/link.ts'
 import { publisherAddress } from '../../src/publications.ts'
 import { kuboAddress, socketAddressOf } from '../../src/text/address.ts'
@@ -21,6 +22,16 @@ test('readers of addresses repeat no password, however wrong the address is', as
       (error: Error) => !error.message.includes('hunter2')
     )
   }
+})
+
+test('a multiaddress with a login is refused', () => {
+  assert.throws(() => socketAddressOf('/dns4/ann:hunter2@localhost/tcp/5001'), /^ClusterError: "\*\*\*@localhost\/tcp\/5001" is no address/)
+})
+
+test('a damaged file of a follower is not quoted', async () => {
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'flotilla-logins-'))
+  await writeFile(join(folder.path, 'follow.json'), '{"kubo": hunter2@localhost", "follows": []}')
+  await assert.rejects(readWishes(folder.path), (error: Error) => /is not JSON/.test(error.message) && !error.message.includes('hunter2'))
 })
 
 test('commands and the configuration repeat no password', async () => {

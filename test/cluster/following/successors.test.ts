@@ -48,9 +48,9 @@ test('a new version is taken where only its new blocks fit, and only those are f
   assert.equal(state.fetched, 4)
 })
 
-test('an unrelated pin is no new version, whatever size it claims, and is compared once', async () => {
+test('a pin with less than half of the old one is no new version, whatever size it claims, and is compared once', async () => {
   const { folder, find, state } = world()
-  for (const other of [folder(files(500, 100)), { ...folder(files(700, 1)), size: 100_010 }]) {
+  for (const other of [folder(files(500, 100)), folder(files(70, 100)), { ...folder(files(700, 1)), size: 100_010 }]) {
     state.fetched = 0
     assert.deepEqual([await find(other, 90_000), await find(other, 90_000), state.fetched], [undefined, undefined, 1])
   }
