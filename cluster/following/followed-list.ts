@@ -27,7 +27,7 @@ export interface FollowedListParts extends Omit<SubscriptionParts, 'capacity' | 
 
 /** Without an answer the publisher is asked again after this time. */
 const pollMs = 60_000
-/** A publisher that has just started gives no copies until its followers have reported. Whoever has to decide asks again after this time. */
+/** A publisher that has just started gives no copies until its followers have reported. A follower that has to decide, or has no list yet, asks again after this time. */
 const notYetMs = 15_000
 /** A pin that has not arrived after this time, and for which Kubo finds no more blocks, is left to others. */
 const givenUpMs = 86_400_000
@@ -142,7 +142,7 @@ export class FollowedList {
     this.#summarize()
     await this.#fetch(reply, { signal })
     if (isComparing) return 0
-    const isNotYet = isDue && reply?.copies === null
+    const isNotYet = isDue && (reply?.copies === null || this.#list === undefined)
     const waitMs = Math.min(isNotYet ? notYetMs : pollMs, subscription.roundMs / 4) * (0.75 + random() / 2)
     return this.#list === before ? waitMs : Math.min(waitMs, Math.max(0, this.#decideMs - clock.monotonicMs()))
   }
