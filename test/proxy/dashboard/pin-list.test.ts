@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Find, PinList } from '../../../proxy/dashboard/page/pin-list.ts'
 import { Harbour } from '../../support/harbour.ts'
+import { examplePin } from '../../support/pins.ts'
 
 const total = 1_204_318
 
@@ -56,4 +57,16 @@ test('it jumps to any place, also if pins came in bursts', async () => {
       assert.ok(counted.calls <= 30, `${counted.calls} calls for place ${place}`)
     }
   }
+})
+
+test('a list in the order of CIDs shows its count, and is read up to a place also through empty pages', async () => {
+  const pin = { ...examplePin, size: null, copies: new Map() }
+  const list = new PinList({ shortage: 'short' }, async ({ cursor = '0', order, before }) => {
+    assert.deepEqual([order, before], [undefined, undefined], 'such a list has no order by time')
+    const page = Number(cursor)
+    const pins = page % 2 === 1 ? [] : Array.from({ length: 100 }, (_, at) => ({ ...pin, name: `${50 * page + at}` }))
+    return { pins, total: 5_000_000, isTotalExact: true, next: String(page + 1) }
+  })
+  await list.load(650, 680)
+  assert.deepEqual([list.at(650)?.name, list.total, list.matches], ['650', 701, 5_000_000])
 })
