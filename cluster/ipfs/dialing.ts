@@ -21,6 +21,7 @@ const delayingAddress = '/ip4/255.255.255.255/tcp/9'
 
 /**
  * @param addresses each ends with `/p2p/<id>`
+ * @returns the remote addresses of the connections. Kubo may have dialled one that it remembers from before
  * @throws Error if there is no connection afterwards, or only a relayed one
  */
 export async function dial(
@@ -28,7 +29,7 @@ export async function dial(
   id: string,
   addresses: readonly string[],
   { replacesRelayed = false, signal }: DialOptions
-): Promise<void> {
+): Promise<readonly string[]> {
   const open = async () => (await kubo.connections({ signal })).get(id) ?? []
   await kubo.connect(addresses, { signal })
   let connections = await open()
@@ -39,4 +40,5 @@ export async function dial(
   }
   if (connections.length === 0) throw new Error('the other Kubo closed the connection at once')
   if (connections.every(isRelayed)) throw new Error('the Kubos reach each other only through a circuit relay, which carries no blocks')
+  return connections
 }

@@ -13,7 +13,7 @@ import type { Log } from '../../src/runtime/log.ts'
 import { isLoopback } from '../../src/text/address.ts'
 import type { KuboIdentity, PeerId } from '../../src/types.ts'
 import { type DialingCalls, dial } from './dialing.ts'
-import type { Kubo } from './kubo.ts'
+import { isRelayed, type Kubo } from './kubo.ts'
 import type { Peerings } from './peerings.ts'
 import { jittered, retryMinMs } from './retries.ts'
 
@@ -48,6 +48,8 @@ interface Neighbour {
   isDialled: boolean
   /** The connection leads through the peers, because no dial succeeded. */
   isThroughPeers: boolean
+  /** The address of the tunnel, once Kubo was given it. */
+  tunnel?: string
   /** Dials since a connection last stayed up for `steadyMs`. */
   dials: number
   /** When the connection was made or lost, or when the member reported a change of its Kubo. */
@@ -269,18 +271,20 @@ export class Neighbours implements AsyncDisposable {
   }
 
   /** Dials a Kubo, and if it does not answer, through the peers. @returns whether that was needed */
-  async #reach({ id, addresses, member, dials }: Neighbour, signal: AbortSignal): Promise<boolean> {
+  async #reach(neighbour: Neighbour, signal: AbortSignal): Promise<boolean> {
+    const { id, addresses, member, dials } = neighbour
     const { kubo, addressThroughPeers } = this.#parts
     const options = { replacesRelayed: dials >= relayedDials, signal }
     try {
       if (addresses.length === 0) throw new Error(noAddress)
-      await dial(kubo, id, addresses, options)
-      return false
+      const connections = await dial(kubo, id, addresses, options)
+      return connections.filter(address => !isRelayed(address)).every(address => address === neighbour.tunnel)
     } catch (error) {
       // The first dial may only have come too early, or the other side is dialling.
       if (dials < directDials || signal.aborted) throw error
       try {
-        await dial(kubo, id, [`${await addressThroughPeers(member.peer)}/p2p/${id}`], options)
+        neighbour.tunnel = await addressThroughPeers(member.peer)
+        await dial(kubo, id, [`${neighbour.tunnel}/p2p/${id}`], options)
         return true
       } catch (tunnelError) {
         throw new Error(`${messageOf(error)}; through the peers: ${messageOf(tunnelError)}`, { cause: error })

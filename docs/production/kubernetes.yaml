@@ -55,6 +55,24 @@ spec:
       ports:
         - { port: 9096 }
 ---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: flotilla-kubo
+data:
+  # The image of Kubo runs this before each start.
+  configure.sh: |
+    # "ipfs config" refuses the repository of an earlier version.
+    ipfs repo migrate
+    # Nine tenths of the volume "ipfs" below. Kubo's default is 10 GB.
+    ipfs config Datastore.StorageMax 450GiB
+    # Pods have private addresses, which the profile "server" would block.
+    ipfs config --json Swarm.AddrFilters '[]'
+    ipfs config --json Addresses.NoAnnounce '[]'
+    ipfs config --json Discovery.MDNS.Enabled false
+    ipfs config --json Swarm.DisableNatPortMap true
+    ipfs config Addresses.API /ip4/127.0.0.1/tcp/5001
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -73,7 +91,11 @@ spec:
         prometheus.io/port: "8888"
     spec:
       terminationGracePeriodSeconds: 45
-      securityContext: { runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000 }
+      # With the default policy, each start would first walk through millions of block files.
+      securityContext: { runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000, fsGroupChangePolicy: OnRootMismatch }
+      volumes:
+        - name: kubo-config
+          configMap: { name: flotilla-kubo }
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -83,8 +105,6 @@ spec:
       containers:
         - name: kubo
           image: ipfs/kubo:v0.43.1
-          env:
-            - { name: IPFS_PROFILE, value: server }
           ports:
             - { name: swarm, containerPort: 4001 }
           readinessProbe:
@@ -93,6 +113,7 @@ spec:
             timeoutSeconds: 10
           volumeMounts:
             - { name: ipfs, mountPath: /data/ipfs }
+            - { name: kubo-config, mountPath: /container-init.d }
         - name: flotilla
           image: registry.example.com/flotilla:0.1.0
           env:

@@ -1,0 +1,142 @@
+/** Kubos as people run them, and not with the profile `test`. Each has a network namespace, so nothing reaches another network. */
+import assert from 'node:assert/strict'
+import { execFile, execFileSync } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
+import { mkdirSync, readFileSync, symlinkSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { test } from 'node:test'
+import { promisify } from 'node:util'
+import { parseAllDocuments } from 'yaml'
+import { ensureKubo } from '../../cli/up/kubo-binary.ts'
+import type { FlotillaClient } from '../../src/client.ts'
+import { parseCid } from '../../src/text/codec.ts'
+import { DaemonProcess } from '../support/daemon-process.ts'
+import { type Machine, Machines, whyNoMachines } from '../support/machines.ts'
+import { until } from '../support/until.ts'
+
+const options = { skip: whyNoMachines() ?? false, timeout: 170_000 }
+type Shell = (command: string) => Promise<string>
+type Three<T> = [T, T, T]
+
+const production = (file: string) => readFileSync(resolve(import.meta.dirname, '../../docs/production', file), 'utf8')
+const ip = (machine: Machine, words: string) => execFileSync('ip', ['-n', machine.namespace, ...words.split(' ')])
+
+/** Runs a script that ends with `exec ipfs daemon` on a machine. @returns a function that runs other commands there */
+async function startKubo(machine: Machine, script: string, stack: AsyncDisposableStack): Promise<Shell> {
+  const bin = `${machine.folder}-bin`
+  mkdirSync(bin)
+  symlinkSync(await ensureKubo({ say: line => console.log(line) }), join(bin, 'ipfs'))
+  const env = { ...process.env, PATH: `${bin}:${process.env.PATH}`, IPFS_PATH: `${machine.folder}-kubo` }
+  const shell = ['netns', 'exec', machine.namespace, 'sh', '-ec']
+  const daemon = new DaemonProcess(['ip', ...shell, script], { env })
+  stack.defer(() => daemon.kill())
+  await daemon.says('Daemon is ready')
+  return async command => (await promisify(execFile)('ip', [...shell, command], { env })).stdout.trim()
+}
+
+async function startPeers(machines: readonly Machine[], first: string, stack: AsyncDisposableStack) {
+  const variables = { CLUSTER_SECRET: 'ab'.repeat(32), CLUSTER_MDNSINTERVAL: '0' }
+  for (const [number, machine] of machines.entries()) {
+    await machine.start(variables, ...(number === 0 ? [] : ['--bootstrap', `/ip4/${first}/tcp/9096`]))
+    await machine.daemon.logs('ready')
+  }
+  const client = stack.use((machines[0] as Machine).client())
+  await until('all members', async () => (await client.overview()).votersReached === machines.length, 60_000)
+  return client
+}
+
+/** Pins new content of one Kubo, and waits until the others can read it without the network. */
+async function copy(client: FlotillaClient, from: Shell, to: readonly Shell[], pinOptions = {}) {
+  const text = randomUUID()
+  const cid = parseCid(await from(`echo ${text} | ipfs add -Q --pin=false`))
+  await client.pin(cid, pinOptions)
+  const isPinned = async () => [...(await client.status(cid)).peers.values()].every(({ status }) => ['pinned', 'remote'].includes(status))
+  await until('all copies', isPinned, 100_000)
+  for (const kubo of to) assert.equal(await kubo(`ipfs cat --offline ${cid}`), text)
+}
+
+/** What systemd runs for the unit, but in the folder of the test. */
+function unitScript() {
+  const unit = production('ipfs.service').replaceAll('\\\n', ' ').replaceAll('$$', '$')
+  const values = (key: string) => [...unit.matchAll(new RegExp(`^${key}=(.*)$`, 'gm'))].map(([, value = '']) => value)
+  const variables = values('Environment').filter(variable => !variable.startsWith('IPFS_PATH='))
+  return [...variables.map(variable => `export ${variable}`), ...values('ExecStartPre'), `exec ${values('ExecStart')}`].join('\n')
+}
+
+/** What the image of Kubo runs for the manifest (kubo, bin/container_daemon). @param profile with which the volume was first used */
+function manifestScript(profile?: string) {
+  const named = (wanted: string) => (entry: { name: string }) => entry.name === wanted
+  const documents = parseAllDocuments(production('kubernetes.yaml')).map(document => document.toJS())
+  const { containers, volumes } = documents.find(({ kind }) => kind === 'StatefulSet').spec.template.spec
+  const mounted = containers[0].volumeMounts.find(({ mountPath }: { mountPath: string }) => mountPath === '/container-init.d')
+  const { configMap } = volumes.find(named(mounted.name))
+  const { data } = documents.find(({ kind, metadata }) => kind === 'ConfigMap' && metadata.name === configMap.name)
+  const chosen = profile ?? containers[0].env?.find(named('IPFS_PROFILE'))?.value
+  const scripts = Object.entries(data).flatMap(([name, script]) => (name.endsWith('.sh') ? script : []))
+  return [`ipfs init ${chosen ? `--profile=${chosen}` : ''}`, ...scripts, 'exec ipfs daemon --migrate=true'].join('\n')
+}
+
+for (const [file, scripts, maxBytes] of [
+  ['ipfs.service', () => [unitScript(), unitScript(), unitScript()], 450e9],
+  // The manifest of 0.2.0 made its volumes with the profile "server".
+  ['kubernetes.yaml', () => [manifestScript(), manifestScript(), manifestScript('server')], 450 * 2 ** 30]
+] as const)
+  test(`three Kubos that ${file} sets up on a private network get three copies, and may fill their disks`, options, async () => {
+    await using world = await Machines.open()
+    await using stack = new AsyncDisposableStack()
+    const machines = [1, 2, 3].map(number => world.add(`10.7.0.${number}/24`))
+    const kubos = await Promise.all(scripts().map((script, at) => startKubo(machines[at] as Machine, script, stack)))
+    const client = await startPeers(machines, '10.7.0.1', stack)
+    await copy(client, kubos[2] as Shell, kubos)
+    for (const kubo of kubos) assert.equal(JSON.parse(await kubo('ipfs repo stat --size-only --enc=json')).StorageMax, maxBytes)
+    const { problemDetails } = await client.overview()
+    assert.deepEqual(
+      problemDetails?.filter(({ code }) => code.startsWith('kubo')),
+      []
+    )
+  })
+
+test('health names the settings of Kubos that keep copies from arriving', options, async () => {
+  await using world = await Machines.open()
+  await using stack = new AsyncDisposableStack()
+  const machines = [1, 2].map(number => world.add(`10.7.0.${number}/24`))
+  const scripts = ['ipfs init --profile=server', 'ipfs init --profile=server; ipfs config --json Bitswap.ServerEnabled false']
+  await Promise.all(scripts.map((script, at) => startKubo(machines[at] as Machine, `${script}; exec ipfs daemon`, stack)))
+  const client = await startPeers(machines, '10.7.0.1', stack)
+  const names = async (sentence: RegExp) => (await client.overview()).problems.some(problem => sentence.test(problem))
+  await until(
+    'Bitswap',
+    () => names(/^machine-1: other peers cannot copy pins from its Kubo, because Bitswap.ServerEnabled is false/),
+    30_000
+  )
+  // Before Kubo 0.41 the profile allows loopback, so the Kubos are connected through their peers.
+  const filters = /Swarm.AddrFilters in the Kubo of machine-., machine-. blocks networks \(.*\), as the profile "server" does/
+  await until('the filters', () => names(filters), 100_000)
+})
+
+test('two Kubos that reach each other only by a circuit relay get their copies through the peers', options, async () => {
+  await using world = await Machines.open()
+  await using stack = new AsyncDisposableStack()
+  // Kubo uses only a relay with a public address. It exists only inside these namespaces.
+  const relayAddress = '11.0.0.1'
+  const machines: Three<Machine> = [world.add(`${relayAddress}/32`), world.add('10.1.0.2/24'), world.add('10.2.0.2/24')]
+  ip(machines[0], 'route add 10.0.0.0/8 dev eth0')
+  for (const machine of machines.slice(1)) ip(machine, `route add ${relayAddress}/32 dev eth0`)
+  // Kubo would find out by AutoNAT and the DHT whether it needs a relay, and which. Both need more nodes than there are here.
+  const reachable = (kind: string) => `ipfs init; ipfs config Internal.Libp2pForceReachability ${kind}`
+  const relay = await startKubo(machines[0], `${reachable('public')}; exec ipfs daemon`, stack)
+  const relays = JSON.stringify([`/ip4/${relayAddress}/tcp/4001/p2p/${await relay("ipfs id -f '<id>'")}`])
+  const script = `${reachable('private')}; ipfs config --json Swarm.RelayClient.StaticRelays '${relays}'; exec ipfs daemon`
+  const [one, other] = await Promise.all([startKubo(machines[1], script, stack), startKubo(machines[2], script, stack)])
+  const relayed = async (kubo: Shell) => (await kubo("ipfs id -f '<addrs>'")).split('\n').find(address => address.includes('/p2p-circuit'))
+  await until('reservations', async () => (await relayed(one)) && (await relayed(other)), 60_000)
+  await one(`ipfs swarm connect ${await relayed(other)}`)
+
+  const client = await startPeers(machines, relayAddress, stack)
+  const behindNat = (await client.overview()).peers.filter(({ name }) => name !== 'machine-0').map(({ id }) => id)
+  const pinOptions = { replicationMin: 2, replicationMax: 2, userAllocations: behindNat }
+  await until('both can take pins', async () => (await client.overview()).peers.every(({ freeBytes }) => Boolean(freeBytes)), 30_000)
+  await copy(client, one, [other], pinOptions)
+  await copy(client, other, [one], pinOptions)
+  await until('health', async () => (await client.overview()).problemDetails?.some(({ code }) => code === 'kubos-relayed'), 60_000)
+})
