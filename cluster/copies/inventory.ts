@@ -20,7 +20,7 @@ import {
 
 export interface InventoryParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
-  readonly tracker: Pick<Tracker, 'hasPin'>
+  readonly tracker: Pick<Tracker, 'hasPin' | 'verify' | 'inspectionError'>
   readonly kubo: Pick<Kubo, 'hasPin'>
   /** Whether this peer's Kubo had the pin when it was last compared. */
   readonly isRecorded: (cid: Cid) => Promise<boolean>
@@ -28,6 +28,12 @@ export interface InventoryParts {
 
 type Named = Pick<Pin, 'cid' | 'mode'>
 
+interface FindOptions extends Abortable {
+  /** Kubo first reads the pins, for up to {@link readingMs}, which finds damage that is newer than the daily check. */
+  readonly isReading?: boolean | undefined
+}
+
+const readingMs = 3_000
 /** Time limit for one call, which looks up all its pins in a Kubo that may be busy. */
 const answerMs = 30_000
 /** Parallel calls to Kubo for one call of a peer. */
@@ -42,23 +48,25 @@ export class Inventory {
   }
 
   start(): void {
-    this.#parts.rpc.handle(methods.found, async (_from, payload, { signal }) =>
-      encodeFound(await this.#own(decodeFoundQuestion(payload), { signal }))
-    )
+    for (const method of [methods.found, methods.foundByReading])
+      this.#parts.rpc.handle(method, async (_from, payload, { signal }) =>
+        encodeFound(await this.#own(decodeFoundQuestion(payload), { isReading: method === methods.foundByReading, signal }))
+      )
   }
 
   /**
    * One finding for each of `pins`, in the same order; at most {@link foundMax} pins. `undefined` if the peer does not answer or its
    * version is too old.
    */
-  async of(peer: PeerId, pins: readonly Named[], options: Abortable = {}): Promise<readonly Finding[] | undefined> {
+  async of(peer: PeerId, pins: readonly Named[], { isReading, ...options }: FindOptions = {}): Promise<readonly Finding[] | undefined> {
+    const askOlder = () => (isReading ? this.of(peer, pins, options) : this.#recordsOf(peer, pins, options))
     const question = {
-      own: () => this.#own(pins, { signal: deadline(answerMs, options.signal) }),
-      method: methods.found,
+      own: () => this.#own(pins, { isReading, signal: deadline(answerMs, options.signal) }),
+      method: isReading ? methods.foundByReading : methods.found,
       payload: () => encodeFoundQuestion(pins),
       read: decodeFound,
       answerMs,
-      silent: (reason: unknown) => (isFault(reason, 'not_ready') ? this.#recordsOf(peer, pins, options) : undefined)
+      silent: (reason: unknown) => (isFault(reason, 'not_ready') ? askOlder() : undefined)
     }
     const found = await ask<readonly Finding[] | undefined>(this.#parts.rpc, peer, question, options)
     return found?.length === pins.length ? found : undefined
@@ -84,7 +92,8 @@ export class Inventory {
     return asked.filter((_, at) => answers[at]?.[0] === 'yes' || answers[at]?.[0] === 'unsure')
   }
 
-  async #own(pins: readonly Named[], options: Abortable): Promise<readonly Finding[]> {
+  async #own(pins: readonly Named[], { isReading, ...options }: FindOptions): Promise<readonly Finding[]> {
+    if (isReading) await this.#read(pins, deadline(readingMs, options.signal))
     const findings: Finding[] = []
     try {
       for (let from = 0; from < pins.length; from += callsMax)
@@ -97,9 +106,16 @@ export class Inventory {
     }
   }
 
+  /** A copy that Kubo cannot read becomes damaged, and is then not found. */
+  async #read(pins: readonly Named[], signal: AbortSignal): Promise<void> {
+    for (let from = 0; from < pins.length && !signal.aborted; from += callsMax)
+      await Promise.allSettled(pins.slice(from, from + callsMax).map(pin => this.#parts.tracker.verify(pin, { signal })))
+  }
+
   async #find(pin: Named, options: Abortable): Promise<Finding> {
     const { tracker, kubo } = this.#parts
-    if (await tracker.hasPin(pin, options)) return 'yes'
+    // If Kubo does not let its pins be checked, nothing shows that they are whole.
+    if (await tracker.hasPin(pin, options)) return tracker.inspectionError === '' ? 'yes' : 'unsure'
     return (await covers(kubo, pin, options)) ? 'unsure' : 'no'
   }
 }

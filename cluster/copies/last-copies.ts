@@ -30,6 +30,8 @@ export interface LastCopies {
 export interface LastCopiesOptions extends Abortable {
   /** Copies that others must have: one, so that nothing is lost, or the minimum of the pin. Fewer if there are fewer others. Default: one. */
   readonly copies?: 'one' | 'minimum'
+  /** While this is true, the other Kubos read their copies before they count. After that, the daily check of their blocks has to do. */
+  readonly isReading?: (() => boolean) | undefined
 }
 
 export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options: LastCopiesOptions): Promise<LastCopies> {
@@ -39,7 +41,7 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
   const look = async (pins: readonly Pin[]) => {
     const left = await withoutOthers(pins, parts, options)
     if (left.length === 0) return
-    const answers = await parts.inventory.of(peer, left, options)
+    const answers = await parts.inventory.of(peer, left, { signal: options.signal })
     isKnown &&= answers !== undefined
     // The peer may also have copies of pins that other holders have not fetched yet.
     const only = left.filter((pin, at) => (answers ? answers[at] !== 'no' : holds(peer, pin) && !parts.wasWithout(peer, pin.cid)))
@@ -67,7 +69,7 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
 async function withoutOthers(
   pins: readonly Pin[],
   { inventory, others }: LastCopiesParts,
-  { copies = 'one', ...options }: LastCopiesOptions
+  { copies = 'one', isReading, signal }: LastCopiesOptions
 ): Promise<readonly Pin[]> {
   const found = new Map<Pin, number>()
   const peers = others()
@@ -79,7 +81,7 @@ async function withoutOthers(
     await Promise.all(
       peers.map(async (peer, place) => {
         const asked = pins.filter((pin, at) => (at + turn) % peers.length === place && !isEnough(pin) && holds(peer, pin))
-        const answers = asked.length === 0 ? [] : await inventory.of(peer, asked, options)
+        const answers = asked.length === 0 ? [] : await inventory.of(peer, asked, { isReading: isReading?.(), signal })
         for (const [at, pin] of asked.entries()) if (answers?.[at] === 'yes') found.set(pin, (found.get(pin) ?? 0) + 1)
       })
     )

@@ -21,6 +21,8 @@ export const methods = {
   held: 'pins/held',
   verified: 'pins/verified',
   found: 'pins/found',
+  /** Like `found`, after Kubo has read as many of the pins as it can in a few seconds. */
+  foundByReading: 'pins/found-by-reading',
   recover: 'pins/recover',
   cancel: 'pins/cancel'
 } as const
@@ -225,7 +227,7 @@ export function decodeHeld(payload: Uint8Array): string | null {
   return held.parse(decode(payload))
 }
 
-/** `unsure`: Kubo has the pin, but an operation for it is running or waits. Or Kubo does not answer, and had the pin before. */
+/** `unsure`: Kubo has the pin, but it is damaged, cannot be checked, or has an operation. Or Kubo does not answer, and had the pin before. */
 export const findings = ['no', 'yes', 'unsure'] as const
 export type Finding = (typeof findings)[number]
 

@@ -47,6 +47,8 @@ export interface DepartureParts {
 const stalledMs = 15_000
 /** Time between two checks, which ask the Kubos for every pin. */
 const lookMs = 1_000
+/** For this long other Kubos read their copies before they count. To read all of them could take days. */
+const readingMs = 3_000
 
 export class Departure {
   readonly #parts: DepartureParts
@@ -143,8 +145,9 @@ export class Departure {
 
   /** Returns once other peers have all pins that only this peer had and, if it can still hand them on, as many copies as the pins ask for. */
   async #handOn(peer: PeerId, { signal }: Abortable): Promise<void> {
-    const { self, isConnected } = this.#parts
-    await this.#waitForOthers(peer, { copies: 'one', signal })
+    const { self, isConnected, clock } = this.#parts
+    const readUntilMs = clock.monotonicMs() + readingMs
+    await this.#waitForOthers(peer, { copies: 'one', isReading: () => clock.monotonicMs() < readUntilMs, signal })
     if (peer === self || isConnected(peer)) await this.#waitForOthers(peer, { copies: 'minimum', signal })
   }
 
@@ -169,7 +172,7 @@ function refuseFor(peer: PeerId, { count, named, isKnown }: LastCopies, copies: 
   const pins = `${count} ${count === 1 ? 'pin' : 'pins'} (${namesOf(named, count)})`
   refuse(
     isKnown
-      ? `${copies === 'one' ? `it has the only copy of ${pins}` : `without it ${pins} would have too few copies`}, which others have not fetched yet: "flotilla status ${named[0]}" says how far they are. Try again when they ` +
+      ? `${copies === 'one' ? `it has the only copy of ${pins}` : `without it ${pins} would have too few copies`}, which others have not fetched yet, or cannot read: "flotilla status ${named[0]}" says how far they are. Try again when they ` +
           `have. Or remove the peer anyway, and leave its Kubo running until then: ${byForce(peer)}`
       : `it does not answer, and may have the only copy of ${pins}. Start it, and remove it then. If it is lost for good: ${byForce(peer)}`
   )

@@ -66,6 +66,8 @@ data:
     ipfs repo migrate
     # Nine tenths of the volume "ipfs" below. Kubo's default is 10 GB.
     ipfs config Datastore.StorageMax 450GiB
+    # Otherwise Kubo does not notice a block whose bytes have changed on the disk.
+    ipfs config --json Datastore.HashOnRead true
     # Pods have private addresses, which the profile "server" would block.
     ipfs config --json Swarm.AddrFilters '[]'
     ipfs config --json Addresses.NoAnnounce '[]'
@@ -115,7 +117,7 @@ spec:
             - { name: ipfs, mountPath: /data/ipfs }
             - { name: kubo-config, mountPath: /container-init.d }
         - name: flotilla
-          image: registry.example.com/flotilla:0.1.0
+          image: registry.example.com/flotilla:0.3.0
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }

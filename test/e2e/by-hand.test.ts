@@ -30,8 +30,9 @@ async function file(text: string, version: 0 | 1): Promise<Cid> {
 async function pinsOf(cid: Cid): Promise<string[]> {
   const found: string[] = []
   for (const mode of ['recursive', 'direct']) {
-    const { status, text } = await kubo.call(`pin/ls?arg=${cid}&type=${mode}&names=true`)
-    if (status === 200) found.push(`${mode} ${JSON.parse(text).Keys[cid].Name ?? ''}`.trim())
+    // Kubo before 0.38 gives names only in the whole list.
+    const pin = JSON.parse((await kubo.call(`pin/ls?type=${mode}&names=true`)).text).Keys?.[cid]
+    if (pin) found.push(`${mode} ${pin.Name ?? ''}`.trim())
   }
   return found
 }

@@ -6,7 +6,7 @@ import type { Pin } from '../../src/types.ts'
 import { findChromium, TestPage } from '../support/chromium.ts'
 import { inline } from '../support/cids.ts'
 import { DaemonWorld } from '../support/daemon-world.ts'
-import { checkout, isKnown, released } from '../support/earlier.ts'
+import { checkout, isKnown, releases } from '../support/earlier.ts'
 import { FeedCopy } from '../support/feed-copy.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { collect } from '../support/stream.ts'
@@ -126,13 +126,13 @@ test('an EventSource in a page goes on by itself after its peer was killed and s
   assert.deepEqual([...new Set(await names())], [begun, 'first', 'meanwhile'])
 })
 
-const unknown = (await isKnown(released)) ? false : `the released commit ${released} is not in this clone`
+const unknown = (await isKnown(releases['0.1.0'])) ? false : 'the commit of version 0.1.0 is not in this clone'
 
-test('beside peers of the released version, the feed tells the pins, and whose copies it cannot tell', {
+test('beside peers of version 0.1.0, the feed tells the pins, and whose copies it cannot tell', {
   timeout: 240_000,
   skip: unknown
 }, async () => {
-  await using earlier = await checkout(released)
+  await using earlier = await checkout(releases['0.1.0'])
   await using cluster = await LocalCluster.start({ program: earlier.program })
   await cluster.kill(2, 'SIGTERM')
   cluster.restart(2)

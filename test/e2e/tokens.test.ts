@@ -8,7 +8,7 @@ import { promisify } from 'node:util'
 import { ensureKubo } from '../../cli/up/kubo-binary.ts'
 import { FlotillaClient } from '../../src/client.ts'
 import { isFault } from '../../src/errors.ts'
-import { checkout, isKnown, released } from '../support/earlier.ts'
+import { checkout, isKnown, releases } from '../support/earlier.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { until } from '../support/until.ts'
@@ -104,13 +104,13 @@ describe('tokens of a running cluster', () => {
   })
 })
 
-const reason = (await isKnown(released)) ? false : `the released commit ${released} is not in this clone`
+const reason = (await isKnown(releases['0.1.0'])) ? false : 'the commit of version 0.1.0 is not in this clone'
 
-test('while a member runs the released version, no token is made, and the refusal names it', {
+test('while a member runs version 0.1.0, no token is made, and the refusal names it', {
   timeout: 300_000,
   skip: reason
 }, async () => {
-  await using earlier = await checkout(released)
+  await using earlier = await checkout(releases['0.1.0'])
   await using cluster = await LocalCluster.start({ peers: 2, program: earlier.program })
   await cluster.kill(0, 'SIGTERM')
   await new Promise(resolve => setTimeout(resolve, 1_000))

@@ -34,6 +34,11 @@ test('a copy that Kubo cannot read does not replace a good one, health names it,
 
   // Nothing has checked the copy since the file was moved.
   await rename(join(folder, 'film'), join(folder, 'moved'))
+  await assert.rejects(client.removePeer(await world.idOf(1)), /it has the only copy of 1 pin/)
+  await rename(join(folder, 'moved'), join(folder, 'film'))
+  await client.recover(cid)
+  await until('the file is back', async () => (await copy())?.status === 'pinned', 30_000)
+  await rename(join(folder, 'film'), join(folder, 'moved'))
   await client.pin(cid, { replicationMin: 1, replicationMax: 1, userAllocations: [id] })
   await until('the copy has failed', async () => (await copy())?.status === 'pin_error', 30_000)
   assert.match((await copy())?.error ?? '', /^Kubo cannot read its blocks: .*no such file/)

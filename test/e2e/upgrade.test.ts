@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { ownVersion } from '../../cli/own-version.ts'
+import { FlotillaClient } from '../../src/client.ts'
 import { isFault } from '../../src/errors.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
-import { checkout, isKnown, released } from '../support/earlier.ts'
+import { checkout, isKnown, released, releases } from '../support/earlier.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { until } from '../support/until.ts'
 
@@ -48,6 +50,14 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
     files.push(parseCid(JSON.parse((await answer.text()).trim()).Hash))
   }
   for (const number of [0, 1, 2]) await upload(number, `before ${number}`)
+  await using first = cluster.client(0)
+  const { token } = await until('a token', () => first.addToken('site', { may: 'pin', prefix: 'site/' }).catch(() => undefined))
+  const ofSite = async <T>(number: number, call: (client: FlotillaClient) => Promise<T>) => {
+    await using client = new FlotillaClient({ address: cluster.peer(number).rest, token: token.reveal() })
+    return await call(client)
+  }
+  const owned = inline('of a token')
+  await ofSite(0, client => client.pin(owned, { name: 'site/index' }))
   for (const number of [0, 1, 2]) {
     down = number
     await cluster.kill(number, 'SIGTERM')
@@ -57,6 +67,11 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
     const isBack = async () => (await client.overview()).votersReached === 3 && (await client.allocation(files[0] as Cid)) !== undefined
     await until(`peer ${number} is back`, () => isBack().catch(() => false), 60_000)
     down = null
+    const seen = await ofSite(number, client => Array.fromAsync(client.allocations()))
+    assert.deepEqual(
+      seen.map(({ name }) => name),
+      ['site/index']
+    )
     // Old and new peers agree on pins of each other, and on who holds them.
     for (const other of [0, 1, 2]) await upload(other, `beside ${number}, ${other}`)
     for (const cid of files.slice(0, 3))
@@ -89,5 +104,9 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
     for (const [number, { id }] of cluster.peers.entries())
       if (allocations.length === 0 || allocations.includes(id as never))
         assert.ok(await cluster.hasPin(number, cid), `${cid} in Kubo ${number}`)
+      else await until(`${cid} leaves Kubo ${number}`, async () => !(await cluster.hasPin(number, cid)), 60_000)
   }
+  const versions = (await Array.fromAsync(client.peers())).map(({ version }) => version)
+  assert.deepEqual(versions, [ownVersion(), ownVersion(), ownVersion()])
+  assert.ok(!(ownVersion() in releases), 'this version has the number of an earlier release')
 })

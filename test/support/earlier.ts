@@ -8,8 +8,13 @@ import { promisify } from 'node:util'
 const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../..')
 
-/** The commit that counts as released: its clusters must be upgradable one peer at a time. */
-export const released = 'db92149749ccb11aa318128e0c258ac94e8bd38c'
+/** The commits of the releases. Both report their version as 0.1.0. */
+export const releases = {
+  '0.1.0': 'db92149749ccb11aa318128e0c258ac94e8bd38c',
+  '0.2.0': '24a1c79ed6874df561853905596d44207e986522'
+} as const
+/** The last release: its clusters must be upgradable one peer at a time. */
+export const released = releases['0.2.0']
 
 interface Checkout extends AsyncDisposable {
   readonly folder: string

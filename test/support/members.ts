@@ -82,7 +82,12 @@ export class Members implements AsyncDisposable {
     const { id, consensus, pinset, rpc } = peer
     const kubo = new Set<Cid>()
     const hasPin = async ({ cid }: { cid: Cid }) => kubo.has(cid)
-    const inventory = new Inventory({ rpc, tracker: { hasPin }, kubo: { hasPin }, isRecorded: async cid => kubo.has(cid) })
+    const inventory = new Inventory({
+      rpc,
+      tracker: { hasPin, verify: hasPin, inspectionError: '' },
+      kubo: { hasPin },
+      isRecorded: async cid => kubo.has(cid)
+    })
     inventory.start()
     const members = () => consensus.members.map(member => member.id)
     // The worst case: no member learns that another one is marked as leaving.

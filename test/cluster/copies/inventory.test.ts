@@ -26,7 +26,11 @@ test('a peer looks into its Kubo; if that does not answer it says what it rememb
       if (!isThere) throw new ClusterError({ code: 'kubo_unreachable' }, 'gone')
       return has.includes(cid)
     }
-  const parts = { tracker: { hasPin: look([held]) }, kubo: { hasPin: look([held, busy]) }, isRecorded: async (cid: Cid) => cid === lacking }
+  const parts = {
+    tracker: { hasPin: look([held]), verify: look([held]), inspectionError: '' },
+    kubo: { hasPin: look([held, busy]) },
+    isRecorded: async (cid: Cid) => cid === lacking
+  }
   new Inventory({ ...parts, rpc: second }).start()
   const inventory = new Inventory({ ...parts, rpc: first })
   for (const peer of [a, b]) {
@@ -40,6 +44,8 @@ test('a peer looks into its Kubo; if that does not answer it says what it rememb
   old.handle(methods.found, () => Promise.reject(new ClusterError({ code: 'not_ready' }, 'it runs another release')))
   old.handle(methods.page, async () => encodePage((['pinned', 'pinning', 'pin_error'] as const).map(status => ({ ...nothing, status }))))
   assert.deepEqual(await inventory.of(c, pins), ['yes', 'no', 'no'])
+  parts.tracker.inspectionError = 'Access Denied'
+  assert.deepEqual(await inventory.of(b, pins), ['unsure', 'unsure', 'no'], 'copies that cannot be checked')
   network.close(c)
   assert.equal(await inventory.of(c, pins), undefined)
 })
