@@ -101,8 +101,11 @@ export function instant(ms: number): string {
   return formatTime(ms === 0 ? null : ms)
 }
 
+/** RFC 3339, also with a blank before the hour and without a colon in the offset, as Python, databases and `date` write times. */
 export function instantOf(text: string): number | null {
-  const ms = parseTime(text)
+  const exact = parseTime(text)
+  if (exact !== undefined) return exact
+  const ms = parseTime(text.replace(' ', 'T').replace(/([+-]\d\d)(\d\d)$/, '$1:$2'))
   if (ms === undefined) throw invalid(`"${text}" is not a time like 2026-05-11T10:17:41Z`)
   return ms
 }

@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { places } from '../../cli/config/config.ts'
 import { listLimits } from '../../cluster/list-limits.ts'
 import { listLimits as pageLimits } from '../../proxy/pinning/listing.ts'
+import { readAheadLimits } from '../../proxy/rest/read-ahead.ts'
 import { requestsBytesMax } from '../../src/pin-requests.ts'
 
 const root = resolve(import.meta.dirname, '../..')
@@ -42,6 +43,10 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['results beyond', `${pageLimits.tiedMax}`],
   ['requests that the pinning service looks at', `${pageLimits.lookedAtMax}`],
   ['line of an import', mib(constantOf('src/pin-files/lines.ts', 'lineBytesMax'))],
+  [
+    'body of `POST /pins/changes`',
+    `${mib(readAheadLimits.bytesMax)}, which is some 900,000 unpins; ${mib(readAheadLimits.totalBytesMax)} of all calls`
+  ],
   ['pin, with its name', mib(constantOf('cluster/state/state-machine.ts', 'operationBytesMax'))],
   ['head of a request to the IPFS proxy', mib(constantOf('proxy/kubo/http/head.ts', 'headBytesMax'))],
   ['name of a pin through', `${constantOf('proxy/kubo/commands/context.ts', 'nameBytesMax')} bytes`],

@@ -10,6 +10,7 @@ import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { gzipSync } from 'node:zlib'
 import { ReadAhead } from '../../../proxy/rest/read-ahead.ts'
+import { changeOfLine } from '../../../src/json/changes.ts'
 import { inline, testCid } from '../../support/cids.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { openTestDoor } from '../../support/rest.ts'
@@ -47,6 +48,13 @@ test('changes are read in the layouts and encodings in which pins are', async ()
       assert.deepEqual([names, documents.map(({ pin }) => pin)], [changes.map(({ name }) => name), [a, b]], layout)
     }
   }
+})
+
+test('a time is read as Python and databases write it, but never without its zone', () => {
+  const endOf = (time: string) => changeOfLine(JSON.stringify({ pin: a, expire_at: time })).options?.expireAt
+  for (const time of ['2030-05-11 10:17:41Z', '2030-05-11 12:17:41+02:00', '2030-05-11T12:17:41+0200'])
+    assert.equal(endOf(time), Date.parse('2030-05-11T10:17:41Z'), time)
+  assert.equal(endOf('2030-05-11 10:17:41'), undefined)
 })
 
 test('a change of more than a MiB is one change', async () => {
