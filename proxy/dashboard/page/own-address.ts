@@ -21,8 +21,8 @@ interface PageClientOptions {
 }
 
 export function pageClient({ others = [], login = null, onAnswer = () => {} }: PageClientOptions = {}): ClientCalls {
-  // Tokens have no colon.
-  const secret = login === null ? {} : login.includes(':') ? { basicAuth: login } : { token: login }
+  // Tokens have no colon. The form gives an empty login for blanks.
+  const secret = !login ? {} : login.includes(':') ? { basicAuth: login } : { token: login }
   return new ClientCalls(new HttpCalls({ address: [ownAddress, ...others], ...secret }, place => new PageTransport(place, onAnswer)))
 }
 
