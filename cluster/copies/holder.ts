@@ -57,10 +57,10 @@ export class Holder {
   start(tracker: ServedTracker): Disposable {
     const { rpc, pinset } = this.#parts
     this.#tracker = tracker
-    for (const method of [methods.verified, methods.held])
+    for (const method of [methods.listed, methods.verified, methods.held])
       rpc.handle(method, async (_from, payload, { signal }) => {
-        const question = decodeHeldQuestion(payload)
-        return encodeHeld((await this.#isHeld(question, tracker, { signal })) ? this.#parts.kuboId() : null)
+        const hasCopy = (pin: Pin) => (method === methods.listed ? tracker.hasPin(pin, { signal }) : tracker.verify(pin, { signal }))
+        return encodeHeld((await this.#isHeld(decodeHeldQuestion(payload), hasCopy)) ? this.#parts.kuboId() : null)
       })
     const subscriptions = new DisposableStack()
     subscriptions.use(
@@ -98,7 +98,7 @@ export class Holder {
 
   /** Whether Kubo may remove its copy of `cid` now. `false` if that cannot be found out. */
   async isSpare(cid: Cid, { signal }: Abortable): Promise<boolean> {
-    const { pinset, readBarrier, kuboId } = this.#parts
+    const { pinset, readBarrier } = this.#parts
     try {
       // The state of this peer may be old, if it has just started or is cut off.
       await readBarrier({ signal })
@@ -106,17 +106,24 @@ export class Holder {
       if (pin === undefined) return !(await this.#isNeeded(cid, { signal }))
       if (pin.type === 'meta-pin') return true
       if (this.#isOurs(pin)) return false
-      const kubos = await Promise.all(pin.allocations.map(peer => this.#ask(peer, pin, { signal })))
+      // This is repeated until the slowest holder has fetched the pin. The others must not read all its blocks each time.
+      if (pin.allocations.length > 1 && !(await this.#areEnough(methods.listed, pin, { signal }))) return false
+      if (!(await this.#areEnough(methods.verified, pin, { signal }))) return false
       // The pin may have come back to this peer while the others were reading.
-      if ((await pinset.get(cid))?.version !== pin.version) return false
-      // Members that share a Kubo have one copy. If one of them should hold the pin, none of them may remove it.
-      const own = kuboId()
-      if (own === null || kubos.includes(own)) return false
-      return new Set(kubos.filter(id => id !== null)).size >= Math.max(1, pin.replicationMin)
+      return (await pinset.get(cid))?.version === pin.version
     } catch {
       signal?.throwIfAborted()
       return false
     }
+  }
+
+  /** Whether the holders that confirm their copies have as many Kubos as the minimum of the pin. */
+  async #areEnough(method: string, pin: Pin, options: Abortable): Promise<boolean> {
+    const kubos = await Promise.all(pin.allocations.map(peer => this.#ask(peer, method, pin, options)))
+    // Members that share a Kubo have one copy. If one of them should hold the pin, none of them may remove it.
+    const own = this.#parts.kuboId()
+    if (own === null || kubos.includes(own)) return false
+    return new Set(kubos.filter(id => id !== null)).size >= Math.max(1, pin.replicationMin)
   }
 
   /**
@@ -136,11 +143,11 @@ export class Holder {
   }
 
   /** @returns the peer id of the Kubo that has the pin, or `null` if `peer` does not have it */
-  #ask(peer: PeerId, { cid, version }: Pin, options: Abortable): Promise<string | null> {
+  #ask(peer: PeerId, method: string, { cid, version }: Pin, options: Abortable): Promise<string | null> {
     const question = {
       // Only holders are asked, and this peer is none.
       own: () => null,
-      method: methods.verified,
+      method,
       payload: () => encodeHeldQuestion({ cid, version }),
       read: decodeHeld,
       answerMs,
@@ -150,9 +157,9 @@ export class Holder {
   }
 
   /** Answers `false` if this peer has not applied `version` yet: by an older version, it may be about to remove its copy. */
-  async #isHeld({ cid, version }: HeldQuestion, tracker: Pick<Tracker, 'verify'>, options: Abortable): Promise<boolean> {
+  async #isHeld({ cid, version }: HeldQuestion, hasCopy: (pin: Pin) => Promise<boolean>): Promise<boolean> {
     const pin = await this.#parts.pinset.get(cid)
-    if (pin === undefined || pin.version < version || !this.#isOurs(pin) || !(await tracker.verify(pin, options))) return false
+    if (pin === undefined || pin.version < version || !this.#isOurs(pin) || !(await hasCopy(pin))) return false
     return (await this.wish(cid))?.mode === pin.mode
   }
 }

@@ -20,6 +20,8 @@ export const methods = {
   /** Asked by peers of 0.2.0, which answer it without reading the blocks. Remove after 0.3.0. */
   held: 'pins/held',
   verified: 'pins/verified',
+  /** Like `verified`, but Kubo only has to list the pin. That is cheap, and no reason to remove a copy. */
+  listed: 'pins/listed',
   found: 'pins/found',
   /** Like `found`, after Kubo has read as many of the pins as it can in a few seconds. */
   foundByReading: 'pins/found-by-reading',

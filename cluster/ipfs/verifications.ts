@@ -28,13 +28,15 @@ const waitMs = 3_000
 /** Reads at the same time. Further requests are answered with no, and repeated by their peers. */
 const readsMax = 16
 const resultsMax = 2_000
+/** A result also counts for this many times as long as its read took, because all holders must have one at the same moment. */
+const validFactor = 3
 
 export class Verifications {
   readonly #parts: VerificationsParts
   readonly #validMs: number
   readonly #reads = new Map<string, Read>()
-  /** When reads ended that nobody waited for any more, on the monotonic clock. */
-  readonly #verifiedMs = new Recent<string, number>(resultsMax)
+  /** Until when the reads count that nobody waited for any more, on the monotonic clock. */
+  readonly #validUntilMs = new Recent<string, number>(resultsMax)
 
   /** @param settings.recoverIntervalMs a peer that has to keep a copy asks again within about this time */
   constructor(parts: VerificationsParts, { recoverIntervalMs }: { readonly recoverIntervalMs: number }) {
@@ -46,7 +48,7 @@ export class Verifications {
   async isWhole(pin: KuboPin, { signal }: Abortable = {}): Promise<boolean> {
     const { clock } = this.#parts
     const key = `${pin.mode} ${pin.cid}`
-    if (clock.monotonicMs() - (this.#verifiedMs.get(key) ?? Number.NEGATIVE_INFINITY) < this.#validMs) return true
+    if (clock.monotonicMs() < (this.#validUntilMs.get(key) ?? Number.NEGATIVE_INFINITY)) return true
     if (!this.#reads.has(key) && this.#reads.size >= readsMax) return false
     const read = this.#reads.get(key) ?? this.#begin(key, pin)
     using waiting = new Limit([signal])
@@ -71,7 +73,8 @@ export class Verifications {
       isLate: false,
       isWhole: ended.then(() => {
         this.#reads.delete(key)
-        if (isWhole && read.isLate) this.#verifiedMs.set(key, clock.monotonicMs())
+        const nowMs = clock.monotonicMs()
+        if (isWhole && read.isLate) this.#validUntilMs.set(key, nowMs + this.#validMs + validFactor * (nowMs - read.beganMs))
         return isWhole
       })
     }

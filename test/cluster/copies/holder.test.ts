@@ -195,3 +195,24 @@ test('a copy stays if the pin changes on either side while the other one is read
     assert.equal(await isSpare(members[0]), false)
   }
 })
+
+test('no Kubo reads its copy until enough holders have one', async () => {
+  const members = three()
+  const [first, second, third] = members
+  for (const member of members) member.apply(on([b, c], 2), 5)
+  let reads = 0
+  second.onRead = () => reads++
+  second.hasPin = true
+  assert.deepEqual([await isSpare(first), reads], [false, 0])
+  third.hasPin = true
+  assert.deepEqual([await isSpare(first), reads], [true, 1])
+})
+
+test('a copy stays for a holder with the same Kubo, also while that one has not read it', async () => {
+  const members = three()
+  const [first, second, third] = members
+  for (const member of members) member.apply(on([b, c], 1), 5)
+  Object.assign(second, { hasPin: true, isReadable: false, kuboId: first.kuboId })
+  third.hasPin = true
+  assert.equal(await isSpare(first), false)
+})

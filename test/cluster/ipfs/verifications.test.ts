@@ -98,6 +98,19 @@ test('a long read goes on, is shared, and its success counts until the peer has 
   assert.deepEqual([await isWhole(), state.reads.length], [false, 3])
 })
 
+test('holders whose reads take hours, each another time, soon all confirm the copy at once', async () => {
+  const holders = [300, 410, 530].map(minutes => ({ minutes, ...slowReads() }))
+  for (let minute = 0; minute <= 530; minute++) {
+    const answers: boolean[] = []
+    for (const holder of holders) {
+      holder.state.nowMs = minute * 60_000
+      if (minute === holder.minutes) await holder.end(0, true)
+      answers.push(await holder.isWhole())
+    }
+    assert.equal(answers.every(Boolean), minute === 530, `minute ${minute}`)
+  }
+})
+
 test('at most 16 reads run at a time', async () => {
   const { state, isWhole } = slowReads()
   for (let number = 0; number < 20; number++) assert.equal(await isWhole(inline(`pin ${number}`)), false)
