@@ -1,8 +1,7 @@
 /** The pins of a list that the user does not want: by CID, in either version, or by a part of their names. */
-import { CID } from 'multiformats/cid'
 import { isFault } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { cidOf, isPath } from '../../src/text/codec.ts'
+import { isPath, otherVersionOf } from '../../src/text/codec.ts'
 import { typedTarget } from '../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath } from '../../src/types.ts'
 import type { PinList, ReadBlock } from '../published/pin-list.ts'
@@ -106,12 +105,10 @@ export function exceptedTarget(text: string): Cid | IpfsPath | undefined {
   }
 }
 
-/** A CID, and the same in the other version if there is one: version 0 is always dag-pb with a SHA-256 of 32 bytes. */
+/** A CID, and the same in the other version if there is one. */
 export function versionsOf(cid: Cid): readonly Cid[] {
-  const parsed = CID.parse(cid)
-  if (parsed.version === 0) return [cid, cidOf(parsed.toV1())]
-  const hasVersion0 = parsed.code === 0x70 && parsed.multihash.code === 0x12 && parsed.multihash.size === 32
-  return hasVersion0 ? [cid, cidOf(parsed.toV0())] : [cid]
+  const other = otherVersionOf(cid)
+  return other === undefined ? [cid] : [cid, other]
 }
 
 function positionsOf(cids: readonly Cid[], list: PinList): readonly number[] {

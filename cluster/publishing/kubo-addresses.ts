@@ -3,6 +3,7 @@
  * gets an equal part, its most useful ones. Of a large cluster each reply names other Kubos, so that a follower meets all of them in time.
  */
 import { isLoopback } from '../../src/text/address.ts'
+import { isRelayed } from '../ipfs/kubo.ts'
 import { kuboAddressMax, kuboNodesMax, kubosMax } from '../published/messages.ts'
 
 /** @param kubos the addresses of each Kubo @param random from 0 to 1 */
@@ -32,8 +33,4 @@ function rankOf(address: string): number {
   if (isRelayed(address)) return 2
   if (!plainTransport.test(address)) return 3
   return privateHost.test(address) ? 1 : 0
-}
-
-function isRelayed(address: string): boolean {
-  return address.includes('/p2p-circuit')
 }
