@@ -12,9 +12,6 @@ import { textIn, type Variables } from '../config/environment.ts'
 export function kuboLogin(address: string, variables: Variables): FollowerSettings['kubo'] {
   const { origin } = kuboAddress(address)
   const url = URL.parse(address)
-  // An unescaped "/", "?" or "#" ends the host early, and the beginning of a password would be taken for the port.
-  if (url !== null && `${url.pathname}${url.search}${url.hash}`.includes('@'))
-    throw invalid('the password in the address of Kubo has a character that a URL must escape: set FLOTILLA_KUBO_AUTH instead')
   const secret = textIn(variables, 'FLOTILLA_KUBO_AUTH')
   const api = url === null ? address : origin
   if (secret !== undefined) return { api, authorization: headerOf(secret) }

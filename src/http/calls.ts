@@ -15,7 +15,7 @@ import {
 } from '../json/fault.ts'
 import { linesOf } from '../pin-files/lines.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
-import { socketAddressOf, urlOf } from '../text/address.ts'
+import { requireEscapedLogin, socketAddressOf, urlOf } from '../text/address.ts'
 import { utf8Bytes } from '../text/bytes.ts'
 import type { Cid } from '../types.ts'
 import type { HttpPlace, HttpReply, HttpTransport, OpenTransport, UploadProgress } from './transport.ts'
@@ -431,6 +431,7 @@ function placeOf(address: string): { readonly place: HttpPlace; readonly shown: 
     // The address is not in the message, because it may contain a password.
     throw invalid('the address is not a URL like http://127.0.0.1:9094')
   }
+  requireEscapedLogin(url)
   const basePath = url.pathname.replace(/\/+$/, '')
   const shown = `${url.origin}${basePath}`
   if (url.search !== '') throw invalid(`the address of the REST API has no query: leave out what follows ${shown}`)

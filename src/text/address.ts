@@ -58,5 +58,16 @@ export function kuboAddress(api: string): { readonly origin: string; readonly so
       `"${withoutLogin(api).slice(0, 120)}" is no address of Kubo's API: expected text like /ip4/127.0.0.1/tcp/5001 or http://127.0.0.1:5001`
     )
   }
-  return { origin: new URL(api).origin, socketPath: null }
+  const url = new URL(api)
+  requireEscapedLogin(url)
+  return { origin: url.origin, socketPath: null }
+}
+
+/**
+ * An unescaped `/`, `?` or `#` in a password ends the host early. The password would be read as port and path, and messages repeat those.
+ * @throws ClusterError `invalid`
+ */
+export function requireEscapedLogin({ pathname, search, hash }: URL): void {
+  if (`${pathname}${search}${hash}`.includes('@'))
+    throw invalid('the password in the address has a character that a URL must escape: write / as %2F, ? as %3F, # as %23 and @ as %40')
 }

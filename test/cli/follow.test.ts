@@ -64,7 +64,6 @@ test('the login at Kubo comes from the variable or the address, which then has i
   for (const secret of ['basic:ann:a@b%', 'ann:a@b%\n', basic, basic.replace('Basic ', 'basic:')]) assert.equal(headerFor(secret), basic)
   for (const secret of ['bearer:token', 'Bearer token', 'token']) assert.equal(headerFor(secret), 'Bearer token')
   assert.throws(() => headerFor('bearer:a\nb'), /is no secret of Kubo/)
-  assert.throws(() => kuboLogin('http://ann:12/34@127.0.0.1:5001', {}), /set FLOTILLA_KUBO_AUTH instead/)
 })
 
 test('a size may have a blank before its unit', () => {

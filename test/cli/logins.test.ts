@@ -5,7 +5,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { readWishes } from '../../cli/follow/follow-file.ts'
+import { kuboLogin } from '../../cli/follow/kubo-login.ts'
 import { typedLink } from '../../cli/follow/link.ts'
+import { remotePins } from '../../cli/state/import-remote.ts'
+import { FlotillaClient } from '../../src/client.ts'
 import { publisherAddress } from '../../src/publications.ts'
 import { kuboAddress, socketAddressOf } from '../../src/text/address.ts'
 import { typedCid } from '../../src/text/typed-cid.ts'
@@ -22,6 +25,17 @@ test('readers of addresses repeat no password, however wrong the address is', as
       (error: Error) => !error.message.includes('hunter2')
     )
   }
+})
+
+test('a password with a character that ends the host is not taken for a port and a path', async () => {
+  const readers = [
+    async (address: string) => new FlotillaClient({ address }),
+    async (address: string) => kuboLogin(address, {}),
+    (address: string) => remotePins(address, undefined).next()
+  ]
+  for (const password of ['1/hunter2', '1?hunter2', '1#hunter2'])
+    for (const read of readers)
+      await assert.rejects(read(`http://localhost:${password}@127.0.0.1:1`), /^ClusterError: the password in the address has a character/)
 })
 
 test('a multiaddress with a login is refused', () => {
