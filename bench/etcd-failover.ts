@@ -3,7 +3,7 @@
  * after the other, while each member in turn is cut off from the others, frozen, or out of reach of the peers. Then new peers start with a learner
  * among their endpoints. There are no Kubos: pins are agreed, and wait. Exits with 1 if a pause is longer than 5 s, or a pin fails or is missing.
  *
- * Environment: ROUNDS (default 3).
+ * Environment: ROUNDS (default 3); FAULTS, some of `cut off,frozen,unreachable` (default all).
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inline } from '../test/support/cids.ts'
@@ -24,7 +24,7 @@ const counts = { pins: 0, failed: 0, longestMs: 0 }
 const peers = await Promise.all([0, 1, 2].map(number => start(number, servers.endpoints)))
 
 for (let round = 1; round <= rounds; round++) {
-  for (const fault of memberFaults) {
+  for (const fault of memberFaults.filter(fault => process.env.FAULTS?.includes(fault) ?? true)) {
     for (const [at, endpoint] of servers.endpoints.entries()) {
       const role = (await servers.leader()) === at ? 'leader' : 'follower'
       const stop = new AbortController()
@@ -50,13 +50,15 @@ const voters = servers.endpoints
 const learner = await servers.addLearner()
 for (let number = 3; number < 3 + 3 * rounds; number++) {
   // A peer begins with an endpoint at random. With one voter beside it, that is the learner every other time.
-  const beganMs = performance.now()
   const peer = await start(number, [learner, voters[number % 3] ?? ''])
   await pin(peer)
-  const tookMs = performance.now() - beganMs
-  counts.longestMs = Math.max(counts.longestMs, tookMs)
-  const first = peer.process.output.includes('is a learner') ? 'the learner' : 'the voter'
-  console.log(`new peer, which tried ${first} first: from the start of its process to its first pin ${seconds([tookMs])}`)
+  const refusal = peer.process.output.split('\n').find(line => line.includes('is a learner'))
+  if (refusal === undefined) console.log('new peer: began with the voter')
+  else {
+    const pauseMs = Date.now() - new Date(JSON.parse(refusal).time).getTime()
+    counts.longestMs = Math.max(counts.longestMs, pauseMs)
+    console.log(`new peer: began with the learner; from its refusal to the first pin ${seconds([pauseMs])}`)
+  }
   if (number === 3) console.log(`  ${await until('health names the learner', () => problemWith(learner), waitMs)}`)
   await peer.process.kill()
 }
@@ -86,7 +88,7 @@ async function pin({ client }: Daemon): Promise<void> {
   })
 }
 
-/** A leader of etcd before 3.4.31 and 3.5.13 that wakes from a pause longer than a lease revokes all leases, and one change is refused. */
+/** A leader of etcd that wakes from a long pause can revoke the lease of a peer, which then refuses one change. */
 async function pinAfterReturn({ client }: Daemon): Promise<void> {
   const cid = inline(`pin ${++counts.pins}`)
   const refused = (error: Error) => console.log(`  refused after the member came back, and sent again: ${error.message}`)

@@ -65,7 +65,7 @@ export class Lease {
 
   /**
    * Call it if etcd does not know a slot or the lease. Changes fail until there is another one, which should not wait for the next renewal.
-   * A leader of an older etcd that wakes from a long pause revokes all leases.
+   * A leader of etcd that wakes from a long pause can revoke leases that the others have renewed meanwhile.
    */
   renewNow(): void {
     this.#wake()

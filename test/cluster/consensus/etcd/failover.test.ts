@@ -57,7 +57,11 @@ async function survives(fault: MemberFault, pick: (leader: number) => readonly n
     const expected = `${servers.endpoints[bad]} ${fault === 'cut off' ? 'no-leader' : 'unusable'}`
     const named = until('each peer names the member', () => all.every(peer => faultsOf(peer) === expected), timeoutMs)
     await Promise.all([clients, named.finally(() => (isOver = true))])
-    for (const peer of all) await pin(peer, `pin ${++pins}`)
+    // One that begins with the bad member. If that is cut off, it now refuses at once, so no timeout moves the peer on.
+    const late = await peers.start(4, { etcd, firstEndpoint: bad, timeoutMs, signal: AbortSignal.timeout(timeoutMs) })
+    await until('the late one is ready', () => late.consensus.isReady, timeoutMs)
+    for (const peer of [...all, late]) await pin(peer, `pin ${++pins}`)
+    await late.kill()
     for (const { consensus } of all) await consensus.readBarrier()
     assert.deepEqual(
       all.map(({ pinset }) => [pinset.count, pinset.hash]),
