@@ -75,7 +75,7 @@ export class Holder {
       })
     )
     subscriptions.use(pinset.onExpected(pin => this.#isServing && this.#isOurs(pin) && tracker.expect(pin.cid)))
-    subscriptions.use(pinset.onReplaced(() => this.#isServing && void tracker.recover()))
+    subscriptions.use(pinset.onReplaced(() => this.#isServing && void tracker.recover({ hasMissedChanges: true })))
     return subscriptions
   }
 

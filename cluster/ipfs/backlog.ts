@@ -29,10 +29,15 @@ export class Backlog {
     return this.#unpins
   }
 
-  /** Call it if an operation did not fit into memory. */
-  drop(kind: 'pin' | 'unpin'): void {
+  /** Call it if there may be operations that are not in memory. They count as such until a round that begins later has ended. */
+  fallBehind(): void {
     this.#isBehind = true
     this.#isMissed = true
+  }
+
+  /** Call it if an operation did not fit into memory. */
+  drop(kind: 'pin' | 'unpin'): void {
+    this.fallBehind()
     if (kind === 'pin') {
       this.#pins++
       this.#late.pins++

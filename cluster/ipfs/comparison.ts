@@ -92,6 +92,11 @@ export class Comparison {
     this.#backlog.drop(kind)
   }
 
+  /** Call it if wanted pins have changed without an operation for each. */
+  fallBehind(): void {
+    this.#backlog.fallBehind()
+  }
+
   /** Call it if a failed operation leaves the memory. */
   setAside(): void {
     this.#failures++

@@ -110,9 +110,11 @@ export interface Tracker extends AsyncDisposable {
    * Tries failed operations again, and starts a sweep soon. With `cid`, checks the blocks of that pin, and tries
    * again only if it is not complete.
    *
+   * @param options.hasMissedChanges wanted pins have changed without {@link want} and {@link release}, as by a snapshot. Until they are
+   * compared, a pin without an operation does not count as pinned
    * @returns how many were started
    */
-  recover(options?: { cid?: Cid }): Promise<number>
+  recover(options?: { cid?: Cid; hasMissedChanges?: boolean }): Promise<number>
   /** Checks the blocks of all pins from now on, without rests, and repairs damaged pins. Returns at once. */
   inspect(): void
   /** Within this time the blocks of every pin were checked or fetched. `null` until all were checked once. */

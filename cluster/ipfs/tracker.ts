@@ -412,10 +412,11 @@ export class KuboTracker implements Tracker {
     return { [Symbol.dispose]: () => this.#operations.listeners.delete(listener) }
   }
 
-  async recover({ cid }: { cid?: Cid } = {}): Promise<number> {
+  async recover({ cid, hasMissedChanges = false }: { cid?: Cid; hasMissedChanges?: boolean } = {}): Promise<number> {
     if (cid !== undefined) {
       return !(await this.#isWhole(cid)) && (await this.#runner.recover(cid)) ? 1 : 0
     }
+    if (hasMissedChanges) this.#comparison.fallBehind()
     const started = this.#runner.recoverAll()
     this.#comparison.ask()
     return started

@@ -218,3 +218,20 @@ test('changes in any order, with Kubo coming and going, end as agreed, and the s
   await world.idle()
   assert.equal(world.tracker.counts().pinned, world.wishes.size)
 })
+
+test('after a snapshot, a pin without an operation does not count as pinned until the lists are compared', async () => {
+  await using world = await TrackerWorld.open()
+  world.tracker.start()
+  await world.idle()
+  const { cid } = world.agree(inline('only in the snapshot'))
+  const compared = Promise.withResolvers<void>()
+  world.onWished = () => compared.promise
+
+  await world.tracker.recover({ hasMissedChanges: true })
+  const meanwhile = { isPartial: world.tracker.isPartial, status: (await world.status(cid)).status }
+  compared.resolve()
+
+  assert.deepEqual(meanwhile, { isPartial: true, status: 'pin_queued' })
+  await world.idle()
+  assert.equal((await world.status(cid)).status, 'pinned')
+})
