@@ -84,7 +84,7 @@ export class Execution {
       const isOurs = before?.isOurs || operation.isOurs
       held = await this.#parts.batches.pin(
         { cid, mode, name, isQuiet: this.#parts.isQuiet(cid) },
-        { signal, onProgress, record, isOurs, awaited: () => operations.awaited(cid) }
+        { signal, onProgress, record, isOurs, ownName: before?.name, awaited: () => operations.awaited(cid) }
       )
     } catch (error) {
       if (mode === 'recursive' || !isPinnedRecursively(error)) throw error

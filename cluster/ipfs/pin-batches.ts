@@ -11,6 +11,7 @@
  */
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Cid, FetchProgress } from '../../src/types.ts'
+import { isName } from './holdings.ts'
 import type { Kubo } from './kubo.ts'
 import { type NamedPin, nameInKubo } from './kubo-pin.ts'
 import { Lookups, momentMs } from './lookups.ts'
@@ -35,6 +36,8 @@ export interface PinBatchesSettings {
 export interface PinningOptions {
   /** Whether a pin that Kubo has of this CID was made for the cluster. */
   readonly isOurs: boolean
+  /** The name that the cluster gave that pin, if it is known. A pin with another name was made by hand since. */
+  readonly ownName?: string | undefined
   /**
    * Called before Kubo is asked to make a pin for the cluster. Not called if somebody has made one by hand.
    * @param direct name of a direct pin that becomes recursive; `null` if there is none
@@ -111,14 +114,15 @@ export class PinBatches {
   }
 
   async #pin(pin: NamedPin, options: PinningOptions): Promise<Pick<NamedPin, 'mode' | 'name'>> {
-    const { record, isOurs } = options
+    const { record, isOurs, ownName } = options
     const { recursive, direct, askedMs, tookMs } = await this.lookups.find(pin.cid, options)
     // It contains the root, which is all that a direct pin keeps.
     if (recursive !== null) return { mode: 'recursive', name: recursive }
     if (direct !== null && pin.mode === 'direct') return { mode: 'direct', name: direct }
     this.#parts.onAnswer?.(tookMs)
     // Kubo has one pin for each CID, so a direct one that somebody made by hand becomes recursive. It stays theirs, with its name.
-    const isByHand = direct !== null && !isOurs
+    const isRenamed = !!direct && ownName !== undefined && !isName(ownName, direct)
+    const isByHand = direct !== null && (!isOurs || isRenamed)
     if (!isByHand) await record(direct)
     const hidden = isByHand && direct === '' ? await this.#parts.names?.nameOf({ cid: pin.cid, mode: 'direct' }, options) : null
     const made = isByHand ? { ...pin, name: hidden ?? direct } : pin

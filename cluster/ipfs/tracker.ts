@@ -325,9 +325,9 @@ export class KuboTracker implements Tracker {
   }
 
   async keep({ cid, mode, name }: Pick<Wanted, 'cid' | 'mode' | 'name'>, { signal = this.#tasks.signal }: Abortable = {}): Promise<void> {
-    const isOurs = (await this.#holdings.get(cid))?.isOurs ?? false
+    const { isOurs = false, name: ownName } = (await this.#holdings.get(cid)) ?? {}
     const record = () => this.adopt(cid)
-    await this.#batches.pin({ cid, mode, name }, { signal, isOurs, record, onProgress: () => {}, awaited: () => 'seeing' })
+    await this.#batches.pin({ cid, mode, name }, { signal, isOurs, ownName, record, onProgress: () => {}, awaited: () => 'seeing' })
     await this.compare(cid)
   }
 

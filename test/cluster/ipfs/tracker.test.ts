@@ -363,6 +363,21 @@ test('a direct pin that becomes recursive stays ours, also if the peer is stoppe
   }
 })
 
+test('a direct pin that somebody has made anew by hand keeps its name when it becomes recursive, and stays', async () => {
+  await using world = await TrackerWorld.open()
+  world.tracker.start()
+  world.want(cid, { name: 'ours', mode: 'direct' })
+  await world.untilStatus(cid, 'pinned')
+  world.fake.pins.set(cid, { name: 'mine', mode: 'direct' })
+
+  world.want(cid, { name: 'ours', mode: 'recursive' })
+  await world.untilStatus(cid, 'pinned')
+  world.release(cid)
+  await world.idle()
+
+  assert.deepEqual(world.fake.pins.get(cid), { name: 'mine', mode: 'recursive' })
+})
+
 test('told to take over what is there, the cluster removes it when it lets go', async () => {
   await using world = await TrackerWorld.open({ tracker: { takesOver: true } })
   world.fake.pins.set(cid, { mode: 'recursive', name: '' })
