@@ -25,7 +25,7 @@ import { isComplete } from './commands/arguments.ts'
 import { sendFailure, sendText } from './commands/command-answer.ts'
 import { CommandRunner } from './commands/command-runner.ts'
 import type { ProxyWaitLevel } from './commands/context.ts'
-import { type CommandCall, commandIn, readCall } from './commands/read-call.ts'
+import { type CommandCall, commandIn, readCall, unreadableCall } from './commands/read-call.ts'
 import { UnreplicatedCommands } from './commands/unreplicated.ts'
 import { Connection, type Decision, type Exchange } from './http/connection.ts'
 import { headerOf, type RequestHead } from './http/head.ts'
@@ -203,9 +203,9 @@ class IpfsProxy implements Door {
     if (found !== undefined && this.#isForCluster(found, head)) {
       return { kind: 'serve', serve: exchange => this.#runner.run(exchange, found, ports) }
     }
-    const unreplicated = path === undefined ? undefined : this.#unreplicated.find(path)
-    if (unreplicated === undefined) return this.#pass(head, ports)
-    return this.#unreplicatedCommand(unreplicated) ?? this.#pass(head, ports)
+    const unreadable = unreadableCall(head.target, head.headers)
+    if (unreadable !== undefined) return { kind: 'serve', serve: exchange => this.#runner.refuse(exchange, unreadable, ports) }
+    return this.#unreplicatedCommand(path) ?? this.#pass(head, ports)
   }
 
   /** Decides for the holder of a token. */
@@ -215,10 +215,16 @@ class IpfsProxy implements Door {
     const found = head.method === 'POST' && !head.hasOddExpectation ? readCall(head.target) : undefined
     if (found !== undefined && this.#isForCluster(found, head))
       return { kind: 'serve', serve: exchange => this.#holderRunner.run(exchange, found, ports, caller) }
+    const unreadable = head.method === 'POST' ? unreadableCall(head.target, head.headers) : undefined
+    if (unreadable !== undefined) return { kind: 'serve', serve: exchange => this.#holderRunner.refuse(exchange, unreadable, ports) }
     // Kubo would show or change its own pins, which belong to all.
-    if (caller.may !== 'administer' && path !== undefined && (commandIn(path)?.command.arguments ?? 'files') !== 'files')
+    const isOfPins = found !== undefined || (path !== undefined && (commandIn(path)?.command.arguments ?? 'files') !== 'files')
+    if (caller.may !== 'administer' && isOfPins)
       return serve(({ response }) => sendText(response, 400, 'an argument is missing, or an option cannot be read\n'))
-    return { kind: 'pass', head: this.#holderHeads.changedRequest(head, ports), rewrite: this.#holderHeads.response(head, ports) }
+    const heads = this.#holderHeads
+    return (
+      this.#unreplicatedCommand(path) ?? { kind: 'pass', head: heads.changedRequest(head, ports), rewrite: heads.response(head, ports) }
+    )
   }
 
   #denyToken(error: ClusterError): Decision {
@@ -255,7 +261,9 @@ class IpfsProxy implements Door {
     return headerOf(headers, 'authorization') === undefined
   }
 
-  #unreplicatedCommand(command: string): Decision | undefined {
+  #unreplicatedCommand(path: string | undefined): Decision | undefined {
+    const command = path === undefined ? undefined : this.#unreplicated.find(path)
+    if (command === undefined) return undefined
     const { isStrict } = this.#settings
     this.#metrics?.countUnreplicated(command, isStrict ? 'refused' : 'passed')
     this.#log.warn({ command, isRefused: isStrict }, 'this command pins on one node only')

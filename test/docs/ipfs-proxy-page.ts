@@ -69,6 +69,7 @@ export function ipfsProxyPage(): string {
     '## Differences to Kubo',
     [
       '- The chunks of an answer can have other sizes.',
+      '- A call that changes pins gets status 400 if an option cannot be read or is given twice, also if that Kubo would ignore the option.',
       '- If an upload fails half-way, Kubo names roots that it then does not pin. The proxy does not name them.',
       '- `pin/add` with progress may show no figures for a CID that is already pinned, because its blocks are not read again.',
       '- The Kubos that hold a pin announce it to the network, each by its own settings `Import.FastProvide…`. The options `fast-provide-dag` and `fast-provide-wait` of',

@@ -11,7 +11,7 @@ import { routes } from '../../proxy/rest/routes.ts'
 import { requestsOf } from '../../src/pin-requests.ts'
 import { allows, rights, type TokenOptions } from '../../src/tokens.ts'
 import { testCid } from '../support/cids.ts'
-import { call, openTestIpfsProxy, ScriptedKubo, says } from '../support/ipfs-proxy.ts'
+import { call, openTestIpfsProxy, type Scripted, ScriptedKubo, says } from '../support/ipfs-proxy.ts'
 import { MemoryCluster, memoryPeers } from '../support/memory-cluster.ts'
 import { TestService } from '../support/pinning.ts'
 import { openTestDoor } from '../support/rest.ts'
@@ -326,6 +326,52 @@ suite('the IPFS proxy', () => {
       ['dag/export', 'arg=x&local-only=true']
     ] as const
     for (const [name, query] of calls) assert.equal(refusal('pin', 'a/', name, `?${query}`), undefined, query)
+  })
+
+  test('no odd call pins or unpins in Kubo alone, with or without a token', async () => {
+    const { cluster, a, byRight } = await opened()
+    const reached: string[] = []
+    // As a Kubo that ignores all these options.
+    const lenient =
+      (name: string): Scripted =>
+      (request, response) => {
+        reached.push(name)
+        request.resume().on('end', () => response.end(`${JSON.stringify({ Name: 'f', Hash: uploaded, Key: uploaded })}\n`))
+      }
+    const uploaded = testCid('uploaded')
+    const names = ['add', 'add/x', 'block/put', 'pin/add', 'pin/rm', 'pin/update']
+    await using kubo = await ScriptedKubo.start({
+      ...Object.fromEntries(names.map(name => [name, lenient(name)])),
+      version: says({ Version: '0.36.0' })
+    })
+    await using proxy = await openTestIpfsProxy(cluster, kubo)
+    const body = '--b\r\nContent-Disposition: form-data; name="file"; filename="f"\r\n\r\ncontent\r\n--b--\r\n'
+    const unreadable = [
+      ['add?pin-name=a&pin-name=b', /key pin-name to have only a single value/],
+      ['add?flotilla-wait=agreed&flotilla-wait=agreed', /key flotilla-wait/],
+      ['add?only-hash=false&n=true', /key only-hash/],
+      ['block/put?pin=true&cid-base=nope', /unsupported multibase/],
+      [`pin/add?arg=${cid}&fast-provide-wait=soon`, /value "soon" to type "bool"/],
+      [`pin/update?arg=${cid}&arg=${other}&fast-provide-dag=1&fast-provide-dag=1`, /key fast-provide-dag/],
+      [`pin/rm?arg=${cid}&flotilla-wait=a&flotilla-wait=b`, /key flotilla-wait/],
+      ['add', /no multipart boundary/, 'boundary = b']
+    ] as const
+    for (const login of [sent(a), sent(byRight[2]?.[1] ?? ''), {}]) {
+      const send = (path: string, boundary = 'boundary=b') =>
+        call(proxy, path, { body, headers: { ...login, 'content-type': `multipart/form-data; ${boundary}` } })
+      reached.length = 0
+      for (const [path, reason, boundary] of unreadable) {
+        const { status, text } = await send(path, boundary)
+        assert.deepEqual([status, reached], [400, []], path)
+        assert.match(text, reason)
+      }
+      // Every Kubo runs these.
+      for (const path of ['add?help=true', 'add?h', 'add/x', 'add?cid-base=b']) {
+        assert.equal((await send(path)).status, 200, path)
+        assert.ok(cluster.pins.has(uploaded), path)
+        await cluster.unpin(uploaded)
+      }
+    }
   })
 
   test('a holder gets no answer of Kubo about pins, and Kubo never sees the token', async () => {

@@ -7,12 +7,12 @@ import { headerOf } from '../http/head.ts'
 /** What a command takes. Only `paths` may also come as lines of a body. */
 export type Arguments = 'none' | 'optional paths' | 'paths' | 'two paths' | 'files'
 
-/** Whether the last part of the request's path may be the first argument. */
+/** Whether the last part of the request's path may be the first argument. Commands that take files ignore it. */
 export function takesPath(kind: Arguments): boolean {
-  return kind !== 'none' && kind !== 'files'
+  return kind !== 'none'
 }
 
-/** Whether a request has the arguments that its command needs. If not, it passes to Kubo, which answers with its own error. */
+/** Whether a request has the arguments that its command needs. If one is missing, it passes to Kubo, which answers with its own error. */
 export function isComplete(kind: Arguments, args: readonly string[], headers: readonly string[]): boolean {
   const form = formOf(headers)
   switch (kind) {
@@ -22,7 +22,8 @@ export function isComplete(kind: Arguments, args: readonly string[], headers: re
     case 'paths':
       return form === 'none' ? args.length > 0 : form !== 'broken'
     case 'two paths':
-      return form !== 'broken' && args.length === 2
+      // Kubo ignores further ones.
+      return form !== 'broken' && args.length >= 2
     case 'files':
       return typeof form !== 'string'
   }
@@ -37,7 +38,7 @@ export async function allArguments(kind: Arguments, args: readonly string[], exc
 /** Limit of a body with arguments. Enough for about 300,000 CIDs. */
 const bodyBytesMax = 16 << 20
 
-/** Whether a request has a multipart form. `broken`: it names no boundary, and Kubo refuses it. */
+/** Whether a request has a multipart form. `broken`: it names no boundary in the usual way. */
 export function formOf(headers: readonly string[]): { readonly boundary: string } | 'none' | 'broken' {
   const contentType = headerOf(headers, 'content-type') ?? ''
   if (!/^\s*multipart\/form-data\s*(;|$)/i.test(contentType)) return 'none'

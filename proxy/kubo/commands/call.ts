@@ -1,8 +1,7 @@
 /**
  * One call of a command: its arguments and options, read as Kubo reads them.
  *
- * If Kubo would refuse an option, the call passes to Kubo, which answers with its own error. So an option may only be unreadable here if it is unreadable
- * for Kubo too: otherwise a pin is made without the cluster.
+ * For options that cannot be read, the reasons are in Kubo's words.
  */
 import { parseDuration } from '../../../src/text/codec.ts'
 import { isBaseName } from './cid-text.ts'
@@ -62,15 +61,17 @@ export function optionNames(options: Options): OptionNames {
 
 type Route = Pick<Call, 'name' | 'args' | 'path' | 'query'>
 
-/** @returns `undefined` if Kubo refuses the call for its options */
-export function callOf(route: Route, values: ReadonlyMap<string, readonly string[]>, names: OptionNames): Call | undefined {
+/** @returns the reason if an option cannot be read */
+export function callOf(route: Route, values: ReadonlyMap<string, readonly string[]>, names: OptionNames): Call | string {
   const options = readOptions(values, names)
-  const format = formatOf(options?.get('encoding'))
-  const timeoutMs = timeoutOf(options?.get('timeout'))
-  if (!options || !format || timeoutMs === undefined) return undefined
+  if (typeof options === 'string') return options
+  const format = formatOf(options.get('encoding'))
+  if (format === undefined) return `invalid encoding: ${options.get('encoding')}`
+  const timeoutMs = timeoutOf(options.get('timeout'))
+  if (timeoutMs === undefined) return `invalid timeout: ${options.get('timeout')}`
   const flag = (name: string, fallback: boolean) => flagOf(options.get(name)) ?? fallback
   const cidBase = cidBaseOf(options.get('cid-base'), flag('upgrade-cidv0-in-output', false))
-  if (cidBase !== null && !isBaseName(cidBase)) return undefined
+  if (cidBase !== null && !isBaseName(cidBase)) return `unsupported multibase encoding: ${cidBase}`
   return {
     ...route,
     format,
@@ -82,15 +83,22 @@ export function callOf(route: Route, values: ReadonlyMap<string, readonly string
   }
 }
 
-/** Values by long name; a short name wins over the long one. `undefined` if Kubo refuses the call for its options. */
-function readOptions(values: ReadonlyMap<string, readonly string[]>, names: OptionNames): ReadonlyMap<string, string> | undefined {
+/** Values by long name, or the reason why they cannot be read. */
+function readOptions(values: ReadonlyMap<string, readonly string[]>, names: OptionNames): ReadonlyMap<string, string> | string {
   const read = new Map<string, string>()
   for (const [name, given] of values) {
     const option = names.get(name)
     const [value] = given
     if (option === undefined || value === undefined) continue
-    if (given.length > 1 || (option.isFlag && flagOf(value) === undefined)) return undefined
-    if (name !== option.long || !read.has(name)) read.set(option.long, value)
+    const { long, isFlag } = option
+    if (isFlag && given.length === 1 && flagOf(value) === undefined)
+      return `could not convert value "${value}" to type "bool" (for option "-${long}")`
+    // Of a long and a short name that disagree, Kubo takes one at random.
+    const other = read.get(long)
+    const isAgreed = other === undefined || (isFlag ? flagOf(other) === flagOf(value) : other === value)
+    const all = isAgreed ? given : [other, ...given]
+    if (all.length > 1) return `expected key ${long} to have only a single value, received [${all.join(' ')}]`
+    read.set(long, value)
   }
   return read
 }
@@ -128,6 +136,6 @@ function timeoutOf(timeout: string | undefined): number | null | undefined {
 }
 
 function cidBaseOf(base: string | undefined, isUpgrade: boolean): string | null {
-  if (base !== undefined && base !== '') return base === 'base58btc' && !isUpgrade ? null : base
+  if (base !== undefined && base !== '') return (base === 'base58btc' || base === 'z') && !isUpgrade ? null : base
   return isUpgrade ? 'base32' : null
 }

@@ -4,7 +4,10 @@ import { bases } from 'multiformats/basics'
 import { CID } from 'multiformats/cid'
 import type { Cid } from '../../../src/types.ts'
 
-const encoders = new Map<string, MultibaseEncoder<string>>(Object.values(bases).map(base => [base.name, base.encoder]))
+/** By name, and by prefix: Kubo takes both. */
+const encoders = new Map<string, MultibaseEncoder<string>>(
+  Object.values(bases).flatMap(({ name, prefix, encoder }) => [name, prefix].map(key => [key, encoder] as const))
+)
 
 export function isBaseName(name: string): boolean {
   return encoders.has(name)

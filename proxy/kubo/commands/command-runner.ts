@@ -14,11 +14,11 @@ import { changedQuery } from '../http/target.ts'
 import type { Upstream } from '../http/upstream.ts'
 import { allArguments } from './arguments.ts'
 import type { Call } from './call.ts'
-import { CommandAnswer, sendText } from './command-answer.ts'
+import { CommandAnswer, sendFailure, sendText } from './command-answer.ts'
 import { type CallContext, KuboForClient, KuboForHolder, type ProxyWaitLevel, waitLevels } from './context.ts'
 import { forwardUpload } from './forward-upload.ts'
 import { KuboHeaders } from './kubo-headers.ts'
-import type { CommandCall } from './read-call.ts'
+import type { CommandCall, UnreadableCall } from './read-call.ts'
 import type { AnsweredCommand, UploadCommand } from './table.ts'
 import { AbandonedUploads } from './upload-answer.ts'
 
@@ -105,6 +105,15 @@ export class CommandRunner {
     if (command.arguments === 'files') return await this.#forward(exchange, command, context, ports)
     const kuboHeaders = isKuboThere ? await this.#kuboHeaders.get(authorization) : []
     await this.#answer(exchange, command, context, { kuboHeaders, cors })
+  }
+
+  /** Answers a call that cannot be read. As with Kubo, a client that may not call learns only that. */
+  async refuse({ head, response }: Exchange, { name, reason }: UnreadableCall, ports: Ports): Promise<void> {
+    const admission = await this.#gate.check(name, head.headers, ports).catch(error => sendFailure(response, error))
+    if (!admission) return
+    const { refusal, cors } = admission
+    if (refusal) response.send(refusal.status, refusal.headers, refusal.body)
+    else sendText(response, 400, `${reason}\n`, cors)
   }
 
   async #answer(

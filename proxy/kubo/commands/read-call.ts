@@ -1,6 +1,6 @@
 /** Finds the command of the table that a request runs. All other requests pass to Kubo. */
 import { isOfApi, pathOf, readQuery, splitTarget } from '../http/target.ts'
-import { takesPath } from './arguments.ts'
+import { formOf, takesPath } from './arguments.ts'
 import { type Call, callOf, type OptionNames, optionNames } from './call.ts'
 import { type Command, table } from './table.ts'
 
@@ -17,8 +17,32 @@ interface Entry {
 
 const entries: readonly Entry[] = Object.entries(table).map(([name, command]) => ({ name, command, options: optionNames(command.options) }))
 
-/** @returns `undefined` if Kubo alone answers the request */
+/** @returns `undefined` if the request is not for the cluster, or cannot be read */
 export function readCall(target: string): CommandCall | undefined {
+  const { command, call } = read(target) ?? {}
+  if (command === undefined || typeof call !== 'object') return undefined
+  return command.isForCluster?.(call) === false ? undefined : { command, call }
+}
+
+export interface UnreadableCall {
+  readonly name: string
+  readonly reason: string
+}
+
+/**
+ * A call that changes pins and cannot be read. It must not pass: Kubo may read it after all, or ignore an option that its version lacks, and would then
+ * pin or unpin without the cluster.
+ */
+export function unreadableCall(target: string, headers: readonly string[]): UnreadableCall | undefined {
+  const found = read(target)
+  if (found?.command.right !== 'pin') return undefined
+  const { name, command, call } = found
+  if (typeof call === 'string') return { name, reason: call }
+  const isBroken = formOf(headers) === 'broken' && command.isForCluster?.(call) !== false
+  return isBroken ? { name, reason: 'no multipart boundary param in Content-Type' } : undefined
+}
+
+function read(target: string): (Pick<Entry, 'name' | 'command'> & { readonly call: Call | string }) | undefined {
   const path = pathOf(target)
   const found = path === undefined ? undefined : find(path)
   if (!found || !isOfApi(target)) return undefined
@@ -26,8 +50,7 @@ export function readCall(target: string): CommandCall | undefined {
   const sent = splitTarget(target)
   const values = readQuery(sent.query)
   const call = callOf({ ...sent, name, args: [...found.args, ...(values.get('arg') ?? [])] }, values, options)
-  if (call === undefined || call.flag('help', false) || call.flag('h', false)) return undefined
-  return command.isForCluster?.(call) === false ? undefined : { command, call }
+  return { name, command, call }
 }
 
 /** The command of the table at a decoded path, whether or not this call is for the cluster. */

@@ -15,6 +15,7 @@ describe('a call is read as Kubo reads it', () => {
     ['/api/v0/pin/update?arg=a&arg=b', 'pin/update', ['a', 'b']],
     ['/api/v0/add', 'add', []],
     ['/api/v0/add?pin=', 'add', []],
+    ['/api/v0/add/x', 'add', ['x']],
     ['/api/v0/block/put?pin=', 'block/put', []],
     ['/api/v0/block/put?pin=T', 'block/put', []],
     ['/api/v0/dag/put?pin=1', 'dag/put', []],
@@ -35,7 +36,7 @@ describe('a call is read as Kubo reads it', () => {
     '/api/v0//pin/add',
     '/api/v0/../v0/pin/add',
     '/api/v0/pin/verify',
-    '/api/v0/add/x',
+    '/api/v0/add/x/y',
     '/api/v0/add?n=true',
     '/api/v0/add?only-hash=',
     '/api/v0/add?pin=false',
@@ -48,7 +49,7 @@ describe('a call is read as Kubo reads it', () => {
     '/api/v0/pin/add?arg=a&cid-base=nope',
     '/api/v0/pin/add?arg=a&timeout=soon'
   ]
-  for (const target of others) test(`${target} is Kubo's to answer`, () => assert.equal(readCall(target), undefined))
+  for (const target of others) test(`${target} is not run by the cluster`, () => assert.equal(readCall(target), undefined))
 
   test('an import with local-only is for the cluster, because a Kubo without this option pins the roots', () => {
     for (const value of ['true', 'maybe']) assert.equal(readCall(`/api/v0/dag/import?local-only=${value}`)?.call.name, 'dag/import')
