@@ -10,7 +10,7 @@ import type { PinList, ReadBlock } from '../published/pin-list.ts'
 import { budget, Round } from '../published/share.ts'
 import { type ChosenPin, keyOfCid } from './chosen.ts'
 import { Exceptions } from './exceptions.ts'
-import { type FollowStatus, isWithin, type NotHeldReason } from './follow.ts'
+import { type FollowStatus, isWithin, type NotHeld, type NotHeldReason } from './follow.ts'
 import type { Sources } from './sources.ts'
 import { Subscription, type SubscriptionParts } from './subscription.ts'
 import { Successors } from './successors.ts'
@@ -64,8 +64,10 @@ export class FollowedList {
   #roomBytes: number | undefined
   /** Copies by position, of the list with this root. */
   #counts: { readonly root: Cid; readonly copies: Uint8Array } | undefined
-  /** As of the last look, because it takes a pass over the whole list. */
+  /** As of the last look. */
   #summary: Pick<FollowStatus, 'notHeld' | 'delisted' | 'exceptions'> = {}
+  /** Takes a pass over the whole list, so it is counted again only if something that it follows from has changed. */
+  #notHeld: { readonly basis: readonly unknown[]; readonly counts: NotHeld } | undefined
   /** Delisted pins that stay until the user agrees. */
   #unconfirmed = 0
 
@@ -89,6 +91,11 @@ export class FollowedList {
   /** Root of the present list, to keep it in Kubo. */
   get root(): Cid | undefined {
     return this.#list?.root
+  }
+
+  /** Root of the list that was taken before the start, until that is read again. */
+  get unreadRoot(): Cid | undefined {
+    return this.#list === undefined ? this.#subscription.record?.root : undefined
   }
 
   get status(): FollowStatus {
@@ -350,12 +357,19 @@ export class FollowedList {
     const list = this.#list
     if (list === undefined) return
     const { delisted, unconfirmed } = expiryOf(this.#pins, { nowMs: clock.wallMs(), confirmedAt: follow().confirmedAt })
-    const [refusalOf, compared] = [this.#refusals(list), list.positionOf(this.#successors.candidate ?? -1)]
-    const knownReason = (at: number) => refusalOf(at) ?? (at === compared ? 'comparing' : undefined)
-    const limits = { space: this.#space(), delistedBytes: delisted.bytes, knownReason }
     const exceptions = this.#exceptions.status(cid => chosen.wish(cid) !== undefined)
-    this.#summary = { notHeld: notHeldOf(list, this.#pins, limits), delisted, exceptions }
+    this.#summary = { notHeld: this.#countNotHeld(list, delisted.bytes), delisted, exceptions }
     this.#unconfirmed = unconfirmed
+  }
+
+  #countNotHeld(list: PinList, delistedBytes: number): NotHeld {
+    const [space, compared] = [this.#space(), list.positionOf(this.#successors.candidate ?? -1)]
+    const basis = [list.root, this.#parts.chosen.changes, this.#exceptions, this.#givenUp.size, space, delistedBytes, compared]
+    if (this.#notHeld?.basis.every((value, at) => value === basis[at])) return this.#notHeld.counts
+    const refusalOf = this.#refusals(list)
+    const knownReason = (at: number) => refusalOf(at) ?? (at === compared ? 'comparing' : undefined)
+    this.#notHeld = { basis, counts: notHeldOf(list, this.#pins, { space, delistedBytes, knownReason }) }
+    return this.#notHeld.counts
   }
 
   /** Why the pin at a position of the list is never chosen, if that is so. */

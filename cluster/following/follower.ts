@@ -78,7 +78,7 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
   const calls = opened.use(new PublisherCalls())
   const sources = opened.use(new Sources(kubo))
   const tasks = opened.use(new Tasks(logFailures(log)))
-  const keeper: ListKeeper = new ListKeeper({ store, kubo, clock, log, lists: () => lists.roots() })
+  const keeper: ListKeeper = new ListKeeper({ store, kubo, clock, log, lists: () => lists.roots(), unread: () => lists.unreadRoots() })
   const lists = new Lists({ ...parts, chosen, kubo, tracker, informer, calls, sources, keeper, tasks })
   const check = new KuboCheck({ kubo, clock, log }, { hasLogin: Boolean(settings.kubo.authorization) })
   informer.start()

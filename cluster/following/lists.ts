@@ -78,6 +78,10 @@ export class Lists {
     for (const [name, { list }] of this.#byName) if (list.root !== undefined) yield [list.root, name]
   }
 
+  *unreadRoots(): Iterable<Cid> {
+    for (const { list } of this.#byName.values()) if (list.unreadRoot !== undefined) yield list.unreadRoot
+  }
+
   hurry(): void {
     for (const entry of this.#byName.values()) entry.nextMs = 0
   }

@@ -18,6 +18,8 @@ export interface ListKeeperParts {
   readonly store: Pick<Store, 'get' | 'write'>
   /** Roots of the present lists, each with the name of its pinset. */
   readonly lists: () => Iterable<readonly [Cid, string]>
+  /** Roots of lists that have not been read since the start. Their pins stay. None is made, because its blocks may never come. */
+  readonly unread?: () => Iterable<Cid>
   readonly kubo: Pick<Kubo, 'hasPin' | 'pin' | 'unpin'>
   readonly clock: Clock
   readonly log: Log
@@ -36,7 +38,7 @@ export class ListKeeper {
   readonly #held = new Set<Cid>()
   /** The root of a list that is being made, or is not yet agreed. */
   #next: Cid | null = null
-  /** The roots that were wanted in the last pass. `undefined` while a pass runs, and after one that failed. */
+  /** The roots that were kept in the last pass. `undefined` while a pass runs, and after one that failed. */
   #settled: readonly Cid[] | undefined
 
   constructor(parts: ListKeeperParts) {
@@ -45,8 +47,8 @@ export class ListKeeper {
 
   /** Whether no pin of a list that has ended is left in Kubo. */
   get isTidy(): boolean {
-    const wanted = new Map(this.#parts.lists())
-    return this.#settled?.every(cid => wanted.has(cid)) ?? false
+    const kept = this.#kept()
+    return this.#settled?.every(cid => kept.has(cid)) ?? false
   }
 
   /** Notes a root that Kubo is about to pin as part of an import. It stays until {@link settle}, and then for as long as it is agreed. */
@@ -76,7 +78,7 @@ export class ListKeeper {
 
   async #settle({ signal }: Abortable): Promise<void> {
     const { lists, kubo } = this.#parts
-    const wanted = new Map(lists())
+    const [wanted, kept] = [new Map(lists()), this.#kept()]
     this.#settled = undefined
     for (const [cid, name] of wanted) {
       if (this.#held.has(cid)) continue
@@ -88,12 +90,17 @@ export class ListKeeper {
       this.#held.add(cid)
     }
     for (const cid of await this.#read()) {
-      if (wanted.has(cid) || cid === this.#next) continue
+      if (kept.has(cid) || cid === this.#next) continue
       await kubo.unpin(cid, { signal })
       this.#held.delete(cid)
       await this.#write(new Set([...(await this.#read())].filter(other => other !== cid)))
     }
-    this.#settled = [...wanted.keys()]
+    this.#settled = [...kept]
+  }
+
+  #kept(): ReadonlySet<Cid> {
+    const { lists, unread } = this.#parts
+    return new Set([...new Map(lists()).keys(), ...(unread?.() ?? [])])
   }
 
   async #read(): Promise<ReadonlySet<Cid>> {
