@@ -13,6 +13,7 @@ import { Failed, momentOf, noteLine, printJson, printLine } from '../../output.t
 import { outsideCopies } from '../outside-copies.ts'
 import { graphCommand } from './graph.ts'
 import { alertsCommand, metricsCommand } from './metrics.ts'
+import { restrictedNote, restrictedProblems } from './restricted-view.ts'
 
 interface HealthOptions extends CommonOptions {
   readonly alive: boolean
@@ -41,10 +42,14 @@ export const healthCommand: CommandModule<CommonOptions, HealthOptions> = {
     if (options.alive) return mustAnswer(options)
     if (options.notify) return (await import('./notify.ts')).sendTest(options)
     await using client = connect(options)
-    const { problems, problemDetails = [], notes = [] } = await client.overview()
+    const overview = await client.overview()
+    const visible = await restrictedProblems(client, overview)
+    const { problemDetails = [] } = overview
+    const problems = visible ?? overview.problems
+    const notes = [...(overview.notes ?? []), ...(visible ? [restrictedNote] : [])]
     if (options.json)
       printJson({
-        healthy: problems.length === 0,
+        healthy: visible?.length === 0 ? null : problems.length === 0,
         problems,
         ...(problemDetails.length > 0 && { details: problemDetails.map(problemToJson) }),
         ...(notes.length > 0 && { notes })

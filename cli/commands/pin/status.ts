@@ -23,6 +23,7 @@ import {
 } from '../../../src/types.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { counted, momentOf, printJson, printLine, printLines, roughly, sizeOf, tableOf } from '../../output.ts'
+import { restrictedNote, restrictedProblems } from '../health/restricted-view.ts'
 import { copiesOutside, outsideCopies } from '../outside-copies.ts'
 import { noteOtherVersion } from './other-version.ts'
 import { fetchedText } from './progress.ts'
@@ -102,6 +103,8 @@ async function show(client: FlotillaClient, { cid, filter, shortage, ...options 
   }
   if (cid === undefined) {
     const overview = await client.overview()
+    const visible = await restrictedProblems(client, overview)
+    if (visible !== undefined) return showRestricted({ ...overview, problems: visible }, options)
     if (options.json) printJson(overviewToJson(overview))
     else printLines([...describeOverview(overview, await shortageOf(client)), ...(await outsideCopies(client)).flatMap(line => ['', line])])
     return
@@ -110,6 +113,25 @@ async function show(client: FlotillaClient, { cid, filter, shortage, ...options 
   if (options.json) printJson(pinStatusToJson(status))
   else printLines([...describeStatus(status), ...[await copiesOutside(client, cid)].flatMap(line => (line === '' ? [] : ['', line]))])
   if ([...status.peers.values()].some(one => one.status.startsWith('unpin'))) await noteOtherVersion(client, cid)
+}
+
+/** Without the figures of the peers, which are zeros for a token with a prefix. */
+function showRestricted(overview: Overview, { json }: CommonOptions): void {
+  const { peers, pins, problems, notes = [] } = overview
+  if (json) {
+    const { problemDetails: _none, ...known } = overview
+    printJson(overviewToJson({ ...known, notes: [...notes, restrictedNote] }))
+    return
+  }
+  const rows = peers.toSorted(byName).map(peer => peerRow(peer).slice(0, 2))
+  printLines([
+    ...tableOf(['PEER', 'ROLE'], rows),
+    '',
+    `You have ${counted(pins, 'pin')}.`,
+    '',
+    ...(problems.length > 0 ? ['Problems:', ...problems.map(problem => `- ${problem}`), ''] : []),
+    restrictedNote
+  ])
 }
 
 async function* shortPins(client: FlotillaClient, shortage: ShortageKind): AsyncIterable<PinStatus> {
@@ -148,7 +170,7 @@ export function describeHealth(overview: Pick<Overview, 'pins' | 'copies' | 'pro
   if (hasAllCopies(shortage, overview)) return ['Nothing is wrong.']
   return [
     shortage === null
-      ? 'Whether all pins have their copies is not known: they are being counted, or this token does not see the count.'
+      ? 'Whether all pins have their copies is not known: they are being counted.'
       : 'No problem is known. The copies of the latest changes are not counted yet.'
   ]
 }
