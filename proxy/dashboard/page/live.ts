@@ -24,7 +24,7 @@ import type {
   PinsPage,
   Shortage
 } from '../../../src/types.ts'
-import { isLocalPage, ownAddress, pageClient } from './own-address.ts'
+import { isLocalPage, isLoopbackUrl, ownAddress, pageClient } from './own-address.ts'
 
 /** What the Kubo of a peer stores. */
 export interface Room {
@@ -354,7 +354,7 @@ class Live {
     await Promise.allSettled([readRooms(), readInfos()])
     const places = [...this.#infos.values()].flatMap(info => (info.id === this.home ? [] : (placeOf(info, 'rest') ?? [])))
     // On another machine than that of the peers, their loopback addresses are those of other programs, which must not get the login.
-    const origins = places.filter(({ isLocal }) => !isLocal || isLocalPage).map(({ url }) => new URL(url).origin)
+    const origins = places.map(({ url }) => new URL(url)).flatMap(url => (isLocalPage || !isLoopbackUrl(url) ? [url.origin] : []))
     const others = [...new Set(origins)].filter(origin => origin !== location.origin)
     const isSame = others.join() === this.#others.join()
     this.#others = others

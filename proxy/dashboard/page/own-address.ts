@@ -8,8 +8,13 @@ import { ownPageHeader } from '../../../src/json/fault.ts'
 /** Of the REST API, without a slash at the end. */
 export const ownAddress = location.origin + location.pathname.replace(/\/webui(\/index\.html)?$/, '').replace(/\/+$/, '')
 
+/** Whether an address leads to the machine of the browser. */
+export function isLoopbackUrl({ hostname }: { readonly hostname: string }): boolean {
+  return /^((.+\.)?localhost|127\.[\d.]+|\[::1\])$/.test(hostname)
+}
+
 /** Whether the browser runs on the machine that the address names. */
-export const isLocalPage = /^(localhost|127\.[\d.]+|\[::1\])$/.test(location.hostname)
+export const isLocalPage = isLoopbackUrl(location)
 
 interface PageClientOptions {
   /** Addresses that are asked if the own one fails. */

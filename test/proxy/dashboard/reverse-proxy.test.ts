@@ -4,9 +4,11 @@ import { once } from 'node:events'
 import { createServer, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
+import { parseMultiaddr } from '../../../src/text/codec.ts'
 import { testCid } from '../../support/cids.ts'
 import { Dashboard, skip } from '../../support/dashboard.ts'
 import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
+import { peerId } from '../../support/newcomer.ts'
 import { openTestDoor } from '../../support/rest.ts'
 import { until } from '../../support/until.ts'
 
@@ -78,4 +80,40 @@ test('behind a reverse proxy', { skip }, async t => {
     assert.doesNotMatch(await page.locator('#toasts').innerText(), /did not answer|is back/)
     await page.close()
   })
+})
+
+test('a browser on another machine sends nothing to the loopback addresses of the peers', { skip }, async () => {
+  const cluster = new MemoryCluster()
+  // Stands for a program on the machine of the browser, which allows every page to call it.
+  const heard: string[] = []
+  await using program = createServer((asked, answer) => {
+    heard.push(`${asked.headers.host} ${asked.headers.authorization === undefined ? 'without' : 'with'} login`)
+    const allowed = { 'access-control-allow-origin': '*', 'access-control-allow-headers': '*, authorization' }
+    answer.writeHead(asked.method === 'OPTIONS' ? 204 : 503, { ...allowed, connection: 'close' }).end()
+  }).listen(0, '127.0.0.1')
+  await once(program, 'listening')
+  const { port } = program.address() as AddressInfo
+  const peers = await Array.fromAsync(cluster.peers())
+  const at = (host: string) => parseMultiaddr(`${host}/tcp/${port}`)
+  // The second listens everywhere, but is known only by its loopback address. The third is called, which shows that the page fails over.
+  const others = ['/ip4/127.0.0.1', '/ip4/0.0.0.0', '/dns4/nas.local'].map((host, place) => ({
+    id: peerId(place + 1),
+    addresses: [at('/ip4/127.0.0.1')],
+    services: { rest: [at(host)] }
+  }))
+  cluster.peers = async function* () {
+    for (const first of peers.slice(0, 1)) yield* [first, ...others.map(other => ({ ...first, ...other }))]
+  }
+  await using dashboard = await Dashboard.open(cluster, { basicAuth: { ann: 'hunter2' } })
+  const { page, door } = dashboard
+  await page.goto(`http://nas.local:${new URL(door.url).port}/`)
+  await page.getByLabel('Token, or user:password').fill('ann:hunter2')
+  await dashboard.press('Come in')
+  await until('the page knows the other peers', () => heard.length > 0)
+  await door[Symbol.asyncDispose]()
+  await until('it fails over', () => heard.includes(`nas.local:${port} with login`), 20_000)
+  assert.deepEqual(
+    heard.filter(line => !line.startsWith('nas.local')),
+    []
+  )
 })
