@@ -59,6 +59,9 @@ export function optionNames(options: Options): OptionNames {
   return new Map(names)
 }
 
+/** The beginning of one reason. Kubo checks the encoding last, when it has set the `Server` header. */
+export const invalidEncoding = 'invalid encoding: '
+
 type Route = Pick<Call, 'name' | 'args' | 'path' | 'query'>
 
 /** @returns the reason if an option cannot be read */
@@ -66,7 +69,7 @@ export function callOf(route: Route, values: ReadonlyMap<string, readonly string
   const options = readOptions(values, names)
   if (typeof options === 'string') return options
   const format = formatOf(options.get('encoding'))
-  if (format === undefined) return `invalid encoding: ${options.get('encoding')}`
+  if (format === undefined) return `${invalidEncoding}${options.get('encoding')}`
   const timeoutMs = timeoutOf(options.get('timeout'))
   if (timeoutMs === undefined) return `invalid timeout: ${options.get('timeout')}`
   const flag = (name: string, fallback: boolean) => flagOf(options.get(name)) ?? fallback

@@ -13,7 +13,7 @@ import type { Header } from '../http/response-writer.ts'
 import { changedQuery } from '../http/target.ts'
 import type { Upstream } from '../http/upstream.ts'
 import { allArguments } from './arguments.ts'
-import type { Call } from './call.ts'
+import { type Call, invalidEncoding } from './call.ts'
 import { CommandAnswer, sendFailure, sendText } from './command-answer.ts'
 import { type CallContext, KuboForClient, KuboForHolder, type ProxyWaitLevel, waitLevels } from './context.ts'
 import { forwardUpload } from './forward-upload.ts'
@@ -111,9 +111,11 @@ export class CommandRunner {
   async refuse({ head, response }: Exchange, { name, reason }: UnreadableCall, ports: Ports): Promise<void> {
     const admission = await this.#gate.check(name, head.headers, ports).catch(error => sendFailure(response, error))
     if (!admission) return
-    const { refusal, cors } = admission
-    if (refusal) response.send(refusal.status, refusal.headers, refusal.body)
-    else sendText(response, 400, `${reason}\n`, cors)
+    const { refusal, cors, isKuboThere } = admission
+    if (refusal) return response.send(refusal.status, refusal.headers, refusal.body)
+    const authorization = this.#settings.hasOwnSecrets ? undefined : headerOf(head.headers, 'authorization')
+    const kuboHeaders = isKuboThere && reason.startsWith(invalidEncoding) ? await this.#kuboHeaders.get(authorization) : []
+    sendText(response, 400, `${reason}\n`, [...kuboHeaders.filter(([name]) => !/^access-control-/i.test(name)), ...cors])
   }
 
   async #answer(
