@@ -248,6 +248,10 @@ export interface Shortage {
 export const shortageKinds = ['short', 'unreachable', 'arriving'] as const
 export type ShortageKind = (typeof shortageKinds)[number]
 
+/** Those, and the pins of the problems `pins-cannot-move` (`stuck`) and `too-few-peers-for-pins` (`unplaced`). */
+export const shortageFilters = [...shortageKinds, 'stuck', 'unplaced'] as const
+export type ShortageFilter = (typeof shortageFilters)[number]
+
 /** What the whole cluster has done in ten minutes. */
 export interface ActivitySlot {
   /** When they begin, in Unix milliseconds. */
@@ -514,8 +518,8 @@ export interface PinQuery {
   readonly peer?: PeerId | undefined
   /** Pins with a copy in one of these states: on `peer` if that is given, else on any holder. */
   readonly status?: readonly Status[] | undefined
-  /** The pins that {@link Shortage} counts under this name. They come in the order of their CIDs, so `order` must be absent. */
-  readonly shortage?: ShortageKind | undefined
+  /** The pins that {@link Shortage} or a problem counts under this name. They come in the order of their CIDs, so `order` must be absent. */
+  readonly shortage?: ShortageFilter | undefined
   /** The beginning of the CID, and behind `...` or `…` its end. The order is as for `shortage`. */
   readonly cid?: string | undefined
   /** Limits for the time of the request, in Unix milliseconds, both inclusive. */

@@ -14,7 +14,7 @@ import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
-import { type Cid, type PeerId, type Pin, type Shortage, type ShortageKind, shortageKinds } from '../../src/types.ts'
+import { type Cid, type PeerId, type Pin, type Shortage, type ShortageFilter, type ShortageKind, shortageFilters } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { CidPage } from './cid-search.ts'
@@ -41,6 +41,8 @@ export interface ShortPinsParts {
   readonly wasWithout: (peer: PeerId, cid: Cid) => boolean
   /** Some pins have fewer holders than their minimum, whatever the Kubos have. */
   readonly isAnyUnplaced: () => boolean
+  /** Lists the pins for which this peer has found no holders. `undefined` if it does not lead. */
+  readonly listUnplaced: (kind: Exclude<ShortageFilter, ShortageKind>, after: Cid | null) => Promise<CidPage> | undefined
   /** What the leader has counted: `null` while it is counting, `undefined` if there is none, or if it counts nothing. */
   readonly ofLeader: () => Shortage | null | undefined
   readonly leader: () => PeerId | null
@@ -64,7 +66,7 @@ const readMax = 10_000
 const answerMs = 10_000
 
 const method = 'pins/short'
-const question = z.tuple([z.enum(shortageKinds), bytes.nullable()])
+const question = z.tuple([z.enum(shortageFilters), bytes.nullable()])
 const answer = z.tuple([z.array(bytes), bytes.nullable(), z.number().nullable()])
 
 interface Count {
@@ -111,11 +113,11 @@ export class ShortPins {
   }
 
   /**
-   * A part of the pins that {@link current} counts as `kind`, from behind `after`.
+   * A part of the pins that {@link current}, or a problem, counts as `kind`, from behind `after`.
    *
-   * @throws ClusterError `not_ready` if a peer has just stopped answering
+   * @throws ClusterError `not_ready` if a peer has just stopped answering, or if only the leader has the list and does not give it
    */
-  async list(kind: ShortageKind, after: Cid | null, { signal }: Abortable = {}): Promise<CidPage> {
+  async list(kind: ShortageFilter, after: Cid | null, { signal }: Abortable = {}): Promise<CidPage> {
     const { rpc, ofLeader } = this.#parts
     const leader = ofLeader() === undefined ? null : this.#parts.leader()
     if (leader === null) return this.#ownList(kind, after, { signal })
@@ -159,7 +161,12 @@ export class ShortPins {
     return this.#count?.basis === basisOf(this.#members()) ? this.#count : null
   }
 
-  async #ownList(kind: ShortageKind, after: Cid | null, options: Abortable): Promise<CidPage> {
+  async #ownList(kind: ShortageFilter, after: Cid | null, options: Abortable): Promise<CidPage> {
+    if (kind === 'stuck' || kind === 'unplaced') {
+      const page = this.#parts.listUnplaced(kind, after)
+      if (page !== undefined) return page
+      throw new ClusterError({ code: 'not_ready' }, 'only the leader lists these pins, from version 0.3.0 on: try again, or upgrade it')
+    }
     const count = this.#validCount()
     if (count === null) return { ...(await this.#search(kind, after, options)), total: null }
     const [kept, total] = [count.kept[kind], count.figures[kind]]

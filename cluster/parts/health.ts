@@ -124,6 +124,10 @@ export function buildHealth(
     },
     wasWithout: (peer, cid) => missing.wasWithout(peer, cid),
     isAnyUnplaced: () => upkeep.upkeep.short.count > 0,
+    listUnplaced(kind, after) {
+      if (!isLeader()) return undefined
+      return kind === 'stuck' ? upkeep.restoring.listStuck(after) : upkeep.upkeep.listShort(after)
+    },
     ofLeader() {
       const { leader } = status()
       const last = leader === null || leader === self || !network.isConnected(leader) ? undefined : monitor.of(leader)

@@ -12,15 +12,17 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { formatDuration } from '../../src/text/codec.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
+import type { CidPage } from '../copies/cid-search.ts'
 import type { Copies } from '../copies/copies.ts'
 import { fingerprint, underWay } from '../copies/messages.ts'
-import { namedMax, namesOf } from '../health/names.ts'
+import { namesOf } from '../health/names.ts'
 import type { Report } from '../health/report.ts'
 import type { LocalStatus } from '../ipfs/tracker-api.ts'
 import { PinSearch, type PinSearchParts } from '../pins/pin-search.ts'
 import type { Cause, Pins } from '../pins/pins.ts'
 import { type Candidate, canTake, relocate } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
+import { UnplacedPins } from './unplaced-pins.ts'
 
 export interface RestoringParts {
   readonly pinset: PinSearchParts['pinset'] & Pick<Pinset, 'get'>
@@ -88,9 +90,9 @@ export class Restoring {
   #restsUntilMs = 0
   #moved = 0
   /** Pins that lack copies or are on a drained peer, and that no other peer can take. From the last complete search. */
-  #stuck: { readonly count: number; readonly named: readonly Cid[] } = { count: 0, named: [] }
+  #stuck = new UnplacedPins()
   /** The same for the present search. */
-  #seen = this.#stuck
+  #seen = new UnplacedPins()
 
   constructor(parts: RestoringParts, settings: RestoringSettings) {
     this.#parts = parts
@@ -101,9 +103,15 @@ export class Restoring {
   get word(): Report['restoring'] {
     if (this.#ledSinceMs === null) return undefined
     const lost = this.#candidates.filter(({ isLost }) => isLost).map(({ id }) => id)
-    const { count, named } = this.#stuck
-    const stuck = this.#isWeak && count > 0 ? { stuck: { count, named: [...named] } } : {}
+    const { summary } = this.#stuck
+    const stuck = this.#isWeak && summary.count > 0 ? { stuck: summary } : {}
     return { delayMs: this.#settings.delayMs, lost, moved: this.#moved, running: this.#running.size, ...stuck }
+  }
+
+  /** A part of the pins that {@link word} counts as stuck. */
+  async listStuck(after: Cid | null): Promise<CidPage> {
+    if (!this.#isWeak) return { cids: [], next: null, total: 0 }
+    return this.#stuck.list(after, { pinset: this.#parts.pinset, matches: pin => this.#causeOf(pin) === null && this.#isStuck(pin) })
   }
 
   async run(stop: AbortSignal): Promise<void> {
@@ -117,7 +125,7 @@ export class Restoring {
         const tookMs = clock.monotonicMs() - startedMs
         if (found === undefined && this.#state !== '' && this.#stage !== 'all') {
           if (this.#stage === 'without source') this.#stuck = this.#seen
-          this.#seen = { count: 0, named: [] }
+          this.#seen = new UnplacedPins()
           this.#stage = this.#stage === 'short' ? 'without source' : this.#stage === 'without source' && this.#isCalm ? 'filling' : 'all'
           if (this.#stage !== 'all') search.again()
         } else if (found !== undefined && !(await this.#restore(found, { signal: stop }))) search.again()
@@ -168,7 +176,7 @@ export class Restoring {
     if (this.#causeOf(pin) !== null) return true
     // In this stage a pin that needs new holders and gets none has no peer that can take it.
     if (!isListed || this.#stage !== 'without source' || !this.#isStuck(pin)) return false
-    this.#seen = { count: this.#seen.count + 1, named: [...this.#seen.named, pin.cid].slice(0, namedMax) }
+    this.#seen.add(pin.cid)
     return false
   }
 

@@ -8,10 +8,12 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import { namedMax, namesOf } from '../health/names.ts'
+import type { CidPage } from '../copies/cid-search.ts'
+import { namesOf } from '../health/names.ts'
 import { PinSearch, type PinSearchParts } from '../pins/pin-search.ts'
 import type { Pins } from '../pins/pins.ts'
 import { asPresent, type Candidate, isShort, relocate } from '../placement/allocator.ts'
+import { UnplacedPins } from './unplaced-pins.ts'
 
 export interface UpkeepParts {
   readonly pinset: PinSearchParts['pinset']
@@ -47,9 +49,9 @@ export class Upkeep {
   #candidates: readonly Candidate[] | null = null
   #kubos: ReadonlyMap<PeerId, string | null> = new Map()
   /** The result of the last full round. */
-  #short: ShortPins = { count: 0, named: [] }
+  #short = new UnplacedPins()
   /** The result of the present round so far. */
-  #seen: { count: number; readonly named: Cid[] } = { count: 0, named: [] }
+  #seen = new UnplacedPins()
   /** A pin has changed and has too few members. The next round counts it. */
   #hasNewShort = false
   #roundAtMs = 0
@@ -61,7 +63,13 @@ export class Upkeep {
 
   /** Pins with too few holders. None are known if this peer does not lead. */
   get short(): ShortPins {
-    return this.#candidates === null ? { count: 0, named: [] } : this.#short
+    return this.#candidates === null ? { count: 0, named: [] } : this.#short.summary
+  }
+
+  /** A part of the pins that {@link short} counts. */
+  listShort(after: Cid | null): Promise<CidPage> {
+    const matches = (pin: Pin) => isShort(pin, this.#kubos) && !this.#canMove(pin)
+    return this.#short.list(after, { pinset: this.#parts.pinset, matches })
   }
 
   async run(stop: AbortSignal): Promise<void> {
@@ -70,7 +78,7 @@ export class Upkeep {
     for (;;) {
       if (this.#isRoundDue()) {
         search.again()
-        this.#seen = { count: 0, named: [] }
+        this.#seen = new UnplacedPins()
         this.#hasNewShort = false
         this.#roundAtMs = clock.monotonicMs()
       }
@@ -90,18 +98,17 @@ export class Upkeep {
   }
 
   #isMisplaced(pin: Pin, isListed: boolean): boolean {
-    const candidates = this.#candidates
-    const { cid, allocations: current, replicationMin, replicationMax } = pin
-    if (candidates === null) return false
+    if (this.#candidates === null) return false
     const isLacking = isShort(pin, this.#kubos)
-    if (!isLacking && current.every(id => this.#kubos.has(id))) return false
-    if (relocate({ cid, replicationMin, replicationMax, current, preferred: [], candidates }) !== current) return true
+    if (!isLacking && pin.allocations.every(id => this.#kubos.has(id))) return false
+    if (this.#canMove(pin)) return true
     if (isLacking && !isListed) this.#hasNewShort = true
-    else if (isLacking) {
-      this.#seen.count++
-      if (this.#seen.named.length < namedMax) this.#seen.named.push(cid)
-    }
+    else if (isLacking) this.#seen.add(pin.cid)
     return false
+  }
+
+  #canMove({ cid, allocations: current, replicationMin, replicationMax }: Pin): boolean {
+    return relocate({ cid, replicationMin, replicationMax, current, preferred: [], candidates: this.#candidates ?? [] }) !== current
   }
 
   /** Updates the members, and decides whether to check all pins again. */
@@ -113,7 +120,7 @@ export class Upkeep {
     if (this.#candidates === null) return false
     this.#kubos = new Map(this.#candidates.map(({ id, kuboId = null }) => [id, kuboId]))
     if (before === null || membersOf(this.#candidates) !== membersOf(before)) return true
-    const isAnyShort = this.#hasNewShort || this.#short.count > 0
+    const isAnyShort = this.#hasNewShort || this.short.count > 0
     if (isAnyShort && roomOf(this.#candidates) !== roomOf(before)) return true
     const waitMs = isAnyShort ? Math.max(shortRoundMs, this.#roundTookMs / share) : roundMs
     return clock.monotonicMs() - this.#roundAtMs > this.#roundTookMs + waitMs

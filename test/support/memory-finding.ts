@@ -4,7 +4,7 @@ import { compare, meets } from '../../cluster/state/pin-finder.ts'
 import { placeOf } from '../../cluster/state/pin-rows.ts'
 import { matchesCid } from '../../src/text/cid-pattern.ts'
 import { cidBytes } from '../../src/text/codec.ts'
-import type { Cid, Pin, PinQuery, PinStatus, PinsPage, ShortageKind, Status } from '../../src/types.ts'
+import type { Cid, Pin, PinQuery, PinStatus, PinsPage, ShortageFilter, Status } from '../../src/types.ts'
 
 export function pageIn(pins: readonly Pin[], query: PinQuery, copiesOf: (cid: Cid) => PinStatus['peers']): PinsPage {
   const { search, metadata, peer, status, after, before, order = 'newest', limit = 50, cursor = '0' } = query
@@ -28,7 +28,8 @@ export function pageIn(pins: readonly Pin[], query: PinQuery, copiesOf: (cid: Ci
   return { pins: found.slice(Number(cursor), end), total: found.length, isTotalExact: true, next: end < found.length ? String(end) : null }
 }
 
-function isCounted(kind: ShortageKind, copies: readonly Status[]): boolean {
+function isCounted(kind: ShortageFilter, copies: readonly Status[]): boolean {
+  if (kind === 'stuck' || kind === 'unplaced') return false
   if (kind === 'short') return copies.some(status => status !== 'pinned')
   return !copies.includes('pinned') && copies.includes('cluster_error') === (kind === 'unreachable')
 }

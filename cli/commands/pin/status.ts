@@ -17,9 +17,10 @@ import {
   type PinStatus,
   pageLimitMax,
   type Shortage,
+  type ShortageFilter,
   type ShortageKind,
   type Status,
-  shortageKinds
+  shortageFilters
 } from '../../../src/types.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { counted, momentOf, printJson, printLine, printLines, roughly, sizeOf, tableOf } from '../../output.ts'
@@ -32,7 +33,7 @@ interface StatusOptions extends CommonOptions {
   readonly cid?: string | undefined
   readonly local?: boolean | undefined
   readonly filter?: string | undefined
-  readonly shortage?: ShortageKind | undefined
+  readonly shortage?: ShortageFilter | undefined
   readonly watch: boolean
 }
 
@@ -49,8 +50,9 @@ export const statusCommand: CommandModule<CommonOptions, StatusOptions> = {
       .option('shortage', {
         type: 'string',
         nargs: 1,
-        choices: shortageKinds,
-        describe: 'List the pins that have too few copies (short), no copy in reach (unreachable), or no copy yet (arriving)'
+        choices: shortageFilters,
+        describe:
+          'List the pins that have too few copies (short), no copy in reach (unreachable), no copy yet (arriving), no peer to move to (stuck), or fewer holders than their minimum (unplaced)'
       })
       .option('watch', { type: 'boolean', default: false, describe: 'Repeat every two seconds, until Ctrl-C' })
       .conflicts('filter', 'cid')
@@ -81,7 +83,7 @@ const watchMs = 2_000
 interface Shown extends CommonOptions {
   readonly cid: Cid | undefined
   readonly filter: readonly Status[] | undefined
-  readonly shortage?: ShortageKind | undefined
+  readonly shortage?: ShortageFilter | undefined
   readonly local?: boolean | undefined
 }
 
@@ -134,7 +136,7 @@ function showRestricted(overview: Overview, { json }: CommonOptions): void {
   ])
 }
 
-async function* shortPins(client: FlotillaClient, shortage: ShortageKind): AsyncIterable<PinStatus> {
+async function* shortPins(client: FlotillaClient, shortage: ShortageFilter): AsyncIterable<PinStatus> {
   let cursor: string | undefined
   do {
     const { pins, next } = await client.findPins({ shortage, limit: pageLimitMax, cursor })

@@ -168,8 +168,8 @@ function explained({ kind, have }: Standing, copies: Copies): string {
       return `No peer that answers has it. ${names('away') || 'Its holders'} cannot be asked, and no new copy can be made until a machine that has it is back.`
     case 'failed':
       return have === 0
-        ? 'No peer could fetch it; the reasons are below. If a machine has it, start that, and it arrives by itself.'
-        : `${has} it. ${names('failed')} could not get all of it.`
+        ? 'No peer could fetch or read it; the reasons are below. If no peer has it and another machine does, start that, and it arrives by itself.'
+        : `${has} it. ${names('failed')} could not fetch or read all of it.`
   }
 }
 

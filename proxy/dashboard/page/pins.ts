@@ -35,9 +35,13 @@ const filters = {
     text: 'Need you',
     none: 'No pin has lost its last copy. Pins that no peer has had are under “No copy yet”.',
     shortage: 'unreachable'
-  }
+  },
+  stuck: { text: 'Cannot move', none: 'The last search found no pin that cannot move.', shortage: 'stuck' },
+  unplaced: { text: 'Too few holders', none: 'The last search found no pin with too few holders.', shortage: 'unplaced' }
 } as const
 type Filter = keyof typeof filters
+/** Problems link to these. Their tabs are shown only while they are chosen. */
+const problemFilters: readonly Filter[] = ['stuck', 'unplaced']
 
 export function pinsPage(params: URLSearchParams): Page {
   const page = new PinsPage(params)
@@ -138,13 +142,13 @@ class PinsPage {
     update(this.#titles, [...titles, ...names])
     update(
       this.#tabs,
-      shownFilters().map(filter => this.#tab(filter))
+      shownFilters().flatMap(filter => (filter === this.#filter || !problemFilters.includes(filter) ? [this.#tab(filter)] : []))
     )
     this.#drawArrivals()
     this.#drawChoice()
     // The newest pins are on top, so a new one moves all others.
-    const chosen = filters[this.#filter]
-    const figures = `${pins} ${'shortage' in chosen ? live.shortage?.[chosen.shortage] : ''} ${this.#filter === 'failed' ? failed : ''}`
+    const counts: Partial<Record<Filter, number>> = { ...live.shortage, failed }
+    const figures = `${pins} ${counts[this.#filter]}`
     if (figures !== this.#figures && this.#figures !== '' && this.#rows.range[0] === 0) void this.#renew()
     this.#figures = figures
     this.#drawRows()
@@ -274,7 +278,8 @@ class PinsPage {
     this.#rows.show(length, isOther ? () => true : isStale)
     this.#box.setAttribute('aria-rowcount', String(length))
     const isSearch = this.#isFiltered
-    const what = this.#peer ? `on ${plain(live.nameOf(this.#peer), 40)}` : this.#filter === 'unreachable' ? 'cannot be read now' : 'found'
+    const onPeer = this.#peer && `${this.#filter === 'failed' ? 'failed ' : ''}on ${plain(live.nameOf(this.#peer), 40)}`
+    const what = onPeer ?? (this.#filter === 'unreachable' ? 'cannot be read now' : 'found')
     const found = `${isTotalExact ? '' : 'at least '}${many(Math.max(0, matches - gaps.length), 'pin')} ${what}`
     this.#found.textContent = !isSearch ? '' : total === undefined ? 'Looking…' : found
     this.#box.hidden = total !== undefined && length === 0

@@ -6,7 +6,7 @@ import { attempt, changing, say, sign } from './parts.ts'
 import { changePeer } from './peer-change.ts'
 import { pinLink, withPinLinks } from './pin-links.ts'
 import { may } from './rights.ts'
-import { needingAction } from './verdict.ts'
+import { needingAction, problemLink } from './verdict.ts'
 import { isAway } from './vessel.ts'
 import { bytes, count, hourOf, many, plain, span } from './words.ts'
 
@@ -48,19 +48,17 @@ function failedRow(): readonly HTMLElement[] {
   if (failed === undefined || failed.total === 0) return []
   const { pins, total, isTotalExact } = failed
   const named = pins.map(({ cid, name }, at) => [at > 0 && ', ', pinLink(cid, name)])
+  // Such copies have the same status, but no attempt repairs them.
+  const hasUnreadable = problemsNow().some(({ code }) => code === 'pins-unreadable')
+  const what = hasUnreadable ? 'could not be fetched or read' : 'could not be fetched'
+  const fate = hasUnreadable ? 'A copy that Kubo cannot read stays so until you repair it.' : 'The peers keep trying.'
   return [
     h(
       'li',
       { 'data-key': 'pins-failed' },
       h('span'),
-      h(
-        'h2',
-        null,
-        `${isTotalExact ? '' : 'At least '}${many(failedPins(), 'pin')} could not be fetched: `,
-        named,
-        total > pins.length && ', …'
-      ),
-      h('p', null, 'The page of a pin has the reason. The peers keep trying.'),
+      h('h2', null, `${isTotalExact ? '' : 'At least '}${many(failedPins(), 'pin')} ${what}: `, named, total > pins.length && ', …'),
+      h('p', null, `The page of a pin has the reason. ${fate}`),
       h(
         'div.bar',
         null,
@@ -77,7 +75,8 @@ export function failedPins(): number {
   return isTotalExact ? total : Math.max(total, ...live.members.map(member => (isAway(member) ? 0 : member.failed)))
 }
 
-function questionOf({ code, peers, figures, since, text, help }: Problem): Question {
+function questionOf(problem: Problem): Question {
+  const { code, peers, figures, since, text, help } = problem
   const member = live.members.find(({ id }) => id === peers[0])
   const advice = help.map(one => one.text).join(' ')
   const isAdmin = may('administer')
@@ -103,18 +102,9 @@ function questionOf({ code, peers, figures, since, text, help }: Problem): Quest
           isAdmin && changing('Move pins away…', () => changePeer(member, 'drained'))
         ]
       }
-    case 'pins-lost-everywhere':
-      return { title: text, text: advice, answers: [h('a.button', { href: '#/pins?state=unreachable' }, 'Show all that cannot be read')] }
-    case 'too-few-peers-for-pins':
-      return { title: text, text: advice, answers: [h('a.button', { href: '#/pins?state=short' }, 'Show all with too few copies')] }
-    case 'pins-cannot-move': {
-      const lost = problemsNow().flatMap(one => (one.figures.pins_copied === undefined ? [] : one.peers))
-      const sources = live.members.filter(({ id, duty }) => duty === 'drained' || lost.includes(id))
-      const answers = sources.map(({ id, name }) => h('a.button', { href: `#/pins?peer=${id}` }, `Show what is left on ${plain(name, 40)}`))
-      return { title: text, text: advice, answers }
-    }
   }
-  return { title: text, text: advice, answers: [] }
+  const link = problemLink(problem, member)
+  return { title: text, text: advice, answers: link ? [h('a.button', { href: link.href }, link.text)] : [] }
 }
 
 function whatHappens({ pinned }: Member, figures: Problem['figures'], since: number): string | undefined {

@@ -1,6 +1,6 @@
 /** The headline of the first page. It reassures only if the count of copies proves it, and each figure of pins leads to those pins. */
 import { hasAllCopies, isAllReadable } from '../../../src/json/shortage.ts'
-import type { Overview, Problem, Shortage, ShortageKind } from '../../../src/types.ts'
+import type { Overview, PeerHealth, Problem, Shortage, ShortageKind } from '../../../src/types.ts'
 import { count, list, many, plain, span } from './words.ts'
 
 export interface Verdict {
@@ -41,6 +41,22 @@ export function verdictOf(state: ClusterState): Verdict {
 /** What somebody should see to. The cluster repairs the others by itself, and a pin that fails may be a client's typing error. */
 export function needingAction({ problemDetails = [] }: Overview): readonly Problem[] {
   return problemDetails.filter(({ urgency, code }) => urgency !== 'mending' || code === 'peer-unreachable')
+}
+
+/** Leads to the pins that a problem counts. Where no list has exactly those, the text says what the list has. */
+export function problemLink({ code }: Problem, peer: Pick<PeerHealth, 'id' | 'name'> | undefined): Link | undefined {
+  switch (code) {
+    case 'pins-cannot-move':
+      return { text: 'Show them', href: '#/pins?state=stuck' }
+    case 'too-few-peers-for-pins':
+      return { text: 'Show them', href: '#/pins?state=unplaced' }
+    case 'pins-lost-everywhere':
+      return { text: 'Show all pins that cannot be read, for any reason', href: '#/pins?state=unreachable' }
+    case 'pins-unreadable':
+      return peer && { text: `Show all failed pins on ${plain(peer.name, 40)}`, href: `#/pins?state=failed&peer=${peer.id}` }
+    default:
+      return undefined
+  }
 }
 
 interface Headline {

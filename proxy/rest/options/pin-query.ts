@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { statusFilter } from '../../../src/json/options.ts'
 import { type Described, made } from '../../../src/json/schemas/made.ts'
 import { parsePeerId } from '../../../src/text/codec.ts'
-import { type PinQuery, pageLimitMax, pinOrders, shortageKinds } from '../../../src/types.ts'
+import { type PinQuery, pageLimitMax, pinOrders, shortageFilters } from '../../../src/types.ts'
 import { moment } from './filters.ts'
 import { count, oneOf, option, parsed, text } from './kinds.ts'
 
@@ -18,8 +18,9 @@ export const pinQuery = made(() =>
       description: 'only pins with a copy in one of these states, with commas between them; the words are those of `GET /pins`',
       examples: ['error']
     }),
-    shortage: oneOf(shortageKinds).meta({
-      description: 'only the pins that `GET /health/pins` counts under this name, in the order of their CIDs; not for a token with a prefix'
+    shortage: oneOf(shortageFilters).meta({
+      description:
+        'only the pins that `GET /health/pins` counts under this name, or those of the problems `pins-cannot-move` (`stuck`) and `too-few-peers-for-pins` (`unplaced`); in the order of their CIDs; not for a token with a prefix'
     }),
     cid: text().meta({ description: 'the beginning of the CID, and behind `...` its end; in the order of CIDs', examples: ['bafybeig'] }),
     peer: parsed(parsePeerId).meta({ description: 'only pins that this peer should hold; with `status`, its copies alone count' }),

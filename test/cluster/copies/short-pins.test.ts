@@ -111,8 +111,9 @@ class World implements AsyncDisposable {
       isAnyUnplaced: () => false,
       clock: { ...systemClock, sleep: (ms, options) => systemClock.sleep(ms / 100, options) } satisfies Clock
     }
-    this.short = new ShortPins({ ...parts, ...first, ofLeader: () => this.ofLeader }, settings)
-    this.follower = new ShortPins({ ...parts, ...second, ofLeader: () => this.short.own })
+    const listUnplaced = async (kind: string) => ({ cids: [inline(kind)], next: null, total: 1 })
+    this.short = new ShortPins({ ...parts, ...first, listUnplaced, ofLeader: () => this.ofLeader }, settings)
+    this.follower = new ShortPins({ ...parts, ...second, listUnplaced: () => undefined, ofLeader: () => this.short.own })
     this.short.start()
     this.#running = this.short.run(this.#stop.signal).catch(() => {})
   }
@@ -261,4 +262,11 @@ test('a list goes on behind the pins that the count has kept, and without a lead
   }
   world.older.add(a)
   assert.deepEqual(await listed(world.follower, 'unreachable'), world.flawed().unreachable)
+})
+
+test('pins without a peer that can take them are listed by the leader, or not at all', async () => {
+  await using world = new World([[a, b]])
+  for (const kind of ['stuck', 'unplaced'] as const) assert.deepEqual((await world.follower.list(kind, null)).cids, [inline(kind)])
+  world.older.add(a)
+  await assert.rejects(world.follower.list('stuck', null), /only the leader lists these pins/)
 })

@@ -126,8 +126,11 @@ test('pins of a drained peer that nobody can take are named until somebody can',
   await Promise.all([first.life?.duties.set(drained.id, 'drained'), world.run(3 * minute)])
   const { count, named } = first.life?.restoring.word?.stuck ?? {}
   assert.deepEqual([count, named?.length], [20, 3])
+  const stuck = async () => (await first.life?.restoring.listStuck(null))?.cids
+  assert.deepEqual((await stuck())?.toSorted(), [...drained.kubo.pinned.keys()].sort())
   for (const { kubo } of [first, second]) kubo.room = Number.POSITIVE_INFINITY
   await world.run(5 * minute)
   assert.equal(first.life?.restoring.word?.stuck, undefined)
+  assert.deepEqual(await stuck(), [])
   assert.deepEqual([drained.kubo.pinned.size, await world.short(), world.violations], [0, 0, []])
 })

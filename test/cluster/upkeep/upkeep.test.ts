@@ -94,6 +94,8 @@ test('the leader tells of pins that lack members, and of none when there are eno
   await peer.consensus.addMember(newcomer(5))
   await until('it is told of', () => short())
   assert.deepEqual(short(), { count: 1, named: [pin.cid] })
+  const leading = members.all.find(({ upkeep }) => upkeep.short.count > 0)
+  assert.deepEqual(await leading?.upkeep.listShort(null), { cids: [pin.cid], next: null, total: 1 })
   await members.start(4, members.peers.join(1))
   await belongsTo(members, pin.cid, 4)
   await until('there is nothing to tell', () => short() === undefined)

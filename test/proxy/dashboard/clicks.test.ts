@@ -220,6 +220,39 @@ describe('the dashboard', { skip }, () => {
     cluster.problemDetails = []
   })
 
+  test('a problem with a count of pins leads to those pins, or says what its list has', async () => {
+    const { page } = dashboard
+    const problems = [
+      ['pins-cannot-move', 'Show them', 'shortage=stuck'],
+      ['too-few-peers-for-pins', 'Show them', 'shortage=unplaced'],
+      ['pins-lost-everywhere', /for any reason/, 'shortage=unreachable'],
+      ['pins-unreadable', 'Show all failed pins on peer-1', `peer=${memoryPeers[1]}`],
+      ['kubo-outdated'],
+      ['kubo-serves-no-blocks']
+    ] as const
+    const basis = { urgency: 'act', since: Date.now(), peers: [memoryPeers[1]], figures: { pins: 4 } } as const
+    cluster.problemDetails = problems.map(([code]) => ({ ...basis, id: code, code, text: `${code}.`, help: [{ text: `Mend ${code}.` }] }))
+    const known = cluster.overview
+    cluster.overview = async options => ({ ...(await known.call(cluster, options)), copies: { pin_error: 1 } })
+    cluster.held.add(testCid(9))
+    cluster.failures.set(testCid(9), 'Kubo cannot read its blocks: no such file')
+    await dashboard.goTo('')
+    await page.reload()
+    await dashboard.see('A copy that Kubo cannot read stays so until you repair it.')
+    for (const [code, name, option] of problems) {
+      await dashboard.goTo('')
+      await dashboard.see(`Mend ${code}.`)
+      if (name === undefined) continue
+      const answered = page.waitForResponse(answer => answer.url().includes('/pins/page') && answer.url().includes(option))
+      await page.locator(`[data-key="${code}"]`).getByRole('link', { name }).click()
+      assert.equal((await answered).status(), 200)
+    }
+    cluster.failures.clear()
+    cluster.release(testCid(9))
+    cluster.overview = known
+    cluster.problemDetails = []
+  })
+
   test('keys go anywhere', async () => {
     const { page } = dashboard
     await dashboard.goTo('')

@@ -21,6 +21,9 @@ const overviews: Readonly<Record<string, Overview>> = {
   maintenance: { ...withProblem('peer-unreachable', 'later'), peers: example.peers.map(peer => ({ ...peer, duty: 'maintenance' })) },
   'a Kubo is dead': withProblem('kubo-unreachable', 'act'),
   'a Kubo fetches what it has lost': withProblem('pins-lost', 'mending'),
+  'a Kubo cannot read a copy': withProblem('pins-unreadable', 'act'),
+  'a Kubo is old': withProblem('kubo-outdated', 'later'),
+  'a Kubo serves no blocks': withProblem('kubo-serves-no-blocks', 'act'),
   'an older peer has no details': { ...well, problems: ['A Kubo is full.'] }
 }
 const reassuring = /all is well|all well|nothing is lost|taken care of|every (pin|one) has/i
