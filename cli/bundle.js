@@ -187,6 +187,8 @@ function smaller() {
     setup(build) {
       // yargs measures text with a later version, which divides it into graphemes: the tables for that take 40 ms to load.
       build.onResolve({ filter: /^string-width$/ }, () => ({ path: join(root, 'node_modules/string-width/index.js') }))
+      // Its main file is UMD, whose calls of `require` esbuild cannot follow.
+      build.onResolve({ filter: /^jsonc-parser$/ }, () => ({ path: join(root, 'node_modules/jsonc-parser/lib/esm/main.js') }))
       // The doors give fastify other compilers.
       build.onResolve({ filter: /^@fastify\/(ajv-compiler|fast-json-stringify-compiler)$/ }, ({ path }) => ({ path, namespace: 'unused' }))
       build.onLoad({ filter: /./, namespace: 'unused' }, () => ({ contents: '' }))

@@ -8,7 +8,6 @@ import { cannotStart, reasonOf } from '../../src/errors.ts'
 import { reasonOfWrite } from '../../src/runtime/disk-fault.ts'
 import { type ConfigChanges, doorOnRequest, places } from './config.ts'
 import { decodeText, environment, isEmptyIn, pathIn, textIn, type Variables } from './environment.ts'
-import { withJsonValue } from './json-edit.ts'
 import { credentials } from './kinds.ts'
 import { type ParsedConfig, parseConfig, put } from './parse.ts'
 
@@ -94,6 +93,8 @@ export async function writeConfig(file: string, changes: ConfigChanges, { replac
  * @throws ClusterError `cannot_start`
  */
 export async function editConfig(file: string, change: Readonly<Record<string, unknown>>): Promise<void> {
+  // Loaded here, because most commands only read the file.
+  const { withJsonValue } = await import('./json-edit.ts')
   const text = Object.entries(change).reduce(
     (text, [path, value]) => {
       const row = places.find(({ row }) => row.path === path)?.row

@@ -1,20 +1,9 @@
-/** Changes single values in the text of a JSON object. Order, spaces and the notation of numbers stay as they are. */
-
-/** Offsets of a name and its value in the text. */
-interface Member {
-  readonly name: string
-  readonly start: number
-  readonly valueStart: number
-  readonly end: number
-}
-
-interface Members {
-  readonly all: readonly Member[]
-  /** Offset of the closing bracket. */
-  readonly close: number
-}
-
-const token = /\s*([{}[\],:]|"(?:[^"\\]|\\.)*"|[^\s{}[\],:"]+)/y
+/**
+ * Changes single values in the text of a JSON object. Order, spaces and the notation of numbers stay as they are.
+ *
+ * Uses the syntax tree of jsonc-parser and not its `modify`, which changes the first of two equal names, while `JSON.parse` reads the last.
+ */
+import { type Node, parseTree } from 'jsonc-parser'
 
 /**
  * @param text a valid JSON object
@@ -22,64 +11,45 @@ const token = /\s*([{}[\],:]|"(?:[^"\\]|\\.)*"|[^\s{}[\],:"]+)/y
  * @param value `undefined` removes the name, and objects that become empty
  */
 export function withJsonValue(text: string, path: readonly string[], value: unknown): string {
-  return changed(text, text.indexOf('{'), path, value)
+  const root = parseTree(text)
+  if (root?.type !== 'object') throw new Error('the text is no JSON object')
+  return changed(text, root, path, value)
 }
 
-function changed(text: string, open: number, [name = '', ...inner]: readonly string[], value: unknown): string {
-  const members = membersAt(text, open)
-  // If a name occurs twice, the last one counts.
-  const member = members.all.findLast(member => member.name === name)
-  const isObject = member !== undefined && text[member.valueStart] === '{'
-  if (value === undefined) {
-    if (member === undefined || (inner.length > 0 && !isObject)) return text
-    const isLast = inner.length === 0 || isOnly(text, member.valueStart, inner)
-    return isLast ? without(text, open, { members, member }) : changed(text, member.valueStart, inner, value)
-  }
-  if (inner.length > 0 && isObject) return changed(text, member.valueStart, inner, value)
+function changed(text: string, object: Node, [name = '', ...inner]: readonly string[], value: unknown): string {
+  const properties = object.children ?? []
+  const property = properties.findLast(({ children }) => children?.[0]?.value === name)
+  const present = property?.children?.[1]
+  const isRemoved = value === undefined && property !== undefined && isOnly(present, inner)
+  if (isRemoved) return without(text, object, property)
+  if (inner.length > 0 && present?.type === 'object') return changed(text, present, inner, value)
+  if (value === undefined) return text
   const json = JSON.stringify(inner.reduceRight((value, name) => ({ [name]: value }), value))
-  if (member !== undefined) return text.slice(0, member.valueStart) + json + text.slice(member.end)
-  const last = members.all.at(-1)
+  if (present !== undefined) return text.slice(0, present.offset) + json + text.slice(endOf(present))
+  const last = properties.at(-1)
   const added = `${JSON.stringify(name)}: ${json}`
-  if (last === undefined) return text.slice(0, open + 1) + added + text.slice(members.close)
-  const space = /\s*$/.exec(text.slice(0, last.start))?.[0] ?? ''
-  return `${text.slice(0, last.end)},${space}${added}${text.slice(last.end)}`
+  if (last === undefined) return text.slice(0, object.offset + 1) + added + text.slice(endOf(object) - 1)
+  const space = /\s*$/.exec(text.slice(0, last.offset))?.[0] ?? ''
+  return `${text.slice(0, endOf(last))},${space}${added}${text.slice(endOf(last))}`
 }
 
-/** Whether the object contains only the value at `path`. */
-function isOnly(text: string, open: number, [name, ...inner]: readonly string[]): boolean {
-  const { all } = membersAt(text, open)
-  const [member] = all
-  if (member === undefined || all.length > 1 || member.name !== name) return false
-  return inner.length === 0 || (text[member.valueStart] === '{' && isOnly(text, member.valueStart, inner))
+/** Whether the node is, or contains only, the value at `path`. */
+function isOnly(node: Node | undefined, [name, ...inner]: readonly string[]): boolean {
+  if (name === undefined) return true
+  if (node?.type !== 'object' || node.children?.length !== 1) return false
+  const [key, value] = node.children[0]?.children ?? []
+  return key?.value === name && isOnly(value, inner)
 }
 
-function without(text: string, open: number, { members, member }: { members: Members; member: Member }): string {
-  const at = members.all.indexOf(member)
-  const [before, after] = [members.all[at - 1], members.all[at + 1]]
-  if (before !== undefined) return text.slice(0, before.end) + text.slice(member.end)
-  return after === undefined ? text.slice(0, open + 1) + text.slice(members.close) : text.slice(0, member.start) + text.slice(after.start)
+function without(text: string, object: Node, property: Node): string {
+  const properties = object.children ?? []
+  const at = properties.indexOf(property)
+  const [before, after] = [properties[at - 1], properties[at + 1]]
+  if (before !== undefined) return text.slice(0, endOf(before)) + text.slice(endOf(property))
+  if (after !== undefined) return text.slice(0, property.offset) + text.slice(after.offset)
+  return text.slice(0, object.offset + 1) + text.slice(endOf(object) - 1)
 }
 
-/** @param open offset of the opening bracket */
-function membersAt(text: string, open: number): Members {
-  const all: Member[] = []
-  let depth = 0
-  /** Offsets of the current name, and then of its value. */
-  let name: { readonly start: number; readonly end: number } | undefined
-  let valueStart: number | undefined
-  let end = open + 1
-  token.lastIndex = open
-  for (let found = token.exec(text); found !== null; found = token.exec(text)) {
-    const [, sign = ''] = found
-    const start = token.lastIndex - sign.length
-    if (depth === 1 && (sign === ',' || sign === '}') && name !== undefined && valueStart !== undefined) {
-      all.push({ name: JSON.parse(text.slice(name.start, name.end)), start: name.start, valueStart, end })
-      name = valueStart = undefined
-    } else if (depth === 1 && name === undefined) name = { start, end: token.lastIndex }
-    else if (depth === 1 && sign !== ':') valueStart ??= start
-    if (sign === '{' || sign === '[') depth++
-    else if ((sign === '}' || sign === ']') && --depth === 0) return { all, close: start }
-    end = token.lastIndex
-  }
-  throw new Error('the text is no JSON object')
+function endOf({ offset, length }: Node): number {
+  return offset + length
 }

@@ -13,6 +13,10 @@ test('one value changes, and all else stays as it is written', () => {
   assert.equal(withJsonValue(text, ['d', 'e'], undefined), text)
 })
 
+test('of two equal names the last one changes, because that is the one that is read', () => {
+  assert.equal(withJsonValue('{"a": {"b": 1}, "a": {"b": 2, "b": 3}}', ['a', 'b'], 4), '{"a": {"b": 1}, "a": {"b": 2, "b": 4}}')
+})
+
 test('it means what was asked for, whatever the object is; and what was added and removed leaves no trace', () => {
   // Without a lone backslash: once V8 of Node 24 has read that name, it takes the name \" for it.
   const name = fc.constantFrom('a', 'b', 'c', '1', '"', '}', 'é')
