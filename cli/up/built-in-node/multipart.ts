@@ -1,5 +1,7 @@
 /** Reads the files of an upload one after the other, as they come. */
 import type { IncomingMessage } from 'node:http'
+import { setImmediate } from 'node:timers/promises'
+import { Dicer } from '@fastify/busboy'
 import { RpcError } from './rpc-error.ts'
 
 export interface Part {
@@ -18,74 +20,85 @@ export async function* partsOf(request: IncomingMessage): AsyncGenerator<Part> {
   if (!type.startsWith('multipart/')) throw new RpcError("file argument 'path' is required", 400)
   const { 1: quoted, 2: plain } = /boundary=(?:"([^"]+)"|([^\s;]+))/i.exec(type) ?? []
   if (quoted === undefined && plain === undefined) throw new RpcError('no multipart boundary param in Content-Type', 400)
-  const reader = new BoundaryReader(request, quoted ?? plain ?? '')
-  await skip(reader.content())
-  while (await reader.next()) {
-    const head = await reader.head()
-    const body = reader.content()
-    yield { name: nameIn(head), type: /^content-type: *([^\r\n;]+)/im.exec(head)?.[1] ?? '', body }
-    await skip(body)
+  const reader = new PartReader(request, quoted ?? plain ?? '')
+  for (let part = await reader.next(); part !== undefined; part = await reader.next()) {
+    yield part
+    for await (const _ of part.body);
   }
 }
 
-class BoundaryReader {
+/** Names in lower case, values as Latin-1. */
+type PartHeaders = Readonly<Record<string, readonly string[] | undefined>>
+
+interface ParsedPart {
+  headers?: PartHeaders
+  readonly chunks: Uint8Array[]
+  isComplete: boolean
+}
+
+/**
+ * Feeds the parser only when the caller needs more, so memory holds one chunk of the request. The parser's own backpressure is per part, and
+ * would buffer any number of small files.
+ */
+class PartReader {
   readonly #source: AsyncIterator<Uint8Array>
-  readonly #mark: Buffer
-  /** Begins with a line end, so that the first boundary looks like the others. */
-  #rest = Buffer.from('\r\n')
+  readonly #parser: Dicer
+  readonly #parts: ParsedPart[] = []
+  #isFinished = false
+  /** Bytes since the parser last gave headers or content. */
+  #headBytes = 0
 
   constructor(source: AsyncIterable<Uint8Array>, boundary: string) {
     this.#source = source[Symbol.asyncIterator]()
-    this.#mark = Buffer.from(`\r\n--${boundary}`)
+    // The parser must neither pause nor truncate headers, which it would do silently.
+    const config = { boundary, partHwm: 2 ** 30, maxHeaderSize: 2 ** 30 }
+    this.#parser = new Dicer(config)
+    this.#parser.on('finish', () => (this.#isFinished = true))
+    this.#parser.on('part', stream => {
+      const part: ParsedPart = { chunks: [], isComplete: false }
+      this.#parts.push(part)
+      stream.on('header', headers => (part.headers = headers as PartHeaders)) // Its types say only `object`.
+      stream.on('data', (chunk: Buffer) => part.chunks.push(chunk))
+      stream.on('end', () => (part.isComplete = true))
+      for (const event of ['header', 'data']) stream.on(event, () => (this.#headBytes = 0))
+    })
   }
 
-  /** The bytes before the next boundary. */
-  async *content(): AsyncGenerator<Uint8Array> {
+  /** `undefined` after the closing boundary. */
+  async next(): Promise<Part | undefined> {
+    while (this.#parts.length === 0 && !this.#isFinished) await this.#feed()
+    const part = this.#parts.shift()
+    if (part === undefined) return undefined
+    while (part.headers === undefined) {
+      if (part.isComplete) throw new RpcError('the head of a file has no end', 400)
+      await this.#feed()
+    }
+    const { 'content-disposition': [disposition = ''] = [], 'content-type': [type = ''] = [] } = part.headers
+    return { name: nameIn(Buffer.from(disposition, 'latin1').toString()), type: type.replace(/;.*/, '').trim(), body: this.#bodyOf(part) }
+  }
+
+  async *#bodyOf(part: ParsedPart): AsyncGenerator<Uint8Array> {
     for (;;) {
-      const at = this.#rest.indexOf(this.#mark)
-      if (at === 0) return
-      // The end of what is here may be the beginning of a boundary.
-      const end = at === -1 ? this.#rest.length - this.#mark.length + 1 : at
-      if (end > 0) {
-        const piece = this.#rest.subarray(0, end)
-        this.#rest = this.#rest.subarray(end)
-        yield piece
-      } else await this.#more()
+      yield* part.chunks.splice(0)
+      if (part.isComplete) return
+      await this.#feed()
     }
   }
 
-  /** Steps over a boundary. @returns whether a part follows */
-  async next(): Promise<boolean> {
-    const after = this.#mark.length
-    while (this.#rest.length < after + 2) await this.#more()
-    return this.#rest.toString('latin1', after, after + 2) !== '--'
-  }
-
-  async head(): Promise<string> {
-    const start = this.#mark.length
-    for (;;) {
-      const end = this.#rest.indexOf('\r\n\r\n', start)
-      if (end !== -1) {
-        const head = this.#rest.toString('utf8', start, end)
-        // The line end before the content stays, because an empty content has its boundary right behind it.
-        this.#rest = this.#rest.subarray(end + 4)
-        return head
-      }
-      if (this.#rest.length > headBytesMax) throw new RpcError('the head of a file is too long', 400)
-      await this.#more()
-    }
-  }
-
-  async #more(): Promise<void> {
+  async #feed(): Promise<void> {
     const { done, value } = await this.#source.next()
     if (done) throw new RpcError('unexpected EOF')
-    this.#rest = Buffer.concat([this.#rest, value])
+    this.#headBytes += value.length
+    this.#parser.write(value)
+    // The streams of the parts emit their events on later ticks.
+    await setImmediate()
+    if (this.#headBytes > headBytesMax) throw new RpcError('the head of a file is too long', 400)
   }
 }
 
 /** Clients write names as in a query: a space is `+` or `%20`. */
-function nameIn(head: string): string {
-  const [, name = ''] = /^content-disposition:.*?filename="([^"]*)"/im.exec(head) ?? []
+function nameIn(disposition: string): string {
+  const [, name = ''] = /filename="([^"]*)"/i.exec(disposition) ?? []
   try {
     return cleaned(decodeURIComponent(name.replaceAll('+', ' ')))
   } catch {
@@ -101,8 +114,4 @@ function cleaned(path: string): string {
     else if (name !== '' && name !== '.') names.push(name)
   }
   return names.join('/')
-}
-
-async function skip(body: AsyncIterable<Uint8Array>): Promise<void> {
-  for await (const _ of body);
 }

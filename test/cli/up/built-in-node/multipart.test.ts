@@ -22,6 +22,41 @@ test('files come out as they were sent, however the bytes are cut into pieces', 
   }
 })
 
+test('a form may be cut at any two places, and an upload that ends at any place before its last boundary is refused', async () => {
+  const sent = ['\r\n--ab', '', '-'].map((text, number) => ({ name: `${number}`, type: 'a/b', text }))
+  const form = formOf(sent)
+  for (let at = 1; at < form.length; at++) {
+    for (const length of [1, 2, 3, 7])
+      assert.deepEqual(await readForm([form.subarray(0, at), form.subarray(at, at + length), form.subarray(at + length)]), sent, `${at}`)
+    if (at < form.length - 2) await assert.rejects(readForm([form.subarray(0, at)]), /unexpected EOF$/, `${at}`)
+  }
+})
+
+test('no part is skipped, whatever its Content-Disposition is', async () => {
+  const heads = ['Content-Disposition: file; filename="ä"', 'Content-Disposition: form-data; name="file"', 'Content-Type: a/b; c=d']
+  const form = `${heads.map(head => `--${boundary}\r\n${head}\r\n\r\nx\r\n`).join('')}--${boundary}--`
+  assert.deepEqual(await readForm([Buffer.from(form)]), [
+    { name: 'ä', type: '', text: 'x' },
+    { name: '', type: '', text: 'x' },
+    { name: '', type: 'a/b', text: 'x' }
+  ])
+  await assert.rejects(readForm([Buffer.from(`--${boundary}\r\n${heads[0]}\r\n${form}`)]), /the head of a file has no end/)
+})
+
+test('the request is read only as far as the caller has come', async () => {
+  const part = formOf([{ name: 'a', type: 'a/b', text: 'x' }]).subarray(0, -`--${boundary}--\r\n`.length)
+  let sent = 0
+  const request = {
+    headers: { 'content-type': `multipart/form-data; boundary=${boundary}` },
+    async *[Symbol.asyncIterator]() {
+      while (++sent < 1_000) yield part
+    }
+  }
+  let read = 0
+  for await (const _ of partsOf(request as unknown as IncomingMessage)) if (++read === 10) break
+  assert.equal(sent, 10)
+})
+
 test('names are cleaned like paths', async () => {
   const names = ['/a//b/', './a/../b', '../../etc', '', '.']
   const parts = await readForm([formOf(names.map(name => ({ name, type: 'text/plain', text: '' })))])
