@@ -25,6 +25,9 @@ const owners: readonly (readonly [RegExp, RegExp])[] = [
   [/^(libp2p|@libp2p\/(?!interface$).+|@multiformats\/multiaddr|@noble\/ciphers.*)$/, /^cluster\/net\//],
   [/^(rocksdb|classic-level|abstract-level)$/, /^cluster\/state\//],
   [/^fastify$/, /^proxy\//],
+  [/^(ipfs-unixfs-importer|@fastify\/busboy)$/, /^cli\/up\/built-in-node\//],
+  [/^kubo-rpc-client$/, /^cli\/up\/local-kubo\.ts$/],
+  [/^jsonc-parser$/, /^cli\/config\/json-edit\.ts$/],
   [/^yargs/, /^cli\//],
   [/^prom-client$/, /^proxy\/metrics\//]
 ]

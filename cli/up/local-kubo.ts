@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process'
 import { access, mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import type { KuboRPCClient } from 'kubo-rpc-client'
 import { variablesFor } from './program-variables.ts'
 
 const run = promisify(execFile)
@@ -42,13 +43,20 @@ export async function prepareKubo(binary: string, folder: string, { rpc, gateway
   await writeFile(file, `${JSON.stringify(config, null, 2)}\n`, { mode: 0o600 })
 }
 
+/** A client for the RPC API at a port of this machine. It ignores the trailer `X-Stream-Error`, so callers must check what it returns. */
+export async function kuboClient(rpc: number, headers: Readonly<Record<string, string>> = {}): Promise<KuboRPCClient> {
+  // Loaded here, because that takes longer than most commands run.
+  const { create } = await import('kubo-rpc-client')
+  return create({ url: `http://127.0.0.1:${rpc}`, headers })
+}
+
 /** Waits until Kubo answers. @returns its peer id */
 export async function kuboIsUp(rpc: number, signal: AbortSignal, headers: Readonly<Record<string, string>> = {}): Promise<string> {
+  const kubo = await kuboClient(rpc, headers)
   for (;;) {
     signal.throwIfAborted()
     try {
-      const answer = await fetch(`http://127.0.0.1:${rpc}/api/v0/id`, { method: 'POST', headers, signal })
-      return ((await answer.json()) as { ID: string }).ID
+      return String((await kubo.id({ signal })).id)
     } catch {
       signal.throwIfAborted()
       await new Promise(resolve => setTimeout(resolve, 100))

@@ -1,10 +1,12 @@
 /** The program that `bundle.js` makes: a checkout starts it only as long as it is what the sources say. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { globSync } from 'node:fs'
 import { cp, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { after, before, test } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 
 const run = promisify(execFile)
@@ -50,6 +52,24 @@ test('packages that are loaded late have all their exports', async () => {
     assert.ok(file)
     const names = (exports: object) => Object.keys(exports).filter(name => name !== 'module.exports')
     assert.deepEqual(names(await import(join(program, file))), names(await import(name)))
+  }
+})
+
+test('ordinary commands load none of the packages for Kubo, uploads and editing JSON', async () => {
+  // A text from each of kubo-rpc-client, ipfs-unixfs-importer, @fastify/busboy and jsonc-parser.
+  const texts = ['js-kubo-rpc-client', 'unixfs:importer:progress', 'Unexpected end of multipart data', 'allowTrailingComma']
+  const foundIn = async (files: readonly string[]) => {
+    const code = (await Promise.all(files.map(file => readFile(file, 'utf8')))).join('').replaceAll('\\\n', '')
+    return texts.filter(text => code.includes(text))
+  }
+  assert.deepEqual(await foundIn(globSync(join(folder, 'dist/**/*.js'))), texts)
+  const hook = `import { registerHooks } from 'node:module'
+    registerHooks({ load: (url, context, next) => (console.error(url), next(url, context)) })`
+  for (const command of ['status', 'init', 'daemon', 'up']) {
+    const words = ['--import', `data:text/javascript,${encodeURIComponent(hook)}`, join(folder, 'cli/bin.js'), command, '--help']
+    const loaded = (await run(process.execPath, words)).stderr.match(/^file:.*/gm) ?? []
+    assert.ok(loaded.some(url => url.endsWith('/program/main.js')))
+    assert.deepEqual(await foundIn(loaded.map(url => fileURLToPath(url))), [], command)
   }
 })
 

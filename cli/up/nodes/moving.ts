@@ -9,16 +9,17 @@ import { cannotStart, messageOf } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { exists } from '../../folder/peer-folder.ts'
 import { counted, sizeOf } from '../../output.ts'
-import { type Block, Blocks } from '../built-in-node/blocks.ts'
-import { Store } from '../built-in-node/store.ts'
+import { Blocks } from '../built-in-node/blocks.ts'
+import { type NodePin, Store } from '../built-in-node/store.ts'
+import { kuboClient } from '../local-kubo.ts'
 import type { Place } from './places.ts'
 
 interface Moving extends Abortable {
   readonly say: (line: string) => void
 }
 
-/** Blocks go to Kubo in uploads of about this size. */
-const uploadBytes = 16 << 20
+/** Blocks that are sent to Kubo at the same time. The client makes one request for each. */
+const parallelPuts = 16
 
 const storeOf = ({ builtInFolder }: Place) => join(builtInFolder, 'store')
 
@@ -57,15 +58,20 @@ export async function moveIntoKubos(places: readonly Place[], moving: Moving): P
 async function moveOne(place: Place, { say, signal }: Moving): Promise<boolean> {
   const store = await Store.open(place.builtInFolder)
   const blocks = new Blocks(store, null)
-  const kubo = (path: string, body?: FormData) => callKubo(`http://127.0.0.1:${place.kubo.rpc}/api/v0/${path}`, { body, signal })
+  const kubo = await kuboClient(place.kubo.rpc)
   say(`  ${place.name}: ${counted(store.pins.size, 'pin')}, ${sizeOf(store.size.bytes)}`)
-  for await (const upload of uploadsOf(store)) {
-    const form = new FormData()
-    for (const { bytes } of upload) form.append('data', new Blob([Uint8Array.from(bytes)]))
-    const answer = await kubo('block/put?cid-codec=raw', form)
-    // An error after the beginning of the answer is in a trailer, which `fetch` does not show.
-    for (const { cid } of upload) if (!answer.includes(`"${cid}"`)) throw new Error(`Kubo has not taken block ${cid}`)
+  const put = async (cid: CID) => {
+    const bytes = await store.read(cid)
+    // A damaged block. Pins that need it are reported later.
+    if (bytes === undefined) return
+    // An error after the beginning of the answer is in a trailer, which the client ignores: only the CID confirms the block.
+    const stored = await kubo.block.put(bytes, signal && { signal }).catch(error => {
+      throw new Error(`Kubo has not taken block ${cid}: ${messageOf(error)}`, { cause: error })
+    })
+    if (!cid.equals(stored)) throw new Error(`Kubo has stored block ${cid} as ${stored}`)
   }
+  const cids = store.blocks
+  for (let at = 0; at < cids.length; at += parallelPuts) await Promise.all(cids.slice(at, at + parallelPuts).map(put))
   let isComplete = true
   for (const [cid, { mode, name }] of store.pins) {
     try {
@@ -77,32 +83,16 @@ async function moveOne(place: Place, { say, signal }: Moving): Promise<boolean> 
       say(`  ${cid} is not complete here, and comes from the other peers later: ${messageOf(error)}`)
       continue
     }
-    const query = new URLSearchParams({ arg: cid, recursive: String(mode === 'recursive'), ...(name && { name }) })
-    await kubo(`pin/add?${query}`)
+    await addPin(place.kubo.rpc, { cid, mode, name }, { signal })
   }
   return isComplete
 }
 
-async function* uploadsOf(store: Store): AsyncGenerator<readonly Block[]> {
-  let upload: Block[] = []
-  let length = 0
-  for (const cid of store.blocks) {
-    const bytes = await store.read(cid)
-    // A damaged block. Pins that need it are reported later.
-    if (bytes === undefined) continue
-    upload.push({ cid, bytes })
-    length += bytes.length
-    if (length < uploadBytes) continue
-    yield upload
-    upload = []
-    length = 0
-  }
-  if (upload.length > 0) yield upload
-}
-
-async function callKubo(url: string, { body, signal }: { readonly body: FormData | undefined } & Abortable): Promise<string> {
-  const answer = await fetch(url, { method: 'POST', signal: signal ?? null, ...(body && { body }) })
+/** Not by kubo-rpc-client, which drops the names "null" and "undefined". A peer recognises its own pins by their names. */
+async function addPin(rpc: number, { cid, mode, name }: NodePin & { readonly cid: string }, { signal }: Abortable): Promise<void> {
+  const query = new URLSearchParams({ arg: cid, recursive: String(mode === 'recursive'), ...(name && { name }) })
+  const answer = await fetch(`http://127.0.0.1:${rpc}/api/v0/pin/add?${query}`, { method: 'POST', signal: signal ?? null })
   const text = await answer.text()
-  if (!answer.ok) throw new Error(text.trim())
-  return text
+  // `fetch` does not show the trailer with a late error either.
+  if (!answer.ok || !text.includes(`"${cid}"`)) throw new Error(`Kubo has not pinned ${cid}: ${text.trim() || 'its answer is empty'}`)
 }
