@@ -20,6 +20,7 @@ import { rangeRequest, readRange, readWatch, type WatchAnswer, type WatchEvent, 
 import { type KeyRange, nextRange } from './page-ranges.ts'
 import { putBack } from './putting-back.ts'
 import { after, decodeCluster, readSeen, type Seen, seenWrites, unseen } from './seen.ts'
+import { transact } from './transactions.ts'
 import { requireNoGap, StallDetector, WatchGapError } from './watch-gaps.ts'
 
 export const rangeMethod = '/etcdserverpb.KV/Range'
@@ -110,7 +111,7 @@ export class Copy {
   async follow({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     const history = await this.#history(signal)
     if (history === 'other') this.#isRestored = true
-    if (history === 'gone' || this.#isRestored || this.#isStuck) await this.#list(signal)
+    if (this.#isRestored || this.#isStuck || (history === 'gone' && !(await this.#skipIfUnchanged(signal)))) await this.#list(signal)
     const { etcd, keys, onFollowing } = this.#parts
     const stalled = new AbortController()
     // From the revision that the copy has, not the next one: if that is compacted, etcd has to refuse the watch, and not leave out its deletions.
@@ -179,6 +180,24 @@ export class Copy {
       if (error instanceof EtcdError && error.isOutOfHistory) return error.isAheadOfHistory ? 'other' : 'gone'
       throw error
     }
+  }
+
+  /**
+   * Moves the copy to the present revision if the cluster has changed nothing since its own. Revisions also grow by other keys, so etcd
+   * compacts that of an idle cluster, and each failover would cost a list of all pins.
+   */
+  async #skipIfUnchanged(signal: AbortSignal): Promise<boolean> {
+    const { etcd, keys } = this.#parts
+    const { index, head, spare, leader } = this.#seen
+    if (index === 0 || spare === null) return false
+    // Removals in a full etcd write no head. They delete the lowest spare key, and a restore may bring earlier ones back.
+    const asked = [keys.head, keys.leader, keys.spare(spare), ...(spare > 0 ? [keys.spare(spare - 1)] : [])]
+    const { revision, ranges } = await transact(etcd, { when: [], steps: asked.map(key => ({ type: 'range', key })) }, { signal })
+    const [headNow, leaderNow, lowestSpare, earlierSpare] = ranges.map(({ rows }) => rows[0])
+    if (headNow === undefined || Buffer.compare(headNow.value, head) !== 0 || !lowestSpare || earlierSpare) return false
+    // The key of the leader ends with its lease, which writes no head either.
+    this.#reach({ ...this.#seen, index: revision, leader: leaderNow ? leader : null })
+    return true
   }
 
   #requireCluster(found: Uint8Array | undefined, known: string | null): void {
