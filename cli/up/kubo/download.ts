@@ -9,6 +9,7 @@ import { pipeline } from 'node:stream/promises'
 import { createGunzip } from 'node:zlib'
 import { messageOf } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import { withoutLogin } from '../../../src/secret.ts'
 import { environment } from '../../config/environment.ts'
 import { keepKubo } from './cache.ts'
 import { type KuboArchive, kuboArchive } from './release.ts'
@@ -36,10 +37,6 @@ export async function downloadKubo({ archive = kuboArchive(environment(), proces
     }
   }
   throw new Error(failures.join('; '))
-}
-
-function withoutLogin(url: string): string {
-  return url.replace(/\/\/[^/]*@/, '//')
 }
 
 /** @param checksum `null`: the one that is published beside the archive */
