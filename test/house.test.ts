@@ -181,6 +181,13 @@ function namesIn(page: string): readonly { readonly name: string; readonly withi
   })
 }
 
+test('property tests get fast-check with a seed', () => {
+  const unseeded = globSync('test/**/*.ts', { cwd: root }).filter(path =>
+    /from 'fast-check'$/m.test(readFileSync(join(root, path), 'utf8'))
+  )
+  assert.deepEqual(unseeded, ['test/support/fast-check.ts'])
+})
+
 test('no grab bags, no default exports', () => {
   assert.deepEqual(
     modules.filter(({ path }) => /(^|\/)(utils?|helpers?|manager|impl|common|misc)\b/.test(path)).map(({ path }) => path),

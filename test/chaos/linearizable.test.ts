@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
 import type { Cid } from '../../src/types.ts'
+import fc from '../support/fast-check.ts'
 import { isKnown, type Operation, step, type Value } from './history.ts'
 import { check } from './linearizable.ts'
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { outlineOf, PageWriter, PinCursor, type PinPage, pageBytes, pagesOf } from '../../src/pin-page.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Pin } from '../../src/types.ts'
+import fc from '../support/fast-check.ts'
 import { listedPins } from '../support/listed-pins.ts'
 import { collect, streamOf } from '../support/stream.ts'
 

@@ -1,9 +1,10 @@
 /** Random pins with the fields that lists show: CIDs of both versions, some with names. */
-import fc from 'fast-check'
+
 import { CID } from 'multiformats/cid'
 import { create } from 'multiformats/hashes/digest'
 import { cidOf } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
+import fc from './fast-check.ts'
 import { examplePin } from './pins.ts'
 
 const old = fc.uint8Array({ minLength: 32, maxLength: 32 }).map(digest => CID.createV0(create(0x12, digest)))

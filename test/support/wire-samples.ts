@@ -1,8 +1,9 @@
 /** Random values for the JSON of the REST API, for property tests. */
-import fc from 'fast-check'
+
 import { lastMs } from '../../src/text/time.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import { testCid } from './cids.ts'
+import fc from './fast-check.ts'
 import { memoryPeers } from './memory-cluster.ts'
 
 export function instants() {

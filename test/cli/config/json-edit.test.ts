@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { withJsonValue } from '../../../cli/config/json-edit.ts'
+import fc from '../../support/fast-check.ts'
 
 test('one value changes, and all else stays as it is written', () => {
   const text = '{\n    "b": 1.0,\n    "a": {"7": [1, {"x": 2}], "1": "\\"}"},\n\t"c": 1e3\n}\n'

@@ -1,9 +1,9 @@
 /** Paging through a pinning service: no pin is lost, whatever times the pins have. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { type HostedPage, hostedPins } from '../../../cli/state/hosted-pins.ts'
 import { isFault } from '../../../src/errors.ts'
+import fc from '../../support/fast-check.ts'
 
 /** A service as the specification describes it, which gives fewer pins at a time than it is asked for. */
 function service(times: readonly number[], { pageMax }: { pageMax: number }) {

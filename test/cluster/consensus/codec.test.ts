@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { decodeEntry, decodeMessage, encodeEntry, encodeMessage } from '../../../cluster/consensus/codec.ts'
 import type { Entry, Message } from '../../../cluster/raft/types.ts'
+import fc from '../../support/fast-check.ts'
 
 const number = fc.oneof(fc.nat(), fc.constantFrom(0, 2 ** 32 - 1, 2 ** 32, Number.MAX_SAFE_INTEGER), fc.maxSafeNat())
 const data = fc.uint8Array({ maxLength: 200 })

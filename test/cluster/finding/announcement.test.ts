@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { announcementsIn, isQuestion, service, toRecords } from '../../../cluster/finding/announcement.ts'
 import { placesFor } from '../../../cluster/finding/neighbourhood.ts'
 import type { Multiaddr } from '../../../src/types.ts'
+import fc from '../../support/fast-check.ts'
 import { peerId } from '../../support/newcomer.ts'
 
 const told = { peer: peerId(1), port: 9096, clusterId: 'ab'.repeat(16), seconds: 30 }

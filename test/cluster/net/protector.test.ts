@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { createHash, randomBytes } from 'node:crypto'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { Keystream } from '../../../cluster/net/protector.ts'
+import fc from '../../support/fast-check.ts'
 
 const counting = (from: number, length: number) => Buffer.from(Array.from({ length }, (_, index) => from + index))
 

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encode } from 'cborg'
-import fc from 'fast-check'
 import type { CallHandler } from '../../../cluster/net/rpc.ts'
 import { Meeting, type MeetingParts, type MeetingSettings } from '../../../cluster/peers/founding.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Multiaddr, PeerId } from '../../../src/types.ts'
+import fc from '../../support/fast-check.ts'
 
 const idOf = (number: number) => `p${number}` as PeerId
 const bareAddressOf = (number: number) => `/ip4/10.0.0.${number}/tcp/9096` as Multiaddr

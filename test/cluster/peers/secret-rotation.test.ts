@@ -1,7 +1,6 @@
 /** The secret of a network is replaced: peers in memory, whose calls are late, get lost, or are answered to nobody. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import type { Consensus } from '../../../cluster/consensus/consensus.ts'
 import type { CallHandler } from '../../../cluster/net/rpc.ts'
 import { type SecretKeeper, Secrets } from '../../../cluster/peers/secret-rotation.ts'
@@ -10,6 +9,7 @@ import { ClusterError, isFault } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../../src/types.ts'
+import fc from '../../support/fast-check.ts'
 import { silent } from '../../support/network.ts'
 
 interface Post {

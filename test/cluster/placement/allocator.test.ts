@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { allocate, type Candidate, isShort, moveTo, type Placement, relocate } from '../../../cluster/placement/allocator.ts'
 import { isFault } from '../../../src/errors.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
+import fc from '../../support/fast-check.ts'
 
 const peer = (number: number) => `peer-${number}` as PeerId
 const candidate = (number: number, freeBytes: number | null = 100 + number, isAlive = true): Candidate => ({

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { readRecord, signedRecord } from '../../../cluster/published/ipns-record.ts'
 import { SigningKey } from '../../../cluster/published/keys.ts'
 import { decodeRoot, decodeShard, encodeRoot, encodeShard, linkOf, placeOf } from '../../../cluster/published/list-format.ts'
@@ -9,6 +8,7 @@ import { Turns } from '../../../src/runtime/turns.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
+import fc from '../../support/fast-check.ts'
 
 const turns = new Turns()
 

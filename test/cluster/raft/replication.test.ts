@@ -1,9 +1,9 @@
 /** Replication and commit. E16, D1 to D20 and F1 to F10 are bugs that others had; each test keeps one of them out. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import type { Raft } from '../../../cluster/raft/raft.ts'
 import type { Entry, Message } from '../../../cluster/raft/types.ts'
+import fc from '../../support/fast-check.ts'
 import { configuration, createRaft, electionTicks, entries, flush, Group, lead, normal, only, single } from '../../support/raft.ts'
 
 const three = configuration(['a', 'b', 'c'])

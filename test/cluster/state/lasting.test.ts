@@ -1,7 +1,6 @@
 /** What may be agreed: whatever is accepted reads back as the same pin on every peer, and from an export; whatever would not is refused, with its field. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { decodeOperation, encodeOperation } from '../../../cluster/state/operations.ts'
 import { recordOf } from '../../../cluster/state/record.ts'
 import { operationBytesMax } from '../../../cluster/state/state-machine.ts'
@@ -11,6 +10,7 @@ import { pinFromJson, pinToJson, pinTypes } from '../../../src/json/pins.ts'
 import { lastMs } from '../../../src/text/time.ts'
 import type { Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
+import fc from '../../support/fast-check.ts'
 import { memoryPeers } from '../../support/memory-cluster.ts'
 import { examplePin } from '../../support/pins.ts'
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encode } from 'cborg'
-import fc from 'fast-check'
 import { outlineOfRecord } from '../../../cluster/state/outline.ts'
 import { encodePin } from '../../../cluster/state/record.ts'
 import { outlineOf } from '../../../src/pin-page.ts'
 import type { Multiaddr, PeerId, Pin } from '../../../src/types.ts'
+import fc from '../../support/fast-check.ts'
 import { listedCids, listedPins } from '../../support/listed-pins.ts'
 
 const numbers = fc.oneof(fc.maxSafeInteger(), fc.double({ noNaN: true }), fc.constantFrom(-1, 0, 23, 24, 255, 256, 65_536, 2 ** 32))

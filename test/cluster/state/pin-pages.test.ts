@@ -1,11 +1,11 @@
 /** Lists of names: read from the store, or kept and changed with the pins. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { PinPages, type PinPagesSettings } from '../../../cluster/state/pin-pages.ts'
 import { PinCursor, type PinPage } from '../../../src/pin-page.ts'
 import type { Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
+import fc from '../../support/fast-check.ts'
 import { listedPins } from '../../support/listed-pins.ts'
 import { examplePin } from '../../support/pins.ts'
 import { PinsetWorld } from '../../support/pinset-world.ts'

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decode, encode } from 'cborg'
-import fc from 'fast-check'
 import { decodeOperation, decodeResult, encodeOperation, encodeResult } from '../../../cluster/state/operations.ts'
 import { decodePin, encodePin, recordOf, withVersion } from '../../../cluster/state/record.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import { lastMs } from '../../../src/text/time.ts'
 import type { Multiaddr, PeerId, Pin } from '../../../src/types.ts'
+import fc from '../../support/fast-check.ts'
 
 const cid = parseCid('bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy')
 const other = parseCid('QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPbdG')

@@ -2,7 +2,7 @@
  * Streams of requests at random, valid ones and broken ones, for showing that two readers find the same requests in them. Most are one call that the
  * cluster answers, as it is the one that must not get past the door.
  */
-import fc from 'fast-check'
+import fc from '../../support/fast-check.ts'
 
 /** The call in whose answer Kubo and the cluster differ. */
 const listing = '/api/v0/pin/ls?type=direct'

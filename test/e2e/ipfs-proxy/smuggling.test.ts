@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
 import { after, before, describe, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../support/fast-check.ts'
 import { WireAnswers } from '../../support/http-answers.ts'
 import { until } from '../../support/until.ts'
 import { listings, streams } from './odd-requests.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { allowOrigin, type CorsSettings, defaultCors, foreignRefusal } from '../../../proxy/http/cors.ts'
+import fc from '../../support/fast-check.ts'
 
 const refusalOf = (method: string, headers: Record<string, string>, cors: Partial<CorsSettings> = {}) =>
   foreignRefusal({ method, headers } as unknown as IncomingMessage, { ...defaultCors, ...cors })

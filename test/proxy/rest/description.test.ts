@@ -1,11 +1,11 @@
 /** `GET /openapi.json` is true: requests that are made from it get answers that it describes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { shownPath } from '../../../proxy/rest/openapi/operation.ts'
 import { type RouteDescription, schemaOf } from '../../../proxy/rest/route.ts'
 import { described } from '../../../proxy/rest/routes.ts'
 import { testCid } from '../../support/cids.ts'
+import fc from '../../support/fast-check.ts'
 import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
 import { openTestDoor, type TestDoor } from '../../support/rest.ts'
 

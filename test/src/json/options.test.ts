@@ -1,7 +1,6 @@
 /** Query strings as ipfs-cluster 1.1.6 writes and reads them. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
 import { pinFilter, pinFilterOf, statusOptions } from '../../../proxy/rest/options/filters.ts'
 import { readPinOptions } from '../../../proxy/rest/options/pin-options.ts'
 import { readOptions } from '../../../proxy/rest/options/read-options.ts'
@@ -9,6 +8,7 @@ import { isFault } from '../../../src/errors.ts'
 import { pinTypeFilter, type Query, statusFilter, writePinFilter, writePinOptions } from '../../../src/json/options.ts'
 import type { PinOptions } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
+import fc from '../../support/fast-check.ts'
 import { memoryPeers } from '../../support/memory-cluster.ts'
 import { addresses, instants, metadata, someCids } from '../../support/wire-samples.ts'
 

@@ -1,7 +1,6 @@
 /** JSON as ipfs-cluster 1.1.6 writes and reads it. The samples have its shapes: nulls, zero times, absent fields. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
 import { isFault } from '../../../src/errors.ts'
 import { errorFromJson, faultFromHeader, faultToHeader, fromHeaderText, toHeaderText } from '../../../src/json/fault.ts'
 import { overviewFromJson, overviewToJson } from '../../../src/json/overview.ts'
@@ -10,6 +9,7 @@ import { pinFromJson, pinStatusFromJson, pinStatusToJson, pinToJson, pinTypes } 
 import { pinStatusLine } from '../../../src/json/status-line.ts'
 import type { Pin, PinStatus } from '../../../src/types.ts'
 import { statuses } from '../../../src/types.ts'
+import fc from '../../support/fast-check.ts'
 import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
 import { addresses, instants, metadata, someCids } from '../../support/wire-samples.ts'
 

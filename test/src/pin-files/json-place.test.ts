@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { brokenPlace } from '../../../src/pin-files/json-place.ts'
+import fc from '../../support/fast-check.ts'
 
 test('what the parser takes has no broken place, and what it refuses has one', () => {
   // JSON with one letter taken out, put in or changed: sometimes still JSON, mostly not.

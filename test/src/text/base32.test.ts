@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { CID } from 'multiformats/cid'
 import { bytesOfCid, textOfCid } from '../../../src/text/base32.ts'
+import fc from '../../support/fast-check.ts'
 
 const cids = fc
   .tuple(fc.nat(2 ** 40), fc.nat(2 ** 40), fc.uint8Array({ maxLength: 200 }))

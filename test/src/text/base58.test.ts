@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { CID } from 'multiformats/cid'
 import { textOfOldCid } from '../../../src/text/base58.ts'
+import fc from '../../support/fast-check.ts'
 
 test('the text of a CID of version 0 is that of the library', () => {
   const digests = fc.oneof(

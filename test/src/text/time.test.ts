@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { formatTime, parseTime } from '../../../src/text/time.ts'
+import fc from '../../support/fast-check.ts'
 import { instants } from '../../support/wire-samples.ts'
 
 const now = Date.parse('2026-05-11T10:17:41Z')

@@ -1,10 +1,10 @@
 /** Listing etcd by ranges that are guessed. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { type KeyRange, nextRange } from '../../../../cluster/consensus/etcd/page-ranges.ts'
 import { cidBytes } from '../../../../src/text/codec.ts'
 import { inline, testCid } from '../../../support/cids.ts'
+import fc from '../../../support/fast-check.ts'
 
 const whole = { key: Buffer.from('p/'), end: Buffer.from('p0') }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { Numbered } from '../../../../cluster/consensus/proposals/numbered.ts'
+import fc from '../../../support/fast-check.ts'
 
 test('a value is found by its number until it is taken, whatever goes before it', () => {
   fc.assert(

@@ -3,12 +3,12 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import fc from 'fast-check'
 import type { Outcome } from '../../../../cluster/consensus/proposals/outcomes.ts'
 import { Sessions, type Stamp, stamp, unstamp } from '../../../../cluster/consensus/proposals/sessions.ts'
 import { prefixRange } from '../../../../cluster/state/keys.ts'
 import { openStore } from '../../../../cluster/state/open-store.ts'
 import type { Store } from '../../../../cluster/state/store.ts'
+import fc from '../../../support/fast-check.ts'
 
 const folder = await mkdtemp(join(tmpdir(), 'flotilla-sessions-'))
 after(() => rm(folder, { recursive: true, force: true }))

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { argumentsOfBody, formOf } from '../../../../proxy/kubo/commands/arguments.ts'
 import type { BodyTaker, Exchange } from '../../../../proxy/kubo/http/connection.ts'
 import type { RequestHead } from '../../../../proxy/kubo/http/head.ts'
 import { isFault } from '../../../../src/errors.ts'
+import fc from '../../../support/fast-check.ts'
 
 /** A request whose body comes in these pieces. */
 function request(pieces: readonly (string | Buffer)[], { isWhole = true, expectsContinue = false } = {}) {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { bases } from 'multiformats/basics'
 import { CID } from 'multiformats/cid'
 import { PinLines } from '../../../../proxy/kubo/commands/pin-lines.ts'
 import { pagesOf } from '../../../../src/pin-page.ts'
 import type { Pin } from '../../../../src/types.ts'
+import fc from '../../../support/fast-check.ts'
 import { listedPins } from '../../../support/listed-pins.ts'
 import { collect, streamOf } from '../../../support/stream.ts'
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { Body } from '../../../../proxy/kubo/http/body.ts'
 import { ResponseParser } from '../../../../proxy/kubo/http/response-parser.ts'
+import fc from '../../../support/fast-check.ts'
 
 /** Feeds `bytes` in pieces of the given sizes, over and over. */
 function* cut(bytes: Buffer, sizes: readonly number[]): Generator<Buffer, void, void> {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
 import { changedHead, endOfHead, isRefusal, type RequestHead, readHead } from '../../../../proxy/kubo/http/head.ts'
+import fc from '../../../support/fast-check.ts'
 import { excessOf } from '../../../support/growth.ts'
 
 const start = 'POST /api/v0/version HTTP/1.1\r\nHost: x\r\n'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { LineCutter, linesOf } from '../../../../proxy/kubo/http/lines.ts'
+import fc from '../../../support/fast-check.ts'
 import { excessOf } from '../../../support/growth.ts'
 import { collect } from '../../../support/stream.ts'
 
