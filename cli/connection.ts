@@ -36,7 +36,7 @@ export function connect({ host }: Pick<CommonOptions, 'host'>): FlotillaClient {
 }
 
 /**
- * An empty token or password is refused. The call would go out without it, and a port that has no passwords lets such a caller do everything.
+ * An empty token is refused, unless there is another login. The call would go out without one, and a port that has no passwords lets such a caller do everything.
  * @throws ClusterError `invalid`, whose message contains no secret
  */
 function loginIn(variables: Variables): { readonly token?: string; readonly basicAuth?: string } {
@@ -44,10 +44,12 @@ function loginIn(variables: Variables): { readonly token?: string; readonly basi
   if (token !== undefined) return { token: tokenOf(token, 'FLOTILLA_TOKEN') }
   const file = pathIn(variables, 'FLOTILLA_TOKEN_FILE')
   if (file !== undefined) return { token: tokenOf(tokenFileText(file), `the file ${file} of FLOTILLA_TOKEN_FILE`) }
-  const empty = ['FLOTILLA_TOKEN', 'FLOTILLA_TOKEN_FILE', 'FLOTILLA_BASIC_AUTH'].find(name => isEmptyIn(variables, name))
-  if (empty !== undefined) throw invalid(`${empty} is set, but empty: give it a value, or unset it`)
   const basicAuth = textIn(variables, 'FLOTILLA_BASIC_AUTH')
-  if (basicAuth === undefined) return {}
+  if (basicAuth === undefined) {
+    const empty = ['FLOTILLA_TOKEN', 'FLOTILLA_TOKEN_FILE'].find(name => isEmptyIn(variables, name))
+    if (empty !== undefined) throw invalid(`${empty} is set, but empty: give it a value, or unset it`)
+    return {}
+  }
   if (/^[^:]*:\s*$/.test(basicAuth)) throw invalid('FLOTILLA_BASIC_AUTH has no password: expected user:password')
   return { basicAuth }
 }

@@ -7,7 +7,7 @@ import { ClusterError, invalid } from '../../src/errors.ts'
 import { importProgressToJson } from '../../src/json/import.ts'
 import { withoutLogin } from '../../src/secret.ts'
 import type { ImportOptions, ImportProgress } from '../../src/types.ts'
-import { environment, isEmptyIn, textIn } from '../config/environment.ts'
+import { environment, textIn } from '../config/environment.ts'
 import { type CommonOptions, connect } from '../connection.ts'
 import { openStopped } from '../folder/stopped-folder.ts'
 import { tellIfBlocks } from '../given.ts'
@@ -110,7 +110,6 @@ function importOptionsOf({ keep, replaceAll, replicationMin, replicationMax, dry
 function sourceOf({ file, from }: ImportCall): Promise<ImportSource> {
   if (from !== undefined) {
     if (file !== undefined) throw invalid('--file and --from are two sources: give one of them')
-    if (isEmptyIn(environment(), 'FLOTILLA_FROM_AUTH')) throw invalid('FLOTILLA_FROM_AUTH is set, but empty: give it a value, or unset it')
     return importSource({ name: withoutLogin(from), bytes: remotePins(from, textIn(environment(), 'FLOTILLA_FROM_AUTH')) })
   }
   if (file !== undefined && file !== '-') return importSource({ name: file })

@@ -45,21 +45,21 @@ test('a token file is read as commands and shells write it, and one without a to
   }
 })
 
-test('an empty variable for a login is refused, and no error shows a token', async () => {
+test('an empty token is refused unless there is another login, and no error shows a token', async () => {
   const refused = [
     ['FLOTILLA_TOKEN', '', /FLOTILLA_TOKEN is set, but empty/],
     ['FLOTILLA_TOKEN_FILE', ' ', /FLOTILLA_TOKEN_FILE is set, but empty/],
     ['FLOTILLA_TOKEN_FILE', 'flotilla_hunter2', /FLOTILLA_TOKEN_FILE cannot be read: it names no file\n$/],
-    ['FLOTILLA_BASIC_AUTH', '', /FLOTILLA_BASIC_AUTH is set, but empty/],
-    ['FLOTILLA_BASIC_AUTH', 'site:', /FLOTILLA_BASIC_AUTH has no password/],
-    ['FLOTILLA_FROM_AUTH', '', /FLOTILLA_FROM_AUTH is set, but empty/]
+    ['FLOTILLA_BASIC_AUTH', 'site:', /FLOTILLA_BASIC_AUTH has no password/]
   ] as const
   for (const [name, value, sentence] of refused) {
-    const words = name === 'FLOTILLA_FROM_AUTH' ? ['state', 'import', '--from', daemon.rest] : ['pin', 'ls']
-    const { code, out, err } = await start(words, { FLOTILLA_HOST: daemon.rest, [name]: value })
+    const { code, out, err } = await start(['pin', 'ls'], { FLOTILLA_HOST: daemon.rest, [name]: value })
     assert.deepEqual([code, out], [2, ''], name)
     assert.match(err, sentence)
   }
+  // As compose files pass on variables that are not set.
+  for (const variables of [{ FLOTILLA_BASIC_AUTH: '' }, { FLOTILLA_TOKEN: '', FLOTILLA_BASIC_AUTH: 'ann:one' }])
+    assert.equal((await start(['pin', 'ls'], { FLOTILLA_HOST: daemon.rest, ...variables })).code, 0)
   assert.throws(() => new FlotillaClient({ address: daemon.rest, token: '' }), /the token is empty/)
   assert.match((await run('token', 'add', 'all', '--prefix', '')).err, /--prefix is empty/)
 })
