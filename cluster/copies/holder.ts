@@ -20,6 +20,8 @@ export interface HolderParts {
   readonly readBarrier: (options: Abortable) => Promise<void>
   /** The peer id of this peer's Kubo. `null` until it is known. */
   readonly kuboId: () => string | null
+  /** The peer id of the Kubo that another member has last reported. */
+  readonly kuboOf?: (peer: PeerId) => string | null | undefined
 }
 
 type ServedTracker = Pick<Tracker, 'start' | 'want' | 'expect' | 'release' | 'recover' | 'hasPin' | 'verify'> & AsyncDisposable
@@ -122,7 +124,8 @@ export class Holder {
     const kubos = await Promise.all(pin.allocations.map(peer => this.#ask(peer, method, pin, options)))
     // Members that share a Kubo have one copy. If one of them should hold the pin, none of them may remove it.
     const own = this.#parts.kuboId()
-    if (own === null || kubos.includes(own)) return false
+    const isShared = kubos.includes(own) || pin.allocations.some(peer => this.#parts.kuboOf?.(peer) === own)
+    if (own === null || isShared) return false
     return new Set(kubos.filter(id => id !== null)).size >= Math.max(1, pin.replicationMin)
   }
 

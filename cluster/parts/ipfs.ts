@@ -40,7 +40,8 @@ export function buildIpfs({ clock, log, settings, opened }: Basis, { store, netw
     rpc: network,
     pinset,
     readBarrier: options => later.parts.consensus.readBarrier(options),
-    kuboId: () => informer.identity.id
+    kuboId: () => informer.identity.id,
+    kuboOf: peer => monitor.of(peer)?.report.ipfsId
   })
   const tracker: KuboTracker = opened.use(
     new KuboTracker(

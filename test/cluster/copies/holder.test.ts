@@ -22,6 +22,7 @@ class Member {
   onRead = () => {}
   kuboId: string | null
   barrier: () => Promise<void> = async () => {}
+  readonly reportedKubos = new Map<PeerId, string | null>()
   readonly told: string[] = []
   readonly holder: Holder
   #listeners = new Set<(changes: readonly PinChange[]) => void>()
@@ -40,7 +41,13 @@ class Member {
       onExpected: () => ({ [Symbol.dispose]: () => {} }),
       onReplaced: () => ({ [Symbol.dispose]: () => {} })
     }
-    this.holder = new Holder({ rpc, pinset, readBarrier: () => this.barrier(), kuboId: () => this.kuboId })
+    this.holder = new Holder({
+      rpc,
+      pinset,
+      readBarrier: () => this.barrier(),
+      kuboId: () => this.kuboId,
+      kuboOf: peer => this.reportedKubos.get(peer)
+    })
     this.holder.start({
       start: () => void this.told.push('start'),
       [Symbol.asyncDispose]: async () => void this.told.push('stop'),
@@ -214,5 +221,15 @@ test('a copy stays for a holder with the same Kubo, also while that one has not 
   for (const member of members) member.apply(on([b, c], 1), 5)
   Object.assign(second, { hasPin: true, isReadable: false, kuboId: first.kuboId })
   third.hasPin = true
+  assert.equal(await isSpare(first), false)
+})
+
+test('a copy stays for a holder that has reported the same Kubo, also if that one does not confirm its copy', async () => {
+  const members = three()
+  const [first, , third] = members
+  for (const member of members) member.apply(on([b, c], 1), 5)
+  third.hasPin = true
+  assert.equal(await isSpare(first), true)
+  first.reportedKubos.set(b, first.kuboId)
   assert.equal(await isSpare(first), false)
 })
