@@ -42,7 +42,7 @@ const long = [
   // Real etcds that are killed, cut off, restored and filled.
   'test/cluster/consensus/{etcd/**,promises.test.ts}',
   // Random runs by the hundred.
-  'test/sim/**',
+  'test/{sim,sim-copies}/**',
   'test/cluster/upkeep/repinning.test.ts'
 ]
 /** Stands for them. */

@@ -30,3 +30,49 @@ export function takeOverDeadlines(agenda: Agenda): Disposable {
     }
   }
 }
+
+/** Takes over `setTimeout` and `Math.random`. */
+export function takeOverTimers(agenda: Agenda, random: Random): Disposable {
+  const { setTimeout, clearTimeout } = globalThis
+  const chance = Math.random
+  globalThis.setTimeout = ((work: (...values: unknown[]) => void, ms = 1, ...values: unknown[]) =>
+    new Timer(agenda, Math.max(1, Math.round(ms)), () => work(...values))) as unknown as typeof setTimeout
+  globalThis.clearTimeout = ((timer?: NodeJS.Timeout) => timer?.close()) as typeof clearTimeout
+  Math.random = () => random.next() / 2 ** 32
+  return {
+    [Symbol.dispose]: () => {
+      globalThis.setTimeout = setTimeout
+      globalThis.clearTimeout = clearTimeout
+      Math.random = chance
+    }
+  }
+}
+
+/** The part of `NodeJS.Timeout` that the product uses. */
+class Timer {
+  readonly #agenda: Agenda
+  readonly #ms: number
+  #work: (() => void) | null
+  #starts = 0
+
+  constructor(agenda: Agenda, ms: number, work: () => void) {
+    this.#agenda = agenda
+    this.#ms = ms
+    this.#work = work
+    this.refresh()
+  }
+
+  refresh(): this {
+    const start = ++this.#starts
+    this.#agenda.after(this.#ms, () => start === this.#starts && this.#work?.())
+    return this
+  }
+
+  close(): void {
+    this.#work = null
+  }
+
+  unref(): this {
+    return this
+  }
+}

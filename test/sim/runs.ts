@@ -1,10 +1,29 @@
 /** Many seeds, on as many threads as the machine has processors; what comes out does not depend on how many those are. */
 import { availableParallelism } from 'node:os'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
-import { loadWorld } from './mutated.ts'
-import type { Outcome } from './world.ts'
+
+/** What every simulation says of one seed. */
+export interface Run {
+  readonly seed: number
+  readonly failure: { readonly invariant: string; readonly message: string } | null
+  /** Of all that has happened. */
+  readonly digest: number
+}
+
+export interface RunOptions {
+  readonly profile?: string | undefined
+  readonly ticks?: number | undefined
+  readonly trace?: ((line: string) => void) | undefined
+}
+
+/** A module that loads a simulation, with one planted bug or with none. */
+export interface Loader<Outcome extends Run> {
+  loadWorld(mutation?: string): Promise<{ simulate(seed: number, options?: RunOptions): Promise<Outcome> }>
+}
 
 export interface Order {
+  /** URL of the {@link Loader}. */
+  readonly loader: string
   readonly first: number
   readonly last: number
   readonly profile: string
@@ -18,7 +37,7 @@ export interface Order {
 const portion = 10
 
 /** Outcomes in the order of their seeds; with `isOneEnough` up to and with the first that failed. */
-export async function* runSeeds(order: Order, { threads = availableParallelism() } = {}): AsyncGenerator<Outcome> {
+export async function* runSeeds<Outcome extends Run>(order: Order, { threads = availableParallelism() } = {}): AsyncGenerator<Outcome> {
   const portions = Array.from({ length: Math.ceil((order.last - order.first + 1) / portion) }, (_, number) => {
     const first = order.first + number * portion
     return { ...order, first, last: Math.min(order.last, first + portion - 1) }
@@ -57,7 +76,7 @@ export async function* runSeeds(order: Order, { threads = availableParallelism()
 }
 
 /** A digest of digests, in the order of the seeds. */
-export function digestOf(outcomes: readonly Outcome[]): string {
+export function digestOf(outcomes: readonly Run[]): string {
   return outcomes
     .reduce((mixed, { digest }) => (Math.imul(mixed ^ digest, 0x85ebca6b) ^ (mixed >>> 13)) >>> 0, 0x9e3779b9)
     .toString(16)
@@ -65,9 +84,10 @@ export function digestOf(outcomes: readonly Outcome[]): string {
 }
 
 if (!isMainThread && workerData === true) {
-  parentPort?.on('message', async ({ first, last, profile, ticks, mutation, isOneEnough }: Order) => {
+  parentPort?.on('message', async ({ loader, first, last, profile, ticks, mutation, isOneEnough }: Order) => {
+    const { loadWorld }: Loader<Run> = await import(loader)
     const { simulate } = await loadWorld(mutation)
-    const outcomes: Outcome[] = []
+    const outcomes: Run[] = []
     for (let seed = first; seed <= last; seed++) {
       const outcome = await simulate(seed, { profile, ticks })
       outcomes.push(outcome)

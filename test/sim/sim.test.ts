@@ -13,11 +13,11 @@ import { type Outcome, simulate } from './world.ts'
 const root = resolve(import.meta.dirname, '../..')
 const seeds = Number(process.env.FLOTILLA_SIM_SEEDS ?? 300)
 const first = Number(process.env.FLOTILLA_SIM_FIRST ?? 1)
-const order = { profile: 'all', ticks: undefined, mutation: undefined, isOneEnough: false }
+const order = { loader: import.meta.resolve('./mutated.ts'), profile: 'all', ticks: undefined, mutation: undefined, isOneEnough: false }
 
 test(`nothing goes wrong in ${seeds} seeds from ${first} on, and everything heals`, { timeout: 600_000 }, async t => {
   const outcomes: Outcome[] = []
-  for await (const outcome of runSeeds({ ...order, first, last: first + seeds - 1 })) outcomes.push(outcome)
+  for await (const outcome of runSeeds<Outcome>({ ...order, first, last: first + seeds - 1 })) outcomes.push(outcome)
   const seen = new Map<string, number>()
   for (const outcome of outcomes) for (const [event, times] of outcome.seen) seen.set(event, (seen.get(event) ?? 0) + times)
   const sum = (of: (outcome: Outcome) => number) => outcomes.reduce((total, outcome) => total + of(outcome), 0)
@@ -87,7 +87,7 @@ const samples = [
 for (const mutation of samples) {
   test(`the simulation finds a cluster that ${mutation.replaceAll('-', ' ')}`, async t => {
     let found: Outcome | undefined
-    for await (const outcome of runSeeds({ ...order, first: 1, last: 500, mutation, isOneEnough: true }))
+    for await (const outcome of runSeeds<Outcome>({ ...order, first: 1, last: 500, mutation, isOneEnough: true }))
       if (outcome.failure) found = outcome
     assert.ok(found?.failure, 'not found in 500 seeds')
     t.diagnostic(`seed ${found.seed}: ${found.failure.invariant}`)

@@ -1,0 +1,330 @@
+/**
+ * Consensus, reduced to what the layers above it can see: one log to which a peer adds if it reaches the leader, peers that apply it late
+ * or get a snapshot, elections, and calls with an unknown outcome. Raft has its own simulation (`test/sim`), and its heartbeats would take
+ * most of the time of a seed.
+ */
+import type { ClusterMember, Consensus, ConsensusStatus, Proposed } from '../../cluster/consensus/consensus.ts'
+import type { RaftConsensusParts } from '../../cluster/consensus/raft-consensus.ts'
+import type { PinChange } from '../../cluster/state/draft.ts'
+import { key, numberKey, numberOf } from '../../cluster/state/keys.ts'
+import { Pinset } from '../../cluster/state/pinset.ts'
+import { Spaces } from '../../cluster/state/spaces.ts'
+import type { Row, Store, WriteOp } from '../../cluster/state/store.ts'
+import { ClusterError } from '../../src/errors.ts'
+import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Cid, PeerId, Pin } from '../../src/types.ts'
+import type { Random } from '../sim/random.ts'
+import { MemoryDisk } from '../support/memory-store.ts'
+
+interface Entry extends Proposed {
+  readonly data: Uint8Array
+}
+
+export interface AgreedLogParts {
+  readonly clock: Clock
+  readonly random: Random
+  /** Whether both peers run, and are connected. */
+  readonly reaches: (from: PeerId, to: PeerId) => boolean
+  /** Called when changes are committed, before any peer has applied them. */
+  readonly onCommit: (changes: readonly PinChange[]) => void
+  readonly note: (line: string) => void
+  readonly onFailure: (error: unknown) => void
+}
+
+/** Time limits of a peer for its leader. */
+const barrierMs = 1_000
+const proposeMs = 10_000
+const appliedKey = key('m/applied')
+
+/** What is agreed, as no peer can know it. */
+export class AgreedLog {
+  readonly entries: Entry[] = []
+  readonly pins = new Map<Cid, Pin>()
+  members: readonly ClusterMember[]
+  /** For each removed peer, the index of its removal. */
+  readonly removals = new Map<PeerId, number>()
+  leader: PeerId | null = null
+  tenure = 0
+  readonly parts: AgreedLogParts
+  readonly #store = new MemoryDisk().open({ isOver: false })
+  readonly #opened = this.#open()
+  #turn: Promise<unknown> = this.#opened
+  #changed = Promise.withResolvers<void>()
+
+  constructor(members: readonly PeerId[], parts: AgreedLogParts) {
+    this.members = members.map(id => ({ id, name: id, addresses: [] }))
+    this.parts = parts
+  }
+
+  /** Resolves at the next change of entries, members, leader or connections. */
+  get changed(): Promise<void> {
+    return this.#changed.promise
+  }
+
+  isMember(peer: PeerId): boolean {
+    return this.members.some(({ id }) => id === peer)
+  }
+
+  /** Call it if peers or connections have changed. */
+  elect(): void {
+    const { clock, random, reaches } = this.parts
+    const canLead = (peer: PeerId) =>
+      this.isMember(peer) && this.members.filter(({ id }) => reaches(peer, id)).length > this.members.length / 2
+    if (this.leader !== null && !canLead(this.leader)) this.leader = null
+    this.#notify()
+    if (this.leader !== null) return
+    void clock.sleep(random.between(50, 1_500)).then(() => {
+      const winner = random.any(this.members.filter(({ id }) => canLead(id)))
+      if (this.leader !== null || winner === undefined) return
+      this.leader = winner.id
+      this.tenure++
+      this.parts.note(`${winner.id} leads`)
+      this.#notify()
+    })
+  }
+
+  append(data: Uint8Array): Promise<Entry> {
+    return this.#inTurn(async () => {
+      const { state, pinset } = await this.#opened
+      const index = this.entries.length + 1
+      const { writes, committed, results } = await pinset.apply([{ index, data }])
+      await this.#store.write(state.current.writes(writes), { sync: false })
+      const entry = { index, data, result: results[0] ?? new Uint8Array() }
+      this.entries.push(entry)
+      committed()
+      this.#notify()
+      return entry
+    })
+  }
+
+  remove(peer: PeerId): void {
+    this.members = this.members.filter(({ id }) => id !== peer)
+    this.removals.set(peer, this.entries.length)
+    this.elect()
+  }
+
+  snapshot(): Promise<{ readonly index: number; readonly rows: readonly Row[] }> {
+    return this.#inTurn(async () => {
+      const { state } = await this.#opened
+      return { index: this.entries.length, rows: (await Array.fromAsync(state.current.everything())).flat() }
+    })
+  }
+
+  async #open(): Promise<{ state: Spaces; pinset: Pinset }> {
+    const state = await Spaces.open(this.#store)
+    const pinset = new Pinset({ state })
+    await pinset.start()
+    pinset.onChange(changes => {
+      for (const { cid, after } of changes) {
+        if (after) this.pins.set(cid, after)
+        else this.pins.delete(cid)
+      }
+      this.parts.onCommit(changes)
+    })
+    return { state, pinset }
+  }
+
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const done = this.#turn.then(work)
+    this.#turn = done.catch(this.parts.onFailure)
+    return done
+  }
+
+  #notify(): void {
+    this.#changed.resolve()
+    this.#changed = Promise.withResolvers()
+  }
+}
+
+/** How one peer sees the log. */
+export interface LogAccess {
+  readonly log: AgreedLog
+  readonly random: Random
+  /** The longest time from a commit until this peer applies it. */
+  readonly lagMs: () => number
+}
+
+export class ModelConsensus implements Consensus {
+  readonly isReady = true
+  members: readonly ClusterMember[]
+  removedAt: number | null = null
+  readonly #parts: RaftConsensusParts
+  readonly #access: LogAccess
+  readonly #log: AgreedLog
+  readonly #listeners = new Set<(status: ConsensusStatus) => void>()
+  readonly #stop = new AbortController()
+  #leader: PeerId | null = null
+  #applied = 0
+  #progress = Promise.withResolvers<void>()
+
+  constructor(parts: RaftConsensusParts, access: LogAccess) {
+    this.#parts = parts
+    this.#access = access
+    this.#log = access.log
+    this.members = access.log.members
+  }
+
+  get timekeepers(): readonly PeerId[] {
+    return this.members.map(({ id }) => id)
+  }
+
+  async start(): Promise<void> {
+    const { store, rpc } = this.#parts
+    const value = await store.get(appliedKey)
+    this.#applied = value === undefined ? 0 : numberOf('', value)
+    rpc.setMembers(this.members)
+    for (const loop of [this.#watchLeader(), this.#applyEntries()])
+      loop.catch(error => this.#stop.signal.aborted || this.#log.parts.onFailure(error))
+  }
+
+  async propose(data: Uint8Array, { signal }: Abortable = {}): Promise<Proposed> {
+    await this.#reachLeader({ signal })
+    this.#parts.machine.expect?.(data)
+    await this.#parts.clock.sleep(this.#access.random.between(1, 10))
+    if (!this.#isInTouch) throw new ClusterError({ code: 'outcome_unknown' }, 'the leader is gone')
+    const { index, result } = await this.#log.append(data)
+    if (await this.#until(() => this.#applied >= index, { ms: proposeMs, signal })) return { index, result }
+    throw new ClusterError({ code: 'outcome_unknown' }, 'the change was not applied in time')
+  }
+
+  async readBarrier({ signal }: Abortable = {}): Promise<void> {
+    await this.#reachLeader({ signal })
+    const { length } = this.#log.entries
+    await this.#parts.clock.sleep(this.#access.random.between(1, 5), { signal })
+    if (!(await this.#until(() => this.#applied >= length, { ms: barrierMs, signal })))
+      throw new ClusterError({ code: 'timeout' }, 'this peer is behind')
+  }
+
+  async removeMember(id: PeerId, options: Abortable = {}): Promise<void> {
+    await this.#reachLeader(options)
+    this.#log.remove(id)
+  }
+
+  objectionToRemoval(): null {
+    return null
+  }
+
+  outage() {
+    return { what: 'There is no leader', until: 'there is a leader', why: 'no majority is connected', isMending: false, missing: [] }
+  }
+
+  async handOver(): Promise<void> {}
+
+  async caughtUp(): Promise<void> {}
+
+  status(): ConsensusStatus {
+    const { members, removedAt, isReady, timekeepers: deciders } = this
+    const [leader, applied] = [this.#leader, this.#applied]
+    const role = leader === this.#parts.rpc.self ? 'leader' : 'follower'
+    const { tenure } = this.#log
+    return {
+      clusterId: 'simulated',
+      role,
+      leader,
+      tenure,
+      isInTouch: leader !== null,
+      agreed: applied,
+      applied,
+      members,
+      deciders,
+      removedAt,
+      isReady
+    }
+  }
+
+  onChange(listener: (status: ConsensusStatus) => void): Disposable {
+    this.#listeners.add(listener)
+    return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#stop.abort(new Error('this peer stops'))
+  }
+
+  get #isInTouch(): boolean {
+    const { self } = this.#parts.rpc
+    const { leader, parts } = this.#log
+    return !this.#stop.signal.aborted && leader !== null && this.#log.isMember(self) && parts.reaches(self, leader)
+  }
+
+  async #reachLeader({ signal }: Abortable): Promise<void> {
+    if (await this.#until(() => this.#isInTouch, { ms: 2_000, signal })) return
+    throw new ClusterError({ code: 'no_leader', voters: this.members.length, reached: 1 }, 'there is no leader')
+  }
+
+  /** @returns whether `isReached` became true within `ms` */
+  async #until(isReached: () => boolean, { ms, signal }: { readonly ms: number } & Abortable): Promise<boolean> {
+    const { clock } = this.#parts
+    const endMs = clock.monotonicMs() + ms
+    while (!isReached()) {
+      if (clock.monotonicMs() >= endMs) return false
+      await sleepUnlessWoken(clock, endMs - clock.monotonicMs(), { woken: this.#progress.promise, signal })
+    }
+    return true
+  }
+
+  async #watchLeader(): Promise<void> {
+    const { rpc, clock } = this.#parts
+    const log = this.#log
+    for (;;) {
+      await clock.sleep(1, this.#stop)
+      const { changed } = log
+      const leader = this.#isInTouch ? log.leader : null
+      const members = log.members.some(({ id }) => log.parts.reaches(rpc.self, id)) ? log.members : this.members
+      if (leader !== this.#leader || members !== this.members) {
+        this.#leader = leader
+        this.members = members
+        if (!members.some(({ id }) => id === rpc.self)) this.removedAt = log.removals.get(rpc.self) ?? null
+        rpc.setMembers(members)
+        for (const listener of this.#listeners) listener(this.status())
+        this.#wake()
+      }
+      await changed
+    }
+  }
+
+  async #applyEntries(): Promise<void> {
+    const { clock, machine, state } = this.#parts
+    const { random, lagMs } = this.#access
+    for (;;) {
+      while (!this.#isInTouch || this.#applied === this.#log.entries.length) await this.#log.changed
+      const entries = this.#log.entries.slice(this.#applied, this.#applied + random.between(1, 20))
+      await clock.sleep(random.between(1, lagMs()), this.#stop)
+      if (!this.#isInTouch) continue
+      if (entries.length > 2 && random.chance(0.2)) await this.#installSnapshot()
+      else {
+        const { writes, committed } = await machine.apply(entries)
+        await this.#store(this.#applied + entries.length, state.current.writes(writes), committed)
+      }
+    }
+  }
+
+  async #installSnapshot(): Promise<void> {
+    const { store, machine, state } = this.#parts
+    const { index, rows } = await this.#log.snapshot()
+    this.#log.parts.note(`${this.#parts.rpc.self} gets a snapshot at ${index}`)
+    await state.spare.clear()
+    await store.write(state.spare.writes(rows.map(([key, value]) => ({ type: 'put', key, value }))), { sync: false })
+    const adopted = await machine.adopt(state.spare)
+    await this.#store(index, [state.choice()], () => {
+      state.exchange()
+      adopted()
+    })
+  }
+
+  /** As the driver of Raft does, this announces a change as soon as reads see it. */
+  async #store(index: number, writes: readonly WriteOp[], committed: () => void): Promise<void> {
+    const store: Store = this.#parts.store
+    const written = store.write([...writes, { type: 'put', key: appliedKey, value: numberKey('', index) }], { sync: false })
+    this.#applied = index
+    committed()
+    this.#wake()
+    await written
+  }
+
+  #wake(): void {
+    this.#progress.resolve()
+    this.#progress = Promise.withResolvers()
+  }
+}

@@ -1,0 +1,342 @@
+/**
+ * What must hold, judged by what is really in the Kubos and in the log, and never by the records of a peer.
+ *
+ * A peer can only act on what it has seen a moment ago. So a decision is right if it was right at some time within {@link Invariants.#evidenceMs}
+ * before it took effect. What other peers have removed in that time is no excuse: two peers must not both rely on each other's copy.
+ */
+import type { PinChange } from '../../cluster/state/draft.ts'
+import type { Cid, PeerId, Pin, PinMode, PinStatus } from '../../src/types.ts'
+import { type Block, blocksByCid, blocksOf, files, smallFiles } from './content.ts'
+import type { Call, Kubo, KuboPin } from './kubo.ts'
+import { epochMs, type Member, requestTimeoutMs } from './member.ts'
+import type { Fault } from './plan.ts'
+import type { World } from './world.ts'
+
+export type Invariant =
+  | 'the last good copy is never removed'
+  | 'no copy is removed below the minimum'
+  | 'garbage collection takes nothing that a pin waits for'
+  | 'a removed peer takes no last copy along'
+  | 'a removed peer leaves its Kubo alone'
+  | 'manual pins survive'
+  | 'a pin ends only if it is unpinned or has expired'
+  | 'pinned is true'
+  | 'every pin reaches its copies'
+  | 'no unexpected error'
+
+/** A read barrier, and some calls. */
+const promptEvidenceMs = 2_000
+/** The same while calls may run into their time limits. */
+const slowEvidenceMs = 3 * requestTimeoutMs
+/** Until the peer has looked up an upload, if nothing is slow. */
+const uploadMs = 6_000
+/** docs/guarantees.md: lists notice a pin that was removed in Kubo within a minute. */
+const recordsMs = 60_000
+const delaying: readonly Fault[] = ['freeze kubo', 'slow kubo', 'slow link']
+const modes = ['recursive', 'direct'] as const
+const contents = [...files, ...smallFiles]
+
+/** Something that is true for a while, such as "this Kubo has a good copy". Times are those of the simulation. */
+class Fact {
+  isTrue = false
+  /** When it last became true. */
+  sinceMs = 0
+  #endedMs = Number.NEGATIVE_INFINITY
+  /** When a fault or a person last ended it. */
+  brokenMs = Number.NEGATIVE_INFINITY
+
+  set(isTrue: boolean, nowMs: number, { isByPeer = false } = {}): void {
+    if (!this.isTrue && isTrue) this.sinceMs = nowMs
+    if (this.isTrue && !isTrue) this.#endedMs = nowMs
+    if (this.isTrue && !isTrue && !isByPeer) this.brokenMs = nowMs
+    this.isTrue = isTrue
+  }
+
+  wasTrueSince(ms: number): boolean {
+    return this.isTrue || this.#endedMs >= ms
+  }
+
+  /** Whether it is true, or a peer that looked at `ms` may believe so. */
+  seemsTrueSince(ms: number): boolean {
+    return this.isTrue || (this.brokenMs >= ms && this.brokenMs > Number.NEGATIVE_INFINITY)
+  }
+}
+
+/** One content in one Kubo. Facts are by the mode of the agreed pin: a recursive pin also serves for a direct one. */
+class Copy {
+  readonly listed = { recursive: new Fact(), direct: new Fact() }
+  /** Listed, and all blocks can be read. */
+  readonly good = { recursive: new Fact(), direct: new Fact() }
+  /** All blocks can be read, with or without a pin. */
+  readonly present = { recursive: new Fact(), direct: new Fact() }
+  manual: (KuboPin & { readonly sinceMs: number; readonly isAfterUpload: boolean }) | null = null
+  /** When peers have asked Kubo for this pin. */
+  readonly lookupsMs: number[] = []
+  uploadedMs: number | null = null
+}
+
+export class Invariants {
+  readonly #world: World
+  readonly #copies = new Map<string, Copy>()
+  /** All versions of each pin, the oldest first. `undefined` stands for none. */
+  readonly #history = new Map<Cid, { readonly atMs: number; readonly pin: Pin | undefined }[]>()
+  readonly #unpinning: Cid[] = []
+  /** When the garbage collections that run were asked for. */
+  readonly #collectionsMs: number[] = []
+  readonly #faults: { readonly fault: Fault; endMs: number }[] = []
+  readonly #removedMs = new Map<string, number>()
+
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  // ---- what happens ----
+
+  faultBegins(fault: Fault): Disposable {
+    const lasting = { fault, endMs: Number.POSITIVE_INFINITY }
+    this.#faults.push(lasting)
+    return { [Symbol.dispose]: () => (lasting.endMs = this.#nowMs) }
+  }
+
+  pinnedByHand(kubo: Kubo, { cid }: Block): void {
+    const pin = kubo.pins.get(cid)
+    const copy = this.#copy(kubo, cid)
+    const isAfterUpload = copy.uploadedMs !== null && copy.uploadedMs >= this.#nowMs - Math.max(uploadMs, this.#evidenceMs)
+    if (pin) copy.manual = { ...pin, sinceMs: this.#nowMs, isAfterUpload }
+  }
+
+  isManual(kubo: Kubo, { cid }: Block): boolean {
+    return this.#copy(kubo, cid).manual !== null
+  }
+
+  uploaded(kubo: Kubo, { cid }: Block): void {
+    this.#copy(kubo, cid).uploadedMs = this.#nowMs
+  }
+
+  kuboAnswered(kubo: Kubo, path: string): void {
+    const [, cid] = /^pin\/ls\?arg=(\w+)/.exec(path) ?? []
+    if (cid !== undefined) this.#copy(kubo, cid as Cid).lookupsMs.push(this.#nowMs)
+  }
+
+  async whileUnpinning(cid: Cid, call: Promise<unknown>): Promise<void> {
+    this.#unpinning.push(cid)
+    await call.finally(() => this.#unpinning.splice(this.#unpinning.indexOf(cid), 1))
+  }
+
+  async whileCollecting(call: Promise<unknown>): Promise<void> {
+    this.#collectionsMs.push(this.#nowMs)
+    await call
+  }
+
+  committed(changes: readonly PinChange[]): void {
+    for (const { cid, before, after, index } of changes) {
+      const text = after ? `${after.mode} '${after.name}' min ${after.replicationMin} on ${after.allocations.join() || 'all'}` : 'unpinned'
+      this.#world.note(`agreed ${index}: ${cid} ${text}${after?.expireAt ? ` until ${(after.expireAt - epochMs) / 1_000}` : ''}`)
+      this.#history.set(cid, [...(this.#history.get(cid) ?? []), { atMs: this.#nowMs, pin: after }])
+      if (after || this.#unpinning.includes(cid)) continue
+      this.#world.count('expiries')
+      if ((before?.expireAt ?? Number.POSITIVE_INFINITY) > epochMs + this.#nowMs)
+        this.#world.fail('a pin ends only if it is unpinned or has expired', `${cid} has ended`)
+    }
+  }
+
+  kuboChanged(kubo: Kubo, call: Call | null): void {
+    const byPeer = call?.peer ? call : null
+    for (const content of contents) {
+      const { cid } = content
+      const copy = this.#copy(kubo, cid)
+      const pin = kubo.pins.get(cid) ?? kubo.suspendedPins.get(cid)
+      if (pin === undefined && !copy.listed.direct.isTrue && !copy.present.direct.isTrue && !kubo.blocks.has(cid)) continue
+      this.#checkManualPin(kubo, cid, pin, byPeer)
+      for (const mode of modes) {
+        const [wasListed, wasGood, wasPresent] = [copy.listed[mode].isTrue, copy.good[mode].isTrue, copy.present[mode].isTrue]
+        const isListed = pin !== undefined && (mode === 'direct' || pin.mode === 'recursive')
+        const isPresent = (mode === 'direct' ? [content] : blocksOf(content)).every(block => kubo.canRead(block))
+        const cause = { isByPeer: byPeer !== null }
+        copy.listed[mode].set(isListed, this.#nowMs, cause)
+        copy.present[mode].set(isPresent, this.#nowMs, cause)
+        copy.good[mode].set(isListed && isPresent, this.#nowMs, cause)
+        if (byPeer === null) continue
+        if (wasListed !== isListed) this.#checkMember(byPeer, cid)
+        if (wasGood && !isListed) this.#checkRemoval(kubo, cid, mode, byPeer)
+        if (wasPresent && !isPresent) this.#checkCollection(kubo, cid, mode, byPeer)
+      }
+    }
+  }
+
+  // ---- removals ----
+
+  #checkRemoval(kubo: Kubo, cid: Cid, mode: PinMode, { peer, command, receivedMs }: Call): void {
+    const sinceMs = receivedMs - this.#evidenceMs
+    const versions = this.#versionsSince(cid, sinceMs, mode)
+    if (versions === null) return
+    this.#world.count('removals of copies of agreed pins')
+    const others = this.#world.kubos.filter(other => other !== kubo && this.#copy(other, cid).good[mode].seemsTrueSince(sinceMs)).length
+    const minimum = Math.min(...versions.map(({ replicationMin }) => replicationMin))
+    const what = `${command} of ${peer} has removed ${cid} from ${kubo.id}`
+    if (others === 0) this.#world.fail('the last good copy is never removed', what)
+    else if (others < minimum) this.#world.fail('no copy is removed below the minimum', `${what}, which leaves ${others} of ${minimum}`)
+  }
+
+  /** Blocks without a pin are garbage once a holder has had its copy, and also if another Kubo still has them. */
+  #checkCollection(kubo: Kubo, cid: Cid, mode: PinMode, { peer, receivedMs }: Call): void {
+    const askedMs = this.#collectionsMs.find(ms => ms >= receivedMs - slowEvidenceMs) ?? 0
+    const copies = this.#world.kubos.map(one => this.#copy(one, cid))
+    if (this.#versionsSince(cid, askedMs, mode) === null || this.#copy(kubo, cid).present[mode].sinceMs > askedMs) return
+    const agreedMs = this.#history.get(cid)?.findLast(({ pin }) => pin === undefined)?.atMs ?? 0
+    if (copies.some(({ listed, present }) => present[mode].isTrue || listed[mode].seemsTrueSince(agreedMs - recordsMs))) return
+    this.#world.fail('garbage collection takes nothing that a pin waits for', `repo/gc of ${peer} has removed ${cid} from ${kubo.id}`)
+  }
+
+  #checkManualPin(kubo: Kubo, cid: Cid, pin: KuboPin | undefined, call: Call | null): void {
+    const copy = this.#copy(kubo, cid)
+    const { manual } = copy
+    // The cluster may make a direct pin recursive.
+    if (manual === null || (pin?.name === manual.name && (pin.mode === manual.mode || pin.mode === 'recursive'))) return
+    copy.manual = null
+    if (call === null) return
+    // docs/guarantees.md admits this: it was made between an upload and the peer's lookup, or between that and the peer's call.
+    const sinceMs = call.receivedMs - this.#evidenceMs
+    const isRace = manual.isAfterUpload || copy.lookupsMs.some(ms => ms >= sinceMs && ms <= manual.sinceMs)
+    if (isRace) this.#world.count('manual pins lost in the admitted race')
+    else this.#world.fail('manual pins survive', `${call.command} of ${call.peer} has ${pin ? 'renamed' : 'removed'} ${cid} in ${kubo.id}`)
+  }
+
+  #checkMember({ peer, command, receivedMs }: Call, cid: Cid): void {
+    const removedMs = this.#removedMs.get(peer ?? '')
+    if (removedMs !== undefined && receivedMs > removedMs + this.#evidenceMs && command === 'pin/rm')
+      this.#world.fail('a removed peer leaves its Kubo alone', `${command} of ${peer} has changed ${cid}`)
+  }
+
+  /**
+   * docs/guarantees.md does not promise that the other copies are read before a peer is removed, so a listed one is enough.
+   * @returns the check for the moment at which the removal has succeeded
+   */
+  removalBegins({ id, kubo }: Member, { force }: { readonly force: boolean }): () => void {
+    const beganMs = this.#nowMs
+    return () => {
+      this.#removedMs.set(id, this.#nowMs)
+      if (force) return
+      for (const { cid, mode } of this.#world.log.pins.values()) {
+        const own = this.#copy(kubo, cid).good[mode]
+        if (!own.isTrue || own.sinceMs > beganMs || this.#versionsSince(cid, beganMs - this.#evidenceMs, mode) === null) continue
+        if (!this.#world.kubos.some(other => other !== kubo && this.#copy(other, cid).listed[mode].seemsTrueSince(beganMs)))
+          this.#world.fail('a removed peer takes no last copy along', `only ${kubo.id} of ${id} has ${cid}`)
+      }
+    }
+  }
+
+  // ---- status ----
+
+  /**
+   * @param basis what the answer rests on: the `records` of the peers, a question to each `kubo`, or a read of all `blocks`
+   * @returns the check for the answer
+   */
+  statusAsked(basis: 'records' | 'kubo' | 'blocks'): (status: PinStatus) => void {
+    const askedMs = this.#nowMs
+    return ({ cid, peers }) => {
+      // A peer that is behind answers for an earlier version, and a list mixes moments.
+      const isStable = this.#history.get(cid)?.every(({ atMs }) => atMs < askedMs)
+      if (basis === 'records' && !isStable) return
+      const mode = this.#history.get(cid)?.some(({ pin }) => pin?.mode === 'direct') ? 'direct' : 'recursive'
+      for (const [id, { status }] of peers) {
+        if (status !== 'pinned') continue
+        this.#world.count(`pinned by ${basis}`)
+        const member = this.#member(id)
+        const { listed, good } = this.#copy(member.kubo, cid)
+        const isListed = listed[mode].wasTrueSince(askedMs) || (basis === 'records' && this.#mayBeRecorded(member, listed[mode], askedMs))
+        if (!isListed)
+          this.#world.fail('pinned is true', `${cid} is shown as pinned on ${id} by its ${basis}, but ${member.kubo.id} has no pin`)
+        // If Kubo or the peer does not answer the check, the status stays as it was.
+        if (basis === 'blocks' && !good[mode].wasTrueSince(askedMs) && !this.#hadFault(askedMs, fault => fault !== 'move file'))
+          this.#world.fail(
+            'pinned is true',
+            `${cid} is shown as pinned on ${id} after a check, but ${member.kubo.id} cannot read all blocks`
+          )
+      }
+    }
+  }
+
+  /** @returns the check for the moment at which the wait says that the pin has its minimum of copies */
+  waitBegins({ cid }: Block): () => void {
+    const askedMs = this.#nowMs
+    return () => {
+      const versions = (this.#history.get(cid) ?? []).flatMap(({ atMs, pin }) => (pin && atMs >= askedMs ? pin : []))
+      const minimum = Math.max(1, Math.min(...versions.map(({ replicationMin }) => replicationMin)))
+      const has = (member: Member) => {
+        const { direct } = this.#copy(member.kubo, cid).listed
+        return direct.wasTrueSince(askedMs) || this.#mayBeRecorded(member, direct, askedMs)
+      }
+      const copies = new Set(this.#world.members.filter(has).map(({ kubo }) => kubo)).size
+      if (copies < minimum) this.#world.fail('pinned is true', `the wait for ${cid} has ended with ${copies} of ${minimum} copies`)
+    }
+  }
+
+  /** Whether somebody else has removed a pin, and the peer has not had a minute without faults to notice it. */
+  #mayBeRecorded({ startedMs }: Member, listed: Fact, askedMs: number): boolean {
+    const sinceMs = askedMs - recordsMs
+    return listed.seemsTrueSince(startedMs > sinceMs || this.#hadFault(sinceMs, fault => fault !== 'move file') ? 0 : sinceMs)
+  }
+
+  // ---- the end ----
+
+  /** A copy that is missing or surplus. `null` if there is none. */
+  difference(): string | null {
+    const { log, members, plan } = this.#world
+    const present = members.filter(({ id }) => log.isMember(id))
+    const holdersOf = (pin: Pin | undefined) =>
+      present.filter(({ id }) => pin && (pin.allocations.length === 0 || pin.allocations.includes(id)))
+    for (const pin of log.pins.values()) {
+      const { cid, mode, replicationMin, allocations } = pin
+      const kubos = new Set(holdersOf(pin).map(({ kubo }) => kubo))
+      if (kubos.size < replicationMin || allocations.some(id => !log.isMember(id))) return `${cid} has the holders ${allocations.join()}`
+      for (const kubo of kubos) if (!this.#copy(kubo, cid).good[mode].isTrue) return `${kubo.id} lacks ${cid}`
+    }
+    for (const { kubo } of present) {
+      // Each of two peers on one Kubo takes the pins of the other for manual ones.
+      if (plan.isKuboShared && kubo === members[0]?.kubo) continue
+      for (const cid of kubo.pins.keys()) {
+        const { manual, uploadedMs } = this.#copy(kubo, cid)
+        // A peer that is killed during an upload cannot know that Kubo's pin is from that upload.
+        if (manual !== null || uploadedMs !== null || holdersOf(log.pins.get(cid)).some(holder => holder.kubo === kubo)) continue
+        return `${kubo.id} still has ${cid}`
+      }
+    }
+    return null
+  }
+
+  // ---- history ----
+
+  get #nowMs(): number {
+    return this.#world.agenda.now
+  }
+
+  /** How old the answers may be on which a peer acts. */
+  get #evidenceMs(): number {
+    const isSlow = this.#hadFault(this.#nowMs - slowEvidenceMs, fault => delaying.includes(fault))
+    return isSlow ? slowEvidenceMs : promptEvidenceMs
+  }
+
+  #hadFault(sinceMs: number, isMeant: (fault: Fault) => boolean): boolean {
+    return this.#faults.some(({ fault, endMs }) => endMs >= sinceMs && isMeant(fault))
+  }
+
+  /** The versions of a pin from `sinceMs` on. `null` unless it has existed all that time, with this mode. */
+  #versionsSince(cid: Cid, sinceMs: number, mode: PinMode): readonly Pin[] | null {
+    const history = this.#history.get(cid) ?? []
+    const first = history.findLastIndex(({ atMs }) => atMs <= sinceMs)
+    const versions = history.slice(first).map(({ pin }) => pin)
+    return first >= 0 && versions.every((pin): pin is Pin => pin?.mode === mode) ? versions : null
+  }
+
+  #member(id: PeerId): Member {
+    return this.#world.members.find(member => member.id === id) as Member // statuses name only peers of this world
+  }
+
+  #copy({ id }: Kubo, cid: Cid): Copy {
+    const name = `${id} ${blocksByCid.get(cid)?.name}`
+    const copy = this.#copies.get(name) ?? new Copy()
+    this.#copies.set(name, copy)
+    return copy
+  }
+}

@@ -1,0 +1,162 @@
+/** The commands of Kubo's RPC API that a peer uses, with Kubo's answers and error messages. */
+import type { Cid, PinMode } from '../../src/types.ts'
+import { type Block, blocksByCid, blocksOf, keyOf } from './content.ts'
+import { type Call, CommandError, type Kubo, notFound } from './kubo.ts'
+
+export interface Request extends Call {
+  readonly query: URLSearchParams
+  /** Sends one line of the answer. The first one also sends the status 200. */
+  readonly emit: (line: unknown) => void
+}
+
+type Command = (kubo: Kubo, request: Request) => Promise<void> | void
+
+const storageMaxBytes = 10_000_000_000
+const progressMs = 500
+
+/** A command throws `CommandError` for an error that Kubo would send. */
+export const commands: Readonly<Record<string, Command>> = {
+  id: (kubo, { emit }) => emit({ ID: kubo.id, Addresses: [`/dns4/${kubo.id}/tcp/4001/p2p/${kubo.id}`], AgentVersion: 'kubo/0.43.1' }),
+  version: (_, { emit }) => emit({ Version: '0.43.1' }),
+  config: (_, { query, emit }) => emit({ Key: query.get('arg'), Value: {} }),
+  'repo/stat': (kubo, { emit }) => emit({ RepoSize: 1_000 * kubo.blocks.size, StorageMax: storageMaxBytes, NumObjects: 0 }),
+  'diag/sys'(kubo, { emit }) {
+    const freeBytes = kubo.isDiskFull ? 0 : 10 * storageMaxBytes
+    emit({ diskinfo: { free_space: freeBytes, total_space: freeBytes } })
+  },
+
+  async 'pin/add'(kubo, request) {
+    const { query, emit } = request
+    const pin = { mode: query.get('recursive') === 'false' ? 'direct' : 'recursive', name: query.get('name') ?? '' } as const
+    const roots = query.getAll('arg').map(blockOf)
+    const read: Block[] = []
+    const report = () => emit(read.length === 0 ? {} : { Progress: read.length, Bytes: sizeOf(read) })
+    const hasProgress = query.get('progress') === 'true'
+    using _reports = hasProgress ? kubo.clock.every(progressMs, () => kubo.isFrozen || report()) : null
+    for (const root of roots) await prefixed('pin: ', () => kubo.pin(root, pin, request, block => read.push(block)))
+    if (hasProgress && read.length > 0) report()
+    emit({ Pins: roots.map(({ cid }) => cid) })
+  },
+  async 'pin/rm'(kubo, request) {
+    const { cid } = argumentOf(request)
+    await kubo.unpin(cid, request)
+    request.emit({ Pins: [cid] })
+  },
+  /** Only as peers use it: a CID that is not pinned, to see whether the lock is free. */
+  async 'pin/update'(kubo, request) {
+    await kubo.untilUnlocked(request)
+    throw new CommandError("'from' cid was not recursively pinned already")
+  },
+  async 'pin/ls'(kubo, request) {
+    const { query, emit } = request
+    const Type = query.get('type') as PinMode // peers always name it
+    const named = (Name: string) => (query.get('names') === 'true' && Name !== '' ? { Name } : {})
+    const cid = query.get('arg') as Cid | null
+    if (cid !== null) {
+      const pin = kubo.pins.get(cid)
+      if (pin?.mode !== Type) throw new CommandError(`path '${cid}' is not pinned`)
+      return emit({ Keys: { [cid]: { Type, Name: '', ...named(pin.name) } } })
+    }
+    const listed = [...kubo.pins].filter(([, { mode }]) => mode === Type)
+    // The list is a snapshot, which is out of date when it arrives.
+    await kubo.work(kubo.blockMs / 4, request)
+    for (const [Cid, { name }] of listed) emit({ Cid, Type, ...named(name) })
+  },
+
+  async 'block/stat'(kubo, request) {
+    const block = argumentOf(request)
+    await kubo.read(block, request, optionsOf(request))
+    request.emit({ Key: block.cid, Size: block.bytes.length })
+  },
+  async 'dag/get'(kubo, request) {
+    const block = argumentOf(request)
+    await kubo.read(block, request, optionsOf(request))
+    const Links = block.links.map(({ cid, bytes }) => ({ Hash: { '/': cid }, Name: '', Tsize: bytes.length }))
+    request.emit(Links.length > 0 ? { Links } : { '/': { bytes: Buffer.from(block.bytes).toString('base64').replace(/=+$/, '') } })
+  },
+  async 'dag/stat'(kubo, request) {
+    const root = argumentOf(request)
+    const read: Block[] = []
+    const stats = () => ({ TotalSize: sizeOf(read), DagStats: [{ Cid: root.cid, Size: sizeOf(read), NumBlocks: read.length }] })
+    for (const block of blocksOf(root)) {
+      await prefixed(block === root ? '' : 'error traversing DAG: ', () => kubo.read(block, request, optionsOf(request)))
+      read.push(block)
+      if (request.query.get('progress') !== 'false') request.emit(stats())
+    }
+    request.emit({ UniqueBlocks: read.length, ...stats() })
+  },
+  async 'files/stat'(kubo, request) {
+    const root = argumentOf(request)
+    await kubo.read(root, request, optionsOf(request))
+    request.emit({ Hash: root.cid, CumulativeSize: sizeOf(blocksOf(root)) })
+  },
+  async 'repo/gc'(kubo, request) {
+    const { removed, unreadable } = await kubo.collect(request)
+    for (const cid of removed) request.emit({ Key: { '/': keyOf(cid) } })
+    if (unreadable.length === 0) return
+    for (const cid of unreadable) request.emit({ Error: `could not retrieve links for ${cid}: ${notFound(cid)}` })
+    request.emit({ Error: 'garbage collection aborted: could not retrieve some links' })
+    throw new CommandError('encountered errors during gc run')
+  },
+
+  'routing/findprovs'(kubo, request) {
+    for (const { id } of kubo.providers(argumentOf(request))) request.emit({ Type: 4, Responses: [{ ID: id }] })
+  },
+  'swarm/peers': (kubo, { emit }) => emit({ Peers: [...kubo.connections].map(({ id }) => ({ Addr: `/dns4/${id}/tcp/4001`, Peer: id })) }),
+  'swarm/connect'(kubo, { query, emit }) {
+    const { id } = addressOf(query.get('arg') ?? '')
+    if (!kubo.connect(id)) throw new CommandError(`connect ${id} failure: failed to dial`)
+    emit({ Strings: [`connect ${id} success`] })
+  },
+  'swarm/disconnect'(kubo, { query, emit }) {
+    const { id } = addressOf(query.get('arg') ?? '')
+    kubo.disconnect(id)
+    emit({ Strings: [`disconnect ${id} success`] })
+  },
+  'swarm/filters': (_, { emit }) => emit({ Strings: null }),
+  'swarm/peering/ls': (kubo, { emit }) => emit({ Peers: [...kubo.peerings].map(([ID, Addrs]) => ({ ID, Addrs })) }),
+  'swarm/peering/add'(kubo, { query, emit }) {
+    for (const { id, transport } of query.getAll('arg').map(addressOf)) {
+      kubo.peerings.set(id, [transport])
+      emit({ ID: id, Status: 'success' })
+    }
+  },
+  'swarm/peering/rm'(kubo, { query, emit }) {
+    for (const id of query.getAll('arg')) {
+      kubo.peerings.delete(id)
+      emit({ ID: id, Status: 'success' })
+    }
+  }
+}
+
+function argumentOf({ query }: Request): Block {
+  return blockOf(query.get('arg') ?? '')
+}
+
+function blockOf(path: string): Block {
+  const block = blocksByCid.get(path.replace('/ipfs/', ''))
+  if (block === undefined) throw new Error(`the model of Kubo has no content ${path}`)
+  return block
+}
+
+function optionsOf({ query }: Request): { readonly isOffline: boolean } {
+  return { isOffline: query.get('offline') === 'true' }
+}
+
+function addressOf(address: string): { readonly transport: string; readonly id: string } {
+  const [transport = '', id = ''] = address.split('/p2p/')
+  return { transport, id }
+}
+
+function sizeOf(blocks: readonly Block[]): number {
+  return blocks.reduce((sum, { bytes }) => sum + bytes.length, 0)
+}
+
+/** Wraps an error of Kubo as its Go code does. */
+async function prefixed(prefix: string, work: () => Promise<void>): Promise<void> {
+  try {
+    await work()
+  } catch (error) {
+    throw error instanceof CommandError ? new CommandError(`${prefix}${error.message}`) : error
+  }
+}

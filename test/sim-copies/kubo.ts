@@ -1,0 +1,232 @@
+/**
+ * A model of Kubo 0.43: its blocks, its pins, the lock between pins and garbage collection, and Bitswap. The steps of each operation are in
+ * the order of boxo's `dspinner` and Kubo's `gc`. `test/e2e/kubo-model.test.ts` compares it with a real Kubo.
+ */
+import type { Clock } from '../../src/runtime/clock.ts'
+import type { Cid, PinMode } from '../../src/types.ts'
+import { type Block, blocksByCid, blocksOf, keyOf } from './content.ts'
+
+export interface KuboPin {
+  readonly mode: PinMode
+  readonly name: string
+}
+
+/** A call of the RPC API. */
+export interface Call {
+  /** The name of the peer that has made it; `null` for a person or for Kubo itself. */
+  readonly peer: string | null
+  readonly command: string
+  readonly receivedMs: number
+  /** Aborts if the client disconnects or Kubo ends. */
+  readonly signal: AbortSignal
+}
+
+export interface KuboParts {
+  readonly clock: Clock
+  /** The other Kubos that exist. */
+  readonly swarm: () => readonly Kubo[]
+  /** Called after pins or blocks have changed. `call` is `null` for a fault, and for what a person does. */
+  readonly onChange: (kubo: Kubo, call: Call | null) => void
+}
+
+/** An error that Kubo sends to its client. */
+export class CommandError extends Error {}
+
+export function notFound(cid: Cid): string {
+  return `block was not found locally (offline): ipld: could not find ${keyOf(cid)}`
+}
+
+/** Time between two attempts to find a block that no connected node has. */
+const wantMs = 500
+
+export class Kubo {
+  readonly id: string
+  /** A block is `unreadable` if it was added with `--nocopy`, and its file has moved. */
+  readonly blocks = new Map<Cid, 'readable' | 'unreadable'>()
+  readonly pins = new Map<Cid, KuboPin>()
+  /** Pins that a second `pin/add` has removed, and makes again if it ends well. */
+  readonly suspendedPins = new Map<Cid, KuboPin>()
+  readonly connections = new Set<Kubo>()
+  /** Addresses by peer id. */
+  readonly peerings = new Map<string, readonly string[]>()
+  /** Every Kubo finds the blocks of this one without a connection, as by a DHT. */
+  isPublic = false
+  /** As after SIGSTOP. */
+  isFrozen = false
+  isDiskFull = false
+  /** Time in which one block arrives. */
+  blockMs = 1
+  /** Time that a garbage collection holds the lock. */
+  collectionMs = 1
+  readonly #parts: KuboParts
+  #life = new AbortController()
+  #lockHolders = 0
+  /** Resolves when the garbage collection that has the lock, or waits for it, has ended. */
+  #collection: Promise<void> | null = null
+
+  constructor(id: string, parts: KuboParts) {
+    this.id = id
+    this.#parts = parts
+  }
+
+  get isUp(): boolean {
+    return !this.#life.signal.aborted
+  }
+
+  /** Aborts when this process of Kubo ends. */
+  get life(): AbortSignal {
+    return this.#life.signal
+  }
+
+  get isCollecting(): boolean {
+    return this.#collection !== null
+  }
+
+  get clock(): Clock {
+    return this.#parts.clock
+  }
+
+  start(): void {
+    if (!this.isUp) this.#life = new AbortController()
+  }
+
+  kill(): void {
+    this.#life.abort(new Error('other side closed'))
+    this.isFrozen = false
+    this.peerings.clear()
+    for (const other of this.connections) this.disconnect(other.id)
+  }
+
+  /** Changes pins or blocks from outside, at once: a fault of the disk, or a command of a person. */
+  change(work: (kubo: Kubo) => void): void {
+    work(this)
+    this.#parts.onChange(this, null)
+  }
+
+  /** As `ipfs add`, which also leaves a block as it is if Kubo has an entry for it. */
+  add(root: Block, pin: KuboPin | null): void {
+    this.change(() => {
+      for (const { cid } of blocksOf(root)) if (!this.blocks.has(cid)) this.blocks.set(cid, 'readable')
+      if (pin) this.pins.set(root.cid, pin)
+    })
+  }
+
+  canRead({ cid }: Block): boolean {
+    return this.blocks.get(cid) === 'readable'
+  }
+
+  /** Takes `ms` of Kubo's time, which stands still while it is frozen. @throws the reason of `signal` */
+  async work(ms: number, { signal }: Pick<Call, 'signal'>): Promise<void> {
+    do await this.clock.sleep(this.isFrozen ? wantMs : ms, { signal })
+    while (this.isFrozen)
+  }
+
+  /** Reads a block, and waits for Bitswap if it is missing. An unreadable block is an error, and is not fetched. */
+  async read(block: Block, call: Call, { isOffline = false } = {}): Promise<void> {
+    while (!this.canRead(block)) {
+      if (this.blocks.has(block.cid)) throw new CommandError(`open /data/${block.name}: no such file or directory`)
+      if (isOffline) throw new CommandError(notFound(block.cid))
+      const isAvailable = this.providers(block).length > 0
+      await this.work(isAvailable ? this.blockMs : wantMs, call)
+      if (isAvailable && this.providers(block).length > 0) this.#put(block, call)
+    }
+  }
+
+  /** The nodes from which this one can fetch a block now. */
+  providers(block: Block): readonly Kubo[] {
+    return this.#parts.swarm().filter(other => (other.isPublic || this.connections.has(other)) && !other.isFrozen && other.canRead(block))
+  }
+
+  /** @param onBlock called for each block that the walk has read */
+  async pin(root: Block, pin: KuboPin, call: Call, onBlock: (block: Block) => void): Promise<void> {
+    // The root is fetched before the lock is taken, and stored again under it.
+    await this.read(root, call)
+    using _lock = await this.#pinLock(call)
+    this.#put(root, call)
+    const before = this.pins.get(root.cid)
+    if (pin.mode === 'direct' && before?.mode === 'recursive') throw new CommandError(`${root.cid} already pinned recursively`)
+    try {
+      if (pin.mode === 'recursive') {
+        if (before?.mode === 'recursive') {
+          this.pins.delete(root.cid)
+          this.suspendedPins.set(root.cid, before)
+        }
+        for (const block of blocksOf(root)) {
+          await this.read(block, call)
+          await this.work(this.blockMs / 4, call)
+          onBlock(block)
+        }
+      }
+      // A recursive pin that another call has made during the walk stays, with its name.
+      if (this.pins.get(root.cid)?.mode !== 'recursive') this.pins.set(root.cid, pin)
+    } finally {
+      if (before) this.suspendedPins.delete(root.cid)
+      this.#parts.onChange(this, call)
+    }
+  }
+
+  async unpin(cid: Cid, call: Call): Promise<void> {
+    using _lock = await this.#pinLock(call)
+    if (!this.pins.delete(cid)) throw new CommandError('not pinned or pinned indirectly')
+    this.#parts.onChange(this, call)
+  }
+
+  /** Returns once pins can be changed. */
+  async untilUnlocked(call: Call): Promise<void> {
+    using _lock = await this.#pinLock(call)
+  }
+
+  /** @returns the blocks that were removed, or the roots whose links cannot be read: then nothing is removed */
+  async collect(call: Call): Promise<{ readonly removed: readonly Cid[]; readonly unreadable: readonly Cid[] }> {
+    while (this.#collection) await this.#collection
+    const ended = Promise.withResolvers<void>()
+    this.#collection = ended.promise
+    try {
+      while (this.#lockHolders > 0) await this.work(wantMs, call)
+      await this.work(this.collectionMs, call)
+      const roots = [...this.pins].flatMap(([cid, { mode }]) => (mode === 'recursive' ? (blocksByCid.get(cid) ?? []) : []))
+      const unreadable = roots.filter(root => root.links.length > 0 && !this.canRead(root)).map(({ cid }) => cid)
+      if (unreadable.length > 0) return { removed: [], unreadable }
+      const kept = new Set([...this.pins.keys(), ...roots.flatMap(blocksOf).map(({ cid }) => cid)])
+      const removed = [...this.blocks.keys()].filter(cid => !kept.has(cid))
+      for (const cid of removed) this.blocks.delete(cid)
+      this.#parts.onChange(this, call)
+      return { removed, unreadable }
+    } finally {
+      this.#collection = null
+      ended.resolve()
+    }
+  }
+
+  /** @returns whether the other node has answered */
+  connect(id: string): boolean {
+    const other = this.#parts.swarm().find(one => one.id === id && one.isUp && !one.isFrozen)
+    if (other === undefined) return false
+    this.connections.add(other)
+    other.connections.add(this)
+    return true
+  }
+
+  disconnect(id: string): void {
+    for (const other of this.connections) {
+      if (other.id !== id) continue
+      this.connections.delete(other)
+      other.connections.delete(this)
+    }
+  }
+
+  #put({ cid }: Block, call: Call): void {
+    if (this.blocks.has(cid)) return
+    if (this.isDiskFull) throw new CommandError('write /data/blocks/temp: no space left on device')
+    this.blocks.set(cid, 'readable')
+    this.#parts.onChange(this, call)
+  }
+
+  /** The wait cannot be cancelled: a call that was given up stays in the queue, and fails when its turn comes. */
+  async #pinLock({ signal }: Call): Promise<Disposable> {
+    while (this.#collection) await this.#collection
+    signal.throwIfAborted()
+    this.#lockHolders++
+    return { [Symbol.dispose]: () => void this.#lockHolders-- }
+  }
+}

@@ -1,0 +1,203 @@
+/** One member of the simulated cluster: its disk, its Kubo, and the processes that run the real `startPeer` on them. */
+import type { Rpc } from '../../cluster/net/rpc.ts'
+import type { PeerSettings } from '../../cluster/parts/settings.ts'
+import { type Peer, startPeer } from '../../cluster/peer.ts'
+import type { Store } from '../../cluster/state/store.ts'
+import { ClusterError } from '../../src/errors.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import { Limit, unlessAborted } from '../../src/runtime/lifetime.ts'
+import type { Log } from '../../src/runtime/log.ts'
+import type { PeerId } from '../../src/types.ts'
+import { clockOf } from '../sim/clock.ts'
+import type { MemoryRpc } from '../support/memory-rpc.ts'
+import { MemoryDisk } from '../support/memory-store.ts'
+import type { Kubo } from './kubo.ts'
+import type { KuboServer } from './kubo-server.ts'
+import { type Host, hosts } from './replaced.ts'
+import type { World } from './world.ts'
+
+/** Start of each simulation, in Unix milliseconds. */
+export const epochMs = Date.parse('2026-05-11T10:17:41Z')
+export const requestTimeoutMs = 20_000
+
+const never = new Promise<never>(() => {})
+
+export class Member {
+  readonly id: PeerId
+  readonly kubo: Kubo
+  readonly server: KuboServer
+  /** Set while a process runs and has started. */
+  peer: Peer | null = null
+  /** When that process started. */
+  startedMs = 0
+  /** The longest time until it applies a committed entry, and until its answers reach other peers. */
+  lagMs = 3
+  latencyMs = 0
+  /** How far its wall clock is ahead. */
+  skewMs = 0
+  /** Called when its Kubo has run a `pin/add` or `pin/rm` for it. */
+  onPinChanged: (() => void) | undefined
+  readonly #world: World
+  readonly #disk = new MemoryDisk()
+  #life: AbortController | null = null
+  #rpc: MemoryRpc | undefined
+  /** Aborts when the connection to another peer ends. */
+  readonly #connections = new Map<PeerId, AbortController>()
+
+  constructor(id: PeerId, { kubo, server }: Pick<Member, 'kubo' | 'server'>, world: World) {
+    this.id = id
+    this.kubo = kubo
+    this.server = server
+    this.#world = world
+  }
+
+  get isRunning(): boolean {
+    return this.#life !== null
+  }
+
+  async start(): Promise<void> {
+    if (this.#life) return
+    const world = this.#world
+    this.#life = new AbortController()
+    const life = this.#life.signal
+    const clock = this.#clock(life)
+    const name = `${this.id}-at-${world.agenda.now}`
+    const host: Host = {
+      name,
+      store: this.#store(life, clock),
+      openRpc: () => this.#openRpc(life, clock),
+      access: { log: world.log, random: world.random, lagMs: () => this.lagMs },
+      dispatch: (path, handler) => this.server.dispatch({ name: this.id, life }, path, handler)
+    }
+    hosts.set(name, host)
+    const onFatal = (error: unknown) => life.aborted || world.crash(error)
+    const peer = await startPeer({ clock, log: this.#log(life), onFatal, onLeft() {} }, this.#settings(name))
+    if (life.aborted) return
+    this.peer = peer
+    this.startedMs = world.agenda.now
+  }
+
+  /** As SIGKILL: its timers never fire, and what it still does reaches neither its disk, nor its Kubo, nor another peer. */
+  kill(): void {
+    if (!this.#life) return
+    this.#life.abort()
+    this.#life = null
+    this.peer = null
+    this.#world.network.close(this.id)
+    this.#world.linksChanged()
+  }
+
+  /** As SIGTERM. */
+  async stop(): Promise<void> {
+    const [peer, life] = [this.peer, this.#life]
+    if (!peer) return
+    this.peer = null
+    await peer[Symbol.asyncDispose]()
+    if (life === this.#life) this.kill()
+  }
+
+  /** Ends the calls over connections that are lost, and announces new ones. */
+  updateConnections(): void {
+    for (const { id } of this.#world.members) {
+      const isUp = id !== this.id && this.#world.reaches(this.id, id)
+      if (isUp === this.#connections.has(id)) continue
+      this.#connections.get(id)?.abort(unreachable(id))
+      if (isUp) this.#connections.set(id, new AbortController())
+      else this.#connections.delete(id)
+      if (this.#life) for (const listener of this.#rpc?.connectionListeners ?? []) listener(id, isUp)
+    }
+  }
+
+  #clock(life: AbortSignal): Clock {
+    const { agenda } = this.#world
+    const clock = clockOf({
+      pace: 1,
+      get now() {
+        return agenda.now
+      },
+      later: (delay, work) => agenda.after(delay, () => life.aborted || work())
+    })
+    return { ...clock, wallMs: () => epochMs + agenda.now + this.skewMs }
+  }
+
+  /** Reads see a write at once. Writes and some reads take time, so that other work can come in between. */
+  #store(life: AbortSignal, clock: Clock): Store {
+    const { random } = this.#world
+    const store = this.#disk.open({
+      get isOver() {
+        return life.aborted
+      }
+    })
+    const later = async <T>(done: Promise<T>) => {
+      await clock.sleep(random.chance(0.1) ? random.between(1, 100) : 1)
+      return done
+    }
+    return {
+      ...store,
+      get: row => (random.chance(0.1) ? later(store.get(row)) : store.get(row)),
+      write: (ops, options) => later(store.write(ops, options))
+    }
+  }
+
+  #openRpc(life: AbortSignal, clock: Clock): Rpc {
+    const { network, random, members } = this.#world
+    if (!life.aborted) this.#rpc = network.open(this.id)
+    const rpc = this.#rpc as MemoryRpc // a process opens its store first, which takes no time, so it has not been killed yet
+    const [call, send] = [rpc.call.bind(rpc), rpc.send.bind(rpc)]
+    rpc.send = (...words) => !life.aborted && send(...words)
+    rpc.call = async (to, method, payload, { signal } = {}) => {
+      if (life.aborted) return never
+      const connection = this.#connections.get(to)
+      if (connection === undefined) throw unreachable(to)
+      using limit = new Limit([signal, connection.signal])
+      const answer = await unlessAborted(call(to, method, payload, limit), limit.signal)
+      const latencyMs = members.find(({ id }) => id === to)?.latencyMs ?? 0
+      if (latencyMs > 0) await clock.sleep(random.between(1, latencyMs), limit)
+      return answer
+    }
+    this.#world.linksChanged()
+    return rpc
+  }
+
+  /** Warnings go into the trace. An error that is no `ClusterError` is a mistake in the program. */
+  #log(life: AbortSignal): Log {
+    const warn = ({ err, ...fields }: { readonly err?: unknown }, event: string) => {
+      if (life.aborted) return
+      this.#world.note(`${this.id} logs: ${event} ${JSON.stringify(fields)}`)
+      if (err !== undefined && !(err instanceof ClusterError)) this.#world.crash(err)
+    }
+    const log = { debug() {}, info() {}, warn, error: warn, fatal: warn, child: (): unknown => log }
+    return log as unknown as Log // the product always passes fields first
+  }
+
+  /** The intervals that are minutes by default are shorter here, so that a seed sees many of them. */
+  #settings(name: string): PeerSettings {
+    const { plan } = this.#world
+    // These are for the parts that `replaced.ts` replaces.
+    const unused = { store: {}, raft: {}, joining: {}, network: { identity: { id: this.id } } } as unknown as PeerSettings
+    return {
+      ...unused,
+      name: this.id,
+      version: '1.0.0',
+      dataFolder: name,
+      secrets: { present: null, hindrance: async () => '', keep: async () => {} },
+      mdnsIntervalMs: 0,
+      etcd: null,
+      kubo: { api: `/dns4/${name}/tcp/5001`, requestTimeoutMs, pinTimeoutMs: 24_000, unpinTimeoutMs: requestTimeoutMs },
+      doorKubo: null,
+      gateway: null,
+      tracker: { priorityMaxAgeMs: 86_400_000, priorityMaxRetries: 5, ...plan.tracker },
+      pins: { replicationMin: 1, replicationMax: 2 },
+      invitesOnly: false,
+      placement: { tags: {}, spreadOver: [] },
+      restoring: { delayMs: plan.repinDelayMs, pinsAtOnce: 3, bytesPerSecond: 0 },
+      informerIntervalMs: 30_000,
+      reportIntervalMs: 2_000,
+      expiryIntervalMs: 10_000
+    }
+  }
+}
+
+function unreachable(peer: PeerId): ClusterError {
+  return new ClusterError({ code: 'peer_unreachable', peer }, `${peer} does not answer`)
+}

@@ -1,0 +1,224 @@
+/**
+ * Bugs that are planted on purpose: the simulation is worth as much as it finds of them. `line` is an expression of the product, and `wrong`
+ * takes its place (`load.ts`). A bug that the product guards against twice has two rows. README.md has the seed that finds each.
+ */
+import type { Mutation } from '../sim/mutations.ts'
+
+export const mutations: readonly Mutation[] = [
+  // ---- bugs that flotilla once had ----
+  {
+    name: 'drops-a-copy-when-others-are-chosen',
+    file: 'copies/holder',
+    line: 'new Set(kubos.filter(id => id !== null)).size',
+    wrong: 'Number.POSITIVE_INFINITY'
+  },
+  {
+    name: 'counts-a-listed-pin-as-a-copy',
+    file: 'ipfs/tracker',
+    line: 'await this.#verifications.isWhole(pin, options)',
+    wrong: 'true'
+  },
+  {
+    name: 'takes-an-unreadable-copy-for-whole',
+    file: 'ipfs/long-calls',
+    // biome-ignore lint/suspicious/noTemplateCurlyInString: source text of the product
+    line: '`${unreadablePrefix}${error.message}`',
+    wrong: 'null'
+  },
+  {
+    name: 'shows-an-unreadable-copy-as-pinned',
+    file: 'ipfs/long-calls',
+    line: 'hasCommandFailed(error)',
+    wrong: 'false'
+  },
+  {
+    name: 'skips-the-lookup-before-a-raw-pin',
+    file: 'ipfs/pin-batches',
+    line: 'await this.lookups.find(pin.cid, options)',
+    wrong:
+      "pin.cid.startsWith('bafk') ? { recursive: null, direct: null, askedMs: 0, tookMs: 0 } : await this.lookups.find(pin.cid, options)"
+  },
+  {
+    name: 'pins-again-what-kubo-has',
+    file: 'ipfs/pin-batches',
+    line: 'recursive !== null',
+    wrong: 'recursive !== null && !isOurs'
+  },
+  {
+    name: 'unpins-by-an-old-state',
+    file: 'copies/holder',
+    line: 'await readBarrier({ signal })',
+    wrong: 'null'
+  },
+  {
+    name: 'counts-two-peers-on-one-kubo-twice',
+    file: 'copies/holder',
+    line: 'own === null || isShared',
+    wrong: 'own === null'
+  },
+  {
+    name: 'expires-by-the-clock-of-the-leader',
+    file: 'pins/pins',
+    line: 'this.#parts.agreedTimeMs()',
+    wrong: 'this.#parts.clock.wallMs()'
+  },
+  {
+    name: 'removes-a-later-manual-pin',
+    file: 'ipfs/execution',
+    line: 'present !== null && !isName(name, present)',
+    wrong: 'false'
+  },
+  {
+    name: 'renames-a-manual-direct-pin',
+    file: 'ipfs/pin-batches',
+    line: '!isOurs || isRenamed',
+    wrong: 'false'
+  },
+  {
+    name: 'collects-what-a-pin-waits-for',
+    file: 'repositories/careful-collection',
+    line: "[...peers.values()].some(({ status }) => status === 'pinned')",
+    wrong: 'true'
+  },
+  {
+    name: 'removes-a-peer-with-the-only-copy',
+    file: 'peers/removal',
+    line: 'await this.#handOn(peer, { signal })',
+    wrong: 'null'
+  },
+  {
+    name: 'leaves-pins-with-a-removed-peer',
+    file: 'peers/removal',
+    line: 'allocations.includes(peer)',
+    wrong: 'false'
+  },
+  {
+    name: 'leaves-pins-with-a-removed-peer',
+    file: 'upkeep/upkeep',
+    line: 'this.#isMisplaced(pin, isListed)',
+    wrong: 'false'
+  },
+  {
+    name: 'ends-a-wait-without-a-copy',
+    file: 'copies/enough-copies',
+    line: 'pinned >= wanted',
+    wrong: 'pinned >= wanted - 1'
+  },
+  {
+    name: 'answers-status-from-its-records',
+    file: 'copies/copies',
+    line: 'tracker.confirmed(pin, { signal })',
+    wrong: 'tracker.status(cid, pin)'
+  },
+  {
+    name: 'never-reads-blocks',
+    file: 'ipfs/inspection',
+    line: 'await kubo.missing(pin, options)',
+    wrong: 'null'
+  },
+  {
+    name: 'lists-the-pins-of-a-snapshot-as-pinned',
+    file: 'ipfs/tracker',
+    line: 'this.#comparison.fallBehind()',
+    wrong: 'null'
+  },
+  {
+    name: 'takes-a-renamed-direct-pin-for-its-own',
+    file: 'ipfs/pin-batches',
+    line: '!isName(ownName, direct)',
+    wrong: 'false'
+  },
+  // ---- others ----
+  {
+    name: 'takes-one-copy-for-the-minimum',
+    file: 'copies/holder',
+    line: 'Math.max(1, pin.replicationMin)',
+    wrong: '1'
+  },
+  {
+    name: 'counts-a-holder-that-says-no',
+    file: 'copies/holder',
+    line: 'this.#ask(peer, method, pin, options)',
+    wrong: 'this.#ask(peer, method, pin, options).then(id => id ?? peer)'
+  },
+  {
+    name: 'takes-an-unknown-error-for-no-pin',
+    file: 'ipfs/kubo',
+    line: "text.includes('is not pinned\"')",
+    wrong: 'true'
+  },
+  {
+    name: 'takes-a-failed-pin-for-done',
+    file: 'ipfs/long-calls',
+    line: 'await isDone?.()',
+    wrong: 'true'
+  },
+  {
+    name: 'takes-a-failed-batch-for-pinned',
+    file: 'ipfs/pin-batches',
+    line: 'settle(isPinned)',
+    wrong: 'settle(true)'
+  },
+  {
+    name: 'takes-a-direct-pin-for-recursive',
+    file: 'ipfs/pin-batches',
+    line: "direct !== null && pin.mode === 'direct'",
+    wrong: 'direct !== null'
+  },
+  {
+    name: 'takes-over-manual-pins',
+    file: 'ipfs/execution',
+    line: 'recorded?.isOurs || this.#takesOver',
+    wrong: 'true'
+  },
+  {
+    name: 'unpins-what-it-has-not-pinned',
+    file: 'ipfs/execution',
+    line: '!(before.isOurs || operation.isOurs)',
+    wrong: 'false'
+  },
+  {
+    name: 'lists-an-unapplied-pin-as-pinned',
+    file: 'copies/status',
+    line: 'version > applied',
+    wrong: 'false'
+  },
+  {
+    name: 'lists-a-backlog-as-pinned',
+    file: 'copies/unsettled',
+    line: '!tracker.isPartial',
+    wrong: 'true'
+  },
+  {
+    name: 'never-retries-a-failed-pin',
+    file: 'ipfs/operation-runner',
+    line: 'operation.retryAtMs <= nowMs',
+    wrong: 'false'
+  },
+  {
+    name: 'never-repairs-lost-blocks',
+    file: 'ipfs/execution',
+    line: 'before?.isDamaged && isDamage(before.error)',
+    wrong: 'false'
+  },
+  {
+    name: 'stays-paused-when-kubo-is-back',
+    file: 'ipfs/tracker',
+    line: 'this.#queue.resume()',
+    wrong: 'wasAway || this.#queue.resume()'
+  },
+  {
+    name: 'pins-before-it-has-written-the-row',
+    file: 'ipfs/execution',
+    line: 'await this.#write({ cid, before: recorded, after })',
+    wrong: 'null'
+  },
+  {
+    name: 'never-connects-the-kubos-again',
+    file: 'ipfs/neighbours',
+    line: '!isKept && !isDialled',
+    wrong: '!isKept && !isDialled && this.#nowMs < 5_000'
+  }
+]
+
+export const mutationNames: readonly string[] = [...new Set(mutations.map(({ name }) => name))]

@@ -1,0 +1,83 @@
+/**
+ * What a seed decides before its run: the cluster, its settings, and which kinds of calls and faults there are. Each seed has only some
+ * kinds (swarm testing), because one fault often hides the effect of another.
+ */
+import type { Random } from '../sim/random.ts'
+
+export const calls = [
+  'pin',
+  'unpin',
+  'unpin and pin',
+  'move',
+  'upload',
+  'many pins',
+  'import',
+  'status',
+  'list',
+  'wait',
+  'recover',
+  'collect',
+  'drain',
+  'remove peer'
+] as const
+export const faults = [
+  ...['kill peer', 'kill peer in a call', 'stop peer', 'cut', 'lag', 'slow link', 'wrong clock'],
+  ...['kill kubo', 'freeze kubo', 'slow kubo', 'unknown errors', 'full disk', 'empty repository', 'lose block', 'move file'],
+  ...['pin by hand', 'unpin by hand', 'collect by hand', 'provider leaves']
+] as const
+
+export type Call = (typeof calls)[number]
+export type Fault = (typeof faults)[number]
+
+/** The faults that a profile draws from. */
+export const profiles: Readonly<Record<string, readonly Fault[]>> = { all: faults, calm: [] }
+
+/** What is likely to do harm after a step. The next step is one of these half of the time, for the same content and member. */
+export const sequels: Readonly<Partial<Record<Call | Fault, readonly (Call | Fault)[]>>> = {
+  pin: ['list', 'kill peer', 'unpin', 'move'],
+  unpin: ['pin', 'pin', 'pin by hand'],
+  'many pins': ['list'],
+  cut: ['many pins', 'move', 'unpin'],
+  lag: ['unpin and pin', 'unpin and pin', 'many pins'],
+  'kill peer in a call': ['move', 'pin'],
+  'kill kubo': ['move', 'unpin and pin', 'wait'],
+  'freeze kubo': ['move', 'wait'],
+  'unknown errors': ['move', 'pin', 'lose block'],
+  'full disk': ['move', 'wait'],
+  'lose block': ['move', 'move', 'recover'],
+  'move file': ['move', 'move', 'recover'],
+  'pin by hand': ['move', 'pin', 'unpin'],
+  'unpin by hand': ['move', 'status', 'pin by hand']
+}
+
+export interface Plan {
+  readonly peers: number
+  /** The first two peers use the same Kubo. */
+  readonly isKuboShared: boolean
+  readonly tracker: { readonly concurrentPins: number; readonly recoverIntervalMs: number; readonly windowMax?: number }
+  readonly repinDelayMs: number
+  /** Number of files, of each of the two kinds, that most calls are about. */
+  readonly files: number
+  readonly steps: number
+  /** Each step is one of these. Some are here several times. */
+  readonly kinds: readonly (Call | Fault)[]
+}
+
+export function planOf(random: Random, profile: string): Plan {
+  const isKuboShared = random.chance(0.1)
+  const share = random.pick([0.15, 0.3, 0.6])
+  const someFaults = (profiles[profile] ?? []).filter(() => random.chance(share))
+  return {
+    peers: isKuboShared ? 4 : random.pick([3, 3, 4]),
+    isKuboShared,
+    tracker: {
+      concurrentPins: random.pick([2, 10]),
+      recoverIntervalMs: random.pick([15_000, 60_000]),
+      ...(random.chance(0.2) && { windowMax: 8 })
+    },
+    repinDelayMs: random.pick([5_000, 30_000]),
+    files: random.between(1, 3),
+    steps: random.between(40, 100),
+    kinds: ['pin', 'pin', 'move', 'move', 'move', ...calls.filter(() => random.chance(0.5)), ...someFaults, ...someFaults]
+  }
+}

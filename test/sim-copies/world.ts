@@ -1,0 +1,240 @@
+/** One run: peers with their Kubos take calls and faults, then all is repaired, and every pin must reach its copies. */
+import { crc32 } from 'node:zlib'
+import type { Clock } from '../../src/runtime/clock.ts'
+import type { PeerId } from '../../src/types.ts'
+import { Agenda } from '../sim/agenda.ts'
+import { clockOf } from '../sim/clock.ts'
+import { Random } from '../sim/random.ts'
+import type { Run, RunOptions } from '../sim/runs.ts'
+import { MemoryNetwork } from '../support/memory-rpc.ts'
+import { Clients } from './clients.ts'
+import { AgreedLog } from './consensus.ts'
+import { type Block, files, smallFiles, withNames } from './content.ts'
+import { Faults } from './faults.ts'
+import { type Invariant, Invariants } from './invariants.ts'
+import { Kubo } from './kubo.ts'
+import { KuboServer } from './kubo-server.ts'
+import { Member } from './member.ts'
+import { type Call, calls, type Fault, type Plan, planOf, sequels } from './plan.ts'
+import { replace, takeOverPlatform } from './platform.ts'
+import { hostOf, hosts } from './replaced.ts'
+
+export interface Outcome extends Run {
+  readonly failure: { readonly invariant: Invariant; readonly message: string } | null
+  /** How often each call, fault and check has happened. */
+  readonly counts: Readonly<Record<string, number>>
+}
+
+/** What one call or fault is about. */
+export interface Step {
+  readonly member: Member
+  readonly content: Block
+  readonly random: Random
+}
+
+/** Copies must be complete this long after the last fault. It covers the longest pauses between retries that faults of a minute can cause. */
+const convergenceMs = 5 * 60_000
+/** Commands that peers repeat all the time. The trace leaves them out. */
+const polls = /^(id|version|config|repo\/stat|diag\/sys|swarm\/(peer|filters)|pin\/update)/
+const eventsPerTurn = 200
+
+export async function simulate(seed: number, { profile = 'all', ticks, trace }: RunOptions = {}): Promise<Outcome> {
+  const random = new Random(seed)
+  const plan = planOf(random, profile)
+  const world = new World({ ...plan, steps: ticks ?? plan.steps }, random, trace)
+  return { seed, ...(await world.run()) }
+}
+
+export class World {
+  readonly plan: Plan
+  readonly random: Random
+  readonly agenda = new Agenda()
+  readonly clock: Clock
+  readonly network = new MemoryNetwork()
+  readonly log: AgreedLog
+  readonly members: readonly Member[]
+  /** The Kubos of the members. */
+  readonly kubos: readonly Kubo[]
+  /** A node outside the cluster that has content for a while. */
+  readonly provider: Kubo
+  readonly invariants: Invariants
+  readonly #trace: RunOptions['trace']
+  readonly #counts: Record<string, number> = {}
+  #digest = 0
+  #failure: Outcome['failure'] = null
+  #isOver = false
+
+  constructor(plan: Plan, random: Random, trace: RunOptions['trace']) {
+    const { agenda } = this
+    this.plan = plan
+    this.random = random
+    this.#trace = trace
+    const clock = clockOf({
+      pace: 1,
+      get now() {
+        return agenda.now
+      },
+      later: (delay, work) => agenda.after(delay, work)
+    })
+    this.clock = clock
+    const onFailure = (error: unknown) => this.crash(error)
+    this.provider = Object.assign(new Kubo('provider', { clock, swarm: () => [], onChange() {} }), { isPublic: true })
+    const machines = Array.from({ length: plan.peers - Number(plan.isKuboShared) }, (_, number) => {
+      const swarm = (): Kubo[] => [this.provider, ...this.kubos.filter(other => other !== kubo)]
+      const kubo = new Kubo(`kubo-${number}`, { clock, swarm, onChange: (...change) => this.invariants.kuboChanged(...change) })
+      kubo.blockMs = random.pick([2, 20, 400])
+      kubo.collectionMs = random.pick([5, 3_000])
+      const server = new KuboServer({
+        kubo,
+        random,
+        onFailure,
+        onCall: ({ name }, path, outcome) => {
+          if (polls.test(path)) return
+          this.note(`${name} > ${kubo.id} ${path}: ${outcome}`)
+          this.invariants.kuboAnswered(kubo, path)
+          if (/^pin\/(add|rm)/.test(path)) this.members.find(({ id }) => id === name)?.onPinChanged?.()
+        }
+      })
+      return { kubo, server }
+    })
+    this.kubos = machines.map(({ kubo }) => kubo)
+    this.members = [...machines, ...machines.slice(0, Number(plan.isKuboShared))].map(
+      (machine, number) => new Member(`peer-${number}` as PeerId, machine, this)
+    )
+    this.log = new AgreedLog(
+      this.members.map(({ id }) => id),
+      {
+        clock,
+        random,
+        onFailure,
+        note: line => this.note(line),
+        reaches: (from, to) => this.reaches(from, to),
+        onCommit: changes => this.invariants.committed(changes)
+      }
+    )
+    this.invariants = new Invariants(this)
+  }
+
+  reaches(from: PeerId, to: PeerId): boolean {
+    return this.network.peer(from, to) !== undefined
+  }
+
+  /** Call it if a peer has started or ended, or links were cut or repaired. */
+  linksChanged(): void {
+    for (const member of this.members) member.updateConnections()
+    this.log.elect()
+  }
+
+  /** Adds a line to the trace and its digest. */
+  note(line: string): void {
+    if (this.#isOver) return
+    const timed = `${(this.agenda.now / 1_000).toFixed(3)} ${line}`
+    this.#digest = crc32(timed, this.#digest)
+    this.#trace?.(withNames(timed))
+  }
+
+  count(what: string): void {
+    this.#counts[what] = (this.#counts[what] ?? 0) + 1
+  }
+
+  /** Ends the run. Only the first failure counts. */
+  fail(invariant: Invariant, detail: string): void {
+    if (this.#isOver) return
+    this.note(`FAILED ${invariant}: ${detail}`)
+    this.#failure = { invariant, message: `at ${this.agenda.now / 1_000} s: ${withNames(detail)}` }
+    this.#isOver = true
+  }
+
+  crash(error: unknown): void {
+    this.fail('no unexpected error', String(error))
+    if (error instanceof Error) this.#trace?.(error.stack ?? '')
+  }
+
+  /** Runs `work` beside everything else. */
+  spawn(work: Promise<unknown>): void {
+    work.catch(error => this.crash(error))
+  }
+
+  async run(): Promise<Omit<Outcome, 'seed'>> {
+    const { setImmediate } = globalThis
+    const step = () => {
+      try {
+        if (!this.#isOver) this.agenda.step()
+      } catch (error) {
+        this.crash(error)
+      }
+    }
+    const onRejection = (error: unknown) => this.crash(error)
+    using undo = new DisposableStack()
+    process.on('unhandledRejection', onRejection)
+    undo.defer(() => process.off('unhandledRejection', onRejection))
+    undo.defer(() => hosts.clear())
+    // Stacks take a tenth of the time, and only a trace shows them.
+    if (!this.#trace) undo.use(replace(Error, { stackTraceLimit: 0 }))
+    undo.use(
+      takeOverPlatform(this.agenda, this.random, ({ origin, path }, handler) =>
+        hostOf(new URL(origin ?? '').hostname).dispatch(path, handler)
+      )
+    )
+    this.spawn(this.#scenario().then(() => (this.#isOver = true)))
+    while (!this.#isOver) {
+      // Node.js runs all promise jobs between two immediates, so each event has had its whole effect before the next.
+      for (let event = 0; event < eventsPerTurn; event++) setImmediate(step)
+      await new Promise(resolve => setImmediate(resolve))
+    }
+    return { failure: this.#failure, digest: this.#digest, counts: { seconds: Math.round(this.agenda.now / 1_000), ...this.#counts } }
+  }
+
+  async #scenario(): Promise<void> {
+    const { plan, clock } = this
+    // Each step has its own random numbers, so a change in the timing of the product leaves the steps of a seed as they are.
+    const steps = this.random.fork()
+    const [clients, faults] = [new Clients(this), new Faults(this)]
+    const contents = [...files.slice(0, plan.files), ...smallFiles.slice(0, plan.files)]
+    this.note(JSON.stringify(plan))
+    await Promise.all(this.members.map(member => member.start()))
+    await clock.sleep(3_000)
+    let [member, content] = [this.members[0] as Member, contents[0] as Block]
+    for (const content of contents) {
+      this.provider.add(content, null)
+      clients.call('pin', { member, content, random: steps.fork() })
+    }
+    await clock.sleep(2_000)
+    let kind: Call | Fault = 'pin'
+    for (let step = 0; step < plan.steps; step++) {
+      const random = steps.fork()
+      const possible: readonly (Call | Fault)[] = sequels[kind]?.filter(next => isCall(next) || plan.kinds.includes(next)) ?? []
+      const sequel: Call | Fault | undefined = random.chance(0.5) ? random.any(possible) : undefined
+      await clock.sleep(random.between(1, random.pick(sequel ? [20, 300, 3_000] : [20, 300, 1_000, 3_000, 12_000])))
+      kind = sequel ?? random.any(plan.kinds) ?? 'pin'
+      if (sequel === undefined) {
+        if (random.chance(0.5)) content = random.any(contents) ?? content
+        const holders = this.members.filter(({ kubo }) => kubo.pins.has(content.cid))
+        member = random.any(random.pick([[member], this.members, holders])) ?? member
+      }
+      if (isCall(kind)) clients.call(kind, { member, content, random })
+      else faults.cause(kind, { member, content, random })
+    }
+    await clock.sleep(steps.between(1, 5_000))
+    this.note('faults end')
+    await faults.repair()
+    await clients.finish()
+    const endMs = this.agenda.now + convergenceMs
+    for (let scrubMs = 0; ; ) {
+      // This stands for the daily check of all blocks.
+      if (faults.hasDamaged && this.agenda.now >= scrubMs) {
+        await clients.recoverAll()
+        scrubMs = this.agenda.now + 60_000
+      }
+      faults.provideLostContent()
+      const difference = this.invariants.difference() ?? (await clients.unfinished())
+      if (difference === null) return
+      if (this.agenda.now > endMs) return this.fail('every pin reaches its copies', difference)
+      await clock.sleep(2_000)
+    }
+  }
+}
+
+function isCall(kind: Call | Fault): kind is Call {
+  return calls.some(call => call === kind)
+}
