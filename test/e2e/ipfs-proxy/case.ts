@@ -14,6 +14,8 @@ export interface Case extends Exchange {
   /** The facts it holds; every one of `coverage.ts` is held by some case. */
   readonly covers: readonly string[]
   readonly varies?: readonly Varies[] | undefined
+  /** The version of Kubo that brought an option with a bad value here. Earlier ones ignore the option, while the proxy refuses the call. */
+  readonly since?: string
 }
 
 export interface Content {

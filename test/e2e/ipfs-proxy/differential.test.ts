@@ -1,6 +1,7 @@
 /** The same requests, as bytes, to Kubo and through the door in front of its twin. */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
+import { isAtLeast } from '../../../src/kubo/versions.ts'
 import type { Case } from './case.ts'
 import { commands, facts } from './coverage.ts'
 import { type Allowed, allowed, isAllowed, pending } from './differences.ts'
@@ -33,8 +34,10 @@ describe('nobody can tell the door from Kubo', () => {
   test('status, headers, trailers, body and connection are the same', { timeout: 240_000 }, async t => {
     const used = new Set<Allowed>()
     const open: string[] = []
+    const { Version: version } = JSON.parse((await kubo.kubo.call('version')).text)
     for (const one of cases) {
-      await t.test(one.title, async () => {
+      const skip = one.since !== undefined && !isAtLeast(version, one.since) && `Kubo ${version} does not have this option`
+      await t.test(one.title, { skip }, async () => {
         const found = await ask(one, kubo, door)
         const wrong = found.filter(difference => {
           const entry = isAllowed(one.title, difference, allowed) ?? isAllowed(one.title, difference, pending)

@@ -91,7 +91,7 @@ export function pinCases({ small, smallV1, large, folder, broken, node, blocks }
     call(`pin/add?arg=${a}&name=${'n'.repeat(255)}`),
     call(`pin/add?arg=${a}&name=${'n'.repeat(256)}`),
     call(`pin/add?arg=${a}&fast-provide-dag=true&fast-provide-wait=true`),
-    call(`pin/add?arg=${a}&fast-provide-wait=soon`),
+    { ...call(`pin/add?arg=${a}&fast-provide-wait=soon`), since: '0.41.0' },
     call(`pin/add?arg=${nowhere}&offline=true`),
     call(`pin/add?arg=${nowhere}&timeout=300ms`),
     call(`pin/add?arg=${broken}&timeout=300ms`),
