@@ -139,6 +139,16 @@ export class OperationRunner {
     return failed.length
   }
 
+  /** Replaces operations whose wanted pin has changed without notice. Comparisons leave CIDs with an operation alone. */
+  async updateAll(): Promise<void> {
+    const update = async ({ cid, pin }: Operation) => {
+      const wish = await this.#parts.wish(cid)
+      if (wish) this.want(wish)
+      else if (pin) this.release(cid, pin.version)
+    }
+    await Promise.all([...this.#operations.all()].map(update))
+  }
+
   /** Tries failed operations again when their time has come, and removes pins from Kubo that were kept for other holders. */
   async keepRetrying(stop: AbortSignal): Promise<void> {
     for (;;) {

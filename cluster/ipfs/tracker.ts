@@ -416,7 +416,10 @@ export class KuboTracker implements Tracker {
     if (cid !== undefined) {
       return !(await this.#isWhole(cid)) && (await this.#runner.recover(cid)) ? 1 : 0
     }
-    if (hasMissedChanges) this.#comparison.fallBehind()
+    if (hasMissedChanges) {
+      this.#comparison.fallBehind()
+      this.#tasks.run('missed changes', () => this.#runner.updateAll())
+    }
     const started = this.#runner.recoverAll()
     this.#comparison.ask()
     return started

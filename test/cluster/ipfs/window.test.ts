@@ -235,3 +235,17 @@ test('after a snapshot, a pin without an operation does not count as pinned unti
   await world.idle()
   assert.equal((await world.status(cid)).status, 'pinned')
 })
+
+test('after a snapshot, a fetch ends if its pin is no longer wanted', async () => {
+  await using world = await TrackerWorld.open()
+  const cid = inline('unpinned in the snapshot')
+  world.tracker.start()
+  world.fake.faults.set(`pin/add ${cid}`, { type: 'hang' })
+  world.want(cid)
+  await world.untilStatus(cid, 'pinning')
+  world.disagree(cid)
+
+  await world.tracker.recover({ hasMissedChanges: true })
+
+  await world.untilStatus(cid, 'unpinned')
+})
