@@ -95,9 +95,9 @@ export class Execution {
     if (before?.isDamaged && isDamage(before.error))
       await this.#mend(operation, { ...pin, mode: held.mode }, { damage: before.error, signal, onProgress })
     if (recorded?.isOurs || this.#takesOver) operation.isOurs = true
-    // The row of an upload has no name yet, and neither have rows of earlier versions.
+    // Rows of earlier versions have no name, and neither has that of an upload which came during this operation.
     let known = given ?? recorded?.name
-    // An old Kubo does not tell whether it gave the upload the name of the pin, and to read all names for each upload would take too long.
+    // An old Kubo does not tell the name, and to read all names for each pin would take too long.
     if (known === undefined && held.name === '' && name !== '' && (await this.#parts.names.areHidden({ signal })))
       known = eitherName('', nameInKubo(name))
     await this.#pinned(operation, recorded, { mode: held.mode, name: known ?? held.name })
@@ -164,15 +164,20 @@ export class Execution {
   }
 
   /**
-   * Whether somebody has made the pin anew by hand since the cluster made it: it has another name now, or is recursive although the cluster
-   * asked for a direct one. A pin without a name may be either, and counts as that of the cluster unless all its pins have one.
+   * Whether somebody has made the pin anew by hand since the cluster made it: it has another name now, or another mode.
+   * A pin without a name may be either, and counts as that of the cluster unless all its pins have one.
    */
-  async #isMadeByHand(cid: Cid, { mode, name }: Holding, options: Abortable): Promise<boolean> {
+  async #isMadeByHand(cid: Cid, { mode, name, isPinned }: Holding, options: Abortable): Promise<boolean> {
     const { kubo, names } = this.#parts
     if (mode === 'direct' && (await kubo.hasPin({ cid, mode: 'recursive' }, options))) return true
     if (name === undefined) return false
     const present = await names.nameOf({ cid, mode }, { ...options, isExpected: listed => isName(name, listed) })
     if (present === '') return this.#areAllNamed
+    if (present === null && mode === 'recursive') {
+      // `pin/rm` also removes a direct pin. It is the cluster's only if Kubo was about to make it recursive.
+      const direct = await names.nameOf({ cid, mode: 'direct' }, options)
+      return direct !== null && (isPinned || !isName(name, direct))
+    }
     return present !== null && !isName(name, present)
   }
 

@@ -56,6 +56,11 @@ export function isName(name: string, present: string): boolean {
   return name === present || name.split('\0').includes(present)
 }
 
+interface WriteOptions {
+  /** A caller waits for this write, so it does not wait for others to share its batch. */
+  readonly isHurried?: boolean
+}
+
 type RowChange = (cid: Cid, now: Holding | undefined) => Holding | null | undefined
 
 const prefix = 'k/'
@@ -120,12 +125,8 @@ export class Holdings {
     return value && decode(value)
   }
 
-  /**
-   * Writes rows without forcing them to the disk: after a crash the next sweep corrects them.
-   *
-   * @param options.isHurried a caller waits for this write, so it does not wait for others to share its batch
-   */
-  async write(changes: readonly HoldingChange[], { isHurried = false }: { readonly isHurried?: boolean } = {}): Promise<void> {
+  /** Writes rows without forcing them to the disk: after a crash the next sweep corrects them. */
+  async write(changes: readonly HoldingChange[], { isHurried = false }: WriteOptions = {}): Promise<void> {
     if (changes.length === 0) return
     for (const { cid, before, after } of changes) {
       this.#counts.add(after)
@@ -165,7 +166,7 @@ export class Holdings {
    *
    * @returns the CIDs of the rows that were kept for this reason
    */
-  async update(cids: readonly Cid[], change: RowChange): Promise<readonly Cid[]> {
+  async update(cids: readonly Cid[], change: RowChange, options?: WriteOptions): Promise<readonly Cid[]> {
     const written = new Set<Cid>()
     this.#watches.add(written)
     let rows: readonly (Holding | undefined)[]
@@ -179,14 +180,15 @@ export class Holdings {
         const before = rows[position]
         const after = written.has(cid) ? undefined : change(cid, before)
         return after === undefined ? [] : [{ cid, before, after }]
-      })
+      }),
+      options
     )
     return written.size === 0 ? [] : cids.filter(cid => written.has(cid))
   }
 
   /** Like {@link update}, but reads a row again if another writer has changed it meanwhile. Use it if no sweep would repeat the change. */
-  async updateAll(cids: readonly Cid[], change: RowChange): Promise<void> {
-    for (let left = cids; left.length > 0; ) left = await this.update(left, change)
+  async updateAll(cids: readonly Cid[], change: RowChange, options?: WriteOptions): Promise<void> {
+    for (let left = cids; left.length > 0; ) left = await this.update(left, change, options)
   }
 
   /**

@@ -28,6 +28,8 @@ export interface NameOptions extends Abortable {
 
 /** Kubo is asked for its version again after this time, because it may have been replaced. */
 const versionMs = 10_000
+/** The first version of Kubo whose `add` takes a name for the pin. */
+const namedUploads = '0.37.0'
 
 export class PinNames {
   readonly #parts: PinNamesParts
@@ -41,11 +43,14 @@ export class PinNames {
 
   /** Whether an empty name from `Kubo.nameOf` may hide a real one. */
   async areHidden(options: Abortable): Promise<boolean> {
-    const { kubo, clock } = this.#parts
-    if (this.#version === undefined || clock.monotonicMs() >= this.#version.expiresMs)
-      this.#version = { value: await kubo.version(options), expiresMs: clock.monotonicMs() + versionMs }
-    const { value } = this.#version
-    return isAtLeast(value, oldestKubo) !== false && isAtLeast(value, oldestCompleteKubo) !== true
+    const version = await this.#currentVersion(options)
+    return isAtLeast(version, oldestKubo) !== false && isAtLeast(version, oldestCompleteKubo) !== true
+  }
+
+  /** The name of the pin that Kubo has just made for an upload. `null` if there is none. */
+  async ofUpload(cid: Cid, options: Abortable): Promise<string | null> {
+    const canBeNamed = isAtLeast(await this.#currentVersion(options), namedUploads) !== false
+    return (canBeNamed ? this : this.#parts.kubo).nameOf({ cid, mode: 'recursive' }, options)
   }
 
   /** Like `Kubo.nameOf`, but right on every version of Kubo. */
@@ -58,6 +63,13 @@ export class PinNames {
     const listed = await unlessAborted(list.read(pin.cid), signal)
     if (listed === undefined) throw brokenOff('the pin changed in Kubo while its name was read')
     return listed
+  }
+
+  async #currentVersion(options: Abortable): Promise<string | null> {
+    const { kubo, clock } = this.#parts
+    if (this.#version === undefined || clock.monotonicMs() >= this.#version.expiresMs)
+      this.#version = { value: await kubo.version(options), expiresMs: clock.monotonicMs() + versionMs }
+    return this.#version.value
   }
 }
 

@@ -4,7 +4,7 @@
  */
 
 import { isFault, messageOf } from '../../src/errors.ts'
-import type { Clock } from '../../src/runtime/clock.ts'
+import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
@@ -13,7 +13,7 @@ import type { Store } from '../state/store.ts'
 import { Comparison } from './comparison.ts'
 import { Execution } from './execution.ts'
 import { Fetches, type KuboRoom } from './fetches.ts'
-import { Holdings } from './holdings.ts'
+import { type Holding, Holdings } from './holdings.ts'
 import { Inspection } from './inspection.ts'
 import { Kept } from './kept.ts'
 import { covers, type Kubo } from './kubo.ts'
@@ -92,6 +92,9 @@ const quickMax = 4
 const stillMax = 200
 /** Time limit for Kubo to confirm a pin. It is below the 5 s that other peers wait for an answer. */
 const confirmMs = 3_000
+
+/** The longest wait for the operation of a renewed pin before its blocks are checked. */
+const renewalMs = 30_000
 
 export class KuboTracker implements Tracker {
   readonly #parts: TrackerParts
@@ -283,12 +286,26 @@ export class KuboTracker implements Tracker {
     this.#runner.cancel(cid)
   }
 
-  async adopt(cid: Cid, name = ''): Promise<void> {
+  async adopt(cid: Cid, asked = ''): Promise<void> {
+    await this.#claim(cid)
+    // Only Kubo knows the name: that of the cluster's pin may have a prefix. If Kubo does not answer, the upload does not fail.
+    const name = await this.#names.ofUpload(cid, { signal: this.#tasks.signal }).catch(() => null)
+    if (name === null) return
+    // An upload renames a pin of the cluster, which would otherwise count as made by hand.
+    const isRenamed = name !== '' && nameInKubo(asked).endsWith(name)
+    const isOutdated = (row: Holding) => row.name !== name && (row.name === undefined || isRenamed)
+    await this.#holdings.updateAll(
+      [cid],
+      (_, now) => (now?.isOurs && now.isPinned && isOutdated(now) && !this.#operations.has(cid) ? { ...now, name } : undefined),
+      { isHurried: this.#operations.areFew }
+    )
+  }
+
+  /** Records that the pin of `cid` is the cluster's, unless it was made by hand before. */
+  async #claim(cid: Cid, name?: string): Promise<void> {
     this.#batches.lookups.forget(cid)
     const before = await this.#holdings.get(cid)
-    // The pin was made by hand before the upload.
     if (before?.isPinned && !before.isOurs) return
-    if (before?.isPinned && before.name !== undefined && name !== '' && name !== before.name) await this.#rename(cid, nameInKubo(name))
     const running = this.#operations.get(cid)
     if (running) running.isOurs = true
     else if (!before?.isPinned) {
@@ -302,21 +319,12 @@ export class KuboTracker implements Tracker {
         version: 0,
         generation,
         timestamp,
-        error: ''
+        error: '',
+        name
       } as const
       const isHurried = this.#operations.areFew && this.#operations.awaited(cid) !== null
       await this.#holdings.write([{ cid, before, after }], { isHurried })
     }
-  }
-
-  /** Writes the new name of a pin into its row if an upload has renamed it. Otherwise the pin would count as made by hand. */
-  async #rename(cid: Cid, name: string): Promise<void> {
-    // If Kubo does not answer, the pin may stay for good, but the upload does not fail.
-    const present = await this.#names.nameOf({ cid, mode: 'recursive' }, { signal: this.#tasks.signal }).catch(() => null)
-    if (present !== name) return
-    await this.#holdings.updateAll([cid], (_, now) =>
-      now?.isOurs && now.isPinned && !this.#operations.has(cid) ? { ...now, name } : undefined
-    )
   }
 
   hush(cid: Cid, isQuiet: boolean): void {
@@ -326,7 +334,7 @@ export class KuboTracker implements Tracker {
 
   async keep({ cid, mode, name }: Pick<Wanted, 'cid' | 'mode' | 'name'>, { signal = this.#tasks.signal }: Abortable = {}): Promise<void> {
     const { isOurs = false, name: ownName } = (await this.#holdings.get(cid)) ?? {}
-    const record = () => this.adopt(cid)
+    const record = () => this.#claim(cid, nameInKubo(name))
     await this.#batches.pin({ cid, mode, name }, { signal, isOurs, ownName, record, onProgress: () => {}, awaited: () => 'seeing' })
     await this.compare(cid)
   }
@@ -464,11 +472,21 @@ export class KuboTracker implements Tracker {
     }
   }
 
+  /** Blocks are not checked while a pin has an operation. That of a pin which Kubo already has is short, so this waits for it. */
+  async #untilRenewed(cid: Cid): Promise<void> {
+    const row = await this.#holdings.get(cid)
+    if (!row?.isPinned || row.isDamaged || this.#operations.get(cid)?.error !== '') return
+    const ended = Promise.withResolvers<void>()
+    using _changes = this.onChange(cid, () => this.#operations.has(cid) || ended.resolve(), { isBlind: true })
+    await sleepUnlessWoken(this.#parts.clock, renewalMs, { woken: ended.promise, signal: this.#tasks.signal })
+  }
+
   /** Checks that Kubo lists a pin and has all its blocks. */
   async #isWhole(cid: Cid): Promise<boolean> {
     const { signal } = this.#tasks
     const { kubo, wish } = this.#parts
     try {
+      await this.#untilRenewed(cid)
       await this.#inspection.look(cid, { signal })
       const [wanted, row] = await Promise.all([wish(cid), this.#holdings.get(cid)])
       return wanted !== undefined && row !== undefined && meets(row, wanted) && (await kubo.hasPin({ cid, mode: row.mode }, { signal }))

@@ -6,6 +6,7 @@ import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { FakeKubo } from '../../support/fake-kubo.ts'
 import { TrackerWorld } from '../../support/tracker-world.ts'
+import { until } from '../../support/until.ts'
 
 const [one, two, three] = ['one', 'two', 'three'].map(inline) as [Cid, Cid, Cid]
 
@@ -28,6 +29,7 @@ test('an upload leaves an old Kubo with its pin, whether or not that Kubo has na
   await using world = await TrackerWorld.open()
   world.fake.version = '0.37.0'
   world.tracker.start()
+  await until('the first sweep', () => world.tracker.recordsAgeMs !== null)
   for (const [cid, name] of [
     [one, 'campaign'],
     [two, '']

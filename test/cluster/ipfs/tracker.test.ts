@@ -237,7 +237,7 @@ test('a pin under which Kubo breaks off again and again counts as failed, and th
 })
 
 test('what Kubo lost is pinned again when it comes back', async () => {
-  await using world = await TrackerWorld.open({ pace: 20 })
+  await using world = await TrackerWorld.open({ pace: 1 })
   world.tracker.start()
   const cids = many(30)
   for (const one of cids) world.want(one)
@@ -251,6 +251,53 @@ test('what Kubo lost is pinned again when it comes back', async () => {
   await world.idle()
   assert.equal(world.tracker.counts().pinned, 31)
   assert.equal(world.fake.pinned.length, 41)
+})
+
+test('a manual pin stays that is direct in place of a recursive one, or is made right after an upload', async () => {
+  await using world = await TrackerWorld.open()
+  world.tracker.start()
+  await until('the first sweep', () => world.tracker.recordsAgeMs !== null)
+  const [replaced, uploaded] = [inline('replaced'), inline('uploaded')]
+  world.want(replaced, { name: 'campaign' })
+  await world.untilStatus(replaced, 'pinned')
+  world.fake.pins.set(replaced, { mode: 'direct', name: 'mine' })
+  world.release(replaced)
+  world.fake.pins.set(uploaded, { mode: 'recursive', name: 'campaign' })
+  await world.tracker.adopt(uploaded, 'campaign')
+  world.fake.pins.set(uploaded, { mode: 'recursive', name: 'mine' })
+  world.want(uploaded, { name: 'campaign' })
+  await world.untilStatus(uploaded, 'pinned')
+  world.release(uploaded)
+  await world.idle()
+  assert.deepEqual([...world.fake.pins.keys()], [replaced, uploaded])
+})
+
+test('an upload leaves Kubo also if the cluster knows it by another name, as with a prefix or after a refusal', async () => {
+  await using world = await TrackerWorld.open()
+  world.tracker.start()
+  await until('the first sweep', () => world.tracker.recordsAgeMs !== null)
+  for (const asked of ['site/index', undefined]) {
+    const cid = inline(`uploaded as ${asked}`)
+    world.fake.pins.set(cid, { mode: 'recursive', name: 'index' })
+    await world.tracker.adopt(cid, asked)
+    await world.tracker.compare(cid)
+  }
+  await world.idle()
+  assert.deepEqual([...world.fake.pins], [])
+})
+
+test('recover finds a lost block also while the pin is being renewed', async () => {
+  await using world = await TrackerWorld.open({ pace: 1 })
+  world.tracker.start()
+  await until('the first round of checks', () => world.tracker.inspectionAgeMs !== null)
+  const cid = inline('renewed')
+  world.want(cid)
+  await world.idle()
+  world.fake.lost.set(cid, inline('a block'))
+  world.want(cid)
+  await world.tracker.recover({ cid })
+  await world.idle()
+  assert.equal(world.fake.lost.size, 0)
 })
 
 test('pins made by hand stay, with their names, before, while and after the cluster wants them', async () => {
