@@ -1,7 +1,7 @@
 /** The cases of the door's bench, each with what every door needed for it, and with the bars that are held to. */
 import { TestKubo } from '../test/support/kubo.ts'
 import { calls, download, idleStreams, upload } from './door-load.ts'
-import { type BenchedDoor, growthMiB, lineServer, openDoors } from './doors.ts'
+import { type BenchedProxy, growthMiB, lineServer, openServers } from './doors.ts'
 import { cpuMs, memoryKiB, settled } from './processes.ts'
 
 export const caseNames = ['calls', 'latency', 'memory', 'download', 'upload', 'lists', 'lines', 'idle'] as const
@@ -34,7 +34,7 @@ export interface CasesWish {
 }
 
 /** What one turn of a door comes to; `null` where it has no part in the case. */
-type Measure = (door: BenchedDoor) => Promise<number | null>
+type Measure = (door: BenchedProxy) => Promise<number | null>
 
 export async function doorFigures({ isWanted, rounds, scale, goFolder }: CasesWish): Promise<readonly Figure[]> {
   const amounts = {
@@ -49,13 +49,13 @@ export async function doorFigures({ isWanted, rounds, scale, goFolder }: CasesWi
   const form = new FormData()
   form.append('file', new Blob([Buffer.alloc(amounts.bytes, 'some content of some length')]))
   const cat = `cat?arg=${JSON.parse((await kubo.call('add?quieter=true', form)).text).Hash}`
-  await using opened = await openDoors({ kubo, pinned: isWanted('lists') ? amounts.lines : 0, goFolder })
+  await using opened = await openServers({ kubo, pinned: isWanted('lists') ? amounts.lines : 0, goFolder })
   const { doors } = opened
   const turns = new Turns(doors, rounds)
   const figures: Figure[] = []
 
   const version = (port: number) => calls(port, 'version', { clients: 32, count: amounts.calls })
-  const warmUp = async (act: (door: BenchedDoor) => Promise<unknown>) => {
+  const warmUp = async (act: (door: BenchedProxy) => Promise<unknown>) => {
     for (let turn = 0; turn < warmings; turn++) for (const door of doors) await act(door)
   }
   await warmUp(({ port }) => version(port))
@@ -112,7 +112,7 @@ export async function doorFigures({ isWanted, rounds, scale, goFolder }: CasesWi
   }
   if (isWanted('lines')) {
     await using server = await lineServer()
-    await using others = await openDoors({ kubo: server, pinned: 0, goFolder })
+    await using others = await openServers({ kubo: server, pinned: 0, goFolder })
     const passed = cost(port => download(port, `log/tail?lines=${amounts.lines}`), 1)
     const what = `${amounts.lines} lines as of pin/ls, passed on (a stand-in sends them): ms of CPU`
     figures.push(await new Turns(others.doors, rounds).take(what, passed, { bars: [{ of: 'Go' }, { of: 'nginx' }] }))
@@ -129,7 +129,7 @@ export async function doorFigures({ isWanted, rounds, scale, goFolder }: CasesWi
     }
     const bars = [{ of: null, most: 12 }]
     // Those that have worked already hold memory that they can use again.
-    await using fresh = await openDoors({ kubo, pinned: 0, goFolder })
+    await using fresh = await openServers({ kubo, pinned: 0, goFolder })
     for (const { port } of fresh.doors) await version(port)
     figures.push(
       await new Turns(fresh.doors, rounds).take(`${amounts.streams} idle streams: KiB each`, held, { turns: 1, digits: 1, bars })
@@ -140,10 +140,10 @@ export async function doorFigures({ isWanted, rounds, scale, goFolder }: CasesWi
 }
 
 class Turns {
-  readonly #doors: readonly BenchedDoor[]
+  readonly #doors: readonly BenchedProxy[]
   readonly #rounds: number
 
-  constructor(doors: readonly BenchedDoor[], rounds: number) {
+  constructor(doors: readonly BenchedProxy[], rounds: number) {
     this.#doors = doors
     this.#rounds = rounds
   }
@@ -169,7 +169,7 @@ class Turns {
 }
 
 /** Processor time of the door for `act`, in milliseconds, times `factor`. */
-function cost(act: (port: number) => Promise<unknown>, factor: number, without: readonly BenchedDoor['name'][] = []): Measure {
+function cost(act: (port: number) => Promise<unknown>, factor: number, without: readonly BenchedProxy['name'][] = []): Measure {
   return async ({ name, port, pid }) => {
     if (pid === null || without.includes(name)) return null
     const before = cpuMs([pid])

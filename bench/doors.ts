@@ -1,5 +1,5 @@
 /**
- * Doors in front of one Kubo, each a process on a core of its own: flotilla's as its package is published, nginx, the Go ipfs-cluster proxy; and no
+ * Proxies in front of one Kubo, each a process on a core of its own: flotilla's as its package is published, nginx, the Go ipfs-cluster proxy; and no
  * door at all. Kubo and the load share the other core.
  */
 import { execFile, execFileSync, spawn } from 'node:child_process'
@@ -26,15 +26,15 @@ const run = promisify(execFile)
 /** Core of the doors; everything else works on the others. */
 const doorCore = 0
 
-export interface BenchedDoor extends AsyncDisposable {
+export interface BenchedProxy extends AsyncDisposable {
   readonly name: 'flotilla' | 'nginx' | 'Go' | 'direct'
   readonly port: number
   /** `null` where there is no process between the client and Kubo. */
   readonly pid: number | null
 }
 
-export interface Doors extends AsyncDisposable {
-  readonly doors: readonly BenchedDoor[]
+export interface Servers extends AsyncDisposable {
+  readonly doors: readonly BenchedProxy[]
 }
 
 /** What stands behind all doors. */
@@ -51,10 +51,10 @@ export interface DoorWish {
   readonly goFolder: string
 }
 
-export async function openDoors({ kubo, pinned, goFolder }: DoorWish): Promise<Doors> {
+export async function openServers({ kubo, pinned, goFolder }: DoorWish): Promise<Servers> {
   await using opened = new AsyncDisposableStack()
   if (cpus().length < 2) console.log('There is one core only: doors, Kubo and load share it, and the figures are worth little')
-  const doors: BenchedDoor[] = [{ name: 'direct', port: kubo.rpc, pid: null, [Symbol.asyncDispose]: async () => {} }]
+  const doors: BenchedProxy[] = [{ name: 'direct', port: kubo.rpc, pid: null, [Symbol.asyncDispose]: async () => {} }]
   const own = opened.use(await flotilla(kubo, pinned))
   doors.push(own)
   const others = [
@@ -98,7 +98,7 @@ function pinTo(cores: string | number, pids: readonly number[]): void {
 }
 
 /** The pins of the cluster are kept by a Kubo in memory, so that they are there in seconds; what the door passes on goes to the real one. */
-async function flotilla(kubo: Backend, pinned: number): Promise<BenchedDoor> {
+async function flotilla(kubo: Backend, pinned: number): Promise<BenchedProxy> {
   await using opened = new AsyncDisposableStack()
   const { program } = opened.use(await installPackage())
   const keeper = opened.use(await FakeKubo.start())
@@ -136,7 +136,7 @@ async function flotilla(kubo: Backend, pinned: number): Promise<BenchedDoor> {
 }
 
 /** As Debian builds it, one process, with nothing switched on that the others do not do either. */
-async function nginx(kubo: Backend): Promise<BenchedDoor> {
+async function nginx(kubo: Backend): Promise<BenchedProxy> {
   const folder = await mkdtemp(join(tmpdir(), 'bench-nginx-'))
   const [port] = await freePorts()
   const places = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(name => `${name}_temp_path ${folder}/${name};`)
@@ -165,7 +165,7 @@ async function nginx(kubo: Backend): Promise<BenchedDoor> {
 const goService = 'ipfs-cluster-service'
 
 /** One peer. Its pins belong to somebody else, so that its Kubo has nothing to do with them. */
-async function goProxy(kubo: Backend, service: string, pinned: number): Promise<BenchedDoor> {
+async function goProxy(kubo: Backend, service: string, pinned: number): Promise<BenchedProxy> {
   const folder = await mkdtemp(join(tmpdir(), 'bench-go-'))
   const [port, rest, swarm] = await freePorts()
   const [pinning] = await freePorts()
@@ -199,14 +199,14 @@ async function goProxy(kubo: Backend, service: string, pinned: number): Promise<
 }
 
 async function started(
-  name: BenchedDoor['name'],
+  name: BenchedProxy['name'],
   {
     folder,
     port,
     command: [file, ...words],
     env
   }: { folder: string; port: number; command: [string, ...string[]]; env?: NodeJS.ProcessEnv }
-): Promise<BenchedDoor> {
+): Promise<BenchedProxy> {
   const child = endsWithUs(spawn(file, words, { stdio: 'ignore', ...(env && { env }) }))
   const ended = new Promise(resolve => child.once('exit', resolve))
   const dispose = async () => {

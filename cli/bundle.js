@@ -138,9 +138,9 @@ function parts() {
     .filter(([file]) => !/\/(init|recover|version)\.ts$/.test(file))
   const peer = [
     ['cli/daemon/daemon.ts', 'daemonCommand'],
-    ['cli/daemon/waiting-door.ts', 'waitingDoor'],
+    ['cli/daemon/startup-server.ts', 'waitingDoor'],
     ['cluster/peer.ts', 'startPeer'],
-    ['proxy/doors.ts', 'openDoors']
+    ['proxy/servers.ts', 'openDoors']
   ]
   const all = new Map(Object.entries({ commands, peer }))
   return {

@@ -1,5 +1,5 @@
 /**
- * Expected errors, such as a missing leader or invalid input: one class, distinguished by `code`, never by the message. Doors map codes to
+ * Expected errors, such as a missing leader or invalid input: one class, distinguished by `code`, never by the message. Servers map codes to
  * statuses in one table. A broken invariant is an `assert` instead, and stops the peer.
  */
 import type { Cid, PeerId } from './types.ts'

@@ -15,7 +15,7 @@ import { FakeKubo } from './support/fake-kubo.ts'
 import { MemoryCluster } from './support/memory-cluster.ts'
 import { oldestNode } from './support/oldest-node.ts'
 import { type InstalledPackage, installPackage } from './support/package.ts'
-import { openTestDoor } from './support/rest.ts'
+import { openTestServer } from './support/rest.ts'
 import { until } from './support/until.ts'
 
 const run = promisify(execFile)
@@ -86,7 +86,7 @@ describe('the package', () => {
       })
 
       test('its client works in a bundle of either kind, without settings for the bundler', async () => {
-        await using door = await openTestDoor(new MemoryCluster())
+        await using door = await openTestServer(new MemoryCluster())
         const cid = testCid(1)
         const contents = `import { FlotillaClient } from 'flotilla'
           new FlotillaClient({ address: '${door.url}' }).pin('${cid}').then(pin => console.log(pin.cid))`

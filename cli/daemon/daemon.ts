@@ -19,11 +19,11 @@ import { joinTargetOf } from '../folder/invitation-file.ts'
 import { lockFolder } from '../folder/lock.ts'
 import { identityOf } from '../folder/peer-folder.ts'
 import { untilSpace } from './disk-space.ts'
-import { type DoorSettings, doorSettings, servesMembersPort } from './door-settings.ts'
 import { foreignPins } from './foreign-pins.ts'
 import { type PeerSettings, peerSettings } from './peer-settings.ts'
 import { Restarts } from './restarts.ts'
 import { SecretFile } from './secret-file.ts'
+import { type DoorSettings, serverSettings, servesMembersPort } from './server-settings.ts'
 import { isMistake, StrayErrors } from './stray-errors.ts'
 import { Timing } from './timing.ts'
 import { Webhook } from './webhook.ts'
@@ -76,7 +76,7 @@ async function runDaemon({ bootstrap }: { bootstrap: readonly Multiaddr[] }): Pr
     })
   }
   using stray = new StrayErrors(log as unknown as Log)
-  const doors = doorSettings(config, folder)
+  const doors = serverSettings(config, folder)
   const dataFolder = join(folder, 'data')
   const run: PeerRun = { config, log: log as unknown as Log, doors, dataFolder, stray }
   const timing = new Timing(config)
@@ -142,7 +142,7 @@ async function untilThereIsRoom<T>(
     }
     const reason = () => fullDisk(folder)
     try {
-      const { waitingDoor } = await import('./waiting-door.ts')
+      const { waitingDoor } = await import('./startup-server.ts')
       await using _door = waitingDoor(doors, { reason, log })
       await untilSpace(folder, stop)
     } catch (error) {
@@ -180,19 +180,19 @@ async function runPeer({ config, log, doors, stray }: PeerRun, settings: PeerSet
   using _mistakes = stray.watch(onFatal)
   try {
     // Most of the time of a start goes into loading what follows, so mistakes in the configuration are reported before.
-    const { waitingDoor } = await import('./waiting-door.ts')
+    const { waitingDoor } = await import('./startup-server.ts')
     let why = starting
     const onWait = (reason: string) => {
       why = `this peer waits to join a cluster: ${reason}`
     }
     await using waiting = waitingDoor(doors, { reason: () => why, log, startsWithinMs: patienceMs })
-    const [{ startPeer }, { openDoors }] = await Promise.all([import('../../cluster/peer.ts'), import('../../proxy/doors.ts')])
+    const [{ startPeer }, { openServers }] = await Promise.all([import('../../cluster/peer.ts'), import('../../proxy/servers.ts')])
     const { notifyUrl } = config.flotilla
     const notify = notifyUrl ? new Webhook(notifyUrl) : undefined
     const parts = { clock: systemClock, log, onFatal, onLeft, onWait, strayError: () => stray.sentence, notify }
     await using peer = await startPeer(parts, settings, { signal })
     await waiting[Symbol.asyncDispose]()
-    await using opened = await openDoors(
+    await using opened = await openServers(
       {
         api: peer,
         access: peer.access,

@@ -6,8 +6,8 @@ import type { Multiaddr } from '../../src/types.ts'
 import type { Config } from '../config/config.ts'
 import type { JoinTarget } from '../folder/invitation-file.ts'
 import { ownVersion } from '../own-version.ts'
-import { kuboOfDoor } from './door-settings.ts'
 import type { SecretFile } from './secret-file.ts'
+import { kuboOfDoor } from './server-settings.ts'
 import type { Timing } from './timing.ts'
 
 export type PeerSettings = Parameters<typeof startPeer>[1]
@@ -28,7 +28,7 @@ export function peerSettings(
   { folder, identity, bootstrap, invitedBy, timing, secrets, wayToPins }: StartConditions
 ): PeerSettings {
   const { ipfshttp } = ipfsConnector
-  const doorKubo = api.ipfsproxy && kuboOfDoor(api.ipfsproxy)
+  const proxyKubo = api.ipfsproxy && kuboOfDoor(api.ipfsproxy)
   const { stateless } = pinTracker
   return {
     name: cluster.peername,
@@ -65,7 +65,7 @@ export function peerSettings(
       unpinTimeoutMs: ipfshttp.unpinTimeoutMs,
       checksDisk: flotilla.checkKuboDisk
     },
-    doorKubo: doorKubo === ipfshttp.nodeMultiaddress ? null : doorKubo,
+    proxyKubo: proxyKubo === ipfshttp.nodeMultiaddress ? null : proxyKubo,
     gateway: api.gateway?.nodeMultiaddress[0] ?? null,
     tracker: {
       concurrentPins: stateless.concurrentPins,

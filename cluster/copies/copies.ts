@@ -7,10 +7,10 @@ import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import type { LocalStatus, Tracker } from '../ipfs/tracker-api.ts'
 import { ask } from '../net/ask.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { LocalStatus, Tracker } from '../tracker/tracker-api.ts'
 import {
   type CopyStatus,
   decodeCopyStatus,

@@ -19,7 +19,7 @@ interface Found {
   readonly cids: Set<Cid>
 }
 
-export class PinsOfStrangers {
+export class FormerHolders {
   readonly #pinset: Pick<Pinset, 'get' | 'list' | 'onChange' | 'onReplaced'>
   #found: Found | undefined
   /** Pins that have changed during the present walk. */

@@ -6,10 +6,10 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { ConsensusStatus } from '../consensus/consensus.ts'
-import type { Tracker, Wanted } from '../ipfs/tracker-api.ts'
 import { ask } from '../net/ask.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { Tracker, Wanted } from '../tracker/tracker-api.ts'
 import { holds } from './copies.ts'
 import { decodeHeld, decodeHeldQuestion, encodeHeld, encodeHeldQuestion, type HeldQuestion, methods } from './messages.ts'
 
@@ -31,7 +31,7 @@ const answerMs = 10_000
 /** Number of recent updates (`pin/update`) that are remembered. */
 const successorsMax = 1_000
 
-export class Holder {
+export class DesiredPins {
   readonly #parts: HolderParts
   /** For each CID that an update replaced, the new CID. */
   readonly #successors = new Recent<Cid, Cid>(successorsMax)

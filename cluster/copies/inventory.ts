@@ -2,10 +2,10 @@
 import { isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import { covers, type Kubo } from '../ipfs/kubo.ts'
-import type { Tracker } from '../ipfs/tracker-api.ts'
+import { covers, type Kubo } from '../kubo/kubo.ts'
 import { ask } from '../net/ask.ts'
 import type { Rpc } from '../net/rpc.ts'
+import type { Tracker } from '../tracker/tracker-api.ts'
 import {
   decodeFound,
   decodeFoundQuestion,

@@ -6,10 +6,10 @@ import { isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
-import { type Holding, type Holdings, isLost } from '../ipfs/holdings.ts'
-import type { Tracker, Wanted } from '../ipfs/tracker-api.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { Pinset } from '../state/pinset.ts'
+import { type Holding, isLost, type Records } from '../tracker/records.ts'
+import type { Tracker, Wanted } from '../tracker/tracker-api.ts'
 import { type Copies, holds } from './copies.ts'
 import {
   decodeLacking,
@@ -28,7 +28,7 @@ export interface LackingParts {
   /** The pins that this peer should hold, in the order of CID bytes, after `after`. */
   readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<Wanted>
   readonly wish: (cid: Cid) => Promise<Wanted | undefined>
-  readonly holdings: Pick<Holdings, 'get'>
+  readonly holdings: Pick<Records, 'get'>
   readonly pinset: Pick<Pinset, 'list'>
   readonly copies: Pick<Copies, 'ofMany'>
   /** Log index up to which this peer has applied. */

@@ -6,8 +6,8 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { namedMax } from '../health/names.ts'
 import type { Report } from '../health/report.ts'
-import type { Tracker } from '../ipfs/tracker-api.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { Tracker } from '../tracker/tracker-api.ts'
 import { type Copies, holds } from './copies.ts'
 
 export interface LostPinsParts {

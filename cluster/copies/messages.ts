@@ -6,7 +6,7 @@ import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import { type Cid, type FetchProgress, type Pin, type Status, statuses } from '../../src/types.ts'
-import type { LocalStatus } from '../ipfs/tracker-api.ts'
+import type { LocalStatus } from '../tracker/tracker-api.ts'
 
 /**
  * Method names of the calls. If a message changes its shape, it gets a new name, so that peers of two versions can work together during an

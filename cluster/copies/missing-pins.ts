@@ -6,8 +6,8 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { Known } from '../health/monitor.ts'
-import type { Tracker } from '../ipfs/tracker-api.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { Tracker } from '../tracker/tracker-api.ts'
 
 export interface MissingPinsParts {
   readonly tracker: Pick<Tracker, 'operations'>

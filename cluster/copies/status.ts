@@ -3,12 +3,12 @@ import type { StatusesOptions } from '../../src/api.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { type Cid, type PeerId, type PeerStatus, type Pin, type PinStatus, type Status, statuses } from '../../src/types.ts'
-import type { LocalStatus } from '../ipfs/tracker-api.ts'
 import { isShort } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { LocalStatus } from '../tracker/tracker-api.ts'
 import { type Copies, type Copy, holds } from './copies.ts'
 import { type KnownPeer, kubosOf, tooFew } from './enough-copies.ts'
-import { PinsOfStrangers } from './former-holders.ts'
+import { FormerHolders } from './former-holders.ts'
 import { pageMax, type UnsettledPage } from './messages.ts'
 import type { Unsettled } from './unsettled.ts'
 
@@ -31,11 +31,11 @@ const noPin: Pick<Pin, 'name' | 'allocations' | 'origins' | 'metadata'> = { name
 
 export class PinStatuses {
   readonly #parts: StatusParts
-  readonly #strangers: PinsOfStrangers
+  readonly #strangers: FormerHolders
 
   constructor(parts: StatusParts) {
     this.#parts = parts
-    this.#strangers = new PinsOfStrangers(parts.pinset)
+    this.#strangers = new FormerHolders(parts.pinset)
   }
 
   async one(cid: Cid, { local = false, signal }: { local?: boolean | undefined } & Abortable = {}): Promise<PinStatus> {

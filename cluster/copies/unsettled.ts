@@ -4,9 +4,9 @@
  */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Status } from '../../src/types.ts'
-import type { LocalStatus, Tracker } from '../ipfs/tracker-api.ts'
 import { ask } from '../net/ask.ts'
 import type { Rpc } from '../net/rpc.ts'
+import type { LocalStatus, Tracker } from '../tracker/tracker-api.ts'
 import {
   decodeUnsettled,
   decodeUnsettledQuestion,

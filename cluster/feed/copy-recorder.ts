@@ -5,9 +5,9 @@
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
-import type { KuboTracker } from '../ipfs/tracker.ts'
-import type { Wanted } from '../ipfs/tracker-api.ts'
 import type { Rpc } from '../net/rpc.ts'
+import type { KuboTracker } from '../tracker/tracker.ts'
+import type { Wanted } from '../tracker/tracker-api.ts'
 import { type CopiesPage, type CopiesQuestion, copiesMethod, decodeCopiesQuestion, encodeCopies } from './messages.ts'
 import { Trail } from './trail.ts'
 

@@ -3,9 +3,9 @@ import type { Change, FeedFilter, FeedOptions, FeedPage, ResetItem } from '../..
 import { unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Pinset } from '../state/pinset.ts'
+import { placeOf, textOf } from './cursor.ts'
 import type { MadePage } from './page-maker.ts'
 import { pinTrail } from './pin-trail.ts'
-import { placeOf, textOf } from './place.ts'
 import { UnreadCopies } from './unread-copies.ts'
 import { Watch, type WatchParts } from './watch.ts'
 

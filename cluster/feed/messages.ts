@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { bytes, localStatus } from '../copies/messages.ts'
-import type { LocalStatus } from '../ipfs/tracker-api.ts'
+import type { LocalStatus } from '../tracker/tracker-api.ts'
 
 export const copiesMethod = 'feed/copies'
 

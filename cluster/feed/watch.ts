@@ -7,9 +7,9 @@ import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Overview, PeerId } from '../../src/types.ts'
 import { CopyTail, type CopyTailParts } from './copy-tail.ts'
+import type { Place } from './cursor.ts'
 import { EventTrails, type EventTrailsParts } from './event-trails.ts'
 import { type MadePage, PageMaker, type PageMakerParts } from './page-maker.ts'
-import type { Place } from './place.ts'
 import { ShownLists } from './shown-lists.ts'
 
 export interface WatchParts

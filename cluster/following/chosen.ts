@@ -6,11 +6,11 @@ import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
-import type { Wanted } from '../ipfs/tracker-api.ts'
 import { SigningKey, seedBytes } from '../published/keys.ts'
 import { keyOf, placeOf } from '../published/list-format.ts'
 import { key, prefixRange } from '../state/keys.ts'
 import type { Store, WriteOp } from '../state/store.ts'
+import type { Wanted } from '../tracker/tracker-api.ts'
 
 export interface ChosenPin {
   readonly cid: Cid

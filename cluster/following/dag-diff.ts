@@ -6,8 +6,8 @@
 import { CID } from 'multiformats/cid'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
-import type { Blocks } from '../ipfs/blocks.ts'
-import type { Kubo } from '../ipfs/kubo.ts'
+import type { Blocks } from '../kubo/blocks.ts'
+import type { Kubo } from '../kubo/kubo.ts'
 
 export type DiffKubo = Pick<Kubo, 'links'> & { readonly blocks: Pick<Blocks, 'size'> }
 

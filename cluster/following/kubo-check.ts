@@ -3,7 +3,7 @@ import { isFault } from '../../src/errors.ts'
 import { kuboShortcoming } from '../../src/kubo/versions.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import type { Kubo } from '../ipfs/kubo.ts'
+import type { Kubo } from '../kubo/kubo.ts'
 
 export interface KuboCheckParts {
   readonly kubo: Pick<Kubo, 'version'>

@@ -5,8 +5,8 @@
  */
 import { isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
-import type { Kubo } from '../ipfs/kubo.ts'
-import { type PeeringCalls, Peerings } from '../ipfs/peerings.ts'
+import type { Kubo } from '../kubo/kubo.ts'
+import { type PeeringCalls, Peerings } from '../kubo/peerings.ts'
 import { kuboNodesMax } from '../published/messages.ts'
 
 const endMs = 3_000

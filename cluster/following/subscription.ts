@@ -8,7 +8,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { Turns } from '../../src/runtime/turns.ts'
 import type { Cid } from '../../src/types.ts'
-import type { Kubo } from '../ipfs/kubo.ts'
+import type { Kubo } from '../kubo/kubo.ts'
 import { type IpnsRecord, readRecord } from '../published/ipns-record.ts'
 import {
   type Answer,

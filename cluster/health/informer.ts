@@ -7,8 +7,8 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { KuboIdentity } from '../../src/types.ts'
-import type { KuboRoom } from '../ipfs/fetches.ts'
-import type { Kubo } from '../ipfs/kubo.ts'
+import type { Kubo } from '../kubo/kubo.ts'
+import type { KuboRoom } from '../tracker/fetches.ts'
 
 export interface InformerParts {
   readonly kubo: Pick<Kubo, 'id' | 'space' | 'diskSpace'>

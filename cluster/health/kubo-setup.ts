@@ -2,7 +2,7 @@
 import type { Clock } from '../../src/runtime/clock.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import type { Kubo } from '../ipfs/kubo.ts'
+import type { Kubo } from '../kubo/kubo.ts'
 import type { Report } from './report.ts'
 
 export interface KuboSetupParts {

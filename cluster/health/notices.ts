@@ -12,7 +12,7 @@ import { type PeerId, type Problem, urgencies } from '../../src/types.ts'
 import { codeOf } from './problem.ts'
 import { Repeats } from './repeats.ts'
 import type { Report } from './report.ts'
-import type { Mark, Told } from './told.ts'
+import type { Mark, Told } from './sent-notifications.ts'
 
 /** What a member with a receiver reports. */
 export type NoticesWord = NonNullable<Report['notices']>

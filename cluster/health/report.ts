@@ -5,7 +5,7 @@
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { parsePeerId } from '../../src/text/codec.ts'
-import { markRows } from './told.ts'
+import { markRows } from './sent-notifications.ts'
 
 const shape = z.object({
   name: z.string(),

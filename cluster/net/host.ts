@@ -13,9 +13,9 @@ import { parsePeerId } from '../../src/text/codec.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
 import type { PeerIdentity } from './identity.ts'
 import { quietNoise } from './noise.ts'
-import { addressOf, type Place, Places } from './places.ts'
 import { protector } from './protector.ts'
 import { ShownSecrets } from './shown-secrets.ts'
+import { addressOf, type Place, Slots } from './slots.ts'
 
 export interface HostSettings {
   readonly identity: PeerIdentity
@@ -73,7 +73,7 @@ export async function openHost(
   for (const address of usable) await probe(address)
   let listening: Listening = { addresses: () => [] }
   const upgrading = Promise.withResolvers<Upgrader>()
-  const places = new Places(isMember)
+  const places = new Slots(isMember)
   const taken = new WeakMap<object, Place>()
   let secrets = secret === null ? [] : [secret, ...otherSecrets]
   const shown = new ShownSecrets()
@@ -95,7 +95,7 @@ export async function openHost(
       )
     }),
     connectionManager: {
-      // No limit here, because `Places` counts. libp2p would refuse the latest connections and keep the silent ones.
+      // No limit here, because `Slots` counts. libp2p would refuse the latest connections and keep the silent ones.
       inboundConnectionThreshold: Number.POSITIVE_INFINITY,
       maxIncomingPendingConnections: Number.POSITIVE_INFINITY,
       // Time to show the secret and the identity.
@@ -138,7 +138,7 @@ export async function openHost(
 }
 
 /** Told of each connection that comes in, and of each peer that has shown its identity. It denies nobody. */
-function gater({ places, taken, shown }: { places: Places; taken: WeakMap<object, Place>; shown: ShownSecrets }): ConnectionGater {
+function gater({ places, taken, shown }: { places: Slots; taken: WeakMap<object, Place>; shown: ShownSecrets }): ConnectionGater {
   return {
     denyInboundConnection(connection) {
       const close = () => connection.abort(new Error('it was silent for too long, and its place is needed'))

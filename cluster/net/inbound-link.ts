@@ -16,7 +16,7 @@ const callBytesMax = 4 * frameBytesMax
 /** Limits on answers that wait to be sent: above the first no more calls are read, above the second the stream is broken off. */
 const answerPauseBytes = 4 << 20
 const answerQueueBytesMax = 8 * frameBytesMax
-/** Beats within which a stream must greet. */
+/** FailureDetector within which a stream must greet. */
 const greetingBeats = 10
 
 /** What a peer offers to incoming streams. */

@@ -43,9 +43,9 @@ const newcomerMs = 3_000
 const steadyMs = 1_000
 /** Pause between two attempts to reach a peer directly while another member passes the link on. */
 const directMs = 10_000
-/** Beats for which a link that was replaced waits for the answers to its calls. */
+/** FailureDetector for which a link that was replaced waits for the answers to its calls. */
 const retiredBeatsMax = 60
-/** Beats after which a link may move to the connection over which the peer has its own link. */
+/** FailureDetector after which a link may move to the connection over which the peer has its own link. */
 const joiningBeats = 20
 /** For this time after a failed attempt, calls fail with its reason and do not dial again. */
 const freshMs = 250
@@ -78,7 +78,7 @@ export class LinkKeeper {
   #theirs: Connection | undefined
   /** A connection that the link has left. */
   #left: Connection | undefined
-  /** Beats since the link was made, or has last tried to move. */
+  /** FailureDetector since the link was made, or has last tried to move. */
   #beats = 0
   /** Links that were replaced, with the beats that they have left. */
   readonly #retired = new Map<OutboundLink, number>()

@@ -12,16 +12,16 @@ import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.t
 import type { Log } from '../../src/runtime/log.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
-import { Beats, membersFew } from './beats.ts'
 import { behind, dial } from './dial.ts'
+import { FailureDetector, membersFew } from './failure-detector.ts'
 import { type Host, type HostSettings, openHost } from './host.ts'
 import { InboundLink, type Services } from './inbound-link.ts'
 import { type Hello, isName, protocolVersion, unreachablePeer } from './link.ts'
 import { LinkKeeper, protocols } from './link-keeper.ts'
-import { addressOf } from './places.ts'
 import { bestConnection, Relaying } from './relay.ts'
 import type { CallHandler, MessageHandler, Rpc } from './rpc.ts'
 import { type Signatures, signaturesOf } from './signatures.ts'
+import { addressOf } from './slots.ts'
 import { StreamSocket } from './stream-socket.ts'
 
 /** Interval at which addresses without an id are tried while a member is missing. */
@@ -122,7 +122,7 @@ export class Network implements Rpc, AsyncDisposable {
     this.#host = host
     node.addEventListener('connection:open', ({ detail }) => this.#keepers.get(parsePeerId(detail.remotePeer.toString()))?.retryNow())
     const served = () => [...this.#inbound.values()].flatMap(links => [...links])
-    this.#resources.use(new Beats(this.#clock, { keepers: () => [...this.#keepers.values()], served }))
+    this.#resources.use(new FailureDetector(this.#clock, { keepers: () => [...this.#keepers.values()], served }))
     const unnamed = this.#settings.bootstrap?.filter(address => !hasId(address)) ?? []
     if (unnamed.length > 0) this.#tasks.keep('seeking members', signal => this.#seek(unnamed, signal), this.#clock)
   }

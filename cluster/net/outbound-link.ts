@@ -50,7 +50,7 @@ export class OutboundLink {
   #hello: Hello | undefined
   #clusterId: string | null
   #silentBeats = 0
-  /** Beats since the peer has last said something by itself, and how many were between the last two times. */
+  /** FailureDetector since the peer has last said something by itself, and how many were between the last two times. */
   #unasked = { beats: Number.POSITIVE_INFINITY, between: 0 }
   #next = 1
 

@@ -6,9 +6,9 @@ import type { Events } from '../health/events.ts'
 import type { Network } from '../net/network.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { ConsensusParts } from './consensus.ts'
-import type { IpfsParts } from './ipfs.ts'
 import type { PeersParts } from './peers.ts'
 import type { Basis } from './settings.ts'
+import type { IpfsParts } from './tracker.ts'
 
 interface Given {
   readonly network: Network

@@ -6,7 +6,7 @@ import { type CopyHolder, ShortPins } from '../copies/shortage.ts'
 import { Absences } from '../health/absences.ts'
 import { Agreement } from '../health/agreement.ts'
 import { Alerts } from '../health/alerts.ts'
-import { DiskRoom } from '../health/disk-room.ts'
+import { DiskRoom } from '../health/disk-space.ts'
 import type { Events } from '../health/events.ts'
 import type { Monitor } from '../health/monitor.ts'
 import { Notices } from '../health/notices.ts'
@@ -14,18 +14,18 @@ import { overview, problems } from '../health/overview.ts'
 import type { Observed } from '../health/problems.ts'
 import type { Report } from '../health/report.ts'
 import { Reporter } from '../health/report-sender.ts'
-import { Told } from '../health/told.ts'
-import type { Neighbours } from '../ipfs/neighbours.ts'
+import { Told } from '../health/sent-notifications.ts'
+import type { Neighbours } from '../kubo/neighbours.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { ConsensusParts } from './consensus.ts'
 import type { CopiesParts } from './copies.ts'
-import type { IpfsParts } from './ipfs.ts'
 import type { Later } from './later.ts'
 import type { Entrance } from './network.ts'
 import { ownReport } from './own-report.ts'
 import type { PeersParts } from './peers.ts'
 import type { UpkeepParts } from './pins.ts'
 import type { Basis } from './settings.ts'
+import type { IpfsParts } from './tracker.ts'
 
 interface Given {
   readonly entrance: Entrance
@@ -79,7 +79,7 @@ export function buildHealth(
     entrance: { network, lookout },
     pinset,
     agreed: { consensus, whyNot, isLeader },
-    ipfs: { tracker, informer, kuboSetup, doorKubo, gateway, missing },
+    ipfs: { tracker, informer, kuboSetup, proxyKubo, gateway, missing },
     monitor,
     neighbours,
     reports: { agreement, absences, reporter },
@@ -184,7 +184,7 @@ export function buildHealth(
       tracker,
       informer,
       kuboSetup,
-      doorKubo,
+      proxyKubo,
       gateway,
       diskRoom,
       status,

@@ -1,8 +1,8 @@
 /** Connects this peer with others, and brings it into its cluster. */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Newcomer } from '../consensus/members/member-codec.ts'
-import { Lookout } from '../finding/lookout.ts'
-import { Neighbourhood } from '../finding/neighbourhood.ts'
+import { Discovery } from '../discovery/discovery.ts'
+import { Neighbourhood } from '../discovery/neighbourhood.ts'
 import { Network } from '../net/network.ts'
 import { Meeting } from '../peers/founding.ts'
 import { beginning, refuseOtherCluster } from '../peers/joining.ts'
@@ -14,7 +14,7 @@ import type { Basis } from './settings.ts'
 export interface Entrance {
   readonly network: Network
   readonly nearby: Neighbourhood
-  readonly lookout: Lookout
+  readonly lookout: Discovery
   /** Starts consensus: it founds a cluster, joins one, or goes on in the one that its folder knows. */
   enter(engine: Engine, me: Newcomer, options: Abortable): Promise<void>
 }
@@ -75,7 +75,7 @@ export async function openNetwork(
   return {
     network,
     nearby,
-    lookout: new Lookout({ network, nearby, members, clusterId: () => clusterId, clock, log }, nameless),
+    lookout: new Discovery({ network, nearby, members, clusterId: () => clusterId, clock, log }, nameless),
     async enter({ type, consensus }, me, { signal }) {
       const begin = async () => {
         if (type === 'etcd') return consensus.start({ token: invitedBy?.token?.reveal(), onWait, signal })

@@ -6,19 +6,19 @@ import type { LostPins } from '../copies/lost-pins.ts'
 import type { MissingPins } from '../copies/missing-pins.ts'
 import type { Absences } from '../health/absences.ts'
 import type { Alerts } from '../health/alerts.ts'
-import type { BehindDoor } from '../health/behind-door.ts'
-import type { DiskRoom } from '../health/disk-room.ts'
+import type { DiskRoom } from '../health/disk-space.ts'
 import type { Informer } from '../health/informer.ts'
 import type { KuboSetup } from '../health/kubo-setup.ts'
 import type { Notices } from '../health/notices.ts'
 import type { Report } from '../health/report.ts'
-import type { Neighbours } from '../ipfs/neighbours.ts'
-import type { Tracker } from '../ipfs/tracker-api.ts'
+import type { UpstreamCheck } from '../health/upstream-check.ts'
+import type { Neighbours } from '../kubo/neighbours.ts'
 import type { Network } from '../net/network.ts'
 import { features } from '../peers/features.ts'
 import type { Departure } from '../peers/removal.ts'
 import type { Roster } from '../peers/roster.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { Tracker } from '../tracker/tracker-api.ts'
 import type { Restoring } from '../upkeep/repinning.ts'
 import type { Upkeep } from '../upkeep/upkeep.ts'
 
@@ -30,8 +30,8 @@ export interface OwnReportParts {
   readonly tracker: Pick<Tracker, 'kuboError' | 'kuboGoneMs' | 'counts' | 'inspectionAgeMs' | 'inspectionError' | 'recordsAgeMs'>
   readonly informer: Pick<Informer, 'identity' | 'maxBytes' | 'scarceDiskBytes'>
   readonly kuboSetup: Pick<KuboSetup, 'reportSection'>
-  readonly doorKubo: Pick<BehindDoor, 'error'> | undefined
-  readonly gateway: Pick<BehindDoor, 'error'> | undefined
+  readonly proxyKubo: Pick<UpstreamCheck, 'error'> | undefined
+  readonly gateway: Pick<UpstreamCheck, 'error'> | undefined
   readonly diskRoom: Pick<DiskRoom, 'scarceBytes'>
   readonly status: () => ConsensusStatus
   readonly etcdMembers: readonly EtcdMember[] | undefined
@@ -62,7 +62,7 @@ export function ownReport(parts: OwnReportParts): Report {
     tracker,
     informer,
     kuboSetup,
-    doorKubo,
+    proxyKubo,
     gateway,
     diskRoom,
     status,
@@ -99,7 +99,7 @@ export function ownReport(parts: OwnReportParts): Report {
     ...(word && { restoring: word }),
     ...(stray !== null && { strayError: stray }),
     ...(kuboSetup.reportSection && { kuboSetup: kuboSetup.reportSection }),
-    ...(doorKubo?.error && { doorError: doorKubo.error }),
+    ...(proxyKubo?.error && { doorError: proxyKubo.error }),
     ...(gateway?.error && { gatewayError: gateway.error }),
     ...(diskRoom.scarceBytes !== null && { scarceBytes: diskRoom.scarceBytes }),
     ...(informer.scarceDiskBytes !== null && { kuboDiskBytes: informer.scarceDiskBytes }),

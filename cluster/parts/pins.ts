@@ -9,9 +9,9 @@ import { Restoring } from '../upkeep/repinning.ts'
 import { Upkeep } from '../upkeep/upkeep.ts'
 import type { ConsensusParts } from './consensus.ts'
 import type { CopiesParts } from './copies.ts'
-import type { IpfsParts } from './ipfs.ts'
 import type { PeersParts } from './peers.ts'
 import type { Basis } from './settings.ts'
+import type { IpfsParts } from './tracker.ts'
 
 export type PinsParts = ReturnType<typeof buildPins>
 

@@ -7,21 +7,21 @@ import type { Cid } from '../../src/types.ts'
 import type { Monitor } from '../health/monitor.ts'
 import type { Network } from '../net/network.ts'
 import { ListKeeper } from '../published/list-keeper.ts'
+import { BuildProgress } from '../publishing/build-progress.ts'
 import { Catalogue } from '../publishing/catalogue.ts'
-import { Desk } from '../publishing/desk.ts'
 import { Exchange } from '../publishing/exchange.ts'
+import { FollowerEndpoint } from '../publishing/follower-endpoint.ts'
 import { Followers } from '../publishing/followers.ts'
 import { addressesForFollowers } from '../publishing/kubo-addresses.ts'
 import { ListMaker } from '../publishing/list-maker.ts'
-import { Making } from '../publishing/making.ts'
 import { Publisher } from '../publishing/publisher.ts'
 import { Samples } from '../publishing/samples.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Store } from '../state/store.ts'
 import type { ConsensusParts } from './consensus.ts'
-import type { IpfsParts } from './ipfs.ts'
 import type { PeersParts } from './peers.ts'
 import type { Basis } from './settings.ts'
+import type { IpfsParts } from './tracker.ts'
 
 interface Given {
   readonly store: Store
@@ -85,7 +85,7 @@ export function buildPublishing(
     const reached = open.filter(({ isLocal }) => !isLocal)
     return (reached.length > 0 ? reached : open).map(({ url }) => url)
   }
-  const making = new Making({ rpc: network, leader: () => consensus.status().leader, own: () => publisher.makings })
+  const making = new BuildProgress({ rpc: network, leader: () => consensus.status().leader, own: () => publisher.makings })
   const publisher: Publisher = new Publisher(
     {
       ...{
@@ -114,7 +114,7 @@ export function buildPublishing(
   const exchange = new Exchange({ rpc: network, members, followers, isPublishing, clock }, { start: randomBytes(8).toString('hex') })
   return {
     publisher,
-    desk: new Desk(
+    desk: new FollowerEndpoint(
       {
         find: ipns => catalogue.find(ipns),
         counts: (published, options) => catalogue.counts(published, options),

@@ -8,8 +8,8 @@ import { Repositories } from '../repositories/repositories.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { ConsensusParts } from './consensus.ts'
 import type { CopiesParts } from './copies.ts'
-import type { IpfsParts } from './ipfs.ts'
 import type { Basis } from './settings.ts'
+import type { IpfsParts } from './tracker.ts'
 
 interface Given {
   readonly network: Network

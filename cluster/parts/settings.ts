@@ -6,16 +6,16 @@ import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { EtcdSettings } from '../consensus/etcd/settings.ts'
 import type { DriverSettings } from '../consensus/settings.ts'
-import type { KuboSettings } from '../ipfs/kubo.ts'
-import type { TrackerSettings } from '../ipfs/tracker.ts'
+import type { KuboSettings } from '../kubo/kubo.ts'
 import type { NetworkSettings } from '../net/network.ts'
 import type { JoiningSettings } from '../peers/joining.ts'
 import type { RosterSettings } from '../peers/roster.ts'
 import type { SecretKeeper } from '../peers/secret-rotation.ts'
 import type { PinsSettings } from '../pins/pins.ts'
-import type { DeskSettings } from '../publishing/desk.ts'
+import type { DeskSettings } from '../publishing/follower-endpoint.ts'
 import type { PublisherSettings } from '../publishing/publisher.ts'
 import type { StoreSettings } from '../state/open-store.ts'
+import type { TrackerSettings } from '../tracker/tracker.ts'
 import type { RestoringSettings } from '../upkeep/repinning.ts'
 
 export interface PeerParts {
@@ -52,7 +52,7 @@ export interface PeerSettings {
   readonly etcd: EtcdSettings | null
   readonly kubo: KuboSettings
   /** Address of the Kubo behind the IPFS proxy. `null` if it is the one that this peer pins in. */
-  readonly doorKubo: KuboSettings['api'] | null
+  readonly proxyKubo: KuboSettings['api'] | null
   /** Multiaddress of the Kubo gateway that this peer passes on. `null` if there is none. */
   readonly gateway: string | null
   readonly tracker: TrackerSettings

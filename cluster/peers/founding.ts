@@ -13,7 +13,7 @@ import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { isLoopback } from '../../src/text/address.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
-import type { Neighbourhood } from '../finding/neighbourhood.ts'
+import type { Neighbourhood } from '../discovery/neighbourhood.ts'
 import type { Network } from '../net/network.ts'
 
 export interface MeetingParts {

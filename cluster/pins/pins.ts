@@ -12,11 +12,11 @@ import { lastMs } from '../../src/text/time.ts'
 import type { Author, Cid, IpfsPath, PeerId, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { Inventory } from '../copies/inventory.ts'
-import type { Tracker } from '../ipfs/tracker-api.ts'
 import { allocate, asPresent, type Candidate, canTake, moveTo, relocate } from '../placement/allocator.ts'
 import { factorsOf } from '../placement/replication.ts'
 import { decodeResult, encodeOperation, type PinOperation, type SingleChange } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { Tracker } from '../tracker/tracker-api.ts'
 import { renewed } from './kept-options.ts'
 
 export interface PinsParts {

@@ -10,7 +10,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
-import type { Kubo } from '../ipfs/kubo.ts'
+import type { Kubo } from '../kubo/kubo.ts'
 import { key } from '../state/keys.ts'
 import type { Store } from '../state/store.ts'
 

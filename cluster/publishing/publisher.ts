@@ -21,7 +21,7 @@ import type { Log } from '../../src/runtime/log.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
-import type { Blocks } from '../ipfs/blocks.ts'
+import type { Blocks } from '../kubo/blocks.ts'
 import type { Features } from '../peers/features.ts'
 import { signedRecord } from '../published/ipns-record.ts'
 import { SigningKey } from '../published/keys.ts'
@@ -30,10 +30,10 @@ import type { ListKeeper } from '../published/list-keeper.ts'
 import { decodeResult, encodeOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { AgreedPublication, PublicationChange } from '../state/publications.ts'
+import type { BuildProgress, Makings } from './build-progress.ts'
 import type { Catalogue } from './catalogue.ts'
 import { type Followers, isProven, isSilent } from './followers.ts'
 import { isPublished, type ListMaker, type MadeList, type MakeOptions } from './list-maker.ts'
-import type { Making, Makings } from './making.ts'
 
 export interface PublisherParts {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
@@ -43,7 +43,7 @@ export interface PublisherParts {
   readonly catalogue: Catalogue
   readonly followers: Followers
   readonly maker: ListMaker
-  readonly making: Pick<Making, 'ofLeader'>
+  readonly making: Pick<BuildProgress, 'ofLeader'>
   readonly keeper: Pick<ListKeeper, 'expect' | 'settle'>
   /** URLs of the gateway ports of the members, those first that others reach. */
   readonly gateways: (options: Abortable) => Promise<readonly string[]>
@@ -81,7 +81,7 @@ const waitingAtOnce = 200
 const wholeMs = 86_400_000
 /** More changed pins are not noted: all pins are read then. */
 const changedMax = 200_000
-/** Making a list takes this part of the time at most, but a change waits no longer than `restMsMax` for it. */
+/** Building a list takes this part of the time at most, but a change waits no longer than `restMsMax` for it. */
 const share = 0.1
 const restMsMax = 30_000
 

@@ -7,10 +7,10 @@ import { ClusterError } from '../../src/errors.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import type { Cid, Collected, Pin, PinStatus } from '../../src/types.ts'
 import type { PinStatuses } from '../copies/status.ts'
-import { isUnreadable } from '../ipfs/damage.ts'
-import { covers, type Kubo } from '../ipfs/kubo.ts'
-import type { Tracker } from '../ipfs/tracker-api.ts'
+import { isUnreadable } from '../kubo/damage.ts'
+import { covers, type Kubo } from '../kubo/kubo.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { Tracker } from '../tracker/tracker-api.ts'
 
 export interface CarefulCollectionParts {
   readonly kubo: Pick<Kubo, 'collect' | 'missing' | 'hasPin'>

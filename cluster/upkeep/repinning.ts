@@ -17,11 +17,11 @@ import type { Copies } from '../copies/copies.ts'
 import { fingerprint, underWay } from '../copies/messages.ts'
 import { namesOf } from '../health/names.ts'
 import type { Report } from '../health/report.ts'
-import type { LocalStatus } from '../ipfs/tracker-api.ts'
 import { PinSearch, type PinSearchParts } from '../pins/pin-search.ts'
 import type { Cause, Pins } from '../pins/pins.ts'
 import { type Candidate, canTake, relocate } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { LocalStatus } from '../tracker/tracker-api.ts'
 import { UnplacedPins } from './unplaced-pins.ts'
 
 export interface RestoringParts {

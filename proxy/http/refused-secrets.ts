@@ -5,7 +5,7 @@
 import type { Log } from '../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
 
-/** Doors that need a password or token, as named in metrics and the log. */
+/** Servers that need a password or token, as named in metrics and the log. */
 type GuardedDoor = 'rest' | 'pinsvc' | 'gateway' | 'kubo'
 
 export interface SecretMetrics {

@@ -5,13 +5,13 @@ export const mutations: readonly Mutation[] = [
   ...simulated,
   {
     name: 'shows-a-pin-without-asking-kubo',
-    file: 'ipfs/tracker',
+    file: 'tracker/tracker',
     line: "if (status.status !== 'pinned') return status",
     wrong: 'return status'
   },
   {
     name: 'does-not-miss-what-was-removed-by-hand',
-    file: 'ipfs/removals',
+    file: 'tracker/removals',
     line: 'if (isOwned(cid)) return false',
     wrong: 'return false'
   },

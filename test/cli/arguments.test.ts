@@ -10,7 +10,7 @@ import type { Cid, Pin } from '../../src/types.ts'
 import { testCid } from '../support/cids.ts'
 import { CommandHost } from '../support/command-host.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
-import { openTestDoor } from '../support/rest.ts'
+import { openTestServer } from '../support/rest.ts'
 
 const [a, b] = [testCid(1), testCid(2)]
 
@@ -55,10 +55,10 @@ suite('every command', () => {
   let pins: ReadonlyMap<Cid, Pin>
   let host: CommandHost
   let folder: string
-  let door: Awaited<ReturnType<typeof openTestDoor>>
+  let door: Awaited<ReturnType<typeof openTestServer>>
   before(async () => {
     folder = await mkdtemp(join(tmpdir(), 'flotilla-arguments-'))
-    door = await openTestDoor(cluster)
+    door = await openTestServer(cluster)
     host = new CommandHost({ FLOTILLA_HOST: door.url, FLOTILLA_PATH: join(folder, 'none') })
     for (const cid of [a, b]) await cluster.pin(cid)
     pins = new Map(cluster.pins)

@@ -14,14 +14,14 @@ import { certificates } from '../support/certificates.ts'
 import { testCid } from '../support/cids.ts'
 import { bin, onTerminal, runner, start } from '../support/command.ts'
 import { MemoryCluster, memoryPeers } from '../support/memory-cluster.ts'
-import { openTestDoor } from '../support/rest.ts'
+import { openTestServer } from '../support/rest.ts'
 import { until } from '../support/until.ts'
 
 const cid = testCid(1)
 
 test('a pin is added, listed, shown and removed', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const run = runner(door.url)
   const words = ['pin', 'add', '--name', 'site', '--rmin', '1', '--rmax', '2', '--meta', 'a=b=c', '--expire-in', '2h', '--wait', cid]
   assert.deepEqual(await run(...words), { code: 0, out: `${cid}  pinned by 2 peers\n`, err: '' })
@@ -37,7 +37,7 @@ test('a pin is added, listed, shown and removed', async () => {
 
 test('a pin is named as its address was copied, and its times have a zone', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const run = runner(door.url)
   assert.equal((await run('pin', 'add', '--expire-at', '2917-05-11T10:17:41Z', `https://ipfs.io/ipfs/${cid}`)).code, 0)
   assert.equal((await run('pin', 'ls', ` ipfs://${cid} `)).out, `${cid}  everywhere\n`)
@@ -47,7 +47,7 @@ test('a pin is named as its address was copied, and its times have a zone', asyn
 
 test('on a terminal pins are shown in full', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const [a, b] = [testCid(1), testCid(2)]
   const options = ['--name', 'site', '--meta', 'a=b=c', '--expire-at', '2917-05-11T10:17:41Z']
   await runner(door.url)('pin', 'add', ...options, a, b)
@@ -57,7 +57,7 @@ test('on a terminal pins are shown in full', async () => {
 })
 
 test('an option that is given twice, or is empty where all pins would be meant, is refused', async () => {
-  await using door = await openTestDoor(new MemoryCluster())
+  await using door = await openTestServer(new MemoryCluster())
   const run = runner(door.url)
   const refused = async (...words: string[]) => {
     const { code, out, err } = await run(...words)
@@ -74,7 +74,7 @@ test('an option that is given twice, or is empty where all pins would be meant, 
 
 test('several pins are added, shown and removed by one call', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const run = runner(door.url)
   const [a, b] = [testCid(1), testCid(2)]
   assert.equal((await run('pin', 'add', '--name', 'both', a, b)).out.match(/agreed/g)?.length, 2)
@@ -98,7 +98,7 @@ for (const speaksHttps of [false, true]) {
       await writeFile(certFile, certificates.first.cert)
       await writeFile(keyFile, certificates.first.key)
       const certificate = speaksHttps ? { certFile, keyFile } : null
-      await using door = await openTestDoor(new MemoryCluster(), { basicAuth: { ann: 'hunter2' }, certificate })
+      await using door = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' }, certificate })
       const restapi = {
         httpListenMultiaddress: [parseMultiaddr(door.door.addresses[0] ?? '')],
         ...(speaksHttps && { sslCertFile: certFile, sslKeyFile: keyFile })
@@ -115,7 +115,7 @@ for (const speaksHttps of [false, true]) {
 }
 
 test('a peer is named by its multiaddress, by a URL, or by host and port as `up` shows them', async () => {
-  await using door = await openTestDoor(new MemoryCluster())
+  await using door = await openTestServer(new MemoryCluster())
   const { hostname, port } = new URL(door.url)
   for (const host of [`/ip4/${hostname}/tcp/${port}`, `http://${hostname}:${port}`, `${hostname}:${port}`, `localhost:${port}`]) {
     assert.equal((await start(['version', '--host', host])).out, '0.1.0\n', host)
@@ -124,7 +124,7 @@ test('a peer is named by its multiaddress, by a URL, or by host and port as `up`
 
 test('with --json every command prints documents, lists one a line, also when it fails', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const run = runner(door.url)
   const json = async (...words: string[]) =>
     (await run(...words, '--json')).out
@@ -153,7 +153,7 @@ test('with --json every command prints documents, lists one a line, also when it
 
 test('pins are listed by name and by time', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const run = runner(door.url)
   for (const [seed, name] of ['site', 'site-2', 'other'].entries()) {
     const pin = await cluster.pin(testCid(seed), { name })
@@ -181,7 +181,7 @@ test('pins are listed by name and by time', async () => {
 test('the status screen fits into 80 columns and says what is wrong', async () => {
   const cluster = new MemoryCluster()
   cluster.problems = ['peer-2 has been silent for 12 s: is it running?']
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const { code, out } = await runner(door.url)('status')
   assert.equal(code, 0)
   assert.match(out, /peer-0 answers; peer-1 leads in term 4; 2 of 3 voters reached/)
@@ -193,7 +193,7 @@ test('the status screen fits into 80 columns and says what is wrong', async () =
 
 test('health prints nothing if all is well, and fails when something is wrong', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const run = runner(door.url)
   assert.deepEqual(await run('health'), { code: 0, out: '', err: '' })
   cluster.problems = ['one', 'two']
@@ -202,7 +202,7 @@ test('health prints nothing if all is well, and fails when something is wrong', 
 
 test('a line break in what others wrote makes no line of its own, and no escape sequence reaches the terminal', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const run = runner(door.url)
   const [name, shown] = ['site\n\x1b[2Kforged\u202e', 'site\\n\\x1b[2Kforged\\u202e']
   assert.equal((await run('pin', 'add', '--name', name, '--meta', `k\r=${name}`, cid)).code, 0)
@@ -219,7 +219,7 @@ test('a line break in what others wrote makes no line of its own, and no escape 
 })
 
 test('`recover` with CIDs is `pin recover`, which the help does not show', async () => {
-  await using door = await openTestDoor(new MemoryCluster())
+  await using door = await openTestServer(new MemoryCluster())
   const run = runner(door.url)
   await run('pin', 'add', cid)
   const recovered = await run('recover', cid)
@@ -236,7 +236,7 @@ test('the pins with a copy in some state are listed, with the reasons', async ()
     await cluster.pin(testCid(2))
   ]
   cluster.failures.set(failed.cid, 'nobody has it\nnow')
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const run = runner(door.url)
   assert.equal((await run('status', '--filter', 'error')).out, `${failed.cid}  site\n  peer-0: pin_error, nobody has it\\nnow\n`)
   assert.match((await run('status', '--filter', 'pinned')).out, new RegExp(`^${fine.cid}\n  peer-0: pinned\n`, 'm'))
@@ -247,7 +247,7 @@ test('the pins with a copy in some state are listed, with the reasons', async ()
 })
 
 test('the host comes from the environment when no option names one, the password only from there', async () => {
-  await using door = await openTestDoor(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+  await using door = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
   const variables = { FLOTILLA_HOST: door.door.addresses[0] ?? '' }
   const refused = await start(['id'], variables)
   assert.equal(refused.code, 1)
@@ -285,7 +285,7 @@ suite('a mistake in the call is exit code 2 and one sentence', () => {
 })
 
 test('where no daemon listens, the sentence asks for it', async () => {
-  const door = await openTestDoor(new MemoryCluster())
+  const door = await openTestServer(new MemoryCluster())
   await door[Symbol.asyncDispose]()
   const { code, err } = await runner(door.url)('id')
   assert.deepEqual([code, err], [1, `flotilla: nothing answers at ${door.url}: is the daemon running?\n`])
@@ -335,7 +335,7 @@ suite('under a Node that is too old', () => {
   const skip = oldNode === undefined && 'no Node before 24 on the PATH'
 
   test('the launcher finds the one of the checkout, and passes on words, outputs and exit code', { skip }, async () => {
-    await using door = await openTestDoor(new MemoryCluster())
+    await using door = await openTestServer(new MemoryCluster())
     const host = ['--host', door.url]
     assert.deepEqual(await start(['version', ...host], {}, oldNode), { code: 0, out: '0.1.0\n', err: '' })
     assert.deepEqual(await start(['frobnicate'], {}, oldNode), {
@@ -347,7 +347,7 @@ suite('under a Node that is too old', () => {
 
   test('a signal goes through the launcher to the command', { skip }, async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestDoor(cluster)
+    await using door = await openTestServer(cluster)
     cluster.held.add(cid)
     const child = spawn(oldNode ?? '', [bin, 'pin', 'add', '--wait', cid, '--host', door.url], { stdio: 'ignore' })
     await until('the command follows the pin', () => cluster.openStreams === 1)
@@ -361,7 +361,7 @@ suite('under a Node that is too old', () => {
 test('a reader that leaves early is no failure', async () => {
   const cluster = new MemoryCluster()
   for (let seed = 0; seed < 3_000; seed++) await cluster.pin(testCid(seed))
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const child = spawn(process.execPath, [bin, 'pin', 'ls', '--host', door.url], { stdio: ['ignore', 'pipe', 'pipe'] })
   let err = ''
   child.stderr.on('data', chunk => {

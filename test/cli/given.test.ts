@@ -6,7 +6,7 @@ import { exportLine } from '../../src/pin-files/lines.ts'
 import { testCid } from '../support/cids.ts'
 import { CommandHost } from '../support/command-host.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
-import { openTestDoor } from '../support/rest.ts'
+import { openTestServer } from '../support/rest.ts'
 
 const cids = Array.from({ length: 100 }, (_, seed) => testCid(seed))
 const [first, second, third] = cids as [(typeof cids)[0], (typeof cids)[0], (typeof cids)[0]]
@@ -17,7 +17,7 @@ after(() => host[Symbol.asyncDispose]())
 
 test('a list is pinned with the options of the call, listed and removed, in its order', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const run = (stdin: string, ...words: string[]) => host.run(['--host', door.url, ...words], stdin)
   const added = await run(list, 'pin', 'add', '--name', 'all', '-')
   assert.deepEqual([added.code, added.err], [0, ''])
@@ -39,7 +39,7 @@ test('a list is pinned with the options of the call, listed and removed, in its 
 
 test('what failed is mended by a pipe from the list of statuses', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   await cluster.pin(first)
   await cluster.pin(second)
   cluster.failures.set(second, 'nobody has it')
@@ -51,7 +51,7 @@ test('what failed is mended by a pipe from the list of statuses', async () => {
 
 test('a mistake in the last line is told with its number, and nothing is done', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const run = (stdin: string, ...words: string[]) => host.run(['--host', door.url, ...words], stdin)
   const wrong = await run(`${list}bafyx\n`, 'pin', 'add', '-')
   assert.deepEqual([wrong.code, wrong.out], [2, ''])
@@ -66,7 +66,7 @@ test('a mistake in the last line is told with its number, and nothing is done', 
 
 test('a cluster without a leader ends the command, with the way on', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   cluster.fault = new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'nobody leads')
   const { code, err } = await host.run(['--host', door.url, 'pin', 'add', '-'], list)
   assert.equal(code, 1)

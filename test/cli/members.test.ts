@@ -4,14 +4,14 @@ import { test } from 'node:test'
 import { testCid } from '../support/cids.ts'
 import { CommandHost } from '../support/command-host.ts'
 import { MemoryCluster, memoryPeers } from '../support/memory-cluster.ts'
-import { openTestDoor } from '../support/rest.ts'
+import { openTestServer } from '../support/rest.ts'
 
 const cid = testCid(1)
 const [first, second, third] = memoryPeers
 
 test('a pin is held by the peers that it is given to, and one that cannot is named', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   await using host = new CommandHost({ FLOTILLA_HOST: door.url })
   const add = (...words: string[]) => host.run(['pin', 'add', '--rmin', '1', '--rmax', '2', cid, ...words])
   const held = () => [...(cluster.pins.get(cid)?.allocations ?? [])].sort()
@@ -31,7 +31,7 @@ test('a pin is held by the peers that it is given to, and one that cannot is nam
 
 test('a peer is removed by its name as well', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   await using host = new CommandHost({ FLOTILLA_HOST: door.url })
   assert.equal((await host.run(['peers', 'rm', 'peer-1'])).code, 0)
   assert.equal((await host.run(['peers', 'rm', third])).code, 0)

@@ -6,7 +6,7 @@ import type { Overview } from '../../src/types.ts'
 import { testCid } from '../support/cids.ts'
 import { runner } from '../support/command.ts'
 import { ipnsTarget, MemoryCluster, memoryPeers } from '../support/memory-cluster.ts'
-import { openTestDoor } from '../support/rest.ts'
+import { openTestServer } from '../support/rest.ts'
 
 /** Its last peer has said nothing for a minute. */
 class SilentCluster extends MemoryCluster {
@@ -24,7 +24,7 @@ const documents = (text: string) =>
 
 test('an update pins the new version with the options of the old one, which stays', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const run = runner(door.url)
   const [from, to] = [testCid(1), testCid(2)]
   await run('pin', 'add', '--name', 'site', '--rmin', '1', '--rmax', '2', from)
@@ -39,7 +39,7 @@ test('an update pins the new version with the options of the old one, which stay
 })
 
 test('a garbage collection counts what each peer removes, and fails if one of them does', async () => {
-  await using door = await openTestDoor(new MemoryCluster())
+  await using door = await openTestServer(new MemoryCluster())
   const run = runner(door.url)
   assert.deepEqual(await run('ipfs', 'gc', '--local'), { code: 0, out: 'peer-0  1 block removed\n', err: '' })
   const all = await run('ipfs', 'gc')
@@ -51,7 +51,7 @@ test('a garbage collection counts what each peer removes, and fails if one of th
 })
 
 test('metrics are listed by name, and those of a silent peer are alerts', async () => {
-  await using door = await openTestDoor(new SilentCluster())
+  await using door = await openTestServer(new SilentCluster())
   const run = runner(door.url)
   assert.equal((await run('health', 'metrics')).out, 'freespace\nping\npinqueue\n')
   assert.match((await run('health', 'metrics', 'freespace')).out, /^PEER .*\npeer-0 .* 11\.5 GiB\npeer-1 .*\n$/)
@@ -71,7 +71,7 @@ test('metrics are listed by name, and those of a silent peer are alerts', async 
 
 test('health alone still tells what is wrong, and nothing if all is well', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const run = runner(door.url)
   assert.deepEqual(await run('health'), { code: 0, out: '', err: '' })
   assert.deepEqual(await run('health', 'alerts'), { code: 0, out: '', err: '' })

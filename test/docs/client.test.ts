@@ -6,14 +6,14 @@ import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { MemoryCluster } from '../support/memory-cluster.ts'
-import { openTestDoor } from '../support/rest.ts'
+import { openTestServer } from '../support/rest.ts'
 
 const root = resolve(import.meta.dirname, '../..')
 const run = promisify(execFile)
 
 test('the program on the page of the client works as it stands', async () => {
   const [, program = ''] = /```ts\n([\s\S]*?)```/.exec(await readFile(join(root, 'docs/client.md'), 'utf8')) ?? []
-  await using door = await openTestDoor(new MemoryCluster())
+  await using door = await openTestServer(new MemoryCluster())
   // Inside of the project, where its packages are found.
   const folder = await mkdtemp(join(root, 'test/docs/client-'))
   try {

@@ -11,7 +11,7 @@ import { testCid } from '../support/cids.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { findNginx, Nginx } from '../support/nginx.ts'
 import { examplePin } from '../support/pins.ts'
-import { openTestDoor } from '../support/rest.ts'
+import { openTestServer } from '../support/rest.ts'
 import { collect, streamOf } from '../support/stream.ts'
 
 const nginx = findNginx() ?? ''
@@ -36,7 +36,7 @@ function hasTrailers(): boolean {
 
 test('a large import gets through', { skip }, async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const port = Number(new URL(door.url).port)
   await using proxy = await Nginx.start(nginx, [port], await settingsOfPage())
   await using client = new FlotillaClient({ address: `/unix${proxy.socketOf(port)}` })
@@ -49,7 +49,7 @@ test('any program can see that a list is incomplete', { skip: skip || (!hasTrail
   const cluster = new MemoryCluster()
   await cluster.pin(testCid(1))
   cluster.lateFault = new ClusterError({ code: 'kubo_unreachable' }, 'too late')
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const port = Number(new URL(door.url).port)
   await using proxy = await Nginx.start(nginx, [port], await settingsOfPage())
   const trailers = await new Promise<NodeJS.Dict<string>>((resolve, reject) => {

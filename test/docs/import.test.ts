@@ -9,7 +9,7 @@ import { inline } from '../support/cids.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { TestService } from '../support/pinning.ts'
-import { openTestDoor } from '../support/rest.ts'
+import { openTestServer } from '../support/rest.ts'
 
 const root = resolve(import.meta.dirname, '../..')
 
@@ -18,8 +18,8 @@ test('the page of imports works as it stands', async () => {
   const commands = [...page.matchAll(/^```sh\n([\s\S]*?)^```$/gm)].flatMap(([, block = '']) => block.trim().split('\n'))
   assert.equal(commands.length, 8)
   const [cluster, other] = [new MemoryCluster(), new MemoryCluster()]
-  await using door = await openTestDoor(cluster)
-  await using otherDoor = await openTestDoor(other)
+  await using door = await openTestServer(cluster)
+  await using otherDoor = await openTestServer(other)
   await using kubo = await FakeKubo.start()
   kubo.pins.set(inline('kubo'), { mode: 'recursive', name: 'of a Kubo' })
   await other.pin(inline('other'), { name: 'of another cluster' })

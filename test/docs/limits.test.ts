@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { places } from '../../cli/config/config.ts'
-import { listLimits } from '../../cluster/list-limits.ts'
+import { listLimits } from '../../cluster/pins/list-limits.ts'
 import { listLimits as pageLimits } from '../../proxy/pinning/listing.ts'
 import { readAheadLimits } from '../../proxy/rest/read-ahead.ts'
 import { requestsBytesMax } from '../../src/pin-requests.ts'
@@ -35,9 +35,9 @@ const mib = (bytes: number) => `${Math.floor(bytes / 2 ** 20)} MiB`
 const seconds = (ms: number) => `${ms / 1_000} s`
 
 const rows: readonly (readonly [beginning: string, value: string])[] = [
-  ['head of a REST request', kib(defaultOf('api.restapi.max_header_bytes') + constantOf('proxy/http/api-door.ts', 'graceBytes'))],
-  ['body of a REST request', kib(constantOf('proxy/http/api-door.ts', 'bodyMaxBytes'))],
-  ['pin that a client of the pinning service', kib(constantOf('proxy/http/api-door.ts', 'bodyMaxBytes'))],
+  ['head of a REST request', kib(defaultOf('api.restapi.max_header_bytes') + constantOf('proxy/http/api-server.ts', 'graceBytes'))],
+  ['body of a REST request', kib(constantOf('proxy/http/api-server.ts', 'bodyMaxBytes'))],
+  ['pin that a client of the pinning service', kib(constantOf('proxy/http/api-server.ts', 'bodyMaxBytes'))],
   ['requests of the pinning service for one CID', `${kib(requestsBytesMax)}, which is some hundred`],
   ['results of the pinning service', `${pageLimits.countedMax}, or ${pageLimits.beyondMax} beyond the page`],
   ['results beyond', `${pageLimits.tiedMax}`],
@@ -52,12 +52,12 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['name of a pin through', `${constantOf('proxy/kubo/commands/context.ts', 'nameBytesMax')} bytes`],
   [
     'head of a request to the gateway',
-    kib(constantOf('proxy/gateway/door.ts', 'maxHeaderBytes') + constantOf('proxy/http/api-door.ts', 'graceBytes'))
+    kib(constantOf('proxy/gateway/server.ts', 'maxHeaderBytes') + constantOf('proxy/http/api-server.ts', 'graceBytes'))
   ],
   ['connections between other members', `${constantOf('cluster/net/relay.ts', 'passedMax')}`],
-  ['connections between Kubos', `${constantOf('cluster/ipfs/swarm-tunnels.ts', 'socketsMax')}`],
-  ['requests through the gateway', `${constantOf('proxy/gateway/door.ts', 'requestsMax')}`],
-  ['connections to the gateway', `${constantOf('proxy/gateway/door.ts', 'connectionsMax')}`],
+  ['connections between Kubos', `${constantOf('cluster/kubo/swarm-tunnels.ts', 'socketsMax')}`],
+  ['requests through the gateway', `${constantOf('proxy/gateway/server.ts', 'requestsMax')}`],
+  ['connections to the gateway', `${constantOf('proxy/gateway/server.ts', 'connectionsMax')}`],
   ['silence of Kubo', seconds(constantOf('proxy/gateway/kubo-proxy.ts', 'silenceMs'))],
   ['arguments in the body', mib(constantOf('proxy/kubo/commands/arguments.ts', 'bodyBytesMax'))],
   ['pins that one `pin add --wait`', `${constantOf('cli/commands/pin/pin.ts', 'awaitedMax')}`],
@@ -66,7 +66,7 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['lists that wait', `${listLimits.waitingMax}`],
   ['how long a client may take nothing', seconds(listLimits.patienceMs)],
   ['how long a reader of', seconds(constantOf('proxy/rest/feed-answer.ts', 'standMs'))],
-  ['items of a list that needs no place', `${constantOf('cluster/list-limits.ts', 'shortMax')}`],
+  ['items of a list that needs no place', `${constantOf('cluster/pins/list-limits.ts', 'shortMax')}`],
   ['changes that wait', `${constantOf('cluster/consensus/proposals/proposals.ts', 'windowMax')}`],
   ['garbage collections', `${constantOf('cluster/repositories/garbage-runs.ts', 'runsMax')}`],
   ['refusals of wrong passwords', `${constantOf('proxy/http/refused-secrets.ts', 'waitingMax')}`],

@@ -9,7 +9,7 @@ import { addRoutes } from '../../proxy/rest/routes.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { testCid } from '../support/cids.ts'
 import { MemoryCluster, memoryPeers } from '../support/memory-cluster.ts'
-import { openTestDoor } from '../support/rest.ts'
+import { openTestServer } from '../support/rest.ts'
 
 const page = readFileSync(join(resolve(import.meta.dirname, '../..'), 'docs/reference/rest-api.md'), 'utf8')
 
@@ -64,7 +64,7 @@ const mayBeMissing = /^\.(ipfs\.(id|addresses)|ipfs_links|cluster_to_ipfs|links\
 
 test('the examples have the fields that the API answers with', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster, { basicAuth: { ann: 'hunter2' } })
+  await using door = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
   const headers = { authorization: `Basic ${Buffer.from('ann:hunter2').toString('base64')}` }
   const cid = testCid(1)
   await fetch(`${door.url}/pins/${cid}?name=site&replication-min=1&replication-max=2&meta-owner=ann`, { method: 'POST', headers })

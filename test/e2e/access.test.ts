@@ -6,9 +6,9 @@ import { resolve } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { formatConfig } from '../../cli/config/file.ts'
 import { parseConfig, put } from '../../cli/config/parse.ts'
-import { doorSettings } from '../../cli/daemon/door-settings.ts'
-import { openDoors } from '../../proxy/doors.ts'
+import { serverSettings } from '../../cli/daemon/server-settings.ts'
 import { Authentication } from '../../proxy/http/auth.ts'
+import { openServers } from '../../proxy/servers.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { testCid } from '../support/cids.ts'
 import { type KuboConfig, TestKubo } from '../support/kubo.ts'
@@ -109,7 +109,7 @@ describe('the ports', () => {
       const file = JSON.stringify(fileOf(settings, { kubo, ports }))
       const { config } = parseConfig(file, { file: 'service.json', variables: {} })
       const parts = { api: cluster, log: openLog({ level: 'silent', name: 'test' }) }
-      await using _doors = await openDoors(parts, doorSettings(config, '/'))
+      await using _doors = await openServers(parts, serverSettings(config, '/'))
       const headersOf = clients[client] ?? assert.fail(`there is no client "${client}"`)
       const may = async (what: 'reads' | 'changes') => {
         const [method, path] = calls[port][what]

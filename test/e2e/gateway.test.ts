@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises'
 import { type IncomingMessage, request } from 'node:http'
 import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
-import { openGatewayDoor } from '../../proxy/gateway/door.ts'
+import { openGatewayServer } from '../../proxy/gateway/server.ts'
 import type { Door } from '../../proxy/http/server.ts'
 import { findGateway } from '../../src/kubo/gateway.ts'
 import { openLog } from '../../src/runtime/log.ts'
@@ -79,7 +79,7 @@ describe('what passes the gateway is what Kubo gives', () => {
     const configure = (config: KuboConfig) => (config.Gateway = { ...config.Gateway, NoDNSLink: true })
     kubo = owned.use(await TestKubo.start({ configure }))
     const nodes = [`/ip4/127.0.0.1/tcp/${kubo.gateway}`]
-    door = owned.use(await openGatewayDoor({ api: cluster, log }, { ...settings, nodes, pinnedOnly: false }))
+    door = owned.use(await openGatewayServer({ api: cluster, log }, { ...settings, nodes, pinnedOnly: false }))
     site = await addFolder(kubo.url, {
       'index.html': '<title>a site</title>',
       'folder/a & b.txt': 'text of some length',
@@ -143,7 +143,7 @@ describe('what passes the gateway is what Kubo gives', () => {
 
   test('limited to what is pinned, a site and its pages are there, on a host of its own too, and others are not', async () => {
     const nodes = [`/ip4/127.0.0.1/tcp/${kubo.gateway}`]
-    await using limited = await openGatewayDoor({ api: cluster, log }, { ...settings, nodes, pinnedOnly: true })
+    await using limited = await openGatewayServer({ api: cluster, log }, { ...settings, nodes, pinnedOnly: true })
     await cluster.pin(parseCid(site))
     const statusOf = async (path: string, headers = {}) =>
       Number.parseInt((await ask(portOf(limited.addresses[0]), ['GET', path, headers])).status, 10)

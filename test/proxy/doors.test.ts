@@ -1,20 +1,20 @@
 /** Which doors a peer can do without. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { openDoors } from '../../proxy/doors.ts'
+import { openServers } from '../../proxy/servers.ts'
 import { isFault } from '../../src/errors.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
-import { openTestDoor, restSettings } from '../support/rest.ts'
+import { openTestServer, restSettings } from '../support/rest.ts'
 
 test('a peer starts without the pinning service if another program has its port, unless somebody has chosen that port', async () => {
-  await using other = await openTestDoor(new MemoryCluster())
+  await using other = await openTestServer(new MemoryCluster())
   const parts = { api: new MemoryCluster(), log: openLog({ level: 'silent', name: 'test' }) }
   const settings = (isByDefault: boolean) => ({
     ...{ kubo: null, metrics: null, gateway: null, rest: restSettings },
     pinning: { ...restSettings, listen: other.door.addresses, isByDefault }
   })
-  await using doors = await openDoors(parts, settings(true))
+  await using doors = await openServers(parts, settings(true))
   assert.deepEqual([doors.rest.length, doors.pinning.length], [1, 0])
-  await assert.rejects(openDoors(parts, settings(false)), error => isFault(error, 'cannot_start'))
+  await assert.rejects(openServers(parts, settings(false)), error => isFault(error, 'cannot_start'))
 })

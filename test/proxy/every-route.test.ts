@@ -9,8 +9,8 @@ import type { AddressInfo } from 'node:net'
 import { Writable } from 'node:stream'
 import { test } from 'node:test'
 import type { FastifyInstance } from 'fastify'
-import { openDoors } from '../../proxy/doors.ts'
 import { table } from '../../proxy/kubo/commands/table.ts'
+import { openServers } from '../../proxy/servers.ts'
 import type { ClusterApi } from '../../src/api.ts'
 import { exportLine } from '../../src/pin-files/lines.ts'
 import { openLog } from '../../src/runtime/log.ts'
@@ -115,7 +115,7 @@ async function openWorld(change: (cluster: MemoryCluster) => ClusterApi = cluste
         ...{ certificate: null, basicAuth: null, closeTimeoutMs: 100 }
       }
     } as const
-    const doors = opened.use(await openDoors({ api: change(cluster), log }, settings))
+    const doors = opened.use(await openServers({ api: change(cluster), log }, settings))
     assert.equal(ports.length, made.length)
     const questions: Question[] = []
     for (const { title, port, paths } of ports)

@@ -14,7 +14,7 @@ import { testCid } from '../support/cids.ts'
 import { call, openTestIpfsProxy, type Scripted, ScriptedKubo, says } from '../support/ipfs-proxy.ts'
 import { MemoryCluster, memoryPeers } from '../support/memory-cluster.ts'
 import { TestService } from '../support/pinning.ts'
-import { openTestDoor } from '../support/rest.ts'
+import { openTestServer } from '../support/rest.ts'
 
 const [cid, other, third] = [testCid(1), testCid(2), testCid(3)]
 const secret = 'known to b alone'
@@ -58,7 +58,7 @@ suite('the REST API', () => {
 
   test('a route asks for the right that it names, and for a token that is valid', async () => {
     const { cluster, byRight, wrong } = await opened()
-    await using door = await openTestDoor(cluster)
+    await using door = await openTestServer(cluster)
     await Promise.all(
       routes.map(async route => {
         const what = `${route.method} ${route.path}`
@@ -84,14 +84,14 @@ suite('the REST API', () => {
 
   test('with the setting for it, a port without passwords answers nobody without a token', async () => {
     const { cluster, byRight } = await opened()
-    await using door = await openTestDoor(cluster, { isTokenRequired: true })
+    await using door = await openTestServer(cluster, { isTokenRequired: true })
     for (const route of routes) assert.equal((await ask(door.url, route, {})).status === 401, route.right !== null, route.path)
     for (const [, token] of byRight) assert.equal((await fetch(`${door.url}/version`, { headers: sent(token) })).status, 200)
   })
 
   test('no route shows or changes what belongs to others', async () => {
     const { cluster, a, b } = await opened()
-    await using door = await openTestDoor(cluster)
+    await using door = await openTestServer(cluster)
     const before = JSON.stringify([...cluster.pins.values()].map(requestsOf))
     const seen: string[] = []
     for (const route of routes)
@@ -111,7 +111,7 @@ suite('the REST API', () => {
 
   test('the token is also the password of any user, and the login of a port with passwords', async () => {
     const { cluster, a } = await opened()
-    await using door = await openTestDoor(cluster, { basicAuth: { ann: 'hunter2' } })
+    await using door = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
     const statusOf = async (user: string) =>
       (await fetch(`${door.url}/version`, { headers: { authorization: `Basic ${btoa(user)}` } })).status
     assert.deepEqual([await statusOf(`anybody:${a}`), await statusOf('ann:hunter2'), await statusOf('ann:other')], [200, 200, 401])
@@ -120,7 +120,7 @@ suite('the REST API', () => {
 
   test('a pin has the name of the user or the token that made it', async () => {
     const { cluster, byRight, a } = await opened()
-    await using door = await openTestDoor(cluster, { basicAuth: { ann: 'hunter2' } })
+    await using door = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
     const madeBy = async (authorization: string) => {
       const answer = await fetch(`${door.url}/pins/${testCid(8)}`, { method: 'POST', headers: { authorization } })
       return ((await answer.json()) as { created_by?: string }).created_by
@@ -134,7 +134,7 @@ suite('the REST API', () => {
 test('an upload asks for the right to pin', async () => {
   const { cluster, byRight, wrong } = await opened()
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: cid, Size: '9' }), 'pin/rm': says({ Pins: [cid] }) })
-  await using door = await openTestDoor(cluster, { kubo: { node: kubo.api, authorization: null } })
+  await using door = await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null } })
   const statusOf = async (headers: Readonly<Record<string, string>>) => {
     const body = new FormData()
     body.append('file', new Blob(['x']), 'x')
@@ -176,7 +176,7 @@ test('each route of the pinning service asks for a token that is valid, and for 
 suite('two holders who pin the same CID', () => {
   test('each has it under a name of his own, at each port, until he removes it', async () => {
     const { cluster, a, b } = await opened()
-    await using rest = await openTestDoor(cluster)
+    await using rest = await openTestServer(cluster)
     await using service = await TestService.open(cluster)
     await using kubo = await ScriptedKubo.start({ version: says({ Version: '0.43.1' }), 'pin/rm': says({ Pins: [cid] }) })
     await using proxy = await openTestIpfsProxy(cluster, kubo)

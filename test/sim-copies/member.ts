@@ -184,7 +184,7 @@ export class Member {
       mdnsIntervalMs: 0,
       etcd: null,
       kubo: { api: `/dns4/${name}/tcp/5001`, requestTimeoutMs, pinTimeoutMs: 24_000, unpinTimeoutMs: requestTimeoutMs },
-      doorKubo: null,
+      proxyKubo: null,
       gateway: null,
       tracker: { priorityMaxAgeMs: 86_400_000, priorityMaxRetries: 5, ...plan.tracker },
       pins: { replicationMin: 1, replicationMax: 2 },

@@ -14,33 +14,33 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'counts-a-listed-pin-as-a-copy',
-    file: 'ipfs/tracker',
+    file: 'tracker/tracker',
     line: 'await this.#verifications.isWhole(pin, options)',
     wrong: 'true'
   },
   {
     name: 'takes-an-unreadable-copy-for-whole',
-    file: 'ipfs/long-calls',
+    file: 'kubo/long-calls',
     // biome-ignore lint/suspicious/noTemplateCurlyInString: source text of the product
     line: '`${unreadablePrefix}${error.message}`',
     wrong: 'null'
   },
   {
     name: 'shows-an-unreadable-copy-as-pinned',
-    file: 'ipfs/long-calls',
+    file: 'kubo/long-calls',
     line: 'hasCommandFailed(error)',
     wrong: 'false'
   },
   {
     name: 'skips-the-lookup-before-a-raw-pin',
-    file: 'ipfs/pin-batches',
+    file: 'tracker/pin-batches',
     line: 'await this.lookups.find(pin.cid, options)',
     wrong:
       "pin.cid.startsWith('bafk') ? { recursive: null, direct: null, askedMs: 0, tookMs: 0 } : await this.lookups.find(pin.cid, options)"
   },
   {
     name: 'pins-again-what-kubo-has',
-    file: 'ipfs/pin-batches',
+    file: 'tracker/pin-batches',
     line: 'recursive !== null',
     wrong: 'recursive !== null && !isOurs'
   },
@@ -64,13 +64,13 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'removes-a-later-manual-pin',
-    file: 'ipfs/execution',
+    file: 'tracker/executor',
     line: 'present !== null && !isName(name, present)',
     wrong: 'false'
   },
   {
     name: 'renames-a-manual-direct-pin',
-    file: 'ipfs/pin-batches',
+    file: 'tracker/pin-batches',
     line: '!isOurs || isRenamed',
     wrong: 'false'
   },
@@ -112,19 +112,19 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'never-reads-blocks',
-    file: 'ipfs/inspection',
+    file: 'tracker/scrubber',
     line: 'await kubo.missing(pin, options)',
     wrong: 'null'
   },
   {
     name: 'lists-the-pins-of-a-snapshot-as-pinned',
-    file: 'ipfs/tracker',
+    file: 'tracker/tracker',
     line: 'this.#comparison.fallBehind()',
     wrong: 'null'
   },
   {
     name: 'takes-a-renamed-direct-pin-for-its-own',
-    file: 'ipfs/pin-batches',
+    file: 'tracker/pin-batches',
     line: '!isName(ownName, direct)',
     wrong: 'false'
   },
@@ -143,37 +143,37 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'takes-an-unknown-error-for-no-pin',
-    file: 'ipfs/kubo',
+    file: 'kubo/kubo',
     line: "text.includes('is not pinned\"')",
     wrong: 'true'
   },
   {
     name: 'takes-a-failed-pin-for-done',
-    file: 'ipfs/long-calls',
+    file: 'kubo/long-calls',
     line: 'await isDone?.()',
     wrong: 'true'
   },
   {
     name: 'takes-a-failed-batch-for-pinned',
-    file: 'ipfs/pin-batches',
+    file: 'tracker/pin-batches',
     line: 'settle(isPinned)',
     wrong: 'settle(true)'
   },
   {
     name: 'takes-a-direct-pin-for-recursive',
-    file: 'ipfs/pin-batches',
+    file: 'tracker/pin-batches',
     line: "direct !== null && pin.mode === 'direct'",
     wrong: 'direct !== null'
   },
   {
     name: 'takes-over-manual-pins',
-    file: 'ipfs/execution',
+    file: 'tracker/executor',
     line: 'recorded?.isOurs || this.#takesOver',
     wrong: 'true'
   },
   {
     name: 'unpins-what-it-has-not-pinned',
-    file: 'ipfs/execution',
+    file: 'tracker/executor',
     line: '!(before.isOurs || operation.isOurs)',
     wrong: 'false'
   },
@@ -191,31 +191,31 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'never-retries-a-failed-pin',
-    file: 'ipfs/operation-runner',
+    file: 'tracker/operation-runner',
     line: 'operation.retryAtMs <= nowMs',
     wrong: 'false'
   },
   {
     name: 'never-repairs-lost-blocks',
-    file: 'ipfs/execution',
+    file: 'tracker/executor',
     line: 'before?.isDamaged && isDamage(before.error)',
     wrong: 'false'
   },
   {
     name: 'stays-paused-when-kubo-is-back',
-    file: 'ipfs/tracker',
+    file: 'tracker/tracker',
     line: 'this.#queue.resume()',
     wrong: 'wasAway || this.#queue.resume()'
   },
   {
     name: 'pins-before-it-has-written-the-row',
-    file: 'ipfs/execution',
+    file: 'tracker/executor',
     line: 'await this.#write({ cid, before: recorded, after })',
     wrong: 'null'
   },
   {
     name: 'never-connects-the-kubos-again',
-    file: 'ipfs/neighbours',
+    file: 'kubo/neighbours',
     line: '!isKept && !isDialled',
     wrong: '!isKept && !isDialled && this.#nowMs < 5_000'
   }

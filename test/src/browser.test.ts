@@ -8,13 +8,13 @@ import { bundled } from '../support/bundle.ts'
 import { testCid } from '../support/cids.ts'
 import { clusterApiSuite } from '../support/cluster-api-suite.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
-import { openTestDoor } from '../support/rest.ts'
+import { openTestServer } from '../support/rest.ts'
 
 const bytesMax = 30 << 10
 let seed = 100
 
 clusterApiSuite('the client for browsers', async () => {
-  const door = await openTestDoor(new MemoryCluster())
+  const door = await openTestServer(new MemoryCluster())
   const client = new FlotillaClient({ address: door.url })
   return {
     api: client,
@@ -35,7 +35,7 @@ test(`its bundle has at most ${bytesMax >> 10} KiB, and needs nothing of Node.js
 })
 
 test('a peer that is gone, or not open to pages, is a fault', async () => {
-  const door = await openTestDoor(new MemoryCluster())
+  const door = await openTestServer(new MemoryCluster())
   await door[Symbol.asyncDispose]()
   await using client = new FlotillaClient({ address: door.url })
   await assert.rejects(client.version(), error => isFault(error, 'peer_unreachable'))

@@ -15,7 +15,7 @@ import { testCid } from '../support/cids.ts'
 import { clusterApiSuite } from '../support/cluster-api-suite.ts'
 import { ipnsTarget, MemoryCluster, memoryPeers } from '../support/memory-cluster.ts'
 import { findNginx, Nginx } from '../support/nginx.ts'
-import { openTestDoor, type TestDoor } from '../support/rest.ts'
+import { openTestServer, type TestServer } from '../support/rest.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -171,7 +171,7 @@ test('a Unix socket is an address like any other', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-'))
   try {
     const address = `/unix${folder}/rest.sock`
-    await using _door = await openTestDoor(new MemoryCluster(), { listen: [address] })
+    await using _door = await openTestServer(new MemoryCluster(), { listen: [address] })
     await using client = new FlotillaClient({ address })
     assert.equal((await client.id()).id, memoryPeers[0])
   } finally {
@@ -333,10 +333,10 @@ test('what is no address is refused without repeating a password', () => {
 })
 
 async function open(
-  settings: Parameters<typeof openTestDoor>[1] = {}
-): Promise<AsyncDisposable & { cluster: MemoryCluster; client: FlotillaClient; door: TestDoor }> {
+  settings: Parameters<typeof openTestServer>[1] = {}
+): Promise<AsyncDisposable & { cluster: MemoryCluster; client: FlotillaClient; door: TestServer }> {
   const cluster = new MemoryCluster()
-  const door = await openTestDoor(cluster, settings)
+  const door = await openTestServer(cluster, settings)
   const client = new FlotillaClient({ address: door.door.addresses[0] ?? '' })
   return {
     cluster,

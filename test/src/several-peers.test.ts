@@ -8,7 +8,7 @@ import { FlotillaClient } from '../../src/client.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
 import { testCid } from '../support/cids.ts'
 import { MemoryCluster, memoryPeers } from '../support/memory-cluster.ts'
-import { openTestDoor } from '../support/rest.ts'
+import { openTestServer } from '../support/rest.ts'
 import { collect, streamOf } from '../support/stream.ts'
 
 /** An address at which each connection breaks after the head of the request. */
@@ -30,8 +30,8 @@ test('a call goes on with the next peer if one does not serve, and the next call
   await using broken = await breaking()
   const waiting = new MemoryCluster()
   waiting.fault = new ClusterError({ code: 'not_ready' }, 'this peer is catching up')
-  await using first = await openTestDoor(waiting)
-  await using second = await openTestDoor(new MemoryCluster())
+  await using first = await openTestServer(waiting)
+  await using second = await openTestServer(new MemoryCluster())
   await using client = new FlotillaClient({ address: ['http://127.0.0.1:1', broken.url, first.url, second.url] })
   assert.equal((await client.pin(testCid(1))).cid, testCid(1))
   assert.deepEqual(broken.asked, [`POST /pins/${testCid(1)}`])
@@ -50,8 +50,8 @@ test('a call leaves a peer that is frozen, and waits for one that is slow', asyn
     await sleep(8_000)
     return { ...(await id.call(slow, options)), name: 'slow' }
   }
-  await using first = await openTestDoor(slow)
-  await using second = await openTestDoor(new MemoryCluster())
+  await using first = await openTestServer(slow)
+  await using second = await openTestServer(new MemoryCluster())
   await using client = new FlotillaClient({
     address: [`http://127.0.0.1:${(frozen.address() as AddressInfo).port}`, first.url, second.url]
   })
@@ -71,7 +71,7 @@ test('after a peer has failed in the middle of a list, the next call begins with
   })
   await new Promise<void>(resolve => failing.listen(0, '127.0.0.1', resolve))
   using _closing = { [Symbol.dispose]: () => void failing.close() }
-  await using second = await openTestDoor(new MemoryCluster())
+  await using second = await openTestServer(new MemoryCluster())
   await using client = new FlotillaClient({ address: [`http://127.0.0.1:${(failing.address() as AddressInfo).port}`, second.url] })
   await assert.rejects(collect(client.allocations()), error => isFault(error, 'peer_unreachable'))
   assert.deepEqual(await collect(client.allocations()), [])
@@ -80,7 +80,7 @@ test('after a peer has failed in the middle of a list, the next call begins with
 
 test('what may have had an effect is not repeated, and a mistake is not asked of others', async () => {
   await using broken = await breaking()
-  await using second = await openTestDoor(new MemoryCluster())
+  await using second = await openTestServer(new MemoryCluster())
   await using client = new FlotillaClient({ address: [broken.url, second.url] })
   await assert.rejects(client.removePeer(memoryPeers[1]), error => isFault(error, 'outcome_unknown'))
   assert.equal((await collect(client.peers())).length, memoryPeers.length)
@@ -89,7 +89,7 @@ test('what may have had an effect is not repeated, and a mistake is not asked of
 
 test('a body is sent to a peer that serves', async () => {
   await using broken = await breaking()
-  await using second = await openTestDoor(new MemoryCluster())
+  await using second = await openTestServer(new MemoryCluster())
   await using client = new FlotillaClient({ address: [broken.url, second.url] })
   const pin = await new MemoryCluster().pin(testCid(3))
   const steps = await collect(client.importPins(streamOf([pin])))

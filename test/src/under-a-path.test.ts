@@ -13,7 +13,7 @@ import { CommandHost } from '../support/command-host.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { findNginx, Nginx } from '../support/nginx.ts'
-import { openTestDoor } from '../support/rest.ts'
+import { openTestServer } from '../support/rest.ts'
 import { collect } from '../support/stream.ts'
 
 const nginx = findNginx() ?? ''
@@ -62,7 +62,7 @@ test('--host, FLOTILLA_HOST and "state import --from" take a path', { skip }, as
   assert.match((await host.run(['pin', 'ls', '--host', `${new URL(site.url).host}/a/cluster/`])).out, new RegExp(cid))
 
   const other = new MemoryCluster()
-  await using target = await openTestDoor(other)
+  await using target = await openTestServer(other)
   for (const path of ['/a/cluster', '/kubo/api/v0']) {
     const { err } = await host.run(['state', 'import', '--from', `${site.url}${path}`, '--host', target.url])
     assert.equal(err, '')
@@ -73,7 +73,7 @@ test('--host, FLOTILLA_HOST and "state import --from" take a path', { skip }, as
 async function openSite(): Promise<AsyncDisposable & { url: string; cluster: MemoryCluster; kubo: FakeKubo }> {
   await using stack = new AsyncDisposableStack()
   const cluster = new MemoryCluster()
-  const { url } = stack.use(await openTestDoor(cluster))
+  const { url } = stack.use(await openTestServer(cluster))
   const kubo = stack.use(await FakeKubo.start())
   const locations = (folder: string) => [
     `location /a/cluster/ { proxy_pass ${url}/; }`,

@@ -4,7 +4,7 @@ import { type Browser, chromium, type Page } from 'playwright-core'
 import type { CopyItem, FeedOptions, FeedPage } from '../../src/feed.ts'
 import { findChromium } from './chromium.ts'
 import type { MemoryCluster } from './memory-cluster.ts'
-import { openTestDoor, type TestDoor } from './rest.ts'
+import { openTestServer, type TestServer } from './rest.ts'
 
 const program = findChromium()
 /** Why tests in a browser cannot run. */
@@ -15,12 +15,12 @@ const proxyNames = ['nas.local', 'unlisted.example']
 
 export class Dashboard implements AsyncDisposable {
   readonly page: Page
-  readonly door: TestDoor
+  readonly door: TestServer
   /** Errors of scripts, and what the policy of the page has refused. */
   readonly errors: string[] = []
   readonly #browser: Browser
 
-  private constructor(browser: Browser, page: Page, door: TestDoor) {
+  private constructor(browser: Browser, page: Page, door: TestServer) {
     this.#browser = browser
     this.page = page
     this.door = door
@@ -32,9 +32,9 @@ export class Dashboard implements AsyncDisposable {
   }
 
   /** @param cluster gets a feed that tells the copies */
-  static async open(cluster: MemoryCluster, settings: Parameters<typeof openTestDoor>[1] = {}): Promise<Dashboard> {
+  static async open(cluster: MemoryCluster, settings: Parameters<typeof openTestServer>[1] = {}): Promise<Dashboard> {
     cluster.feed = (options = {}) => copiesOf(cluster, options)
-    const door = await openTestDoor(cluster, settings)
+    const door = await openTestServer(cluster, settings)
     // Without a sandbox, because root may run the tests in a container.
     const names = `--host-resolver-rules=${proxyNames.map(name => `MAP ${name} 127.0.0.1`).join(',')}`
     const browser = await chromium.launch({ executablePath: program ?? '', args: ['--no-sandbox', '--disable-dev-shm-usage', names] })

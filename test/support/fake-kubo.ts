@@ -4,7 +4,7 @@
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
-import { Kubo, type KuboSettings } from '../../cluster/ipfs/kubo.ts'
+import { Kubo, type KuboSettings } from '../../cluster/kubo/kubo.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
 
 export type Fault =

@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net'
 import { Writable } from 'node:stream'
 import { accessDenied } from '../../proxy/kubo/admission/access.ts'
-import { type IpfsProxyMetrics, type IpfsProxySettings, openIpfsProxy } from '../../proxy/kubo/door.ts'
+import { type IpfsProxyMetrics, type IpfsProxySettings, openIpfsProxy } from '../../proxy/kubo/server.ts'
 import type { ClusterApi } from '../../src/api.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { accessOf } from './rest.ts'

@@ -2,8 +2,8 @@
  * A simulated Kubo, with pins, blocks and a disk, that behaves like Kubo 0.43. It continues calls of a peer that has died, finishes some
  * interrupted pins, and removes an existing pin while it checks the blocks of the same pin again.
  */
-import type { Kubo } from '../../cluster/ipfs/kubo.ts'
-import type { TrackerParts } from '../../cluster/ipfs/tracker.ts'
+import type { Kubo } from '../../cluster/kubo/kubo.ts'
+import type { TrackerParts } from '../../cluster/tracker/tracker.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Limit } from '../../src/runtime/lifetime.ts'

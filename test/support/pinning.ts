@@ -1,6 +1,6 @@
 /** A pinning service on a free port in front of any cluster, with a JSON client. */
-import type { ApiDoorSettings } from '../../proxy/http/api-door.ts'
-import { openPinningDoor } from '../../proxy/pinning/door.ts'
+import type { ApiServerSettings } from '../../proxy/http/api-server.ts'
+import { openPinningServer } from '../../proxy/pinning/server.ts'
 import type { ClusterApi } from '../../src/api.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
@@ -38,8 +38,8 @@ export class TestService implements AsyncDisposable {
     this.#authorization = authorization
   }
 
-  static async open(api: ClusterApi, settings: Partial<ApiDoorSettings> = {}): Promise<TestService> {
-    const door = await openPinningDoor(
+  static async open(api: ClusterApi, settings: Partial<ApiServerSettings> = {}): Promise<TestService> {
+    const door = await openPinningServer(
       { api, access: accessOf(api), log: openLog({ level: 'silent', name: 'test' }) },
       { ...restSettings, ...settings }
     )

@@ -5,13 +5,11 @@
  */
 
 import { Copies } from '../../cluster/copies/copies.ts'
-import { Holder } from '../../cluster/copies/holder.ts'
+import { DesiredPins } from '../../cluster/copies/holder.ts'
 import { Inventory } from '../../cluster/copies/inventory.ts'
 import { Absences } from '../../cluster/health/absences.ts'
 import { Monitor } from '../../cluster/health/monitor.ts'
 import type { Report } from '../../cluster/health/report.ts'
-import { Holdings } from '../../cluster/ipfs/holdings.ts'
-import { KuboTracker } from '../../cluster/ipfs/tracker.ts'
 import { MachineDuties } from '../../cluster/peers/duties.ts'
 import { Roster } from '../../cluster/peers/roster.ts'
 import { Pins } from '../../cluster/pins/pins.ts'
@@ -20,6 +18,8 @@ import { encodeOperation } from '../../cluster/state/operations.ts'
 import { Pinset } from '../../cluster/state/pinset.ts'
 import { recordOf } from '../../cluster/state/record.ts'
 import { Spaces } from '../../cluster/state/spaces.ts'
+import { Records } from '../../cluster/tracker/records.ts'
+import { KuboTracker } from '../../cluster/tracker/tracker.ts'
 import { Restoring, type RestoringSettings } from '../../cluster/upkeep/repinning.ts'
 import { Upkeep } from '../../cluster/upkeep/upkeep.ts'
 import { ClusterError } from '../../src/errors.ts'
@@ -161,7 +161,7 @@ export class PlacementWorld implements Disposable {
         timestamp: 0,
         error: ''
       } as const
-      const holdings = new Holdings(member.disk.open({ isOver: false }))
+      const holdings = new Records(member.disk.open({ isOver: false }))
       await holdings.write(held.map(({ cid }) => ({ cid, before: undefined, after })))
     }
     await this.run(1_000)
@@ -243,7 +243,7 @@ export class PlacementWorld implements Disposable {
       { tags: {}, spreadOver: [], lostAfterMs: delayMs ?? Number.POSITIVE_INFINITY }
     )
     const candidates = (): readonly Candidate[] => roster.candidates
-    const holder = new Holder({ rpc, pinset, readBarrier, kuboId: () => kubo.identity })
+    const holder = new DesiredPins({ rpc, pinset, readBarrier, kuboId: () => kubo.identity })
     const tracker: KuboTracker = new KuboTracker(
       {
         kubo,
@@ -257,7 +257,7 @@ export class PlacementWorld implements Disposable {
       { concurrentPins: 10, recoverIntervalMs: 720_000, priorityMaxAgeMs: 86_400_000, priorityMaxRetries: 5 }
     )
     holder.start(tracker)
-    const holdings = new Holdings(store)
+    const holdings = new Records(store)
     const isRecorded = async (cid: Cid) => (await holdings.get(cid))?.isPinned ?? false
     const inventory = new Inventory({ rpc, tracker, kubo, isRecorded })
     const copies = new Copies({ rpc, pinset, tracker, clock })
@@ -422,7 +422,7 @@ export class PlacementWorld implements Disposable {
     }
   }
 
-  async #lead(member: Member, { holder, clock }: { holder: Holder; clock: Clock }): Promise<void> {
+  async #lead(member: Member, { holder, clock }: { holder: DesiredPins; clock: Clock }): Promise<void> {
     while (!this.#reachesMajority(member)) await clock.sleep(500)
     holder.follow({ isInTouch: this.leader !== undefined, removedAt: null })
   }

@@ -2,7 +2,7 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { deflateRawSync } from 'node:zlib'
-import { Kubo } from '../../cluster/ipfs/kubo.ts'
+import { Kubo } from '../../cluster/kubo/kubo.ts'
 import { signedRecord } from '../../cluster/published/ipns-record.ts'
 import { SigningKey } from '../../cluster/published/keys.ts'
 import { encodeRoot, encodeShard, linkOf, placeOf } from '../../cluster/published/list-format.ts'

@@ -3,7 +3,7 @@
 import { Writable } from 'node:stream'
 import { defaultCors } from '../../proxy/http/cors.ts'
 import type { Door } from '../../proxy/http/server.ts'
-import { openRestDoor, type RestParts, type RestSettings } from '../../proxy/rest/door.ts'
+import { openRestServer, type RestParts, type RestSettings } from '../../proxy/rest/server.ts'
 import type { Access, ClusterApi } from '../../src/api.ts'
 import { type LogLevel, openLog } from '../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
@@ -20,7 +20,7 @@ export const restSettings: RestSettings = {
   closeTimeoutMs: 1_000
 }
 
-export interface TestDoor extends AsyncDisposable {
+export interface TestServer extends AsyncDisposable {
   /** Without a slash at the end. */
   readonly url: string
   /** The lines logged so far. */
@@ -34,14 +34,14 @@ export function accessOf(api: ClusterApi & { readonly access?: Access }): Access
 }
 
 /** @param level of the log; default: `info`, as in production */
-export async function openTestDoor(
+export async function openTestServer(
   api: ClusterApi,
   {
     level = 'info',
     metrics,
     ...settings
   }: Partial<RestSettings> & { readonly level?: LogLevel; readonly metrics?: RestParts['metrics'] } = {}
-): Promise<TestDoor> {
+): Promise<TestServer> {
   const logged: string[] = []
   const sink = new Writable({
     write(chunk, _encoding, done) {
@@ -49,7 +49,7 @@ export async function openTestDoor(
       done()
     }
   })
-  const door = await openRestDoor(
+  const door = await openRestServer(
     { api, access: accessOf(api), metrics, log: openLog({ level, name: 'test' }, sink) },
     { ...restSettings, ...settings }
   )

@@ -3,12 +3,12 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Holdings } from '../../cluster/ipfs/holdings.ts'
-import type { Kubo, KuboSettings } from '../../cluster/ipfs/kubo.ts'
-import { KuboTracker, type TrackerParts, type TrackerSettings } from '../../cluster/ipfs/tracker.ts'
-import type { LocalStatus, Wanted } from '../../cluster/ipfs/tracker-api.ts'
+import type { Kubo, KuboSettings } from '../../cluster/kubo/kubo.ts'
 import { openStore } from '../../cluster/state/open-store.ts'
 import type { Store } from '../../cluster/state/store.ts'
+import { Records } from '../../cluster/tracker/records.ts'
+import { KuboTracker, type TrackerParts, type TrackerSettings } from '../../cluster/tracker/tracker.ts'
+import type { LocalStatus, Wanted } from '../../cluster/tracker/tracker-api.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Log, openLog } from '../../src/runtime/log.ts'
 import { cidBytes } from '../../src/text/codec.ts'
@@ -138,8 +138,8 @@ export class TrackerWorld implements AsyncDisposable {
   }
 
   /** The rows in the store. */
-  holdings(): Holdings {
-    return new Holdings(this.store)
+  holdings(): Records {
+    return new Records(this.store)
   }
 
   /** Stops the tracker, calls `before`, and starts a new one. */

@@ -18,7 +18,7 @@ import { removedError } from '../members/view.ts'
 import type { ProposalLimits } from '../proposals/proposals.ts'
 import { Changes } from './changes.ts'
 import { EtcdConnection } from './connection.ts'
-import { Copy, UnfitError } from './copy.ts'
+import { Connectivity } from './connectivity.ts'
 import { Endpoints } from './endpoints.ts'
 import { isMistake, whyNoAnswer } from './etcd-error.ts'
 import { Keys } from './keys.ts'
@@ -26,10 +26,10 @@ import { Leadership } from './leadership.ts'
 import { Lease } from './lease.ts'
 import { MemberProbes } from './member-probes.ts'
 import { Membership } from './membership.ts'
+import { Copy, UnfitError } from './mirror.ts'
 import { Reads } from './reads.ts'
 import type { EtcdSettings } from './settings.ts'
 import { Slots } from './slots.ts'
-import { Touch } from './touch.ts'
 import { WatchGapError } from './watch-gaps.ts'
 
 export interface EtcdConsensusParts {
@@ -75,7 +75,7 @@ export class EtcdConsensus implements Consensus {
   readonly #changes: Changes
   readonly #leadership: Leadership
   readonly #membership: Membership
-  readonly #touch: Touch
+  readonly #touch: Connectivity
   readonly #endpoints: Endpoints
   readonly #probes: MemberProbes
   readonly #listeners = new Set<(status: ConsensusStatus) => void>()
@@ -102,7 +102,7 @@ export class EtcdConsensus implements Consensus {
       this.#isFull = isFull
     }
     this.#probes = new MemberProbes({ keys, clock, onFull }, settings.etcd)
-    this.#touch = new Touch(settings.etcd, { clock, onChange })
+    this.#touch = new Connectivity(settings.etcd, { clock, onChange })
     const shared = { ...parts, etcd: this.#etcd, keys }
     this.#copy = new Copy({ ...shared, etcd: this.#watching, onChange, onFollowing: () => this.#touch.followed(null) })
     this.#reads = new Reads({

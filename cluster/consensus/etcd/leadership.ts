@@ -8,10 +8,10 @@ import { deadline } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { EtcdConnection } from './connection.ts'
-import type { Copy } from './copy.ts'
 import type { Keys } from './keys.ts'
 import type { Lease } from './lease.ts'
 import type { Comparison, Step } from './messages.ts'
+import type { Copy } from './mirror.ts'
 import { isNotRestored, newHead, transact } from './transactions.ts'
 
 export interface LeadershipParts {

@@ -6,10 +6,10 @@ import { messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { EtcdMember } from '../consensus.ts'
 import { EtcdConnection } from './connection.ts'
-import { rangeMethod } from './copy.ts'
 import { codes, EtcdError, knownReason } from './etcd-error.ts'
 import type { Keys } from './keys.ts'
 import { emptyRequest, rangeRequest, readAlarms, readStatus } from './messages.ts'
+import { rangeMethod } from './mirror.ts'
 import type { EtcdSettings } from './settings.ts'
 
 export interface MemberProbesParts {

@@ -6,9 +6,9 @@ import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { EtcdConnection } from './connection.ts'
-import type { Copy } from './copy.ts'
 import type { Keys } from './keys.ts'
 import type { Step } from './messages.ts'
+import type { Copy } from './mirror.ts'
 import { transact } from './transactions.ts'
 
 export interface ReadsParts {

@@ -5,9 +5,10 @@
  * @see https://github.com/etcd-io/etcd/pull/17612 all events between a slow watch and a compaction
  * @see https://github.com/etcd-io/etcd/pull/19249 the deletions of the compacted revision itself
  */
+
+import type { Seen } from './cluster-metadata.ts'
 import type { Keys } from './keys.ts'
 import type { WatchEvent } from './messages.ts'
-import type { Seen } from './seen.ts'
 
 /** The watch has to begin again, from the revision of the copy. */
 export class WatchGapError extends Error {}

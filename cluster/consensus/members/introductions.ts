@@ -16,7 +16,7 @@ import type { Rpc } from '../../net/rpc.ts'
 import type { Placed } from '../../raft/membership.ts'
 import { decodeConfiguration, encodeConfiguration } from '../codec.ts'
 import type { Driver } from '../driver.ts'
-import { decodeQuestion, decodeVouchers, encodeQuestion, encodeVouchers } from './vouchers.ts'
+import { decodeQuestion, decodeVouchers, encodeQuestion, encodeVouchers } from './signed-member-lists.ts'
 
 export interface IntroductionParts {
   readonly driver: Pick<Driver, 'members' | 'status'>

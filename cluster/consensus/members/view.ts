@@ -10,7 +10,7 @@ import type { Configuration, NodeId } from '../../raft/types.ts'
 import type { Rows, WriteOp } from '../../state/store.ts'
 import { fromConfiguration, type RaftMember } from './member-codec.ts'
 import { Reach } from './reach.ts'
-import { type Question, type Voucher, Vouchers } from './vouchers.ts'
+import { type Question, SignedMemberLists, type Voucher } from './signed-member-lists.ts'
 
 /** What the core knows of its log. */
 export interface KnownLog {
@@ -37,7 +37,7 @@ export class MembersView {
   readonly reach: Reach
   readonly #parts: MembersViewParts
   readonly #removal: Removal
-  readonly #vouchers: Vouchers
+  readonly #vouchers: SignedMemberLists
   /** The latest and the committed configuration at the last call of `follow`. */
   #followed: Configuration | undefined
   #followedSettled: Configuration | undefined
@@ -49,7 +49,7 @@ export class MembersView {
 
   constructor(parts: MembersViewParts) {
     this.#parts = parts
-    this.#vouchers = new Vouchers(parts.rpc)
+    this.#vouchers = new SignedMemberLists(parts.rpc)
     this.reach = new Reach(parts.rpc, () => this.#members)
     this.#removal = new Removal(parts.rpc.self)
   }

@@ -1,12 +1,12 @@
 /** The page of a cluster without pins: the first one is what comes next. */
 import { addDialog, chooseFiles } from './adding.ts'
+import { freeBytesOf } from './capacity-gauge.ts'
 import { invite } from './invitations.ts'
 import { live } from './live.ts'
 import { type Child, h } from './nodes.ts'
 import { changing, code, fill, head } from './parts.ts'
 import { problemsNow } from './problems.ts'
 import { may } from './rights.ts'
-import { freeBytesOf } from './vessel.ts'
 import { bytes, list, many, plain } from './words.ts'
 
 export function firstSteps(): Child {

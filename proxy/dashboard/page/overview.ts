@@ -1,6 +1,7 @@
 /** The first page: whether all is well, what needs somebody, and what the peers hold. */
 import { activitySection } from './activity.ts'
 import { arrivals } from './adding.ts'
+import { fleet, freeBytesOf, memberVessel } from './capacity-gauge.ts'
 import { eventLines } from './events.ts'
 import { firstSteps } from './first-steps.ts'
 import { live } from './live.ts'
@@ -10,7 +11,6 @@ import { head } from './parts.ts'
 import { problemList, problemsNow } from './problems.ts'
 import { publishedSection } from './published.ts'
 import { type Verdict, verdictOf } from './verdict.ts'
-import { fleet, freeBytesOf, memberVessel } from './vessel.ts'
 import { bytes, hourOf, many } from './words.ts'
 
 const latestMax = 5

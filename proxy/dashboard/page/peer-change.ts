@@ -1,10 +1,10 @@
 /** Everything that can be done to a peer, with what follows from it before it is done. */
 import type { MachineDuty, PlannedPeer } from '../../../src/types.ts'
+import { fleet, isAway, isDown, spaceOf, vessel, widthOf } from './capacity-gauge.ts'
 import { live, type Member } from './live.ts'
 import { type Child, h, nodesOf } from './nodes.ts'
 import { attempt, button, command, open, refusal, say } from './parts.ts'
 import { readNames, withPinLinks } from './pin-links.ts'
-import { fleet, isAway, isDown, spaceOf, vessel, widthOf } from './vessel.ts'
 import { count, list, many, plain, share } from './words.ts'
 
 const awayMs = 2 * 3_600_000

@@ -1,5 +1,6 @@
 /** All peers: their state, their room, and what can be done to each. */
 import type { ListedInvitation } from '../../../src/types.ts'
+import { dutyOf, isAway, isDown, isLow, spaceOf, workOf } from './capacity-gauge.ts'
 import { invitationList, invite } from './invitations.ts'
 import { live, type Member } from './live.ts'
 import { type Child, h } from './nodes.ts'
@@ -7,7 +8,6 @@ import { type Page, repeated } from './page.ts'
 import { changing, head, table } from './parts.ts'
 import { changePeer } from './peer-change.ts'
 import { may } from './rights.ts'
-import { dutyOf, isAway, isDown, isLow, spaceOf, workOf } from './vessel.ts'
 import { bytes, count, many, numberWord, plain, share, span } from './words.ts'
 
 const lookMs = 30_000

@@ -54,7 +54,7 @@ export class PinList {
     return this.#pins.entries()
   }
 
-  /** Places of these pins, as far as they are known. */
+  /** Positions of these pins, as far as they are known. */
   placesOf(cids: ReadonlySet<Cid>): readonly number[] {
     return cids.size === 0
       ? []

@@ -1,5 +1,6 @@
 /** Problems as questions or facts, with buttons that are answers. */
 import type { Problem } from '../../../src/types.ts'
+import { isAway } from './capacity-gauge.ts'
 import { live, type Member } from './live.ts'
 import { type Child, h } from './nodes.ts'
 import { attempt, changing, say, sign } from './parts.ts'
@@ -7,7 +8,6 @@ import { changePeer } from './peer-change.ts'
 import { pinLink, withPinLinks } from './pin-links.ts'
 import { may } from './rights.ts'
 import { needingAction, problemLink } from './verdict.ts'
-import { isAway } from './vessel.ts'
 import { bytes, count, hourOf, many, plain, span } from './words.ts'
 
 const waitMs = 2 * 3_600_000

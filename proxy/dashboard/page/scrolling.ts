@@ -17,7 +17,7 @@ export interface Rows {
   show(length: number, isStale?: (place: number) => boolean): void
   /** Moves as little as is needed to see the row. */
   reach(place: number): void
-  /** Places of the drawn rows: the first one, and the one behind the last. */
+  /** Positions of the drawn rows: the first one, and the one behind the last. */
   readonly range: readonly [first: number, end: number]
   end(): void
 }

@@ -4,7 +4,7 @@ import { made } from '../../../src/json/schemas/made.ts'
 import { sendJson } from '../../http/reply.ts'
 import { type RestRoute, type RouteDescription, route } from '../route.ts'
 
-/** `POST /token`, which every port with users answers, see `../../http/api-door.ts`. */
+/** `POST /token`, which every port with users answers, see `../../http/api-server.ts`. */
 export const tokenRoute: RouteDescription = {
   method: 'POST',
   path: '/token',

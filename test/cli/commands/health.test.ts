@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { testCid } from '../../support/cids.ts'
 import { start } from '../../support/command.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
-import { openTestDoor } from '../../support/rest.ts'
+import { openTestServer } from '../../support/rest.ts'
 
 test('a token with a prefix is not told that the cluster is healthy, and fails on what it can see', async () => {
   const cluster = new MemoryCluster()
@@ -12,7 +12,7 @@ test('a token with a prefix is not told that the cluster is healthy, and fails o
   let overview = { ...example, peers: example.peers.slice(0, 2), problems: ['A Kubo is full.'] }
   cluster.overview = async () => overview
   const token = (await cluster.addToken('site', { prefix: 'site/' })).token.reveal()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const run = (...words: string[]) => start([...words, '--host', door.url], { FLOTILLA_TOKEN: token })
   const unknown = /healthy is not known: a token with a prefix/
 

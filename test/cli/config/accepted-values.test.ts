@@ -7,8 +7,8 @@ import { request } from 'node:http'
 import { test } from 'node:test'
 import { places } from '../../../cli/config/config.ts'
 import { parseConfig, put } from '../../../cli/config/parse.ts'
-import { doorSettings } from '../../../cli/daemon/door-settings.ts'
-import { openDoors } from '../../../proxy/doors.ts'
+import { serverSettings } from '../../../cli/daemon/server-settings.ts'
+import { openServers } from '../../../proxy/servers.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
 import { testCid } from '../../support/cids.ts'
@@ -83,9 +83,9 @@ function ask(url: string, { method = 'GET', user = 'a:b' } = {}): Promise<{ stat
 /** What is wrong with the answers of the doors of this configuration; `undefined` if nothing is. */
 async function fault(config: ReturnType<typeof parseConfig>['config'], api: MemoryCluster): Promise<string | undefined> {
   try {
-    await using doors = await openDoors(
+    await using doors = await openServers(
       { api, log: openLog({ level: 'silent', name: 'test' }) },
-      { ...doorSettings(config, '/'), gateway: null }
+      { ...serverSettings(config, '/'), gateway: null }
     )
     const [user = 'a', password = 'b'] = Object.entries(config.api.restapi?.basicAuthCredentials?.reveal() ?? {})[0] ?? []
     const login = { user: `${user}:${password}` }

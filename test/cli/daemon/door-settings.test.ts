@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
 import { test } from 'node:test'
 import { parseConfig } from '../../../cli/config/parse.ts'
-import { doorSettings, servesMembersPort } from '../../../cli/daemon/door-settings.ts'
+import { serverSettings, servesMembersPort } from '../../../cli/daemon/server-settings.ts'
 
 test('the secret alone opens the REST API at the port of the peers only where it also lets a peer in', () => {
   const serves = (json: object) => servesMembersPort(parseConfig(JSON.stringify(json), { file: 'service.json', variables: {} }).config)
@@ -17,7 +17,7 @@ test('the secret alone opens the REST API at the port of the peers only where it
 test('a limit for requests also limits their heads, as Node asks for it', () => {
   const limits = (restapi: object) => {
     const { config } = parseConfig(JSON.stringify({ api: { restapi } }), { file: 'service.json', variables: {} })
-    const { readTimeoutMs, readHeaderTimeoutMs } = doorSettings(config, '/').rest ?? {}
+    const { readTimeoutMs, readHeaderTimeoutMs } = serverSettings(config, '/').rest ?? {}
     const server = createServer({ requestTimeout: readTimeoutMs, headersTimeout: readHeaderTimeoutMs })
     return [server.requestTimeout, server.headersTimeout]
   }

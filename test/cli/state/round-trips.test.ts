@@ -13,7 +13,7 @@ import { CommandHost } from '../../support/command-host.ts'
 import { TestDaemon } from '../../support/daemon.ts'
 import { FakeKubo } from '../../support/fake-kubo.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
-import { openTestDoor } from '../../support/rest.ts'
+import { openTestServer } from '../../support/rest.ts'
 import { schemaPins, transientFields } from '../../support/schema-pins.ts'
 import { collect } from '../../support/stream.ts'
 
@@ -79,7 +79,7 @@ const outputs: Readonly<Record<string, string>> = {
 /** What an empty cluster has after `fill`. */
 async function restored(fill: (url: string) => Promise<unknown>): Promise<readonly Json[]> {
   const cluster = new MemoryCluster()
-  await using server = await openTestDoor(cluster)
+  await using server = await openTestServer(cluster)
   await fill(server.url)
   return comparable([...cluster.pins.values()].map(pinToJson))
 }
@@ -87,7 +87,7 @@ async function restored(fill: (url: string) => Promise<unknown>): Promise<readon
 /** The CIDs that a command with the argument `-` finds in `text`. */
 async function cidsFoundBy(command: string, text: string): Promise<readonly unknown[]> {
   const cluster = new MemoryCluster()
-  await using server = await openTestDoor(cluster)
+  await using server = await openTestServer(cluster)
   for (const { cid } of expected) await cluster.pin(pinFromJson({ cid }).cid)
   const out = await printed(['pin', command, '--json', '--host', server.url, '-'], text)
   return comparable(documentsIn(out)).map(({ cid }) => cid)

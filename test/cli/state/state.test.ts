@@ -19,7 +19,7 @@ import { TestDaemon } from '../../support/daemon.ts'
 import { FakeKubo } from '../../support/fake-kubo.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { examplePin } from '../../support/pins.ts'
-import { openTestDoor } from '../../support/rest.ts'
+import { openTestServer } from '../../support/rest.ts'
 import { collect } from '../../support/stream.ts'
 
 const goExport = resolve(import.meta.dirname, '../../support/go-export.ndjson')
@@ -88,7 +88,7 @@ test('recovery is told twice: what there is to lose first, and then which folder
 test('through a peer: out to a file that is whole, and in again from stdin', async () => {
   await using folder = await peerFolder()
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   for (const name of ['a', 'b', 'c']) await cluster.pin(inline(name), { name })
   const file = join(folder.path, 'pins.ndjson')
   const exported = await folder.run('state', 'export', '--host', door.url, '--file', file)
@@ -103,7 +103,7 @@ test('through a peer: out to a file that is whole, and in again from stdin', asy
 test('an export that is cut off leaves no file', async () => {
   await using folder = await peerFolder()
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   await cluster.pin(inline('a'))
   await cluster.pin(inline('b'))
   cluster.lateFault = new Error('gone')
@@ -114,7 +114,7 @@ test('an export that is cut off leaves no file', async () => {
 
 test('an export without pins does not replace a backup', async () => {
   await using folder = await peerFolder()
-  await using door = await openTestDoor(new MemoryCluster())
+  await using door = await openTestServer(new MemoryCluster())
   const file = join(folder.path, 'pins.ndjson')
   await writeFile(file, exportLine(examplePin))
   const { code, err } = await folder.run('state', 'export', '--host', door.url, '--file', file)
@@ -125,7 +125,7 @@ test('an export without pins does not replace a backup', async () => {
 test('a mistake in the file is told with its line, and how to go on', async () => {
   await using folder = await peerFolder()
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const good = exportLine(examplePin)
   const file = join(folder.path, 'pins.ndjson')
   for (const [bad, reason] of [
@@ -163,7 +163,7 @@ test('a factor that is no whole number is a mistake in the call, before anything
 test('a list of CIDs adds pins, and leaves those that are there as they are', async () => {
   await using folder = await peerFolder()
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   await cluster.pin(inline('a'), { name: 'a' })
   const { out } = await folder.run('state', 'import', '--host', door.url, { stdin: `${inline('a')}\n${inline('b')}\n` })
   assert.equal(out, '2 pins: 1 added, 0 replaced, 1 as they were\n')
@@ -176,7 +176,7 @@ test('a list of CIDs adds pins, and leaves those that are there as they are', as
 test('an export goes to where a link leads, into a pipe, to stdout by a dash, and never in the place of a folder', async () => {
   await using folder = await peerFolder()
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   await cluster.pin(inline('a'), { name: 'a' })
   const at = (name: string) => join(folder.path, name)
   const exportTo = (file: string) => folder.run('state', 'export', '--host', door.url, '--file', file)
@@ -234,7 +234,7 @@ test('a backup of last month, read into a cluster that runs, ends no pin and bri
 test('a dry run tells what an import would do, also to an empty folder, and changes nothing', async () => {
   await using folder = await peerFolder()
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   await cluster.pin(inline('a'), { name: 'a' })
   const list = { stdin: `${inline('a')}\n${inline('b')}\n` }
   const tried = await folder.run('state', 'import', '--dry-run', '--host', door.url, list)
@@ -248,7 +248,7 @@ test('a dry run tells what an import would do, also to an empty folder, and chan
 test('the pins of a Kubo, and those of a cluster, come directly from there', async () => {
   await using folder = await peerFolder()
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   await using kubo = await FakeKubo.start()
   kubo.pins.set(inline('a'), { mode: 'recursive', name: 'a site' })
   kubo.pins.set(inline('b'), { mode: 'direct', name: '' })
@@ -257,16 +257,16 @@ test('the pins of a Kubo, and those of a cluster, come directly from there', asy
   assert.deepEqual([cluster.pins.get(inline('a'))?.name, cluster.pins.get(inline('b'))?.mode], ['a site', 'direct'])
 
   const other = new MemoryCluster()
-  await using otherDoor = await openTestDoor(other)
+  await using otherDoor = await openTestServer(other)
   const second = await folder.run('state', 'import', '--from', door.url, '--host', otherDoor.url)
   assert.deepEqual([second.err, second.out], ['', '2 pins: 2 added, 0 replaced, 0 as they were\n'])
   assert.deepEqual([...other.pins.keys()], [...cluster.pins.keys()])
 
-  await using closed = await openTestDoor(cluster, { basicAuth: { ann: 'hunter2' } })
+  await using closed = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
   const locked = await folder.run('state', 'import', '--from', closed.url, '--host', otherDoor.url)
   assert.match(locked.err, /wants a password: set FLOTILLA_FROM_AUTH=user:password, or to the token\n$/)
 
-  await using nothing = await openTestDoor(new MemoryCluster())
+  await using nothing = await openTestServer(new MemoryCluster())
   const empty = await folder.run('state', 'import', '--from', nothing.url.replace('//', '//ann:hunter2@'))
   assert.match(empty.err, /^flotilla: http:\/\/\*\*\*@127.*there are no pins in it/)
 
@@ -294,7 +294,7 @@ test('the pins of a hosted service come with their names, by a token that is no 
   await once(service, 'listening')
   const address = `http://127.0.0.1:${(service.address() as AddressInfo).port}/psa/`
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   await using host = new CommandHost({ FLOTILLA_HOST: door.url, FLOTILLA_FROM_AUTH: 'hunter2' })
   const { code, out, err } = await host.run(['state', 'import', '--from', address])
   assert.deepEqual([code, out], [0, '2 pins: 2 added, 0 replaced, 0 as they were\n'])
@@ -325,7 +325,7 @@ test('a hosted service that limits its rate is waited for, and one that refuses 
   }).listen(0, '127.0.0.1')
   await once(service, 'listening')
   const address = `http://127.0.0.1:${(service.address() as AddressInfo).port}`
-  await using door = await openTestDoor(new MemoryCluster())
+  await using door = await openTestServer(new MemoryCluster())
   await using host = new CommandHost({ FLOTILLA_HOST: door.url })
   const { out, err } = await host.run(['state', 'import', '--from', address])
   assert.equal(err, `${address} answers 429 Too Many Requests after 1 of 2 pins: next attempt in 1 s\n`)
@@ -337,7 +337,7 @@ test('a hosted service that limits its rate is waited for, and one that refuses 
 })
 
 test('many CIDs without types are named, as "ipfs pin ls -q" gives blocks for pins', async () => {
-  await using door = await openTestDoor(new MemoryCluster())
+  await using door = await openTestServer(new MemoryCluster())
   await using host = new CommandHost({ FLOTILLA_HOST: door.url })
   const list = (count: number) => Array.from({ length: count }, (_, seed) => `${testCid(seed)}\n`).join('')
   const { out, err } = await host.run(['state', 'import', '--dry-run'], list(1_000))

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Copy } from '../../../cluster/copies/copies.ts'
-import { Following } from '../../../cluster/copies/following.ts'
+import { Following } from '../../../cluster/copies/wait.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
 import type { PeerId, Pin } from '../../../src/types.ts'
 import { peerId } from '../../support/newcomer.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PinsOfStrangers } from '../../../cluster/copies/former-holders.ts'
+import { FormerHolders } from '../../../cluster/copies/former-holders.ts'
 import type { PeerId, Pin } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { examplePin } from '../../support/pins.ts'
@@ -11,14 +11,14 @@ const [one, two, gone] = ['peer-1', 'peer-2', 'peer-3'] as [PeerId, PeerId, Peer
 const members = new Map([one, two].map(id => [id, null]))
 const pin = (seed: number, allocations: PeerId[]): Pin => ({ ...examplePin, cid: testCid(seed), name: String(seed), allocations })
 
-async function namesOf(strangers: PinsOfStrangers, present: typeof members): Promise<string[]> {
+async function namesOf(strangers: FormerHolders, present: typeof members): Promise<string[]> {
   return (await collect(strangers.pins(present))).map(({ name }) => name).sort()
 }
 
 test('all pins are read once, and from then on changes are followed', async () => {
   await using world = await PinsetWorld.open()
   await world.merge(pin(1, [one]), pin(2, [one, gone]), pin(3, []), pin(4, [gone]))
-  const strangers = new PinsOfStrangers(world.pinset)
+  const strangers = new FormerHolders(world.pinset)
   assert.deepEqual(await namesOf(strangers, members), ['2', '4'])
   const { read } = world
   assert.deepEqual(await namesOf(strangers, members), ['2', '4'])
@@ -30,7 +30,7 @@ test('all pins are read once, and from then on changes are followed', async () =
 test('other members are another question, and so is another state', async () => {
   await using world = await PinsetWorld.open()
   await world.merge(pin(1, [one]), pin(2, [two]))
-  const strangers = new PinsOfStrangers(world.pinset)
+  const strangers = new FormerHolders(world.pinset)
   assert.deepEqual(await namesOf(strangers, members), [])
   assert.deepEqual(await namesOf(strangers, new Map([[one, null]])), ['2'])
   assert.deepEqual(await namesOf(strangers, members), [])
@@ -39,7 +39,7 @@ test('other members are another question, and so is another state', async () => 
 test('a pin that changes behind a walk that has passed it is found by the next question', async () => {
   await using world = await PinsetWorld.open()
   await world.merge(...Array.from({ length: 50 }, (_, seed) => pin(seed, seed === 49 ? [gone] : [one])))
-  const strangers = new PinsOfStrangers(world.pinset)
+  const strangers = new FormerHolders(world.pinset)
   const found: string[] = []
   for await (const { name } of strangers.pins(members)) {
     if (found.length === 0) await world.merge(...Array.from({ length: 49 }, (_, seed) => pin(seed, seed === 7 ? [gone] : [one])))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Holder } from '../../../cluster/copies/holder.ts'
+import { DesiredPins } from '../../../cluster/copies/holder.ts'
 import { decodeHeld, encodeHeld, encodeHeldQuestion, methods } from '../../../cluster/copies/messages.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
@@ -24,7 +24,7 @@ class Member {
   barrier: () => Promise<void> = async () => {}
   readonly reportedKubos = new Map<PeerId, string | null>()
   readonly told: string[] = []
-  readonly holder: Holder
+  readonly holder: DesiredPins
   #listeners = new Set<(changes: readonly PinChange[]) => void>()
 
   constructor(id: PeerId, network: MemoryNetwork) {
@@ -41,7 +41,7 @@ class Member {
       onExpected: () => ({ [Symbol.dispose]: () => {} }),
       onReplaced: () => ({ [Symbol.dispose]: () => {} })
     }
-    this.holder = new Holder({
+    this.holder = new DesiredPins({
       rpc,
       pinset,
       readBarrier: () => this.barrier(),

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { BehindDoor } from '../../../cluster/health/behind-door.ts'
-import { DiskRoom } from '../../../cluster/health/disk-room.ts'
+import { DiskRoom } from '../../../cluster/health/disk-space.ts'
 import { Informer } from '../../../cluster/health/informer.ts'
 import { Monitor } from '../../../cluster/health/monitor.ts'
 import { decodeReport, encodeReport, type Report } from '../../../cluster/health/report.ts'
+import { UpstreamCheck } from '../../../cluster/health/upstream-check.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { FakeKubo } from '../../support/fake-kubo.ts'
@@ -59,7 +59,7 @@ test('of the Kubo behind the door, silence and return are told once each', async
   await using fake = await FakeKubo.start()
   await using kubo = fake.client({ requestTimeoutMs: 800 })
   let changes = 0
-  await using door = new BehindDoor({
+  await using door = new UpstreamCheck({
     name: 'kubo of the ipfs proxy',
     setting: 'x',
     ask: options => kubo.id(options),

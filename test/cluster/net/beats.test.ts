@@ -1,7 +1,7 @@
-/** Beats on a clock that the test moves. */
+/** FailureDetector on a clock that the test moves. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Beats } from '../../../cluster/net/beats.ts'
+import { FailureDetector } from '../../../cluster/net/failure-detector.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 
 /** One link whose peer is silent: it is late with its third beat, as the real ones. */
@@ -23,7 +23,7 @@ function silentWorld() {
     beat: () => void beats++,
     clearAway: () => {}
   }
-  const made = new Beats(clock as unknown as Clock, { keepers: () => [keeper], served: () => [] })
+  const made = new FailureDetector(clock as unknown as Clock, { keepers: () => [keeper], served: () => [] })
   return {
     made,
     timers,

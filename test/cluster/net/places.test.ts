@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
 import { test } from 'node:test'
 import { multiaddr } from '@multiformats/multiaddr'
-import { addressOf, Places } from '../../../cluster/net/places.ts'
+import { addressOf, Slots } from '../../../cluster/net/slots.ts'
 import { memberOf, openNetwork, placeOf } from '../../support/network.ts'
 import { until } from '../../support/until.ts'
 
@@ -53,7 +53,7 @@ test('whoever does not show the secret in time is let go', async () => {
 })
 
 test('one address has a bounded number of places, and who was silent for longest makes room', () => {
-  const places = new Places(() => false)
+  const places = new Slots(() => false)
   const closed: number[] = []
   for (let number = 0; number < 100; number++) places.take('one', () => closed.push(number))
   assert.equal(places.taken, 64)
@@ -64,7 +64,7 @@ test('one address has a bounded number of places, and who was silent for longest
 })
 
 test('many addresses together leave places for members, and a member gets one even then', () => {
-  const places = new Places(address => address.startsWith('member'))
+  const places = new Slots(address => address.startsWith('member'))
   const closed: string[] = []
   const take = (address: string) => places.take(address, () => closed.push(address))
   for (let number = 0; number < 1_000; number++) take(`stranger ${number}`)
@@ -80,7 +80,7 @@ test('many addresses together leave places for members, and a member gets one ev
 })
 
 test('a connection whose other side has shown the secret does not go for silent ones', () => {
-  const places = new Places(() => false)
+  const places = new Slots(() => false)
   let isClosed = false
   const place = places.take('one', () => {
     isClosed = true

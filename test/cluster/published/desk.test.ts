@@ -5,7 +5,7 @@ import { SigningKey } from '../../../cluster/published/keys.ts'
 import { encodeReport, hashOfHeld, readReply } from '../../../cluster/published/messages.ts'
 import type { Published } from '../../../cluster/publishing/catalogue.ts'
 import type { Counted } from '../../../cluster/publishing/counts.ts'
-import { Desk } from '../../../cluster/publishing/desk.ts'
+import { FollowerEndpoint } from '../../../cluster/publishing/follower-endpoint.ts'
 import { Followers } from '../../../cluster/publishing/followers.ts'
 import { Samples } from '../../../cluster/publishing/samples.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
@@ -24,7 +24,7 @@ test('a peer that has started tells followers no copies until all of them had ti
   const tellsCopies = async (createdAt: number) => {
     const list = { root, record: Uint8Array.of(1) }
     const published = { key, publication: { createdAt, list }, list: async () => null } as unknown as Published // all that is read of it
-    const desk = new Desk(
+    const desk = new FollowerEndpoint(
       {
         ...{ find: () => published, followers, kubos: () => [], clock: systemClock },
         counts: async () => ({ announced: Uint8Array.of(7) }) as unknown as Counted,

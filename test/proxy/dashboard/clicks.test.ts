@@ -12,7 +12,7 @@ import { testCid } from '../../support/cids.ts'
 import { Dashboard, skip } from '../../support/dashboard.ts'
 import { ScriptedKubo } from '../../support/ipfs-proxy.ts'
 import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
-import { openTestDoor } from '../../support/rest.ts'
+import { openTestServer } from '../../support/rest.ts'
 import { until } from '../../support/until.ts'
 
 const pins = 250
@@ -423,7 +423,7 @@ test('the page goes on with another peer when its own is lost, and says so', { s
   const [cluster, second] = [new MemoryCluster(), new MemoryCluster()]
   const known = second.overview.bind(second)
   second.overview = async options => ({ ...(await known(options)), answeredBy: memoryPeers[1] })
-  await using other = await openTestDoor(second)
+  await using other = await openTestServer(second)
   await using dashboard = await Dashboard.open(cluster)
   for (const one of [cluster, second])
     for (const [at, { door }] of [dashboard.door, other].entries())

@@ -7,14 +7,14 @@ import { ownPageHeader } from '../../../src/json/fault.ts'
 import { parseMultiaddr } from '../../../src/text/codec.ts'
 import { testCid } from '../../support/cids.ts'
 import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
-import { openTestDoor } from '../../support/rest.ts'
+import { openTestServer } from '../../support/rest.ts'
 import { until } from '../../support/until.ts'
 
 const bytesMax = 60 << 10
 const asBrowser = { accept: 'text/html,application/xhtml+xml,*/*;q=0.8' }
 
 test(`the page with its code has at most ${bytesMax >> 10} KiB, compressed`, async () => {
-  await using door = await openTestDoor(new MemoryCluster())
+  await using door = await openTestServer(new MemoryCluster())
   const sizes = await Promise.all(
     Object.keys(pageTypes).map(async name => {
       const { ok, headers } = await fetch(`${door.url}/webui/${name}`, { headers: { 'accept-encoding': 'gzip' } })
@@ -29,7 +29,7 @@ test(`the page with its code has at most ${bytesMax >> 10} KiB, compressed`, asy
 test('the policy allows no code but that of the page, and calls to members alone', async () => {
   const cluster = new MemoryCluster()
   cluster.services.set(memoryPeers[1], { rest: [parseMultiaddr('/ip4/127.0.0.1/tcp/9104')] })
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const answer = await fetch(door.url, { headers: asBrowser })
   const policy = new Map(
     (answer.headers.get('content-security-policy') ?? '')
@@ -54,16 +54,16 @@ test('the policy allows no code but that of the page, and calls to members alone
 })
 
 test('clients of ipfs-cluster get what they got before the page was there', async () => {
-  await using door = await openTestDoor(new MemoryCluster())
+  await using door = await openTestServer(new MemoryCluster())
   const answer = await fetch(door.url, { headers: { accept: '*/*' } })
   assert.equal(answer.status, 404)
   assert.deepEqual(await answer.json(), { code: 404, message: 'not found' })
-  await using locked = await openTestDoor(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+  await using locked = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
   assert.equal((await fetch(locked.url)).status, 401)
 })
 
 test('everybody may load the page, and its data need the password', async () => {
-  await using door = await openTestDoor(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+  await using door = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
   for (const path of ['', '/webui', '/webui/app.js'])
     assert.equal((await fetch(`${door.url}${path}`, { headers: asBrowser })).status, 200, path)
   const plain = await fetch(`${door.url}/id`)
@@ -77,7 +77,7 @@ test('everybody may load the page, and its data need the password', async () => 
 test('the page of this peer and those of members may pin, and others may not', async () => {
   const cluster = new MemoryCluster()
   cluster.services.set(memoryPeers[1], { rest: [parseMultiaddr('/ip4/127.0.0.1/tcp/9104')] })
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const { host } = new URL(door.url)
   const pin = async (headers: Readonly<Record<string, string>>) =>
     (await fetch(`${door.url}/pins/${testCid(1)}`, { method: 'POST', headers })).status
@@ -97,7 +97,7 @@ test('the page of this peer and those of members may pin, and others may not', a
 })
 
 test('a name that was pointed to this machine is not that of its page', async () => {
-  await using door = await openTestDoor(new MemoryCluster())
+  await using door = await openTestServer(new MemoryCluster())
   const { port } = new URL(door.url)
   const { request } = await import('node:http')
   const status = await new Promise((resolve, reject) => {
@@ -111,7 +111,7 @@ test('a name that was pointed to this machine is not that of its page', async ()
 
 test('behind a proxy that replaces Host, the page is known by a header that no other page may send', async () => {
   const cors = { ...defaultCors, allowedOrigins: ['*'], allowedHeaders: ['*'] }
-  await using door = await openTestDoor(new MemoryCluster(), { cors, hostNames: ['ipfs.example.org', '203.0.113.7'] })
+  await using door = await openTestServer(new MemoryCluster(), { cors, hostNames: ['ipfs.example.org', '203.0.113.7'] })
   const url = `${door.url}/pins/${testCid(1)}`
   const pin = (headers: Readonly<Record<string, string>>) => fetch(url, { method: 'POST', headers })
   const marked = { [ownPageHeader]: '1' }
@@ -139,7 +139,7 @@ test('behind a proxy that replaces Host, the page is known by a header that no o
 })
 
 test('a page under any name gets its files, and no data with them', async () => {
-  await using door = await openTestDoor(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+  await using door = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
   const get = (path: string) => fetch(`${door.url}${path}`, { headers: { origin: 'http://unlisted.example' } })
   for (const path of ['/?file=app.js', '/webui?file=app.js', '/webui/index.html?file=app.js', '/webui/app.js'])
     assert.match((await get(path)).headers.get('content-type') ?? '', /javascript/, path)

@@ -9,7 +9,7 @@ import { testCid } from '../../support/cids.ts'
 import { Dashboard, skip } from '../../support/dashboard.ts'
 import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
 import { peerId } from '../../support/newcomer.ts'
-import { openTestDoor } from '../../support/rest.ts'
+import { openTestServer } from '../../support/rest.ts'
 import { until } from '../../support/until.ts'
 
 /** Serves `upstream()` under `/cluster`, and does not add a slash to that path, as Traefik's `StripPrefix`. */
@@ -70,7 +70,7 @@ test('behind a reverse proxy', { skip }, async t => {
   await t.test('another peer behind the same address is no failure of the first', async () => {
     const known = second.overview.bind(second)
     second.overview = async options => ({ ...(await known(options)), answeredBy: memoryPeers[1] })
-    await using other = await openTestDoor(second)
+    await using other = await openTestServer(second)
     await page.goto(`http://nas.local:${proxy.port}/cluster/`)
     await dashboard.see('Live from peer-0')
     upstream = other.url

@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import { SignJWT } from 'jose'
 import { testCid } from '../../support/cids.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
-import { openTestDoor } from '../../support/rest.ts'
+import { openTestServer } from '../../support/rest.ts'
 
 const users = { ann: 'hunter2', ben: 'other', ghost: '' }
 const basic = (text: string) => `Basic ${Buffer.from(text).toString('base64')}`
@@ -54,7 +54,7 @@ const routes = [
 
 test('each route refuses who shows nothing, a wrong password, a wrong token and one that is over', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster, { basicAuth: users })
+  await using door = await openTestServer(cluster, { basicAuth: users })
   const over = await signed('ann', 'hunter2', token => token.setExpirationTime(ago(5)))
   const table = [
     [undefined, 'unauthorized: no auth provided'],
@@ -76,19 +76,19 @@ test('each route refuses who shows nothing, a wrong password, a wrong token and 
 
 suite('tokens', () => {
   test('POST /token gives one to whoever may call, and it opens the door until the password changes', async () => {
-    await using door = await openTestDoor(new MemoryCluster(), { basicAuth: users })
+    await using door = await openTestServer(new MemoryCluster(), { basicAuth: users })
     const { token } = JSON.parse((await ask(`${door.url}/token`, basic('ann:hunter2'), 'POST')).text)
     for (let time = 0; time < 2; time++) assert.equal((await ask(`${door.url}/id`, `bearer ${token}`)).status, 200)
     const again = JSON.parse((await ask(`${door.url}/token`, `Bearer ${token}`, 'POST')).text)
     assert.deepEqual(JSON.parse(Buffer.from(again.token.split('.')[1], 'base64url').toString()), { iss: 'ann' })
-    await using changed = await openTestDoor(new MemoryCluster(), { basicAuth: { ann: 'hunter3' } })
+    await using changed = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter3' } })
     assert.equal((await ask(`${changed.url}/id`, `Bearer ${token}`)).status, 401)
-    await using open = await openTestDoor(new MemoryCluster())
+    await using open = await openTestServer(new MemoryCluster())
     assert.equal((await ask(`${open.url}/token`, undefined, 'POST')).status, 401)
   })
 
   test('of other algorithms, users, times and of none at all are refused', async () => {
-    await using door = await openTestDoor(new MemoryCluster(), { basicAuth: users })
+    await using door = await openTestServer(new MemoryCluster(), { basicAuth: users })
     const status = async (token: string) => (await ask(`${door.url}/id`, `Bearer ${token}`)).status
     assert.equal(await status(await signed('ann', 'hunter2', token => token, 'HS512')), 200)
     const unsigned = `${Buffer.from('{"alg":"none"}').toString('base64url')}.${Buffer.from('{"iss":"ann"}').toString('base64url')}.`
@@ -104,7 +104,7 @@ suite('tokens', () => {
   })
 
   test('one that is over is refused although it was right a moment ago', async () => {
-    await using door = await openTestDoor(new MemoryCluster(), { basicAuth: users })
+    await using door = await openTestServer(new MemoryCluster(), { basicAuth: users })
     const soon = Math.floor(Date.now() / 1_000) + 2
     const token = await signed('ann', 'hunter2', token => token.setExpirationTime(soon))
     assert.equal((await ask(`${door.url}/id`, `Bearer ${token}`)).status, 200)
@@ -114,7 +114,7 @@ suite('tokens', () => {
 })
 
 test('a page of an allowed origin can read that it has to show a password', async () => {
-  await using door = await openTestDoor(new MemoryCluster(), { basicAuth: users })
+  await using door = await openTestServer(new MemoryCluster(), { basicAuth: users })
   const { status, headers } = await ask(`${door.url}/id`, undefined, 'GET', { origin: 'http://example.com' })
   assert.deepEqual([status, headers.get('access-control-allow-origin')], [401, '*'])
   assert.match(headers.get('www-authenticate') ?? '', /^Bearer .*, Basic /)

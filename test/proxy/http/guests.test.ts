@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { type Duplex, duplexPair } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { openRestDoor } from '../../../proxy/rest/door.ts'
+import { openRestServer } from '../../../proxy/rest/server.ts'
 import { certificates } from '../../support/certificates.ts'
 import { testCid } from '../../support/cids.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
@@ -19,7 +19,7 @@ type Settings = Partial<typeof restSettings>
 
 async function open(api: MemoryCluster, settings: Settings = {}) {
   let accept: ((connection: Duplex) => void) | undefined
-  const door = await openRestDoor(
+  const door = await openRestServer(
     {
       api,
       log: silent,

@@ -3,13 +3,13 @@ import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import { test } from 'node:test'
 import { HostNames } from '../../../proxy/http/host-names.ts'
-import { openMetricsDoor } from '../../../proxy/metrics/door.ts'
 import { Metrics } from '../../../proxy/metrics/metrics.ts'
+import { openMetricsServer } from '../../../proxy/metrics/server.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
 import { openTestIpfsProxy, ScriptedKubo } from '../../support/ipfs-proxy.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
-import { openTestDoor } from '../../support/rest.ts'
+import { openTestServer } from '../../support/rest.ts'
 
 /** What Chromium and Firefox send by plain http for a page of the same site. */
 const browser = {
@@ -51,10 +51,10 @@ test('programs, and browsers that came by https, use any name', () => {
 test('every HTTP port refuses a page of a strange name, and serves the same page under an address', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start({ 'debug/vars': (_, response) => void response.end('{}') })
-  await using rest = await openTestDoor(cluster)
+  await using rest = await openTestServer(cluster)
   await using door = await openTestIpfsProxy(cluster, kubo)
   const log = openLog({ level: 'silent', name: 'test' })
-  await using metrics = await openMetricsDoor({ metrics: new Metrics({ api: cluster }), log }, { listen: '/ip4/127.0.0.1/tcp/0' })
+  await using metrics = await openMetricsServer({ metrics: new Metrics({ api: cluster }), log }, { listen: '/ip4/127.0.0.1/tcp/0' })
   const pages = [`${rest.url}/id`, `${door.url}/api/v0/debug/vars`, `${urlOf(socketAddressOf(metrics.addresses[0] ?? ''))}/metrics`]
   for (const page of pages) {
     assert.equal(await statusOf(page, { ...browser, host: 'evil.example' }), 403, page)

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { Metrics } from '../../../proxy/metrics/metrics.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../support/ipfs-proxy.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
-import { openTestDoor } from '../../support/rest.ts'
+import { openTestServer } from '../../support/rest.ts'
 
 const basic = (text: string) => ({ Authorization: `Basic ${Buffer.from(text).toString('base64')}` })
 
@@ -18,7 +18,7 @@ test('a wrong password is answered a second later, counted, and logged once; oth
   const cluster = new MemoryCluster()
   const metrics = new Metrics({ api: cluster })
   await using kubo = await ScriptedKubo.start({ version: says({}) })
-  await using rest = await openTestDoor(cluster, { basicAuth: { ann: 'hunter2' }, metrics })
+  await using rest = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' }, metrics })
   await using door = await openTestIpfsProxy(cluster, kubo, { access: [{ secret: 'bearer:hunter2', paths: ['/'] }] }, metrics)
   const doors = [
     { status: 401, ask: (right: boolean) => fetch(`${rest.url}/id`, { headers: basic(right ? 'ann:hunter2' : 'ann:guess-1') }) },
@@ -44,7 +44,7 @@ test('a wrong password is answered a second later, counted, and logged once; oth
 })
 
 test('no more than a hundred refusals wait at a time: the others leave at once, and hold nothing', async () => {
-  await using rest = await openTestDoor(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+  await using rest = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
   const guesses = await Promise.all(Array.from({ length: 130 }, () => timed(() => fetch(`${rest.url}/id`, { headers: basic('ann:x') }))))
   assert.ok(guesses.every(([status]) => status === 401))
   assert.equal(guesses.filter(([, ms]) => ms > 950).length >= 100, true)
@@ -53,7 +53,7 @@ test('no more than a hundred refusals wait at a time: the others leave at once, 
 
 test('who shows no password is asked for one at once, and not counted', async () => {
   const metrics = new Metrics({ api: new MemoryCluster() })
-  await using rest = await openTestDoor(new MemoryCluster(), { basicAuth: { ann: 'hunter2' }, metrics })
+  await using rest = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' }, metrics })
   for (let count = 0; count < 5; count++) assert.equal((await fetch(`${rest.url}/id`)).status, 401)
   assert.match(await metrics.text(), /^flotilla_refused_secrets_total\{door="rest"\} 0$/m)
 })

@@ -5,8 +5,8 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { openMetricsDoor } from '../../../proxy/metrics/door.ts'
 import { Metrics } from '../../../proxy/metrics/metrics.ts'
+import { openMetricsServer } from '../../../proxy/metrics/server.ts'
 import { alertNameOf } from '../../../src/problem-titles.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
@@ -32,7 +32,7 @@ test('each alert begins and ends with its cause, and each query of the board fin
   cluster.overview = async () => ({ ...overview, problemDetails })
   cluster.shortage = async () => ({ ageMs: 0, pins: 9, short: unreachable, unreachable, arriving: 0 })
   const metrics = new Metrics({ api: cluster, pinRequests: () => ({ asked: 3, failed: 1 }) })
-  const door = await openMetricsDoor({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0' })
+  const door = await openMetricsServer({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0' })
   await using _door = door
   const { host } = new URL(urlOf(socketAddressOf(door.addresses[0] ?? '')))
   await using prometheus = await Prometheus.start(prometheusProgram, {

@@ -9,7 +9,7 @@ import type { Cid } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { type Scripted, ScriptedKubo, says } from '../../support/ipfs-proxy.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
-import { openTestDoor } from '../../support/rest.ts'
+import { openTestServer } from '../../support/rest.ts'
 import { until } from '../../support/until.ts'
 
 const [a, b, c] = [testCid(1), testCid(2), testCid(3)]
@@ -22,12 +22,12 @@ function form(content: string | Buffer<ArrayBuffer> = 'x', name = 'x'): FormData
 
 async function open(
   scripts: Readonly<Record<string, Scripted>>,
-  { pinTimeoutMs = 120_000, ...settings }: Parameters<typeof openTestDoor>[1] & { readonly pinTimeoutMs?: number } = {}
+  { pinTimeoutMs = 120_000, ...settings }: Parameters<typeof openTestServer>[1] & { readonly pinTimeoutMs?: number } = {}
 ) {
   await using opened = new AsyncDisposableStack()
   const cluster = new MemoryCluster()
   const kubo = opened.use(await ScriptedKubo.start(scripts))
-  const door = opened.use(await openTestDoor(cluster, { kubo: { node: kubo.api, authorization: null, pinTimeoutMs }, ...settings }))
+  const door = opened.use(await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null, pinTimeoutMs }, ...settings }))
   const owned = opened.move()
   const add = (query = '', body: FormData | string = form(), headers: Record<string, string> = {}) =>
     fetch(`${door.url}/add?${query}`, { method: 'POST', body, headers })
@@ -290,7 +290,7 @@ test('Kubo is shown the secret of this peer, and nothing of the client', async (
       await reads({ Name: 'x', Hash: a, Size: '1' })(request, response, query)
     }
   })
-  await using door = await openTestDoor(new MemoryCluster(), { kubo: { node: kubo.api, authorization: 'Bearer ours' } })
+  await using door = await openTestServer(new MemoryCluster(), { kubo: { node: kubo.api, authorization: 'Bearer ours' } })
   const headers = { authorization: 'Bearer theirs', cookie: 'a=b' }
   assert.equal((await fetch(`${door.url}/add`, { method: 'POST', body: form(), headers })).status, 200)
   assert.deepEqual(shown, { authorization: 'Bearer ours', cookie: undefined, type: 'multipart/form-data' })

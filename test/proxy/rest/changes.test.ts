@@ -7,7 +7,7 @@ import { sendFeed } from '../../../proxy/rest/feed-answer.ts'
 import { FlotillaClient } from '../../../src/client.ts'
 import type { FeedOptions, FeedPage } from '../../../src/feed.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
-import { openTestDoor } from '../../support/rest.ts'
+import { openTestServer } from '../../support/rest.ts'
 import { until } from '../../support/until.ts'
 
 const event = (text: string, place: string): FeedPage => ({
@@ -31,7 +31,7 @@ function scripted(pages: readonly FeedPage[]): { readonly cluster: MemoryCluster
 
 test('a browser gets events with the place as their id, and goes on from the last one', async () => {
   const { cluster, asked } = scripted([event('one', 'p1'), event('two', 'p2')])
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const leave = new AbortController()
   const headers = { accept: 'text/event-stream', 'last-event-id': 'p0' }
   const answer = await fetch(`${door.url}/changes?since=older&kinds=pins,copies&search=x`, {
@@ -85,8 +85,8 @@ test('a client that takes nothing is given up, and can read why', async () => {
 
 test('a port that closes ends the feed, and the client goes on through the next address', async () => {
   const [first, second] = [scripted([event('one', 'p1')]), scripted([event('two', 'p2')])]
-  const closing = await openTestDoor(first.cluster, { closeTimeoutMs: 10_000 })
-  await using staying = await openTestDoor(second.cluster)
+  const closing = await openTestServer(first.cluster, { closeTimeoutMs: 10_000 })
+  await using staying = await openTestServer(second.cluster)
   await using client = new FlotillaClient({ address: [closing.url, staying.url] })
   const told: string[] = []
   let closed: PromiseLike<void> | undefined

@@ -7,7 +7,7 @@ import { described } from '../../../proxy/rest/routes.ts'
 import { testCid } from '../../support/cids.ts'
 import fc from '../../support/fast-check.ts'
 import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
-import { openTestDoor, type TestDoor } from '../../support/rest.ts'
+import { openTestServer, type TestServer } from '../../support/rest.ts'
 
 const seed = 1218
 const requestsEach = 25
@@ -36,7 +36,7 @@ interface Operation {
 
 type Paths = Readonly<Record<string, Readonly<Record<string, Operation>>>>
 
-async function pathsOf(door: TestDoor): Promise<Paths> {
+async function pathsOf(door: TestServer): Promise<Paths> {
   const answer = await fetch(`${door.url}/openapi.json`)
   const { paths } = (await answer.json()) as { paths: Paths }
   return paths
@@ -89,7 +89,7 @@ function assertDescribed(document: unknown, { answers }: RouteDescription, reque
 
 test(`every answer is described (seed ${seed})`, async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const paths = await pathsOf(door)
   const statuses = new Set<number>()
   for (const route of described) {
@@ -116,7 +116,7 @@ test(`every answer is described (seed ${seed})`, async () => {
 
 test('a stream has the same documents as lines and as one list', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   const ask = async (query: string) => (await fetch(`${door.url}/pins?${query}`)).text()
   assert.equal(await ask(''), '')
   assert.equal(await ask('form=list'), '[]\n')
@@ -130,7 +130,7 @@ test('a stream has the same documents as lines and as one list', async () => {
 
 test('a list that breaks off early is an error with a status', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   for (const cid of cids) await cluster.pin(cid as never)
   cluster.lateFault = new Error('the disk is gone')
   const answer = await fetch(`${door.url}/allocations?form=list`)
@@ -138,7 +138,7 @@ test('a list that breaks off early is an error with a status', async () => {
 })
 
 test('each name of a call is there once', async () => {
-  await using door = await openTestDoor(new MemoryCluster())
+  await using door = await openTestServer(new MemoryCluster())
   const names = Object.values(await pathsOf(door)).flatMap(path => Object.values(path).map(({ operationId }) => operationId))
   assert.deepEqual(names.toSorted(), [...new Set(names)].sort())
 })

@@ -5,7 +5,7 @@ import { collectToDocument } from '../../../proxy/rest/garbage.ts'
 import type { Collected, Overview, PeerHealth, PeerInfo } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { ipnsTarget, MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
-import { openTestDoor } from '../../support/rest.ts'
+import { openTestServer } from '../../support/rest.ts'
 
 const [first, second, third] = memoryPeers
 
@@ -35,7 +35,7 @@ suite('metrics', () => {
   test('are those of the members that were heard of within 30 seconds, with the times of that', async () => {
     const cluster = new Changed()
     cluster.health = [{ queued: 250_000 }, { silentMs: 4_000 }, { silentMs: 30_000 }]
-    await using door = await openTestDoor(cluster)
+    await using door = await openTestServer(cluster)
     const beforeMs = Date.now()
     const metrics = await get(`${door.url}/monitor/metrics/pinqueue`)
     assert.deepEqual(
@@ -53,7 +53,7 @@ suite('metrics', () => {
   test('have the tags of the peers that say any', async () => {
     const cluster = new Changed()
     cluster.health = [{ tags: { region: 'eu', group: 'a' } }, { tags: { region: 'us' } }]
-    await using door = await openTestDoor(cluster)
+    await using door = await openTestServer(cluster)
     assert.deepEqual(await get(`${door.url}/monitor/metrics`), ['freespace', 'ping', 'pinqueue', 'tag:group', 'tag:region'])
     const told = async (name: string) =>
       (await get(`${door.url}/monitor/metrics/${name}`)).map(({ peer, value, partitionable }: Record<string, unknown>) => [
@@ -72,7 +72,7 @@ suite('metrics', () => {
   test('have whole numbers that a signed 64-bit integer can take, also where a Kubo has no limit', async () => {
     const cluster = new Changed()
     cluster.health = [{ freeBytes: 2 ** 64 }, { freeBytes: 5 }]
-    await using door = await openTestDoor(cluster)
+    await using door = await openTestServer(cluster)
     const text = await (await fetch(`${door.url}/monitor/metrics/freespace`)).text()
     const numbers = [...text.matchAll(/"(?:expire|weight|received_at)":([^,}]+)/g)].map(([, digits = '']) => digits)
     assert.equal(numbers.length, 6)
@@ -82,7 +82,7 @@ suite('metrics', () => {
   test('of free space are missing for a Kubo that is full, or does not say', async () => {
     const cluster = new Changed()
     cluster.health = [{ freeBytes: 0 }, { freeBytes: null }]
-    await using door = await openTestDoor(cluster)
+    await using door = await openTestServer(cluster)
     assert.deepEqual(await get(`${door.url}/monitor/metrics/freespace`), [])
   })
 
@@ -90,7 +90,7 @@ suite('metrics', () => {
     const cluster = new Changed()
     const addresses = ['/ip4/127.0.0.1/tcp/4001', '/ip6/::1/tcp/4001', '/ip4/10.0.0.1/tcp/4001', '/dns4/kubo/tcp/4001']
     cluster.info = [{ ipfs: { id: third, addresses, error: '' } }]
-    await using door = await openTestDoor(cluster)
+    await using door = await openTestServer(cluster)
     const metrics = await get(`${door.url}/monitor/metrics/ping`)
     const values = metrics.map(({ value }: { value: string }) => JSON.parse(value))
     assert.deepEqual(values[0], { peer_name: 'peer-0', ipfs_id: third, ipfs_addresses: addresses.slice(2) })
@@ -98,7 +98,7 @@ suite('metrics', () => {
   })
 
   test('have names, and one that nobody knows is an empty list', async () => {
-    await using door = await openTestDoor(new MemoryCluster())
+    await using door = await openTestServer(new MemoryCluster())
     const names = await get(`${door.url}/monitor/metrics`)
     assert.deepEqual(names, ['freespace', 'ping', 'pinqueue'])
     for (const name of names) assert.equal((await get(`${door.url}/monitor/metrics/${name}`))[0]?.name, name)
@@ -108,7 +108,7 @@ suite('metrics', () => {
 
 test('a member that has been silent for 30 seconds is an alert, the latest first; one that was never heard of is none', async () => {
   const cluster = new Changed()
-  await using door = await openTestDoor(cluster)
+  await using door = await openTestServer(cluster)
   assert.deepEqual(await get(`${door.url}/health/alerts`), [])
   cluster.health = [{}, { silentMs: 90_000 }, { silentMs: 40_000 }]
   const alerts = await get(`${door.url}/health/alerts`)
@@ -134,7 +134,7 @@ suite('the graph', () => {
       { ipfs: kubo('kubo-1'), links: { peers: [first, third], kubos: ['kubo-0', 'kubo-of-a-stranger'] } },
       { ipfs: { id: null, addresses: [], error: 'connection refused' }, error: 'connection refused' }
     ]
-    await using door = await openTestDoor(cluster)
+    await using door = await openTestServer(cluster)
     assert.deepEqual(await get(`${door.url}/health/graph`), {
       cluster_id: first,
       id_to_peername: { [first]: 'peer-0', [second]: 'peer-1', [third]: 'peer-2' },
@@ -151,20 +151,20 @@ suite('the graph', () => {
     cluster.peers = async function* () {
       yield* all
     }
-    await using door = await openTestDoor(cluster)
+    await using door = await openTestServer(cluster)
     const { cluster_links: links } = await get(`${door.url}/health/graph`)
     assert.deepEqual(links, { [first]: [second], [second]: [first], [third]: [] })
   })
 })
 
 test('bandwidth is an empty object: it is not measured', async () => {
-  await using door = await openTestDoor(new MemoryCluster())
+  await using door = await openTestServer(new MemoryCluster())
   assert.deepEqual(await get(`${door.url}/health/bandwidth`), {})
 })
 
 suite('a garbage collection', () => {
   test('is one document with what each peer has removed, or why it could not', async () => {
-    await using door = await openTestDoor(new MemoryCluster())
+    await using door = await openTestServer(new MemoryCluster())
     const collect = async (query: string) => {
       const answer = await fetch(`${door.url}/ipfs/gc${query}`, { method: 'POST' })
       assert.equal(answer.status, 200)

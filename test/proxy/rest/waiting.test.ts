@@ -1,7 +1,7 @@
 /** The REST port of a peer that cannot serve. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { openWaitingDoor } from '../../../proxy/rest/door.ts'
+import { openStartupServer } from '../../../proxy/rest/server.ts'
 import { FlotillaClient } from '../../../src/client.ts'
 import { isFault } from '../../../src/errors.ts'
 import { openLog } from '../../../src/runtime/log.ts'
@@ -14,7 +14,7 @@ const log = openLog({ level: 'silent', name: 'test' })
 test('every call is told what the peer waits for now, also one with a body, and only with the password', async () => {
   let reason = 'the disk is full'
   const settings = { ...restSettings, basicAuth: { ann: 'one' } }
-  await using door = await openWaitingDoor({ log }, settings, { reason: () => reason, isStarting: false })
+  await using door = await openStartupServer({ log }, settings, { reason: () => reason, isStarting: false })
   const url = urlOf(socketAddressOf(door.addresses[0] ?? ''))
   await using client = new FlotillaClient({ address: url, basicAuth: 'ann:one' })
   const saysWhy = (error: unknown) => isFault(error, 'not_ready') && error.message === reason
@@ -29,7 +29,7 @@ test('every call is told what the peer waits for now, also one with a body, and 
 })
 
 test('a peer that starts counts as running, because those that it waits for may be sent to it only then', async () => {
-  await using door = await openWaitingDoor({ log }, restSettings, { reason: () => 'it waits for others', isStarting: true })
+  await using door = await openStartupServer({ log }, restSettings, { reason: () => 'it waits for others', isStarting: true })
   const url = urlOf(socketAddressOf(door.addresses[0] ?? ''))
   assert.equal((await fetch(`${url}/health`)).status, 204)
   assert.equal((await fetch(`${url}/id`)).status, 503)

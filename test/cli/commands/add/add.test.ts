@@ -16,7 +16,7 @@ import { runner } from '../../../support/command.ts'
 import { CommandHost } from '../../../support/command-host.ts'
 import { type Scripted, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 import { MemoryCluster } from '../../../support/memory-cluster.ts'
-import { openTestDoor } from '../../../support/rest.ts'
+import { openTestServer } from '../../../support/rest.ts'
 import { until } from '../../../support/until.ts'
 
 const [a, b] = [testCid(1), testCid(2)]
@@ -34,11 +34,11 @@ before(async () => {
 })
 after(() => rm(folder, { recursive: true }))
 
-async function open(add: Scripted, settings: Parameters<typeof openTestDoor>[1] = {}) {
+async function open(add: Scripted, settings: Parameters<typeof openTestServer>[1] = {}) {
   await using opened = new AsyncDisposableStack()
   const cluster = new MemoryCluster()
   const kubo = opened.use(await ScriptedKubo.start({ add }))
-  const door = opened.use(await openTestDoor(cluster, { kubo: { node: kubo.api, authorization: null }, ...settings }))
+  const door = opened.use(await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null }, ...settings }))
   const owned = opened.move()
   return { cluster, kubo, door, run: runner(door.url), [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }

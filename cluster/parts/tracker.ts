@@ -1,0 +1,154 @@
+/** Builds what this peer does with its Kubo: the pins that it should hold, the room that is left, and connections to other Kubos. */
+import { findGateway } from '../../src/kubo/gateway.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { kuboPlace } from '../../src/text/address.ts'
+import type { Cid, PeerId } from '../../src/types.ts'
+import { DesiredPins } from '../copies/holder.ts'
+import { Inventory } from '../copies/inventory.ts'
+import { MissingPins } from '../copies/missing-pins.ts'
+import { Informer } from '../health/informer.ts'
+import { KuboSetup } from '../health/kubo-setup.ts'
+import type { Monitor } from '../health/monitor.ts'
+import { UpstreamCheck } from '../health/upstream-check.ts'
+import { Kubo } from '../kubo/kubo.ts'
+import { Neighbours } from '../kubo/neighbours.ts'
+import { Peerings } from '../kubo/peerings.ts'
+import { SwarmTunnels, swarmProtocol } from '../kubo/swarm-tunnels.ts'
+import type { Network } from '../net/network.ts'
+import type { Pinset } from '../state/pinset.ts'
+import type { Store } from '../state/store.ts'
+import { isLost, Records } from '../tracker/records.ts'
+import { KuboTracker } from '../tracker/tracker.ts'
+import type { Later } from './later.ts'
+import type { Basis } from './settings.ts'
+
+interface Given {
+  readonly store: Store
+  readonly network: Network
+  readonly pinset: Pinset
+  readonly kubo: Kubo
+  readonly monitor: Monitor
+  readonly tell: (topic: string, text: string) => void
+  readonly later: Later
+}
+
+export type IpfsParts = ReturnType<typeof buildIpfs>
+
+export function buildIpfs({ clock, log, settings, opened }: Basis, { store, network, pinset, kubo, monitor, tell, later }: Given) {
+  const onChange = () => later.parts.reporter.touch()
+  const holder = new DesiredPins({
+    rpc: network,
+    pinset,
+    readBarrier: options => later.parts.consensus.readBarrier(options),
+    kuboId: () => informer.identity.id,
+    kuboOf: peer => monitor.of(peer)?.report.ipfsId
+  })
+  const tracker: KuboTracker = opened.use(
+    new KuboTracker(
+      {
+        kubo,
+        store,
+        wanted: options => holder.wanted(options),
+        wish: cid => holder.wish(cid),
+        isSpare: (cid, options) => holder.isSpare(cid, options),
+        room: () => informer.watchRoom(),
+        async onNoRoom(cid, bytes) {
+          const isTaken = await later.parts.pins.giveAway(cid, { bytes })
+          if (isTaken) tell('pins given away', `${cid} goes to another peer, because the Kubo of ${settings.name} has no room for it`)
+          return isTaken
+        },
+        tell,
+        // Otherwise the others would show the last pins as unfinished until the next report.
+        onIdle: onChange,
+        clock,
+        log
+      },
+      settings.tracker
+    )
+  )
+  const subscriptions = opened.use(new DisposableStack())
+  subscriptions.use(holder.start(tracker))
+  subscriptions.use(pinset.onChange(onChange))
+  // The informer and the tracker need each other: one knows the room in Kubo, the other how much of it running pins will take.
+  const informer: Informer = opened.use(
+    new Informer({ kubo, reservedBytes: () => tracker.missingBytes, clock, log, onChange }, { intervalMs: settings.informerIntervalMs })
+  )
+  const kuboSetup = opened.use(new KuboSetup({ kubo, clock, log, onChange }, { intervalMs: settings.informerIntervalMs }))
+  const behindDoor = (name: string, setting: string, ask: (options: Abortable) => Promise<unknown>) =>
+    opened.use(new UpstreamCheck({ name, setting, ask, clock, log, onChange }))
+  const otherKubo = settings.proxyKubo === null ? undefined : opened.use(new Kubo({ ...settings.kubo, api: settings.proxyKubo }))
+  const proxyKubo = otherKubo && behindDoor('kubo of the ipfs proxy', 'api.ipfsproxy.node_multiaddress', options => otherKubo.id(options))
+  const shown = settings.gateway
+  const gateway =
+    shown === null ? undefined : behindDoor('gateway of kubo', 'api.gateway.node_multiaddress', options => findGateway(shown, options))
+  const holdings = new Records(store)
+  const isRecorded = async (cid: Cid) => (await holdings.get(cid))?.isPinned ?? false
+  return {
+    kubo,
+    holdings,
+    holder,
+    tracker,
+    /** Listeners of this peer, which end before the tracker does. */
+    subscriptions,
+    informer,
+    kuboSetup,
+    proxyKubo,
+    gateway,
+    inventory: new Inventory({ rpc: network, tracker, kubo, isRecorded }),
+    missing: new MissingPins({ tracker, pinset, isRecorded, known: peer => monitor.of(peer), clock }),
+    /** Whether this Kubo once had the pin, and does not have it whole now. */
+    async isLost(cid: Cid) {
+      const row = await holdings.get(cid)
+      return row !== undefined && isLost(row)
+    },
+    start() {
+      informer.start()
+      kuboSetup.start()
+      proxyKubo?.start()
+      gateway?.start()
+    }
+  }
+}
+
+/** Connects this Kubo with those of the other members: directly, or through the links of the peers. */
+export function connectKubos(
+  { self, clock, log, settings, opened }: Basis,
+  {
+    network,
+    ipfs: { kubo, informer },
+    monitor,
+    members
+  }: { network: Network; ipfs: IpfsParts; monitor: Monitor; members: () => readonly PeerId[] }
+) {
+  const tunnels = opened.use(
+    new SwarmTunnels({
+      open: (peer, options) => network.openSocket(peer, swarmProtocol, options),
+      rpc: kuboPlace(settings.kubo.api),
+      swarm: () => informer.identity.addresses,
+      log
+    })
+  )
+  const neighbours = opened.use(
+    new Neighbours({
+      kubo,
+      peerings: new Peerings(kubo, self),
+      addressThroughPeers: peer => tunnels.addressTo(peer),
+      clock,
+      log,
+      own: () => informer.identity,
+      // This peer receives no reports from itself.
+      others: () =>
+        members().flatMap(peer => {
+          const last = monitor.of(peer)
+          return last ? [{ peer, ...last.report }] : []
+        })
+    })
+  )
+  return {
+    neighbours,
+    async start() {
+      opened.use(await network.serveSockets(swarmProtocol, stream => tunnels.accept(stream)))
+      neighbours.start()
+    }
+  }
+}

@@ -1,0 +1,230 @@
+/**
+ * Limits how many lists are sent to clients at the same time. Each takes hundreds of kilobytes and, if there are many pins, seconds of this
+ * thread. Further lists wait for their turn. If too many wait, clients are told to ask again later.
+ */
+import type { ListOptions, Reader } from '../../src/api.ts'
+import { ClusterError } from '../../src/errors.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import type { Log } from '../../src/runtime/log.ts'
+import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
+import { Turns } from '../../src/runtime/turns.ts'
+
+export interface ListsSettings {
+  /** Lists of one kind that are sent at the same time. */
+  readonly underWayMax: number
+  readonly waitingMax: number
+  /** A list that has waited this long is refused. */
+  readonly waitMs: number
+  /**
+   * If others wait, a reader that takes no data for this long loses its place. It must be shorter than `waitMs`, or those that wait would
+   * be refused before they get the place.
+   */
+  readonly patienceMs: number
+}
+
+export const listLimits: ListsSettings = { underWayMax: 32, waitingMax: 4_000, waitMs: 10_000, patienceMs: 5_000 }
+
+/** A list with at most this many items is short: it is read at once, without a turn. */
+const shortMax = 100
+
+/** Whether a list is short, however many pins there are. */
+export function isShort({
+  limit = Number.POSITIVE_INFINITY,
+  cids
+}: {
+  limit?: number | undefined
+  cids?: readonly unknown[] | undefined
+}): boolean {
+  return (cids?.length ?? limit) <= shortMax
+}
+
+/** Each kind has its own limit. Lists that need other peers may take long if one of them hangs, and must not hold up lists of pins. */
+export type ListKind = 'pins' | 'requests' | 'statuses' | 'peers'
+
+const lookMs = 100
+/** Lists refused at one check. Each refusal takes a quarter of a millisecond. */
+const refusedMax = 40
+
+export class Lists {
+  readonly #queues: Readonly<Record<ListKind, Queue>>
+  readonly #turns = new Turns()
+
+  constructor({ clock, log }: { clock: Clock; log: Log }, settings: ListsSettings = listLimits) {
+    const refused = new RateLimitedLine(log)
+    const queue = () => new Queue({ clock, refused }, settings)
+    this.#queues = { pins: queue(), requests: queue(), statuses: queue(), peers: queue() }
+  }
+
+  /**
+   * Waits for a turn, then yields the items that `open` returns. The turn ends when the reader has everything. A call without a reader
+   * comes from the peer itself and does not wait.
+   *
+   * @throws ClusterError `overloaded` before `open` is called
+   */
+  of<T>(kind: ListKind, options: ListOptions, open: () => Promise<AsyncIterable<T>>): AsyncIterable<T> {
+    const begin = async () => {
+      await this.enter(kind, options)
+      return open()
+    }
+    return { [Symbol.asyncIterator]: () => new Steps(begin, { turns: this.#turns, signal: options.signal }) }
+  }
+
+  /** Waits for a turn. For callers that open the list themselves and pass it to {@link inSteps}. @throws ClusterError `overloaded` */
+  async enter(kind: ListKind, { reader, signal }: ListOptions): Promise<void> {
+    if (reader !== undefined) await this.#queues[kind].enter(reader, signal)
+  }
+
+  /** Yields the items, and lets other work run in between. */
+  inSteps<T>(items: AsyncIterable<T>): AsyncIterable<T> {
+    return { [Symbol.asyncIterator]: () => new Steps(async () => items, { turns: this.#turns, signal: undefined }) }
+  }
+}
+
+/** The time is checked after this many items, which take less than a millisecond. */
+const lookEvery = 16
+
+/** An iterator written by hand, because a generator around each item would make a long list 5 % slower. */
+class Steps<T> implements AsyncIterator<T, unknown, undefined> {
+  readonly #begin: () => Promise<AsyncIterable<T>>
+  readonly #turns: Turns
+  readonly #signal: AbortSignal | undefined
+  #items: AsyncIterator<T> | undefined
+  #count = 0
+
+  constructor(begin: () => Promise<AsyncIterable<T>>, { turns, signal }: { turns: Turns; signal: AbortSignal | undefined }) {
+    this.#begin = begin
+    this.#turns = turns
+    this.#signal = signal
+  }
+
+  next(): Promise<IteratorResult<T, unknown>> {
+    const items = this.#items
+    return items === undefined || this.#count++ % lookEvery === 0 ? this.#nextTurn() : items.next()
+  }
+
+  async return(): Promise<IteratorResult<T, unknown>> {
+    await this.#items?.return?.()
+    return { done: true, value: undefined }
+  }
+
+  async #nextTurn(): Promise<IteratorResult<T, unknown>> {
+    this.#items ??= (await this.#begin())[Symbol.asyncIterator]()
+    if (this.#turns.isOver) await this.#turns.next()
+    if (!this.#signal?.aborted) return this.#items.next()
+    await this.return()
+    throw this.#signal.reason
+  }
+}
+
+interface Waiting {
+  readonly sinceMs: number
+  readonly begin: () => void
+  readonly refuse: (error: unknown) => void
+}
+
+/** How much a reader had taken, and when that last changed. */
+interface Seen {
+  readonly takenBytes: number
+  readonly atMs: number
+}
+
+class Queue {
+  readonly #clock: Clock
+  readonly #refused: RateLimitedLine
+  readonly #settings: ListsSettings
+  readonly #underWay = new Map<Reader, Seen>()
+  /** Lists that wait, the oldest first. */
+  readonly #waiting = new Set<Waiting>()
+  /** Checks readers and waiting lists. Runs only while a list waits. */
+  #watch: Disposable | undefined
+
+  constructor({ clock, refused }: { clock: Clock; refused: RateLimitedLine }, settings: ListsSettings) {
+    this.#clock = clock
+    this.#refused = refused
+    this.#settings = settings
+  }
+
+  async enter(reader: Reader, signal: AbortSignal | undefined): Promise<void> {
+    signal?.throwIfAborted()
+    // One response may consist of several lists.
+    if (this.#underWay.has(reader)) return
+    const { underWayMax, waitingMax } = this.#settings
+    if (this.#underWay.size >= underWayMax) {
+      if (this.#waiting.size >= waitingMax) throw this.#overloaded()
+      await this.#wait(reader, signal)
+    } else this.#begin(reader)
+  }
+
+  /** The place is taken before the promise resolves, so that no other list can take it in between. */
+  #wait(reader: Reader, signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const leave = () => {
+        this.#waiting.delete(waiting)
+        signal?.removeEventListener('abort', stop)
+        if (this.#waiting.size > 0) return
+        this.#watch?.[Symbol.dispose]()
+        this.#watch = undefined
+      }
+      const stop = () => waiting.refuse(signal?.reason)
+      const waiting: Waiting = {
+        sinceMs: this.#clock.monotonicMs(),
+        begin: () => {
+          leave()
+          this.#begin(reader)
+          resolve()
+        },
+        refuse: error => {
+          leave()
+          reject(error)
+        }
+      }
+      this.#waiting.add(waiting)
+      signal?.addEventListener('abort', stop)
+      if (this.#watch !== undefined) return
+      // Readers are watched only while a list waits, so their time without progress begins now.
+      for (const reader of this.#underWay.keys()) this.#see(reader)
+      this.#watch = this.#clock.every(lookMs, () => this.#look())
+    })
+  }
+
+  #begin(reader: Reader): void {
+    this.#see(reader)
+    reader.onDone(() => {
+      this.#underWay.delete(reader)
+      const [next] = this.#waiting
+      if (this.#underWay.size < this.#settings.underWayMax) next?.begin()
+    })
+  }
+
+  #see(reader: Reader): void {
+    this.#underWay.set(reader, { takenBytes: reader.takenBytes, atMs: this.#clock.monotonicMs() })
+  }
+
+  #look(): void {
+    const nowMs = this.#clock.monotonicMs()
+    const { waitMs, patienceMs } = this.#settings
+    for (const [reader, seen] of [...this.#underWay]) {
+      if (this.#waiting.size === 0) return
+      if (!reader.isAwaited || reader.takenBytes !== seen.takenBytes) this.#see(reader)
+      else if (nowMs - seen.atMs >= patienceMs) {
+        this.#refused.warn({ silentMs: Math.round(nowMs - seen.atMs) }, 'a list was given up: its reader takes nothing, and others wait')
+        reader.giveUp()
+      }
+    }
+    for (const waiting of [...this.#waiting].slice(0, refusedMax)) {
+      if (nowMs - waiting.sinceMs < waitMs) break
+      waiting.refuse(this.#overloaded())
+    }
+  }
+
+  #overloaded(): ClusterError {
+    const { underWayMax, waitMs } = this.#settings
+    this.#refused.warn({ underWay: this.#underWay.size, waiting: this.#waiting.size }, 'a list was refused: too many are under way')
+    // Spread the retries, so that refused clients do not all come back at once.
+    const retryAfterMs = Math.round(waitMs * (0.5 + Math.random()))
+    return ClusterError.traceless(
+      { code: 'overloaded', retryAfterMs },
+      `this peer is busy with ${underWayMax} other lists: ask again in ${Math.ceil(retryAfterMs / 1_000)} s, or ask another peer`
+    )
+  }
+}

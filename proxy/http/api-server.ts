@@ -1,0 +1,427 @@
+/**
+ * A port that serves routes by HTTP or HTTPS. It listens, applies limits, logs requests and closes. Before a route runs, it checks the host name, the user,
+ * the origin, and a slash at the end of the path. The routes belong to a `Service`.
+ */
+import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http'
+import { createServer as createHttpsServer, type Server as HttpsServer } from 'node:https'
+import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { type FastifyInstance, type FastifyReply, type FastifyRequest, fastify } from 'fastify'
+import type { Access } from '../../src/api.ts'
+import { ClusterError } from '../../src/errors.ts'
+import { trailerLineHeader } from '../../src/json/fault.ts'
+import type { Log } from '../../src/runtime/log.ts'
+import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
+import { Authentication } from './auth.ts'
+import { Callers } from './callers.ts'
+import { type CertificateFiles, followCertificate, readCertificate } from './certificate.ts'
+import { closeLingering } from './closing.ts'
+import { allowOrigin, type CorsSettings, defaultCors, foreignRefusal, isNamed } from './cors.ts'
+import { HostNames, isOwnPage, proxiedPageRefusal, wantsPage } from './host-names.ts'
+import { RefusedSecrets, type SecretMetrics } from './refused-secrets.ts'
+import { begin, type ErrorForm, refuse, sendError, sendJson, stoppingName } from './reply.ts'
+import { requestLog } from './request-log.ts'
+import { type Door, listen, opened } from './server.ts'
+
+/** The defaults are those of `api.restapi` in ipfs-cluster's configuration. */
+export interface ApiServerSettings {
+  /** Multiaddresses to listen on. */
+  readonly listen: readonly string[]
+  /** `null` speaks plain HTTP. */
+  readonly certificate?: CertificateFiles | null
+  /** Passwords by user name; `null` needs no password. */
+  readonly basicAuth: Readonly<Record<string, string>> | null
+  /** Whether a port without passwords refuses callers without a token; the setting `flotilla.require_token`. Default: it does not. */
+  readonly isTokenRequired?: boolean
+  /** Added to every response of a route. */
+  readonly headers: Readonly<Record<string, readonly string[]>>
+  readonly cors: CorsSettings
+  /** Host names that browsers may use, besides addresses and local names; the setting `flotilla.host_names`. */
+  readonly hostNames?: readonly string[]
+  /** Limit of a request head. As in Go, 4 KiB more are accepted. Longer heads get status 431. */
+  readonly maxHeaderBytes: number
+  /** 0 means no limit. */
+  readonly readTimeoutMs: number
+  /** At most {@link readTimeoutMs}, unless that is 0. Node refuses other values. */
+  readonly readHeaderTimeoutMs: number
+  readonly idleTimeoutMs: number
+  /** Further connections are refused. Default: the limit is that of open files. */
+  readonly connectionsMax?: number
+  /** Time for requests in progress when the door closes. After it their connections are cut. */
+  readonly closeTimeoutMs: number
+}
+
+interface Service {
+  /** Name in log lines. */
+  readonly title: string
+  readonly name: 'rest' | 'pinsvc' | 'gateway' | 'metrics'
+  /** Section of the configuration with the rules for origins; `null` if pages of other origins may never call. */
+  readonly section: string | null
+  /** Configuration key with the addresses. */
+  readonly listenSetting: string
+  readonly errors: ErrorForm
+  /** Paths that need no password for `GET`. */
+  readonly openPaths: readonly string[]
+  /** Whether this port sends a page at `/`, which may use all routes. */
+  readonly hasPage?: boolean
+  /** Whether a `GET` of this URL is for a file of that page, which everybody may load. */
+  readonly isPageFile?: (url: string) => boolean
+  /** Whether users get a token from `POST /token`. */
+  readonly hasTokens: boolean
+  /** Serves web pages: any origin may read, under any host name, and a slash at the end of a path stays. */
+  readonly isForPages?: boolean
+}
+
+type AddRoutes = (app: FastifyInstance, callers: Callers) => void
+
+export interface ApiServerParts {
+  readonly log: Log
+  /** Decides who may do what. Without it the port knows no tokens, and all callers may do everything. */
+  readonly access?: Access | undefined
+  /** Hands connections from another transport to the door, as plain HTTP, until its result is disposed of. */
+  readonly serveHttp?: ((accept: (connection: Duplex) => void) => Promise<AsyncDisposable>) | undefined
+  readonly metrics?: Partial<SecretMetrics> | undefined
+  /** Whether another member has sent the pages of this origin. They may do what the page of this port may. */
+  readonly isOfMember?: ((origin: string) => boolean | Promise<boolean>) | undefined
+}
+
+/** Accepted beyond `maxHeaderBytes`, as in Go. */
+const graceBytes = 4_096
+/** Limit of a body that a route ignores. */
+const bodyMaxBytes = 64 * 1024
+/** A request may take this much longer than its limits. */
+const timeoutPrecisionMs = 1_000
+/** Interval for closing idle connections while the door closes. */
+const idleMs = 10
+
+/** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
+export function openApiServer(parts: ApiServerParts, service: Service, settings: ApiServerSettings, addRoutes: AddRoutes): Promise<Door> {
+  return opened(new ApiServer(parts, service, settings, addRoutes))
+}
+
+class ApiServer implements Door {
+  readonly #app: FastifyInstance
+  readonly #log: Log
+  readonly #serveHttp: ApiServerParts['serveHttp']
+  readonly #logRequest: ReturnType<typeof requestLog>
+  readonly #service: Service
+  readonly #settings: ApiServerSettings
+  readonly #servers: (Server | HttpsServer)[] = []
+  readonly #addresses: string[] = []
+  readonly #owned = new AsyncDisposableStack()
+  /** Connections from {@link ApiServerParts.serveHttp}. Node's server does not count them. */
+  readonly #guests = new Set<Duplex>()
+  #closing: Promise<void> | undefined
+  readonly #stopping = new AbortController()
+
+  constructor(parts: ApiServerParts, service: Service, settings: ApiServerSettings, addRoutes: AddRoutes) {
+    const { basicAuth, isTokenRequired = false } = settings
+    const callers = new Callers({ authentication: new Authentication(basicAuth), access: parts.access, isTokenRequired })
+    this.#app = createApp(parts, service, settings, callers)
+    this.#app.decorate(stoppingName, this.#stopping.signal)
+    addRoutes(this.#app, callers)
+    this.#log = parts.log
+    this.#serveHttp = parts.serveHttp
+    this.#logRequest = requestLog(parts.log)
+    this.#service = service
+    this.#settings = settings
+  }
+
+  get addresses(): readonly string[] {
+    return this.#addresses
+  }
+
+  async start(): Promise<void> {
+    await this.#app.ready()
+    const { title, listenSetting, section } = this.#service
+    for (const address of this.#settings.listen) {
+      const server = await this.#createServer(this.#settings.certificate)
+      this.#addresses.push(await listen(server, address, listenSetting))
+      this.#servers.push(server)
+      // For example if there are no file descriptors left. Open connections stay.
+      server.on('error', error => this.#log.error({ err: error }, `${title} cannot accept a connection`))
+    }
+    if (this.#serveHttp !== undefined) await this.#serveGuests(this.#serveHttp)
+    this.#log.info({ addresses: this.#addresses }, `${title} open`)
+    if (section !== null && this.#settings.cors.allowedOrigins.includes('*'))
+      this.#log.info({ reason: `* is in ${section}.cors_allowed_origins` }, 'every web page may read pins and names of this cluster')
+  }
+
+  async #serveGuests(serveHttp: NonNullable<ApiServerParts['serveHttp']>): Promise<void> {
+    const server = await this.#createServer(null)
+    // This server never listens. Node starts its timeouts for connections at this event.
+    server.emit('listening')
+    this.#servers.push(server)
+    const accept = (connection: Duplex) => {
+      this.#guests.add(connection)
+      connection.once('close', () => this.#guests.delete(connection))
+      server.emit('connection', connection)
+    }
+    this.#owned.use(await serveHttp(accept))
+  }
+
+  async #createServer(certificate: ApiServerSettings['certificate']): Promise<Server | HttpsServer> {
+    const { maxHeaderBytes, readHeaderTimeoutMs, readTimeoutMs, idleTimeoutMs } = this.#settings
+    const options = {
+      maxHeaderSize: maxHeaderBytes + graceBytes,
+      headersTimeout: readHeaderTimeoutMs,
+      requestTimeout: readTimeoutMs,
+      connectionsCheckingInterval: timeoutPrecisionMs,
+      keepAliveTimeout: idleTimeoutMs
+    }
+    const section = this.#service.section ?? this.#service.name
+    let server: Server | HttpsServer
+    if (certificate) {
+      const secure = createHttpsServer({ ...options, ...(await readCertificate(certificate, section, this.#log)), minVersion: 'TLSv1.2' })
+      this.#owned.use(followCertificate(secure, certificate, { log: this.#log, section }))
+      server = secure
+    } else {
+      server = createServer(options)
+    }
+    if (this.#settings.connectionsMax !== undefined) server.maxConnections = this.#settings.connectionsMax
+    server.on('request', (request, response) => {
+      this.#logRequest(request, response)
+      this.#app.routing(request, response)
+    })
+    const otherProtocol = new RateLimitedLine(this.#log)
+    server.on('clientError', (error: BrokenRequest, socket) => {
+      const reason = protocolMistake(error)
+      if (reason !== undefined) otherProtocol.warn({ reason, setting: this.#service.listenSetting }, 'a client speaks another protocol')
+      refuseBrokenRequest(error, socket, { errors: this.#service.errors, headBytesMax: options.maxHeaderSize })
+    })
+    return server
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  async #close(): Promise<void> {
+    this.#stopping.abort(new Error('this peer stops'))
+    await this.#owned.disposeAsync()
+    const deadline = setTimeout(() => {
+      for (const server of this.#servers) server.closeAllConnections()
+    }, this.#settings.closeTimeoutMs)
+    // A connection that becomes idle now would otherwise stay open until its timeout.
+    const idle = setInterval(() => {
+      for (const server of this.#servers) server.closeIdleConnections()
+    }, idleMs)
+    await Promise.all([
+      ...this.#servers.map(server => new Promise(resolve => server.close(resolve))),
+      ...[...this.#guests].map(guest => new Promise(resolve => guest.once('close', resolve)))
+    ])
+    clearInterval(idle)
+    clearTimeout(deadline)
+    await this.#app.close()
+  }
+}
+
+function createApp(
+  { log, metrics, isOfMember = () => false }: ApiServerParts,
+  service: Service,
+  settings: ApiServerSettings,
+  callers: Callers
+): FastifyInstance {
+  const { errors, name } = service
+  const app = fastify({
+    bodyLimit: bodyMaxBytes,
+    exposeHeadRoutes: false,
+    // Routes read their input themselves. Without these, fastify loads two compilers for schemas, which are a hundred files.
+    schemaController: { compilersFactory: { buildValidator: noCompiler, buildSerializer: noCompiler } },
+    // The router's default is 100 characters. CIDs with an identity hash contain their data and can be longer.
+    routerOptions: { maxParamLength: settings.maxHeaderBytes + graceBytes },
+    frameworkErrors: (error, _request, reply) => {
+      const fault = new ClusterError({ code: 'invalid' }, `the path cannot be read: ${error.message}`)
+      sendError(reply as FastifyReply, fault, errors)
+    }
+  })
+  // Accepts a body of any type and ignores it: most routes need none, but curl and browsers may send an empty one.
+  app.removeAllContentTypeParsers()
+  app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, _body, done) => done(null, undefined))
+  const checks: Checks = {
+    service,
+    settings,
+    callers,
+    refusedPages: new RateLimitedLine(log),
+    hostNames: new HostNames(settings.hostNames ?? []),
+    isOfMember,
+    refusedSecrets: name === 'metrics' ? undefined : new RefusedSecrets({ log, metrics }, name)
+  }
+  app.addHook('onRequest', (request, reply, done) => {
+    const isLetIn = passes(request, reply, checks)
+    const go = () => {
+      for (const [header, values] of Object.entries(settings.headers)) reply.raw.setHeader(header, [...values])
+      done()
+    }
+    if (isLetIn === true) go()
+    else if (isLetIn !== false) void isLetIn.then(isIn => isIn && go(), done)
+  })
+  app.setErrorHandler((error, _request, reply) => sendError(reply, error, errors))
+  app.setNotFoundHandler((_request, reply) => refuse(reply, errors, 404, 'not found'))
+  if (service.hasTokens) addTokenRoute(app, callers, errors)
+  return app
+}
+
+function noCompiler(): never {
+  throw new Error('no route has a schema for fastify')
+}
+
+/** `POST /token` gives a user a token to use instead of the password. */
+function addTokenRoute(app: FastifyInstance, callers: Callers, errors: ErrorForm): void {
+  app.post('/token', async ({ raw }, reply) => {
+    const token = await callers.tokenFor(raw)
+    if (token === undefined) refuse(reply, errors, 401, 'unauthorized: this API has no users, so it needs no token')
+    else sendJson(reply, 200, { token })
+  })
+}
+
+interface Checks {
+  readonly service: Service
+  readonly settings: ApiServerSettings
+  readonly callers: Callers
+  readonly hostNames: HostNames
+  readonly isOfMember: (origin: string) => boolean | Promise<boolean>
+  readonly refusedPages: RateLimitedLine
+  readonly refusedSecrets: RefusedSecrets | undefined
+}
+
+/**
+ * Checks the host name, the user, the origin, and a slash at the end of the path. @returns whether the route may run; if not, the response is sent or will
+ * be
+ */
+function passes(request: FastifyRequest, reply: FastifyReply, checks: Checks): boolean | Promise<boolean> {
+  const { raw } = request
+  const { service, hostNames, refusedPages } = checks
+  const strange = service.isForPages ? undefined : hostNames.refusal(raw.headers)
+  if (strange !== undefined) {
+    refusedPages.warn({ reason: strange }, 'a page was refused')
+    refuse(reply, service.errors, 403, strange)
+    return false
+  }
+  // Even a page that may call nothing has to load, to be able to say so.
+  if ((raw.method === 'GET' || raw.method === 'HEAD') && service.isPageFile?.(raw.url ?? '')) return true
+  const cors = corsFor(raw, checks)
+  return cors instanceof Promise ? cors.then(known => maySee(request, reply, checks, known)) : maySee(request, reply, checks, cors)
+}
+
+/** Checks the user, and what follows. */
+function maySee(request: FastifyRequest, reply: FastifyReply, checks: Checks, cors: CorsSettings): boolean | Promise<boolean> {
+  const { raw } = request
+  const { service, callers, refusedSecrets } = checks
+  // Before the check of the user, so that a page can read the response 401.
+  const isPreflight = !service.isForPages && allowOrigin(raw, reply.raw, cors)
+  const path = (raw.url ?? '/').split('?', 1)[0] ?? ''
+  const isOpen = service.openPaths.includes(path) || (path === '/' && service.hasPage && wantsPage(raw.headers))
+  if (raw.method === 'OPTIONS' || ((raw.method === 'GET' || raw.method === 'HEAD') && isOpen))
+    return mayCall(request, reply, checks, { cors, isPreflight })
+  const judge = (refused: Awaited<ReturnType<Callers['refusal']>>) => {
+    if (refused === undefined) return mayCall(request, reply, checks, { cors, isPreflight })
+    if (refused instanceof ClusterError) {
+      sendError(reply, refused, service.errors)
+      return false
+    }
+    const answer = () => {
+      // Our client asks for a password itself. At the word "Basic" the browser would, too.
+      const isOurClient = raw.headers[trailerLineHeader] !== undefined
+      const challenges = refused.challenges.filter(challenge => !isOurClient || !challenge.startsWith('Basic'))
+      if (challenges.length > 0) reply.raw.setHeader('WWW-Authenticate', challenges)
+      refuse(reply, service.errors, 401, refused.message)
+    }
+    if (refused.isWrong && refusedSecrets) refusedSecrets.refuse(raw.socket.remoteAddress, answer)
+    else answer()
+    return false
+  }
+  const refused = callers.refusal(raw)
+  return refused instanceof Promise ? refused.then(judge) : judge(refused)
+}
+
+/** Whether a page of this origin may call, and the path has no slash at its end. */
+function mayCall(
+  { raw }: FastifyRequest,
+  reply: FastifyReply,
+  checks: Checks,
+  { cors, isPreflight }: { readonly cors: CorsSettings; readonly isPreflight: boolean }
+): boolean {
+  const { service, refusedPages } = checks
+  if (service.isForPages) return true
+  const isOwn = service.hasPage && isOwnPage(raw.headers, checks.hostNames)
+  const foreign = isOwn ? undefined : foreignRefusal(raw, cors, service.section)
+  const refusal = foreign && ((service.hasPage && proxiedPageRefusal(raw.headers)) || foreign)
+  // Browsers do not show the text of a refused preflight, so the reason is logged.
+  if (refusal !== undefined) refusedPages.warn({ reason: refusal }, 'a page was refused')
+  if (isPreflight) {
+    begin(reply, 204).end()
+    return false
+  }
+  if (refusal !== undefined) {
+    refuse(reply, service.errors, 403, refusal)
+    return false
+  }
+  const [path = '/', ...query] = (raw.url ?? '/').split('?')
+  // A redirect to a path that begins with `//` would lead to another host. Browsers treat a backslash as a slash.
+  if (path.length > 1 && path.endsWith('/') && !/^\/[/\\]/.test(path)) {
+    // For browsers it is relative, so that it keeps the path under which a reverse proxy serves this port.
+    const target = wantsPage(raw.headers) ? `../${path.split('/').at(-2)}` : path.slice(0, -1)
+    begin(reply, 307, { Location: [target, ...query].join('?') }).end()
+    return false
+  }
+  return true
+}
+
+/** The rules for a request. The pages of members may do everything, as the page of this port. */
+function corsFor(
+  request: IncomingMessage,
+  { service, settings: { cors }, hostNames, isOfMember }: Checks
+): CorsSettings | Promise<CorsSettings> {
+  const { origin } = request.headers
+  if (!service.hasPage || origin === undefined || isOwnPage(request.headers, hostNames)) return cors
+  // Members are asked only about pages that would be refused.
+  if (isNamed(origin, cors) || (request.method !== 'OPTIONS' && foreignRefusal(request, cors) === undefined)) return cors
+  const rules = (isMember: boolean) => (isMember ? { ...memberCors, allowedOrigins: [origin] } : cors)
+  const isMember = isOfMember(origin)
+  return isMember instanceof Promise ? isMember.then(rules) : rules(isMember)
+}
+
+const memberCors: CorsSettings = {
+  ...defaultCors,
+  allowedMethods: ['GET', 'POST', 'DELETE'],
+  allowedHeaders: ['authorization'],
+  allowCredentials: false,
+  maxAgeSeconds: 600
+}
+
+interface BrokenRequest extends NodeJS.ErrnoException {
+  /** What was read of it. */
+  readonly rawPacket?: Buffer
+}
+
+/** First byte of a TLS connection. */
+const tlsHandshake = 0x16
+
+/** @returns one sentence if the client speaks HTTP to a port of HTTPS, or the other way round */
+function protocolMistake({ code, rawPacket }: BrokenRequest): string | undefined {
+  if (code === 'ERR_SSL_HTTP_REQUEST') return 'this port speaks HTTPS, and the request came by plain HTTP: ask https://'
+  return rawPacket?.[0] === tlsHandshake ? 'this port speaks plain HTTP, and the request came by HTTPS: ask http://' : undefined
+}
+
+/** Responds to invalid, too large or too slow requests, if the socket is still writable. */
+function refuseBrokenRequest(
+  error: BrokenRequest,
+  socket: Duplex,
+  { errors, headBytesMax }: { readonly errors: ErrorForm; readonly headBytesMax: number }
+): void {
+  const status = error.code === 'HPE_HEADER_OVERFLOW' ? 431 : error.code === 'ERR_HTTP_REQUEST_TIMEOUT' ? 408 : 400
+  const reason = STATUS_CODES[status] ?? ''
+  const more = status === 431 ? `path, options and headers may have ${headBytesMax / 1_024} KiB together` : protocolMistake(error)
+  const body = errors.body(status, more === undefined ? reason : `${reason}: ${more}`)
+  const head = `HTTP/1.1 ${status} ${reason}\r\nContent-Type: ${errors.type}\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close`
+  // Node is about to close this TLS socket. The TCP socket below it takes a last answer.
+  if (error.code === 'ERR_SSL_HTTP_REQUEST') (socket as { _parent?: Socket })._parent?.on('error', () => {}).write(`${head}\r\n\r\n${body}`)
+  if (!socket.writable || error.code === 'ECONNRESET' || error.code === 'ERR_SSL_HTTP_REQUEST') {
+    socket.destroy()
+    return
+  }
+  socket.write(`${head}\r\n\r\n${body}`)
+  closeLingering(socket as Socket) // servers here listen on TCP or Unix sockets, so it is a `Socket`
+}

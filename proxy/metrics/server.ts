@@ -1,0 +1,56 @@
+/** The port for Prometheus, with the one path `/metrics`. */
+import { messageOf } from '../../src/errors.ts'
+import type { Log } from '../../src/runtime/log.ts'
+import { openApiServer } from '../http/api-server.ts'
+import { defaultCors } from '../http/cors.ts'
+import { addPath } from '../http/paths.ts'
+import { begin, textErrors as errors, refuse } from '../http/reply.ts'
+import type { Door } from '../http/server.ts'
+import type { Metrics } from './metrics.ts'
+
+export interface MetricsSettings {
+  /** A multiaddress; the setting `observations.metrics.prometheus_endpoint`. */
+  readonly listen: string
+  /** Host names that browsers may use, besides addresses and local names; the setting `flotilla.host_names`. */
+  readonly hostNames?: readonly string[]
+}
+
+/** @throws ClusterError `cannot_start` if it cannot listen */
+export function openMetricsServer(
+  { metrics, log }: { metrics: Pick<Metrics, 'text' | 'contentType'>; log: Log },
+  { listen, hostNames }: MetricsSettings
+): Promise<Door> {
+  const service = {
+    title: 'metrics door',
+    name: 'metrics',
+    section: null,
+    listenSetting: 'observations.metrics.prometheus_endpoint',
+    errors,
+    openPaths: [],
+    hasTokens: false
+  } as const
+  const settings = {
+    listen: [listen],
+    basicAuth: null,
+    headers: {},
+    cors: { ...defaultCors, allowedOrigins: [] },
+    ...(hostNames && { hostNames }),
+    maxHeaderBytes: 4_096,
+    readTimeoutMs: 10_000,
+    readHeaderTimeoutMs: 5_000,
+    idleTimeoutMs: 120_000,
+    closeTimeoutMs: 0
+  }
+  return openApiServer({ log }, service, settings, app => {
+    const GET = async (_call: unknown, reply: Parameters<typeof refuse>[0]) => {
+      try {
+        const text = await metrics.text()
+        begin(reply, 200, { 'Content-Type': metrics.contentType, 'Content-Length': Buffer.byteLength(text) }).end(text)
+      } catch (error) {
+        log.warn({ reason: messageOf(error) }, 'metrics failed')
+        refuse(reply, errors, 500, messageOf(error))
+      }
+    }
+    addPath(app, '/metrics', { GET }, errors)
+  })
+}

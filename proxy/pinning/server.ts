@@ -1,0 +1,20 @@
+/** The pinning service API, port 9097, for `ipfs pin remote` and other clients. */
+import type { ClusterApi } from '../../src/api.ts'
+import { type ApiServerParts, type ApiServerSettings, openApiServer } from '../http/api-server.ts'
+import type { Door } from '../http/server.ts'
+import { pinningErrors } from './errors.ts'
+import { addRoutes } from './routes.ts'
+
+/** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
+export function openPinningServer(parts: ApiServerParts & { readonly api: ClusterApi }, settings: ApiServerSettings): Promise<Door> {
+  const service = {
+    title: 'pinning service',
+    name: 'pinsvc',
+    section: 'api.pinsvcapi',
+    listenSetting: 'api.pinsvcapi.http_listen_multiaddress',
+    errors: pinningErrors,
+    openPaths: ['/health'],
+    hasTokens: true
+  } as const
+  return openApiServer(parts, service, settings, (app, callers) => addRoutes(app, callers, parts))
+}

@@ -1,0 +1,68 @@
+/** The REST API of ipfs-cluster, port 9094, in front of `ClusterApi`. */
+import type { ClusterApi } from '../../src/api.ts'
+import { ClusterError } from '../../src/errors.ts'
+import { MemberPages } from '../dashboard/member-pages.ts'
+import { addDashboard, isPageFile, pagePaths } from '../dashboard/routes.ts'
+import { type ApiServerParts, type ApiServerSettings, openApiServer } from '../http/api-server.ts'
+import { restErrors, sendEmpty, sendError } from '../http/reply.ts'
+import type { Door } from '../http/server.ts'
+import { addUploads, type KuboSettings } from './add.ts'
+import { sendEnd, wantsEvents } from './feed-answer.ts'
+import { addRoutes } from './routes.ts'
+
+export interface RestSettings extends ApiServerSettings {
+  /** The Kubo for uploads. Without it there is no `POST /add`. */
+  readonly kubo?: KuboSettings | undefined
+}
+
+export interface RestParts extends ApiServerParts {
+  readonly api: ClusterApi
+}
+
+const service = {
+  title: 'REST door',
+  name: 'rest',
+  section: 'api.restapi',
+  listenSetting: 'api.restapi.http_listen_multiaddress',
+  errors: restErrors,
+  openPaths: ['/health', ...pagePaths],
+  hasTokens: true,
+  hasPage: true,
+  isPageFile
+} as const
+
+/** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
+export function openRestServer(parts: RestParts, settings: RestSettings): Promise<Door> {
+  const { api, log } = parts
+  const members = new MemberPages({ api }, settings)
+  return openApiServer({ ...parts, isOfMember: origin => members.has(origin) }, service, settings, (app, callers) => {
+    addDashboard(app, { log, members })
+    addRoutes(app, { api, callers })
+    if (settings.kubo) addUploads(app, { api, log, callers }, settings.kubo)
+  })
+}
+
+export interface Wait {
+  /** One sentence for people, asked for again with each call. */
+  readonly reason: () => string
+  /** Whether `GET /health` says that the peer runs. Other peers may be sent to this one only once it does, and it may wait for them. */
+  readonly isStarting: boolean
+}
+
+/**
+ * The same port for a peer that cannot serve: every call is answered with 503 and the reason.
+ *
+ * @throws ClusterError `cannot_start` if it cannot listen
+ */
+export function openStartupServer(parts: ApiServerParts, settings: ApiServerSettings, { reason, isStarting }: Wait): Promise<Door> {
+  const name = { ...service, title: 'REST door with the reason of the wait', hasTokens: false }
+  return openApiServer(parts, name, settings, app => {
+    // In a hook, because a route would first read the body of an upload.
+    app.addHook('onRequest', async (request, reply) => {
+      if (isStarting && request.url === '/health') sendEmpty(reply)
+      else if (request.url.startsWith('/changes') && wantsEvents(request)) sendEnd(reply, reason())
+      else sendError(reply, new ClusterError({ code: 'not_ready' }, reason()), restErrors)
+      return reply
+    })
+  })
+}

@@ -1,0 +1,105 @@
+/** Opens the doors of a peer: the REST API, the IPFS proxy, the pinning service, the gateway, and the metrics. If one fails, none stays open. */
+import type { Access, ClusterApi } from '../src/api.ts'
+import { messageOf } from '../src/errors.ts'
+import type { Log } from '../src/runtime/log.ts'
+import { parseMultiaddr } from '../src/text/codec.ts'
+import type { PeerServices, ServiceName } from '../src/types.ts'
+import { type GatewaySettings, openGatewayServer } from './gateway/server.ts'
+import type { ApiServerSettings } from './http/api-server.ts'
+import type { Door } from './http/server.ts'
+import { type IpfsProxySettings, openIpfsProxy } from './kubo/server.ts'
+import type { MetricsParts } from './metrics/metrics.ts'
+import { type MetricsSettings, openMetricsServer } from './metrics/server.ts'
+import { openPinningServer } from './pinning/server.ts'
+import { openRestServer, openStartupServer, type RestParts, type RestSettings, type Wait } from './rest/server.ts'
+
+interface ServersSettings {
+  /** `null` leaves a door closed. */
+  readonly rest: RestSettings | null
+  readonly kubo: IpfsProxySettings | null
+  readonly pinning: PinningSettings | null
+  readonly metrics: MetricsSettings | null
+  readonly gateway: GatewaySettings | null
+}
+
+interface PinningSettings extends ApiServerSettings {
+  /** The port is the default and not a choice of the owner. Several peers of one machine may then have the same port. */
+  readonly isByDefault: boolean
+}
+
+interface Servers extends AsyncDisposable {
+  /** Multiaddresses with their real ports. */
+  readonly rest: readonly string[]
+  readonly kubo: readonly string[]
+  readonly gateway: readonly string[]
+  readonly pinning: readonly string[]
+  readonly services: PeerServices
+}
+
+interface ServersParts extends Pick<RestParts, 'serveHttp'>, Pick<MetricsParts, 'pinRequests'> {
+  readonly api: ClusterApi
+  /** Decides who may do what. Without it, everybody who passes a port may do everything. */
+  readonly access?: Access | undefined
+  readonly log: Log
+}
+
+/** @throws ClusterError `cannot_start` if one cannot listen. Nothing is left open then. */
+export async function openServers({ api, access, log, serveHttp, pinRequests }: ServersParts, settings: ServersSettings): Promise<Servers> {
+  await using opened = new AsyncDisposableStack()
+  // prom-client is loaded only if the metrics are served.
+  const metrics = settings.metrics ? new (await import('./metrics/metrics.ts')).Metrics({ api, pinRequests }) : undefined
+  const served = { api, access, log, metrics }
+  const figures: Door | null = opened.use(settings.metrics && metrics ? await openMetricsServer({ metrics, log }, settings.metrics) : null)
+  const rest: Door | null = opened.use(settings.rest && (await openRestServer({ ...served, serveHttp }, settings.rest)))
+  const kubo: Door | null = opened.use(settings.kubo && (await openIpfsProxy(served, settings.kubo)))
+  const gateway: Door | null = opened.use(settings.gateway && (await openGatewayServer(served, settings.gateway)))
+  const pinning: Door | null = opened.use(settings.pinning && (await openedIfFree(served, settings.pinning)))
+  const owned = opened.move()
+  return {
+    rest: rest?.addresses ?? [],
+    kubo: kubo?.addresses ?? [],
+    gateway: gateway?.addresses ?? [],
+    pinning: pinning?.addresses ?? [],
+    services: {
+      ...servedBy('rest', rest, settings.rest),
+      ...servedBy('proxy', kubo),
+      ...servedBy('pinning', pinning, settings.pinning),
+      ...servedBy('gateway', gateway, settings.gateway),
+      ...servedBy('metrics', figures)
+    },
+    [Symbol.asyncDispose]: () => owned.disposeAsync()
+  }
+}
+
+function servedBy(name: ServiceName, door: Door | null, settings?: Pick<ApiServerSettings, 'certificate'> | null): PeerServices {
+  if (door === null) return {}
+  const end = settings?.certificate ? '/https' : ''
+  return { [name]: door.addresses.map(address => parseMultiaddr(/\/(https|http)$/.test(address) ? address : `${address}${end}`)) }
+}
+
+/**
+ * Opens only the port of the REST API, for a peer that cannot serve yet: every call is answered with 503 and the reason.
+ *
+ * @throws ClusterError `cannot_start` if it cannot listen
+ */
+export async function openStartupServers(
+  { log }: Pick<ServersParts, 'log'>,
+  { rest }: Pick<ServersSettings, 'rest'>,
+  wait: Wait
+): Promise<AsyncDisposable> {
+  await using opened = new AsyncDisposableStack()
+  opened.use(rest && (await openStartupServer({ log }, rest, wait)))
+  return opened.move()
+}
+
+/** A default port that another program uses does not stop the peer from starting: it runs without this door. */
+async function openedIfFree(parts: Parameters<typeof openPinningServer>[0], settings: PinningSettings): Promise<Door | null> {
+  try {
+    return await openPinningServer(parts, settings)
+  } catch (error) {
+    const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException
+    if (!settings.isByDefault || code !== 'EADDRINUSE') throw error
+    parts.log.warn({ reason: messageOf(error) }, 'this peer has no pinning service API')
+    return null
+  }
+}

@@ -1,0 +1,204 @@
+/** Holds the rules of the house by reading the imports. */
+import assert from 'node:assert/strict'
+import { existsSync, globSync, readFileSync } from 'node:fs'
+import { dirname, join, relative, resolve } from 'node:path'
+import { test } from 'node:test'
+
+const root = resolve(import.meta.dirname, '..')
+const rooms = ['src', 'proxy', 'cluster', 'cli'] as const
+const mayImport: Readonly<Record<string, readonly string[]>> = {
+  src: ['src'],
+  proxy: ['src', 'proxy'],
+  cluster: ['src', 'cluster'],
+  cli: ['src', 'proxy', 'cluster', 'cli']
+}
+/** What other rooms may name: everything else is private. */
+const entrances = [
+  /^src\//,
+  /^proxy\/servers\.ts$/,
+  /^cluster\/(stopped-)?peer\.ts$/,
+  /^cluster\/following\/follower\.ts$/,
+  /^cluster\/net\/identity\.ts$/
+]
+/** One owner per dependency: a package, and the files that may import it. */
+const owners: readonly (readonly [RegExp, RegExp])[] = [
+  [/^(libp2p|@libp2p\/(?!interface$).+|@multiformats\/multiaddr|@noble\/ciphers.*)$/, /^cluster\/net\//],
+  [/^(rocksdb|classic-level|abstract-level)$/, /^cluster\/state\//],
+  [/^fastify$/, /^proxy\//],
+  [/^(ipfs-unixfs-importer|@fastify\/busboy)$/, /^cli\/up\/built-in-node\//],
+  [/^kubo-rpc-client$/, /^cli\/up\/local-kubo\.ts$/],
+  [/^jsonc-parser$/, /^cli\/config\/json-edit\.ts$/],
+  [/^yargs/, /^cli\//],
+  [/^prom-client$/, /^proxy\/metrics\//]
+]
+
+interface Module {
+  readonly path: string
+  readonly text: string
+  readonly imports: readonly string[]
+}
+
+const modules: readonly Module[] = rooms.flatMap(room =>
+  globSync(`${room}/**/*.ts`, { cwd: root }).map(path => {
+    const text = readFileSync(join(root, path), 'utf8')
+    const statements = [...text.matchAll(/^(?:import|export)\s+[^'"]*?from\s+'([^']+)'|\bimport\('([^']+)'\)/gm)]
+    const target = (specifier: string) => (specifier.startsWith('.') ? relative(root, resolve(root, dirname(path), specifier)) : specifier)
+    return {
+      path,
+      text,
+      imports: statements.map(([, from, dynamic]) => target(from ?? dynamic ?? ''))
+    }
+  })
+)
+
+const isLocal = (target: string) => rooms.some(room => target.startsWith(`${room}/`))
+const roomOf = (path: string) => path.split('/')[0] ?? ''
+
+test('each room imports only what lies below it, and other rooms only through their entrances', () => {
+  const wrong = modules.flatMap(({ path, imports }) =>
+    imports
+      .filter(isLocal)
+      .filter(target => {
+        if (!mayImport[roomOf(path)]?.includes(roomOf(target))) return true
+        return roomOf(target) !== roomOf(path) && !entrances.some(entrance => entrance.test(target))
+      })
+      .map(target => `${path} imports ${target}`)
+  )
+  assert.deepEqual(wrong, [])
+})
+
+test('the raft core is pure: no package, no clock, no randomness, no timer, no promise', () => {
+  const impure =
+    /\b(Date|Math\.random|setTimeout|setInterval|setImmediate|queueMicrotask|process|async|await|Promise|performance|console)\b/
+  const code = (text: string) => text.replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '').replace(/'[^'\n]*'|`[^`]*`/g, "''")
+  const core = modules.filter(({ path }) => path.startsWith('cluster/raft/'))
+  assert.ok(core.length > 0)
+  const wrong = core.flatMap(({ path, text, imports }) => [
+    ...imports.filter(target => !target.startsWith('cluster/raft/')).map(target => `${path} imports ${target}`),
+    ...(impure.exec(code(text)) ?? []).slice(0, 1).map(word => `${path} uses ${word}`)
+  ])
+  assert.deepEqual(wrong, [])
+})
+
+test('consensus does not know pins, the state does not know terms', () => {
+  const wrong = modules.flatMap(({ path, imports }) => {
+    const forbidden = path.startsWith('cluster/consensus/')
+      ? /^cluster\/(?!consensus\/|raft\/|net\/|state\/(?!pinset|operations|record))/
+      : path.startsWith('cluster/state/')
+        ? /^cluster\/(?!state\/)/
+        : path.startsWith('cluster/net/')
+          ? /^cluster\/(?!net\/|state\/)/
+          : path.startsWith('cluster/kubo/')
+            ? /^cluster\/(?!net\/|kubo\/)/
+            : path.startsWith('cluster/tracker/')
+              ? /^cluster\/(?!kubo\/|tracker\/|state\/)/
+              : undefined
+    return forbidden ? imports.filter(target => forbidden.test(target)).map(target => `${path} imports ${target}`) : []
+  })
+  assert.deepEqual(wrong, [])
+})
+
+test('each dependency has one owner', () => {
+  const wrong = modules.flatMap(({ path, imports }) =>
+    imports.flatMap(target =>
+      owners.filter(([name, owner]) => name.test(target) && !owner.test(path)).map(() => `${path} imports ${target}`)
+    )
+  )
+  assert.deepEqual(wrong, [])
+})
+
+test('the environment is read in one place, and the exit code is set in one place', () => {
+  const users = (what: RegExp, owner: RegExp) =>
+    modules.filter(({ path, text }) => what.test(text) && !owner.test(path)).map(({ path }) => path)
+  assert.deepEqual(users(/(?<![#.\w])process\.env\b/, /^cli\/config\/environment\.ts$/), [])
+  assert.deepEqual(users(/(?<![#.\w])process\.exitCode\b/, /^cli\/main\.ts$/), [])
+})
+
+test('imports, also those of types, form no circle', () => {
+  const byPath = new Map(modules.map(module => [module.path, module]))
+  const done = new Set<string>()
+  const visit = (path: string, trail: readonly string[]): void => {
+    assert.ok(!trail.includes(path), `circle: ${[...trail, path].join(' -> ')}`)
+    if (done.has(path)) return
+    for (const target of byPath.get(path)?.imports ?? []) if (isLocal(target)) visit(target, [...trail, path])
+    done.add(path)
+  }
+  for (const { path } of modules) visit(path, [])
+})
+
+test('the folders of a room form no circle', () => {
+  for (const room of rooms) {
+    const below = new Map<string, Set<string>>()
+    // A file that lies in the room itself stands for itself.
+    const boxOf = (path: string) => path.split('/').slice(0, 2).join('/')
+    for (const { path, imports } of modules.filter(module => roomOf(module.path) === room)) {
+      const boxes = below.get(boxOf(path)) ?? new Set()
+      for (const target of imports) if (roomOf(target) === room && boxOf(target) !== boxOf(path)) boxes.add(boxOf(target))
+      below.set(boxOf(path), boxes)
+    }
+    assert.ok(below.size < 24, `${room} has ${below.size} folders and loose files`)
+    const done = new Set<string>()
+    const visit = (box: string, trail: readonly string[]): void => {
+      assert.ok(!trail.includes(box), `circle: ${[...trail, box].join(' -> ')}`)
+      if (done.has(box)) return
+      for (const target of below.get(box) ?? []) visit(target, [...trail, box])
+      done.add(box)
+    }
+    for (const box of below.keys()) visit(box, [])
+  }
+})
+
+test('each README lists every file of its folder, and of the folders in it that have no README', () => {
+  const folders = rooms.flatMap(room => globSync(`${room}/**/README.md`, { cwd: root }).map(dirname)).sort()
+  const isInside = (path: string, folder: string) => path.startsWith(`${folder}/`)
+  for (const folder of folders) {
+    const inner = folders.filter(other => isInside(other, folder))
+    const files = globSync(`${folder}/**/*.{ts,js}`, { cwd: root }).filter(path => !inner.some(other => isInside(path, other)))
+    // Files are listed in the first column of tables.
+    const listed = namesIn(readFileSync(join(root, folder, 'README.md'), 'utf8')).flatMap(({ name, within, isListed }) =>
+      isListed ? join(folder, within, name) : []
+    )
+    assert.deepEqual(listed.toSorted(), files.toSorted(), `${folder}/README.md`)
+  }
+})
+
+test('each file that a README of a room names exists', () => {
+  const missing = rooms
+    .flatMap(room => globSync(`${room}/**/README.md`, { cwd: root }))
+    .flatMap(page =>
+      namesIn(readFileSync(join(root, page), 'utf8'))
+        .filter(
+          ({ name, within }) => ![join(dirname(page), within), dirname(page), ''].some(folder => existsSync(join(root, folder, name)))
+        )
+        .map(({ name }) => `${page} names ${name}`)
+    )
+  assert.deepEqual(missing, [])
+})
+
+/** Names of source files, in backticks. Below a heading such as "## `config/`", they are names in that folder. */
+function namesIn(page: string): readonly { readonly name: string; readonly within: string; readonly isListed: boolean }[] {
+  let within = ''
+  return page.split('\n').flatMap(line => {
+    if (line.startsWith('#')) within = /^#+ `([\w/-]+\/)`/.exec(line)?.[1] ?? ''
+    const listed = /^\| (`.*?) \|/.exec(line)?.[0].length ?? 0
+    return [...line.matchAll(/`([\w./-]+\.(?:ts|js))`/g)].map(({ 1: name = '', index }) => ({ name, within, isListed: index < listed }))
+  })
+}
+
+test('property tests get fast-check with a seed', () => {
+  const unseeded = globSync('test/**/*.ts', { cwd: root }).filter(path =>
+    /from 'fast-check'$/m.test(readFileSync(join(root, path), 'utf8'))
+  )
+  assert.deepEqual(unseeded, ['test/support/fast-check.ts'])
+})
+
+test('no grab bags, no default exports', () => {
+  assert.deepEqual(
+    modules.filter(({ path }) => /(^|\/)(utils?|helpers?|manager|impl|common|misc)\b/.test(path)).map(({ path }) => path),
+    []
+  )
+  assert.deepEqual(
+    modules.filter(({ text }) => /^export default\b/m.test(text)).map(({ path }) => path),
+    []
+  )
+})

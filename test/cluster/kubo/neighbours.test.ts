@@ -1,0 +1,264 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { dialable, type MemberKubo, Neighbours } from '../../../cluster/kubo/neighbours.ts'
+import { Peerings } from '../../../cluster/kubo/peerings.ts'
+import { type Log, openLog } from '../../../src/runtime/log.ts'
+import type { KuboIdentity, PeerId } from '../../../src/types.ts'
+import { FakeKubo } from '../../support/fake-kubo.ts'
+import { fastClock } from '../../support/tracker-world.ts'
+import { until } from '../../support/until.ts'
+
+const log = openLog({ level: 'silent', name: 'test' })
+const own: KuboIdentity = { id: 'own', addresses: ['/ip4/10.0.0.1/tcp/4001/p2p/own'], error: '' }
+
+function member(id: string, changes: Partial<MemberKubo> = {}): MemberKubo {
+  return { peer: `peer-of-${id}` as PeerId, ipfsId: id, ipfsAddresses: [`/ip4/10.0.0.2/tcp/4001/p2p/${id}`], kuboError: '', ...changes }
+}
+
+class World implements AsyncDisposable {
+  others: MemberKubo[] = []
+  hasWayThroughPeers = false
+  readonly fake: FakeKubo
+  readonly neighbours: Neighbours
+  readonly #stack: AsyncDisposableStack
+
+  private constructor(fake: FakeKubo, stack: AsyncDisposableStack, log: Log) {
+    this.fake = fake
+    this.#stack = stack
+    const kubo = stack.use(fake.client())
+    const addressThroughPeers = async (peer: PeerId) => {
+      if (!this.hasWayThroughPeers) throw new Error('no link')
+      return `/ip4/127.0.0.1/tcp/7/to/${peer}`
+    }
+    this.neighbours = stack.use(
+      new Neighbours({
+        kubo,
+        peerings: new Peerings(kubo, 'us'),
+        clock: fastClock(),
+        log,
+        own: () => own,
+        others: () => this.others,
+        addressThroughPeers
+      })
+    )
+    this.neighbours.start()
+  }
+
+  static async start(to: Log = log): Promise<World> {
+    const stack = new AsyncDisposableStack()
+    return new World(stack.use(await FakeKubo.start()), stack, to)
+  }
+
+  dials(id = ''): number {
+    return this.fake.calls.filter(call => call.startsWith('swarm/connect') && call.endsWith(id)).length
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#stack.disposeAsync()
+  }
+}
+
+test('Kubos of members are connected: new ones, those that moved, and those that were lost', async () => {
+  await using world = await World.start()
+  const { fake } = world
+  const connected = (...ids: string[]) => until(`connected to ${ids}`, () => ids.every(id => fake.connections.has(id)))
+  world.others = [member('b')]
+  await connected('b')
+  world.others = [member('b'), member('c')]
+  await connected('b', 'c')
+  fake.connections.clear()
+  await connected('b', 'c')
+  world.others = [member('d'), member('c')]
+  await connected('d')
+  assert.deepEqual(world.neighbours.missed, [])
+  await until('they are named', () => world.neighbours.connected.toSorted().join() === 'c,d')
+  fake.connections.delete('c')
+  world.others = [member('d')]
+  await until('one that left is named no more', () => world.neighbours.connected.join() === 'd')
+})
+
+test('a connection that the other side has dialled is marked as one to keep, once', async () => {
+  await using world = await World.start()
+  world.fake.connections.add('b')
+  world.others = [member('b')]
+  await until('it is marked', () => world.dials('b') === 1)
+  const looks = world.fake.count('swarm/peers')
+  await until('more looks', () => world.fake.count('swarm/peers') > looks + 10)
+  assert.equal(world.dials('b'), 1)
+})
+
+test('the own Kubo is not dialled, nor is one that two members share dialled twice, and without others Kubo is not asked', async () => {
+  await using world = await World.start()
+  let looks = 0
+  world.others = [member('own')]
+  world.neighbours.missed
+  await until('some rounds', () => ++looks > 20)
+  assert.deepEqual(world.fake.calls, [])
+  world.others = [member('own'), member('b'), member('b', { peer: 'another' as PeerId })]
+  await until('a connection', () => world.fake.connections.has('b'))
+  const before = world.fake.count('swarm/peers')
+  await until('more looks', () => world.fake.count('swarm/peers') > before + 5)
+  assert.equal(world.dials(), 1)
+})
+
+test('one that cannot be reached is dialled less and less, named after a minute, and dialled at once when it is back', async () => {
+  await using world = await World.start()
+  const address = '/ip4/10.0.0.2/tcp/4001/p2p/b'
+  world.fake.faults.set(`swarm/connect ${address}`, { type: 'error', message: 'dial backoff' })
+  world.others = [member('b'), member('c')]
+  await until('it is missed', () => world.neighbours.missed.length > 0)
+  assert.deepEqual(world.neighbours.missed, ['peer-of-b'])
+  assert.ok(world.dials('b') <= 6, `${world.dials('b')} dials in a minute`)
+  assert.equal(world.dials('c'), 1)
+  world.others = [member('b', { kuboError: 'Kubo does not answer' }), member('c')]
+  await until('nothing is missed', () => world.neighbours.missed.length === 0)
+  world.fake.faults.clear()
+  world.others = [member('b'), member('c')]
+  await until('it is connected', () => world.fake.connections.has('b'))
+})
+
+test('of hundreds eight are dialled at a time, and 128 are peerings', async () => {
+  await using world = await World.start()
+  world.fake.faults.set('swarm/connect', { type: 'hang' })
+  world.others = Array.from({ length: 300 }, (_, number) => member(`k${number}`))
+  await until('dials', () => world.dials() > 0)
+  const looks = world.fake.count('swarm/peers')
+  await until('more looks', () => world.fake.count('swarm/peers') > looks + 5)
+  assert.equal(world.dials(), 8)
+  assert.equal(world.fake.peerings.size, 128)
+  await until('the missed are named, as far as a report has room', () => world.neighbours.missed.length === 16)
+})
+
+test('a Kubo that comes back is connected to all again', async () => {
+  await using world = await World.start()
+  world.others = [member('b'), member('c')]
+  await until('connections', () => world.fake.connections.size === 2)
+  await world.fake.stop()
+  world.fake.connections.clear()
+  await world.fake.start()
+  await until('connections', () => world.fake.connections.size === 2)
+})
+
+test('loopback is dialled between Kubos that have nothing else, and no address that our own Kubo has too', () => {
+  const of = (ours: string[], theirs: string[]) =>
+    dialable(member('b', { ipfsAddresses: theirs.map(address => `${address}/p2p/b`) }), {
+      addresses: ours.map(address => `${address}/p2p/own`)
+    })
+  const [local, lan, bridge] = ['/ip4/127.0.0.1/tcp/4001', '/ip4/10.0.0.2/tcp/4001', '/ip4/172.17.0.1/tcp/4001'] as const
+  assert.deepEqual(of(['/ip4/127.0.0.1/tcp/4002'], [local]), [`${local}/p2p/b`])
+  assert.deepEqual(of(['/ip4/127.0.0.1/tcp/4002', '/ip4/10.0.0.1/tcp/4002'], [local, '/ip6/::1/tcp/4001']), [])
+  assert.deepEqual(of([local], [local]), [])
+  assert.deepEqual(of(['/ip4/127.0.0.1/tcp/4002'], [local, lan]), [`${lan}/p2p/b`])
+  assert.deepEqual(of([local, '/ip4/10.0.0.1/tcp/4001', bridge], [local, lan, bridge]), [`${lan}/p2p/b`])
+  const foreign = member('b', { ipfsAddresses: ['/ip4/10.0.0.2/tcp/4001/p2p/c', '/ip4/10.0.0.2/tcp/4001'] })
+  assert.deepEqual(dialable(foreign, own), [])
+})
+
+test('a Kubo that cannot be dialled is connected through the peers, and named as such until it is lost', async () => {
+  await using world = await World.start()
+  world.hasWayThroughPeers = true
+  world.fake.faults.set('swarm/connect /ip4/10.0.0.2/tcp/4001/p2p/b', { type: 'error', message: 'dial backoff' })
+  world.others = [member('b'), member('c', { ipfsAddresses: [] }), member('d')]
+  await until('all are connected', () => ['b', 'c', 'd'].every(id => world.fake.connections.has(id)))
+  await until('two are named', () => world.neighbours.throughPeers.join() === 'peer-of-b,peer-of-c')
+  assert.ok(world.fake.calls.includes('swarm/connect /ip4/127.0.0.1/tcp/7/to/peer-of-b/p2p/b'))
+  world.fake.faults.clear()
+  world.fake.connections.clear()
+  await until(
+    'the direct way is taken again',
+    () => world.fake.connections.has('b') && world.neighbours.throughPeers.join() === 'peer-of-c'
+  )
+})
+
+test('the Kubos of members are peerings before they are dialled, and no longer once their members or this peer have left', async () => {
+  await using world = await World.start()
+  const { fake } = world
+  const peered = (...ids: string[]) => until(`peerings: ${ids}`, () => [...fake.peerings.keys()].toSorted().join() === ids.join())
+  // An earlier process was killed.
+  fake.peerings.set('z', ['/sni/flotilla-us'])
+  world.others = [member('b'), member('c', { ipfsAddresses: [] })]
+  await peered('b', 'c')
+  await until('a connection', () => fake.connections.has('b'))
+  const at = (command: string) => fake.calls.findIndex(call => call.startsWith(command))
+  assert.ok(at('swarm/peering/add') < at('swarm/connect'))
+  world.others = [member('c')]
+  await peered('c')
+  world.others = []
+  await peered()
+  world.others = [member('d')]
+  await peered('d')
+  await world.neighbours[Symbol.asyncDispose]()
+  assert.equal(fake.peerings.size, 0)
+})
+
+test('peerings of people and of other programs are neither changed nor removed', async () => {
+  await using world = await World.start()
+  const { fake } = world
+  const theirs: [string, string[]][] = [
+    ['b', ['/ip4/10.0.0.9/tcp/4001']],
+    ['x', []],
+    ['y', ['/sni/flotilla-another']]
+  ]
+  for (const [id, addresses] of theirs) fake.peerings.set(id, addresses)
+  world.others = [member('b'), member('c')]
+  await until('ours', () => fake.peerings.has('c'))
+  world.others = [member('c')]
+  await until('more looks', () => fake.count('swarm/peers') > 10)
+  await world.neighbours[Symbol.asyncDispose]()
+  assert.deepEqual([...fake.peerings], theirs)
+})
+
+test('a Kubo that has restarted between two looks gets its peerings again, and at rest no call is added for that', async () => {
+  await using world = await World.start()
+  const { fake } = world
+  world.others = [member('b')]
+  await until('a peering', () => fake.peerings.has('b') && fake.connections.has('b'))
+  fake.peerings.clear()
+  await until('the peering is back', () => fake.peerings.has('b'))
+  const before = fake.calls.length
+  await until('calls at rest', () => fake.calls.length >= before + 24)
+  const rest = fake.calls.slice(before, before + 24)
+  assert.equal(rest.filter(call => call === 'swarm/peers').length, 20)
+  assert.equal(rest.filter(call => call === 'swarm/peering/ls').length, 4)
+})
+
+test('a Kubo that refuses peerings is connected as others are, and that is told once', async () => {
+  const told: string[] = []
+  await using world = await World.start({ ...log, info: (_fields: unknown, text: string) => void told.push(text) } as typeof log)
+  const { fake } = world
+  fake.faults.set('swarm/peering/ls', { type: 'error', message: 'refused' })
+  world.others = [member('b')]
+  await until('a connection', () => fake.connections.has('b'))
+  fake.connections.clear()
+  await until('a connection', () => fake.connections.has('b'))
+  await until('more attempts', () => fake.count('swarm/peering/ls') > 3)
+  assert.deepEqual(
+    told.filter(text => text.includes('peering')),
+    ['kubo takes no peerings']
+  )
+})
+
+test('a connection over a circuit relay does not count: it is left to hole punching at first, and then replaced', async () => {
+  await using world = await World.start()
+  const { fake } = world
+  fake.connections.add('b')
+  fake.relayed.add('b')
+  world.others = [member('b')]
+  await until('it is connected', () => world.neighbours.connected.includes('b'))
+  assert.deepEqual([...fake.relayed], [])
+  const before = fake.calls.slice(
+    0,
+    fake.calls.findIndex(call => call.startsWith('swarm/disconnect'))
+  )
+  assert.equal(before.filter(call => call.startsWith('swarm/connect')).length, 3)
+})
+
+test('Kubos that keep only a relayed connection are missed, and the log has the reason of both ways', async () => {
+  const reasons: string[] = []
+  await using world = await World.start({ ...log, warn: ({ reason }: { reason: string }) => void reasons.push(reason) } as typeof log)
+  world.fake.relayed.add('b')
+  world.fake.faults.set('swarm/disconnect', { type: 'body', text: '{}' })
+  world.others = [member('b')]
+  await until('it is missed', () => world.neighbours.missed.length > 0 && reasons.length > 1)
+  assert.match(reasons.at(-1) ?? '', /only through a circuit relay.*; through the peers: no link$/)
+})

@@ -1,0 +1,158 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Lists, type ListsSettings } from '../../../cluster/pins/list-limits.ts'
+import type { Reader } from '../../../src/api.ts'
+import { isFault } from '../../../src/errors.ts'
+import { systemClock } from '../../../src/runtime/clock.ts'
+import { collect, streamOf } from '../../support/stream.ts'
+import { until } from '../../support/until.ts'
+
+const settings: ListsSettings = { underWayMax: 2, waitingMax: 3, waitMs: 10_000, patienceMs: 5_000 }
+
+class FakeReader implements Reader {
+  takenBytes = 0
+  isAwaited = false
+  isGivenUp = false
+  #run: (() => void) | undefined
+
+  onDone(run: () => void): void {
+    this.#run = run
+  }
+
+  giveUp(): void {
+    this.isGivenUp = true
+    this.finish()
+  }
+
+  finish(): void {
+    this.#run?.()
+  }
+}
+
+function world() {
+  let nowMs = 0
+  let look = () => {}
+  const every = (_ms: number, run: () => void) => {
+    look = run
+    return { [Symbol.dispose]: () => void (look = () => {}) }
+  }
+  const lines: string[] = []
+  const log = { warn: (_fields: object, event: string) => lines.push(event) }
+  const lists = new Lists({ clock: { ...systemClock, monotonicMs: () => nowMs, every }, log: log as never }, settings)
+  /** The state of a list that has been asked for. */
+  const ask = (signal?: AbortSignal) => {
+    const reader = new FakeReader()
+    const asked = { reader, state: 'waits', error: undefined as unknown }
+    lists.enter('pins', { reader, signal }).then(
+      () => (asked.state = 'begun'),
+      error => Object.assign(asked, { state: 'refused', error })
+    )
+    return asked
+  }
+  const later = (ms: number) => {
+    nowMs += ms
+    look()
+  }
+  return { lists, ask, later, lines }
+}
+
+const settled = () => new Promise(resolve => setImmediate(resolve))
+
+test('as many lists as are allowed begin, the next ones in the order in which they came', async () => {
+  const { ask } = world()
+  const asked = [ask(), ask(), ask(), ask()]
+  await settled()
+  assert.deepEqual(
+    asked.map(({ state }) => state),
+    ['begun', 'begun', 'waits', 'waits']
+  )
+  asked[1]?.reader.finish()
+  await settled()
+  assert.deepEqual(
+    asked.map(({ state }) => state),
+    ['begun', 'begun', 'begun', 'waits']
+  )
+})
+
+test('who waits too long, or behind too many, is told when to ask again', async () => {
+  const { ask, later, lines } = world()
+  const asked = [ask(), ask(), ask(), ask(), ask(), ask()]
+  await settled()
+  assert.deepEqual(
+    asked.map(({ state }) => state),
+    ['begun', 'begun', 'waits', 'waits', 'waits', 'refused']
+  )
+  later(9_999)
+  await settled()
+  assert.equal(asked[2]?.state, 'waits')
+  later(1)
+  await settled()
+  for (const { state, error } of asked.slice(2)) {
+    assert.equal(state, 'refused')
+    assert.ok(isFault(error, 'overloaded') && error.fault.retryAfterMs >= 5_000 && error.fault.retryAfterMs <= 15_000)
+  }
+  assert.equal(lines.length, 1)
+})
+
+test('a reader that takes nothing is given up, but only if others wait, and not one whose list has nothing to say', async () => {
+  const { ask, later } = world()
+  const [still, slow] = [ask(), ask()]
+  await settled()
+  still.reader.isAwaited = true
+  slow.reader.isAwaited = true
+  later(60_000)
+  assert.ok(!still.reader.isGivenUp)
+  const next = ask()
+  slow.reader.takenBytes++
+  later(4_999)
+  later(1)
+  await settled()
+  assert.deepEqual([still.reader.isGivenUp, slow.reader.isGivenUp, next.state], [true, false, 'begun'])
+  slow.reader.isAwaited = false
+  ask()
+  later(9_000)
+  assert.ok(!slow.reader.isGivenUp)
+})
+
+test('a client that leaves while it waits takes no place', async () => {
+  const { ask } = world()
+  const first = [ask(), ask()]
+  const gone = new AbortController()
+  const left = ask(gone.signal)
+  const next = ask()
+  gone.abort(new Error('gone'))
+  first[0]?.reader.finish()
+  await settled()
+  assert.deepEqual([left.state, next.state], ['refused', 'begun'])
+})
+
+test('an answer made of several lists has one place, and the peer itself needs none', async () => {
+  const { lists } = world()
+  const reader = new FakeReader()
+  for (let count = 0; count < 5; count++) {
+    assert.deepEqual(await collect(lists.of('pins', { reader }, async () => streamOf([1, 2]))), [1, 2])
+    assert.deepEqual(await collect(lists.of('pins', {}, async () => streamOf([3]))), [3])
+  }
+})
+
+test('long lists leave time for others, and end with their reader', async () => {
+  const { lists } = world()
+  let open = 0
+  async function* endless() {
+    open++
+    try {
+      for (;;) yield 0
+    } finally {
+      open--
+    }
+  }
+  const gone = new AbortController()
+  const reading = Array.from({ length: 20 }, async () => {
+    for await (const _ of lists.of('pins', { signal: gone.signal }, async () => endless()));
+  })
+  await until('all are read', () => open === 20)
+  // A timer runs beside twenty lists that never wait for anything.
+  gone.abort(new Error('gone'))
+  for (const { status } of await Promise.allSettled(reading)) assert.equal(status, 'rejected')
+  assert.equal(open, 0)
+})

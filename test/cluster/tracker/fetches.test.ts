@@ -1,0 +1,164 @@
+/** What becomes of pins that take time: their size, the nodes that have them, and the room that they need. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Fetches, type KuboRoom } from '../../../cluster/tracker/fetches.ts'
+import type { Operation } from '../../../cluster/tracker/operations.ts'
+import { Queue } from '../../../cluster/tracker/queue.ts'
+import { systemClock } from '../../../src/runtime/clock.ts'
+import type { Cid } from '../../../src/types.ts'
+import { inline } from '../../support/cids.ts'
+import { TrackerWorld } from '../../support/tracker-world.ts'
+import { until } from '../../support/until.ts'
+
+const cid = inline('large')
+const plenty: KuboRoom = { limitBytes: 1e12, diskBytes: 1e12, reserveBytes: 1_000 }
+
+test('a pin that takes time says how large it is, and when its last block came', async () => {
+  await using world = await TrackerWorld.open({ pace: 20 })
+  world.fake.sizes.set(cid, 5_000_000)
+  world.fake.faults.set('pin/add', { type: 'slow', until: new Promise(() => {}) })
+  world.want(cid)
+  const { progress, error } = await until('its size', async () => {
+    const status = await world.status(cid)
+    return status.progress?.size === undefined ? undefined : status
+  })
+  assert.equal(progress?.size, 5_000_000)
+  assert.ok(Date.now() - (progress?.lastBlock ?? 0) < 5_000)
+  assert.equal(error, '')
+  assert.ok(world.tracker.missingBytes > 4_000_000)
+})
+
+test('a pin for which no block comes says how many nodes have it', async () => {
+  await using world = await TrackerWorld.open({ pace: 20 })
+  world.fake.faults.set('pin/add', { type: 'stuck' })
+  world.fake.providers.set(cid, 2)
+  const nobody = inline('nobody has it')
+  for (const one of [cid, nobody]) world.want(one)
+  const told = (one: Cid, words: RegExp) => until(String(words), async () => words.test((await world.status(one)).error))
+  await told(cid, /^no block has come for \d+ s, although 2 nodes say that they have the content$/)
+  await told(nobody, /^no block has come for \d+ s, and no node says that it has the content$/)
+  assert.deepEqual((await world.status(nobody)).progress, { nodes: 0, bytes: null, providers: 0 })
+})
+
+test('a pin that is larger than the room left goes to another peer, or on if only the limit is reached', async () => {
+  const offered: (readonly [Cid, number])[] = []
+  let isTaken = true
+  await using world = await TrackerWorld.open({
+    pace: 20,
+    room: () => ({ ...plenty, limitBytes: 1_000_000 }),
+    onNoRoom: async (one, bytes) => {
+      offered.push([one, bytes])
+      return isTaken
+    }
+  })
+  const enough = Promise.withResolvers<void>()
+  world.fake.sizes.set(cid, 5_000_000)
+  world.fake.faults.set('pin/add', { type: 'slow', until: enough.promise })
+  world.want(cid)
+  await until('it is offered', () => offered.length > 0)
+  assert.ok(offered[0]?.[0] === cid && offered[0][1] > 4_000_000)
+  world.release(cid)
+  isTaken = false
+  const other = inline('nobody else has room')
+  world.fake.sizes.set(other, 5_000_000)
+  world.want(other)
+  await until('it is offered', () => offered.length > 1)
+  enough.resolve()
+  await world.untilStatus(other, 'pinned')
+})
+
+test('nothing is fetched to a full disk, and what is there already is pinned', async () => {
+  let diskBytes = 2_000_000
+  await using world = await TrackerWorld.open({ pace: 20, room: () => ({ ...plenty, diskBytes }) })
+  world.tracker.start()
+  world.fake.sizes.set(cid, 5_000_000)
+  world.fake.lost.set(cid, inline('most of it'))
+  const enough = Promise.withResolvers<void>()
+  world.fake.faults.set('pin/add', { type: 'slow', until: enough.promise })
+  world.want(cid)
+  assert.match(
+    (await world.untilStatus(cid, 'pin_error')).error,
+    /^the disk of its Kubo has 1 MiB left, and this pin needs \d MiB more: make room/
+  )
+  diskBytes = 500
+  const [missing, present] = [inline('missing'), inline('present')]
+  world.fake.lost.set(missing, inline('a block of it'))
+  enough.resolve()
+  world.want(missing)
+  world.want(present)
+  assert.match((await world.untilStatus(missing, 'pin_error')).error, /^the disk of its Kubo has 0 MiB left: make room/)
+  await world.untilStatus(present, 'pinned')
+  assert.equal(world.fake.count(`pin/add ${missing}`), 0)
+  diskBytes = 1e12
+  await world.untilStatus(missing, 'pinned')
+  await world.untilStatus(cid, 'pinned')
+})
+
+test('a pin that is larger than the free disk is made if its blocks are there, however long Kubo walks them', async () => {
+  await using world = await TrackerWorld.open({ pace: 20, room: () => ({ ...plenty, diskBytes: 2_000_000 }) })
+  world.tracker.start()
+  world.fake.sizes.set(cid, 5_000_000)
+  const enough = Promise.withResolvers<void>()
+  world.fake.faults.set('pin/add', { type: 'slow', until: enough.promise })
+  world.want(cid)
+  await until('the second attempt runs', () => world.fake.count(`pin/add ${cid}`) === 2 && world.fake.running === 1)
+  assert.equal(world.tracker.missingBytes, 0)
+  enough.resolve()
+  await world.untilStatus(cid, 'pinned')
+})
+
+test('pins can be removed from a Kubo whose disk is full, however many it refuses', async () => {
+  let diskBytes = 1e12
+  await using world = await TrackerWorld.open({ pace: 20, tracker: { windowMax: 40 }, room: () => ({ ...plenty, diskBytes }) })
+  world.tracker.start()
+  const held = Array.from({ length: 30 }, (_, number) => inline(`held ${number}`))
+  for (const one of held) world.want(one)
+  await world.idle()
+  diskBytes = 500
+  for (let number = 0; number < 100; number++) {
+    const missing = inline(`missing ${number}`)
+    world.fake.lost.set(missing, inline(`block ${number}`))
+    world.want(missing)
+  }
+  await until('many to be refused', () => world.tracker.counts().failed >= 40)
+  for (const one of held) world.release(one)
+  await until('Kubo to let go', () => world.fake.pins.size === 0)
+})
+
+for (const [what, movingMs, places] of [
+  ['no block comes', 0, 10],
+  ['Kubo only reads the blocks that it has', 500, 10],
+  ['blocks come for some seconds', 3_000, 14]
+] as const)
+  test(`pins that are tried again take no more places than there are if ${what}`, () => {
+    let [nowMs, tick] = [0, () => {}]
+    const every = (_: number, run: () => void) => {
+      tick = run
+      return { [Symbol.dispose]: () => {} }
+    }
+    const never = () => new Promise<never>(() => {})
+    const queue = new Queue({ first: 2, long: 2, still: 10, quick: 1 })
+    const fetches = new Fetches({
+      kubo: { sizeOf: never, providers: never, missing: never, isHoldingPins: never },
+      operations: { notify: () => {}, awaited: () => null },
+      ...{ queue, room: () => null, onNoRoom: never },
+      clock: { ...systemClock, monotonicMs: () => nowMs, every }
+    })
+    const running: Operation[] = []
+    for (let number = 0; number < 100; number++) {
+      const cid = inline(`dead ${number}`)
+      const run = () => {
+        const operation = { cid, attempts: 1, startedMs: nowMs, movedMs: nowMs, progress: null } as Operation // all that is looked at
+        running.push(operation)
+        fetches.watch(operation)
+        return never()
+      }
+      queue.add({ cid, lane: 'still', isPriority: false, isAwaited: false, run })
+    }
+    for (nowMs = 250; nowMs < 15_000; nowMs += 250) {
+      for (const operation of running.filter(({ startedMs }) => nowMs - startedMs <= movingMs))
+        Object.assign(operation, { movedMs: nowMs, progress: { nodes: 3, bytes: null } })
+      tick()
+    }
+    assert.equal(running.length, places)
+  })

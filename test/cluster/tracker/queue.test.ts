@@ -1,0 +1,165 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type Lane, Queue } from '../../../cluster/tracker/queue.ts'
+import type { Cid } from '../../../src/types.ts'
+import { inline } from '../../support/cids.ts'
+import { until } from '../../support/until.ts'
+
+/** Jobs that run until they are let go. */
+class Bench {
+  readonly queue: Queue
+  readonly started: string[] = []
+  readonly #ends = new Map<string, () => void>()
+
+  constructor({ pins = 2 } = {}) {
+    this.queue = new Queue({ first: pins, still: 2, long: 1, quick: 1 })
+  }
+
+  add(
+    name: string,
+    {
+      lane = 'first',
+      isPriority = false,
+      isAwaited = false,
+      cid = inline(name)
+    }: { lane?: Lane; isPriority?: boolean; isAwaited?: boolean; cid?: Cid } = {}
+  ): void {
+    const run = () => {
+      this.started.push(name)
+      return new Promise<void>(resolve => this.#ends.set(name, resolve))
+    }
+    this.queue.add({ cid, lane, isPriority, isAwaited, run })
+  }
+
+  async end(name: string): Promise<void> {
+    const before = this.started.length
+    this.#ends.get(name)?.()
+    this.#ends.delete(name)
+    await new Promise(resolve => setImmediate(resolve))
+    assert.ok(this.started.length >= before)
+  }
+
+  endAll(): void {
+    for (const end of this.#ends.values()) end()
+    this.#ends.clear()
+  }
+}
+
+test('a few pins run at a time, the others wait in order', async () => {
+  const bench = new Bench()
+  for (const name of ['a', 'b', 'c', 'd']) bench.add(name)
+  assert.deepEqual(bench.started, ['a', 'b'])
+  await bench.end('b')
+  assert.deepEqual(bench.started, ['a', 'b', 'c'])
+  await bench.end('a')
+  assert.deepEqual(bench.started, ['a', 'b', 'c', 'd'])
+})
+
+test('unpins run beside pins, and neither waits behind the other', async () => {
+  const bench = new Bench({ pins: 1 })
+  for (const name of ['a', 'b']) bench.add(name)
+  for (const name of ['x', 'y']) bench.add(name, { lane: 'quick' })
+  assert.deepEqual(bench.started, ['a', 'x'])
+  await bench.end('x')
+  assert.deepEqual(bench.started, ['a', 'x', 'y'])
+})
+
+test('one CID has one job at a time; the newest that waits for it takes the place of the others', async () => {
+  const bench = new Bench()
+  const cid = inline('same')
+  bench.add('pin', { cid })
+  bench.add('again', { cid })
+  bench.add('unpin', { cid, lane: 'quick' })
+  bench.add('other')
+  assert.deepEqual(bench.started, ['pin', 'other'])
+  await bench.end('pin')
+  assert.deepEqual(bench.started, ['pin', 'other', 'unpin'])
+})
+
+test('pins with priority go first, but one start in four is for the others', async () => {
+  const bench = new Bench({ pins: 1 })
+  for (const name of ['old 1', 'old 2']) bench.add(name)
+  for (let number = 1; number <= 8; number++) bench.add(`young ${number}`, { isPriority: true })
+  for (let round = 0; round < 9; round++) await bench.end(bench.started.at(-1) ?? '')
+  assert.deepEqual(bench.started.slice(0, 5), ['old 1', 'young 1', 'young 2', 'old 2', 'young 3'])
+})
+
+test('a paused queue starts nothing, a stopped one waits for what runs', async () => {
+  const bench = new Bench()
+  bench.queue.pause()
+  bench.add('a')
+  bench.queue.remove(inline('a'))
+  bench.add('b')
+  assert.deepEqual(bench.started, [])
+  bench.queue.resume()
+  assert.deepEqual(bench.started, ['b'])
+  bench.add('c')
+  bench.add('d')
+  let isStopped = false
+  const stopped = bench.queue.stop().then(() => {
+    isStopped = true
+  })
+  await bench.end('b')
+  assert.equal(isStopped, false)
+  bench.endAll()
+  await stopped
+  await until('the queue to stop', () => isStopped)
+  assert.deepEqual(bench.started, ['b', 'c'])
+})
+
+test('what somebody waits for goes before all others, but does not keep them out', async () => {
+  const bench = new Bench({ pins: 1 })
+  for (let number = 1; number <= 8; number++) bench.add(`young ${number}`, { isPriority: true })
+  bench.add('old')
+  bench.queue.hurry(inline('young 7'))
+  for (let number = 1; number <= 6; number++) bench.add(`awaited ${number}`, { isAwaited: true })
+  for (let round = 0; round < 9; round++) await bench.end(bench.started.at(-1) ?? '')
+  assert.deepEqual(bench.started, [
+    'young 1',
+    'young 7',
+    'awaited 1',
+    'old',
+    'awaited 2',
+    'awaited 3',
+    'awaited 4',
+    'young 2',
+    'awaited 5',
+    'awaited 6'
+  ])
+})
+
+test('a pin that goes on in another lane leaves its place to the next one', async () => {
+  const bench = new Bench({ pins: 1 })
+  for (const name of ['a', 'b', 'c', 'd']) bench.add(name)
+  bench.queue.move(inline('a'), 'still')
+  bench.queue.move(inline('b'), 'long')
+  assert.deepEqual(bench.started, ['a', 'b', 'c'])
+  assert.ok(bench.queue.isFull('long') && !bench.queue.isFull('still'))
+  await bench.end('a')
+  // The place of a pin that has moved is where it ended.
+  assert.deepEqual([bench.queue.count('still'), bench.queue.count('first'), bench.started.length], [0, 1, 3])
+  await bench.end('c')
+  assert.deepEqual(bench.started, ['a', 'b', 'c', 'd'])
+})
+
+test('pins that had their turn start only if their lane has a place, and take none from the others', async () => {
+  const bench = new Bench({ pins: 1 })
+  for (const name of ['x', 'y', 'z']) bench.add(name, { lane: 'still' })
+  bench.add('a')
+  assert.deepEqual(bench.started, ['x', 'y', 'a'])
+  assert.ok(bench.queue.isAwaited('still') && !bench.queue.isAwaited('first'))
+  // Somebody waits for it now.
+  bench.queue.hurry(inline('z'))
+  await bench.end('a')
+  assert.deepEqual(bench.started, ['x', 'y', 'a', 'z'])
+})
+
+test('fewer pins start after the limit was lowered', async () => {
+  const bench = new Bench({ pins: 2 })
+  for (const name of ['a', 'b', 'c', 'd']) bench.add(name)
+  bench.queue.limit(1)
+  await bench.end('a')
+  assert.deepEqual(bench.started, ['a', 'b'])
+  bench.queue.limit(3)
+  assert.deepEqual(bench.started, ['a', 'b', 'c', 'd'])
+})

@@ -1,0 +1,172 @@
+/** What somebody does to a Kubo behind the cluster's back: statuses say so, and it is made good. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Removals } from '../../../cluster/tracker/removals.ts'
+import type { Cid } from '../../../src/types.ts'
+import { inline } from '../../support/cids.ts'
+import type { FakeKubo } from '../../support/fake-kubo.ts'
+import { fastClock, TrackerWorld, type WorldOptions } from '../../support/tracker-world.ts'
+import { until } from '../../support/until.ts'
+
+const many = (count: number): Cid[] => Array.from({ length: count }, (_, index) => inline(`removed ${index}`))
+const cid = inline('removed 0')
+
+/** Comparisons come too late to help. */
+async function pinned(count: number, options: WorldOptions = {}): Promise<TrackerWorld> {
+  const world = await TrackerWorld.open({ ...options, tracker: { recoverIntervalMs: 1e9, listIntervalMs: 45_000 } })
+  world.tracker.start()
+  for (const one of many(count)) world.want(one)
+  await world.idle()
+  await until('the first comparison', () => world.fake.lists >= 2)
+  return world
+}
+
+const confirmed = ({ tracker, wishes }: TrackerWorld, cid: Cid) => {
+  const wish = wishes.get(cid)
+  assert.ok(wish)
+  return tracker.confirmed(wish)
+}
+
+test('a pin that Kubo has lost is not shown as pinned to somebody who asks for it, and comes back at once', async () => {
+  await using world = await pinned(1, { pace: 1 })
+  assert.equal((await confirmed(world, cid)).status, 'pinned')
+  world.fake.pins.delete(cid)
+  assert.notEqual((await confirmed(world, cid)).status, 'pinned')
+  await world.untilStatus(cid, 'pinned')
+  assert.ok(world.fake.pins.has(cid))
+})
+
+test('a copy on a Kubo that hangs is not pinned, and is again when Kubo goes on', async () => {
+  await using world = await pinned(1, { pace: 20 })
+  for (const command of ['id', `pin/ls ${cid}`]) world.fake.faults.set(command, { type: 'hang' })
+  const { status, error } = await confirmed(world, cid)
+  assert.equal(status, 'cluster_error')
+  assert.match(error, /did not answer/)
+  assert.equal((await world.status(cid)).status, 'cluster_error', 'in lists as well')
+  world.fake.faults.clear()
+  await world.untilStatus(cid, 'pinned')
+})
+
+test('a Kubo that stops answering is noticed though nobody asks for anything', async () => {
+  await using world = await pinned(1)
+  await world.fake.stop()
+  const { error } = await world.untilStatus(cid, 'cluster_error')
+  assert.match(error, /does not answer/)
+})
+
+test('a pin that was removed by hand comes back', async () => {
+  await using world = await pinned(300, { pace: 20 })
+  world.fake.pins.delete(cid)
+  await until('the pin', () => world.fake.pins.has(cid))
+})
+
+test('a list that lacks one pin has that one pinned again, and leaves the others alone', async () => {
+  await using world = await pinned(300)
+  const removed = Promise.withResolvers<Cid>()
+  const removals = new Removals(
+    {
+      kubo: {
+        hasPin: async ({ cid: asked }) => asked !== cid,
+        async *pins(mode) {
+          if (mode === 'recursive') yield* many(300).slice(1)
+        }
+      },
+      holdings: world.holdings(),
+      isReady: () => true,
+      isOwned: () => false,
+      onUnreachable: assert.fail,
+      onRemoved: async cid => removed.resolve(cid),
+      onManyRemoved: assert.fail,
+      clock: fastClock(),
+      log: world.log
+    },
+    { listIntervalMs: 0 }
+  )
+  const end = new AbortController()
+  const running = removals.run(end.signal)
+  assert.equal(await removed.promise, cid)
+  end.abort(new Error('enough'))
+  await assert.rejects(running, /enough/)
+})
+
+test('an emptied repository is filled again', async () => {
+  await using world = await pinned(300, { pace: 20 })
+  world.fake.pins.clear()
+  await until('all pins', () => world.fake.pins.size === 300)
+})
+
+test('one pin after the other is looked up, and the first that is gone is enough', async () => {
+  await using world = await pinned(3)
+  const asked: Cid[] = []
+  const { promise: noticed, resolve: onManyRemoved } = Promise.withResolvers<void>()
+  const removals = new Removals({
+    kubo: {
+      hasPin: async ({ cid }) => asked.push(cid) < 5,
+      pins: () => assert.fail('it is no time for a list')
+    },
+    holdings: world.holdings(),
+    isReady: () => true,
+    isOwned: () => false,
+    onUnreachable: assert.fail,
+    onRemoved: assert.fail,
+    onManyRemoved,
+    clock: { ...fastClock(), monotonicMs: () => 0 },
+    log: world.log
+  })
+  const end = new AbortController()
+  const running = removals.run(end.signal)
+  await noticed
+  end.abort(new Error('enough'))
+  await assert.rejects(running, /enough/)
+  assert.equal(new Set(asked).size, 3)
+})
+
+test('a list during which Kubo stood still does not put off the next one', async () => {
+  await using world = await pinned(0)
+  let nowMs = 0
+  const lists: number[] = []
+  const enough = Promise.withResolvers<void>()
+  const removals = new Removals({
+    kubo: {
+      hasPin: async () => true,
+      async *pins(mode) {
+        if (mode === 'direct') return
+        if (lists.push(nowMs) === 2) enough.resolve()
+        yield cid
+        nowMs += 30_000
+      }
+    },
+    holdings: world.holdings(),
+    isReady: () => true,
+    isOwned: () => false,
+    onUnreachable: assert.fail,
+    onRemoved: assert.fail,
+    onManyRemoved: assert.fail,
+    clock: {
+      ...fastClock(),
+      monotonicMs: () => nowMs,
+      async sleep(ms, { signal } = {}) {
+        await new Promise(resolve => setImmediate(resolve))
+        signal?.throwIfAborted()
+        nowMs += ms
+      }
+    },
+    log: world.log
+  })
+  const end = new AbortController()
+  const running = removals.run(end.signal)
+  await enough.promise
+  end.abort(new Error('enough'))
+  await assert.rejects(running, /enough/)
+  const [first = 0, second = 0] = lists
+  assert.ok(second - first <= 30_000 + 60_000, `${second - first} ms`)
+})
+
+test('another Kubo is compared at once', async () => {
+  await using world = await pinned(1, { pace: 20 })
+  // Only a comparison writes rows that are as they were.
+  const generation = async () => (await world.holdings().get(cid))?.generation
+  const before = await generation()
+  Object.assign(world.fake, { id: 'another' } satisfies Partial<FakeKubo>)
+  await until('a comparison', async () => (await generation()) !== before)
+})

@@ -1,0 +1,169 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Records } from '../../../cluster/tracker/records.ts'
+import { Scrubber } from '../../../cluster/tracker/scrubber.ts'
+import { systemClock } from '../../../src/runtime/clock.ts'
+import { logFailures, Tasks } from '../../../src/runtime/lifetime.ts'
+import { openLog } from '../../../src/runtime/log.ts'
+import { cidBytes } from '../../../src/text/codec.ts'
+import type { Cid } from '../../../src/types.ts'
+import { inline } from '../../support/cids.ts'
+import { MemoryDisk } from '../../support/memory-store.ts'
+import { examplePin } from '../../support/pins.ts'
+import { streamOf } from '../../support/stream.ts'
+import { TrackerWorld, type WorldOptions } from '../../support/tracker-world.ts'
+import { until } from '../../support/until.ts'
+
+const [one, two, three] = ['one', 'two', 'three'].map(inline) as [Cid, Cid, Cid]
+const block = inline('a block')
+/** A day of the clock lasts 50 ms. */
+const pace = 1_728_000
+
+async function opened(options?: WorldOptions): Promise<TrackerWorld> {
+  const world = await TrackerWorld.open(options)
+  world.tracker.start()
+  for (const cid of [one, two, three]) world.want(cid)
+  for (const cid of [one, two, three]) await world.untilStatus(cid, 'pinned')
+  return world
+}
+
+test('a block that Kubo has lost is found by itself and fetched again, and the pin is never asked for again', async () => {
+  await using world = await opened({ pace })
+  world.fake.lost.set(two, block)
+  await until('the block to be back', () => world.fake.lost.size === 0)
+  await world.untilStatus(two, 'pinned')
+  assert.equal(world.fake.count('pin/add'), 3)
+  assert.equal(world.fake.count('pin/rm'), 0)
+})
+
+test('asked to recover a pin, it leaves a whole one alone, and pins again what Kubo lists no more', async () => {
+  await using world = await opened()
+  assert.equal(await world.tracker.recover({ cid: one }), 0)
+  assert.deepEqual([...world.tracker.operations()], [])
+  world.fake.pins.delete(one)
+  assert.equal(await world.tracker.recover({ cid: one }), 1)
+  await world.untilStatus(one, 'pinned')
+  assert.ok(world.fake.pins.has(one))
+})
+
+test('a damaged pin is not pinned, says what it lacks, and is no reason for others to let go of theirs', async () => {
+  await using world = await opened()
+  world.fake.lost.set(two, block)
+  world.fake.faults.set(`dag/stat ${two}`, { type: 'error', message: `ipld: could not find ${block}` })
+  await world.tracker.recover({ cid: two })
+  const status = await world.untilStatus(two, 'pin_error')
+  assert.match(status.error, new RegExp(`^block ${block} is missing; `))
+  assert.equal(world.tracker.counts().pinned, 2)
+  assert.equal(await world.tracker.hasPin({ cid: two, mode: 'recursive' }), false)
+  // Neither a comparison with Kubo, which lists the pin, nor a restart takes it for whole.
+  const lists = world.fake.lists
+  await world.tracker.recover()
+  await until('a comparison', () => world.fake.lists > lists + 1)
+  await world.restart()
+  await until('another one', () => world.fake.lists > lists + 3)
+  assert.equal((await world.untilStatus(two, 'pin_error')).attemptCount > 0, true)
+  world.fake.faults.clear()
+  await world.untilStatus(two, 'pinned')
+  assert.equal(world.tracker.counts().pinned, 3)
+})
+
+test('a round goes on after a restart and after Kubo was away, and its age is told from its beginning', async () => {
+  await using world = await TrackerWorld.open()
+  const [first, second, third] = [one, two, three].toSorted((a, b) => Buffer.compare(cidBytes(a), cidBytes(b))) as [Cid, Cid, Cid]
+  for (const cid of [first, second, third]) {
+    world.agree(cid)
+    world.fake.pins.set(cid, { mode: 'recursive', name: '' })
+  }
+  world.fake.faults.set(`dag/stat ${second}`, { type: 'hang' })
+  world.tracker.start()
+  await until('the second look', () => world.fake.count(`dag/stat ${second}`) === 1)
+  assert.equal(world.tracker.inspectionAgeMs, null)
+  await world.restart()
+  await until('the second look again', () => world.fake.count(`dag/stat ${second}`) === 2)
+  await world.fake.stop()
+  world.fake.faults.clear()
+  await until('its absence to be seen', () => world.tracker.kuboError !== '')
+  await world.fake.start()
+  const age = await until('the end of the round', () => world.tracker.inspectionAgeMs ?? undefined)
+  assert.ok(age > 0 && age < 60_000)
+  assert.deepEqual(
+    [first, second, third].map(cid => world.fake.count(`dag/stat ${cid}`)),
+    [1, 3, 1]
+  )
+})
+
+test('told to inspect, it looks at all pins at once, though the last round has just ended', async () => {
+  await using world = await opened()
+  await until('the end of the first round', () => world.tracker.inspectionAgeMs !== null)
+  world.fake.lost.set(one, block)
+  world.fake.lost.set(three, block)
+  const looks = world.fake.count('dag/stat')
+  await new Promise(resolve => setTimeout(resolve, 50))
+  assert.equal(world.fake.count('dag/stat'), looks)
+  world.tracker.inspect()
+  await until('the blocks to be back', () => world.fake.lost.size === 0)
+})
+
+test('a direct pin is looked at without what it links to, and one that is let go of meanwhile is left alone', async () => {
+  await using world = await TrackerWorld.open()
+  world.tracker.start()
+  world.want(one, { mode: 'direct' })
+  await world.untilStatus(one, 'pinned')
+  world.fake.lost.set(one, one)
+  world.fake.onWalked = async () => {
+    world.release(one)
+    await until('the pin to go', () => world.fake.pins.size === 0)
+  }
+  await world.tracker.recover({ cid: one })
+  await world.idle()
+  assert.deepEqual([world.fake.count('dag/stat'), world.fake.count('block/stat') > 0], [0, true])
+  assert.equal(world.fake.pins.size, 0)
+  assert.equal((await world.status(one)).status, 'unpinned')
+  assert.equal((await world.holdings().get(one))?.isDamaged, false)
+})
+
+/** An inspection by itself, of one pin that Kubo has. */
+async function inspectionOf(missing: () => Promise<string | null>) {
+  const [store, log] = [new MemoryDisk().open({ isOver: false }), openLog({ level: 'silent', name: 'inspection' })]
+  const holdings = new Records(store)
+  const row = {
+    isOurs: true,
+    isPinned: true,
+    isDamaged: false,
+    mode: 'recursive',
+    version: 1,
+    generation: 1,
+    timestamp: 1,
+    error: ''
+  } as const
+  await holdings.write([{ cid: one, before: undefined, after: row }])
+  const inspection = new Scrubber({
+    ...{ store, holdings, log, kubo: { missing }, clock: systemClock },
+    ...{ isReady: () => true, isOwned: () => false, onUnreachable: () => {}, onDamaged: async () => {} },
+    wanted: ({ after }) => streamOf(after === undefined ? [{ ...examplePin, cid: one }] : [])
+  })
+  return { inspection, holdings, row, log }
+}
+
+test('a check that is asked for does not take the answer to the question of the round, which is older', async () => {
+  const first = Promise.withResolvers<null>()
+  let questions = 0
+  const { inspection, holdings, log } = await inspectionOf(async () => (questions++ === 0 ? first.promise : 'a block is missing'))
+  await using tasks = new Tasks(logFailures(log))
+  tasks.run('round', stop => inspection.run(stop))
+  await until('the round asks', () => questions === 1)
+  const look = inspection.look(one, {})
+  first.resolve(null)
+  await look
+  assert.equal((await holdings.get(one))?.isDamaged, true)
+})
+
+test('damage is recorded also if a sweep writes the row at that moment', async t => {
+  const { inspection, holdings, row } = await inspectionOf(async () => {
+    const swept = () => holdings.write([{ cid: one, before: row, after: { ...row, generation: 2 } }]).then(() => row)
+    t.mock.method(holdings, 'get', swept, { times: 1 })
+    return 'a block is missing'
+  })
+  await inspection.look(one, {})
+  assert.equal((await holdings.get(one))?.isDamaged, true)
+})

@@ -1,0 +1,122 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Metrics } from '../../../proxy/metrics/metrics.ts'
+import { openMetricsServer } from '../../../proxy/metrics/server.ts'
+import { ClusterError } from '../../../src/errors.ts'
+import { openLog } from '../../../src/runtime/log.ts'
+import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
+import type { Problem, Urgency } from '../../../src/types.ts'
+import { testCid } from '../../support/cids.ts'
+import { MemoryCluster } from '../../support/memory-cluster.ts'
+
+const log = openLog({ level: 'silent', name: 'test' })
+
+test('figures are read at the moment they are asked for, and calls are counted', async () => {
+  const cluster = new MemoryCluster()
+  const metrics = new Metrics({ api: cluster })
+  await using door = await openMetricsServer({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0' })
+  const url = urlOf(socketAddressOf(door.addresses[0] ?? ''))
+  const lines = async () => (await (await fetch(`${url}/metrics`)).text()).split('\n').filter(line => !line.startsWith('#'))
+  assert.ok((await lines()).includes('ipfscluster_pins 0'))
+  await cluster.pin(testCid(1))
+  cluster.held.add(testCid(1))
+  metrics.countUnreplicated('pin/future', 'passed')
+  metrics.countUnreplicated('pin/future', 'passed')
+  metrics.countUnreplicated('pin/future', 'refused')
+  const told = await lines()
+  assert.ok(told.includes('ipfscluster_pins 1'))
+  assert.ok(told.includes('ipfscluster_pins_pinning 1'))
+  assert.ok(told.includes('ipfscluster_pins_ipfs_pins 0'))
+  assert.ok(told.includes('ipfscluster_informer_disk 12345678901'))
+  assert.ok(told.includes('flotilla_unreplicated_pinning_calls_total{command="pin/future",fate="passed"} 2'))
+  assert.ok(told.includes('flotilla_unreplicated_pinning_calls_total{command="pin/future",fate="refused"} 1'))
+})
+
+test('pins that Kubo was asked for are counted under the names of ipfs-cluster, and left out if nobody counts them', async () => {
+  const requests = { asked: 3, failed: 1 }
+  const metrics = new Metrics({ api: new MemoryCluster(), pinRequests: () => requests })
+  const lines = async () => (await metrics.text()).split('\n')
+  for (const line of ['ipfscluster_pins_pin_add 3', 'ipfscluster_pins_pin_add_errors 1']) assert.ok((await lines()).includes(line), line)
+  requests.asked = 5
+  assert.ok((await lines()).includes('ipfscluster_pins_pin_add 5'))
+  assert.doesNotMatch(await new Metrics({ api: new MemoryCluster() }).text(), /pins_pin_add/)
+})
+
+test('followers of published pinsets are counted, but not before all have had time to report', async () => {
+  const cluster = new MemoryCluster()
+  const metrics = new Metrics({ api: cluster })
+  assert.doesNotMatch(await metrics.text(), /^flotilla_followers/m)
+  const publication = await cluster.publish('books')
+  let isSettling = false
+  cluster.publications = async () => [
+    { ...publication, copies: { ...publication.copies, proven: 3, alone: 7, reportedAt: Date.now() - 60_000, isSettling } }
+  ]
+  const told = await metrics.text()
+  assert.match(told, /^flotilla_followers\{pinset="books"\} 3$/m)
+  assert.match(told, /^flotilla_followers_pins_alone\{pinset="books"\} 7$/m)
+  assert.match(told, /^flotilla_followers_report_age_seconds\{pinset="books"\} 6[01]$/m)
+  isSettling = true
+  assert.doesNotMatch(await metrics.text(), /^flotilla_followers(_pins_alone)?\{/m)
+  // The other figures are told all the same.
+  cluster.publications = () => Promise.reject(new Error('Kubo is away'))
+  assert.match(await metrics.text(), /^ipfscluster_pins 0$/m)
+})
+
+test('one overview of the cluster is enough for all figures', async () => {
+  const cluster = new MemoryCluster()
+  const overview = await cluster.overview()
+  let calls = 0
+  cluster.overview = async () => {
+    calls++
+    return overview
+  }
+  assert.match(await new Metrics({ api: cluster }).text(), /^ipfscluster_pins 0$/m)
+  assert.equal(calls, 1)
+})
+
+test('each present problem has its age, with the peer and how urgent it is', async () => {
+  const cluster = new MemoryCluster()
+  const overview = await cluster.overview()
+  const [peer] = overview.peers
+  const kuboGone = (urgency: Urgency, secondsAgo: number): Problem => {
+    const since = Date.now() - secondsAgo * 1_000
+    return { id: 'a', code: 'kubo-unreachable', urgency, since, peers: peer ? [peer.id] : [], figures: {}, text: '', help: [] }
+  }
+  let problemDetails: readonly Problem[] = []
+  cluster.overview = async () => ({ ...overview, problemDetails })
+  const metrics = new Metrics({ api: cluster })
+  const samples = async () => (await metrics.text()).split('\n').filter(line => /^flotilla_problem_age/.test(line))
+  assert.deepEqual(await samples(), [])
+  problemDetails = [kuboGone('mending', 60)]
+  const labels = (severity: string) => `code="kubo-unreachable",severity="${severity}",peer="${peer?.name}"`
+  assert.match((await samples()).join(), new RegExp(`\\{${labels('warning')}\\} (60|61)$`))
+  problemDetails = [kuboGone('act', 90)]
+  assert.match((await samples()).join(), new RegExp(`^flotilla_problem_age_seconds\\{${labels('critical')}\\} (90|91)$`))
+  problemDetails = []
+  assert.deepEqual(await samples(), [])
+})
+
+test('free space that is not known has no sample, and comes back', async () => {
+  const cluster = new MemoryCluster()
+  const overview = await cluster.overview()
+  let freeBytes: number | null = null
+  cluster.overview = async () => ({ ...overview, peers: overview.peers.map(peer => ({ ...peer, freeBytes })) })
+  const metrics = new Metrics({ api: cluster })
+  const samples = async () => (await metrics.text()).split('\n').filter(line => line.startsWith('ipfscluster_informer_disk'))
+  assert.deepEqual(await samples(), [])
+  freeBytes = 5
+  assert.deepEqual(await samples(), ['ipfscluster_informer_disk 5'])
+  freeBytes = null
+  assert.deepEqual(await samples(), [])
+})
+
+test('there is nothing else, and a failure has a reason', async () => {
+  const cluster = new MemoryCluster()
+  await using door = await openMetricsServer({ metrics: new Metrics({ api: cluster }), log }, { listen: '/ip4/127.0.0.1/tcp/0' })
+  const url = urlOf(socketAddressOf(door.addresses[0] ?? ''))
+  assert.equal((await fetch(`${url}/`)).status, 404)
+  assert.equal((await fetch(`${url}/metrics`, { method: 'POST' })).status, 405)
+  cluster.fault = new ClusterError({ code: 'not_ready' }, 'this peer is joining')
+  const failed = await fetch(`${url}/metrics`)
+  assert.deepEqual([failed.status, await failed.text()], [500, 'this peer is joining\n'])
+})
