@@ -2,7 +2,7 @@
  * Gives the core its time. While something is going on, every tick has a timer. At rest a timer comes only with the heartbeats, and the ticks between
  * are made up for, because to wake a process costs more than what it does in a tick.
  */
-import { type Clock, everyRound } from '../../src/runtime/clock.ts'
+import { type Clock, everyCoalesced } from '../../src/runtime/clock.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Pace } from './settings.ts'
 
@@ -84,6 +84,6 @@ export class Ticks implements Disposable {
   }
 
   #every(ms: number): Disposable {
-    return everyRound(this.#parts.clock, ms, this.#parts.onTick)
+    return everyCoalesced(this.#parts.clock, ms, this.#parts.onTick)
   }
 }

@@ -85,9 +85,9 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
   await lists.begin()
   opened.use(tracker.onEveryChange(cid => lists.moved(cid)))
   tracker.start()
-  tasks.keep('lists', stop => lists.run(stop), clock)
-  tasks.keep('copies of lists', stop => keeper.run(stop), clock)
-  tasks.keep('check of Kubo', stop => check.run(stop), clock)
+  tasks.supervise('lists', stop => lists.run(stop), clock)
+  tasks.supervise('copies of lists', stop => keeper.run(stop), clock)
+  tasks.supervise('check of Kubo', stop => check.run(stop), clock)
   const owned = opened.move()
   return {
     get status() {

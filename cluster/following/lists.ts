@@ -4,7 +4,7 @@ import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { deadline, Limit, type Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import { Turns } from '../../src/runtime/turns.ts'
+import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Informer } from '../health/informer.ts'
 import type { Kubo } from '../kubo/kubo.ts'
@@ -61,7 +61,7 @@ export class Lists {
   readonly #byName = new Map<string, Entry>()
   /** Pins whose fetch has gone on since their sizes were checked. */
   readonly #moved = new Set<Cid>()
-  readonly #turns = new Turns()
+  readonly #slicer = new TimeSlicer()
 
   constructor(parts: ListsParts) {
     this.#parts = parts
@@ -145,7 +145,7 @@ export class Lists {
         return last
       },
       taken,
-      turns: this.#turns,
+      slicer: this.#slicer,
       kuboId: () => informer.identity.id ?? '',
       freeBytes: () => informer.freeBytes,
       random: () => randomInt(2 ** 47) / 2 ** 47

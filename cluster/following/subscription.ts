@@ -6,7 +6,7 @@ import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import type { Turns } from '../../src/runtime/turns.ts'
+import type { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import { type IpnsRecord, readRecord } from '../published/ipns-record.ts'
@@ -39,7 +39,7 @@ export interface SubscriptionParts {
   /** Called when a signed list was read. */
   readonly onList: (list: PinList) => void
   readonly calls: PublisherCalls
-  readonly turns: Turns
+  readonly slicer: TimeSlicer
   readonly clock: Clock
   readonly log: Log
 }
@@ -232,10 +232,10 @@ export class Subscription {
   }
 
   async #read(record: IpnsRecord, bytes: Uint8Array, { signal }: Abortable): Promise<void> {
-    const { kubo, chosen, turns, onList, log } = this.#parts
+    const { kubo, chosen, slicer, onList, log } = this.#parts
     const block = (cid: Cid, options: { bytesMax: number } & Abortable) => kubo.blocks.get(cid, options)
     try {
-      const list = await PinList.read(record.root, { block, before: this.#list, turns, signal })
+      const list = await PinList.read(record.root, { block, before: this.#list, slicer, signal })
       if (record !== this.#record) this.#taken = await chosen.take({ ...this.#taken, record: bytes })
       this.#record = record
       this.#list = list

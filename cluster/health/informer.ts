@@ -81,7 +81,7 @@ export class Informer implements AsyncDisposable {
         await clock.sleep(isAnswered ? this.#intervalMs : retryMs, { signal: stop })
       }
     }
-    this.#tasks.keep('informer', watch, clock)
+    this.#tasks.supervise('informer', watch, clock)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

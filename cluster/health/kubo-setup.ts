@@ -34,7 +34,7 @@ export class KuboSetup implements AsyncDisposable {
   }
 
   start(): void {
-    this.#tasks.keep('kubo setup', stop => this.#poll(stop), this.#parts.clock)
+    this.#tasks.supervise('kubo setup', stop => this.#poll(stop), this.#parts.clock)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

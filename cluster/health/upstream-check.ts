@@ -47,7 +47,7 @@ export class UpstreamCheck implements AsyncDisposable {
         await clock.sleep(probeMs, { signal: stop })
       }
     }
-    this.#tasks.keep(name, watch, clock)
+    this.#tasks.supervise(name, watch, clock)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -109,7 +109,7 @@ export class Neighbours implements AsyncDisposable {
   }
 
   start(): void {
-    this.#tasks.keep('neighbours', stop => this.#run(stop), this.#parts.clock)
+    this.#tasks.supervise('neighbours', stop => this.#run(stop), this.#parts.clock)
   }
 
   async #run(stop: AbortSignal): Promise<void> {

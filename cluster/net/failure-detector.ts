@@ -2,7 +2,7 @@
  * Finds peers that are silent. At rest the beats are rare, because most links have a sign of life in each of them anyway, and every question costs both peers a
  * turn. A peer that does not answer has its last beats sooner, so that a frozen one is given up within two seconds.
  */
-import { type Clock, everyRound } from '../../src/runtime/clock.ts'
+import { type Clock, everyCoalesced } from '../../src/runtime/clock.ts'
 import type { InboundLink } from './inbound-link.ts'
 import type { LinkKeeper } from './link-keeper.ts'
 
@@ -37,7 +37,7 @@ export class FailureDetector implements Disposable {
     this.#clock = clock
     this.#links = links
     this.#delay = this.#shortDelay = new Delay(clock, beatMs)
-    this.#beats = everyRound(clock, beatMs, () => this.#beat())
+    this.#beats = everyCoalesced(clock, beatMs, () => this.#beat())
   }
 
   [Symbol.dispose](): void {

@@ -124,7 +124,7 @@ export class Network implements Rpc, AsyncDisposable {
     const served = () => [...this.#inbound.values()].flatMap(links => [...links])
     this.#resources.use(new FailureDetector(this.#clock, { keepers: () => [...this.#keepers.values()], served }))
     const unnamed = this.#settings.bootstrap?.filter(address => !hasId(address)) ?? []
-    if (unnamed.length > 0) this.#tasks.keep('seeking members', signal => this.#seek(unnamed, signal), this.#clock)
+    if (unnamed.length > 0) this.#tasks.supervise('seeking members', signal => this.#seek(unnamed, signal), this.#clock)
   }
 
   /** Sets the cluster that this peer belongs to. Peers of other clusters are refused from now on, and their links end. */

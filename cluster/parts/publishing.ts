@@ -129,10 +129,10 @@ export function buildPublishing(
       return publisher.start()
     },
     run(tasks: Tasks) {
-      tasks.keep('published lists', stop => publisher.run(stop), clock)
-      tasks.keep('names of published lists', stop => publisher.announce(stop), clock)
-      tasks.keep('copies of published lists', stop => keeper.run(stop), clock)
-      tasks.keep('followers', stop => exchange.run(stop), clock)
+      tasks.supervise('published lists', stop => publisher.run(stop), clock)
+      tasks.supervise('names of published lists', stop => publisher.announce(stop), clock)
+      tasks.supervise('copies of published lists', stop => keeper.run(stop), clock)
+      tasks.supervise('followers', stop => exchange.run(stop), clock)
     }
   }
 }

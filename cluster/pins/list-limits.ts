@@ -7,7 +7,7 @@ import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
-import { Turns } from '../../src/runtime/turns.ts'
+import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 
 export interface ListsSettings {
   /** Lists of one kind that are sent at the same time. */
@@ -47,7 +47,7 @@ const refusedMax = 40
 
 export class Lists {
   readonly #queues: Readonly<Record<ListKind, Queue>>
-  readonly #turns = new Turns()
+  readonly #slicer = new TimeSlicer()
 
   constructor({ clock, log }: { clock: Clock; log: Log }, settings: ListsSettings = listLimits) {
     const refused = new RateLimitedLine(log)
@@ -66,7 +66,7 @@ export class Lists {
       await this.enter(kind, options)
       return open()
     }
-    return { [Symbol.asyncIterator]: () => new Steps(begin, { turns: this.#turns, signal: options.signal }) }
+    return { [Symbol.asyncIterator]: () => new Steps(begin, { slicer: this.#slicer, signal: options.signal }) }
   }
 
   /** Waits for a turn. For callers that open the list themselves and pass it to {@link inSteps}. @throws ClusterError `overloaded` */
@@ -76,7 +76,7 @@ export class Lists {
 
   /** Yields the items, and lets other work run in between. */
   inSteps<T>(items: AsyncIterable<T>): AsyncIterable<T> {
-    return { [Symbol.asyncIterator]: () => new Steps(async () => items, { turns: this.#turns, signal: undefined }) }
+    return { [Symbol.asyncIterator]: () => new Steps(async () => items, { slicer: this.#slicer, signal: undefined }) }
   }
 }
 
@@ -86,14 +86,14 @@ const lookEvery = 16
 /** An iterator written by hand, because a generator around each item would make a long list 5 % slower. */
 class Steps<T> implements AsyncIterator<T, unknown, undefined> {
   readonly #begin: () => Promise<AsyncIterable<T>>
-  readonly #turns: Turns
+  readonly #slicer: TimeSlicer
   readonly #signal: AbortSignal | undefined
   #items: AsyncIterator<T> | undefined
   #count = 0
 
-  constructor(begin: () => Promise<AsyncIterable<T>>, { turns, signal }: { turns: Turns; signal: AbortSignal | undefined }) {
+  constructor(begin: () => Promise<AsyncIterable<T>>, { slicer, signal }: { slicer: TimeSlicer; signal: AbortSignal | undefined }) {
     this.#begin = begin
-    this.#turns = turns
+    this.#slicer = slicer
     this.#signal = signal
   }
 
@@ -109,7 +109,7 @@ class Steps<T> implements AsyncIterator<T, unknown, undefined> {
 
   async #nextTurn(): Promise<IteratorResult<T, unknown>> {
     this.#items ??= (await this.#begin())[Symbol.asyncIterator]()
-    if (this.#turns.isOver) await this.#turns.next()
+    if (this.#slicer.isOver) await this.#slicer.next()
     if (!this.#signal?.aborted) return this.#items.next()
     await this.return()
     throw this.#signal.reason

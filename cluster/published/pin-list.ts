@@ -3,7 +3,7 @@
  * when they are needed.
  */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import type { Turns } from '../../src/runtime/turns.ts'
+import type { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import type { Cid } from '../../src/types.ts'
 import { blockBytesMax, decodeRoot, decodeShard, keyOf, type ListRoot, type PlacedPin, type ShardLink } from './list-format.ts'
 
@@ -60,7 +60,7 @@ export class PinList implements Pick<ListRoot, 'title' | 'addresses' | 'bits'> {
    */
   static async read(
     root: Cid,
-    { block, before, turns, signal }: { block: ReadBlock; before?: PinList | undefined; turns: Turns } & Abortable
+    { block, before, slicer, signal }: { block: ReadBlock; before?: PinList | undefined; slicer: TimeSlicer } & Abortable
   ): Promise<PinList> {
     if (before?.root === root) return before
     const decoded = decodeRoot(await block(root, { bytesMax: blockBytesMax, signal }))
@@ -82,7 +82,7 @@ export class PinList implements Pick<ListRoot, 'title' | 'addresses' | 'bits'> {
           const pins = decodeShard(await block(link.link, { bytesMax: blockBytesMax, signal }), { index, bits })
           fetched++
           shards[index] = shardFrom(link, pins)
-          if (turns.isOver) await turns.next()
+          if (slicer.isOver) await slicer.next()
         }
       }
     }

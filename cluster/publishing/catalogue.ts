@@ -2,7 +2,7 @@
 import { messageOf } from '../../src/errors.ts'
 import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import { Turns } from '../../src/runtime/turns.ts'
+import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import type { Cid } from '../../src/types.ts'
 import { SigningKey } from '../published/keys.ts'
 import { PinList, type ReadBlock } from '../published/pin-list.ts'
@@ -45,7 +45,7 @@ const patienceMs = 3_000
 
 export class Catalogue {
   readonly #parts: CatalogueParts
-  readonly #turns = new Turns()
+  readonly #slicer = new TimeSlicer()
   readonly #entries = new Map<string, Entry>()
 
   constructor(parts: CatalogueParts) {
@@ -106,7 +106,7 @@ export class Catalogue {
       if (list === null) return null
       const [startedMs, change] = [monotonicMs(), followers.change]
       const { key } = entry
-      const of = await counted([...followers.of(key.ipnsName)], { list, key, turns: this.#turns, nowMs: nowMs() })
+      const of = await counted([...followers.of(key.ipnsName)], { list, key, slicer: this.#slicer, nowMs: nowMs() })
       entry.counts = { of, change, atMs: monotonicMs(), tookMs: monotonicMs() - startedMs }
       return of
     } catch (error) {
@@ -128,7 +128,7 @@ export class Catalogue {
     if (list === null) return null
     if (entry.list?.root === list.root) return entry.list
     if (entry.reading?.root !== list.root) {
-      const reading = PinList.read(list.root, { block: this.#parts.block, before: entry.list, turns: this.#turns })
+      const reading = PinList.read(list.root, { block: this.#parts.block, before: entry.list, slicer: this.#slicer })
       entry.reading = { root: list.root, list: reading }
       reading.then(
         read => {

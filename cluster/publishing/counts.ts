@@ -1,6 +1,6 @@
 /** Counts the copies that followers have of each pin in a list. */
 import { deflateRawSync } from 'node:zlib'
-import type { Turns } from '../../src/runtime/turns.ts'
+import type { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import type { Cid } from '../../src/types.ts'
 import type { SigningKey } from '../published/keys.ts'
 import { encodeCopies, keyAt, keyBytes } from '../published/messages.ts'
@@ -26,7 +26,7 @@ const countMax = 255
 
 export async function counted(
   followers: Iterable<Follower>,
-  { list, key, turns, nowMs }: { readonly list: PinList; readonly key: SigningKey; readonly turns: Turns; readonly nowMs: number }
+  { list, key, slicer, nowMs }: { readonly list: PinList; readonly key: SigningKey; readonly slicer: TimeSlicer; readonly nowMs: number }
 ): Promise<Counted> {
   const proven = new Uint8Array(list.count)
   const expected = new Uint8Array(list.count)
@@ -36,7 +36,7 @@ export async function counted(
   const add = async (counts: readonly Uint8Array[], keys: Uint8Array, bytesMax = Number.POSITIVE_INFINITY): Promise<number> => {
     let bytes = 0
     for (let number = 0; number < keys.length / keyBytes; number++) {
-      if (turns.isOver) await turns.next()
+      if (slicer.isOver) await slicer.next()
       const at = list.positionOf(keyAt(keys, number))
       if (at < 0) continue
       bytes += sizes[at] ?? 0

@@ -8,7 +8,7 @@
 import { isFault } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
-import { Turns } from '../../src/runtime/turns.ts'
+import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import {
@@ -73,7 +73,7 @@ const missedMax = 32
 
 export class ListMaker {
   readonly #parts: ListMakerParts
-  readonly #turns = new Turns()
+  readonly #slicer = new TimeSlicer()
   /** Sizes in a row that did not come. Many pins may be lost, and each would take its time. */
   #missed = 0
 
@@ -264,9 +264,9 @@ export class ListMaker {
 
   /** Leaves at least half of the time to everything else. */
   async #rest(signal: AbortSignal | undefined): Promise<void> {
-    if (!this.#turns.isOver) return
+    if (!this.#slicer.isOver) return
     await this.#parts.clock.sleep(restMs, { signal })
-    await this.#turns.next()
+    await this.#slicer.next()
   }
 }
 

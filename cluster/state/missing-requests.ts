@@ -3,7 +3,7 @@
  * walk over all pins, in the background, after the start or after a snapshot came from such a peer.
  */
 
-import { Turns } from '../../src/runtime/turns.ts'
+import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import { prefixRange } from './keys.ts'
 import { pins } from './pin-rows.ts'
@@ -23,11 +23,11 @@ export interface MissingRequestsParts {
 const sign = 'pinsvc/'
 
 export async function addMissingRequests({ store, state, pinset }: MissingRequestsParts, stop: AbortSignal): Promise<void> {
-  const turns = new Turns()
+  const slicer = new TimeSlicer()
   while (pinset.lacksRequestRows) {
     const space = state.current
     for await (const page of space.pages(prefixRange(pins))) {
-      if (turns.isOver) await turns.next()
+      if (slicer.isOver) await slicer.next()
       if (stop.aborted) return
       if (state.current !== space) break
       const writes = page.flatMap(([row, value]): readonly WriteOp[] => {

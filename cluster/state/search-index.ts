@@ -6,7 +6,7 @@
  * little, and the number of matches is that of the additions less that of the removals. A match says where the pin is in the store, and
  * the store has the last word. The list is made anew when it has many removals, and dropped when nobody searches.
  */
-import { Turns } from '../../src/runtime/turns.ts'
+import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import type { PinChange } from './draft.ts'
 import type { Place } from './pin-rows.ts'
 import type { Pinset } from './pinset.ts'
@@ -51,7 +51,7 @@ export class SearchIndex {
   #unreadChanges = 0
   /** What was searched for lately, the oldest first. */
   readonly #searches = new Map<string, RunningSearch>()
-  readonly #turns = new Turns()
+  readonly #slicer = new TimeSlicer()
   /** Counts states of the store. A list that was begun for an earlier one is worthless. */
   #state = 0
 
@@ -105,7 +105,7 @@ export class SearchIndex {
     this.#searches.delete(name)
     this.#searches.set(name, search)
     const nearest = known === undefined && wish !== undefined ? new NearestPlaces(wish) : null
-    if (known === undefined) search.begin(lines.parts(), this.#turns, nearest)
+    if (known === undefined) search.begin(lines.parts(), this.#slicer, nearest)
     for (const oldest of this.#searches.keys()) {
       if (this.#searches.size <= searchesMax) break
       this.#searches.delete(oldest)
@@ -129,7 +129,7 @@ export class SearchIndex {
     const nearest = new NearestPlaces(wish)
     for (const part of this.#lines?.parts() ?? []) {
       if (part.sign === -1) continue
-      if (this.#turns.isOver) await this.#turns.next()
+      if (this.#slicer.isOver) await this.#slicer.next()
       nearest.add(placesAt(part, needles.linesIn(part), wish.isByName))
     }
     return nearest.sorted
@@ -163,7 +163,7 @@ export class SearchIndex {
     // Until it is known which changes the walk includes.
     const early: PinChange[] = []
     this.#news = changes => void early.push(...changes)
-    const turns = new Turns()
+    const slicer = new TimeSlicer()
     try {
       const { index, pins } = await this.#pinset.cut()
       const add = (changes: readonly PinChange[]) => {
@@ -173,8 +173,8 @@ export class SearchIndex {
       this.#news = add
       for await (const pin of pins) {
         lines.add(pin)
-        if (!turns.isOver) continue
-        await turns.next()
+        if (!slicer.isOver) continue
+        await slicer.next()
         if (state !== this.#state) return
         this.#isTooLarge = lines.bytes > this.#settings.bytesMax
         if (this.#isTooLarge) return

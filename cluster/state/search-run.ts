@@ -1,5 +1,5 @@
 /** One search: what a pin must meet, and the pins that do. */
-import type { Turns } from '../../src/runtime/turns.ts'
+import type { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import type { PeerId, Pin } from '../../src/types.ts'
 import type { PinChange } from './draft.ts'
 import { nameInPlace, type Place } from './pin-rows.ts'
@@ -156,9 +156,9 @@ export class RunningSearch implements Search {
   }
 
   /** @param nearest gets the places of all matches */
-  begin(parts: readonly Part[], turns: Turns, nearest: NearestPlaces | null): void {
+  begin(parts: readonly Part[], slicer: TimeSlicer, nearest: NearestPlaces | null): void {
     this.#nearest = nearest
-    this.done = this.#look(parts, turns).finally(() => (this.#nearest = null))
+    this.done = this.#look(parts, slicer).finally(() => (this.#nearest = null))
     this.done.catch(() => {})
   }
 
@@ -169,9 +169,9 @@ export class RunningSearch implements Search {
     this.#keep(1, () => [{ name: this.#isByName ? nameInPlace(bytesOf(after.name)) : '', time: Math.max(0, Math.floor(after.timestamp)) }])
   }
 
-  async #look(parts: readonly Part[], turns: Turns): Promise<void> {
+  async #look(parts: readonly Part[], slicer: TimeSlicer): Promise<void> {
     for (const part of parts) {
-      if (turns.isOver) await turns.next()
+      if (slicer.isOver) await slicer.next()
       if (part.sign === -1 || (this.hits === null && this.#nearest === null)) {
         this.total += part.sign * this.#needles.countIn(part)
         continue

@@ -263,11 +263,11 @@ export class KuboTracker implements Tracker {
   start(): void {
     this.#isServing = true
     const { clock } = this.#parts
-    this.#tasks.keep('presence', stop => this.#presence.watch(stop), clock)
-    this.#tasks.keep('removals', stop => this.#removals.run(stop), clock)
-    this.#tasks.keep('comparison', stop => this.#comparison.run(stop), clock)
-    this.#tasks.keep('retry', stop => this.#runner.keepRetrying(stop), clock)
-    this.#tasks.keep('inspection', stop => this.#inspection.run(stop), clock)
+    this.#tasks.supervise('presence', stop => this.#presence.watch(stop), clock)
+    this.#tasks.supervise('removals', stop => this.#removals.run(stop), clock)
+    this.#tasks.supervise('comparison', stop => this.#comparison.run(stop), clock)
+    this.#tasks.supervise('retry', stop => this.#runner.keepRetrying(stop), clock)
+    this.#tasks.supervise('inspection', stop => this.#inspection.run(stop), clock)
   }
 
   want(pin: Wanted): void {

@@ -144,8 +144,8 @@ class IpfsProxy implements Door {
       this.#servers.push(server)
       this.#addresses.push(await listen(server, address, 'api.ipfsproxy.listen_multiaddress'))
     }
-    this.#tasks.keep('commands of kubo', signal => this.#unreplicated.watch(signal), systemClock)
-    this.#tasks.keep('gate of kubo', signal => this.#gate.watch(signal), systemClock)
+    this.#tasks.supervise('commands of kubo', signal => this.#unreplicated.watch(signal), systemClock)
+    this.#tasks.supervise('gate of kubo', signal => this.#gate.watch(signal), systemClock)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

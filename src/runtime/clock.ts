@@ -22,76 +22,76 @@ export const systemClock: Clock = {
   }
 }
 
-/** As `clock.every`, but in the rounds of long waits, so the first call comes up to half a second late. For what runs all the time. */
-export function everyRound(clock: Pick<Clock, 'every'>, ms: number, run: () => void): Disposable {
-  // Below half a second, and on the clock of a test, there are no rounds.
-  if (clock !== systemClock || ms < roundMs) return clock.every(ms, run)
-  let prevent = () => {}
-  const again = () => {
-    prevent = inRound(ms, () => {
-      again()
+/** As `clock.every`, with a coalesced timer: the first call comes up to half a second late. For timers that run all the time. */
+export function everyCoalesced(clock: Pick<Clock, 'every'>, ms: number, run: () => void): Disposable {
+  // Short intervals and test clocks are not coalesced.
+  if (clock !== systemClock || ms < slotMs) return clock.every(ms, run)
+  let cancel = () => {}
+  const schedule = () => {
+    cancel = inSlot(ms, () => {
+      schedule()
       run()
     })
   }
-  again()
-  return { [Symbol.dispose]: () => prevent() }
+  schedule()
+  return { [Symbol.dispose]: () => cancel() }
 }
 
 /**
- * Waits of a second and more end in common rounds, up to half a second late. To wake a process takes as much processor time as a dozen looks at whether there
- * is something to do, and a peer looks in a dozen places every second.
+ * Timers of a second or more are coalesced into shared slots, and so fire up to half a second late. Waking the process costs as much CPU
+ * time as a dozen idle polls, and a peer has about a dozen polls every second.
  */
-const longMs = 1_000
-const roundMs = 500
-/** By which a wait may end early, so that a loop that waits a second after a short look comes back after a second, and not a round later. */
+const coalescedMsMin = 1_000
+const slotMs = 500
+/** How early a timer may fire. This keeps a loop that sleeps one second after a short run at a period of one second, not one slot more. */
 const earlyMs = 25
 
-interface Round {
+interface Slot {
   readonly timer: NodeJS.Timeout
   readonly due: Set<() => void>
 }
 
-const rounds = new Map<number, Round>()
+const slots = new Map<number, Slot>()
 
-/** Calls `run` in the first round that is `ms` away. @returns a function that prevents it */
-function inRound(ms: number, run: () => void): () => void {
-  const number = Math.ceil((performance.now() + ms - earlyMs) / roundMs)
-  let round = rounds.get(number)
-  if (round === undefined) {
+/** Calls `run` in the first slot that is at least `ms` away. @returns a function that cancels the call */
+function inSlot(ms: number, run: () => void): () => void {
+  const number = Math.ceil((performance.now() + ms - earlyMs) / slotMs)
+  let slot = slots.get(number)
+  if (slot === undefined) {
     const due = new Set<() => void>()
     const begin = () => {
-      rounds.delete(number)
-      // Each in a task of its own, so that an error in one does not keep the others waiting for ever.
+      slots.delete(number)
+      // One microtask each, so that an exception in one callback does not drop the others.
       for (const run of due) queueMicrotask(() => due.has(run) && run())
     }
-    round = { due, timer: setTimeout(begin, number * roundMs - performance.now()).unref() }
-    rounds.set(number, round)
+    slot = { due, timer: setTimeout(begin, number * slotMs - performance.now()).unref() }
+    slots.set(number, slot)
   }
-  const { due, timer } = round
+  const { due, timer } = slot
   due.add(run)
   return () => {
     due.delete(run)
-    if (due.size > 0 || rounds.get(number)?.due !== due) return
+    if (due.size > 0 || slots.get(number)?.due !== due) return
     clearTimeout(timer)
-    rounds.delete(number)
+    slots.delete(number)
   }
 }
 
-/** As {@link inRound}, with a timer of its own. */
+/** As {@link inSlot}, with a timer of its own. */
 function after(ms: number, run: () => void): () => void {
   const timer = setTimeout(run, ms).unref()
   return () => clearTimeout(timer)
 }
 
-/** The one of Node.js makes an error with a stack for each abort, and most waits for copies are aborted. */
+/** Node's `timers/promises` creates an error with a stack trace for each abort, and most waits for copies are aborted. */
 function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason)
     const abort = () => {
-      prevent()
+      cancel()
       reject(signal?.reason)
     }
-    const prevent = (ms >= longMs ? inRound : after)(ms, () => {
+    const cancel = (ms >= coalescedMsMin ? inSlot : after)(ms, () => {
       signal?.removeEventListener('abort', abort)
       resolve()
     })
@@ -108,11 +108,11 @@ export async function sleepUnlessWoken(
   { woken, signal }: { readonly woken: Promise<void>; readonly signal?: AbortSignal | undefined }
 ): Promise<void> {
   signal?.throwIfAborted()
-  const nap = new AbortController()
-  const end = () => nap.abort(awake)
+  const timer = new AbortController()
+  const end = () => timer.abort(awake)
   signal?.addEventListener('abort', end)
   try {
-    await Promise.race([clock.sleep(ms, { signal: nap.signal }).catch(() => {}), woken])
+    await Promise.race([clock.sleep(ms, { signal: timer.signal }).catch(() => {}), woken])
   } finally {
     signal?.removeEventListener('abort', end)
     end()

@@ -1,11 +1,11 @@
-/** What an error of a disk asks of people: room, or a repair. */
+/** Classifies disk errors by what the operator has to do: free up space, or repair the disk. */
 import { constants } from 'node:os'
 import { reasonOf } from '../errors.ts'
 
 export type DiskFault =
-  /** Nothing more can be written until there is room: the disk is full, a quota is used up, or a file would pass its size limit. */
+  /** The disk is full, a quota is used up, or a file would exceed its size limit. */
   | 'full'
-  /** The file system takes no writes at all. */
+  /** The file system is read-only. */
   | 'read_only'
   /** The disk itself fails. */
   | 'broken'
@@ -13,10 +13,10 @@ export type DiskFault =
 const codes: Readonly<Record<string, DiskFault>> = { ENOSPC: 'full', EDQUOT: 'full', EFBIG: 'full', EROFS: 'read_only', EIO: 'broken' }
 
 /**
- * The engines of the store give no codes, only the words of the C library (glibc, then musl). They follow a colon, because a path may
- * contain anything.
+ * The storage engines give no error codes, only the messages of the C library (glibc or musl). A match must follow a colon, because a
+ * path may contain any text.
  */
-const words: readonly (readonly [DiskFault, RegExp])[] = [
+const messagePatterns: readonly (readonly [DiskFault, RegExp])[] = [
   ['full', /(^|: )(no space left on device|(disk )?quota exceeded|file too large)/i],
   ['read_only', /(^|: )read-only file system/i],
   ['broken', /(^|: )(input\/output error|i\/o error)/i]
@@ -25,7 +25,7 @@ const words: readonly (readonly [DiskFault, RegExp])[] = [
 /** The fault of the disk that caused `error`; `null` if there is none. */
 export function diskFaultOf(error: unknown): DiskFault | null {
   for (const link of chainOf(error)) {
-    const fault = codes[codeOf(link)] ?? words.find(([, pattern]) => pattern.test(link.message))?.[0]
+    const fault = codes[codeOf(link)] ?? messagePatterns.find(([, pattern]) => pattern.test(link.message))?.[0]
     if (fault !== undefined) return fault
   }
   return null
@@ -41,7 +41,7 @@ function codeOf({ code = '', errno }: NodeJS.ErrnoException): string {
   return errno === -constants.errno.EDQUOT ? 'EDQUOT' : code
 }
 
-/** An error, and those behind it. */
+/** An error and its causes. */
 function* chainOf(error: unknown, depth = 0): Iterable<NodeJS.ErrnoException> {
   if (!(error instanceof Error) || depth > depthMax) return
   yield error

@@ -1,6 +1,6 @@
 /**
- * `DisposableStack`, `AsyncDisposableStack` and `SuppressedError` for Node 22 and 23, which lack them. Only `cli/bin.js` loads this file, and only
- * there: later versions have the classes of V8.
+ * Polyfills `DisposableStack`, `AsyncDisposableStack` and `SuppressedError` for Node 22 and 23. `cli/bin.js` loads this file on those
+ * versions only; later ones have the classes built in.
  *
  * @see https://tc39.es/proposal-explicit-resource-management/
  */
@@ -16,7 +16,7 @@ export class DisposableStack implements Disposable {
   #releases = new Releases()
 
   get disposed(): boolean {
-    return this.#releases.areTaken
+    return this.#releases.isDisposed
   }
 
   use<T extends Disposable | null | undefined>(value: T): T {
@@ -68,7 +68,7 @@ export class AsyncDisposableStack implements AsyncDisposable {
   #releases = new Releases()
 
   get disposed(): boolean {
-    return this.#releases.areTaken
+    return this.#releases.isDisposed
   }
 
   use<T extends AsyncDisposable | Disposable | null | undefined>(value: T): T {
@@ -141,7 +141,7 @@ type Release = () => unknown
 class Releases {
   #list: Release[] | undefined = []
 
-  get areTaken(): boolean {
+  get isDisposed(): boolean {
     return this.#list === undefined
   }
 
@@ -151,8 +151,8 @@ class Releases {
     return this.#list
   }
 
-  add<Words extends readonly unknown[]>(release: (...words: Words) => unknown, ...words: Words): void {
-    this.mustBeOpen().push(() => release(...words))
+  add<Args extends readonly unknown[]>(release: (...args: Args) => unknown, ...args: Args): void {
+    this.mustBeOpen().push(() => release(...args))
   }
 
   take(): readonly Release[] {

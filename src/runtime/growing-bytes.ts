@@ -3,24 +3,24 @@
  * however small the pieces are.
  */
 export class GrowingBytes {
-  #room = nothing
+  #buffer = nothing
   length = 0
 
   add(bytes: Uint8Array): void {
     const length = this.length + bytes.length
-    if (length > this.#room.length) {
-      const room = Buffer.allocUnsafeSlow(2 * length)
-      room.set(this.#room.subarray(0, this.length))
-      this.#room = room
+    if (length > this.#buffer.length) {
+      const buffer = Buffer.allocUnsafeSlow(2 * length)
+      buffer.set(this.#buffer.subarray(0, this.length))
+      this.#buffer = buffer
     }
-    this.#room.set(bytes, this.length)
+    this.#buffer.set(bytes, this.length)
     this.length = length
   }
 
   /** Returns the bytes, and empties the buffer. */
   take(): Buffer {
-    const bytes = this.#room.subarray(0, this.length)
-    this.#room = nothing
+    const bytes = this.#buffer.subarray(0, this.length)
+    this.#buffer = nothing
     this.length = 0
     return bytes
   }

@@ -1,12 +1,13 @@
-/** Background work that ends with its owner, and time limits. */
+/** Background tasks that end with their owner, and abort signals with timeouts. */
 
 import { isFault, messageOf } from '../errors.ts'
 import type { Clock } from './clock.ts'
 import type { Log } from './log.ts'
+import { runWorker, type Worker } from './worker.ts'
 
-/** Pause before a failed loop begins again. It doubles with each failure in a row. */
-const pauseMs = 1_000
-const pauseMsMax = 60_000
+/** Backoff before a failed loop is restarted. It doubles with each consecutive failure. */
+const backoffMs = 1_000
+const backoffMsMax = 60_000
 
 /**
  * Owns promises that are not awaited, such as background loops and late clean-ups. Disposal aborts them and waits for their end. Their errors
@@ -40,17 +41,22 @@ export class Tasks implements AsyncDisposable {
     return running
   }
 
-  /** Runs a loop that the peer needs for as long as it lives: if it fails, it begins again after a pause. */
-  keep(name: string, loop: (signal: AbortSignal) => Promise<void>, clock: Pick<Clock, 'sleep' | 'monotonicMs'>): void {
+  /** Runs a long-lived loop, and restarts it with exponential backoff whenever it throws. */
+  supervise(name: string, loop: (signal: AbortSignal) => Promise<void>, clock: Pick<Clock, 'sleep' | 'monotonicMs'>): void {
     this.run(name, async signal => {
-      for (let waitMs = pauseMs; ; ) {
-        const beganMs = clock.monotonicMs()
+      for (let waitMs = backoffMs; ; ) {
+        const startMs = clock.monotonicMs()
         if ((await this.#attempt(name, loop)) || signal.aborted) return
-        if (clock.monotonicMs() - beganMs > pauseMsMax) waitMs = pauseMs
+        if (clock.monotonicMs() - startMs > backoffMsMax) waitMs = backoffMs
         await clock.sleep(waitMs, { signal })
-        waitMs = Math.min(2 * waitMs, pauseMsMax)
+        waitMs = Math.min(2 * waitMs, backoffMsMax)
       }
     })
+  }
+
+  /** Runs each worker until disposal. A failed run is reported, and repeated with the backoff of {@link supervise}. */
+  spawn(clock: Pick<Clock, 'sleep' | 'monotonicMs'>, ...workers: readonly Worker[]): void {
+    for (const worker of workers) this.supervise(worker.name, signal => runWorker(worker, { clock, signal }), clock)
   }
 
   /** Never rejects. @returns whether the task ended without an error */
@@ -74,7 +80,7 @@ export class Tasks implements AsyncDisposable {
 /** Logs errors of background tasks. If a peer cannot work without the task, it must stop the peer instead. */
 export function logFailures(log: Log): (name: string, error: unknown) => void {
   return (task, error) => {
-    // The store has informed its owner, which stops the peer. Each task that meets the same error until then would say it again.
+    // The store has already notified its owner, which stops the peer. Until then every task would log the same error.
     if (isFault(error, 'storage_failed')) log.debug({ task, reason: messageOf(error) }, 'background task ends with the store')
     else log.error({ task, err: error, reason: messageOf(error) }, 'background task failed')
   }
@@ -99,7 +105,7 @@ export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefin
   })
 }
 
-/** `signal`, or a time limit if that ends first. */
+/** A signal that aborts with `signal`, or after `ms`. */
 export function deadline(ms: number, signal?: AbortSignal): AbortSignal {
   const timeout = AbortSignal.timeout(ms)
   return signal ? AbortSignal.any([signal, timeout]) : timeout
@@ -113,7 +119,7 @@ export class Limit implements Disposable {
   readonly #abort = new AbortController()
   readonly #others: readonly AbortSignal[]
   readonly #timer: NodeJS.Timeout | undefined
-  readonly #follow = ({ target }: Event): void => this.#abort.abort((target as AbortSignal).reason) // listens to signals only
+  readonly #forwardAbort = ({ target }: Event): void => this.#abort.abort((target as AbortSignal).reason)
 
   /**
    * @param options.ms no limit if it is missing, or too large for a timer (32 bits). `reason`: default a `TimeoutError`, as of
@@ -123,7 +129,7 @@ export class Limit implements Disposable {
     this.#others = others.filter(other => other !== undefined)
     for (const other of this.#others) {
       if (other.aborted) this.#abort.abort(other.reason)
-      else other.addEventListener('abort', this.#follow)
+      else other.addEventListener('abort', this.#forwardAbort)
     }
     if (ms === null || ms >= 2 ** 31) return
     this.#timer = setTimeout(() => this.#abort.abort(reason?.() ?? new DOMException('no answer came in time', 'TimeoutError')), ms)
@@ -140,7 +146,7 @@ export class Limit implements Disposable {
 
   [Symbol.dispose](): void {
     clearTimeout(this.#timer)
-    for (const other of this.#others) other.removeEventListener('abort', this.#follow)
+    for (const other of this.#others) other.removeEventListener('abort', this.#forwardAbort)
   }
 }
 

@@ -20,8 +20,8 @@ const secrets = [
   'req.headers.cookie'
 ]
 
-/** Bytes that wait while the output takes none. What is beyond is lost. */
-const waitingMax = 1 << 20
+/** Bytes buffered while the output is not writable. Further lines are dropped. */
+const bufferedBytesMax = 1 << 20
 
 /** @param destination default: stdout */
 export function openLog(options: { level: LogLevel; name: string }, destination: DestinationStream = standardOutput()): Logger {
@@ -35,16 +35,16 @@ export function openLog(options: { level: LogLevel; name: string }, destination:
 }
 
 /**
- * While the output refuses lines, because it is a file on a full disk, they are lost. `pino` would end the process with the first of them,
- * and at the end of the process it would write the rest again and again for ever.
+ * Drops lines while writes fail, as on a full disk. By default `pino` would crash the process at the first failed write, and retry the
+ * buffered lines for ever on exit.
  */
 function standardOutput(): DestinationStream {
-  const output = pino.destination({ dest: process.stdout.fd, maxLength: waitingMax })
+  const output = pino.destination({ dest: process.stdout.fd, maxLength: bufferedBytesMax })
   const { flush, flushSync } = output
-  let isRefused = false
-  output.on('error', () => (isRefused = true))
-  output.on('write', () => (isRefused = false))
-  output.flush = done => (isRefused ? done?.() : flush.call(output, done))
-  output.flushSync = () => isRefused || flushSync.call(output)
+  let isFailing = false
+  output.on('error', () => (isFailing = true))
+  output.on('write', () => (isFailing = false))
+  output.flush = done => (isFailing ? done?.() : flush.call(output, done))
+  output.flushSync = () => isFailing || flushSync.call(output)
   return output
 }

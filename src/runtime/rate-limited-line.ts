@@ -1,17 +1,17 @@
 /** A log line that clients can cause. It is written at most every ten seconds by default, so that clients cannot fill the disk. */
 import type { Log } from './log.ts'
 
-const usualMs = 10_000
+const defaultIntervalMs = 10_000
 
 export class RateLimitedLine {
   readonly #log: Log
-  readonly #everyMs: number
+  readonly #intervalMs: number
   #nextMs = Number.NEGATIVE_INFINITY
   #omitted = 0
 
-  constructor(log: Log, everyMs = usualMs) {
+  constructor(log: Log, intervalMs = defaultIntervalMs) {
     this.#log = log
-    this.#everyMs = everyMs
+    this.#intervalMs = intervalMs
   }
 
   /** Adds the number of lines that were left out since the last one. */
@@ -21,7 +21,7 @@ export class RateLimitedLine {
       this.#omitted++
       return
     }
-    this.#nextMs = nowMs + this.#everyMs
+    this.#nextMs = nowMs + this.#intervalMs
     this.#log.warn(this.#omitted === 0 ? fields : { ...fields, omitted: this.#omitted }, event)
     this.#omitted = 0
   }

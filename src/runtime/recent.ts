@@ -1,5 +1,5 @@
 /**
- * A map that keeps the latest entries: at most `max`, and at least half of them. Reading does not renew an entry.
+ * A bounded cache of the latest entries: at most `max`, and at least half as many. Reading does not refresh an entry.
  *
  * It has two maps, and drops the older one as a whole. Deleting single entries from one large map would make V8 copy it again and again.
  */

@@ -1,7 +1,7 @@
 /** A published list whose blocks are in memory. */
 import { encodeRoot, encodeShard, type ListedPin, linkOf, placeOf, shardOf } from '../../cluster/published/list-format.ts'
 import { PinList } from '../../cluster/published/pin-list.ts'
-import { Turns } from '../../src/runtime/turns.ts'
+import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 
@@ -26,7 +26,7 @@ export class MemoryLists {
       const bytes = own.reduce((sum, { size }) => sum + size, 0)
       return { link: own.length === 0 ? null : this.#put(encodeShard(own)), pins: own.length, bytes }
     })
-    return PinList.read(this.#put(encodeRoot({ title: '', addresses: [], bits, shards })), { block: this.block, turns: new Turns() })
+    return PinList.read(this.#put(encodeRoot({ title: '', addresses: [], bits, shards })), { block: this.block, slicer: new TimeSlicer() })
   }
 
   #put(block: Uint8Array): Cid {

@@ -8,7 +8,7 @@
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
-import { type Clock, everyRound } from '../../../src/runtime/clock.ts'
+import { type Clock, everyCoalesced } from '../../../src/runtime/clock.ts'
 import { deadline, type Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { PeerId } from '../../../src/types.ts'
@@ -72,7 +72,7 @@ export class Introductions {
         else this.#told.delete(peer)
       })
     )
-    subscriptions.use(everyRound(clock, askMs, () => this.#ask()))
+    subscriptions.use(everyCoalesced(clock, askMs, () => this.#ask()))
     return subscriptions
   }
 

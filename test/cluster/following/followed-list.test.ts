@@ -8,7 +8,7 @@ import { SigningKey } from '../../../cluster/published/keys.ts'
 import { PinList } from '../../../cluster/published/pin-list.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
 import { openLog } from '../../../src/runtime/log.ts'
-import { Turns } from '../../../src/runtime/turns.ts'
+import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import { testCid } from '../../support/cids.ts'
 import { MemoryLists } from '../../support/memory-list.ts'
 import { MemoryDisk } from '../../support/memory-store.ts'
@@ -27,7 +27,7 @@ async function restarted() {
     tracker: { status: async () => ({ status: 'pinned' }) },
     freeBytes: () => null,
     random: () => 0.5,
-    ...{ chosen, taken, turns: new Turns(), clock: systemClock, log: openLog({ level: 'silent', name: 'follower' }) }
+    ...{ chosen, taken, slicer: new TimeSlicer(), clock: systemClock, log: openLog({ level: 'silent', name: 'follower' }) }
   }
   // The other parts serve calls to the publisher, which has no address here.
   return { list: new FollowedList(parts as unknown as FollowedListParts), root, chosen, wish }

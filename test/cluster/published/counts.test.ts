@@ -8,7 +8,7 @@ import { bytesOfKeys, readCopies } from '../../../cluster/published/messages.ts'
 import { PinList } from '../../../cluster/published/pin-list.ts'
 import { counted } from '../../../cluster/publishing/counts.ts'
 import type { Follower } from '../../../cluster/publishing/followers.ts'
-import { Turns } from '../../../src/runtime/turns.ts'
+import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import { testCid } from '../../support/cids.ts'
 
@@ -23,7 +23,7 @@ test('copies of a follower who is silent for an hour are not shown, and others s
   const shard = encodeShard(pins)
   const root = encodeRoot({ title: 'x', addresses: [], bits: 0, shards: [{ link: linkOf(shard), pins: 3, bytes: 3_000 }] })
   const blocks = new Map([root, shard].map(block => [linkOf(block), block]))
-  const list = await PinList.read(linkOf(root), { block: async cid => blocks.get(cid) ?? assert.fail(cid), turns: new Turns() })
+  const list = await PinList.read(linkOf(root), { block: async cid => blocks.get(cid) ?? assert.fail(cid), slicer: new TimeSlicer() })
   const follower = (id: string, reportedAt: number, some: Partial<Follower> = {}): Follower => ({
     ...{ ipns: key.ipnsName, id, number: 1, kuboId: id, space: 10_000, room: 0, heldHash: new Uint8Array() },
     whole: bytesOfKeys(pins.map(({ place }) => keyOf(place)).sort((one, other) => one - other)),
@@ -31,7 +31,7 @@ test('copies of a follower who is silent for an hour are not shown, and others s
     ...{ reportedAt, joinedAt: 0, provenAt: reportedAt, failedAt: 0, ...some }
   })
   const copiesOf = async (followers: readonly Follower[]) => {
-    const { proven, least, alone, announced } = await counted(followers, { list, key, turns: new Turns(), nowMs })
+    const { proven, least, alone, announced } = await counted(followers, { list, key, slicer: new TimeSlicer(), nowMs })
     return { proven: [...proven], least, alone, expected: [...inflateRawSync(readCopies(key.ipnsName, announced).counts)] }
   }
   const present = follower('a', nowMs - 60_000)

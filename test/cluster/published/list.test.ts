@@ -4,13 +4,13 @@ import { readRecord, signedRecord } from '../../../cluster/published/ipns-record
 import { SigningKey } from '../../../cluster/published/keys.ts'
 import { decodeRoot, decodeShard, encodeRoot, encodeShard, linkOf, placeOf } from '../../../cluster/published/list-format.ts'
 import { PinList } from '../../../cluster/published/pin-list.ts'
-import { Turns } from '../../../src/runtime/turns.ts'
+import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import fc from '../../support/fast-check.ts'
 
-const turns = new Turns()
+const slicer = new TimeSlicer()
 
 /** Blocks of a list with `count` pins of 2 ** bits parts. `change` may damage a part before the root is made. */
 function listOf(count: number, { bits = 2, change = (pins: Pin[], _index: number): Pin[] => pins } = {}) {
@@ -48,7 +48,7 @@ type Pin = { cid: Cid; size: number; name: string; place: Buffer }
 
 test('a list has each pin at the place of its hash, and a changed list is read in part', async () => {
   const made = listOf(500)
-  const list = await PinList.read(made.root, { block: made.block, turns })
+  const list = await PinList.read(made.root, { block: made.block, slicer })
   assert.deepEqual([list.count, list.bytes, list.fetched], [500, (500 * 501) / 2, 5])
   const keys = list.keys()
   for (const at of [0, 1, 250, 499]) assert.equal(list.positionOf(keys[at] ?? 0), at)
@@ -60,12 +60,12 @@ test('a list has each pin at the place of its hash, and a changed list is read i
   )
   assert.equal(found[0]?.size, list.sizes()[3])
   const more = listOf(501)
-  const next = await PinList.read(more.root, { block: more.block, turns, before: list })
+  const next = await PinList.read(more.root, { block: more.block, slicer, before: list })
   assert.deepEqual([next.count, next.fetched], [501, 2])
 })
 
 test('a list that lies is refused with the reason', async () => {
-  const read = ({ root, block }: ReturnType<typeof listOf>) => PinList.read(root, { block, turns })
+  const read = ({ root, block }: ReturnType<typeof listOf>) => PinList.read(root, { block, slicer })
   await assert.rejects(read(listOf(50, { change: pins => [...pins, ...pins.slice(-1)] })), /comes twice/)
   await assert.rejects(read(listOf(50, { change: pins => pins.toReversed() })), /wrong order/)
   const elsewhere =

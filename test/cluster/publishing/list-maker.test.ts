@@ -5,7 +5,7 @@ import { PinList } from '../../../cluster/published/pin-list.ts'
 import { ListMaker } from '../../../cluster/publishing/list-maker.ts'
 import type { AgreedPublication } from '../../../cluster/state/publications.ts'
 import { ClusterError } from '../../../src/errors.ts'
-import { Turns } from '../../../src/runtime/turns.ts'
+import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import type { Cid } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { examplePin } from '../../support/pins.ts'
@@ -41,7 +41,7 @@ class Lists {
     for (const [cid, bytes] of made) this.blocks.set(cid, bytes)
     const [root] = made.at(-1) ?? assert.fail('no block was made')
     this.#list = { root }
-    return PinList.read(root, { block, turns: new Turns() })
+    return PinList.read(root, { block, slicer: new TimeSlicer() })
   }
 }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { everyRound, systemClock } from '../../../src/runtime/clock.ts'
+import { everyCoalesced, systemClock } from '../../../src/runtime/clock.ts'
 
 test('long waits that begin at different times end together, and a loop keeps its pace', async () => {
   const ends: number[] = []
@@ -31,8 +31,8 @@ test('a long wait ends with its signal, a repeated one with its owner', async ()
   await assert.rejects(waits, /enough/)
   await assert.rejects(systemClock.sleep(60_000, { signal: stop.signal }), /enough/)
   let calls = 0
-  const counting = everyRound(systemClock, 500, () => calls++)
-  const ended = everyRound(systemClock, 500, () => assert.fail('it was disposed of'))
+  const counting = everyCoalesced(systemClock, 500, () => calls++)
+  const ended = everyCoalesced(systemClock, 500, () => assert.fail('it was disposed of'))
   ended[Symbol.dispose]()
   await systemClock.sleep(1_000)
   await systemClock.sleep(1_000)

@@ -38,7 +38,7 @@ test('a loop that fails begins again after a pause, and ends with its owner', as
     if (starts.length <= 3) throw new Error(`number ${starts.length}`)
     await aborted(stop)
   }
-  tasks.keep('watch', loop, clock)
+  tasks.supervise('watch', loop, clock)
   await until('it runs', () => starts.length === 4)
   assert.deepEqual(failures, ['watch: number 1', 'watch: number 2', 'watch: number 3'])
   const pauses = starts.slice(1).map((at, index) => at - (starts[index] ?? 0))

@@ -1,14 +1,14 @@
 /**
- * Splits long work into steps. In each round of the event loop, the work of all callers together gets `turnMs`, so that heartbeats, short
- * calls and new connections do not wait.
+ * Splits long CPU-bound work into time slices. All callers together get `sliceMs` in each iteration of the event loop, so that heartbeats,
+ * short requests and new connections are not delayed.
  */
-const turnMs = 10
+const sliceMs = 10
 
-export class Turns {
+export class TimeSlicer {
   #endMs = 0
   readonly #waiting: (() => void)[] = []
 
-  /** Whether the caller must await {@link next} before its next step. */
+  /** Whether the current slice is used up. The caller must then await {@link next} before it continues. */
   get isOver(): boolean {
     return performance.now() >= this.#endMs
   }
@@ -21,7 +21,7 @@ export class Turns {
   }
 
   readonly #begin = (): void => {
-    this.#endMs = performance.now() + turnMs
+    this.#endMs = performance.now() + sliceMs
     this.#waiting.shift()?.()
     if (this.#waiting.length > 0) setImmediate(this.#begin)
   }
