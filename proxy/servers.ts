@@ -1,4 +1,4 @@
-/** Opens the doors of a peer: the REST API, the IPFS proxy, the pinning service, the gateway, and the metrics. If one fails, none stays open. */
+/** Opens the servers of a peer: the REST API, the IPFS proxy, the pinning service, the gateway, and the metrics. If one fails, none stays open. */
 import type { Access, ClusterApi } from '../src/api.ts'
 import { messageOf } from '../src/errors.ts'
 import type { Log } from '../src/runtime/log.ts'
@@ -6,7 +6,7 @@ import { parseMultiaddr } from '../src/text/codec.ts'
 import type { PeerServices, ServiceName } from '../src/types.ts'
 import { type GatewaySettings, openGatewayServer } from './gateway/server.ts'
 import type { ApiServerSettings } from './http/api-server.ts'
-import type { Door } from './http/server.ts'
+import type { OpenServer } from './http/server.ts'
 import { type IpfsProxySettings, openIpfsProxy } from './kubo/server.ts'
 import type { MetricsParts } from './metrics/metrics.ts'
 import { type MetricsSettings, openMetricsServer } from './metrics/server.ts'
@@ -14,7 +14,7 @@ import { openPinningServer } from './pinning/server.ts'
 import { openRestServer, openStartupServer, type RestParts, type RestSettings, type Wait } from './rest/server.ts'
 
 interface ServersSettings {
-  /** `null` leaves a door closed. */
+  /** `null` leaves a server closed. */
   readonly rest: RestSettings | null
   readonly kubo: IpfsProxySettings | null
   readonly pinning: PinningSettings | null
@@ -49,11 +49,13 @@ export async function openServers({ api, access, log, serveHttp, pinRequests }: 
   // prom-client is loaded only if the metrics are served.
   const metrics = settings.metrics ? new (await import('./metrics/metrics.ts')).Metrics({ api, pinRequests }) : undefined
   const served = { api, access, log, metrics }
-  const figures: Door | null = opened.use(settings.metrics && metrics ? await openMetricsServer({ metrics, log }, settings.metrics) : null)
-  const rest: Door | null = opened.use(settings.rest && (await openRestServer({ ...served, serveHttp }, settings.rest)))
-  const kubo: Door | null = opened.use(settings.kubo && (await openIpfsProxy(served, settings.kubo)))
-  const gateway: Door | null = opened.use(settings.gateway && (await openGatewayServer(served, settings.gateway)))
-  const pinning: Door | null = opened.use(settings.pinning && (await openedIfFree(served, settings.pinning)))
+  const figures: OpenServer | null = opened.use(
+    settings.metrics && metrics ? await openMetricsServer({ metrics, log }, settings.metrics) : null
+  )
+  const rest: OpenServer | null = opened.use(settings.rest && (await openRestServer({ ...served, serveHttp }, settings.rest)))
+  const kubo: OpenServer | null = opened.use(settings.kubo && (await openIpfsProxy(served, settings.kubo)))
+  const gateway: OpenServer | null = opened.use(settings.gateway && (await openGatewayServer(served, settings.gateway)))
+  const pinning: OpenServer | null = opened.use(settings.pinning && (await openedIfFree(served, settings.pinning)))
   const owned = opened.move()
   return {
     rest: rest?.addresses ?? [],
@@ -71,10 +73,10 @@ export async function openServers({ api, access, log, serveHttp, pinRequests }: 
   }
 }
 
-function servedBy(name: ServiceName, door: Door | null, settings?: Pick<ApiServerSettings, 'certificate'> | null): PeerServices {
-  if (door === null) return {}
+function servedBy(name: ServiceName, server: OpenServer | null, settings?: Pick<ApiServerSettings, 'certificate'> | null): PeerServices {
+  if (server === null) return {}
   const end = settings?.certificate ? '/https' : ''
-  return { [name]: door.addresses.map(address => parseMultiaddr(/\/(https|http)$/.test(address) ? address : `${address}${end}`)) }
+  return { [name]: server.addresses.map(address => parseMultiaddr(/\/(https|http)$/.test(address) ? address : `${address}${end}`)) }
 }
 
 /**
@@ -92,8 +94,8 @@ export async function openStartupServers(
   return opened.move()
 }
 
-/** A default port that another program uses does not stop the peer from starting: it runs without this door. */
-async function openedIfFree(parts: Parameters<typeof openPinningServer>[0], settings: PinningSettings): Promise<Door | null> {
+/** A default port that another program uses does not stop the peer from starting: it runs without this server. */
+async function openedIfFree(parts: Parameters<typeof openPinningServer>[0], settings: PinningSettings): Promise<OpenServer | null> {
   try {
     return await openPinningServer(parts, settings)
   } catch (error) {

@@ -48,7 +48,7 @@ function rootOf({ url = '', headers }: Pick<IncomingMessage, 'url' | 'headers'>)
   return name ?? /^\/+ipfs\/+([^/?]+)/.exec(url)?.[1]
 }
 
-/** The host that Kubo uses: a server in front of the door may have replaced the `Host` header. */
+/** The host that Kubo uses: a reverse proxy may have replaced the `Host` header. */
 export function shownHost({ host = '', 'x-forwarded-host': forwarded }: IncomingHttpHeaders): string {
   return String(forwarded ?? '') || host
 }

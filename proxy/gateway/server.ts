@@ -7,7 +7,7 @@ import { gatewayAdvice } from '../../src/kubo/gateway.ts'
 import { type ApiServerParts, type ApiServerSettings, openApiServer } from '../http/api-server.ts'
 import { defaultCors } from '../http/cors.ts'
 import { refuse, sendError, textErrors } from '../http/reply.ts'
-import type { Door } from '../http/server.ts'
+import type { OpenServer } from '../http/server.ts'
 import { addFollowers } from './followers.ts'
 import { type KuboGateway, KuboGateways } from './kubo-gateways.ts'
 import { KuboProxy, removeHeaders, sendResponse } from './kubo-proxy.ts'
@@ -42,7 +42,7 @@ const substituteHeader = 'x-flotilla-stands-in'
 const reading = ['GET', 'HEAD', 'OPTIONS']
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
-export async function openGatewayServer(parts: GatewayParts, settings: GatewaySettings): Promise<Door> {
+export async function openGatewayServer(parts: GatewayParts, settings: GatewaySettings): Promise<OpenServer> {
   const service = {
     title: 'gateway',
     name: 'gateway',

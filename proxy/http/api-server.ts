@@ -21,7 +21,7 @@ import { HostNames, isOwnPage, proxiedPageRefusal, wantsPage } from './host-name
 import { RefusedSecrets, type SecretMetrics } from './refused-secrets.ts'
 import { begin, type ErrorForm, refuse, sendError, sendJson, stoppingName } from './reply.ts'
 import { requestLog } from './request-log.ts'
-import { type Door, listen, opened } from './server.ts'
+import { listen, type OpenServer, opened } from './server.ts'
 
 /** The defaults are those of `api.restapi` in ipfs-cluster's configuration. */
 export interface ApiServerSettings {
@@ -47,7 +47,7 @@ export interface ApiServerSettings {
   readonly idleTimeoutMs: number
   /** Further connections are refused. Default: the limit is that of open files. */
   readonly connectionsMax?: number
-  /** Time for requests in progress when the door closes. After it their connections are cut. */
+  /** Time for requests in progress when the server closes. After it their connections are cut. */
   readonly closeTimeoutMs: number
 }
 
@@ -78,7 +78,7 @@ export interface ApiServerParts {
   readonly log: Log
   /** Decides who may do what. Without it the port knows no tokens, and all callers may do everything. */
   readonly access?: Access | undefined
-  /** Hands connections from another transport to the door, as plain HTTP, until its result is disposed of. */
+  /** Hands connections from another transport to the server, as plain HTTP, until its result is disposed of. */
   readonly serveHttp?: ((accept: (connection: Duplex) => void) => Promise<AsyncDisposable>) | undefined
   readonly metrics?: Partial<SecretMetrics> | undefined
   /** Whether another member has sent the pages of this origin. They may do what the page of this port may. */
@@ -91,15 +91,20 @@ const graceBytes = 4_096
 const bodyMaxBytes = 64 * 1024
 /** A request may take this much longer than its limits. */
 const timeoutPrecisionMs = 1_000
-/** Interval for closing idle connections while the door closes. */
+/** Interval for closing idle connections while the server closes. */
 const idleMs = 10
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
-export function openApiServer(parts: ApiServerParts, service: Service, settings: ApiServerSettings, addRoutes: AddRoutes): Promise<Door> {
+export function openApiServer(
+  parts: ApiServerParts,
+  service: Service,
+  settings: ApiServerSettings,
+  addRoutes: AddRoutes
+): Promise<OpenServer> {
   return opened(new ApiServer(parts, service, settings, addRoutes))
 }
 
-class ApiServer implements Door {
+class ApiServer implements OpenServer {
   readonly #app: FastifyInstance
   readonly #log: Log
   readonly #serveHttp: ApiServerParts['serveHttp']

@@ -19,7 +19,7 @@ const shortBytesMax = 64 << 10
 /**
  * Closes a connection whose request may still be arriving. If a socket is closed with unread bytes, the kernel sends a reset, and many clients then drop
  * the response. So the rest of the request is read and dropped, up to a limit. Go's server does the same. Kubo does not, so its clients lose some responses
- * that clients of the door get.
+ * that clients of the IPFS proxy get.
  */
 export function closeLingering(socket: Socket): void {
   if (socket.destroyed) return

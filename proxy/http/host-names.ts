@@ -1,8 +1,8 @@
 /**
- * Protects the doors from DNS rebinding: the owner of a web page can point its host name to this machine after the page has loaded. The browser then treats
- * the door as part of the page's site and lets the page read everything. Only the `Host` header shows the other name.
+ * Protects the servers from DNS rebinding: the owner of a web page can point its host name to this machine after the page has loaded. The browser then treats
+ * the server as part of the page's site and lets the page read everything. Only the `Host` header shows the other name.
  *
- * Programs may use any name. Browsers that come by HTTPS through a server in front of the door may too: that server has a certificate for the name, which a
+ * Programs may use any name. Browsers that come by HTTPS through a server in front of the server may too: that server has a certificate for the name, which a
  * stranger cannot have.
  */
 import { BlockList, isIP } from 'node:net'

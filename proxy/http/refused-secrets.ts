@@ -6,10 +6,10 @@ import type { Log } from '../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
 
 /** Servers that need a password or token, as named in metrics and the log. */
-type GuardedDoor = 'rest' | 'pinsvc' | 'gateway' | 'kubo'
+type ProtectedServer = 'rest' | 'pinsvc' | 'gateway' | 'kubo'
 
 export interface SecretMetrics {
-  countRefusedSecret(door: GuardedDoor): void
+  countRefusedSecret(server: ProtectedServer): void
 }
 
 const waitMs = 1_000
@@ -18,13 +18,13 @@ const waitingMax = 100
 const logMs = 60_000
 
 export class RefusedSecrets {
-  readonly #door: GuardedDoor
+  readonly #server: ProtectedServer
   readonly #metrics: Partial<SecretMetrics> | undefined
   readonly #line: RateLimitedLine
   #waiting = 0
 
-  constructor({ log, metrics }: { log: Log; metrics: Partial<SecretMetrics> | undefined }, door: GuardedDoor) {
-    this.#door = door
+  constructor({ log, metrics }: { log: Log; metrics: Partial<SecretMetrics> | undefined }, server: ProtectedServer) {
+    this.#server = server
     this.#metrics = metrics
     this.#line = new RateLimitedLine(log, logMs)
   }
@@ -34,8 +34,8 @@ export class RefusedSecrets {
    * @param answer sends the refusal; also called if the client has left
    */
   refuse(address: string | undefined, answer: () => void): void {
-    this.#metrics?.countRefusedSecret?.(this.#door)
-    this.#line.warn({ door: this.#door, address }, 'a wrong password or token was shown')
+    this.#metrics?.countRefusedSecret?.(this.#server)
+    this.#line.warn({ door: this.#server, address }, 'a wrong password or token was shown')
     if (this.#waiting >= waitingMax) {
       answer()
       return

@@ -1,27 +1,27 @@
-/** What all doors share: the interface of an open door, and listening with errors that name the setting to change. */
+/** What all servers share: the interface of an open server, and listening with errors that name the setting to change. */
 import { chmod, rm, stat } from 'node:fs/promises'
 import { connect, type Server } from 'node:net'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { socketAddressOf } from '../../src/text/address.ts'
 
-/** An open door. Disposing of it refuses new connections and gives requests in progress a limited time. */
-export interface Door extends AsyncDisposable {
+/** An open server. Disposing of it refuses new connections and gives requests in progress a limited time. */
+export interface OpenServer extends AsyncDisposable {
   /** Multiaddresses with their real ports. */
   readonly addresses: readonly string[]
 }
 
-/** Starts a door. If that fails, nothing is left open. */
-export async function opened<D extends Door & { start(): Promise<void> }>(door: D): Promise<D> {
+/** Starts a server. If that fails, nothing is left open. */
+export async function opened<D extends OpenServer & { start(): Promise<void> }>(server: D): Promise<D> {
   try {
-    await door.start()
-    return door
+    await server.start()
+    return server
   } catch (error) {
-    await door[Symbol.asyncDispose]()
+    await server[Symbol.asyncDispose]()
     throw error
   }
 }
 
-/** Settings of the doors that this process has open, by port or by path of a socket. An error names them if two doors want the same. */
+/** Settings of the servers that this process has open, by port or by path of a socket. An error names them if two servers want the same. */
 const owners = new Map<number | string, string>()
 
 /**

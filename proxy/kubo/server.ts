@@ -15,7 +15,7 @@ import { authorizationOf } from '../../src/secret.ts'
 import { tokenIn } from '../../src/tokens.ts'
 import { HostNames } from '../http/host-names.ts'
 import { RefusedSecrets, type SecretMetrics } from '../http/refused-secrets.ts'
-import { type Door, listen, opened } from '../http/server.ts'
+import { listen, type OpenServer, opened } from '../http/server.ts'
 import { Access, accessDenied } from './admission/access.ts'
 import { Gate } from './admission/gate.ts'
 import { HeadTranslator } from './admission/head-translator.ts'
@@ -39,7 +39,7 @@ export interface IpfsProxySettings {
   readonly node: string
   /** How far a pin must be when its call returns. A call can choose otherwise by the header `X-Flotilla-Wait` or the option `flotilla-wait`. */
   readonly waitFor: ProxyWaitLevel
-  /** Time for calls in progress when the door closes. After it their connections are cut. */
+  /** Time for calls in progress when the proxy closes. After it their connections are cut. */
   readonly closeTimeoutMs: number
   /**
    * Secret of this peer for a Kubo with `API.Authorizations`: `bearer:…` or `basic:user:password`. Clients need a secret of their own for Kubo, unless
@@ -48,9 +48,9 @@ export interface IpfsProxySettings {
   readonly nodeAuthorization?: string | null
   /** Whether a new pin stays if its client leaves, or its `timeout` ends, before enough peers have it. Default: it does not, as with Kubo. */
   readonly keepsTrying?: boolean
-  /** Whether `repo/stat`, `stats/repo` and `repo/gc` cover the Kubos of all peers, or only the Kubo behind the door. Default: all. */
+  /** Whether `repo/stat`, `stats/repo` and `repo/gc` cover the Kubos of all peers, or only the Kubo behind the proxy. Default: all. */
   readonly sums?: 'all' | 'local'
-  /** Refuses commands that pin and that the door cannot replicate. Default: they pass, with a warning in the log. */
+  /** Refuses commands that pin and that the proxy cannot replicate. Default: they pass, with a warning in the log. */
   readonly isStrict?: boolean
   /** Host names that browsers may use, besides addresses and local names; the setting `flotilla.host_names`. */
   readonly hostNames?: readonly string[]
@@ -76,11 +76,11 @@ const secretMissing =
   'flotilla.kubo_authorization is for this peer alone: have clients show a secret of API.Authorizations of Kubo, or name secrets for them in flotilla.door_access'
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
-export function openIpfsProxy(parts: IpfsProxyParts, settings: IpfsProxySettings): Promise<Door> {
+export function openIpfsProxy(parts: IpfsProxyParts, settings: IpfsProxySettings): Promise<OpenServer> {
   return opened(new IpfsProxy(parts, settings))
 }
 
-class IpfsProxy implements Door {
+class IpfsProxy implements OpenServer {
   readonly #log: Log
   readonly #metrics: IpfsProxyMetrics | undefined
   readonly #settings: IpfsProxySettings
@@ -170,7 +170,7 @@ class IpfsProxy implements Door {
   }
 
   #accept(client: Socket): void {
-    const ports: Ports = { door: client.localPort ?? null, kubo: this.#upstream.port }
+    const ports: Ports = { proxy: client.localPort ?? null, kubo: this.#upstream.port }
     const connection = new Connection({
       client,
       decide: head => this.#decide(head, { ports, address: client.remoteAddress ?? '' }),
@@ -268,7 +268,7 @@ class IpfsProxy implements Door {
     this.#metrics?.countUnreplicated(command, isStrict ? 'refused' : 'passed')
     this.#log.warn({ command, isRefused: isStrict }, 'this command pins on one node only')
     if (!isStrict) return undefined
-    const words = `${command} would pin on one node only: this door does not know how to replicate it, and is set to refuse such commands\n`
+    const words = `${command} would pin on one node only: this proxy does not know how to replicate it, and is set to refuse such commands\n`
     return serve(({ response }) => sendText(response, 501, words))
   }
 

@@ -168,7 +168,7 @@ export class Metrics {
     }
     this.#unreplicated = counter('flotilla_unreplicated_pinning_calls_total')
     this.#refusedSecrets = counter('flotilla_refused_secrets_total')
-    for (const door of ports) this.#refusedSecrets.inc({ door }, 0)
+    for (const port of ports) this.#refusedSecrets.inc({ door: port }, 0)
     if (pinRequests === undefined) return
     for (const [name, { help, read }] of Object.entries(pinCounters)) {
       new Counter({
@@ -190,8 +190,8 @@ export class Metrics {
   }
 
   /** A client showed a wrong password or token. */
-  countRefusedSecret(door: (typeof ports)[number]): void {
-    this.#refusedSecrets.inc({ door })
+  countRefusedSecret(port: (typeof ports)[number]): void {
+    this.#refusedSecrets.inc({ door: port })
   }
 
   get contentType(): string {

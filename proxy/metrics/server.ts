@@ -5,7 +5,7 @@ import { openApiServer } from '../http/api-server.ts'
 import { defaultCors } from '../http/cors.ts'
 import { addPath } from '../http/paths.ts'
 import { begin, textErrors as errors, refuse } from '../http/reply.ts'
-import type { Door } from '../http/server.ts'
+import type { OpenServer } from '../http/server.ts'
 import type { Metrics } from './metrics.ts'
 
 export interface MetricsSettings {
@@ -19,9 +19,9 @@ export interface MetricsSettings {
 export function openMetricsServer(
   { metrics, log }: { metrics: Pick<Metrics, 'text' | 'contentType'>; log: Log },
   { listen, hostNames }: MetricsSettings
-): Promise<Door> {
+): Promise<OpenServer> {
   const service = {
-    title: 'metrics door',
+    title: 'metrics server',
     name: 'metrics',
     section: null,
     listenSetting: 'observations.metrics.prometheus_endpoint',

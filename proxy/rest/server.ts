@@ -5,7 +5,7 @@ import { MemberPages } from '../dashboard/member-pages.ts'
 import { addDashboard, isPageFile, pagePaths } from '../dashboard/routes.ts'
 import { type ApiServerParts, type ApiServerSettings, openApiServer } from '../http/api-server.ts'
 import { restErrors, sendEmpty, sendError } from '../http/reply.ts'
-import type { Door } from '../http/server.ts'
+import type { OpenServer } from '../http/server.ts'
 import { addUploads, type KuboSettings } from './add.ts'
 import { sendEnd, wantsEvents } from './feed-answer.ts'
 import { addRoutes } from './routes.ts'
@@ -20,7 +20,7 @@ export interface RestParts extends ApiServerParts {
 }
 
 const service = {
-  title: 'REST door',
+  title: 'REST API',
   name: 'rest',
   section: 'api.restapi',
   listenSetting: 'api.restapi.http_listen_multiaddress',
@@ -32,7 +32,7 @@ const service = {
 } as const
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
-export function openRestServer(parts: RestParts, settings: RestSettings): Promise<Door> {
+export function openRestServer(parts: RestParts, settings: RestSettings): Promise<OpenServer> {
   const { api, log } = parts
   const members = new MemberPages({ api }, settings)
   return openApiServer({ ...parts, isOfMember: origin => members.has(origin) }, service, settings, (app, callers) => {
@@ -54,8 +54,8 @@ export interface Wait {
  *
  * @throws ClusterError `cannot_start` if it cannot listen
  */
-export function openStartupServer(parts: ApiServerParts, settings: ApiServerSettings, { reason, isStarting }: Wait): Promise<Door> {
-  const name = { ...service, title: 'REST door with the reason of the wait', hasTokens: false }
+export function openStartupServer(parts: ApiServerParts, settings: ApiServerSettings, { reason, isStarting }: Wait): Promise<OpenServer> {
+  const name = { ...service, title: 'startup REST API', hasTokens: false }
   return openApiServer(parts, name, settings, app => {
     // In a hook, because a route would first read the body of an upload.
     app.addHook('onRequest', async (request, reply) => {

@@ -33,7 +33,7 @@ export interface UploadParts {
   readonly api: ClusterApi
   readonly kubo: Upstream
   readonly log: Log
-  /** Ends uploads in progress when the door closes. */
+  /** Ends uploads in progress when the server closes. */
   readonly closing: AbortSignal
   /** How long Kubo may wait for a block that an archive lacks, or be silent. */
   readonly pinTimeoutMs: number

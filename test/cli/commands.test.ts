@@ -100,7 +100,7 @@ for (const speaksHttps of [false, true]) {
       const certificate = speaksHttps ? { certFile, keyFile } : null
       await using door = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' }, certificate })
       const restapi = {
-        httpListenMultiaddress: [parseMultiaddr(door.door.addresses[0] ?? '')],
+        httpListenMultiaddress: [parseMultiaddr(door.addresses[0] ?? '')],
         ...(speaksHttps && { sslCertFile: certFile, sslKeyFile: keyFile })
       }
       await initFolder(folder, { api: { restapi } }, { force: false, variables: {} })
@@ -248,7 +248,7 @@ test('the pins with a copy in some state are listed, with the reasons', async ()
 
 test('the host comes from the environment when no option names one, the password only from there', async () => {
   await using door = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
-  const variables = { FLOTILLA_HOST: door.door.addresses[0] ?? '' }
+  const variables = { FLOTILLA_HOST: door.addresses[0] ?? '' }
   const refused = await start(['id'], variables)
   assert.equal(refused.code, 1)
   assert.match(refused.err, /^flotilla: unauthorized: /)

@@ -7,7 +7,7 @@ import { type IncomingMessage, request } from 'node:http'
 import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { openGatewayServer } from '../../proxy/gateway/server.ts'
-import type { Door } from '../../proxy/http/server.ts'
+import type { OpenServer } from '../../proxy/http/server.ts'
 import { findGateway } from '../../src/kubo/gateway.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { parseCid } from '../../src/text/codec.ts'
@@ -64,7 +64,7 @@ type Question = readonly [method: string, path: string, headers?: Readonly<Recor
 
 describe('what passes the gateway is what Kubo gives', () => {
   let kubo: TestKubo
-  let door: Door
+  let gateway: OpenServer
   let site: string
   let name: string
   let large: string
@@ -79,7 +79,7 @@ describe('what passes the gateway is what Kubo gives', () => {
     const configure = (config: KuboConfig) => (config.Gateway = { ...config.Gateway, NoDNSLink: true })
     kubo = owned.use(await TestKubo.start({ configure }))
     const nodes = [`/ip4/127.0.0.1/tcp/${kubo.gateway}`]
-    door = owned.use(await openGatewayServer({ api: cluster, log }, { ...settings, nodes, pinnedOnly: false }))
+    gateway = owned.use(await openGatewayServer({ api: cluster, log }, { ...settings, nodes, pinnedOnly: false }))
     site = await addFolder(kubo.url, {
       'index.html': '<title>a site</title>',
       'folder/a & b.txt': 'text of some length',
@@ -134,7 +134,7 @@ describe('what passes the gateway is what Kubo gives', () => {
     ]
     const statuses = new Set<number>()
     for (const question of questions) {
-      const [direct, passed] = await Promise.all([kubo.gateway, portOf(door.addresses[0])].map(port => ask(port, question)))
+      const [direct, passed] = await Promise.all([kubo.gateway, portOf(gateway.addresses[0])].map(port => ask(port, question)))
       assert.deepEqual(passed, direct, JSON.stringify(question))
       statuses.add(Number.parseInt(direct?.status ?? '', 10))
     }

@@ -36,10 +36,10 @@ const wildcards: Readonly<Record<string, string>> = {
 const files = { headers: [multipartType], body: multipart({ filename: 'x', content: 'x' }) }
 const json = (value: unknown) => ({ headers: ['Content-Type: application/json'], body: JSON.stringify(value) })
 const bodies: Readonly<Record<string, (cluster: MemoryCluster) => { headers: readonly string[]; body: string | Buffer }>> = {
-  'REST door POST /add': () => files,
-  'REST door POST /peers': () => json({ peer_id: memoryPeers[1] }),
-  'REST door POST /state/import': ({ pins }) => ({ headers: [], body: [...pins.values()].map(exportLine).join('') }),
-  'REST door POST /state/import/trial': ({ pins }) => ({ headers: [], body: [...pins.values()].map(exportLine).join('') }),
+  'REST API POST /add': () => files,
+  'REST API POST /peers': () => json({ peer_id: memoryPeers[1] }),
+  'REST API POST /state/import': ({ pins }) => ({ headers: [], body: [...pins.values()].map(exportLine).join('') }),
+  'REST API POST /state/import/trial': ({ pins }) => ({ headers: [], body: [...pins.values()].map(exportLine).join('') }),
   'pinning service POST /pins': () => json({ cid }),
   'pinning service POST /pins/:id': () => json({ cid: other })
 }
@@ -115,17 +115,17 @@ async function openWorld(change: (cluster: MemoryCluster) => ClusterApi = cluste
         ...{ certificate: null, basicAuth: null, closeTimeoutMs: 100 }
       }
     } as const
-    const doors = opened.use(await openServers({ api: change(cluster), log }, settings))
+    const servers = opened.use(await openServers({ api: change(cluster), log }, settings))
     assert.equal(ports.length, made.length)
     const questions: Question[] = []
     for (const { title, port, paths } of ports)
       for (const path of paths)
         for (const method of await methodsOf(port, path))
           questions.push({ name: `${title} ${method} ${path}`, port, method, path: filled(path) })
-    const doorPort = Number(/\/tcp\/(\d+)/.exec(doors.kubo[0] ?? '')?.[1])
+    const proxyPort = Number(/\/tcp\/(\d+)/.exec(servers.kubo[0] ?? '')?.[1])
     for (const [command, { arguments: wanted }] of Object.entries(table)) {
       const query = wanted === 'two paths' ? `?arg=${cid}&arg=${other}` : wanted === 'paths' ? `?arg=${cid}` : '?stream=true&pin=true'
-      questions.push({ name: `IPFS proxy POST ${command}`, port: doorPort, method: 'POST', path: `/api/v0/${command}${query}` })
+      questions.push({ name: `IPFS proxy POST ${command}`, port: proxyPort, method: 'POST', path: `/api/v0/${command}${query}` })
     }
     const owned = opened.move()
     return { cluster, questions, [Symbol.asyncDispose]: () => owned.disposeAsync() }

@@ -48,7 +48,7 @@ const kuboReaders: Readonly<Record<string, Reader>> = {
   'a query': text => readCall(`/api/v0/pin/add?${text}`),
   'a time limit': text => readCall(`/api/v0/pin/ls?timeout=${text}`),
   'a query that is changed': text => changedQuery(text, ['silent'], []),
-  'an origin': text => forKubo(`http://localhost${text}`, { door: 1, kubo: 2 }),
+  'an origin': text => forKubo(`http://localhost${text}`, { proxy: 1, kubo: 2 }),
   'the type of a body': text => formOf(['Content-Type', `multipart/form-data;${text}`]),
   'arguments in a body': text => argumentsOfBody(requestOf(`--B\r\n\r\n${text}\r\n--B--`), 'B'),
   'arguments behind a long boundary': text => {

@@ -58,14 +58,14 @@ suite('the REST API', () => {
 
   test('a route asks for the right that it names, and for a token that is valid', async () => {
     const { cluster, byRight, wrong } = await opened()
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     await Promise.all(
       routes.map(async route => {
         const what = `${route.method} ${route.path}`
-        assert.equal(isRefused((await ask(door.url, route, {})).status), false, `${what} without a token, at a port without passwords`)
+        assert.equal(isRefused((await ask(server.url, route, {})).status), false, `${what} without a token, at a port without passwords`)
         for (const [kind, token] of Object.entries(wrong))
           assert.equal(
-            (await ask(door.url, route, sent(token))).status === 401,
+            (await ask(server.url, route, sent(token))).status === 401,
             route.right !== null,
             `${what} with a token that is ${kind}`
           )
@@ -73,7 +73,7 @@ suite('the REST API', () => {
     )
     for (const [may, token] of byRight)
       for (const route of routes) {
-        const { status } = await ask(door.url, route, sent(token))
+        const { status } = await ask(server.url, route, sent(token))
         assert.equal(
           status === 403,
           route.right !== null && !allows(may, route.right),
@@ -84,19 +84,19 @@ suite('the REST API', () => {
 
   test('with the setting for it, a port without passwords answers nobody without a token', async () => {
     const { cluster, byRight } = await opened()
-    await using door = await openTestServer(cluster, { isTokenRequired: true })
-    for (const route of routes) assert.equal((await ask(door.url, route, {})).status === 401, route.right !== null, route.path)
-    for (const [, token] of byRight) assert.equal((await fetch(`${door.url}/version`, { headers: sent(token) })).status, 200)
+    await using server = await openTestServer(cluster, { isTokenRequired: true })
+    for (const route of routes) assert.equal((await ask(server.url, route, {})).status === 401, route.right !== null, route.path)
+    for (const [, token] of byRight) assert.equal((await fetch(`${server.url}/version`, { headers: sent(token) })).status, 200)
   })
 
   test('no route shows or changes what belongs to others', async () => {
     const { cluster, a, b } = await opened()
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     const before = JSON.stringify([...cluster.pins.values()].map(requestsOf))
     const seen: string[] = []
     for (const route of routes)
       for (const asked of [values, { ...values, cid: third }, { ...values, cid: testCid(9) }]) {
-        const { status, text } = await ask(door.url, route, sent(a), asked)
+        const { status, text } = await ask(server.url, route, sent(a), asked)
         assert.ok(!text.includes(secret), `${route.method} ${route.path} tells a holder of other pins: ${text}`)
         assert.ok(status !== 500, `${route.method} ${route.path}: ${text}`)
         if (status === 200) seen.push(route.path)
@@ -105,24 +105,24 @@ suite('the REST API', () => {
     assert.equal(JSON.stringify(left.filter(requests => requests.length > 0)), before)
     assert.ok(seen.includes('/pins/:cid'))
     // The test would see it.
-    const shown = await ask(door.url, routes.find(({ path }) => path === '/allocations') ?? assert.fail(), sent(b))
+    const shown = await ask(server.url, routes.find(({ path }) => path === '/allocations') ?? assert.fail(), sent(b))
     assert.ok(shown.text.includes(secret))
   })
 
   test('the token is also the password of any user, and the login of a port with passwords', async () => {
     const { cluster, a } = await opened()
-    await using door = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
+    await using server = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
     const statusOf = async (user: string) =>
-      (await fetch(`${door.url}/version`, { headers: { authorization: `Basic ${btoa(user)}` } })).status
+      (await fetch(`${server.url}/version`, { headers: { authorization: `Basic ${btoa(user)}` } })).status
     assert.deepEqual([await statusOf(`anybody:${a}`), await statusOf('ann:hunter2'), await statusOf('ann:other')], [200, 200, 401])
-    assert.equal((await fetch(`${door.url}/version`, { headers: sent(a) })).status, 200)
+    assert.equal((await fetch(`${server.url}/version`, { headers: sent(a) })).status, 200)
   })
 
   test('a pin has the name of the user or the token that made it', async () => {
     const { cluster, byRight, a } = await opened()
-    await using door = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
+    await using server = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
     const madeBy = async (authorization: string) => {
-      const answer = await fetch(`${door.url}/pins/${testCid(8)}`, { method: 'POST', headers: { authorization } })
+      const answer = await fetch(`${server.url}/pins/${testCid(8)}`, { method: 'POST', headers: { authorization } })
       return ((await answer.json()) as { created_by?: string }).created_by
     }
     assert.equal(await madeBy(`Basic ${btoa('ann:hunter2')}`), 'ann')
@@ -134,11 +134,11 @@ suite('the REST API', () => {
 test('an upload asks for the right to pin', async () => {
   const { cluster, byRight, wrong } = await opened()
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: cid, Size: '9' }), 'pin/rm': says({ Pins: [cid] }) })
-  await using door = await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null } })
+  await using server = await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null } })
   const statusOf = async (headers: Readonly<Record<string, string>>) => {
     const body = new FormData()
     body.append('file', new Blob(['x']), 'x')
-    return (await fetch(`${door.url}/add`, { method: 'POST', body, headers })).status
+    return (await fetch(`${server.url}/add`, { method: 'POST', body, headers })).status
   }
   assert.equal(await statusOf({}), 200)
   for (const [kind, token] of Object.entries(wrong)) assert.equal(await statusOf(sent(token)), 401, kind)

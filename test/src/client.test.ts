@@ -337,7 +337,7 @@ async function open(
 ): Promise<AsyncDisposable & { cluster: MemoryCluster; client: FlotillaClient; door: TestServer }> {
   const cluster = new MemoryCluster()
   const door = await openTestServer(cluster, settings)
-  const client = new FlotillaClient({ address: door.door.addresses[0] ?? '' })
+  const client = new FlotillaClient({ address: door.addresses[0] ?? '' })
   return {
     cluster,
     client,

@@ -15,15 +15,15 @@ const proxyNames = ['nas.local', 'unlisted.example']
 
 export class Dashboard implements AsyncDisposable {
   readonly page: Page
-  readonly door: TestServer
+  readonly server: TestServer
   /** Errors of scripts, and what the policy of the page has refused. */
   readonly errors: string[] = []
   readonly #browser: Browser
 
-  private constructor(browser: Browser, page: Page, door: TestServer) {
+  private constructor(browser: Browser, page: Page, server: TestServer) {
     this.#browser = browser
     this.page = page
-    this.door = door
+    this.server = server
     page.on('pageerror', ({ message }) => this.errors.push(message))
     // The browser also notes each answer that is an error.
     page.on('console', message => {
@@ -34,7 +34,7 @@ export class Dashboard implements AsyncDisposable {
   /** @param cluster gets a feed that tells the copies */
   static async open(cluster: MemoryCluster, settings: Parameters<typeof openTestServer>[1] = {}): Promise<Dashboard> {
     cluster.feed = (options = {}) => copiesOf(cluster, options)
-    const door = await openTestServer(cluster, settings)
+    const server = await openTestServer(cluster, settings)
     // Without a sandbox, because root may run the tests in a container.
     const names = `--host-resolver-rules=${proxyNames.map(name => `MAP ${name} 127.0.0.1`).join(',')}`
     const browser = await chromium.launch({ executablePath: program ?? '', args: ['--no-sandbox', '--disable-dev-shm-usage', names] })
@@ -46,12 +46,12 @@ export class Dashboard implements AsyncDisposable {
     )
     const page = await context.newPage()
     page.setDefaultTimeout(10_000)
-    return new Dashboard(browser, page, door)
+    return new Dashboard(browser, page, server)
   }
 
   /** @param place such as `pins?q=a` */
   async goTo(place = ''): Promise<void> {
-    await this.page.goto(`${this.door.url}/#/${place}`)
+    await this.page.goto(`${this.server.url}/#/${place}`)
   }
 
   /** Waits until this text is seen. */
@@ -73,7 +73,7 @@ export class Dashboard implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#browser.close()
-    await this.door[Symbol.asyncDispose]()
+    await this.server[Symbol.asyncDispose]()
   }
 }
 

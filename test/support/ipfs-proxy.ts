@@ -104,15 +104,15 @@ export async function openTestIpfsProxy(
       done()
     }
   })
-  const door = await openIpfsProxy(
+  const proxy = await openIpfsProxy(
     { api, access: accessOf(api), log: openLog({ level: 'debug', name: 'test' }, sink), metrics },
     { listen: ['/ip4/127.0.0.1/tcp/0'], node: kubo.api, waitFor: 'min', closeTimeoutMs: 200, ...settings }
   )
-  const port = Number(/\/tcp\/(\d+)/.exec(door.addresses[0] ?? '')?.[1])
-  return { url: `http://127.0.0.1:${port}`, port, logged, [Symbol.asyncDispose]: () => door[Symbol.asyncDispose]() }
+  const port = Number(/\/tcp\/(\d+)/.exec(proxy.addresses[0] ?? '')?.[1])
+  return { url: `http://127.0.0.1:${port}`, port, logged, [Symbol.asyncDispose]: () => proxy[Symbol.asyncDispose]() }
 }
 
-/** Sends a POST request to a door, and reads the whole answer. */
+/** Sends a POST request to a proxy, and reads the whole answer. */
 export async function call(
   { url }: Pick<TestIpfsProxy, 'url'>,
   path: string,

@@ -39,11 +39,11 @@ export class TestService implements AsyncDisposable {
   }
 
   static async open(api: ClusterApi, settings: Partial<ApiServerSettings> = {}): Promise<TestService> {
-    const door = await openPinningServer(
+    const server = await openPinningServer(
       { api, access: accessOf(api), log: openLog({ level: 'silent', name: 'test' }) },
       { ...restSettings, ...settings }
     )
-    return new TestService(urlOf(socketAddressOf(door.addresses[0] ?? '')), door)
+    return new TestService(urlOf(socketAddressOf(server.addresses[0] ?? '')), server)
   }
 
   /** The same service for the holder of a token. */

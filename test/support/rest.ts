@@ -1,8 +1,8 @@
-/** A REST door on a free port in front of any cluster, with its log. */
+/** A REST server on a free port in front of any cluster, with its log. */
 
 import { Writable } from 'node:stream'
 import { defaultCors } from '../../proxy/http/cors.ts'
-import type { Door } from '../../proxy/http/server.ts'
+import type { OpenServer } from '../../proxy/http/server.ts'
 import { openRestServer, type RestParts, type RestSettings } from '../../proxy/rest/server.ts'
 import type { Access, ClusterApi } from '../../src/api.ts'
 import { type LogLevel, openLog } from '../../src/runtime/log.ts'
@@ -20,12 +20,11 @@ export const restSettings: RestSettings = {
   closeTimeoutMs: 1_000
 }
 
-export interface TestServer extends AsyncDisposable {
+export interface TestServer extends OpenServer {
   /** Without a slash at the end. */
   readonly url: string
   /** The lines logged so far. */
   readonly logged: readonly string[]
-  readonly door: Door
 }
 
 /** What the cluster says who may do what, if it has an opinion. */
@@ -49,14 +48,14 @@ export async function openTestServer(
       done()
     }
   })
-  const door = await openRestServer(
+  const server = await openRestServer(
     { api, access: accessOf(api), metrics, log: openLog({ level, name: 'test' }, sink) },
     { ...restSettings, ...settings }
   )
   return {
-    door,
+    addresses: server.addresses,
     logged,
-    url: urlOf(socketAddressOf(door.addresses[0] ?? '')),
-    [Symbol.asyncDispose]: () => door[Symbol.asyncDispose]()
+    url: urlOf(socketAddressOf(server.addresses[0] ?? '')),
+    [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]()
   }
 }

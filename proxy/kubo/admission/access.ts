@@ -1,5 +1,5 @@
 /**
- * Secrets of the door itself, with the rules of Kubo's `API.Authorizations`: a secret allows all paths that begin with one of its prefixes. Secrets are
+ * Secrets of the proxy itself, with the rules of Kubo's `API.Authorizations`: a secret allows all paths that begin with one of its prefixes. Secrets are
  * compared in constant time and never logged.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
@@ -17,12 +17,12 @@ export class Access {
     this.#rules = rules.map(({ secret, paths }) => ({ digest: digestOf(authorizationOf(secret)), paths }))
   }
 
-  /** The door has secrets. Then a client's `Authorization` header is for the door and is not sent to Kubo. */
+  /** The proxy has secrets. Then a client's `Authorization` header is for the proxy and is not sent to Kubo. */
   get isOn(): boolean {
     return this.#rules.length > 0
   }
 
-  /** Whether the client shows a secret that the door does not know. */
+  /** Whether the client shows a secret that the proxy does not know. */
   isWrong(headers: readonly string[]): boolean {
     const shown = headerOf(headers, 'authorization')
     return shown !== undefined && this.#rulesFor(shown).length === 0

@@ -48,7 +48,7 @@ export class Gate {
   #isOpenToAll = false
   readonly #known = new Map<string, { readonly admission: Promise<Admission>; readonly untilMs: number }>()
 
-  /** @param hasOwnSecrets the door checks clients by its own secrets, and those that pass have this peer's rights in Kubo */
+  /** @param hasOwnSecrets the proxy checks clients by its own secrets, and those that pass have this peer's rights in Kubo */
   constructor({ upstream, clock, hasOwnSecrets }: { upstream: Upstream; clock: Clock; hasOwnSecrets: boolean }) {
     this.#upstream = upstream
     this.#clock = clock
@@ -87,7 +87,7 @@ export class Gate {
     const shown = checkedHeaders.flatMap(name =>
       name === 'Authorization' && this.#hasOwnSecrets ? [] : valuesOf(headers, name.toLowerCase()).flatMap(value => [name, value])
     )
-    const key = keyOf(JSON.stringify([command, ports.door, shown]))
+    const key = keyOf(JSON.stringify([command, ports.proxy, shown]))
     const known = this.#known.get(key)
     const now = this.#clock.monotonicMs()
     if (known && known.untilMs > now) return known.admission
@@ -174,13 +174,13 @@ const forbidden: Admission['refusal'] = {
 }
 
 /** Kubo's default rules for browsers, used while Kubo does not answer. A stricter answer than Kubo's is safer than letting any page pin. */
-function isForeign(shown: readonly string[], { door, kubo }: Ports): boolean {
+function isForeign(shown: readonly string[], { proxy, kubo }: Ports): boolean {
   const origin = headerOf(shown, 'origin')
   const referer = headerOf(shown, 'referer')
   const agent = headerOf(shown, 'user-agent') ?? ''
   const isTrusted = (text: string) => {
     const [, port] = /^https?:\/\/(?:127\.0\.0\.1|\[::1\]|localhost):(\d+)$/.exec(text) ?? []
-    return (port !== undefined && (Number(port) === door || Number(port) === kubo)) || companions.has(text)
+    return (port !== undefined && (Number(port) === proxy || Number(port) === kubo)) || companions.has(text)
   }
   const refererOrigin = referer === undefined ? undefined : (/^[^:]+:\/\/[^/?#]*/.exec(referer)?.[0] ?? referer)
   if (origin !== undefined && !isTrusted(origin)) return true

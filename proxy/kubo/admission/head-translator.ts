@@ -11,7 +11,7 @@ export class HeadTranslator {
   /**
    * @param kubo.authorization the secret of this peer
    * @param kubo.host the name that a server in front of Kubo knows; `null` keeps the client's
-   * @param hasOwnSecrets clients have shown a secret of the door. They get the rights of this peer, so its secret replaces theirs. Without secrets of the door
+   * @param hasOwnSecrets clients have shown a secret of the proxy. They get the rights of this peer, so its secret replaces theirs. Without secrets of the proxy
    * clients send Kubo their own.
    */
   constructor(kubo: { readonly authorization: string | null; readonly host: string | null }, hasOwnSecrets: boolean) {
@@ -44,7 +44,7 @@ export class HeadTranslator {
   }
 }
 
-/** `ipfs --api-auth` repeats the secret in the query. It is for the door alone, and Kubo would show it in `ipfs diag cmds`. */
+/** `ipfs --api-auth` repeats the secret in the query. It is for the proxy alone, and Kubo would show it in `ipfs diag cmds`. */
 function withoutSecret(head: string): string {
   return head.replace(/^(\S+ [^\s?]*)\?(\S*)/, (_, before: string, query: string) => {
     const kept = changedQuery(query, ['api-auth'], [])

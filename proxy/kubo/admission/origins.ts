@@ -1,19 +1,19 @@
 /**
- * Translates browser origins between the port of the door and the port of Kubo. Kubo trusts pages on its own port of this machine. A page that was loaded
- * through the door names the door's port. So requests get Kubo's port, and `Access-Control-Allow-Origin` in responses gets the door's. ipfs-cluster lacks
+ * Translates browser origins between the port of the proxy and the port of Kubo. Kubo trusts pages on its own port of this machine. A page that was loaded
+ * through the proxy names the proxy's port. So requests get Kubo's port, and `Access-Control-Allow-Origin` in responses gets the proxy's. ipfs-cluster lacks
  * this: https://github.com/ipfs-cluster/ipfs-cluster/issues/379
  */
 
-/** Ports of the door's connection and of Kubo's API. `null` for a Unix socket: then nothing is translated. */
+/** Ports of the proxy's connection and of Kubo's API. `null` for a Unix socket: then nothing is translated. */
 export interface Ports {
-  readonly door: number | null
+  readonly proxy: number | null
   readonly kubo: number | null
 }
 
 /** Translates an origin or a referer for Kubo. */
-export function forKubo(value: string, { door, kubo }: Ports): string {
+export function forKubo(value: string, { proxy, kubo }: Ports): string {
   const [, host, port, rest = ''] = /^(https?:\/\/(?:127\.0\.0\.1|\[::1\]|localhost)):(\d+)((?:[/?#].*)?)$/s.exec(value) ?? []
-  return host !== undefined && door !== null && kubo !== null && Number(port) === door ? `${host}:${kubo}${rest}` : value
+  return host !== undefined && proxy !== null && kubo !== null && Number(port) === proxy ? `${host}:${kubo}${rest}` : value
 }
 
 /** Whether {@link forKubo} changes the value. */

@@ -6,7 +6,7 @@
 import { parseDuration } from '../../../src/text/codec.ts'
 import { isBaseName } from './cid-text.ts'
 
-/** Encodings of the answer that the door can write. Kubo refuses all others. */
+/** Encodings of the answer that the proxy can write. Kubo refuses all others. */
 export type Format = 'json' | 'text' | 'xml'
 
 type Kind = 'flag' | 'text'

@@ -35,7 +35,7 @@ interface CommandRunnerParts {
 interface CommandRunnerSettings {
   readonly waitFor: ProxyWaitLevel
   readonly keepsTrying: boolean
-  /** Clients have shown a secret of the door, which is not for Kubo. */
+  /** Clients have shown a secret of the proxy, which is not for Kubo. */
   readonly hasOwnSecrets: boolean
 }
 
@@ -145,8 +145,8 @@ export class CommandRunner {
   #forward(exchange: Exchange, { upload }: UploadCommand, context: CallContext, ports: Ports): Promise<void> {
     const { head } = exchange
     const { call } = context
-    // Removed options: with `silent` Kubo would not name the roots, so the door drops the lines itself. The door reads only JSON, and writes the encoding
-    // that the client asked for. The door also keeps the `timeout`: Kubo must not stop between removing a pin and making it again.
+    // Removed options: with `silent` Kubo would not name the roots, so the proxy drops the lines itself. The proxy reads only JSON, and writes the encoding
+    // that the client asked for. The proxy also keeps the `timeout`: Kubo must not stop between removing a pin and making it again.
     const secret = this.#settings.hasOwnSecrets ? ['api-auth'] : []
     const query = changedQuery(call.query, ['silent', 'encoding', 'enc', 'flotilla-wait', 'timeout', ...secret], [['encoding', 'json']])
     const [, ...fields] = this.#heads.request(head, ports).split(/(?<=\n)/)

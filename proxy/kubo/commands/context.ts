@@ -30,7 +30,7 @@ export interface CallContext {
   readonly self: () => Promise<PeerId>
 }
 
-/** The context of a command whose answer the door writes. */
+/** The context of a command whose answer the proxy writes. */
 export interface CommandContext extends CallContext {
   /** Arguments from the path, the query and the body, in this order. */
   readonly args: readonly string[]

@@ -1,5 +1,5 @@
 /**
- * The headers that Kubo adds to every answer: its name and version, and those of its setting `API.HTTPHeaders`. Answers of the door get the same. They are
+ * The headers that Kubo adds to every answer: its name and version, and those of its setting `API.HTTPHeaders`. Answers of the proxy get the same. They are
  * read from Kubo's answer to `version`.
  */
 

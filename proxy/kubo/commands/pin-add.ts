@@ -192,7 +192,7 @@ function progressText({ call }: CommandContext, { nodes, bytes }: FetchProgress)
 
 /**
  * Each Kubo announces the pins that it holds as its own settings `Import.FastProvide…` say. What the options `fast-provide-…` of a call want beyond that is
- * left to the Kubo behind this door, which can announce only the pins that it holds itself. A pin that was not announced is no error, as with Kubo: a
+ * left to the Kubo behind this proxy, which can announce only the pins that it holds itself. A pin that was not announced is no error, as with Kubo: a
  * header counts them, unless the head of the answer has left.
  */
 async function announce({ call, kubo, answer, log, signal }: CommandContext, pins: readonly Cid[]): Promise<void> {

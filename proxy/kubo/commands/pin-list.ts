@@ -1,4 +1,4 @@
-/** `pin/ls`. Recursive and direct pins are those of the cluster. Indirect pins are those of the Kubo behind the door. */
+/** `pin/ls`. Recursive and direct pins are those of the cluster. Indirect pins are those of the Kubo behind the proxy. */
 
 import { isFault, messageOf } from '../../../src/errors.ts'
 import { PinCursor, type PinPage } from '../../../src/pin-page.ts'

@@ -1,4 +1,4 @@
-/** `pin/rm`: removes the pin from the cluster, and answers when the Kubo behind the door has removed it too. */
+/** `pin/rm`: removes the pin from the cluster, and answers when the Kubo behind the proxy has removed it too. */
 import { isFault } from '../../../src/errors.ts'
 import type { Cid } from '../../../src/types.ts'
 import { cidText } from './cid-text.ts'
@@ -23,7 +23,7 @@ export async function pinRemove(context: CommandContext): Promise<void> {
       await waitUntilRemoved(context, cid)
     } catch (error) {
       if (!isFault(error, 'not_pinned')) throw error
-      // Not a pin of the cluster. It may be a pin of this Kubo alone, and no other command through the door could remove it.
+      // Not a pin of the cluster. It may be a pin of this Kubo alone, and no other command through the proxy could remove it.
       await kubo.json('pin/rm', { arg: cid, recursive: String(isRecursive) }, signal)
     }
     removed.push(cid)

@@ -3,7 +3,7 @@ import type { Collected, PeerId } from '../../../src/types.ts'
 import { goJson, xmlText } from './command-answer.ts'
 import { type CommandContext, kuboError } from './context.ts'
 
-/** Time for the answers of other peers: `patienceMs`, or `patienceFactor` times what the Kubo behind the door took, if that is longer. */
+/** Time for the answers of other peers: `patienceMs`, or `patienceFactor` times what the Kubo behind the proxy took, if that is longer. */
 const patienceMs = 5_000
 const patienceFactor = 3
 /** Kubo's value for "no limit", and the maximum of a sum. */
@@ -19,7 +19,7 @@ interface Sums {
 
 /**
  * Sizes and numbers of objects are sums over the peers that answer in time. A header names the other peers. Path and version are those of the Kubo behind
- * the door.
+ * the proxy.
  */
 export async function repositorySize(context: CommandContext): Promise<void> {
   const { api, call, kubo, answer, signal, log } = context
@@ -99,7 +99,7 @@ export async function collectGarbage(context: CommandContext): Promise<void> {
       if (isToldAtOnce) await answer.write(collectedText(context, { ...item, error }))
     } else if (isToldAtOnce || !call.flag('silent', false)) await answer.write(collectedText(context, item))
   }
-  // With the head sent, the error is a trailer and not a status: the Kubo behind the door has finished.
+  // With the head sent, the error is a trailer and not a status: the Kubo behind the proxy has finished.
   if (isElsewhere) answer.begin()
   if (failures.length > 0) throw kuboError(isToldAtOnce ? 'encountered errors during gc run' : failures.join('; '))
   answer.end()

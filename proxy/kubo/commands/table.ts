@@ -19,15 +19,15 @@ interface Row {
   readonly right: Right
   /** Whether holders of tokens with a prefix may call it, because it shows and changes only their own pins. */
   readonly isForHolders: boolean
-  /** The options that the door reads. Kubo checks the others. */
+  /** The options that the proxy reads. Kubo checks the others. */
   readonly options: Options
   /** Whether this call is for the cluster, by its options. If not, it passes to Kubo. Default: every call is. */
   readonly isForCluster?: (call: Call) => boolean
-  /** The answer tells of the Kubos of all peers. With the setting `flotilla.repository_sums` it is left to the Kubo behind the door. */
+  /** The answer tells of the Kubos of all peers. With the setting `flotilla.repository_sums` it is left to the Kubo behind the proxy. */
   readonly isSum?: true
 }
 
-/** The door writes the answer. */
+/** The proxy writes the answer. */
 export interface AnsweredCommand extends Row {
   readonly arguments: Exclude<Arguments, 'files'>
   /** Whether the answer is a stream of values, which Kubo marks with the header `X-Chunked-Output`. */

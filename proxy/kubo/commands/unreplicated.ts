@@ -1,5 +1,5 @@
 /**
- * Finds commands that pin and that the door cannot replicate, by comparing Kubo's own list of commands with the table. Their pins would be on one node
+ * Finds commands that pin and that the proxy cannot replicate, by comparing Kubo's own list of commands with the table. Their pins would be on one node
  * only. The log says so, and strict mode refuses them.
  */
 

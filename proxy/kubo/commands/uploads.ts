@@ -1,6 +1,6 @@
 /**
  * The commands `add`, `block/put`, `dag/put` and `dag/import`: which of Kubo's lines name a root, and how a line looks in the formats beside JSON. The
- * door reads JSON of Kubo and writes what the client asked for. Kubo gets the files from `forward-upload.ts`.
+ * proxy reads JSON of Kubo and writes what the client asked for. Kubo gets the files from `forward-upload.ts`.
  */
 
 import { messageOf } from '../../../src/errors.ts'

@@ -1,6 +1,6 @@
 /**
- * One client's connection. Finds the requests in it, and has each one passed on to Kubo or answered by the door. Responses leave in the order of the
- * requests: the door answers only when Kubo has answered everything that was passed on before.
+ * One client's connection. Finds the requests in it, and has each one passed on to Kubo or answered by the proxy. Responses leave in the order of the
+ * requests: the proxy answers only when Kubo has answered everything that was passed on before.
  */
 import type { OnReadOpts, Socket } from 'node:net'
 import { closeLingering, resetLater } from '../../http/closing.ts'
@@ -22,7 +22,7 @@ interface ConnectionParts {
   readonly onFailure: (error: unknown) => void
 }
 
-/** Receives the body of a request that the door answers. It has either `raw` or `content`. */
+/** Receives the body of a request that the proxy answers. It has either `raw` or `content`. */
 export interface BodyTaker {
   /** Gets the bytes with their chunk framing. @returns whether there is room for more */
   readonly raw?: (bytes: Buffer) => boolean
@@ -31,7 +31,7 @@ export interface BodyTaker {
   readonly end: (isWhole: boolean) => void
 }
 
-/** A request that the door answers. */
+/** A request that the proxy answers. */
 export interface Exchange {
   readonly head: RequestHead
   readonly response: ResponseWriter
@@ -45,7 +45,7 @@ export interface Exchange {
   resumeBody(): void
 }
 
-/** Bytes of later requests that are buffered while the door answers one. Reading on is how the end of the connection is noticed. */
+/** Bytes of later requests that are buffered while the proxy answers one. Reading on is how the end of the connection is noticed. */
 const aheadBytesMax = 64 << 10
 /** With more buffered pieces than this they are joined: a piece of one byte takes a hundred times its size. */
 const aheadPiecesMax = 64
@@ -108,7 +108,7 @@ export class Connection {
     this.#flow()
   }
 
-  /** Whether the next bytes must be buffered: they belong to a body that is not read yet, or to a request after one that the door is answering. */
+  /** Whether the next bytes must be buffered: they belong to a body that is not read yet, or to a request after one that the proxy is answering. */
   #mustHold(): boolean {
     if (this.#next) return true
     return this.#serving !== null && (this.#body === null || this.#serving.taker === null)
@@ -308,7 +308,7 @@ export class Connection {
     const passThrough = this.#passThrough
     this.#passThrough = null
     passThrough?.close()
-    // The response of the door does not need the connection to Kubo. The next request that passes opens a new one.
+    // The response of the proxy does not need the connection to Kubo. The next request that passes opens a new one.
     if (this.#serving !== null || this.#isOver) return
     if (error !== null && passThrough?.isUntouched) {
       const response = new ResponseWriter({

@@ -1,5 +1,5 @@
 /**
- * Request heads, parsed by the rules of Go's HTTP server. The door must find the same requests as Kubo, or a call that pins could reach Kubo unseen. Heads
+ * Request heads, parsed by the rules of Go's HTTP server. The proxy must find the same requests as Kubo, or a call that pins could reach Kubo unseen. Heads
  * that Go refuses are refused here, with Go's message, and never reach Kubo.
  *
  * @see https://pkg.go.dev/net/http Server, and https://www.rfc-editor.org/rfc/rfc9112 section 6.3 (message body length)
@@ -202,13 +202,13 @@ function isReadableTarget(target: string, method: string): boolean {
   // After a scheme, a target without a slash is opaque. Go does not check it further.
   if (!rest.startsWith('/')) return true
   const [, authority = '', path = ''] = rest.startsWith('//') ? (/^\/\/([^/]*)(.*)$/s.exec(rest) ?? []) : ['', '', rest]
-  // Go also accepts a user name in front of the host. The door does not.
+  // Go also accepts a user name in front of the host. The proxy does not.
   const [host, inBrackets] = /^(?:(?:[\w.\-~!$&'()*+,;=<>"\x80-\xff]|%[89a-f][0-9a-f])*|\[([0-9a-f:.]+)\])(?::\d*)?$/i.exec(authority) ?? []
   if (host === undefined || (inBrackets !== undefined && !isIPv6(inBrackets))) return false
   return !/%(?![0-9a-f]{2})/i.test(path)
 }
 
-/** For HTTP/1.0 Go looks only for `keep-alive`. If the response has no length, the connection closes even so, and the door notices that. */
+/** For HTTP/1.0 Go looks only for `keep-alive`. If the response has no length, the connection closes even so, and the proxy notices that. */
 function isClosing(connection: readonly string[], { isOld }: { isOld: boolean }): boolean {
   const [first = ''] = connection
   if (isOld) return !hasWord(first, 'keep-alive')

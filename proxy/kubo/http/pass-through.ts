@@ -1,5 +1,5 @@
 /**
- * Passes bytes from a client to Kubo and back, unchanged. Each client has a connection to Kubo of its own. The door parses only request heads and the ends
+ * Passes bytes from a client to Kubo and back, unchanged. Each client has a connection to Kubo of its own. The proxy parses only request heads and the ends
  * of responses. All other behaviour of Kubo, such as trailers, early refusals, `100 Continue`, resets and endless streams, reaches the client as it is.
  */
 import type { OnReadOpts, Socket } from 'node:net'
@@ -64,7 +64,7 @@ export class PassThrough {
     return this.#responses.isClosing || this.#isOver
   }
 
-  /** Nothing has come from Kubo on this connection, so the door can still write an error response. */
+  /** Nothing has come from Kubo on this connection, so the proxy can still write an error response. */
   get isUntouched(): boolean {
     return this.#upstream.bytesRead === 0
   }

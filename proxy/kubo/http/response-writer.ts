@@ -1,5 +1,5 @@
 /**
- * A response that the door writes itself, in the form of Go's HTTP server: sorted headers, then the date and the framing. HTTP/1.1 clients get chunks and
+ * A response that the proxy writes itself, in the form of Go's HTTP server: sorted headers, then the date and the framing. HTTP/1.1 clients get chunks and
  * trailers. For HTTP/1.0 clients the end of the connection ends the body.
  */
 import { STATUS_CODES } from 'node:http'

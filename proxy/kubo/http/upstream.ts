@@ -1,4 +1,4 @@
-/** The Kubo behind the door: connections for requests that pass through, and calls that the door makes itself. */
+/** The Kubo behind the proxy: connections for requests that pass through, and calls that the proxy makes itself. */
 import { type Agent, type IncomingMessage, request as openHttp } from 'node:http'
 import { request as openHttps, Agent as TlsAgent } from 'node:https'
 import type { OnReadOpts, Socket } from 'node:net'
@@ -49,7 +49,7 @@ export class Upstream implements Disposable {
   /** Address for messages and logs. */
   readonly shown: string
   /**
-   * Value of the `Authorization` header for calls of this peer, and for clients that showed a secret of the door. `null`: Kubo asks this peer for nothing.
+   * Value of the `Authorization` header for calls of this peer, and for clients that showed a secret of the proxy. `null`: Kubo asks this peer for nothing.
    */
   readonly authorization: string | null
   /** Value of the `Host` header behind https, where one server may have many names. `null` keeps the header of the client. */

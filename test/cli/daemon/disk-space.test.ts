@@ -33,7 +33,7 @@ test('a peer whose files may not grow steps aside, says why, and comes back with
   }
   assert.match(daemon.log, /File too large/)
   const door = await until('the REST port is open again', () =>
-    daemon.log.split('\n').findLast(line => line.includes('REST door with the reason of the wait open'))
+    daemon.log.split('\n').findLast(line => line.includes('startup REST API open'))
   )
   const answer = await fetch(`http://127.0.0.1:${portOf(door)}/health`)
   assert.equal(answer.status, 503)

@@ -426,17 +426,17 @@ test('the page goes on with another peer when its own is lost, and says so', { s
   await using other = await openTestServer(second)
   await using dashboard = await Dashboard.open(cluster)
   for (const one of [cluster, second])
-    for (const [at, { door }] of [dashboard.door, other].entries())
-      one.services.set(memoryPeers[at] as (typeof memoryPeers)[0], { rest: door.addresses.map(parseMultiaddr) })
+    for (const [at, server] of [dashboard.server, other].entries())
+      one.services.set(memoryPeers[at] as (typeof memoryPeers)[0], { rest: server.addresses.map(parseMultiaddr) })
   await dashboard.goTo('')
   await dashboard.see('Live from peer-0')
   // The other peer has learned whose page this is.
   await until('it may call the other peer', async () => {
-    const headers = { origin: dashboard.door.url }
+    const headers = { origin: dashboard.server.url }
     return (await fetch(`${other.url}/pins/${testCid(1) as Cid}`, { method: 'POST', headers })).ok
   })
   await dashboard.page.waitForTimeout(2_500)
-  await dashboard.door[Symbol.asyncDispose]()
+  await dashboard.server[Symbol.asyncDispose]()
   await dashboard.page.getByText('peer-0 did not answer. This page goes on with peer-1').waitFor({ timeout: 20_000 })
   await dashboard.see('Live from peer-1')
 })

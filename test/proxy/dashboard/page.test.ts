@@ -14,10 +14,10 @@ const bytesMax = 60 << 10
 const asBrowser = { accept: 'text/html,application/xhtml+xml,*/*;q=0.8' }
 
 test(`the page with its code has at most ${bytesMax >> 10} KiB, compressed`, async () => {
-  await using door = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(new MemoryCluster())
   const sizes = await Promise.all(
     Object.keys(pageTypes).map(async name => {
-      const { ok, headers } = await fetch(`${door.url}/webui/${name}`, { headers: { 'accept-encoding': 'gzip' } })
+      const { ok, headers } = await fetch(`${server.url}/webui/${name}`, { headers: { 'accept-encoding': 'gzip' } })
       assert.ok(ok && headers.get('content-encoding') === 'gzip', name)
       return Number(headers.get('content-length'))
     })
@@ -29,8 +29,8 @@ test(`the page with its code has at most ${bytesMax >> 10} KiB, compressed`, asy
 test('the policy allows no code but that of the page, and calls to members alone', async () => {
   const cluster = new MemoryCluster()
   cluster.services.set(memoryPeers[1], { rest: [parseMultiaddr('/ip4/127.0.0.1/tcp/9104')] })
-  await using door = await openTestServer(cluster)
-  const answer = await fetch(door.url, { headers: asBrowser })
+  await using server = await openTestServer(cluster)
+  const answer = await fetch(server.url, { headers: asBrowser })
   const policy = new Map(
     (answer.headers.get('content-security-policy') ?? '')
       .split('; ')
@@ -54,8 +54,8 @@ test('the policy allows no code but that of the page, and calls to members alone
 })
 
 test('clients of ipfs-cluster get what they got before the page was there', async () => {
-  await using door = await openTestServer(new MemoryCluster())
-  const answer = await fetch(door.url, { headers: { accept: '*/*' } })
+  await using server = await openTestServer(new MemoryCluster())
+  const answer = await fetch(server.url, { headers: { accept: '*/*' } })
   assert.equal(answer.status, 404)
   assert.deepEqual(await answer.json(), { code: 404, message: 'not found' })
   await using locked = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
@@ -63,13 +63,13 @@ test('clients of ipfs-cluster get what they got before the page was there', asyn
 })
 
 test('everybody may load the page, and its data need the password', async () => {
-  await using door = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+  await using server = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
   for (const path of ['', '/webui', '/webui/app.js'])
-    assert.equal((await fetch(`${door.url}${path}`, { headers: asBrowser })).status, 200, path)
-  const plain = await fetch(`${door.url}/id`)
+    assert.equal((await fetch(`${server.url}${path}`, { headers: asBrowser })).status, 200, path)
+  const plain = await fetch(`${server.url}/id`)
   assert.match(plain.headers.get('www-authenticate') ?? '', /Basic/)
   // At that word the browser would ask in a window of its own.
-  const ours = await fetch(`${door.url}/id`, { headers: { 'x-flotilla-trailer-line': '1' } })
+  const ours = await fetch(`${server.url}/id`, { headers: { 'x-flotilla-trailer-line': '1' } })
   assert.equal(ours.status, 401)
   assert.doesNotMatch(ours.headers.get('www-authenticate') ?? '', /Basic/)
 })
@@ -77,15 +77,15 @@ test('everybody may load the page, and its data need the password', async () => 
 test('the page of this peer and those of members may pin, and others may not', async () => {
   const cluster = new MemoryCluster()
   cluster.services.set(memoryPeers[1], { rest: [parseMultiaddr('/ip4/127.0.0.1/tcp/9104')] })
-  await using door = await openTestServer(cluster)
-  const { host } = new URL(door.url)
+  await using server = await openTestServer(cluster)
+  const { host } = new URL(server.url)
   const pin = async (headers: Readonly<Record<string, string>>) =>
-    (await fetch(`${door.url}/pins/${testCid(1)}`, { method: 'POST', headers })).status
+    (await fetch(`${server.url}/pins/${testCid(1)}`, { method: 'POST', headers })).status
   assert.equal(await pin({ origin: `http://${host}` }), 200)
   assert.equal(await pin({ origin: 'http://127.0.0.1:1', 'sec-fetch-site': 'same-site' }), 403)
   assert.equal(await pin({ origin: 'http://example.com' }), 403)
   await until('the member is known', async () => (await pin({ origin: 'http://127.0.0.1:9104' })) === 200)
-  const preflight = await fetch(`${door.url}/pins/${testCid(1)}`, {
+  const preflight = await fetch(`${server.url}/pins/${testCid(1)}`, {
     method: 'OPTIONS',
     headers: {
       origin: 'http://127.0.0.1:9104',
@@ -97,8 +97,8 @@ test('the page of this peer and those of members may pin, and others may not', a
 })
 
 test('a name that was pointed to this machine is not that of its page', async () => {
-  await using door = await openTestServer(new MemoryCluster())
-  const { port } = new URL(door.url)
+  await using server = await openTestServer(new MemoryCluster())
+  const { port } = new URL(server.url)
   const { request } = await import('node:http')
   const status = await new Promise((resolve, reject) => {
     const headers = { host: `evil.example:${port}`, origin: `http://evil.example:${port}` }
@@ -111,8 +111,8 @@ test('a name that was pointed to this machine is not that of its page', async ()
 
 test('behind a proxy that replaces Host, the page is known by a header that no other page may send', async () => {
   const cors = { ...defaultCors, allowedOrigins: ['*'], allowedHeaders: ['*'] }
-  await using door = await openTestServer(new MemoryCluster(), { cors, hostNames: ['ipfs.example.org', '203.0.113.7'] })
-  const url = `${door.url}/pins/${testCid(1)}`
+  await using server = await openTestServer(new MemoryCluster(), { cors, hostNames: ['ipfs.example.org', '203.0.113.7'] })
+  const url = `${server.url}/pins/${testCid(1)}`
   const pin = (headers: Readonly<Record<string, string>>) => fetch(url, { method: 'POST', headers })
   const marked = { [ownPageHeader]: '1' }
   for (const origin of [
@@ -139,8 +139,8 @@ test('behind a proxy that replaces Host, the page is known by a header that no o
 })
 
 test('a page under any name gets its files, and no data with them', async () => {
-  await using door = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
-  const get = (path: string) => fetch(`${door.url}${path}`, { headers: { origin: 'http://unlisted.example' } })
+  await using server = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+  const get = (path: string) => fetch(`${server.url}${path}`, { headers: { origin: 'http://unlisted.example' } })
   for (const path of ['/?file=app.js', '/webui?file=app.js', '/webui/index.html?file=app.js', '/webui/app.js'])
     assert.match((await get(path)).headers.get('content-type') ?? '', /javascript/, path)
   for (const path of ['/id?file=app.js', '/?file=constructor']) assert.equal((await get(path)).status, 401, path)

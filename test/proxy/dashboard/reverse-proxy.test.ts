@@ -43,7 +43,7 @@ test('behind a reverse proxy', { skip }, async t => {
   const [cluster, second] = [new MemoryCluster(), new MemoryCluster()]
   await using dashboard = await Dashboard.open(cluster)
   const { page } = dashboard
-  let upstream = dashboard.door.url
+  let upstream = dashboard.server.url
   await using proxy = await openProxy(() => upstream)
   const pin = async (cid: string) => {
     await dashboard.press('Add files or a CID')
@@ -105,12 +105,12 @@ test('a browser on another machine sends nothing to the loopback addresses of th
     for (const first of peers.slice(0, 1)) yield* [first, ...others.map(other => ({ ...first, ...other }))]
   }
   await using dashboard = await Dashboard.open(cluster, { basicAuth: { ann: 'hunter2' } })
-  const { page, door } = dashboard
-  await page.goto(`http://nas.local:${new URL(door.url).port}/`)
+  const { page, server } = dashboard
+  await page.goto(`http://nas.local:${new URL(server.url).port}/`)
   await page.getByLabel('Token, or user:password').fill('ann:hunter2')
   await dashboard.press('Come in')
   await until('the page knows the other peers', () => heard.length > 0)
-  await door[Symbol.asyncDispose]()
+  await server[Symbol.asyncDispose]()
   await until('it fails over', () => heard.includes(`nas.local:${port} with login`), 20_000)
   assert.deepEqual(
     heard.filter(line => !line.startsWith('nas.local')),

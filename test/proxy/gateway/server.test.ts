@@ -52,12 +52,12 @@ class ScriptedGateway implements AsyncDisposable {
 }
 
 async function openTestGateway(nodes: readonly string[], settings: Partial<GatewaySettings> = {}, api = new MemoryCluster()) {
-  const door = await openGatewayServer(
+  const server = await openGatewayServer(
     { api, log: openLog({ level: 'silent', name: 'test' }) },
     { listen: ['/ip4/127.0.0.1/tcp/0'], nodes, pinnedOnly: false, certificate: null, basicAuth: null, closeTimeoutMs: 100, ...settings }
   )
-  const port = Number(/\/tcp\/(\d+)/.exec(door.addresses[0] ?? '')?.[1])
-  return { port, address: door.addresses[0] ?? '', [Symbol.asyncDispose]: () => door[Symbol.asyncDispose]() }
+  const port = Number(/\/tcp\/(\d+)/.exec(server.addresses[0] ?? '')?.[1])
+  return { port, address: server.addresses[0] ?? '', [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]() }
 }
 
 interface Asked {
@@ -78,7 +78,7 @@ const site = '/ipfs/bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi'
 
 test('requests and answers pass as they are', async () => {
   await using kubo = await ScriptedGateway.start()
-  await using door = await openTestGateway([kubo.address])
+  await using server = await openTestGateway([kubo.address])
   kubo.answer = (_request, response) => {
     response.writeHead(206, 'Some Of It', [
       'ETag',
@@ -102,15 +102,15 @@ test('requests and answers pass as they are', async () => {
     host: 'x.ipfs.localhost:9098',
     'x-own': 'y'
   }
-  const answer = await ask(door, path, { headers })
+  const answer = await ask(server, path, { headers })
   assert.deepEqual([answer.status, answer.body], [206, 'ont'])
   const told = answer.rawHeaders.join(' ')
   for (const header of ['ETag "a"', 'X-Twice 1 X-Twice 2', 'Content-Range bytes 1-3/9', 'Content-Length 3'])
     assert.ok(told.includes(header), told)
   assert.equal(kubo.asked[0]?.url, path)
   assert.deepEqual({ ...kubo.asked[0]?.headers, ...headers }, kubo.asked[0]?.headers)
-  await ask(door, site, { method: 'HEAD' })
-  await ask(door, site, { method: 'OPTIONS' })
+  await ask(server, site, { method: 'HEAD' })
+  await ask(server, site, { method: 'OPTIONS' })
   assert.deepEqual(
     kubo.asked.map(({ method }) => method),
     ['GET', 'HEAD', 'OPTIONS']
@@ -119,34 +119,35 @@ test('requests and answers pass as they are', async () => {
 
 test('nothing but reading: other methods, other paths and bodies never reach Kubo', async () => {
   await using kubo = await ScriptedGateway.start()
-  await using door = await openTestGateway([kubo.address])
-  for (const method of ['POST', 'PUT', 'DELETE', 'PATCH']) assert.equal((await ask(door, site, { method, body: 'x' })).status, 405, method)
+  await using server = await openTestGateway([kubo.address])
+  for (const method of ['POST', 'PUT', 'DELETE', 'PATCH'])
+    assert.equal((await ask(server, site, { method, body: 'x' })).status, 405, method)
   for (const path of ['/', '/api/v0/id', '/routing/v1/ipns/x', '/p2p/x', '/debug/vars', '/ipfs', '/version'])
-    assert.equal((await ask(door, path)).status, 404, path)
+    assert.equal((await ask(server, path)).status, 404, path)
   assert.equal(kubo.asked.length, 0)
-  assert.equal((await ask(door, site, { body: 'x=1', headers: { expect: '100-continue' } })).status, 200)
+  assert.equal((await ask(server, site, { body: 'x=1', headers: { expect: '100-continue' } })).status, 200)
   assert.deepEqual([kubo.asked[0]?.body, kubo.asked[0]?.headers['content-length']], ['', undefined])
   // On a host of its own a site has any path.
-  assert.equal((await ask(door, '/p2p/a', { headers: { host: 'bafkqaaa.ipfs.localhost:9098' } })).status, 200)
+  assert.equal((await ask(server, '/p2p/a', { headers: { host: 'bafkqaaa.ipfs.localhost:9098' } })).status, 200)
   const host = 'bafkqaaa.ipfs.example.com'
   for (const [path, status] of [
     ['/api/a', 200],
     ['/p2p/a', 404],
     ['//%702p%2fa', 404]
   ] as const)
-    assert.equal((await ask(door, path, { headers: { host } })).status, status, path)
+    assert.equal((await ask(server, path, { headers: { host } })).status, status, path)
 })
 
 test('another gateway stands in while that of the peer is away', async () => {
   await using other = await ScriptedGateway.start()
   const own = await ScriptedGateway.start()
-  await using door = await openTestGateway([own.address, other.address])
+  await using server = await openTestGateway([own.address, other.address])
   own.answer = (_request, response) => void response.end('own')
   other.answer = (_request, response) => void response.end('other')
-  assert.equal((await ask(door, site)).body, 'own')
+  assert.equal((await ask(server, site)).body, 'own')
   await own[Symbol.asyncDispose]()
-  assert.equal((await ask(door, site)).body, 'other')
-  assert.equal((await ask(door, site)).body, 'other')
+  assert.equal((await ask(server, site)).body, 'other')
+  assert.equal((await ask(server, site)).body, 'other')
 })
 
 test('two gateways that stand in for each other do not ask each other for ever', async () => {
@@ -160,8 +161,8 @@ test('two gateways that stand in for each other do not ask each other for ever',
 })
 
 test('without any gateway the answer says what to set', async () => {
-  await using door = await openTestGateway(['/ip4/127.0.0.1/tcp/1'])
-  const { status, body } = await ask(door, site)
+  await using server = await openTestGateway(['/ip4/127.0.0.1/tcp/1'])
+  const { status, body } = await ask(server, site)
   assert.equal(status, 502)
   assert.match(
     body,
@@ -175,11 +176,11 @@ test('only what is pinned, where it is set so, whatever leads there', async () =
   const [pinned, direct, stranger] = [testCid(1), testCid(2), testCid(3)]
   await cluster.pin(pinned)
   await cluster.pin(direct, { mode: 'direct' })
-  await using door = await openTestGateway([kubo.address], { pinnedOnly: true }, cluster)
+  await using server = await openTestGateway([kubo.address], { pinnedOnly: true }, cluster)
   const shows = (headers: Record<string, string>, status = 200): void => {
     kubo.answer = (_request, response) => void response.writeHead(status, headers).end('content')
   }
-  const statusOf = async (path: string, host = '127.0.0.1') => (await ask(door, path, { headers: { host } })).status
+  const statusOf = async (path: string, host = '127.0.0.1') => (await ask(server, path, { headers: { host } })).status
   shows({ 'X-Ipfs-Roots': `${pinned},${stranger}` })
   assert.equal(await statusOf(`/ipfs/${pinned}/inner`), 200)
   assert.equal(await statusOf('/ipns/site.example'), 200)
@@ -199,7 +200,7 @@ test('only what is pinned, where it is set so, whatever leads there', async () =
 
 test('a client that leaves ends the work of Kubo, and an answer that breaks off never looks finished', async () => {
   await using kubo = await ScriptedGateway.start()
-  await using door = await openTestGateway([kubo.address])
+  await using server = await openTestGateway([kubo.address])
   for (const begins of [false, true]) {
     let isOver = false
     kubo.answer = (_request, response) => {
@@ -207,7 +208,7 @@ test('a client that leaves ends the work of Kubo, and an answer that breaks off 
       if (begins) response.write('x')
     }
     const before = kubo.asked.length
-    const client = connect(door.port, '127.0.0.1')
+    const client = connect(server.port, '127.0.0.1')
     client.write(`GET ${site} HTTP/1.1\r\nHost: x\r\n\r\n`)
     await until('Kubo is asked', () => kubo.asked.length > before)
     if (begins) await once(client, 'data')
@@ -219,7 +220,7 @@ test('a client that leaves ends the work of Kubo, and an answer that breaks off 
     setImmediate(() => response.destroy())
   }
   for (const version of ['1.0', '1.1']) {
-    const client = connect(door.port, '127.0.0.1')
+    const client = connect(server.port, '127.0.0.1')
     let got = ''
     let isReset = false
     client.on('data', bytes => (got += bytes)).on('error', () => (isReset = true))
@@ -233,8 +234,8 @@ test('a client that leaves ends the work of Kubo, and an answer that breaks off 
 
 test('users show a password, which Kubo never sees', async () => {
   await using kubo = await ScriptedGateway.start()
-  await using door = await openTestGateway([kubo.address], { basicAuth: { ann: 'hunter2' } })
-  assert.equal((await ask(door, site)).status, 401)
-  assert.equal((await ask(door, site, { headers: { authorization: `Basic ${btoa('ann:hunter2')}` } })).status, 200)
+  await using server = await openTestGateway([kubo.address], { basicAuth: { ann: 'hunter2' } })
+  assert.equal((await ask(server, site)).status, 401)
+  assert.equal((await ask(server, site, { headers: { authorization: `Basic ${btoa('ann:hunter2')}` } })).status, 200)
   assert.equal(kubo.asked[0]?.headers.authorization, undefined)
 })

@@ -1,4 +1,4 @@
-/** Who is let in, by password and by token, on a door with routes of all kinds. */
+/** Who is let in, by password and by token, on a server with routes of all kinds. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { SignJWT } from 'jose'
@@ -54,7 +54,7 @@ const routes = [
 
 test('each route refuses who shows nothing, a wrong password, a wrong token and one that is over', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster, { basicAuth: users })
+  await using server = await openTestServer(cluster, { basicAuth: users })
   const over = await signed('ann', 'hunter2', token => token.setExpirationTime(ago(5)))
   const table = [
     [undefined, 'unauthorized: no auth provided'],
@@ -65,21 +65,21 @@ test('each route refuses who shows nothing, a wrong password, a wrong token and 
   await Promise.all(
     routes.flatMap(([method, path]) =>
       table.map(async ([shown, message]) => {
-        const answer = await ask(door.url + path, shown, method)
+        const answer = await ask(server.url + path, shown, method)
         assert.deepEqual([answer.status, answer.message], [401, message], `${method} ${path} ${message}`)
       })
     )
   )
   assert.deepEqual([cluster.pins.size, cluster.removed.size], [0, 0])
-  assert.equal((await ask(`${door.url}/health`, undefined)).status, 204)
+  assert.equal((await ask(`${server.url}/health`, undefined)).status, 204)
 })
 
 suite('tokens', () => {
-  test('POST /token gives one to whoever may call, and it opens the door until the password changes', async () => {
-    await using door = await openTestServer(new MemoryCluster(), { basicAuth: users })
-    const { token } = JSON.parse((await ask(`${door.url}/token`, basic('ann:hunter2'), 'POST')).text)
-    for (let time = 0; time < 2; time++) assert.equal((await ask(`${door.url}/id`, `bearer ${token}`)).status, 200)
-    const again = JSON.parse((await ask(`${door.url}/token`, `Bearer ${token}`, 'POST')).text)
+  test('POST /token gives one to whoever may call, and it opens the server until the password changes', async () => {
+    await using server = await openTestServer(new MemoryCluster(), { basicAuth: users })
+    const { token } = JSON.parse((await ask(`${server.url}/token`, basic('ann:hunter2'), 'POST')).text)
+    for (let time = 0; time < 2; time++) assert.equal((await ask(`${server.url}/id`, `bearer ${token}`)).status, 200)
+    const again = JSON.parse((await ask(`${server.url}/token`, `Bearer ${token}`, 'POST')).text)
     assert.deepEqual(JSON.parse(Buffer.from(again.token.split('.')[1], 'base64url').toString()), { iss: 'ann' })
     await using changed = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter3' } })
     assert.equal((await ask(`${changed.url}/id`, `Bearer ${token}`)).status, 401)
@@ -88,8 +88,8 @@ suite('tokens', () => {
   })
 
   test('of other algorithms, users, times and of none at all are refused', async () => {
-    await using door = await openTestServer(new MemoryCluster(), { basicAuth: users })
-    const status = async (token: string) => (await ask(`${door.url}/id`, `Bearer ${token}`)).status
+    await using server = await openTestServer(new MemoryCluster(), { basicAuth: users })
+    const status = async (token: string) => (await ask(`${server.url}/id`, `Bearer ${token}`)).status
     assert.equal(await status(await signed('ann', 'hunter2', token => token, 'HS512')), 200)
     const unsigned = `${Buffer.from('{"alg":"none"}').toString('base64url')}.${Buffer.from('{"iss":"ann"}').toString('base64url')}.`
     const wrong = [
@@ -104,18 +104,18 @@ suite('tokens', () => {
   })
 
   test('one that is over is refused although it was right a moment ago', async () => {
-    await using door = await openTestServer(new MemoryCluster(), { basicAuth: users })
+    await using server = await openTestServer(new MemoryCluster(), { basicAuth: users })
     const soon = Math.floor(Date.now() / 1_000) + 2
     const token = await signed('ann', 'hunter2', token => token.setExpirationTime(soon))
-    assert.equal((await ask(`${door.url}/id`, `Bearer ${token}`)).status, 200)
+    assert.equal((await ask(`${server.url}/id`, `Bearer ${token}`)).status, 200)
     await new Promise(resolve => setTimeout(resolve, soon * 1_000 - Date.now() + 50))
-    assert.equal((await ask(`${door.url}/id`, `Bearer ${token}`)).status, 401)
+    assert.equal((await ask(`${server.url}/id`, `Bearer ${token}`)).status, 401)
   })
 })
 
 test('a page of an allowed origin can read that it has to show a password', async () => {
-  await using door = await openTestServer(new MemoryCluster(), { basicAuth: users })
-  const { status, headers } = await ask(`${door.url}/id`, undefined, 'GET', { origin: 'http://example.com' })
+  await using server = await openTestServer(new MemoryCluster(), { basicAuth: users })
+  const { status, headers } = await ask(`${server.url}/id`, undefined, 'GET', { origin: 'http://example.com' })
   assert.deepEqual([status, headers.get('access-control-allow-origin')], [401, '*'])
   assert.match(headers.get('www-authenticate') ?? '', /^Bearer .*, Basic /)
 })

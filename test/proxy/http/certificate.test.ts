@@ -32,19 +32,19 @@ function ask(url: string): Promise<{ status: number | undefined; name: unknown; 
   })
 }
 
-test('the door shows the certificate of the files, also once they have changed, and keeps the old one while they do not fit', async () => {
+test('the server shows the certificate of the files, also once they have changed, and keeps the old one while they do not fit', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-certificate-'))
   try {
     const files = await make(folder, 'first')
     const second = await make(folder, 'second')
-    await using door = await openTestServer(new MemoryCluster(), { certificate: files })
-    assert.deepEqual(await ask(door.url), { status: 200, name: 'first', protocol: 'TLSv1.3' })
+    await using server = await openTestServer(new MemoryCluster(), { certificate: files })
+    assert.deepEqual(await ask(server.url), { status: 200, name: 'first', protocol: 'TLSv1.3' })
     await copyFile(second.certFile, files.certFile)
-    await until('the log tells', () => door.logged.some(line => line.includes('the old certificate stays in use')), 15_000)
-    assert.equal((await ask(door.url)).name, 'first')
+    await until('the log tells', () => server.logged.some(line => line.includes('the old certificate stays in use')), 15_000)
+    assert.equal((await ask(server.url)).name, 'first')
     await copyFile(second.keyFile, files.keyFile)
-    await until('the new one is read', () => door.logged.some(line => line.includes('was read again')), 15_000)
-    assert.equal((await ask(door.url)).name, 'second')
+    await until('the new one is read', () => server.logged.some(line => line.includes('was read again')), 15_000)
+    assert.equal((await ask(server.url)).name, 'second')
   } finally {
     await rm(folder, { recursive: true, force: true })
   }
@@ -66,7 +66,7 @@ test('HTTP at a port of HTTPS is answered with what to do, and HTTPS at one of H
   }
 })
 
-test('a door does not open with a file that is none, or is missing, and names it', async () => {
+test('a server does not open with a file that is none, or is missing, and names it', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-certificate-'))
   try {
     const files = await make(folder, 'first')
@@ -134,9 +134,9 @@ test('a certificate that has expired is named in the log', async () => {
       ['first', false],
       ['expired', true]
     ] as const) {
-      await using door = await openTestServer(new MemoryCluster(), { certificate: await make(folder, name) })
+      await using server = await openTestServer(new MemoryCluster(), { certificate: await make(folder, name) })
       assert.equal(
-        door.logged.some(line => /2021.*clients refuse this certificate/.test(line)),
+        server.logged.some(line => /2021.*clients refuse this certificate/.test(line)),
         isNamed
       )
     }

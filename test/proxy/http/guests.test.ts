@@ -19,7 +19,7 @@ type Settings = Partial<typeof restSettings>
 
 async function open(api: MemoryCluster, settings: Settings = {}) {
   let accept: ((connection: Duplex) => void) | undefined
-  const door = await openRestServer(
+  const server = await openRestServer(
     {
       api,
       log: silent,
@@ -42,7 +42,7 @@ async function open(api: MemoryCluster, settings: Settings = {}) {
           .end()
       )
     },
-    [Symbol.asyncDispose]: () => door[Symbol.asyncDispose]()
+    [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]()
   }
 }
 
@@ -52,9 +52,9 @@ test('they are asked for the same passwords, and speak plain HTTP also if the po
   await writeFile(certFile, certificates.first.cert)
   await writeFile(keyFile, certificates.first.key)
   try {
-    await using door = await open(new MemoryCluster(), { certificate: { certFile, keyFile }, basicAuth: { ann: 'hunter2' } })
-    assert.equal((await door.ask('/id')).statusCode, 401)
-    const answer = await door.ask('/id', { authorization: `Basic ${btoa('ann:hunter2')}` })
+    await using server = await open(new MemoryCluster(), { certificate: { certFile, keyFile }, basicAuth: { ann: 'hunter2' } })
+    assert.equal((await server.ask('/id')).statusCode, 401)
+    const answer = await server.ask('/id', { authorization: `Basic ${btoa('ann:hunter2')}` })
     assert.equal(answer.statusCode, 200)
     assert.match(await text(answer), /"cluster_peers"/)
   } finally {
@@ -62,18 +62,18 @@ test('they are asked for the same passwords, and speak plain HTTP also if the po
   }
 })
 
-test('a door that closes takes no more of them, and waits for those under way, but not for ever', async () => {
+test('a server that closes takes no more of them, and waits for those under way, but not for ever', async () => {
   const cluster = new MemoryCluster()
   const cid = testCid(1)
   cluster.held.add(cid)
   await cluster.pin(cid)
-  const door = await open(cluster, { closeTimeoutMs: 300 })
-  const answer = await door.ask(`/pins/${cid}/progress`)
+  const server = await open(cluster, { closeTimeoutMs: 300 })
+  const answer = await server.ask(`/pins/${cid}/progress`)
   const lines = text(answer).catch(() => 'cut off')
   const beganMs = performance.now()
-  await door[Symbol.asyncDispose]()
+  await server[Symbol.asyncDispose]()
   const tookMs = performance.now() - beganMs
-  assert.ok(!door.isServed())
+  assert.ok(!server.isServed())
   assert.ok(tookMs >= 250 && tookMs < 3_000, `it took ${tookMs} ms`)
   await lines
   await until('the call behind it has ended', () => cluster.openStreams === 0)

@@ -52,16 +52,16 @@ test('every HTTP port refuses a page of a strange name, and serves the same page
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start({ 'debug/vars': (_, response) => void response.end('{}') })
   await using rest = await openTestServer(cluster)
-  await using door = await openTestIpfsProxy(cluster, kubo)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
   const log = openLog({ level: 'silent', name: 'test' })
   await using metrics = await openMetricsServer({ metrics: new Metrics({ api: cluster }), log }, { listen: '/ip4/127.0.0.1/tcp/0' })
-  const pages = [`${rest.url}/id`, `${door.url}/api/v0/debug/vars`, `${urlOf(socketAddressOf(metrics.addresses[0] ?? ''))}/metrics`]
+  const pages = [`${rest.url}/id`, `${proxy.url}/api/v0/debug/vars`, `${urlOf(socketAddressOf(metrics.addresses[0] ?? ''))}/metrics`]
   for (const page of pages) {
     assert.equal(await statusOf(page, { ...browser, host: 'evil.example' }), 403, page)
     assert.equal(await statusOf(page, browser), 200, page)
     assert.equal(await statusOf(page, { host: 'peer.example.net' }), 200, page)
   }
-  assert.ok([...rest.logged, ...door.logged].filter(line => line.includes('flotilla.host_names')).length === 2)
+  assert.ok([...rest.logged, ...proxy.logged].filter(line => line.includes('flotilla.host_names')).length === 2)
 })
 
 function statusOf(url: string, headers: Readonly<Record<string, string>>): Promise<number | undefined> {

@@ -1,4 +1,4 @@
-/** Wrong passwords and tokens, at both doors that have some: counted, slowed down, logged once a minute. Who has the right one does not notice. */
+/** Wrong passwords and tokens, at both servers that have some: counted, slowed down, logged once a minute. Who has the right one does not notice. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metrics } from '../../../proxy/metrics/metrics.ts'
@@ -19,15 +19,15 @@ test('a wrong password is answered a second later, counted, and logged once; oth
   const metrics = new Metrics({ api: cluster })
   await using kubo = await ScriptedKubo.start({ version: says({}) })
   await using rest = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' }, metrics })
-  await using door = await openTestIpfsProxy(cluster, kubo, { access: [{ secret: 'bearer:hunter2', paths: ['/'] }] }, metrics)
-  const doors = [
+  await using proxy = await openTestIpfsProxy(cluster, kubo, { access: [{ secret: 'bearer:hunter2', paths: ['/'] }] }, metrics)
+  const servers = [
     { status: 401, ask: (right: boolean) => fetch(`${rest.url}/id`, { headers: basic(right ? 'ann:hunter2' : 'ann:guess-1') }) },
     {
       status: 403,
-      ask: (right: boolean) => call(door, 'version', { headers: { Authorization: right ? 'Bearer hunter2' : 'Bearer guess-1' } })
+      ask: (right: boolean) => call(proxy, 'version', { headers: { Authorization: right ? 'Bearer hunter2' : 'Bearer guess-1' } })
     }
   ]
-  for (const { status, ask } of doors) {
+  for (const { status, ask } of servers) {
     const guesses = Array.from({ length: 20 }, () => timed(() => ask(false)))
     assert.equal((await timed(() => ask(true)))[0], 200)
     for (const [answered, ms] of await Promise.all(guesses)) {
@@ -37,7 +37,7 @@ test('a wrong password is answered a second later, counted, and logged once; oth
   }
   const text = await metrics.text()
   for (const name of ['rest', 'kubo']) assert.match(text, new RegExp(`^flotilla_refused_secrets_total\\{door="${name}"\\} 20$`, 'm'))
-  for (const { logged } of [rest, door]) {
+  for (const { logged } of [rest, proxy]) {
     assert.equal(logged.filter(line => line.includes('a wrong password or token was shown')).length, 1)
     assert.ok(!/guess-1|hunter2/.test(logged.join('')))
   }

@@ -31,7 +31,7 @@ test('the socket that a killed process has left behind is taken over, but no oth
   await rm(folder, { recursive: true })
 })
 
-test('a port that two doors are to have is told with both settings, one of another program is not', async () => {
+test('a port that two servers are to have is told with both settings, one of another program is not', async () => {
   const server = createServer()
   const address = await listen(server, '/ip4/127.0.0.1/tcp/0', 'a.b')
   await assert.rejects(listen(createServer(), address, 'c.d'), {
@@ -45,7 +45,7 @@ test('a port that two doors are to have is told with both settings, one of anoth
   await new Promise(resolve => server.close(resolve))
 })
 
-test('a door that takes the socket of one that has just closed keeps it', async () => {
+test('a server that takes the socket of one that has just closed keeps it', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-socket-'))
   const path = join(folder, 'rest.sock')
   const [first, second] = [createServer(), createServer()]

@@ -32,9 +32,9 @@ test('each alert begins and ends with its cause, and each query of the board fin
   cluster.overview = async () => ({ ...overview, problemDetails })
   cluster.shortage = async () => ({ ageMs: 0, pins: 9, short: unreachable, unreachable, arriving: 0 })
   const metrics = new Metrics({ api: cluster, pinRequests: () => ({ asked: 3, failed: 1 }) })
-  const door = await openMetricsServer({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0' })
-  await using _door = door
-  const { host } = new URL(urlOf(socketAddressOf(door.addresses[0] ?? '')))
+  const server = await openMetricsServer({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0' })
+  await using _server = server
+  const { host } = new URL(urlOf(socketAddressOf(server.addresses[0] ?? '')))
   await using prometheus = await Prometheus.start(prometheusProgram, {
     rules: alertRules({ afterSeconds: 1, forSeconds: 0 }),
     targets: [host]
@@ -76,7 +76,7 @@ test('each alert begins and ends with its cause, and each query of the board fin
   unreachable = 0
   // Its ten minutes are not over.
   await fire('all end', 'FlotillaSecretsRefused')
-  await door[Symbol.asyncDispose]()
+  await server[Symbol.asyncDispose]()
   await until('nobody is read', async () => (await names()).includes('FlotillaNotMonitored'), 30_000)
 })
 

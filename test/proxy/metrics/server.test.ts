@@ -14,8 +14,8 @@ const log = openLog({ level: 'silent', name: 'test' })
 test('figures are read at the moment they are asked for, and calls are counted', async () => {
   const cluster = new MemoryCluster()
   const metrics = new Metrics({ api: cluster })
-  await using door = await openMetricsServer({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0' })
-  const url = urlOf(socketAddressOf(door.addresses[0] ?? ''))
+  await using server = await openMetricsServer({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0' })
+  const url = urlOf(socketAddressOf(server.addresses[0] ?? ''))
   const lines = async () => (await (await fetch(`${url}/metrics`)).text()).split('\n').filter(line => !line.startsWith('#'))
   assert.ok((await lines()).includes('ipfscluster_pins 0'))
   await cluster.pin(testCid(1))
@@ -112,8 +112,8 @@ test('free space that is not known has no sample, and comes back', async () => {
 
 test('there is nothing else, and a failure has a reason', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openMetricsServer({ metrics: new Metrics({ api: cluster }), log }, { listen: '/ip4/127.0.0.1/tcp/0' })
-  const url = urlOf(socketAddressOf(door.addresses[0] ?? ''))
+  await using server = await openMetricsServer({ metrics: new Metrics({ api: cluster }), log }, { listen: '/ip4/127.0.0.1/tcp/0' })
+  const url = urlOf(socketAddressOf(server.addresses[0] ?? ''))
   assert.equal((await fetch(`${url}/`)).status, 404)
   assert.equal((await fetch(`${url}/metrics`, { method: 'POST' })).status, 405)
   cluster.fault = new ClusterError({ code: 'not_ready' }, 'this peer is joining')

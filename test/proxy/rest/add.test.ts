@@ -27,11 +27,11 @@ async function open(
   await using opened = new AsyncDisposableStack()
   const cluster = new MemoryCluster()
   const kubo = opened.use(await ScriptedKubo.start(scripts))
-  const door = opened.use(await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null, pinTimeoutMs }, ...settings }))
+  const server = opened.use(await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null, pinTimeoutMs }, ...settings }))
   const owned = opened.move()
   const add = (query = '', body: FormData | string = form(), headers: Record<string, string> = {}) =>
-    fetch(`${door.url}/add?${query}`, { method: 'POST', body, headers })
-  return { cluster, kubo, door, add, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+    fetch(`${server.url}/add?${query}`, { method: 'POST', body, headers })
+  return { cluster, kubo, server, add, [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }
 
 const messageOf = async (answer: Response) => ((await answer.json()) as { message: string }).message
@@ -207,7 +207,7 @@ test('a failure behind the first line is in the trailer, and nothing is pinned',
       response.end()
     }
   })
-  const { text, trailer } = await rawAdd(world.door.url, 'file')
+  const { text, trailer } = await rawAdd(world.server.url, 'file')
   assert.match(text, new RegExp(`"cid":"${a}"`))
   assert.match(trailer, /x-stream-error: no space left on device/i)
   assert.equal(world.cluster.pins.size, 0)
@@ -226,7 +226,7 @@ test('a client that leaves half-way ends the call to Kubo, and nothing is pinned
       })
     }
   })
-  const { hostname, port } = new URL(world.door.url)
+  const { hostname, port } = new URL(world.server.url)
   const socket = connect(Number(port), hostname)
   socket.write(`${head}Content-Length: 1000000\r\n\r\n${part}half`)
   await until('Kubo to read', async () => isReading)
@@ -252,11 +252,11 @@ test('a client that leaves when all is sent lets Kubo finish, and nothing stays 
     return pin(target, options)
   }
   const client = new AbortController()
-  const left = fetch(`${world.door.url}/add`, { method: 'POST', body: form(), signal: client.signal })
+  const left = fetch(`${world.server.url}/add`, { method: 'POST', body: form(), signal: client.signal })
   await until('Kubo to have everything', async () => isRead)
   client.abort()
   await assert.rejects(left)
-  await until('the door to notice', async () => world.door.logged.some(line => line.includes('aborted')))
+  await until('the server to notice', async () => world.server.logged.some(line => line.includes('aborted')))
   finish()
   await until('the pin of Kubo to be given back', async () => asked.length > 0)
   assert.deepEqual([asked, world.cluster.pins.size], [[[a, -1]], 0])
@@ -290,13 +290,13 @@ test('Kubo is shown the secret of this peer, and nothing of the client', async (
       await reads({ Name: 'x', Hash: a, Size: '1' })(request, response, query)
     }
   })
-  await using door = await openTestServer(new MemoryCluster(), { kubo: { node: kubo.api, authorization: 'Bearer ours' } })
+  await using server = await openTestServer(new MemoryCluster(), { kubo: { node: kubo.api, authorization: 'Bearer ours' } })
   const headers = { authorization: 'Bearer theirs', cookie: 'a=b' }
-  assert.equal((await fetch(`${door.url}/add`, { method: 'POST', body: form(), headers })).status, 200)
+  assert.equal((await fetch(`${server.url}/add`, { method: 'POST', body: form(), headers })).status, 200)
   assert.deepEqual(shown, { authorization: 'Bearer ours', cookie: undefined, type: 'multipart/form-data' })
 })
 
-test('a door that closes ends uploads under way', async () => {
+test('a server that closes ends uploads under way', async () => {
   let isReading = false
   await using world = await open(
     {
@@ -309,7 +309,7 @@ test('a door that closes ends uploads under way', async () => {
   )
   const cut = assert.rejects(world.add())
   await until('Kubo to read', async () => isReading)
-  await world.door[Symbol.asyncDispose]()
+  await world.server[Symbol.asyncDispose]()
   await cut
   assert.equal(world.cluster.pins.size, 0)
 })

@@ -31,10 +31,10 @@ function scripted(pages: readonly FeedPage[]): { readonly cluster: MemoryCluster
 
 test('a browser gets events with the place as their id, and goes on from the last one', async () => {
   const { cluster, asked } = scripted([event('one', 'p1'), event('two', 'p2')])
-  await using door = await openTestServer(cluster)
+  await using server = await openTestServer(cluster)
   const leave = new AbortController()
   const headers = { accept: 'text/event-stream', 'last-event-id': 'p0' }
-  const answer = await fetch(`${door.url}/changes?since=older&kinds=pins,copies&search=x`, {
+  const answer = await fetch(`${server.url}/changes?since=older&kinds=pins,copies&search=x`, {
     headers,
     signal: AbortSignal.any([leave.signal, AbortSignal.timeout(10_000)])
   })

@@ -36,8 +36,8 @@ interface Operation {
 
 type Paths = Readonly<Record<string, Readonly<Record<string, Operation>>>>
 
-async function pathsOf(door: TestServer): Promise<Paths> {
-  const answer = await fetch(`${door.url}/openapi.json`)
+async function pathsOf(server: TestServer): Promise<Paths> {
+  const answer = await fetch(`${server.url}/openapi.json`)
   const { paths } = (await answer.json()) as { paths: Paths }
   return paths
 }
@@ -89,8 +89,8 @@ function assertDescribed(document: unknown, { answers }: RouteDescription, reque
 
 test(`every answer is described (seed ${seed})`, async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  const paths = await pathsOf(door)
+  await using server = await openTestServer(cluster)
+  const paths = await pathsOf(server)
   const statuses = new Set<number>()
   for (const route of described) {
     const path = shownPath(route.path)
@@ -100,7 +100,7 @@ test(`every answer is described (seed ${seed})`, async () => {
     for (const target of fc.sample(requestTo(path, operation), { seed, numRuns: requestsEach })) {
       const request = `${route.method} ${target}`
       for (const cid of cids.slice(1)) await cluster.pin(cid as never)
-      const answer = await fetch(`${door.url}${target}`, { method: route.method, ...(route.body && { body: '{}' }) })
+      const answer = await fetch(`${server.url}${target}`, { method: route.method, ...(route.body && { body: '{}' }) })
       const text = await answer.text()
       statuses.add(answer.status)
       assert.ok(operation.responses[answer.status], `${request}: ${answer.status} ${text}`)
@@ -116,8 +116,8 @@ test(`every answer is described (seed ${seed})`, async () => {
 
 test('a stream has the same documents as lines and as one list', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  const ask = async (query: string) => (await fetch(`${door.url}/pins?${query}`)).text()
+  await using server = await openTestServer(cluster)
+  const ask = async (query: string) => (await fetch(`${server.url}/pins?${query}`)).text()
   assert.equal(await ask(''), '')
   assert.equal(await ask('form=list'), '[]\n')
   for (const cid of cids) await cluster.pin(cid as never)
@@ -130,15 +130,15 @@ test('a stream has the same documents as lines and as one list', async () => {
 
 test('a list that breaks off early is an error with a status', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
+  await using server = await openTestServer(cluster)
   for (const cid of cids) await cluster.pin(cid as never)
   cluster.lateFault = new Error('the disk is gone')
-  const answer = await fetch(`${door.url}/allocations?form=list`)
+  const answer = await fetch(`${server.url}/allocations?form=list`)
   assert.equal(answer.status, 500)
 })
 
 test('each name of a call is there once', async () => {
-  await using door = await openTestServer(new MemoryCluster())
-  const names = Object.values(await pathsOf(door)).flatMap(path => Object.values(path).map(({ operationId }) => operationId))
+  await using server = await openTestServer(new MemoryCluster())
+  const names = Object.values(await pathsOf(server)).flatMap(path => Object.values(path).map(({ operationId }) => operationId))
   assert.deepEqual(names.toSorted(), [...new Set(names)].sort())
 })

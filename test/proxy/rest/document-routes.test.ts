@@ -35,9 +35,9 @@ suite('metrics', () => {
   test('are those of the members that were heard of within 30 seconds, with the times of that', async () => {
     const cluster = new Changed()
     cluster.health = [{ queued: 250_000 }, { silentMs: 4_000 }, { silentMs: 30_000 }]
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     const beforeMs = Date.now()
-    const metrics = await get(`${door.url}/monitor/metrics/pinqueue`)
+    const metrics = await get(`${server.url}/monitor/metrics/pinqueue`)
     assert.deepEqual(
       metrics.map(({ peer, value, weight }: Record<string, unknown>) => [peer, value, weight]),
       [
@@ -53,10 +53,10 @@ suite('metrics', () => {
   test('have the tags of the peers that say any', async () => {
     const cluster = new Changed()
     cluster.health = [{ tags: { region: 'eu', group: 'a' } }, { tags: { region: 'us' } }]
-    await using door = await openTestServer(cluster)
-    assert.deepEqual(await get(`${door.url}/monitor/metrics`), ['freespace', 'ping', 'pinqueue', 'tag:group', 'tag:region'])
+    await using server = await openTestServer(cluster)
+    assert.deepEqual(await get(`${server.url}/monitor/metrics`), ['freespace', 'ping', 'pinqueue', 'tag:group', 'tag:region'])
     const told = async (name: string) =>
-      (await get(`${door.url}/monitor/metrics/${name}`)).map(({ peer, value, partitionable }: Record<string, unknown>) => [
+      (await get(`${server.url}/monitor/metrics/${name}`)).map(({ peer, value, partitionable }: Record<string, unknown>) => [
         peer,
         value,
         partitionable
@@ -72,8 +72,8 @@ suite('metrics', () => {
   test('have whole numbers that a signed 64-bit integer can take, also where a Kubo has no limit', async () => {
     const cluster = new Changed()
     cluster.health = [{ freeBytes: 2 ** 64 }, { freeBytes: 5 }]
-    await using door = await openTestServer(cluster)
-    const text = await (await fetch(`${door.url}/monitor/metrics/freespace`)).text()
+    await using server = await openTestServer(cluster)
+    const text = await (await fetch(`${server.url}/monitor/metrics/freespace`)).text()
     const numbers = [...text.matchAll(/"(?:expire|weight|received_at)":([^,}]+)/g)].map(([, digits = '']) => digits)
     assert.equal(numbers.length, 6)
     for (const digits of numbers) assert.ok(/^\d+$/.test(digits) && BigInt(digits) < 2n ** 63n, digits)
@@ -82,36 +82,36 @@ suite('metrics', () => {
   test('of free space are missing for a Kubo that is full, or does not say', async () => {
     const cluster = new Changed()
     cluster.health = [{ freeBytes: 0 }, { freeBytes: null }]
-    await using door = await openTestServer(cluster)
-    assert.deepEqual(await get(`${door.url}/monitor/metrics/freespace`), [])
+    await using server = await openTestServer(cluster)
+    assert.deepEqual(await get(`${server.url}/monitor/metrics/freespace`), [])
   })
 
   test('of the kind ping name the peer and its Kubo, with the addresses that lead there from elsewhere', async () => {
     const cluster = new Changed()
     const addresses = ['/ip4/127.0.0.1/tcp/4001', '/ip6/::1/tcp/4001', '/ip4/10.0.0.1/tcp/4001', '/dns4/kubo/tcp/4001']
     cluster.info = [{ ipfs: { id: third, addresses, error: '' } }]
-    await using door = await openTestServer(cluster)
-    const metrics = await get(`${door.url}/monitor/metrics/ping`)
+    await using server = await openTestServer(cluster)
+    const metrics = await get(`${server.url}/monitor/metrics/ping`)
     const values = metrics.map(({ value }: { value: string }) => JSON.parse(value))
     assert.deepEqual(values[0], { peer_name: 'peer-0', ipfs_id: third, ipfs_addresses: addresses.slice(2) })
     assert.deepEqual(values[1], { peer_name: 'peer-1' })
   })
 
   test('have names, and one that nobody knows is an empty list', async () => {
-    await using door = await openTestServer(new MemoryCluster())
-    const names = await get(`${door.url}/monitor/metrics`)
+    await using server = await openTestServer(new MemoryCluster())
+    const names = await get(`${server.url}/monitor/metrics`)
     assert.deepEqual(names, ['freespace', 'ping', 'pinqueue'])
-    for (const name of names) assert.equal((await get(`${door.url}/monitor/metrics/${name}`))[0]?.name, name)
-    for (const name of ['tag:group', 'toString']) assert.deepEqual(await get(`${door.url}/monitor/metrics/${name}`), [])
+    for (const name of names) assert.equal((await get(`${server.url}/monitor/metrics/${name}`))[0]?.name, name)
+    for (const name of ['tag:group', 'toString']) assert.deepEqual(await get(`${server.url}/monitor/metrics/${name}`), [])
   })
 })
 
 test('a member that has been silent for 30 seconds is an alert, the latest first; one that was never heard of is none', async () => {
   const cluster = new Changed()
-  await using door = await openTestServer(cluster)
-  assert.deepEqual(await get(`${door.url}/health/alerts`), [])
+  await using server = await openTestServer(cluster)
+  assert.deepEqual(await get(`${server.url}/health/alerts`), [])
   cluster.health = [{}, { silentMs: 90_000 }, { silentMs: 40_000 }]
-  const alerts = await get(`${door.url}/health/alerts`)
+  const alerts = await get(`${server.url}/health/alerts`)
   assert.deepEqual(
     alerts.map(({ peer, name }: Record<string, unknown>) => [peer, name]),
     [
@@ -122,7 +122,7 @@ test('a member that has been silent for 30 seconds is an alert, the latest first
   const sinceMs = Date.now() - Date.parse(alerts[0].triggered_at)
   assert.ok(sinceMs >= 10_000 && sinceMs < 15_000, String(sinceMs))
   cluster.health = [{}, {}, { silentMs: 0 }]
-  assert.deepEqual(await get(`${door.url}/health/alerts`), [])
+  assert.deepEqual(await get(`${server.url}/health/alerts`), [])
 })
 
 suite('the graph', () => {
@@ -134,8 +134,8 @@ suite('the graph', () => {
       { ipfs: kubo('kubo-1'), links: { peers: [first, third], kubos: ['kubo-0', 'kubo-of-a-stranger'] } },
       { ipfs: { id: null, addresses: [], error: 'connection refused' }, error: 'connection refused' }
     ]
-    await using door = await openTestServer(cluster)
-    assert.deepEqual(await get(`${door.url}/health/graph`), {
+    await using server = await openTestServer(cluster)
+    assert.deepEqual(await get(`${server.url}/health/graph`), {
       cluster_id: first,
       id_to_peername: { [first]: 'peer-0', [second]: 'peer-1', [third]: 'peer-2' },
       ipfs_links: { 'kubo-0': ['kubo-1'], 'kubo-1': ['kubo-0'] },
@@ -151,22 +151,22 @@ suite('the graph', () => {
     cluster.peers = async function* () {
       yield* all
     }
-    await using door = await openTestServer(cluster)
-    const { cluster_links: links } = await get(`${door.url}/health/graph`)
+    await using server = await openTestServer(cluster)
+    const { cluster_links: links } = await get(`${server.url}/health/graph`)
     assert.deepEqual(links, { [first]: [second], [second]: [first], [third]: [] })
   })
 })
 
 test('bandwidth is an empty object: it is not measured', async () => {
-  await using door = await openTestServer(new MemoryCluster())
-  assert.deepEqual(await get(`${door.url}/health/bandwidth`), {})
+  await using server = await openTestServer(new MemoryCluster())
+  assert.deepEqual(await get(`${server.url}/health/bandwidth`), {})
 })
 
 suite('a garbage collection', () => {
   test('is one document with what each peer has removed, or why it could not', async () => {
-    await using door = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(new MemoryCluster())
     const collect = async (query: string) => {
-      const answer = await fetch(`${door.url}/ipfs/gc${query}`, { method: 'POST' })
+      const answer = await fetch(`${server.url}/ipfs/gc${query}`, { method: 'POST' })
       assert.equal(answer.status, 200)
       return JSON.parse(await answer.text())
     }
@@ -179,7 +179,7 @@ suite('a garbage collection', () => {
         [third]: { peer: third, peername: 'peer-2', keys: [], error: 'connection refused' }
       }
     })
-    assert.equal((await fetch(`${door.url}/ipfs/gc`)).status, 405)
+    assert.equal((await fetch(`${server.url}/ipfs/gc`)).status, 405)
   })
 
   test('names so many blocks as fit into memory, all errors, and how many blocks are left out', async () => {

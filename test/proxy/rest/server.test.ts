@@ -1,4 +1,4 @@
-/** The REST door as any HTTP client sees it: bytes, statuses and headers of ipfs-cluster's contract. */
+/** The REST server as any HTTP client sees it: bytes, statuses and headers of ipfs-cluster's contract. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { request } from 'node:http'
@@ -19,8 +19,8 @@ const cid = testCid(1)
 suite('documents', () => {
   test('are one line of JSON without a character set, and carry the id of the request', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
-    const answer = await fetch(`${door.url}/pins/${cid}?name=a%26b&meta-k=v`, { method: 'POST', headers: { 'x-request-id': 'mine-1' } })
+    await using server = await openTestServer(cluster)
+    const answer = await fetch(`${server.url}/pins/${cid}?name=a%26b&meta-k=v`, { method: 'POST', headers: { 'x-request-id': 'mine-1' } })
     const text = await answer.text()
     assert.equal(answer.status, 200)
     assert.equal(answer.headers.get('content-type'), 'application/json')
@@ -33,12 +33,12 @@ suite('documents', () => {
 
   test('a read is as fresh as the query or the header asks, and another word is refused', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
-    await fetch(`${door.url}/pins/${cid}`, { method: 'POST' })
+    await using server = await openTestServer(cluster)
+    await fetch(`${server.url}/pins/${cid}`, { method: 'POST' })
     for (const path of [`/allocations/${cid}`, `/pins/${cid}`, '/allocations', '/pins']) {
       const before = cluster.freshReads
       const ask = async (query: string, headers: Record<string, string> = {}) => {
-        const answer = await fetch(`${door.url}${path}${query}`, { headers })
+        const answer = await fetch(`${server.url}${path}${query}`, { headers })
         await answer.text()
         return answer.status
       }
@@ -51,10 +51,10 @@ suite('documents', () => {
 
   test('a list of statuses says how old its oldest records are, and one CID does not', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
-    await fetch(`${door.url}/pins/${cid}`, { method: 'POST' })
+    await using server = await openTestServer(cluster)
+    await fetch(`${server.url}/pins/${cid}`, { method: 'POST' })
     const age = async (path: string) => {
-      const answer = await fetch(`${door.url}${path}`)
+      const answer = await fetch(`${server.url}${path}`)
       await answer.text()
       return answer.headers.get('x-flotilla-records-age')
     }
@@ -66,12 +66,12 @@ suite('documents', () => {
 
   test('a peer is removed, or leaves, by force where that is said, and the client of the API can say it', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     const [first, second, third] = memoryPeers
-    const remove = (path: string) => fetch(`${door.url}/peers/${path}`, { method: 'DELETE' })
+    const remove = (path: string) => fetch(`${server.url}/peers/${path}`, { method: 'DELETE' })
     assert.equal((await remove(first)).status, 204)
     assert.equal((await remove(`${second}?force=true`)).status, 204)
-    await using client = new FlotillaClient({ address: door.url })
+    await using client = new FlotillaClient({ address: server.url })
     await client.removePeer(third, { force: true })
     assert.deepEqual(
       [...cluster.removed],
@@ -92,9 +92,9 @@ suite('documents', () => {
 
   test('an invitation is made for a time and a peer; what cannot be understood is refused, and an earlier version is told from a fault', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     const ask = async (query: string) => {
-      const answer = await fetch(`${door.url}/invitations${query}`, { method: 'POST' })
+      const answer = await fetch(`${server.url}/invitations${query}`, { method: 'POST' })
       return { status: answer.status, json: (await answer.json()) as Record<string, string> }
     }
     const [, , third] = memoryPeers
@@ -105,15 +105,15 @@ suite('documents', () => {
     assert.match((await ask('?line=true')).json.line ?? '', /^flotilla-invitation-2:/)
     assert.match((await ask('?for=soon')).json.message ?? '', /^parameter for invalid: /)
     assert.equal((await ask('?peer=x')).status, 400)
-    await using client = new FlotillaClient({ address: door.url })
+    await using client = new FlotillaClient({ address: server.url })
     cluster.fault = new ClusterError({ code: 'older_peers' }, 'upgrade b')
     await assert.rejects(client.invite(), error => isFault(error, 'older_peers'))
   })
 
   test('a peer is not added from outside: a member is told, and of others how they join', async () => {
-    await using door = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(new MemoryCluster())
     const add = async (body: string) => {
-      const answer = await fetch(`${door.url}/peers`, { method: 'POST', body })
+      const answer = await fetch(`${server.url}/peers`, { method: 'POST', body })
       return { status: answer.status, ...((await answer.json()) as { id?: string; message?: string }) }
     }
     const [first] = memoryPeers
@@ -127,51 +127,51 @@ suite('documents', () => {
   })
 
   test('a body that nobody asked for is read and forgotten, up to 64 KiB', async () => {
-    await using door = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(new MemoryCluster())
     for (const contentType of ['application/json', 'application/x-www-form-urlencoded', 'text/plain']) {
       const headers = { 'content-type': contentType }
-      assert.equal((await fetch(`${door.url}/pins/${cid}`, { method: 'POST', headers, body: '' })).status, 200, contentType)
-      assert.equal((await fetch(`${door.url}/pins/${cid}`, { method: 'POST', headers, body: '{' })).status, 200, contentType)
+      assert.equal((await fetch(`${server.url}/pins/${cid}`, { method: 'POST', headers, body: '' })).status, 200, contentType)
+      assert.equal((await fetch(`${server.url}/pins/${cid}`, { method: 'POST', headers, body: '{' })).status, 200, contentType)
     }
-    const large = await fetch(`${door.url}/pins/${cid}`, { method: 'POST', body: 'x'.repeat(65_537) })
+    const large = await fetch(`${server.url}/pins/${cid}`, { method: 'POST', body: 'x'.repeat(65_537) })
     assert.deepEqual([large.status, (await bodyOf(large)).code], [413, 413])
   })
 
   test('an import takes a body of any length, and tells how far it is', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     const lines = Array.from({ length: 2_000 }, (_, at) => exportLine({ ...examplePin, cid: testCid(at) }))
-    const answer = await fetch(`${door.url}/state/import?existing=keep`, { method: 'POST', body: lines.join('') })
+    const answer = await fetch(`${server.url}/state/import?existing=keep`, { method: 'POST', body: lines.join('') })
     assert.deepEqual(JSON.parse(await answer.text()), { pins: 2_000, added: 2_000, replaced: 0, unchanged: 0, done: true })
-    const exported = await fetch(`${door.url}/state/export`)
+    const exported = await fetch(`${server.url}/state/export`)
     assert.equal(exported.headers.get('x-flotilla-index'), '2000')
     assert.equal(await exported.text(), lines.join(''))
-    assert.equal((await fetch(`${door.url}/state/import?existing=both`, { method: 'POST', body: '' })).status, 400)
-    assert.equal((await fetch(`${door.url}/state/import`)).status, 405)
-    const broken = await fetch(`${door.url}/state/import`, { method: 'POST', body: `${lines[0]}oops\n` })
+    assert.equal((await fetch(`${server.url}/state/import?existing=both`, { method: 'POST', body: '' })).status, 400)
+    assert.equal((await fetch(`${server.url}/state/import`)).status, 405)
+    const broken = await fetch(`${server.url}/state/import`, { method: 'POST', body: `${lines[0]}oops\n` })
     assert.deepEqual(await bodyOf(broken), { code: 400, message: 'line 2: it is not a JSON document' })
   })
 
   test('both routes of a pin honour direct mode', async () => {
-    await using door = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(new MemoryCluster())
     for (const path of [cid, `ipfs/${cid}`]) {
-      const pin = await bodyOf(await fetch(`${door.url}/pins/${path}?mode=direct`, { method: 'POST' }))
+      const pin = await bodyOf(await fetch(`${server.url}/pins/${path}?mode=direct`, { method: 'POST' }))
       assert.deepEqual([pin.mode, pin.max_depth], ['direct', 0])
     }
   })
 
   test('a CID of any length fits into the path', async () => {
-    await using door = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(new MemoryCluster())
     const inBase2 = `0${'0'.repeat(300)}`
-    const answer = await fetch(`${door.url}/pins/${inBase2}`)
+    const answer = await fetch(`${server.url}/pins/${inBase2}`)
     assert.match((await bodyOf(answer)).message, /is not a CID/)
   })
 
   test('a wrong option ends the request: nothing is pinned, and one document says why', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     for (const query of ['replication-min=x', 'expire-in=1ms', 'origins=/ip4/1.2.3.4/tcp/1']) {
-      const answer = await fetch(`${door.url}/pins/${cid}?${query}`, { method: 'POST' })
+      const answer = await fetch(`${server.url}/pins/${cid}?${query}`, { method: 'POST' })
       const { code, message } = JSON.parse(await answer.text())
       assert.deepEqual([answer.status, code], [400, 400])
       assert.ok(message.includes(query.split('=')[0]))
@@ -181,14 +181,14 @@ suite('documents', () => {
 
   test('HEAD is answered as GET, without the body, and without reading a list', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
+    await using server = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
     const pin = await cluster.pin(cid)
     let read = 0
     cluster.allocations = async function* () {
       for (; ; read++) yield pin
     }
     const headers = { authorization: `Basic ${btoa('ann:hunter2')}` }
-    const ask = async (path: string, method: string) => fetch(`${door.url}${path}`, { method, ...(path !== '/health' && { headers }) })
+    const ask = async (path: string, method: string) => fetch(`${server.url}${path}`, { method, ...(path !== '/health' && { headers }) })
     for (const path of ['/health', '/id', `/allocations/${cid}`, '/pins', '/nothing']) {
       const [get, head] = [await ask(path, 'GET'), await ask(path, 'HEAD')]
       const length = get.headers.get('content-length')
@@ -200,8 +200,8 @@ suite('documents', () => {
   })
 
   test('health is 204 without a body', async () => {
-    await using door = await openTestServer(new MemoryCluster())
-    const answer = await fetch(`${door.url}/health`)
+    await using server = await openTestServer(new MemoryCluster())
+    const answer = await fetch(`${server.url}/health`)
     assert.deepEqual([answer.status, await answer.text()], [204, ''])
   })
 })
@@ -209,7 +209,7 @@ suite('documents', () => {
 suite('failures', () => {
   test('each kind has its status, Retry-After where asking again helps', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     const table = [
       [{ code: 'not_ready' }, 503],
       [{ code: 'no_leader', voters: 3, reached: 1 }, 503],
@@ -220,7 +220,7 @@ suite('failures', () => {
     ] as const
     for (const [fault, status] of table) {
       cluster.fault = new ClusterError(fault, 'because')
-      const answer = await fetch(`${door.url}/allocations`)
+      const answer = await fetch(`${server.url}/allocations`)
       assert.deepEqual([answer.status, await bodyOf(answer)], [status, { code: status, message: 'because' }], fault.code)
       assert.equal(answer.headers.get('retry-after'), status === 429 ? '2' : null)
     }
@@ -228,24 +228,24 @@ suite('failures', () => {
 
   test('a bug is told to the log, and to the client only where to find it', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     cluster.id = () => Promise.reject(new TypeError('secret detail'))
-    const answer = await fetch(`${door.url}/id`)
+    const answer = await fetch(`${server.url}/id`)
     const { message } = await bodyOf(answer)
     assert.equal(answer.status, 500)
     assert.ok(!message.includes('secret detail') && message.includes(answer.headers.get('x-request-id') ?? '?'))
-    assert.ok(door.logged.some(line => line.includes('secret detail') && line.includes('"level":50')))
+    assert.ok(server.logged.some(line => line.includes('secret detail') && line.includes('"level":50')))
   })
 
   test('the log has a line for each request where all is told, and else for those that failed by a fault of ours', async () => {
     const cluster = new MemoryCluster()
-    const ask = async (door: TestServer, path: string) => {
-      const answer = await fetch(`${door.url}${path}`)
+    const ask = async (server: TestServer, path: string) => {
+      const answer = await fetch(`${server.url}${path}`)
       await answer.text()
       return answer.headers.get('x-request-id')
     }
-    const lines = (door: TestServer) =>
-      door.logged
+    const lines = (server: TestServer) =>
+      server.logged
         .map(line => JSON.parse(line))
         .filter(({ req }) => req !== undefined)
         .map(({ level, requestId, req, res }) => ({ level, requestId, req, res }))
@@ -264,73 +264,73 @@ suite('failures', () => {
   })
 
   test('unknown paths are 404, wrong methods 405 with what is allowed, both in JSON', async () => {
-    await using door = await openTestServer(new MemoryCluster())
-    const unknown = await fetch(`${door.url}/nope`)
+    await using server = await openTestServer(new MemoryCluster())
+    const unknown = await fetch(`${server.url}/nope`)
     assert.deepEqual([unknown.status, await bodyOf(unknown)], [404, { code: 404, message: 'not found' }])
     for (const [method, path, allow] of [
       ['PUT', `/pins/${cid}`, 'GET, HEAD, POST, DELETE'],
       ['POST', '/health', 'GET, HEAD'],
       ['GET', `/pins/ipfs/${cid}`, 'POST, DELETE']
     ] as const) {
-      const answer = await fetch(door.url + path, { method })
+      const answer = await fetch(server.url + path, { method })
       assert.deepEqual([answer.status, answer.headers.get('allow'), (await bodyOf(answer)).code], [405, allow, 405])
     }
   })
 
   test('a slash at the end is sent on without it, query and method kept, and never to another host', async () => {
-    await using door = await openTestServer(new MemoryCluster())
-    const answer = await fetch(`${door.url}/pins/?cids=a,b?c`, { redirect: 'manual' })
+    await using server = await openTestServer(new MemoryCluster())
+    const answer = await fetch(`${server.url}/pins/?cids=a,b?c`, { redirect: 'manual' })
     assert.deepEqual([answer.status, answer.headers.get('location')], [307, '/pins?cids=a,b?c'])
     for (const other of ['//evil.example/', '/\\evil.example/']) {
-      assert.match(await rawAnswer(door.url, `GET ${other} HTTP/1.1\r\nHost: x\r\n`), /^HTTP\/1.1 404/)
+      assert.match(await rawAnswer(server.url, `GET ${other} HTTP/1.1\r\nHost: x\r\n`), /^HTTP\/1.1 404/)
     }
   })
 
   test('what is too large or no HTTP is refused in JSON', async () => {
-    await using door = await openTestServer(new MemoryCluster())
-    const large = await rawAnswer(door.url, `GET /id HTTP/1.1\r\nHost: x\r\nX-Large: ${'x'.repeat(10_000)}\r\n`)
+    await using server = await openTestServer(new MemoryCluster())
+    const large = await rawAnswer(server.url, `GET /id HTTP/1.1\r\nHost: x\r\nX-Large: ${'x'.repeat(10_000)}\r\n`)
     assert.match(large, /^HTTP\/1.1 431 [\s\S]*\{"code":431,/)
-    assert.match(await rawAnswer(door.url, 'hello\r\n'), /^HTTP\/1.1 400 [\s\S]*\{"code":400,/)
-    assert.match(await rawAnswer(door.url, 'GET /pins/%zz HTTP/1.1\r\nHost: x\r\n'), /^HTTP\/1.1 400 [\s\S]*\{"code":400,/)
+    assert.match(await rawAnswer(server.url, 'hello\r\n'), /^HTTP\/1.1 400 [\s\S]*\{"code":400,/)
+    assert.match(await rawAnswer(server.url, 'GET /pins/%zz HTTP/1.1\r\nHost: x\r\n'), /^HTTP\/1.1 400 [\s\S]*\{"code":400,/)
   })
 })
 
 suite('streams', () => {
   test('are a document a line, with an empty error trailer that says all is there', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     await cluster.pin(cid)
-    const raw = await rawAnswer(door.url, 'GET /allocations HTTP/1.1\r\nHost: x\r\n')
+    const raw = await rawAnswer(server.url, 'GET /allocations HTTP/1.1\r\nHost: x\r\n')
     assert.match(raw, /^HTTP\/1.1 200 OK\r\n/)
     assert.match(raw, /\r\nTrailer: X-Stream-Error\r\n/)
     assert.match(raw, /\}\n\r\n0\r\nx-stream-error: \r\n\r\n$/i)
   })
 
   test('without an item are 204', async () => {
-    await using door = await openTestServer(new MemoryCluster())
-    const answer = await fetch(`${door.url}/pins`)
+    await using server = await openTestServer(new MemoryCluster())
+    const answer = await fetch(`${server.url}/pins`)
     assert.deepEqual([answer.status, await answer.text()], [204, ''])
   })
 
   test('that fail late say so in the trailer', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     cluster.lateFault = new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'nobody leads')
     assert.match(
-      await rawAnswer(door.url, 'GET /peers HTTP/1.1\r\nHost: x\r\n'),
+      await rawAnswer(server.url, 'GET /peers HTTP/1.1\r\nHost: x\r\n'),
       /\r\n0\r\nx-stream-error: nobody leads\r\nx-flotilla-fault: /i
     )
   })
 
   test('that fail late break off for a client of HTTP/1.0, which gets all lines before and takes its time', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     const pin = await cluster.pin(cid, { name: 'x'.repeat(1_000) })
     cluster.allocations = async function* () {
       for (let sent = 0; sent < 3_000; sent++) yield pin
       throw new ClusterError({ code: 'not_ready' }, 'this peer is stopping')
     }
-    const socket = connect(Number(new URL(door.url).port), '127.0.0.1')
+    const socket = connect(Number(new URL(server.url).port), '127.0.0.1')
     socket.write('GET /allocations HTTP/1.0\r\n\r\n')
     const failed = once(socket, 'error')
     let text = ''
@@ -347,7 +347,7 @@ suite('streams', () => {
 
   test('go no faster than the client reads, and end when it leaves', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     const pin = await cluster.pin(cid, { name: 'x'.repeat(1_000) })
     let sent = 0
     let isOpen = false
@@ -359,7 +359,7 @@ suite('streams', () => {
         isOpen = false
       }
     }
-    const socket = connect(Number(new URL(door.url).port), '127.0.0.1')
+    const socket = connect(Number(new URL(server.url).port), '127.0.0.1')
     socket.pause()
     socket.write('GET /allocations HTTP/1.1\r\nHost: x\r\n\r\n')
     await until('something is sent', () => sent > 0)
@@ -379,7 +379,7 @@ suite('streams', () => {
 suite('a body without an end', () => {
   const line = exportLine(examplePin)
 
-  /** Sends the head, and then `piece` for as long as the door takes it. */
+  /** Sends the head, and then `piece` for as long as the server takes it. */
   async function endless(url: string, head: string, piece: string): Promise<{ answer: string; sentBytes: number }> {
     const socket = connect({ port: Number(new URL(url).port), host: '127.0.0.1', allowHalfOpen: true })
     let answer = ''
@@ -397,7 +397,7 @@ suite('a body without an end', () => {
   }
 
   test('ends the connection behind a whole answer, whatever the path and the method', async () => {
-    await using door = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(new MemoryCluster())
     for (const [head, status] of [
       ['GET /id', 200],
       ['GET /nope', 404],
@@ -408,7 +408,7 @@ suite('a body without an end', () => {
       ['POST /state/import?existing=both', 400],
       ['POST /state/import', 400]
     ] as const) {
-      const { answer, sentBytes } = await endless(door.url, head, 'x'.repeat(50_000))
+      const { answer, sentBytes } = await endless(server.url, head, 'x'.repeat(50_000))
       assert.match(answer, new RegExp(`^HTTP/1.1 ${status} [\\s\\S]*\\r\\nConnection: close\\r\\n[\\s\\S]*\\n$`), head)
       assert.ok(sentBytes < 100_000_000, `${head}: ${sentBytes} bytes were taken`)
     }
@@ -417,14 +417,14 @@ suite('a body without an end', () => {
   test('of an import that is refused behind its first line is not waited for', async () => {
     const cluster = new MemoryCluster()
     cluster.lateFault = new ClusterError({ code: 'not_ready' }, 'it has left')
-    await using door = await openTestServer(cluster)
-    const { answer } = await endless(door.url, 'POST /state/import', line)
+    await using server = await openTestServer(cluster)
+    const { answer } = await endless(server.url, 'POST /state/import', line)
     assert.match(answer, /^HTTP\/1.1 200 [\s\S]*\r\n0\r\nx-stream-error: it has left\r\n[\s\S]*\r\n\r\n$/)
   })
 
   test('that is short and comes late leaves the connection open for the next request', async () => {
-    await using door = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
-    const socket = connect(Number(new URL(door.url).port), '127.0.0.1')
+    await using server = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+    const socket = connect(Number(new URL(server.url).port), '127.0.0.1')
     let text = ''
     socket.on('data', chunk => (text += chunk))
     socket.write(`POST /pins/${cid} HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\n`)
@@ -440,23 +440,23 @@ suite('authentication', () => {
   const login = (text: string) => ({ authorization: `Basic ${Buffer.from(text).toString('base64')}` })
 
   test('lets in whom it knows, and everybody to GET /health', async () => {
-    await using door = await openTestServer(new MemoryCluster(), { basicAuth })
-    assert.equal((await fetch(`${door.url}/id`, { headers: login('ann:hunter2') })).status, 200)
-    assert.equal((await fetch(`${door.url}/health`)).status, 204)
+    await using server = await openTestServer(new MemoryCluster(), { basicAuth })
+    assert.equal((await fetch(`${server.url}/id`, { headers: login('ann:hunter2') })).status, 200)
+    assert.equal((await fetch(`${server.url}/health`)).status, 204)
     for (const headers of [{}, login('ann:'), login('ann:Hunter2'), login('ghost:'), login(':'), { authorization: 'Bearer x' }]) {
-      const answer = await fetch(`${door.url}/nope`, { headers })
+      const answer = await fetch(`${server.url}/nope`, { headers })
       assert.equal(answer.status, 401)
       assert.match(answer.headers.get('www-authenticate') ?? '', /^(Bearer|Basic) realm="Restricted IPFS Cluster API"/)
       assert.match((await bodyOf(answer)).message, /^unauthorized: /)
     }
-    assert.equal((await fetch(`${door.url}/health/overview`)).status, 401)
+    assert.equal((await fetch(`${server.url}/health/overview`)).status, 401)
   })
 
   test('never shows a password in the log', async () => {
-    await using door = await openTestServer(new MemoryCluster(), { basicAuth, level: 'debug' })
-    await (await fetch(`${door.url}/id?token=hunter2`, { headers: login('ann:hunter2') })).text()
-    await until('the request is logged', () => door.logged.some(line => line.includes('/id')))
-    const log = door.logged.join('')
+    await using server = await openTestServer(new MemoryCluster(), { basicAuth, level: 'debug' })
+    await (await fetch(`${server.url}/id?token=hunter2`, { headers: login('ann:hunter2') })).text()
+    await until('the request is logged', () => server.logged.some(line => line.includes('/id')))
+    const log = server.logged.join('')
     assert.ok(!log.includes('hunter2') && !log.includes(Buffer.from('ann:hunter2').toString('base64')))
   })
 })
@@ -465,38 +465,41 @@ suite('other origins', () => {
   const preflight = { Origin: 'http://a.example', 'Access-Control-Request-Method': 'GET', 'Access-Control-Request-Headers': 'content-type' }
 
   test('may read by default, and not write', async () => {
-    await using door = await openTestServer(new MemoryCluster(), { basicAuth: null, headers: { 'X-Extra': ['a', 'b'] } })
-    const allowed = await fetch(`${door.url}/id`, { method: 'OPTIONS', headers: preflight })
+    await using server = await openTestServer(new MemoryCluster(), { basicAuth: null, headers: { 'X-Extra': ['a', 'b'] } })
+    const allowed = await fetch(`${server.url}/id`, { method: 'OPTIONS', headers: preflight })
     assert.equal(allowed.status, 204)
     assert.equal(allowed.headers.get('access-control-allow-origin'), '*')
     assert.equal(allowed.headers.get('access-control-allow-methods'), 'GET')
-    const refused = await fetch(`${door.url}/id`, { method: 'OPTIONS', headers: { ...preflight, 'Access-Control-Request-Method': 'POST' } })
+    const refused = await fetch(`${server.url}/id`, {
+      method: 'OPTIONS',
+      headers: { ...preflight, 'Access-Control-Request-Method': 'POST' }
+    })
     assert.deepEqual([refused.status, refused.headers.get('access-control-allow-origin')], [204, null])
-    const read = await fetch(`${door.url}/id`, { headers: { Origin: 'http://a.example' } })
+    const read = await fetch(`${server.url}/id`, { headers: { Origin: 'http://a.example' } })
     assert.equal(read.headers.get('access-control-allow-origin'), '*')
     assert.equal(read.headers.get('vary'), 'Origin')
     assert.equal(read.headers.get('x-extra'), 'a, b')
-    const write = await fetch(`${door.url}/pins/${cid}`, { method: 'POST', headers: { Origin: 'http://a.example' } })
+    const write = await fetch(`${server.url}/pins/${cid}`, { method: 'POST', headers: { Origin: 'http://a.example' } })
     assert.deepEqual([write.status, write.headers.get('access-control-allow-origin')], [403, null])
     assert.match((await bodyOf(write)).message, /add "http:\/\/a.example" to api.restapi.cors_allowed_origins/)
   })
 
   test('that write are refused before their body is read, and the log does not grow with them', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     const head = 'POST /state/import HTTP/1.1\r\nHost: x\r\nOrigin: http://a.example\r\nContent-Length: 1000000\r\n'
-    for (let count = 0; count < 20; count++) assert.match(await rawAnswer(door.url, head), /^HTTP\/1.1 403 /)
-    assert.equal(door.logged.filter(line => line.includes('a page was refused')).length, 1)
+    for (let count = 0; count < 20; count++) assert.match(await rawAnswer(server.url, head), /^HTTP\/1.1 403 /)
+    assert.equal(server.logged.filter(line => line.includes('a page was refused')).length, 1)
   })
 
   test('that are not on the list get nothing', async () => {
     const cors = { ...defaultCors, allowedOrigins: ['http://a.example'] }
-    await using door = await openTestServer(new MemoryCluster(), { cors })
+    await using server = await openTestServer(new MemoryCluster(), { cors })
     for (const [origin, expected] of [
       ['http://a.example', 'http://a.example'],
       ['http://b.example', null]
     ] as const) {
-      const answer = await fetch(`${door.url}/id`, { headers: { Origin: origin } })
+      const answer = await fetch(`${server.url}/id`, { headers: { Origin: origin } })
       assert.equal(answer.headers.get('access-control-allow-origin'), expected)
     }
   })
@@ -509,8 +512,8 @@ suite('opening and closing', () => {
       [0, 500],
       [5_000, 500]
     ] as const) {
-      await using door = await openTestServer(new MemoryCluster(), { readTimeoutMs, readHeaderTimeoutMs })
-      const socket = connect(Number(new URL(door.url).port), '127.0.0.1')
+      await using server = await openTestServer(new MemoryCluster(), { readTimeoutMs, readHeaderTimeoutMs })
+      const socket = connect(Number(new URL(server.url).port), '127.0.0.1')
       const begun = performance.now()
       socket.write('GET /id HTTP/1.1\r\nHost: ')
       const [answer] = await once(socket, 'data')
@@ -521,8 +524,8 @@ suite('opening and closing', () => {
   })
 
   test('an address in use is told with its setting', async () => {
-    await using door = await openTestServer(new MemoryCluster())
-    const [taken = ''] = door.door.addresses
+    await using server = await openTestServer(new MemoryCluster())
+    const [taken = ''] = server.addresses
     await assert.rejects(openTestServer(new MemoryCluster(), { listen: ['/ip4/127.0.0.1/tcp/0', taken] }), {
       fault: { code: 'cannot_start' },
       message: `cannot listen on ${taken}: this peer itself uses it, for api.restapi.http_listen_multiaddress; the setting is api.restapi.http_listen_multiaddress`
@@ -531,33 +534,33 @@ suite('opening and closing', () => {
 
   test('a call in flight is finished, idle connections are not waited for, twice is once', async () => {
     const cluster = new MemoryCluster()
-    const door = await openTestServer(cluster, { closeTimeoutMs: 30_000 })
-    await (await fetch(`${door.url}/id`)).text()
+    const server = await openTestServer(cluster, { closeTimeoutMs: 30_000 })
+    await (await fetch(`${server.url}/id`)).text()
     cluster.held.add(cid)
     await cluster.pin(cid)
-    const answer = await fetch(`${door.url}/pins/${cid}/progress`)
-    const closing = [door[Symbol.asyncDispose](), door[Symbol.asyncDispose]()]
+    const answer = await fetch(`${server.url}/pins/${cid}/progress`)
+    const closing = [server[Symbol.asyncDispose](), server[Symbol.asyncDispose]()]
     cluster.release(cid)
     const lines = (await answer.text()).trim().split('\n')
     assert.equal(JSON.parse(lines.at(-1) ?? '').done, true)
     await Promise.all(closing)
-    await assert.rejects(fetch(`${door.url}/id`))
+    await assert.rejects(fetch(`${server.url}/id`))
   })
 
   test('what does not end in time is cut off, and its call aborted', async () => {
     const cluster = new MemoryCluster()
-    const door = await openTestServer(cluster, { closeTimeoutMs: 10 })
+    const server = await openTestServer(cluster, { closeTimeoutMs: 10 })
     cluster.held.add(cid)
     await cluster.pin(cid)
-    const answer = await fetch(`${door.url}/pins/${cid}/progress`)
-    await door[Symbol.asyncDispose]()
+    const answer = await fetch(`${server.url}/pins/${cid}/progress`)
+    await server[Symbol.asyncDispose]()
     await assert.rejects(answer.text())
     await until('the stream is closed', () => cluster.openStreams === 0)
   })
 
   test('a client that leaves ends the call behind it', async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     let reason: unknown
     cluster.pin = (_target, { signal } = {}) =>
       new Promise((_resolve, reject) =>
@@ -566,19 +569,19 @@ suite('opening and closing', () => {
           reject(signal.reason)
         })
       )
-    const call = request(`${door.url}/pins/${cid}`, { method: 'POST' }).on('error', () => {})
+    const call = request(`${server.url}/pins/${cid}`, { method: 'POST' }).on('error', () => {})
     call.end()
     await once(call, 'finish')
-    await until('the call has arrived', () => door.logged.length > 0)
+    await until('the call has arrived', () => server.logged.length > 0)
     call.destroy()
     await until('the call is aborted', () => reason instanceof Error)
-    assert.ok(!door.logged.some(line => line.includes('request failed')))
+    assert.ok(!server.logged.some(line => line.includes('request failed')))
   })
 })
 
 test('a peer describes itself in the order of the contract, and then says what it is connected to', async () => {
-  await using door = await openTestServer(new MemoryCluster())
-  const text = await (await fetch(`${door.url}/id`)).text()
+  await using server = await openTestServer(new MemoryCluster())
+  const text = await (await fetch(`${server.url}/id`)).text()
   assert.match(
     text,
     new RegExp(

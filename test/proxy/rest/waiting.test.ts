@@ -14,8 +14,8 @@ const log = openLog({ level: 'silent', name: 'test' })
 test('every call is told what the peer waits for now, also one with a body, and only with the password', async () => {
   let reason = 'the disk is full'
   const settings = { ...restSettings, basicAuth: { ann: 'one' } }
-  await using door = await openStartupServer({ log }, settings, { reason: () => reason, isStarting: false })
-  const url = urlOf(socketAddressOf(door.addresses[0] ?? ''))
+  await using server = await openStartupServer({ log }, settings, { reason: () => reason, isStarting: false })
+  const url = urlOf(socketAddressOf(server.addresses[0] ?? ''))
   await using client = new FlotillaClient({ address: url, basicAuth: 'ann:one' })
   const saysWhy = (error: unknown) => isFault(error, 'not_ready') && error.message === reason
   await assert.rejects(client.pin(testCid(1)), saysWhy)
@@ -29,8 +29,8 @@ test('every call is told what the peer waits for now, also one with a body, and 
 })
 
 test('a peer that starts counts as running, because those that it waits for may be sent to it only then', async () => {
-  await using door = await openStartupServer({ log }, restSettings, { reason: () => 'it waits for others', isStarting: true })
-  const url = urlOf(socketAddressOf(door.addresses[0] ?? ''))
+  await using server = await openStartupServer({ log }, restSettings, { reason: () => 'it waits for others', isStarting: true })
+  const url = urlOf(socketAddressOf(server.addresses[0] ?? ''))
   assert.equal((await fetch(`${url}/health`)).status, 204)
   assert.equal((await fetch(`${url}/id`)).status, 503)
 })

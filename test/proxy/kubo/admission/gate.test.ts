@@ -17,7 +17,7 @@ function gateOf(api: string, authorization: string | null = null, { hasOwnSecret
   const later = (ms: number) => {
     nowMs += ms
   }
-  return { gate, later, ports: { door: 9095, kubo: upstream.port }, [Symbol.dispose]: () => upstream[Symbol.dispose]() }
+  return { gate, later, ports: { proxy: 9095, kubo: upstream.port }, [Symbol.dispose]: () => upstream[Symbol.dispose]() }
 }
 
 test('Kubo is asked with what it looks at, and nothing else of the client', async () => {
@@ -97,10 +97,10 @@ test('a Kubo that does not answer lets nobody in if it may be one that asks for 
       await assert.rejects(gate.check('pin/rm', headers, ports), /only Kubo can say what this client may do.*flotilla\.door_access/)
     }
   }
-  assert.equal((await judged.gate.check('pin/rm', [], judged.ports)).refusal, null, 'the door has judged this client itself')
+  assert.equal((await judged.gate.check('pin/rm', [], judged.ports)).refusal, null, 'the proxy has judged this client itself')
 })
 
-test('Kubo judges a client by its own secret, and by that of the peer only if the door has secrets for clients', async () => {
+test('Kubo judges a client by its own secret, and by that of the peer only if the proxy has secrets for clients', async () => {
   await using kubo = await ScriptedKubo.start()
   for (const [hasOwnSecrets, shown] of [
     [false, 'Bearer client'],

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { forKubo, isTranslated, withClientOrigin } from '../../../../proxy/kubo/admission/origins.ts'
 
-const ports = { door: 9095, kubo: 5001 }
+const ports = { proxy: 9095, kubo: 5001 }
 
-test('only origins of this machine on the port of the door become those of Kubo', () => {
+test('only origins of this machine on the port of the proxy become those of Kubo', () => {
   const own = ['http://127.0.0.1:9095', 'https://localhost:9095', 'http://[::1]:9095', 'http://localhost:9095/webui?x#y']
   for (const origin of own) assert.equal(forKubo(origin, ports), origin.replace('9095', '5001'))
   const others = [
@@ -20,8 +20,8 @@ test('only origins of this machine on the port of the door become those of Kubo'
 })
 
 test('behind a socket file nothing is translated', () => {
-  assert.ok(!isTranslated('http://127.0.0.1:9095', { door: null, kubo: 5001 }))
-  assert.ok(!isTranslated('http://127.0.0.1:9095', { door: 9095, kubo: null }))
+  assert.ok(!isTranslated('http://127.0.0.1:9095', { proxy: null, kubo: 5001 }))
+  assert.ok(!isTranslated('http://127.0.0.1:9095', { proxy: 9095, kubo: null }))
 })
 
 test('the permission names the origin that asked, and no other', () => {

@@ -21,37 +21,37 @@ test('a client gets what its own secret allows in Kubo, for calls that pass and 
   await using kubo = await protectedKubo()
   const cluster = new MemoryCluster()
   await cluster.pin(cid)
-  await using door = await openTestIpfsProxy(cluster, kubo, { nodeAuthorization: `bearer:${ofPeer}` })
+  await using proxy = await openTestIpfsProxy(cluster, kubo, { nodeAuthorization: `bearer:${ofPeer}` })
   for (const path of ['config/show', 'id', `pin/rm?arg=${cid}`, 'pin/ls?type=recursive', 'repo/gc', 'add']) {
-    const { status, text } = await call(door, path)
+    const { status, text } = await call(proxy, path)
     assert.deepEqual([path, status, text.slice(0, 23)], [path, 403, 'Kubo RPC Access Denied:'])
   }
-  assert.equal((await call(door, 'id', ann)).status, 200)
-  assert.match((await call(door, 'pin/ls?type=recursive', ann)).text, new RegExp(cid))
-  for (const path of ['config/show', `pin/rm?arg=${cid}`]) assert.equal((await call(door, path, ann)).status, 403)
+  assert.equal((await call(proxy, 'id', ann)).status, 200)
+  assert.match((await call(proxy, 'pin/ls?type=recursive', ann)).text, new RegExp(cid))
+  for (const path of ['config/show', `pin/rm?arg=${cid}`]) assert.equal((await call(proxy, path, ann)).status, 403)
   assert.ok(cluster.pins.has(cid))
-  assert.ok(door.logged.some(line => line.includes('flotilla.door_access')))
-  assert.ok(!door.logged.some(line => /Bearer|bearer:/.test(line)))
+  assert.ok(proxy.logged.some(line => line.includes('flotilla.door_access')))
+  assert.ok(!proxy.logged.some(line => /Bearer|bearer:/.test(line)))
 })
 
-test('secrets of the door open its paths with the rights of the peer, and no others', async () => {
+test('secrets of the proxy open its paths with the rights of the peer, and no others', async () => {
   await using kubo = await protectedKubo()
   const access = [{ secret: 'bearer:reader', paths: ['/api/v0/config/show'] }]
-  await using door = await openTestIpfsProxy(new MemoryCluster(), kubo, { nodeAuthorization: `bearer:${ofPeer}`, access })
+  await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo, { nodeAuthorization: `bearer:${ofPeer}`, access })
   const reader = { headers: { Authorization: 'Bearer reader' } }
-  assert.equal((await call(door, 'config/show', reader)).status, 200)
-  assert.equal((await call(door, 'id', reader)).status, 403)
-  assert.equal((await call(door, 'config/show', ann)).status, 403)
+  assert.equal((await call(proxy, 'config/show', reader)).status, 200)
+  assert.equal((await call(proxy, 'id', reader)).status, 403)
+  assert.equal((await call(proxy, 'config/show', ann)).status, 403)
 })
 
-test('while a protected Kubo does not answer, nobody changes or reads pins through the door', async () => {
+test('while a protected Kubo does not answer, nobody changes or reads pins through the proxy', async () => {
   const kubo = await protectedKubo()
   const cluster = new MemoryCluster()
   await cluster.pin(cid)
-  await using door = await openTestIpfsProxy(cluster, kubo, { nodeAuthorization: `bearer:${ofPeer}` })
+  await using proxy = await openTestIpfsProxy(cluster, kubo, { nodeAuthorization: `bearer:${ofPeer}` })
   await kubo[Symbol.asyncDispose]()
   for (const path of [`pin/rm?arg=${cid}`, 'pin/ls?type=recursive']) {
-    const { status, text } = await call(door, path)
+    const { status, text } = await call(proxy, path)
     assert.equal(status, 502)
     assert.match(JSON.parse(text).Message, /only Kubo can say what this client may do/)
   }

@@ -18,8 +18,8 @@ function form(...names: readonly string[]): FormData {
 async function rootsOf(query: string, command: string, ...lines: readonly unknown[]) {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start({ [command]: says(...lines) })
-  await using door = await openTestIpfsProxy(cluster, kubo)
-  const { text } = await call(door, `${command}?${query}`, { body: form('x') })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  const { text } = await call(proxy, `${command}?${query}`, { body: form('x') })
   return { pinned: [...cluster.pins.values()].map(({ cid, name }) => (name === '' ? cid : `${cid} ${name}`)), text }
 }
 
@@ -45,7 +45,7 @@ test('blocks, nodes and roots of archives', async () => {
   assert.deepEqual(imported.pinned, [a], 'what Kubo could not pin is not pinned by the cluster')
 })
 
-test('silence is kept by the door, so that the roots are seen', async () => {
+test('silence is kept by the proxy, so that the roots are seen', async () => {
   const { pinned, text } = await rootsOf('silent=true', 'add', { Name: 'x', Hash: a, Size: '1' })
   assert.deepEqual([pinned, text], [[a], ''])
 })
@@ -53,10 +53,10 @@ test('silence is kept by the door, so that the roots are seen', async () => {
 test('the line that names a root waits for the cluster', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }) })
-  await using door = await openTestIpfsProxy(cluster, kubo)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
   cluster.held.add(a)
   let isAnswered = false
-  const answer = call(door, 'add', { body: form('x') }).finally(() => {
+  const answer = call(proxy, 'add', { body: form('x') }).finally(() => {
     isAnswered = true
   })
   await until('it is followed', () => cluster.openStreams === 1)
@@ -73,11 +73,11 @@ const upload = (path: string) => {
 test('a root that the cluster does not take is not named, and the trailer says why', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }) })
-  await using door = await openTestIpfsProxy(cluster, kubo)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
   cluster.pin = async () => {
     throw new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'nobody leads')
   }
-  const { answers } = await exchange(door.port, { steps: [upload('/api/v0/add')], isLeft: true })
+  const { answers } = await exchange(proxy.port, { steps: [upload('/api/v0/add')], isLeft: true })
   assert.equal(answers[0]?.body.toString(), '')
   assert.deepEqual(answers[0]?.trailers, [['X-Stream-Error', 'nobody leads']])
 })
@@ -86,13 +86,13 @@ test('an import tells of a root that the cluster does not take in its line, and 
   const cluster = new MemoryCluster()
   const root = (cid: string) => ({ Root: { Cid: { '/': cid }, PinErrorMsg: '' } })
   await using kubo = await ScriptedKubo.start({ 'dag/import': says(root(a), root(b)) })
-  await using door = await openTestIpfsProxy(cluster, kubo)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
   const pin = cluster.pin.bind(cluster)
   cluster.pin = async (cid, options) => {
     if (cid === a) throw new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'nobody leads')
     return pin(cid, options)
   }
-  const { text } = await call(door, 'dag/import', { body: form('x') })
+  const { text } = await call(proxy, 'dag/import', { body: form('x') })
   assert.match(text, new RegExp(`^\\{"Root":\\{"Cid":\\{"/":"${a}"\\},"PinErrorMsg":"nobody leads"\\}\\}\\n.*"${b}"\\},"PinErrorMsg":""`))
 })
 
@@ -104,15 +104,15 @@ test('where Kubo breaks off, the answer breaks off, and nothing looks finished',
   }
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start({ add: breaks })
-  await using door = await openTestIpfsProxy(cluster, kubo)
-  await assert.rejects(call(door, 'add', { body: form('x') }))
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  await assert.rejects(call(proxy, 'add', { body: form('x') }))
   assert.equal(cluster.pins.size, 0)
 })
 
 test("an upload renews the pin that is there, hands Kubo's own pin to the cluster, and removes nothing itself", async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }) })
-  await using door = await openTestIpfsProxy(cluster, kubo)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
   await cluster.pin(a, {
     name: 'preview',
     metadata: { made: 'before' },
@@ -120,7 +120,7 @@ test("an upload renews the pin that is there, hands Kubo's own pin to the cluste
     replicationMax: 2,
     expireAt: Date.now() + 60_000
   })
-  await call(door, 'add', { body: form('x') })
+  await call(proxy, 'add', { body: form('x') })
   const { name, metadata, replicationMin, replicationMax, expireAt } = cluster.pins.get(a) ?? assert.fail()
   assert.deepEqual([name, metadata, replicationMin, replicationMax, expireAt], ['preview', { made: 'before' }, 1, 2, null])
   assert.deepEqual(cluster.uploaded, [a])
@@ -147,10 +147,10 @@ test('an upload that Kubo has whole is brought to its end there, also when its c
     }
     const cluster = new MemoryCluster()
     await using kubo = await ScriptedKubo.start({ 'dag/import': works })
-    await using door = await openTestIpfsProxy(cluster, kubo)
+    await using proxy = await openTestIpfsProxy(cluster, kubo)
     const client = new AbortController()
     const query = ending === 'timeout' ? '?timeout=100ms' : ''
-    const answer = call(door, `dag/import${query}`, { body: form('x'), signal: client.signal }).catch(error => error)
+    const answer = call(proxy, `dag/import${query}`, { body: form('x'), signal: client.signal }).catch(error => error)
     await until('Kubo has the upload', () => state.isWorking)
     if (ending === 'leaves') client.abort()
     await answer
@@ -168,8 +168,8 @@ test('a refusal of Kubo is told as it is', async () => {
     response.writeHead(500, { 'content-type': 'application/json' }).end('{"Message":"no space","Code":0,"Type":"error"}\n')
   }
   await using kubo = await ScriptedKubo.start({ add: refuses })
-  await using door = await openTestIpfsProxy(new MemoryCluster(), kubo)
-  const { status, text } = await call(door, 'add', { body: form('x') })
+  await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo)
+  const { status, text } = await call(proxy, 'add', { body: form('x') })
   assert.deepEqual([status, text], [500, '{"Message":"no space","Code":0,"Type":"error"}\n'])
-  assert.equal((await call(door, 'add?encoding=text', { body: form('x') })).text, 'no space')
+  assert.equal((await call(proxy, 'add?encoding=text', { body: form('x') })).text, 'no space')
 })

@@ -10,10 +10,10 @@ const cid = testCid(1)
 test('a pin is answered when enough peers have it, and not before', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(cluster, kubo)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
   cluster.held.add(cid)
   let isAnswered = false
-  const answer = call(door, `pin/add?arg=${cid}`).finally(() => {
+  const answer = call(proxy, `pin/add?arg=${cid}`).finally(() => {
     isAnswered = true
   })
   await until('it is followed', () => cluster.openStreams === 1)
@@ -25,20 +25,20 @@ test('a pin is answered when enough peers have it, and not before', async () => 
 test('a call says how long it waits, by a header or an option', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(cluster, kubo)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
   cluster.held.add(cid)
-  assert.equal((await call(door, `pin/add?arg=${cid}`, { headers: { 'X-Flotilla-Wait': 'committed' } })).status, 200)
-  assert.equal((await call(door, `pin/add?arg=${cid}&flotilla-wait=committed`)).status, 200)
-  const wrong = await call(door, `pin/add?arg=${cid}`, { headers: { 'X-Flotilla-Wait': 'soon' } })
+  assert.equal((await call(proxy, `pin/add?arg=${cid}`, { headers: { 'X-Flotilla-Wait': 'committed' } })).status, 200)
+  assert.equal((await call(proxy, `pin/add?arg=${cid}&flotilla-wait=committed`)).status, 200)
+  const wrong = await call(proxy, `pin/add?arg=${cid}`, { headers: { 'X-Flotilla-Wait': 'soon' } })
   assert.deepEqual([wrong.status, wrong.text], [400, 'flotilla-wait must be one of committed, min, all\n'])
 })
 
 test('progress is told twice a second, and its last figures before the pins', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(cluster, kubo)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
   cluster.held.add(cid)
-  const answer = fetch(`${door.url}/api/v0/pin/add?arg=${cid}&progress=true`, { method: 'POST' })
+  const answer = fetch(`${proxy.url}/api/v0/pin/add?arg=${cid}&progress=true`, { method: 'POST' })
   const reader = (await answer).body?.getReader()
   const first = Buffer.from((await reader?.read())?.value ?? []).toString()
   assert.equal(first, '{"Progress":7,"Bytes":1234}\n')
@@ -51,8 +51,8 @@ test('progress is told twice a second, and its last figures before the pins', as
 test('figures of several arguments add up, and the last ones are told once', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(cluster, kubo)
-  const { text } = await call(door, `pin/add?arg=${cid}&arg=${testCid(2)}&progress=true`)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  const { text } = await call(proxy, `pin/add?arg=${cid}&arg=${testCid(2)}&progress=true`)
   assert.equal(text, `{"Progress":14,"Bytes":2468}\n{"Pins":["${cid}","${testCid(2)}"]}\n`)
 })
 
@@ -63,10 +63,10 @@ for (const [keepsTrying, stays] of [
   test(`a pin whose client leaves is ${stays ? 'kept, where it is set so' : 'taken back'}`, async () => {
     const cluster = new MemoryCluster()
     await using kubo = await ScriptedKubo.start()
-    await using door = await openTestIpfsProxy(cluster, kubo, { keepsTrying })
+    await using proxy = await openTestIpfsProxy(cluster, kubo, { keepsTrying })
     cluster.held.add(cid)
     const leaving = new AbortController()
-    const answer = call(door, `pin/add?arg=${cid}`, { signal: leaving.signal }).catch(() => {})
+    const answer = call(proxy, `pin/add?arg=${cid}`, { signal: leaving.signal }).catch(() => {})
     await until('it is agreed', () => cluster.pins.has(cid) && cluster.openStreams === 1)
     leaving.abort()
     await answer
@@ -79,9 +79,9 @@ for (const [keepsTrying, stays] of [
 test('a pin whose time is over is told in the words of Kubo, and taken back', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(cluster, kubo)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
   cluster.held.add(cid)
-  const { status, text } = await call(door, `pin/add?arg=${cid}&timeout=50ms`)
+  const { status, text } = await call(proxy, `pin/add?arg=${cid}&timeout=50ms`)
   assert.deepEqual([status, JSON.parse(text).Message], [500, 'pin: context deadline exceeded'])
   assert.ok(!cluster.pins.has(cid))
 })
@@ -90,12 +90,12 @@ test('a call that fails leaves a pin of before as it was, also where it asked fo
   for (const mode of ['recursive', 'direct'] as const) {
     const cluster = new MemoryCluster()
     await using kubo = await ScriptedKubo.start()
-    await using door = await openTestIpfsProxy(cluster, kubo)
+    await using proxy = await openTestIpfsProxy(cluster, kubo)
     const options = { name: 'contract', mode, metadata: { a: 'b' }, replicationMin: 1, replicationMax: 2, expireAt: Date.now() + 60_000 }
     await cluster.pin(cid, options)
     cluster.held.add(cid)
     for (const name of ['', '&name=other']) {
-      assert.equal((await call(door, `pin/add?arg=${cid}&timeout=50ms${name}`)).status, 500)
+      assert.equal((await call(proxy, `pin/add?arg=${cid}&timeout=50ms${name}`)).status, 500)
       const { expireAt, metadata, replicationMin, replicationMax, ...rest } = cluster.pins.get(cid) ?? assert.fail()
       assert.deepEqual({ name: rest.name, mode: rest.mode, metadata, replicationMin, replicationMax, expireAt }, options)
     }
@@ -105,10 +105,10 @@ test('a call that fails leaves a pin of before as it was, also where it asked fo
 test('a pin that waits for peers which do not answer is asked for anew, so that others get it', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(cluster, kubo)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
   await cluster.pin(cid, { name: 'old', replicationMin: 2, replicationMax: 2 })
   cluster.held.add(cid)
-  const answer = call(door, `pin/add?arg=${cid}&name=new`)
+  const answer = call(proxy, `pin/add?arg=${cid}&name=new`)
   await until('it is followed', () => cluster.openStreams === 1)
   await cluster.pin(testCid(2))
   await until('the call has looked again', () => cluster.statusesAsked === 1)
@@ -123,9 +123,9 @@ test('a pin that waits for peers which do not answer is asked for anew, so that 
 test('a pin that is there is renewed: with the name of the call, as in Kubo, and without an end', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(cluster, kubo)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
   await cluster.pin(cid, { name: 'old', metadata: { a: 'b' }, replicationMin: 1, replicationMax: 2, expireAt: Date.now() + 60_000 })
-  await call(door, `pin/add?arg=${cid}&name=new`)
+  await call(proxy, `pin/add?arg=${cid}&name=new`)
   const { name, metadata, replicationMin, replicationMax, expireAt } = cluster.pins.get(cid) ?? assert.fail()
   assert.deepEqual([name, metadata, replicationMin, replicationMax, expireAt], ['new', { a: 'b' }, 1, 2, null])
 })
@@ -133,12 +133,12 @@ test('a pin that is there is renewed: with the name of the call, as in Kubo, and
 test('an update keeps the options and the end, and the old pin goes when the new one is there, whatever the client waits for', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(cluster, kubo)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
   const to = testCid(2)
   const expireAt = Date.now() + 60_000
   await cluster.pin(cid, { name: 'site', metadata: { a: 'b' }, expireAt })
   cluster.held.add(to)
-  const answer = call(door, `pin/update?arg=${cid}&arg=${to}&flotilla-wait=committed`)
+  const answer = call(proxy, `pin/update?arg=${cid}&arg=${to}&flotilla-wait=committed`)
   await until('it is agreed', () => cluster.pins.has(to))
   await new Promise(resolve => setTimeout(resolve, 50))
   assert.ok(cluster.pins.has(cid))
@@ -151,25 +151,25 @@ test('an update keeps the options and the end, and the old pin goes when the new
 test('a pin that somebody else has asked for meanwhile is not taken back', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(cluster, kubo)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
   cluster.held.add(cid)
   const leaving = new AbortController()
-  const first = call(door, `pin/add?arg=${cid}`, { signal: leaving.signal }).catch(() => {})
+  const first = call(proxy, `pin/add?arg=${cid}`, { signal: leaving.signal }).catch(() => {})
   await until('it is agreed', () => cluster.pins.has(cid) && cluster.openStreams === 1)
-  const second = await call(door, `pin/add?arg=${cid}&name=second&flotilla-wait=committed`)
+  const second = await call(proxy, `pin/add?arg=${cid}&name=second&flotilla-wait=committed`)
   assert.equal(second.status, 200)
   leaving.abort()
   await first
   await until('nobody follows', () => cluster.openStreams === 0)
-  // A call through the same door that has to wait for everything the first one left behind.
-  await call(door, `pin/ls`)
+  // A call through the same proxy that has to wait for everything the first one left behind.
+  await call(proxy, `pin/ls`)
   assert.equal(cluster.pins.get(cid)?.name, 'second')
 })
 
-test('a call under way is answered when the door closes', async () => {
+test('a call under way is answered when the proxy closes', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(cluster, kubo, { closeTimeoutMs: 10_000 })
+  await using proxy = await openTestIpfsProxy(cluster, kubo, { closeTimeoutMs: 10_000 })
   const pin = cluster.pin.bind(cluster)
   const proposing = Promise.withResolvers<AbortSignal | undefined>()
   const agreed = Promise.withResolvers<void>()
@@ -178,9 +178,9 @@ test('a call under way is answered when the door closes', async () => {
     await agreed.promise
     return pin(target, options)
   }
-  const answer = call(door, `pin/add?arg=${cid}`)
+  const answer = call(proxy, `pin/add?arg=${cid}`)
   const signal = await proposing.promise
-  const closed = door[Symbol.asyncDispose]()
+  const closed = proxy[Symbol.asyncDispose]()
   assert.ok(!signal?.aborted)
   agreed.resolve()
   assert.equal((await answer).status, 200)
@@ -189,8 +189,8 @@ test('a call under way is answered when the door closes', async () => {
 
 test('a name that Kubo would refuse is refused in its words', async () => {
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(new MemoryCluster(), kubo)
-  const { status, text } = await call(door, `pin/add?arg=${cid}&name=${'ä'.repeat(128)}`)
+  await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo)
+  const { status, text } = await call(proxy, `pin/add?arg=${cid}&name=${'ä'.repeat(128)}`)
   assert.deepEqual([status, JSON.parse(text).Message], [500, 'pin name is 256 bytes (max 255 bytes)'])
 })
 
@@ -203,13 +203,13 @@ test('a call that wants no announcement says so to the cluster', async () => {
     return pin(target, options)
   }
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(cluster, kubo)
-  for (const query of ['', '&fast-provide-root=true', '&fast-provide-root=false']) await call(door, `pin/add?arg=${cid}${query}`)
-  await call(door, `pin/update?arg=${cid}&arg=${testCid(3)}&fast-provide-root=0`)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  for (const query of ['', '&fast-provide-root=true', '&fast-provide-root=false']) await call(proxy, `pin/add?arg=${cid}${query}`)
+  await call(proxy, `pin/update?arg=${cid}&arg=${testCid(3)}&fast-provide-root=0`)
   assert.deepEqual(asked, [undefined, undefined, true, true])
 })
 
-test('what a call wants announced beyond the settings of Kubo is asked of the Kubo behind the door', async () => {
+test('what a call wants announced beyond the settings of Kubo is asked of the Kubo behind the proxy', async () => {
   const held = testCid(2)
   await using kubo = await ScriptedKubo.start({
     'pin/update': (request, response, query) => {
@@ -218,9 +218,9 @@ test('what a call wants announced beyond the settings of Kubo is asked of the Ku
       response.end(`{"Message":"'from' cid was not recursively pinned already","Code":0,"Type":"error"}\n`)
     }
   })
-  await using door = await openTestIpfsProxy(new MemoryCluster(), kubo)
+  await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo)
   const add = async (query: string) => {
-    const { status, text, headers } = await call(door, `pin/add?${query}`)
+    const { status, text, headers } = await call(proxy, `pin/add?${query}`)
     assert.deepEqual([status, Object.keys(JSON.parse(text))], [200, ['Pins']])
     return headers.get('x-flotilla-unannounced')
   }
@@ -234,6 +234,6 @@ test('what a call wants announced beyond the settings of Kubo is asked of the Ku
     `pin/update?arg=${held}&arg=${held}&fast-provide-wait=true`,
     ...[held, cid].map(pin => `pin/update?arg=${pin}&arg=${pin}&fast-provide-dag=true&fast-provide-wait=false`)
   ])
-  await call(door, `pin/update?arg=${held}&arg=${testCid(3)}&fast-provide-dag=true`)
+  await call(proxy, `pin/update?arg=${held}&arg=${testCid(3)}&fast-provide-dag=true`)
   assert.equal(asked().at(-1), `pin/update?arg=${testCid(3)}&arg=${testCid(3)}&fast-provide-dag=true`)
 })

@@ -26,22 +26,22 @@ const indirect: Scripted = (request, response, query) => {
 
 test('recursive and direct pins are those of the cluster, indirect ones those of Kubo, and each is told once', async () => {
   await using kubo = await ScriptedKubo.start({ 'pin/ls': indirect })
-  await using door = await openTestIpfsProxy(await cluster(), kubo)
-  const { text } = await call(door, 'pin/ls?stream=true&names=true')
+  await using proxy = await openTestIpfsProxy(await cluster(), kubo)
+  const { text } = await call(proxy, 'pin/ls?stream=true&names=true')
   assert.equal(
     text,
     `{"Cid":"${recursive}","Name":"many","Type":"recursive"}\n{"Cid":"${direct}","Name":"one \\u003c\\u0026\\u003e","Type":"direct"}\n` +
       `{"Cid":"${inner}","Type":"indirect"}\n`
   )
-  const { Keys } = JSON.parse((await call(door, 'pin/ls')).text) as { Keys: Record<string, unknown> }
+  const { Keys } = JSON.parse((await call(proxy, 'pin/ls')).text) as { Keys: Record<string, unknown> }
   assert.deepEqual(Object.keys(Keys), [recursive, direct, inner].toSorted())
   assert.deepEqual(Keys[recursive], { Type: 'recursive', Name: '' })
 })
 
 test('by type, by a part of the name, as text, and nothing at all', async () => {
   await using kubo = await ScriptedKubo.start({ 'pin/ls': indirect })
-  await using door = await openTestIpfsProxy(await cluster(), kubo)
-  const get = async (query: string) => (await call(door, `pin/ls?${query}`)).text
+  await using proxy = await openTestIpfsProxy(await cluster(), kubo)
+  const get = async (query: string) => (await call(proxy, `pin/ls?${query}`)).text
   assert.equal(await get('type=direct&encoding=text&names='), `${direct} direct one <&>\n`)
   assert.equal(await get('type=recursive&q=&enc=text'), `${recursive}\n`)
   assert.equal(await get('name=an&s='), `{"Cid":"${recursive}","Name":"many","Type":"recursive"}\n`)
@@ -63,8 +63,8 @@ test('a list begins at once, and goes no faster than it is read', async () => {
     }
   }
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(cluster, kubo)
-  const client = connect(door.port, '127.0.0.1')
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  const client = connect(proxy.port, '127.0.0.1')
   client.write('POST /api/v0/pin/ls?type=recursive&stream=true HTTP/1.1\r\nHost: x\r\n\r\n')
   await once(client, 'readable')
   assert.ok(told < 1_000_000)
@@ -84,8 +84,8 @@ test('a list begins at once, and goes no faster than it is read', async () => {
 test('a list that fails half-way gives a client of HTTP/1.0 its lines, and then does not look finished', async () => {
   const fails: Scripted = (_request, response) => void response.writeHead(500).end('{"Message":"the disk is gone","Code":0,"Type":"error"}')
   await using kubo = await ScriptedKubo.start({ 'pin/ls': fails })
-  await using door = await openTestIpfsProxy(await cluster(), kubo)
-  const client = connect(door.port, '127.0.0.1')
+  await using proxy = await openTestIpfsProxy(await cluster(), kubo)
+  const client = connect(proxy.port, '127.0.0.1')
   client.write('POST /api/v0/pin/ls?stream=true HTTP/1.0\r\n\r\n')
   let text = ''
   client.on('data', bytes => {
@@ -98,8 +98,8 @@ test('a list that fails half-way gives a client of HTTP/1.0 its lines, and then 
 
 test('arguments are answered each for itself, in the order asked', async () => {
   await using kubo = await ScriptedKubo.start({ 'pin/ls': indirect })
-  await using door = await openTestIpfsProxy(await cluster(), kubo)
-  const { text } = await call(door, `pin/ls?arg=${inner}&arg=${direct}&arg=${recursive}&stream=1`)
+  await using proxy = await openTestIpfsProxy(await cluster(), kubo)
+  const { text } = await call(proxy, `pin/ls?arg=${inner}&arg=${direct}&arg=${recursive}&stream=1`)
   assert.deepEqual(
     text
       .trim()
@@ -108,6 +108,6 @@ test('arguments are answered each for itself, in the order asked', async () => {
     [`indirect through ${recursive}`, 'direct', 'recursive']
   )
   const stranger = testCid(9)
-  const unknown = await call(door, `pin/ls?arg=${stranger}`)
+  const unknown = await call(proxy, `pin/ls?arg=${stranger}`)
   assert.deepEqual([unknown.status, JSON.parse(unknown.text).Message], [500, `path '${stranger}' is not pinned`])
 })

@@ -10,8 +10,12 @@ test('arguments end one after the other, up to the first that cannot', async () 
   const cluster = new MemoryCluster()
   await cluster.pin(a)
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(cluster, kubo)
-  assert.equal((await call(door, `pin/rm?arg=${a}&arg=${b}`)).status, 404, 'Kubo is asked for what only it may have, and says what it says')
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  assert.equal(
+    (await call(proxy, `pin/rm?arg=${a}&arg=${b}`)).status,
+    404,
+    'Kubo is asked for what only it may have, and says what it says'
+  )
   assert.ok(!cluster.pins.has(a))
   assert.deepEqual(
     kubo.calls.filter(call => call.startsWith('pin/')),
@@ -21,25 +25,25 @@ test('arguments end one after the other, up to the first that cannot', async () 
 
 test('a pin of this Kubo alone is removed there', async () => {
   await using kubo = await ScriptedKubo.start({ 'pin/rm': says({ Pins: [a] }) })
-  await using door = await openTestIpfsProxy(new MemoryCluster(), kubo)
-  assert.equal((await call(door, `pin/rm/${a}`)).text, `{"Pins":["${a}"]}\n`)
+  await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo)
+  assert.equal((await call(proxy, `pin/rm/${a}`)).text, `{"Pins":["${a}"]}\n`)
 })
 
 test('a recursive pin is not ended as a direct one', async () => {
   const cluster = new MemoryCluster()
   await cluster.pin(a)
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(cluster, kubo)
-  const { text } = await call(door, `pin/rm?arg=${a}&r=false`)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  const { text } = await call(proxy, `pin/rm?arg=${a}&r=false`)
   assert.equal(JSON.parse(text).Message, `${a} is pinned recursively`)
   assert.ok(cluster.pins.has(a))
 })
 
-test('the answer waits until the Kubo behind the door has dropped it', async () => {
+test('the answer waits until the Kubo behind the proxy has dropped it', async () => {
   const cluster = new MemoryCluster()
   await cluster.pin(a)
   await using kubo = await ScriptedKubo.start()
-  await using door = await openTestIpfsProxy(cluster, kubo)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
   const status = cluster.status.bind(cluster)
   let looks = 0
   cluster.status = async (cid, options) => {
@@ -48,6 +52,6 @@ test('the answer waits until the Kubo behind the door has dropped it', async () 
     const [[peer, one] = []] = seen.peers
     return peer && one ? { ...seen, peers: new Map([[peer, { ...one, status: 'unpinning' as const }]]) } : seen
   }
-  assert.equal((await call(door, `pin/rm?arg=${a}`)).status, 200)
+  assert.equal((await call(proxy, `pin/rm?arg=${a}`)).status, 200)
   assert.equal(looks, 4)
 })

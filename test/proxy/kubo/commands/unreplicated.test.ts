@@ -50,16 +50,16 @@ test('what pins on one node only passes with a warning, or is refused, and is co
     await using kubo = await ScriptedKubo.start({ commands: says(future), 'pin/future': says({ Pins: ['x'] }) })
     const counted: string[] = []
     const metrics = { countUnreplicated: (command: string, fate: string) => counted.push(`${command} ${fate}`) }
-    await using door = await openTestIpfsProxy(new MemoryCluster(), kubo, { isStrict }, metrics)
-    await until('the commands are learnt', () => door.logged.some(line => line.includes('kubo has commands that pin on one node only')))
-    const { status, text } = await call(door, 'pin/future?arg=x&api-auth=secret')
+    await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo, { isStrict }, metrics)
+    await until('the commands are learnt', () => proxy.logged.some(line => line.includes('kubo has commands that pin on one node only')))
+    const { status, text } = await call(proxy, 'pin/future?arg=x&api-auth=secret')
     assert.deepEqual(counted, [`pin/future ${isStrict ? 'refused' : 'passed'}`])
     assert.deepEqual(
       [status, text],
       isStrict
-        ? [501, 'pin/future would pin on one node only: this door does not know how to replicate it, and is set to refuse such commands\n']
+        ? [501, 'pin/future would pin on one node only: this proxy does not know how to replicate it, and is set to refuse such commands\n']
         : [200, '{"Pins":["x"]}\n']
     )
-    assert.doesNotMatch(door.logged.join(''), /secret/)
+    assert.doesNotMatch(proxy.logged.join(''), /secret/)
   }
 })

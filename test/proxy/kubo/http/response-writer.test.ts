@@ -130,7 +130,7 @@ test('JSON is written as Go writes it', () => {
   assert.equal(goJson({ a: '<&>\u2028', b: undefined }), '{"a":"\\u003c\\u0026\\u003e\\u2028"}\n')
 })
 
-test('refusals and failures of the door have the shapes of Kubo', async () => {
+test('refusals and failures of the proxy have the shapes of Kubo', async () => {
   const text = await replyTo(response => sendText(response, 403, 'no\n', [['Vary', 'Origin']]))
   assert.match(
     text.got,

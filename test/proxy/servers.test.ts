@@ -1,4 +1,4 @@
-/** Which doors a peer can do without. */
+/** Which servers a peer can do without. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openServers } from '../../proxy/servers.ts'
@@ -12,9 +12,9 @@ test('a peer starts without the pinning service if another program has its port,
   const parts = { api: new MemoryCluster(), log: openLog({ level: 'silent', name: 'test' }) }
   const settings = (isByDefault: boolean) => ({
     ...{ kubo: null, metrics: null, gateway: null, rest: restSettings },
-    pinning: { ...restSettings, listen: other.door.addresses, isByDefault }
+    pinning: { ...restSettings, listen: other.addresses, isByDefault }
   })
-  await using doors = await openServers(parts, settings(true))
-  assert.deepEqual([doors.rest.length, doors.pinning.length], [1, 0])
+  await using servers = await openServers(parts, settings(true))
+  assert.deepEqual([servers.rest.length, servers.pinning.length], [1, 0])
   await assert.rejects(openServers(parts, settings(false)), error => isFault(error, 'cannot_start'))
 })
