@@ -130,7 +130,8 @@ export class Roster {
     const { self, clock, monitor } = this.#parts
     // This runs for each pin, so do not build a report of this peer for it.
     if (peer === self) return clock.wallMs()
-    const last = monitor.of(peer)
+    // The last report of an absent peer may be from a clock that has been corrected since, and would then vote with the next wrong one.
+    const last = this.isAlive(peer) ? monitor.of(peer) : undefined
     return last === undefined ? null : (last.report.wallMs ?? clock.wallMs() - last.ageMs) + last.ageMs
   }
 }

@@ -5,6 +5,7 @@
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, FetchProgress, Multiaddr, PinMode } from '../../src/types.ts'
 import { isDamage } from '../kubo/damage.ts'
 import { isPinnedRecursively, type Kubo } from '../kubo/kubo.ts'
@@ -43,11 +44,14 @@ export interface ExecutionSettings {
 
 /** Addresses that are dialled for one pin. */
 const originsMax = 10
+const interruptedMax = 1_000
 
 export class Executor {
   readonly #parts: ExecutorParts
   readonly #takesOver: boolean
   readonly #areAllNamed: boolean
+  /** CIDs that were unpinned, and stay ours only because Kubo may still complete an interrupted pin. */
+  readonly #interrupted = new Recent<Cid, true>(interruptedMax)
 
   constructor(parts: ExecutorParts, { takesOver = false, areAllNamed = false }: ExecutionSettings) {
     this.#areAllNamed = areAllNamed
@@ -61,7 +65,7 @@ export class Executor {
     const { cid, mode, name } = pin
     this.#become(operation, 'pinning')
     operation.movedMs = clock.monotonicMs()
-    const before = await this.#rowOf(operation)
+    const before = await this.#rowOf(operation, { signal })
     signal.throwIfAborted()
     if (pin.origins.length > 0 && !(await kubo.hasPin(pin, { signal }))) await this.connect(pin.origins, { signal })
     let recorded = before
@@ -111,7 +115,7 @@ export class Executor {
   async unpin(operation: Operation, signal: AbortSignal): Promise<boolean> {
     const { kubo, names, holdings, operations, clock, isSpare } = this.#parts
     const { cid } = operation
-    const before = await this.#rowOf(operation)
+    const before = await this.#rowOf(operation, { signal })
     signal.throwIfAborted()
     if (before === undefined) return true
     if (!(before.isOurs || operation.isOurs)) {
@@ -151,16 +155,27 @@ export class Executor {
       timestamp: clock.wallMs(),
       error: ''
     }
+    if (operation.followsPin) this.#interrupted.set(cid, true)
     await this.#write({ cid, before, after })
     return true
   }
 
-  async #rowOf(operation: Operation): Promise<Holding | undefined> {
-    const { holdings, onTakenBack } = this.#parts
-    const row = await holdings.get(operation.cid)
+  async #rowOf(operation: Operation, { signal }: Abortable): Promise<Holding | undefined> {
+    const { holdings, names, onTakenBack } = this.#parts
+    const { cid } = operation
+    const row = await holdings.get(cid)
     if (operation.mayBeSetAside && row && hasFailed({ holdings }, row)) onTakenBack()
     operation.mayBeSetAside = false
-    return row
+    if (!this.#interrupted.get(cid) || !row?.isOurs || row.name === undefined) return row
+    // A pin that Kubo has completed late has the name of that call. With any other name, or none, it is a manual one.
+    const name = await names.nameOf({ cid, mode: row.mode }, { signal })
+    signal?.throwIfAborted()
+    this.#interrupted.delete(cid)
+    if (name === null || isName(row.name, name)) return row
+    operation.isOurs = false
+    const after = { ...row, isOurs: false }
+    await this.#write({ cid, before: row, after })
+    return after
   }
 
   /**

@@ -56,7 +56,9 @@ export async function record(
     const flush = async () => {
       await holdings.update(batch, (cid, now) => {
         // An operation has written the row since Kubo made the list, so the row is newer.
-        if (isOwned(cid) || (now && now.generation > sweep)) return undefined
+        if (now && now.generation > sweep) return undefined
+        // The operation may end without another write. The walk would then take the old generation for a pin that Kubo no longer has.
+        if (isOwned(cid)) return now && { ...now, generation: sweep }
         const isSame = now?.isPinned && now.mode === mode
         const timestamp = isSame ? now.timestamp : nowMs()
         // A damaged pin stays damaged, because Kubo lists pins even if their blocks are missing.

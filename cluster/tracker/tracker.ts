@@ -115,6 +115,8 @@ export class KuboTracker implements Tracker {
   readonly #runner: OperationRunner
   /** Pins that Kubo is to make without announcing them. */
   readonly #hushed = new Recent<Cid, true>(hushedMax)
+  /** CIDs that {@link keep} is pinning, once for each call. They have no operation, and no sweep or unpin may overtake them. */
+  readonly #keeping: Cid[] = []
   #isServing = false
   #arrived = 0
   /** When Kubo was last back from an absence, on the monotonic clock. It may have lost pins meanwhile. */
@@ -151,7 +153,7 @@ export class KuboTracker implements Tracker {
       {
         ...parts,
         holdings: this.#holdings,
-        isOwned: cid => this.#operations.has(cid),
+        isOwned: cid => this.#isOwned(cid),
         hasRoom: () => this.#runner.hasRoom,
         put: (cid, pin, failure) => this.#runner.put(cid, pin, failure),
         onUnreachable: reason => this.#presence.lost(reason)
@@ -165,6 +167,7 @@ export class KuboTracker implements Tracker {
         operations: this.#operations,
         batches: this.#batches,
         names: this.#names,
+        isSpare: async (cid, options) => (await parts.isSpare(cid, options)) && !this.#keeping.includes(cid),
         isQuiet: cid => this.#hushed.get(cid) ?? false,
         onTakenBack: () => this.#comparison.tookBack(),
         onArrived: () => this.#arrived++
@@ -202,7 +205,7 @@ export class KuboTracker implements Tracker {
       holdings: this.#holdings,
       isReady: () => this.#presence.error === '' && this.#comparison.hasSwept,
       onUnreachable: reason => this.#presence.lost(reason),
-      isOwned: cid => this.#operations.has(cid),
+      isOwned: cid => this.#isOwned(cid),
       onDamaged: async (cid, damage) => {
         await this.#runner.recover(cid)
         const operation = this.#operations.get(cid)
@@ -218,7 +221,7 @@ export class KuboTracker implements Tracker {
         ...parts,
         holdings: this.#holdings,
         isReady: () => this.#presence.error === '' && this.#comparison.hasSwept,
-        isOwned: cid => this.#operations.has(cid),
+        isOwned: cid => this.#isOwned(cid),
         onUnreachable: reason => this.#presence.lost(reason),
         onRemoved: cid => this.#comparison.lost(cid),
         onManyRemoved: () => this.#comparison.ask()
@@ -334,8 +337,19 @@ export class KuboTracker implements Tracker {
 
   async keep({ cid, mode, name }: Pick<Wanted, 'cid' | 'mode' | 'name'>, { signal = this.#tasks.signal }: Abortable = {}): Promise<void> {
     const { isOurs = false, name: ownName } = (await this.#holdings.get(cid)) ?? {}
-    const record = () => this.#claim(cid, nameInKubo(name))
-    await this.#batches.pin({ cid, mode, name }, { signal, isOurs, ownName, record, onProgress: () => {}, awaited: () => 'seeing' })
+    let isClaimed = false
+    const record = () => {
+      isClaimed = true
+      return this.#claim(cid, nameInKubo(name))
+    }
+    this.#keeping.push(cid)
+    try {
+      await this.#batches.pin({ cid, mode, name }, { signal, isOurs, ownName, record, onProgress: () => {}, awaited: () => 'seeing' })
+      // A sweep may have listed Kubo's pins before this one was made.
+      if (isClaimed) await this.#holdings.updateAll([cid], (_, now) => now && { ...now, generation: this.#holdings.generation })
+    } finally {
+      this.#keeping.splice(this.#keeping.indexOf(cid), 1)
+    }
     await this.compare(cid)
   }
 
@@ -455,6 +469,10 @@ export class KuboTracker implements Tracker {
     const tasks = this.#tasks[Symbol.asyncDispose]()
     for (const { abort } of this.#operations.all()) abort?.abort(new Error('this peer stops'))
     await Promise.all([tasks, this.#queue.stop()])
+  }
+
+  #isOwned(cid: Cid): boolean {
+    return this.#operations.has(cid) || this.#keeping.includes(cid)
   }
 
   #shown(operation: Operation): LocalStatus {

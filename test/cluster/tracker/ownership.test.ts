@@ -1,0 +1,44 @@
+/** Races in which a pin of the cluster could be taken for a manual one, and stay for good, or the other way round. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { inline } from '../../support/cids.ts'
+import { TrackerWorld } from '../../support/tracker-world.ts'
+import { until } from '../../support/until.ts'
+
+const cid = inline('content')
+
+test('a pin that is made before a garbage collection is not overtaken by a sweep, and goes once the holders have theirs', async () => {
+  await using world = await TrackerWorld.open()
+  const pinned = Promise.withResolvers<void>()
+  world.fake.faults.set('pin/add', { type: 'slow', until: pinned.promise })
+  const kept = world.tracker.keep({ cid, mode: 'recursive', name: '' })
+  await until('the pin to begin', () => world.fake.count('pin/add') === 1)
+
+  world.tracker.start()
+  await until('the sweep to end', () => world.tracker.recordsAgeMs !== null)
+  pinned.resolve()
+  await kept
+
+  await until('the copy to go', () => !world.fake.pins.has(cid))
+})
+
+for (const isWantedAgain of [false, true]) {
+  test(`a manual pin without a name stays if it follows an interrupted pin${isWantedAgain ? ', and is wanted for a while' : ''}`, async () => {
+    await using world = await TrackerWorld.open()
+    world.fake.faults.set('pin/add', { type: 'hang' })
+    world.want(cid, { name: 'ours' })
+    await until('the pin to begin', () => world.fake.count('pin/add') === 1)
+    world.release(cid)
+    await until('the unpin to end', () => world.fake.count('pin/rm') === 1 && [...world.tracker.operations()].length === 0)
+
+    world.fake.pins.set(cid, { mode: 'recursive', name: '' })
+    if (isWantedAgain) {
+      world.want(cid, { name: 'ours' })
+      await world.untilStatus(cid, 'pinned')
+    }
+    world.release(cid)
+    await until('the unpin to end', () => [...world.tracker.operations()].length === 0)
+
+    assert.ok(world.fake.pins.has(cid))
+  })
+}
