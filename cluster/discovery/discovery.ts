@@ -8,8 +8,8 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
+import { clusterProbe } from '../net/endpoint.ts'
 import type { Network } from '../net/network.ts'
-import { idMethod } from '../net/rpc.ts'
 import type { Neighbourhood } from './neighbourhood.ts'
 
 export interface DiscoveryParts {
@@ -117,7 +117,7 @@ export class Discovery {
     const limit = deadline(askMs, signal)
     try {
       const peer = await network.dialAny(address, { signal: limit })
-      if (!members().includes(peer)) await network.call(peer, idMethod, new Uint8Array(), { signal: limit })
+      if (!members().includes(peer)) await clusterProbe.call(network, peer, null, { signal: limit })
       return 'nothing'
     } catch (error) {
       if (isFault(error, 'wrong_cluster')) return 'other'

@@ -2,16 +2,16 @@
  * What the cluster has done in the last day, for every ten minutes: pins that were added, and copies that arrived. Every peer counts, and
  * keeps its counts over restarts. All peers see the same new pins, so the highest count is right: one that was down has missed some.
  */
+
 import { readFile, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { ActivitySlot, PeerId } from '../../src/types.ts'
-import { ask } from '../net/ask.ts'
+import { converted, endpoint } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { Pinset } from '../state/pinset.ts'
 
@@ -27,18 +27,21 @@ export interface ActivityParts {
   readonly log: Log
 }
 
-const method = 'activity/read'
 const slotMs = 600_000
 const slotsMax = 144
 const lookMs = 5_000
 /** Time between two writes. A crash loses what was counted since the last one. */
 const writeMs = 60_000
-const answerMs = 3_000
 
 /** By the beginning of the ten minutes, in Unix milliseconds. */
 type Counts = ReadonlyMap<number, { readonly pins: number; readonly copies: number }>
 
-const rows = z.array(z.tuple([z.number(), z.int().nonnegative(), z.int().nonnegative()]))
+/** The format of the counts, in the file and between peers. */
+const rows = converted(z.array(z.tuple([z.number(), z.int().nonnegative(), z.int().nonnegative()])), {
+  decode: (rows): Counts => new Map(rows.map(([start, pins, copies]) => [start, { pins, copies }])),
+  encode: counts => [...counts].map(([start, { pins, copies }]) => [start, pins, copies] as const)
+})
+const activityEndpoint = endpoint('activity/read', { request: z.null(), response: rows, timeoutMs: 3_000 })
 
 export class Activity {
   readonly #parts: ActivityParts
@@ -55,27 +58,19 @@ export class Activity {
 
   /** Answers calls from other members. */
   start(): void {
-    this.#parts.rpc.handle(method, async () => {
+    activityEndpoint.serve(this.#parts.rpc, () => {
       this.#count()
-      return encode(rowsOf(this.#own))
+      return this.#own
     })
   }
 
   /** The whole cluster, the oldest first. The last ten minutes are not over yet. */
   async all({ signal }: Abortable = {}): Promise<readonly ActivitySlot[]> {
     const { rpc, members, clock } = this.#parts
-    this.#count()
     const counts = await Promise.all(
       members().map(async peer => {
-        const question = {
-          own: (): Counts => this.#own,
-          method,
-          payload: () => encode(null),
-          read: (answer: Uint8Array): Counts => countsOf(decode(answer)),
-          answerMs,
-          silent: () => this.#told.get(peer) ?? new Map()
-        }
-        const told = await ask<Counts>(rpc, peer, question, { signal })
+        const fallback = (): Counts => this.#told.get(peer) ?? new Map()
+        const told = await activityEndpoint.callOr(rpc, peer, null, { signal, fallback })
         this.#told.set(peer, told)
         return told
       })
@@ -138,7 +133,7 @@ export class Activity {
   async #read(): Promise<void> {
     this.#isRead = true
     try {
-      for (const [start, { pins, copies }] of countsOf(JSON.parse(await readFile(this.#file, 'utf8')))) {
+      for (const [start, { pins, copies }] of rows.parse(JSON.parse(await readFile(this.#file, 'utf8')))) {
         const slot = this.#slot(start)
         slot.pins += pins
         slot.copies += copies
@@ -156,7 +151,7 @@ export class Activity {
     if (!this.#isChanged) return
     this.#isChanged = false
     try {
-      await writeFile(`${this.#file}.new`, JSON.stringify(rowsOf(this.#own)), { mode: 0o600 })
+      await writeFile(`${this.#file}.new`, JSON.stringify(rows.encode(this.#own)), { mode: 0o600 })
       await rename(`${this.#file}.new`, this.#file)
     } catch (error) {
       // The next write has everything.
@@ -167,12 +162,4 @@ export class Activity {
 
 function slotOf(ms: number): number {
   return Math.floor(ms / slotMs) * slotMs
-}
-
-function rowsOf(counts: Counts): [number, number, number][] {
-  return [...counts].map(([start, { pins, copies }]) => [start, pins, copies])
-}
-
-function countsOf(value: unknown): Counts {
-  return new Map(rows.parse(value).map(([start, pins, copies]) => [start, { pins, copies }]))
 }

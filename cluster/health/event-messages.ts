@@ -1,10 +1,8 @@
-/** The calls by which a peer reads the events of another one, as bytes. */
-import { decode, encode } from 'cborg'
+/** The endpoints by which a peer reads the events of another one. */
+
 import { z } from 'zod'
 import { type ClusterEvent, eventKinds } from '../../src/types.ts'
-
-/** `list`: what peers of this version ask. `read`: what older versions ask and answer, which cannot grow. */
-export const eventMethods = { list: 'events/list', read: 'events/read' } as const
+import { converted, endpoint, tuple, typed } from '../net/endpoint.ts'
 
 /** An event of one peer. Its number grows with each event of that peer, also over restarts, and is about its time in Unix milliseconds. */
 export interface OwnEvent extends Omit<ClusterEvent, 'id' | 'peer' | 'peerName'> {
@@ -37,63 +35,36 @@ const event = z.object({
   problem: z.object({ id: z.string(), code: z.string(), since: z.number() }).optional()
 })
 
-export function encodeEventsQuestion({ from, below, limit, isWaiting }: EventsQuestion): Uint8Array {
-  return encode({
-    limit,
-    ...(from !== undefined && { from }),
-    ...(below !== undefined && { below }),
-    ...(isWaiting !== undefined && { isWaiting })
-  })
-}
+/** A waiting call is answered after this time, even if there are no new events. */
+export const waitMs = 10_000
+export const answerMs = 5_000
+const timeoutMs = ({ isWaiting }: Pick<EventsQuestion, 'isWaiting'>): number => answerMs + (isWaiting ? waitMs : 0)
 
-export function decodeEventsQuestion(payload: Uint8Array): EventsQuestion {
-  return question.parse(decode(payload))
-}
-
-export function encodeEvents(events: readonly OwnEvent[]): Uint8Array {
-  return encode(events)
-}
-
-export function decodeEvents(payload: Uint8Array): readonly OwnEvent[] {
-  return z.array(event).parse(decode(payload)) as OwnEvent[] // a newer peer may know more codes of problems
-}
+export const listEvents = endpoint('events/list', {
+  request: converted(question, {
+    decode: (sent): EventsQuestion => sent,
+    // CBOR would carry fields that are `undefined`.
+    encode: ({ limit, ...rest }) => ({ limit, ...Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== undefined)) })
+  }),
+  response: typed<OwnEvent[]>(z.array(event)), // a newer peer may know more problem codes
+  timeoutMs
+})
 
 /** An event from a file, or `undefined` if it is damaged. */
 export function eventOf(value: unknown): OwnEvent | undefined {
   return event.safeParse(value).data as OwnEvent | undefined
 }
 
-/** The question of an older version, which gets events from number `after` on. Its numbers begin at 0 with each `run`. */
-export interface OldQuestion {
-  readonly run: string
-  readonly after: number
-  readonly isWaiting: boolean
-}
-
-export interface OldPage {
-  readonly run: string
-  /** The number that the next event will get. */
-  readonly next: number
-  readonly events: readonly Pick<ClusterEvent, 'timestamp' | 'kind' | 'text'>[]
-}
-
-const oldQuestion = z.tuple([z.string().max(64), z.int().nonnegative(), z.boolean()])
-const oldPage = z.tuple([z.string(), z.int().nonnegative(), z.array(z.tuple([z.number(), z.enum(eventKinds), z.string()]))])
-
-export function encodeOldQuestion({ run, after, isWaiting }: OldQuestion): Uint8Array {
-  return encode([run, after, isWaiting])
-}
-
-export function decodeOldQuestion(payload: Uint8Array): OldQuestion {
-  const [run, after, isWaiting] = oldQuestion.parse(decode(payload))
-  return { run, after, isWaiting }
-}
-
-export function encodeOldPage({ run, next, events }: OldPage): Uint8Array {
-  return encode([run, next, events.map(({ timestamp, kind, text }) => [timestamp, kind, text])])
-}
-
-export function decodeOldPage(payload: Uint8Array): OldPage {
-  const [run, next, events] = oldPage.parse(decode(payload))
-  return { run, next, events: events.map(([timestamp, kind, text]) => ({ timestamp, kind, text })) }
-}
+/**
+ * COMPAT(0.2.0): the call of peers without `events/list`; remove it after the next release. It returns the events from number `after` on.
+ * Numbers begin at 0 with each `run`, and `next` is the number that the next event will get.
+ */
+export const readOldEvents = endpoint('events/read', {
+  request: tuple({ run: z.string().max(64), after: z.int().nonnegative(), isWaiting: z.boolean() }),
+  response: tuple({
+    run: z.string(),
+    next: z.int().nonnegative(),
+    events: z.array(tuple({ timestamp: z.number(), kind: z.enum(eventKinds), text: z.string() }))
+  }),
+  timeoutMs
+})

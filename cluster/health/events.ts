@@ -5,25 +5,13 @@
 import type { EventsOptions } from '../../src/api.ts'
 import { invalid, isFault } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
-import { type Abortable, deadline, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { parseTime } from '../../src/text/time.ts'
 import type { Author, ClusterEvent, EventKind, PeerId, ProblemMark } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { EventFile } from './event-file.ts'
-import {
-  decodeEvents,
-  decodeEventsQuestion,
-  decodeOldPage,
-  decodeOldQuestion,
-  type EventsQuestion,
-  encodeEvents,
-  encodeEventsQuestion,
-  encodeOldPage,
-  encodeOldQuestion,
-  eventMethods,
-  type OwnEvent
-} from './event-messages.ts'
+import { answerMs, type EventsQuestion, listEvents, type OwnEvent, readOldEvents, waitMs } from './event-messages.ts'
 
 export interface EventsParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
@@ -53,9 +41,6 @@ const textMax = 2_000
  */
 const alikeMax = 20
 const alikeMs = 60_000
-const answerMs = 5_000
-/** A call that follows events is answered after this time, even if there are none. */
-const waitMs = 10_000
 /** Time between two checks for new members, and between two checks whether a slow reader has caught up. */
 const lookMs = 1_000
 /** Older versions start again at the first event if this changes. */
@@ -82,12 +67,11 @@ export class Events {
   /** Answers calls from other members. */
   start(): void {
     const { rpc } = this.#parts
-    rpc.handle(eventMethods.list, async (_from, payload, options) => encodeEvents(await this.#page(decodeEventsQuestion(payload), options)))
-    rpc.handle(eventMethods.read, async (_from, payload, options) => {
-      const { run, after, isWaiting } = decodeOldQuestion(payload)
+    listEvents.serve(rpc, (question, options) => this.#page(question, options))
+    readOldEvents.serve(rpc, async ({ run, after, isWaiting }, options) => {
       const from = run === oldRun ? after : 0
       const events = await this.#page({ from, limit: toldMax, isWaiting }, options)
-      return encodeOldPage({ run: oldRun, next: Math.max(from, (events.at(-1)?.number ?? -1) + 1), events })
+      return { run: oldRun, next: Math.max(from, (events.at(-1)?.number ?? -1) + 1), events }
     })
   }
 
@@ -116,7 +100,7 @@ export class Events {
     const place = before === undefined ? undefined : placeOf(before)
     const readers = new Map<PeerId, PeerReader>()
     const readerOf = (peer: PeerId) => {
-      const reader = readers.get(peer) ?? new PeerReader(peer, this.#parts, (question, options) => this.#page(question, options))
+      const reader = readers.get(peer) ?? new PeerReader(peer, this.#parts)
       readers.set(peer, reader)
       return reader
     }
@@ -187,22 +171,18 @@ export class Events {
   }
 }
 
-type Answer = (question: EventsQuestion, options: Abortable) => Promise<readonly OwnEvent[]>
-
 /** Reads the events of one member. */
 class PeerReader {
   readonly #peer: PeerId
   readonly #parts: EventsParts
-  readonly #own: Answer
   /** The number from which new events count. */
   #next = 0
   /** Where an older version goes on. `undefined` for others. */
   #old: { readonly run: string; readonly after: number } | undefined
 
-  constructor(peer: PeerId, parts: EventsParts, own: Answer) {
+  constructor(peer: PeerId, parts: EventsParts) {
     this.#peer = peer
     this.#parts = parts
-    this.#own = own
   }
 
   /** None if the peer does not answer, or has a version without events. */
@@ -228,19 +208,16 @@ class PeerReader {
 
   async #ask(question: EventsQuestion, { signal }: Abortable): Promise<readonly OwnEvent[]> {
     const { rpc } = this.#parts
-    if (this.#peer === rpc.self) return this.#own(question, { signal })
-    const limit = () => ({ signal: deadline(question.isWaiting ? answerMs + waitMs : answerMs, signal) })
     if (this.#old === undefined) {
       try {
-        return decodeEvents(await rpc.call(this.#peer, eventMethods.list, encodeEventsQuestion(question), limit()))
+        return await listEvents.call(rpc, this.#peer, question, { signal })
       } catch (error) {
         // An older version does not know the call.
         if (!isFault(error, 'not_ready')) throw error
       }
     }
-    const place = this.#old ?? { run: '', after: 0 }
-    const payload = encodeOldQuestion({ ...place, isWaiting: question.isWaiting ?? false })
-    const { run, next, events } = decodeOldPage(await rpc.call(this.#peer, eventMethods.read, payload, limit()))
+    const request = { run: '', after: 0, ...this.#old, isWaiting: question.isWaiting ?? false }
+    const { run, next, events } = await readOldEvents.call(rpc, this.#peer, request, { signal })
     this.#old = { run, after: next }
     const { below = Number.POSITIVE_INFINITY } = question
     let last = 0

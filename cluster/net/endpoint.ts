@@ -49,15 +49,15 @@ export type Handler<Request, Response> = (
 
 export type Caller = Pick<Rpc, 'self' | 'call'>
 
-/** Every endpoint of the loaded modules by name, so that a test can fuzz all decoders. */
-export const endpoints = new Map<string, { readonly request: Codec<unknown>; readonly response: Codec<unknown> }>()
+/** Every endpoint of the loaded modules, so that a test can fuzz all decoders. */
+export const endpoints: { readonly name: string; readonly request: Codec<unknown>; readonly response: Codec<unknown> }[] = []
 
 export function endpoint<RequestFormat extends Format, ResponseFormat extends Format>(
   name: string,
   definition: Definition<Decoded<RequestFormat>, RequestFormat, ResponseFormat>
 ): Endpoint<Decoded<RequestFormat>, Decoded<ResponseFormat>> {
   const defined = new Endpoint<Decoded<RequestFormat>, Decoded<ResponseFormat>>(name, definition)
-  endpoints.set(name, defined)
+  endpoints.push(defined)
   return defined
 }
 
@@ -120,6 +120,9 @@ export class Endpoint<Request, Response> {
 
 /** An empty payload. Its content is ignored on arrival. */
 export const empty: Codec<null> = { encode: () => new Uint8Array(), decode: () => null }
+
+/** Calls `peer/id` and ignores the response. Its error tells whether the other peer belongs to another cluster, or refuses this one. */
+export const clusterProbe = endpoint('peer/id', { request: empty, response: empty, timeoutMs: null })
 
 export const bytes = z.custom<Uint8Array>(value => value instanceof Uint8Array)
 

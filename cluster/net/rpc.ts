@@ -10,9 +10,6 @@ import type { Signatures } from './signatures.ts'
 export type CallHandler = (from: PeerId, payload: Uint8Array, options: { readonly signal: AbortSignal }) => Promise<Uint8Array>
 export type MessageHandler = (from: PeerId, payload: Uint8Array) => void
 
-/** The method by which every peer describes itself. A call of it also shows whether the other peer is in the same cluster. */
-export const idMethod = 'peer/id'
-
 export interface Rpc {
   readonly self: PeerId
   /** Signatures by the keys that peer ids stand for. They prove what a peer said without a connection to it. */

@@ -5,7 +5,7 @@
  * has a cluster, the peer joins that. Otherwise the peers make way for the one with the smallest id: it founds the cluster once all others
  * have said that they will not. A peer that does not answer may have a cluster, so the others wait for it, and say so.
  */
-import { decode, encode } from 'cborg'
+
 import { z } from 'zod'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -14,6 +14,7 @@ import type { Log } from '../../src/runtime/log.ts'
 import { isLoopback } from '../../src/text/address.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
 import type { Neighbourhood } from '../discovery/neighbourhood.ts'
+import { type Decoded, endpoint, tuple } from '../net/endpoint.ts'
 import type { Network } from '../net/network.ts'
 
 export interface MeetingParts {
@@ -38,10 +39,6 @@ export interface MeetingSettings {
   readonly hasCluster: boolean
 }
 
-/** Asked by a peer that may found a cluster: the one that answers makes way for it, or not. */
-const meet = 'joining/meet'
-/** Asked by a peer that only wants to join. Nobody makes way for it. */
-const look = 'joining/look'
 const askMs = 5_000
 const retryMs = 500
 /** For so long a peer that may hear of others at any time looks around before it founds a cluster. */
@@ -67,15 +64,19 @@ const foundMax = 16
 const peersMax = 1_000
 
 const addresses = z.array(z.string().max(1_000)).max(peersMax)
-const answerShape = z.tuple([z.boolean(), z.boolean(), addresses])
-
-interface Answer {
-  readonly hasCluster: boolean
+const answer = tuple({
+  hasCluster: z.boolean(),
   /** The answering peer founds no cluster while the asking one may do so. */
-  readonly makesWay: boolean
+  makesWay: z.boolean(),
   /** Addresses of other peers that have to be asked. */
-  readonly knows: readonly string[]
-}
+  knows: addresses
+})
+type Answer = Decoded<typeof answer>
+
+/** Called by a peer that may found a cluster, with its own addresses: the one that answers makes way for it, or not. */
+const meet = endpoint('joining/meet', { request: addresses, response: answer, timeoutMs: null, isOpen: true })
+/** Called by a peer that only wants to join. Nobody makes way for it. */
+const look = endpoint('joining/look', { request: addresses, response: answer, timeoutMs: null, isOpen: true })
 
 interface Reached {
   readonly peer: PeerId
@@ -154,15 +155,13 @@ export class Meeting {
    * older version.
    */
   serve(): void {
-    const answer = async (from: PeerId, payload: Uint8Array) => {
-      const { hasCluster, makesWay, knows } = this.#answer(from, addresses.parse(decode(payload)))
-      return encode([hasCluster, makesWay, knows])
-    }
     const { network } = this.#parts
-    network.handle(meet, answer, { open: true })
-    network.handle(look, async () => encode([this.#hasCluster, false, this.#hasCluster ? [] : this.#told.slice(0, peersMax)]), {
-      open: true
-    })
+    meet.serve(network, (addresses, { from }) => this.#answer(from, addresses))
+    look.serve(network, () => ({
+      hasCluster: this.#hasCluster,
+      makesWay: false,
+      knows: this.#hasCluster ? [] : this.#told.slice(0, peersMax)
+    }))
   }
 
   /** Call it once this peer belongs to a cluster. */
@@ -426,9 +425,7 @@ export class Meeting {
     const { network } = this.#parts
     const reached = { type: 'answer', ...to } as const
     try {
-      const answer = await network.call(to.peer, this.#isCandidate ? meet : look, encode([...network.addresses]), { signal })
-      const [hasCluster, makesWay, knows] = answerShape.parse(decode(answer))
-      return { ...reached, hasCluster, makesWay, knows }
+      return { ...reached, ...(await (this.#isCandidate ? meet : look).call(network, to.peer, network.addresses, { signal })) }
     } catch (error) {
       // This peer has an older version, which does not know the call. It belongs to a cluster, or this one is let in as soon as it does. It
       // says `not_ready` to those that it counts as members, such as one whose first attempt to join was cut off.

@@ -1,4 +1,5 @@
 /** How a peer with an empty folder begins: it founds a cluster, or it joins one through any member that it can reach. */
+
 import { createHash, randomBytes } from 'node:crypto'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
 import type { Invitation } from '../../src/invitation.ts'
@@ -8,8 +9,8 @@ import type { Log } from '../../src/runtime/log.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
 import type { Newcomer } from '../consensus/members/member-codec.ts'
 import type { Beginning } from '../consensus/raft-consensus.ts'
+import { clusterProbe } from '../net/endpoint.ts'
 import type { Network } from '../net/network.ts'
-import { idMethod } from '../net/rpc.ts'
 import type { Meeting } from './founding.ts'
 
 export interface JoiningSettings {
@@ -92,14 +93,14 @@ async function* reach(
  * effect, and the operator should know.
  */
 export async function refuseOtherCluster(
-  network: Pick<Network, 'dialAny' | 'call'>,
+  network: Pick<Network, 'self' | 'dialAny' | 'call'>,
   bootstrap: readonly Multiaddr[],
   own: string
 ): Promise<void> {
   for (const address of bootstrap) {
     try {
       const peer = await network.dialAny(address, { signal: AbortSignal.timeout(2_000) })
-      await network.call(peer, idMethod, new Uint8Array(), { signal: AbortSignal.timeout(2_000) })
+      await clusterProbe.call(network, peer, null, { signal: AbortSignal.timeout(2_000) })
     } catch (error) {
       if (isFault(error, 'wrong_cluster')) {
         throw new ClusterError(

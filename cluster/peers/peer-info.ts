@@ -1,11 +1,12 @@
 /** The ids, addresses and versions of all peers. Each peer describes itself, so the others are asked. */
-import { decode, encode } from 'cborg'
+
 import { z } from 'zod'
 import { messageOf } from '../../src/errors.ts'
-import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { KuboIdentity, Multiaddr, PeerId, PeerInfo, PeerLinks, PeerServices } from '../../src/types.ts'
 import type { ClusterMember, ConsensusStatus } from '../consensus/consensus.ts'
-import { idMethod, type Rpc } from '../net/rpc.ts'
+import { empty, endpoint, typed } from '../net/endpoint.ts'
+import type { Rpc } from '../net/rpc.ts'
 
 export interface PeersParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
@@ -21,7 +22,6 @@ export interface PeersParts {
 
 /** Name of the protocol between peers, as clients see it. */
 const rpcProtocolVersion = '/flotilla/1'
-const answerMs = 15_000
 
 export class Peers {
   readonly #parts: PeersParts
@@ -31,7 +31,7 @@ export class Peers {
   }
 
   start(): void {
-    this.#parts.rpc.handle(idMethod, async () => encodePeerInfo(this.own()))
+    peerInfoEndpoint.serve(this.#parts.rpc, () => this.own())
   }
 
   own(): PeerInfo {
@@ -54,9 +54,8 @@ export class Peers {
 
   /** Yields each peer once it has answered. Peers that do not answer come last. */
   async *all({ signal }: Abortable = {}): AsyncIterable<PeerInfo> {
-    const limit = deadline(answerMs, signal)
     const asked = new Map(
-      this.#parts.status().members.map(member => [member.id, this.#ask(member, limit).then(info => ({ id: member.id, info }))])
+      this.#parts.status().members.map(member => [member.id, this.#ask(member, { signal }).then(info => ({ id: member.id, info }))])
     )
     const failed: PeerInfo[] = []
     while (asked.size > 0) {
@@ -68,10 +67,9 @@ export class Peers {
     yield* failed.toSorted((a, b) => (a.id < b.id ? -1 : 1))
   }
 
-  async #ask({ id, name, addresses }: ClusterMember, signal: AbortSignal): Promise<PeerInfo> {
-    if (id === this.#parts.rpc.self) return this.own()
+  async #ask({ id, name, addresses }: ClusterMember, options: Abortable): Promise<PeerInfo> {
     try {
-      return decodePeerInfo(await this.#parts.rpc.call(id, idMethod, new Uint8Array(), { signal }))
+      return await peerInfoEndpoint.call(this.#parts.rpc, id, null, options)
     } catch (error) {
       return unreachable(id, name, addresses, messageOf(error))
     }
@@ -107,11 +105,4 @@ const peerInfo = z.object({
   services: z.record(z.string(), z.array(z.string())).optional()
 })
 
-function encodePeerInfo(info: PeerInfo): Uint8Array {
-  return encode(info)
-}
-
-function decodePeerInfo(payload: Uint8Array): PeerInfo {
-  // The sender has parsed these values, so the branded types are right.
-  return peerInfo.parse(decode(payload)) as unknown as PeerInfo
-}
+const peerInfoEndpoint = endpoint('peer/id', { request: empty, response: typed<PeerInfo>(peerInfo), timeoutMs: 15_000 })

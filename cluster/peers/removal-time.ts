@@ -2,14 +2,15 @@
  * When this peer was removed, for people. Its log does not have the entry that removes it, so it asks the members, and keeps the answer: they
  * may be gone when somebody looks. A peer that leaves by itself notes the time. Whether it is removed is never decided by this.
  */
-import { decode, encode } from 'cborg'
+
 import { z } from 'zod'
 import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { deadline, type Tasks } from '../../src/runtime/lifetime.ts'
+import type { Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { ConsensusStatus } from '../consensus/consensus.ts'
+import { empty, endpoint } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { key, numberKey, numberOf } from '../state/keys.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -24,11 +25,10 @@ export interface RemovalTimeParts {
   readonly log: Log
 }
 
-const method = 'members/removal-time'
+/** Open, because the caller is not a member any more. It learns only its own removal time. */
+const removalTime = endpoint('members/removal-time', { request: empty, response: z.number().nullable(), timeoutMs: 3_000, isOpen: true })
 const row = key('p/removal')
-const callMs = 3_000
 const againMs = 5_000
-const answerShape = z.number().nullable()
 
 export class RemovalTime {
   readonly #parts: RemovalTimeParts
@@ -46,8 +46,7 @@ export class RemovalTime {
 
   async start(): Promise<void> {
     const { rpc, store, pinset } = this.#parts
-    // Open, because the caller is no member. It hears only of itself.
-    rpc.handle(method, async from => encode(pinset.admission.removed.get(from)?.at ?? null), { open: true })
+    removalTime.serve(rpc, (_, { from }) => pinset.admission.removed.get(from)?.at ?? null)
     const value = await store.get(row)
     if (value !== undefined) this.#atMs = numberOf('', value)
   }
@@ -83,7 +82,7 @@ export class RemovalTime {
     for (let isAnswered = false; !isAnswered; await clock.sleep(againMs, { signal: stop })) {
       for (const peer of others) {
         try {
-          const atMs = answerShape.parse(decode(await rpc.call(peer, method, new Uint8Array(), { signal: deadline(callMs, stop) })))
+          const atMs = await removalTime.call(rpc, peer, null, { signal: stop })
           if (atMs !== null) return await this.#keep(atMs)
           isAnswered = true
         } catch (error) {

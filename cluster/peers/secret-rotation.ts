@@ -3,8 +3,8 @@
  * secret, and leads all members through the steps by calls. Each peer keeps its secrets in its own folder. An interrupted replacement is
  * finished by the next call, on any peer. No secret is in the log of entries or in a log file.
  */
+
 import { randomBytes } from 'node:crypto'
-import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -12,6 +12,7 @@ import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId, PeerSecret, SecretStatus } from '../../src/types.ts'
 import type { ClusterMember, Consensus } from '../consensus/consensus.ts'
+import { bytes, empty, endpoint, tuple } from '../net/endpoint.ts'
 import type { Network } from '../net/network.ts'
 import { after, allOf, isSame, type NetworkSecrets, type Step, stepNames, underWay } from './secret-steps.ts'
 
@@ -33,7 +34,21 @@ export interface SecretsParts {
   readonly log: Log
 }
 
-const methods = { standing: 'secret/standing', step: 'secret/step' } as const
+const secret = bytes.refine(value => value.length === 32)
+const standingEndpoint = endpoint('secret/standing', {
+  request: empty,
+  response: tuple({
+    secrets: tuple({ current: secret, next: secret.nullable(), previous: secret.nullable() }).nullable(),
+    hindrance: z.string()
+  }),
+  timeoutMs: null
+})
+const stepEndpoint = endpoint('secret/step', {
+  request: tuple({ name: z.enum(stepNames), from: secret, to: secret, isDecided: z.boolean() }),
+  response: empty,
+  timeoutMs: null
+})
+
 /** A peer that does not answer within this time is away. A restart takes less. */
 const patienceMs = 6_000
 const retryMs = 200
@@ -59,11 +74,8 @@ export class Secrets {
 
   start(): void {
     const { network } = this.#parts
-    network.handle(methods.standing, async () => encodeStanding(await this.#standing()))
-    network.handle(methods.step, async (_from, payload) => {
-      await this.#take(decodeStep(payload))
-      return new Uint8Array()
-    })
+    standingEndpoint.serve(network, () => this.#standing())
+    stepEndpoint.serve(network, step => this.#take(step).then(() => null))
   }
 
   /** Whether this peer accepts two secrets. */
@@ -139,19 +151,19 @@ export class Secrets {
     { to, isDecided }: Pick<Step, 'to' | 'isDecided'>,
     { keepsOld, signal }: { keepsOld: boolean; signal: AbortSignal | undefined }
   ): Promise<void> {
-    const { self } = this.#parts.network
+    const { network } = this.#parts
     /** The secret that each member used when it was first asked. If it uses another one later, another call has replaced the secret. */
     const before = new Map<PeerId, Uint8Array>()
     for (const name of keepsOld ? stepNames.slice(0, 2) : stepNames) {
       // This peer ends the old secret last. Until then a peer that has joined with the old secret can still reach it.
-      const done = new Set<PeerId>(name === 'end' ? [self] : [])
+      const done = new Set<PeerId>(name === 'end' ? [network.self] : [])
       for (;;) {
         const missing = (await this.#members(signal)).filter(({ id }) => !done.has(id))
         if (missing.length === 0) break
         await this.#everybody(missing, async ({ id }) => {
           const from = before.get(id) ?? (await this.#usedBy(id, signal))
           before.set(id, from)
-          await this.#tell(id, { name, from, to, isDecided }, signal)
+          await this.#retried(options => stepEndpoint.call(network, id, { name, from, to, isDecided }, options), signal)
           done.add(id)
         })
       }
@@ -163,11 +175,6 @@ export class Secrets {
     const { secrets } = await this.#ask(peer, signal)
     if (secrets === null) throw new ClusterError({ code: 'refused' }, withoutSecret)
     return secrets.current
-  }
-
-  async #tell(peer: PeerId, step: Step, signal: AbortSignal | undefined): Promise<void> {
-    if (peer === this.#parts.network.self) await this.#take(step)
-    else await this.#call(peer, { method: methods.step, payload: encodeStep(step) }, signal)
   }
 
   /** The present members, as a majority knows them. */
@@ -193,21 +200,16 @@ export class Secrets {
   }
 
   async #ask(peer: PeerId, signal: AbortSignal | undefined, waitMs = patienceMs): Promise<Standing> {
-    if (peer === this.#parts.network.self) return this.#standing()
-    return decodeStanding(await this.#call(peer, { method: methods.standing, payload: new Uint8Array(), waitMs }, signal))
+    return this.#retried(options => standingEndpoint.call(this.#parts.network, peer, null, options), signal, waitMs)
   }
 
   /** Calls a peer repeatedly, because it may be starting, or may not know yet that this peer is a member. */
-  async #call(
-    peer: PeerId,
-    { method, payload, waitMs = patienceMs }: { method: string; payload: Uint8Array; waitMs?: number },
-    signal: AbortSignal | undefined
-  ): Promise<Uint8Array> {
-    const { network, clock } = this.#parts
+  async #retried<T>(call: (options: Abortable) => Promise<T>, signal: AbortSignal | undefined, waitMs = patienceMs): Promise<T> {
+    const { clock } = this.#parts
     const endMs = clock.monotonicMs() + waitMs
     for (;;) {
       try {
-        return await network.call(peer, method, payload, { signal: deadline(waitMs, signal) })
+        return await call({ signal: deadline(waitMs, signal) })
       } catch (error) {
         signal?.throwIfAborted()
         const isTemporary = (['peer_unreachable', 'not_ready', 'not_a_member'] as const).some(code => isFault(error, code))
@@ -261,29 +263,4 @@ function knownBy(secrets: NetworkSecrets | null, wanted: Uint8Array | null): Pee
   if (secrets === null) return 'none'
   if (isSame(secrets.current, wanted)) return secrets.previous === null ? 'new' : 'new_and_old'
   return isSame(secrets.next, wanted) ? 'old_and_new' : 'old'
-}
-
-const bytes = z.custom<Uint8Array>(value => value instanceof Uint8Array && value.length === 32)
-const secretsShape = z.tuple([bytes, bytes.nullable(), bytes.nullable()])
-const standingShape = z.tuple([secretsShape.nullable(), z.string()])
-const stepShape = z.tuple([z.enum(stepNames), bytes, bytes, z.boolean()])
-
-function encodeStanding({ secrets, hindrance }: Standing): Uint8Array {
-  return encode([secrets && [secrets.current, secrets.next, secrets.previous], hindrance])
-}
-
-function decodeStanding(payload: Uint8Array): Standing {
-  const [secrets, hindrance] = standingShape.parse(decode(payload))
-  if (secrets === null) return { secrets, hindrance }
-  const [current, next, previous] = secrets
-  return { secrets: { current, next, previous }, hindrance }
-}
-
-function encodeStep({ name, from, to, isDecided }: Step): Uint8Array {
-  return encode([name, from, to, isDecided])
-}
-
-function decodeStep(payload: Uint8Array): Step {
-  const [name, from, to, isDecided] = stepShape.parse(decode(payload))
-  return { name, from, to, isDecided }
 }

@@ -2,17 +2,18 @@
  * Makes, lists and removes tokens. They are agreed, so that one command ends a token on all peers. The log and the state contain only the hash
  * of a token. When a token was last used is observed by each peer for itself.
  */
+
 import { createHash, randomBytes } from 'node:crypto'
-import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import type { Signed } from '../../src/api.ts'
 import { ClusterError, invalid } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Secret } from '../../src/secret.ts'
 import { type ListedToken, type MadeToken, type RemovedToken, requireTokenName, type TokenOptions, tokenStart } from '../../src/tokens.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
+import { endpoint } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { Quotas } from '../pins/quotas.ts'
 import { decodeResult, encodeOperation } from '../state/operations.ts'
@@ -26,7 +27,7 @@ export interface TokensParts {
   readonly pinset: Pick<Pinset, 'tokens'>
   readonly features: Pick<Features, 'require'>
   readonly quotas: Pick<Quotas, 'use'>
-  readonly rpc: Pick<Rpc, 'call' | 'handle'>
+  readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly clock: Clock
   /** The time that the cluster agrees on, in whole Unix milliseconds. */
   readonly nowMs: () => number
@@ -40,12 +41,9 @@ const tokenBytes = 20
 const tokensMax = 10_000
 const prefixMax = 100
 const longestMs = 100 * 366 * 86_400_000
-/** Time for the other members to confirm that they know of a removal. */
-const confirmMs = 3_000
 const lookMs = 10
-/** Asks a member when it has seen each token. It answers once it has applied the log up to an index. */
-const usesMethod = 'token/uses'
-const uses = z.record(z.string(), z.number())
+/** When a member last saw each token in use. It answers once it has applied the log up to the requested index. */
+const tokenUses = endpoint('token/uses', { request: z.int(), response: z.record(z.string(), z.number()), timeoutMs: 3_000 })
 
 export class Tokens {
   readonly #parts: TokensParts
@@ -59,10 +57,9 @@ export class Tokens {
   /** Answers calls from other members. */
   start(): void {
     const { rpc, consensus, clock, pinset } = this.#parts
-    rpc.handle(usesMethod, async (_from, payload, { signal }) => {
-      const index = z.int().parse(decode(payload))
+    tokenUses.serve(rpc, async (index, { signal }) => {
       while (consensus.status().applied < index) await clock.sleep(lookMs, { signal })
-      return encode(Object.fromEntries([...this.#used].filter(([name]) => pinset.tokens.byName.has(name))))
+      return Object.fromEntries([...this.#used].filter(([name]) => pinset.tokens.byName.has(name)))
     })
   }
 
@@ -124,8 +121,7 @@ export class Tokens {
     const others = consensus.members.filter(({ id }) => id !== self)
     return Promise.all(
       others.map(async ({ id, name }) => {
-        const call = rpc.call(id, usesMethod, encode(index), { signal: deadline(confirmMs, signal) })
-        const used = await call.then(answer => uses.parse(decode(answer))).catch(() => undefined)
+        const used = await tokenUses.call(rpc, id, index, { signal }).catch(() => undefined)
         return { peer: name || id, used }
       })
     )

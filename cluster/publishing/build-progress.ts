@@ -1,14 +1,14 @@
 /** How the making of lists goes. Only the leader knows it, and people may ask any peer. */
-import { decode, encode } from 'cborg'
+
 import { z } from 'zod'
 import type { Publication } from '../../src/publications.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
-import { ask } from '../net/ask.ts'
+import { empty, endpoint, pairs } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
 
 /** By the name of the list. */
-export type Makings = ReadonlyMap<string, Pick<Publication, 'error' | 'progress'>>
+export type Makings = ReadonlyMap<string, Required<Pick<Publication, 'error' | 'progress'>>>
 
 export interface MakingParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
@@ -17,11 +17,11 @@ export interface MakingParts {
   readonly own: () => Makings
 }
 
-const method = 'publishing/making'
-const answerMs = 2_000
-const answer = z.array(
-  z.tuple([z.string(), z.object({ error: z.string(), progress: z.object({ done: z.number(), pins: z.number() }).nullable() })])
-)
+const progressEndpoint = endpoint('publishing/making', {
+  request: empty,
+  response: pairs(z.string(), z.object({ error: z.string(), progress: z.object({ done: z.number(), pins: z.number() }).nullable() })),
+  timeoutMs: 2_000
+})
 
 export class BuildProgress {
   readonly #parts: MakingParts
@@ -32,14 +32,12 @@ export class BuildProgress {
 
   /** Answers other members. */
   start(): void {
-    this.#parts.rpc.handle(method, async () => encode([...this.#parts.own()]))
+    progressEndpoint.serve(this.#parts.rpc, this.#parts.own)
   }
 
   /** Empty without a leader that answers, which `health` tells by itself. */
-  async ofLeader(options: Abortable): Promise<Makings> {
-    const { rpc, leader, own } = this.#parts
-    const read = (bytes: Uint8Array): Makings => new Map(answer.parse(decode(bytes)))
-    const question = { own, method, payload: () => new Uint8Array(), read, answerMs, silent: (): Makings => new Map() }
-    return ask(rpc, leader() ?? rpc.self, question, options)
+  async ofLeader({ signal }: Abortable): Promise<Makings> {
+    const { rpc, leader } = this.#parts
+    return progressEndpoint.callOr(rpc, leader() ?? rpc.self, null, { signal, fallback: (): Makings => new Map() })
   }
 }

@@ -1,9 +1,9 @@
 /** Tells the members of the cluster what followers have reported. Each member asks all others for what is new. */
-import { decode, encode } from 'cborg'
+
 import { z } from 'zod'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { deadline } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
+import { bytes, endpoint, tuple } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { Follower, Followers } from './followers.ts'
 
@@ -16,16 +16,31 @@ export interface ExchangeParts {
   readonly clock: Clock
 }
 
-const method = 'publishing/followers'
 const intervalMs = 5_000
-const answerMs = 10_000
 /** Of one answer. A single follower may have more. */
 const answerBytes = 4 << 20
-const bytes = z.instanceof(Uint8Array)
 const whole = z.number().nonnegative()
-const question = z.tuple([z.string(), whole])
-const item = z.tuple([z.string(), z.string(), whole, z.string(), whole, whole, bytes, bytes, bytes, whole, whole, whole, whole])
-const answer = z.tuple([z.string(), whole, z.array(item)])
+const follower = tuple({
+  ipns: z.string(),
+  id: z.string(),
+  number: whole,
+  kuboId: z.string(),
+  space: whole,
+  room: whole,
+  heldHash: bytes,
+  whole: bytes,
+  coming: bytes,
+  reportedAt: whole,
+  joinedAt: whole,
+  provenAt: whole,
+  failedAt: whole
+})
+/** The followers that have changed since `change`, and the cursor for the next call. */
+const changedFollowers = endpoint('publishing/followers', {
+  request: z.tuple([z.string(), whole]),
+  response: tuple({ start: z.string(), change: whole, items: z.array(follower) }),
+  timeoutMs: 10_000
+})
 
 export class Exchange {
   readonly #parts: ExchangeParts
@@ -40,17 +55,16 @@ export class Exchange {
 
   /** Answers other members. */
   start(): void {
-    this.#parts.rpc.handle(method, async (_from, payload) => {
-      const [start, change] = question.parse(decode(payload))
-      const items: unknown[] = []
+    changedFollowers.serve(this.#parts.rpc, ([start, change]) => {
+      const items: Follower[] = []
       let [size, last] = [0, start === this.#start ? change : 0]
       for (const { follower, change } of this.#parts.followers.since(last)) {
         size += follower.whole.length + follower.coming.length + 300
         if (size > answerBytes && items.length > 0) break
-        items.push(fieldsOf(follower))
+        items.push(follower)
         last = change
       }
-      return encode([this.#start, last, items])
+      return { start: this.#start, change: last, items }
     })
   }
 
@@ -68,23 +82,11 @@ export class Exchange {
 
   async #ask(peer: PeerId, stop: AbortSignal): Promise<void> {
     for (;;) {
-      const payload = encode([...(this.#known.get(peer) ?? ['', 0])])
-      const [start, change, items] = answer.parse(
-        decode(await this.#parts.rpc.call(peer, method, payload, { signal: deadline(answerMs, stop) }))
-      )
-      for (const fields of items) this.#parts.followers.learn(followerOf(fields))
+      const cursor = this.#known.get(peer) ?? ['', 0]
+      const { start, change, items } = await changedFollowers.call(this.#parts.rpc, peer, cursor, { signal: stop })
+      for (const follower of items) this.#parts.followers.learn(follower)
       this.#known.set(peer, [start, change])
       if (items.length === 0) return
     }
   }
-}
-
-function fieldsOf(follower: Follower): readonly unknown[] {
-  const { ipns, id, number, kuboId, space, room, heldHash, whole, coming, reportedAt, joinedAt, provenAt, failedAt } = follower
-  return [ipns, id, number, kuboId, space, room, heldHash, whole, coming, reportedAt, joinedAt, provenAt, failedAt]
-}
-
-function followerOf(fields: z.output<typeof item>): Follower {
-  const [ipns, id, number, kuboId, space, room, heldHash, whole, coming, reportedAt, joinedAt, provenAt, failedAt] = fields
-  return { ipns, id, number, kuboId, space, room, heldHash, whole, coming, reportedAt, joinedAt, provenAt, failedAt }
 }

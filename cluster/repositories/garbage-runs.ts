@@ -4,13 +4,21 @@
  * wait to be fetched, Kubo has to wait. A collection is stopped if nobody calls any more.
  */
 
+import { z } from 'zod'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Tasks } from '../../src/runtime/lifetime.ts'
 import type { Collected } from '../../src/types.ts'
+import { binaryCid, type Decoded, endpoint, tuple } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { CarefulCollection } from './careful-collection.ts'
-import { decodeGarbageQuestion, encodeGarbage, type GarbagePage, type GarbageQuestion, methods } from './messages.ts'
+
+/** `run`: an id that the caller chooses. The first call starts the collection. */
+const garbageRequest = tuple({ run: z.string().max(64), isFirst: z.boolean(), waitMs: z.number().min(0).max(5_000) })
+const garbagePage = tuple({ items: z.array(tuple({ cid: binaryCid.nullable(), error: z.string() })), isOver: z.boolean() })
+
+/** The blocks that a garbage collection has removed since the last call. Answered after `waitMs` at the latest. */
+export const garbageEndpoint = endpoint('repo/garbage', { request: garbageRequest, response: garbagePage, timeoutMs: 10_000 })
 
 export interface GarbageRunsParts {
   readonly collection: Pick<CarefulCollection, 'collect'>
@@ -41,14 +49,11 @@ export class GarbageRuns {
   }
 
   serve(rpc: Pick<Rpc, 'handle'>): void {
-    rpc.handle(methods.garbage, async (from, payload, { signal }) => {
-      const question = decodeGarbageQuestion(payload)
-      return encodeGarbage(await this.answer({ ...question, run: `${from} ${question.run}` }, signal))
-    })
+    garbageEndpoint.serve(rpc, (request, { from, signal }) => this.answer({ ...request, run: `${from} ${request.run}` }, signal))
   }
 
   /** @throws ClusterError `overloaded` if too many collections run, `not_ready` if this one is unknown or was stopped */
-  async answer({ run: id, isFirst, waitMs }: GarbageQuestion, signal: AbortSignal): Promise<GarbagePage> {
+  async answer({ run: id, isFirst, waitMs }: Decoded<typeof garbageRequest>, signal: AbortSignal): Promise<Decoded<typeof garbagePage>> {
     const run = isFirst ? this.#begin(id) : this.#runs.get(id)
     if (run === undefined) throw new ClusterError({ code: 'not_ready' }, 'the garbage collection was stopped there')
     run.askedMs = this.#parts.clock.monotonicMs()

@@ -2,25 +2,19 @@
  * Asks all peers how large the repositories of their Kubos are, and starts garbage collections there. Nothing of this is agreed: each peer
  * answers for its own Kubo.
  */
+
 import { randomBytes } from 'node:crypto'
+import { z } from 'zod'
 import type { CollectOptions, RepositoriesOptions, Which } from '../../src/api.ts'
 import { messageOf } from '../../src/errors.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Collected, PeerId, RepositorySize } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
+import { type Caller, converted, endpoint, tuple } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { CarefulCollection } from './careful-collection.ts'
-import type { GarbageRuns } from './garbage-runs.ts'
-import {
-  decodeGarbage,
-  decodeSize,
-  decodeSizeQuestion,
-  encodeGarbageQuestion,
-  encodeSize,
-  encodeSizeQuestion,
-  methods
-} from './messages.ts'
+import { type GarbageRuns, garbageEndpoint } from './garbage-runs.ts'
 import { SharedCalls } from './shared-calls.ts'
 
 export interface RepositoriesParts {
@@ -50,7 +44,15 @@ const wholeRestMsMax = 300_000
 const brokenOffRestMsMax = 30_000
 /** A call about a running garbage collection is answered after this time, even if nothing was removed. */
 const waitMs = 2_000
-const answerMs = 10_000
+
+/** Sent as text, because Kubo writes "no limit" as 2^64 - 1. */
+const amount = converted(z.string(), { decode: text => BigInt(text), encode: String })
+/** The request is `isSizeOnly`: whether to leave the objects uncounted. */
+const sizeEndpoint = endpoint('repo/size', {
+  request: z.boolean(),
+  response: tuple({ repoBytes: amount, maxBytes: amount, objects: amount }),
+  timeoutMs: null
+})
 
 export class Repositories {
   readonly #parts: RepositoriesParts
@@ -67,9 +69,7 @@ export class Repositories {
   /** Answers calls from other members. */
   start(): void {
     const { rpc, runs } = this.#parts
-    rpc.handle(methods.size, async (_from, payload, { signal }) =>
-      encodeSize(await this.#size(rpc.self, { isSizeOnly: decodeSizeQuestion(payload), signal }))
-    )
+    sizeEndpoint.serve(rpc, (isSizeOnly, { signal }) => this.#size(rpc.self, { isSizeOnly, signal }))
     runs.serve(rpc)
   }
 
@@ -105,9 +105,7 @@ export class Repositories {
   #size(peer: PeerId, { isSizeOnly, signal }: { readonly isSizeOnly: boolean; readonly signal: AbortSignal }) {
     const { rpc } = this.#parts
     const ask = async (running: AbortSignal) =>
-      peer === rpc.self
-        ? this.#ownSize({ isSizeOnly, signal: running })
-        : decodeSize(await rpc.call(peer, methods.size, encodeSizeQuestion(isSizeOnly), { signal: running }))
+      peer === rpc.self ? this.#ownSize({ isSizeOnly, signal: running }) : sizeEndpoint.call(rpc, peer, isSizeOnly, { signal: running })
     return this.#sizes.ask(`${peer} ${isSizeOnly}`, ask, signal)
   }
 
@@ -135,15 +133,10 @@ export class Repositories {
 }
 
 /** Calls the peer repeatedly, each time for what was removed since the last call. The peer stops the collection if no more calls come. */
-async function* collectThere(
-  rpc: Pick<Rpc, 'call'>,
-  peer: PeerId,
-  { signal }: Abortable
-): AsyncGenerator<Omit<Collected, 'peer'>, void, undefined> {
+async function* collectThere(rpc: Caller, peer: PeerId, { signal }: Abortable): AsyncGenerator<Omit<Collected, 'peer'>, void, undefined> {
   const run = randomBytes(8).toString('hex')
   for (let isFirst = true; ; isFirst = false) {
-    const question = encodeGarbageQuestion({ run, isFirst, waitMs })
-    const { items, isOver } = decodeGarbage(await rpc.call(peer, methods.garbage, question, { signal: deadline(answerMs, signal) }))
+    const { items, isOver } = await garbageEndpoint.call(rpc, peer, { run, isFirst, waitMs }, { signal })
     yield* items
     if (isOver) return
   }

@@ -36,7 +36,7 @@ export class MemoryTokens {
       pinset: this.#pinset,
       features: { require: () => {} },
       quotas: { use: prefix => this.#quotas.use(prefix) },
-      rpc: { call: () => assertUnused(), handle: () => {} },
+      rpc: { self: 'self' as PeerId, call: () => assertUnused(), handle: () => {} },
       clock: systemClock,
       nowMs: () => this.nowMs(),
       requireState: () => {},

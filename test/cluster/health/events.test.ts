@@ -95,7 +95,9 @@ test('events survive a restart and a damaged file, and a disk that takes nothing
   const start = (within = folder) => {
     const file = new EventFile({ folder: within, log })
     const rpc = new MemoryNetwork().open(ids[0] as PeerId)
-    return { file, events: new Events({ rpc, members: () => [{ id: ids[0] as PeerId, name: 'a' }], file, clock: systemClock, log }) }
+    const events = new Events({ rpc, members: () => [{ id: ids[0] as PeerId, name: 'a' }], file, clock: systemClock, log })
+    events.start()
+    return { file, events }
   }
   try {
     const problem = { id: 'no-leader', code: 'no-leader', since: 5 } as const
