@@ -9,6 +9,7 @@ import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { ask } from '../net/ask.ts'
 import type { Rpc } from '../net/rpc.ts'
+import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { LocalStatus, Tracker } from '../tracker/tracker-api.ts'
 import {
@@ -155,9 +156,4 @@ export class Copies {
   async #page(cids: readonly Cid[]): Promise<LocalStatus[]> {
     return Promise.all(cids.map(cid => this.#parts.tracker.status(cid, { version: 0 })))
   }
-}
-
-/** Whether `peer` should hold `pin`. */
-export function holds(peer: PeerId, pin: Pick<Pin, 'allocations' | 'type'>): boolean {
-  return pin.type !== 'meta-pin' && (pin.allocations.length === 0 || pin.allocations.includes(peer))
 }

@@ -6,15 +6,14 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { ConsensusStatus } from '../consensus/consensus.ts'
-import { ask } from '../net/ask.ts'
-import type { Rpc } from '../net/rpc.ts'
+import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker, Wanted } from '../tracker/tracker-api.ts'
-import { holds } from './copies.ts'
-import { decodeHeld, decodeHeldQuestion, encodeHeld, encodeHeldQuestion, type HeldQuestion, methods } from './messages.ts'
+import type { CopyVerifier } from './verify.ts'
 
 export interface HolderParts {
-  readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
+  readonly self: PeerId
+  readonly confirm: CopyVerifier['confirm']
   readonly pinset: Pick<Pinset, 'get' | 'list' | 'onChange' | 'onExpected' | 'onReplaced'>
   /** Resolves once this peer has applied everything that was committed before the call. */
   readonly readBarrier: (options: Abortable) => Promise<void>
@@ -24,10 +23,8 @@ export interface HolderParts {
   readonly kuboOf?: (peer: PeerId) => string | null | undefined
 }
 
-type ServedTracker = Pick<Tracker, 'start' | 'want' | 'expect' | 'release' | 'recover' | 'hasPin' | 'verify'> & AsyncDisposable
+type ServedTracker = Pick<Tracker, 'start' | 'want' | 'expect' | 'release' | 'recover' | 'hasPin'> & AsyncDisposable
 
-/** Time limit for another holder, which asks its Kubo. That may be busy. */
-const answerMs = 10_000
 /** Number of recent updates (`pin/update`) that are remembered. */
 const successorsMax = 1_000
 
@@ -52,18 +49,10 @@ export class DesiredPins {
     return pin && this.#isOurs(pin) ? pin : undefined
   }
 
-  /**
-   * Answers calls from other members that want to remove a copy. Once {@link follow} has started `tracker`, tells it every change of the
-   * pinset.
-   */
+  /** Once {@link follow} has started `tracker`, passes every change of the pinset to it. */
   start(tracker: ServedTracker): Disposable {
-    const { rpc, pinset } = this.#parts
+    const { pinset } = this.#parts
     this.#tracker = tracker
-    for (const method of [methods.listed, methods.verified, methods.held])
-      rpc.handle(method, async (_from, payload, { signal }) => {
-        const hasCopy = (pin: Pin) => (method === methods.listed ? tracker.hasPin(pin, { signal }) : tracker.verify(pin, { signal }))
-        return encodeHeld((await this.#isHeld(decodeHeldQuestion(payload), hasCopy)) ? this.#parts.kuboId() : null)
-      })
     const subscriptions = new DisposableStack()
     subscriptions.use(
       pinset.onChange(changes => {
@@ -109,8 +98,8 @@ export class DesiredPins {
       if (pin.type === 'meta-pin') return true
       if (this.#isOurs(pin)) return false
       // This is repeated until the slowest holder has fetched the pin. The others must not read all its blocks each time.
-      if (pin.allocations.length > 1 && !(await this.#areEnough(methods.listed, pin, { signal }))) return false
-      if (!(await this.#areEnough(methods.verified, pin, { signal }))) return false
+      if (pin.allocations.length > 1 && !(await this.#areEnough(pin, { readsBlocks: false, signal }))) return false
+      if (!(await this.#areEnough(pin, { readsBlocks: true, signal }))) return false
       // The pin may have come back to this peer while the others were reading.
       return (await pinset.get(cid))?.version === pin.version
     } catch {
@@ -120,8 +109,8 @@ export class DesiredPins {
   }
 
   /** Whether the holders that confirm their copies have as many Kubos as the minimum of the pin. */
-  async #areEnough(method: string, pin: Pin, options: Abortable): Promise<boolean> {
-    const kubos = await Promise.all(pin.allocations.map(peer => this.#ask(peer, method, pin, options)))
+  async #areEnough(pin: Pin, options: { readsBlocks: boolean } & Abortable): Promise<boolean> {
+    const kubos = await Promise.all(pin.allocations.map(peer => this.#parts.confirm(peer, pin, options)))
     // Members that share a Kubo have one copy. If one of them should hold the pin, none of them may remove it.
     const own = this.#parts.kuboId()
     const isShared = kubos.includes(own) || pin.allocations.some(peer => this.#parts.kuboOf?.(peer) === own)
@@ -142,27 +131,6 @@ export class DesiredPins {
   }
 
   #isOurs(pin: Pin): boolean {
-    return holds(this.#parts.rpc.self, pin)
-  }
-
-  /** @returns the peer id of the Kubo that has the pin, or `null` if `peer` does not have it */
-  #ask(peer: PeerId, method: string, { cid, version }: Pin, options: Abortable): Promise<string | null> {
-    const question = {
-      // Only holders are asked, and this peer is none.
-      own: () => null,
-      method,
-      payload: () => encodeHeldQuestion({ cid, version }),
-      read: decodeHeld,
-      answerMs,
-      silent: () => null
-    }
-    return ask(this.#parts.rpc, peer, question, options)
-  }
-
-  /** Answers `false` if this peer has not applied `version` yet: by an older version, it may be about to remove its copy. */
-  async #isHeld({ cid, version }: HeldQuestion, hasCopy: (pin: Pin) => Promise<boolean>): Promise<boolean> {
-    const pin = await this.#parts.pinset.get(cid)
-    if (pin === undefined || pin.version < version || !this.#isOurs(pin) || !(await hasCopy(pin))) return false
-    return (await this.wish(cid))?.mode === pin.mode
+    return holds(this.#parts.self, pin)
   }
 }

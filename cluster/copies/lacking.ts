@@ -7,10 +7,11 @@ import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
+import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { type Holding, isLost, type Records } from '../tracker/records.ts'
 import type { Tracker, Wanted } from '../tracker/tracker-api.ts'
-import { type Copies, holds } from './copies.ts'
+import type { Copies } from './copies.ts'
 import {
   decodeLacking,
   decodeLackingQuestion,

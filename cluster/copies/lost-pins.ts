@@ -6,9 +6,10 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { namedMax } from '../health/names.ts'
 import type { Report } from '../health/report.ts'
+import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
-import { type Copies, holds } from './copies.ts'
+import type { Copies } from './copies.ts'
 
 export interface LostPinsParts {
   readonly self: PeerId

@@ -5,7 +5,7 @@
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
-import { type Cid, type FetchProgress, type Pin, type Status, statuses } from '../../src/types.ts'
+import { type Cid, type FetchProgress, type Status, statuses } from '../../src/types.ts'
 import type { LocalStatus } from '../tracker/tracker-api.ts'
 
 /**
@@ -17,14 +17,6 @@ export const methods = {
   page: 'pins/page',
   unsettled: 'pins/unsettled',
   lacking: 'pins/lacking',
-  /** Asked by peers of 0.2.0, which answer it without reading the blocks. Remove after 0.3.0. */
-  held: 'pins/held',
-  verified: 'pins/verified',
-  /** Like `verified`, but Kubo only has to list the pin. That is cheap, and no reason to remove a copy. */
-  listed: 'pins/listed',
-  found: 'pins/found',
-  /** Like `found`, after Kubo has read as many of the pins as it can in a few seconds. */
-  foundByReading: 'pins/found-by-reading',
   recover: 'pins/recover',
   cancel: 'pins/cancel'
 } as const
@@ -200,63 +192,6 @@ export function encodeLacking({ applied, pins, next }: LackingPage): Uint8Array 
 export function decodeLacking(payload: Uint8Array): LackingPage {
   const [applied, pins, next] = lackingPage.parse(decode(payload))
   return { applied, pins: pins.map(([cid, wasHeld]) => ({ cid: cidFromBytes(cid), wasHeld })), next: next && cidFromBytes(next) }
-}
-
-/** Asks whether the peer should hold `cid` by `version` or a later one, and its Kubo can read all of it now. */
-export interface HeldQuestion {
-  readonly cid: Cid
-  readonly version: number
-}
-
-const heldQuestion = z.tuple([bytes, z.number()])
-/** The peer id of the Kubo that has the pin, or `null` if it does not. */
-const held = z.string().nullable()
-
-export function encodeHeldQuestion({ cid, version }: HeldQuestion): Uint8Array {
-  return encode([cidBytes(cid), version])
-}
-
-export function decodeHeldQuestion(payload: Uint8Array): HeldQuestion {
-  const [cid, version] = heldQuestion.parse(decode(payload))
-  return { cid: cidFromBytes(cid), version }
-}
-
-export function encodeHeld(kubo: string | null): Uint8Array {
-  return encode(kubo)
-}
-
-export function decodeHeld(payload: Uint8Array): string | null {
-  return held.parse(decode(payload))
-}
-
-/** `unsure`: Kubo has the pin, but it is damaged, cannot be checked, or has an operation. Or Kubo does not answer, and had the pin before. */
-export const findings = ['no', 'yes', 'unsure'] as const
-export type Finding = (typeof findings)[number]
-
-/** Pins in one call. Each is looked up in Kubo; together they take at most a second. */
-export const foundMax = 200
-
-const foundQuestion = z.array(z.tuple([bytes, z.boolean()])).max(foundMax)
-const foundAnswer = bytes.transform(codes => Array.from(codes, code => findings[code] ?? 'no'))
-
-/** Asks whether the peer's Kubo has these pins now, whether or not the peer should hold them. */
-export function encodeFoundQuestion(pins: readonly Pick<Pin, 'cid' | 'mode'>[]): Uint8Array {
-  return encode(pins.map(({ cid, mode }) => [cidBytes(cid), mode === 'direct']))
-}
-
-export function decodeFoundQuestion(payload: Uint8Array): Pick<Pin, 'cid' | 'mode'>[] {
-  return foundQuestion
-    .parse(decode(payload))
-    .map(([cid, isDirect]) => ({ cid: cidFromBytes(cid), mode: isDirect ? 'direct' : 'recursive' }))
-}
-
-/** The findings, in the order of the call. */
-export function encodeFound(answers: readonly Finding[]): Uint8Array {
-  return encode(Uint8Array.from(answers, answer => findings.indexOf(answer)))
-}
-
-export function decodeFound(payload: Uint8Array): readonly Finding[] {
-  return foundAnswer.parse(decode(payload))
 }
 
 /** Asks the peer to recover one pin, or all if `cid` is `null`. */

@@ -15,12 +15,13 @@ import {
   type ShownPin,
   type Status
 } from '../../src/types.ts'
+import { holds } from '../placement/allocator.ts'
 import { compare, isEmpty, meets, type PageOptions, type PinFinder } from '../state/pin-finder.ts'
 import { isNamePlace, placeOf } from '../state/pin-rows.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Criteria } from '../state/search-run.ts'
 import type { CidPage } from './cid-search.ts'
-import { type Copy, holds } from './copies.ts'
+import type { Copy } from './copies.ts'
 import type { KnownPeer } from './enough-copies.ts'
 import type { ShortPins } from './shortage.ts'
 import type { CopiesOnPeer, ShownCopies } from './shown-copies.ts'

@@ -4,9 +4,9 @@ import { type Abortable, Limit, unlessAborted } from '../../src/runtime/lifetime
 import type { Cid, PeerId, PinStatus, Status } from '../../src/types.ts'
 import { ask } from '../net/ask.ts'
 import type { Rpc } from '../net/rpc.ts'
+import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
-import { holds } from './copies.ts'
 import { decodeRecovery, encodeRecovery, methods } from './messages.ts'
 import type { PinStatuses } from './status.ts'
 

@@ -3,10 +3,10 @@ import type { StatusesOptions } from '../../src/api.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { type Cid, type PeerId, type PeerStatus, type Pin, type PinStatus, type Status, statuses } from '../../src/types.ts'
-import { isShort } from '../placement/allocator.ts'
+import { holds, isUnderReplicated } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { LocalStatus } from '../tracker/tracker-api.ts'
-import { type Copies, type Copy, holds } from './copies.ts'
+import type { Copies, Copy } from './copies.ts'
 import { type KnownPeer, kubosOf, tooFew } from './enough-copies.ts'
 import { FormerHolders } from './former-holders.ts'
 import { pageMax, type UnsettledPage } from './messages.ts'
@@ -219,7 +219,7 @@ export class PinStatuses {
     const { name, allocations, origins, metadata } = pin ?? noPin
     const { all, members, kubos } = asked
     const lack =
-      pin !== undefined && isShort(pin, kubos)
+      pin !== undefined && isUnderReplicated(pin, kubos)
         ? tooFew(
             pin,
             all.filter(({ id }) => holds(id, pin))

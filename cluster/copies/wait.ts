@@ -4,10 +4,10 @@ import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Limit } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin, PinProgress } from '../../src/types.ts'
-import { isShort } from '../placement/allocator.ts'
+import { holds, isUnderReplicated } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { LocalStatus } from '../tracker/tracker-api.ts'
-import { type Copies, type Copy, holds } from './copies.ts'
+import type { Copies, Copy } from './copies.ts'
 import { judge, type KnownPeer, kubosOf, tooFew } from './enough-copies.ts'
 import { fingerprint, underWay } from './messages.ts'
 
@@ -56,7 +56,7 @@ export class Following {
         const all = this.#parts.members()
         const members = all.filter(({ id }) => holds(id, pin))
         const nowMs = this.#parts.clock.monotonicMs()
-        shortSinceMs = isShort(pin, kubosOf(all)) ? (shortSinceMs ?? nowMs) : undefined
+        shortSinceMs = isUnderReplicated(pin, kubosOf(all)) ? (shortSinceMs ?? nowMs) : undefined
         if (shortSinceMs !== undefined && nowMs - shortSinceMs >= shortMs) throw tooFew(pin, members)
         for (const { id } of members) {
           if (watched.has(id)) continue

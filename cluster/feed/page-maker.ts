@@ -1,7 +1,7 @@
 /** Makes the items between two places. Values are read now, so an item may be newer than the place behind it, and then comes again. */
 import type { Change, MissingNews, ResetItem } from '../../src/feed.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
-import { holds } from '../copies/copies.ts'
+import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { LocalStatus } from '../tracker/tracker-api.ts'
 import type { CopyTail } from './copy-tail.ts'

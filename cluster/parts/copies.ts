@@ -3,6 +3,7 @@ import { Cancelling } from '../copies/cancelling.ts'
 import { cidsLike } from '../copies/cid-search.ts'
 import { Copies } from '../copies/copies.ts'
 import { Lacking } from '../copies/lacking.ts'
+import { serveOlderPeers } from '../copies/legacy.ts'
 import { LostPins } from '../copies/lost-pins.ts'
 import { PinTable } from '../copies/pin-table.ts'
 import { Recovery } from '../copies/recovery.ts'
@@ -36,7 +37,7 @@ export type CopiesParts = ReturnType<typeof buildCopies>
 
 export function buildCopies({ self, clock }: Basis, { network, state, pinset, agreed, ipfs, peers: { roster }, later }: Given) {
   const { consensus, members, requireState } = agreed
-  const { tracker, holdings, holder, inventory, isLost } = ipfs
+  const { tracker, holdings, holder, verifier, isLost } = ipfs
   const shared = { rpc: network, pinset, tracker }
   const copies = new Copies({ ...shared, clock })
   const unsettled = new Unsettled({ rpc: network, tracker, applied: () => consensus.status().applied })
@@ -79,7 +80,8 @@ export function buildCopies({ self, clock }: Basis, { network, state, pinset, ag
       shown.start()
       ipfs.subscriptions.use(index.start())
       unsettled.start()
-      inventory.start()
+      verifier.start()
+      serveOlderPeers(network)
       recovery.start()
       cancelling.start()
     }

@@ -39,7 +39,7 @@ export function buildPeers(
   { network, pinset, agreed, ipfs, neighbours, monitor, absences, tell, onLeft, later }: Given
 ) {
   const { consensus, removalTime, members, requireState } = agreed
-  const { tracker, informer, inventory, missing } = ipfs
+  const { tracker, informer, verifier, missing } = ipfs
   const isConnected = (peer: PeerId) => network.isConnected(peer)
   // The roster needs the duties and the removals, which need the roster.
   const roster: Roster = new Roster(
@@ -91,7 +91,7 @@ export function buildPeers(
       const gone = roster.leaving
       // One that is away fetches nothing now.
       const others = () => members().filter(id => id !== peer && !gone.has(id) && (options.copies !== 'minimum' || roster.isAlive(id)))
-      return lastCopiesOf(peer, { pinset, inventory, others, wasWithout: (gone, cid) => missing.wasWithout(gone, cid) }, options)
+      return lastCopiesOf(peer, { pinset, verifier, others, wasWithout: (gone, cid) => missing.wasWithout(gone, cid) }, options)
     },
     isConnected,
     onMarked: () => later.parts.reporter.touch(),

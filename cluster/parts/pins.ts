@@ -20,11 +20,11 @@ export function buildPins(
   { pinset, agreed, ipfs, peers }: { pinset: Pinset; agreed: ConsensusParts; ipfs: IpfsParts; peers: PeersParts }
 ) {
   const { consensus, requireState, isLeader } = agreed
-  const { kubo, tracker, inventory } = ipfs
+  const { kubo, tracker, verifier } = ipfs
   const { candidates, agreedTimeMs, features } = peers
   const shared = { consensus, pinset, clock, candidates, requireState }
   const pins = new Pins(
-    { ...shared, self, resolve: (path, options) => kubo.resolve(path, options), tracker, inventory, agreedTimeMs },
+    { ...shared, self, resolve: (path, options) => kubo.resolve(path, options), tracker, verifier, agreedTimeMs },
     settings.pins
   )
   return {

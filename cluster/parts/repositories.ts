@@ -1,7 +1,7 @@
 /** Builds what this peer knows of the Kubo repositories, and garbage collection on all peers. */
 import type { Tasks } from '../../src/runtime/lifetime.ts'
-import { holds } from '../copies/copies.ts'
 import type { Network } from '../net/network.ts'
+import { holds } from '../placement/allocator.ts'
 import { CarefulCollection } from '../repositories/careful-collection.ts'
 import { GarbageRuns } from '../repositories/garbage-runs.ts'
 import { Repositories } from '../repositories/repositories.ts'

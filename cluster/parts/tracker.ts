@@ -4,8 +4,8 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { kuboPlace } from '../../src/text/address.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { DesiredPins } from '../copies/holder.ts'
-import { Inventory } from '../copies/inventory.ts'
 import { MissingPins } from '../copies/missing-pins.ts'
+import { CopyVerifier } from '../copies/verify.ts'
 import { Informer } from '../health/informer.ts'
 import { KuboSetup } from '../health/kubo-setup.ts'
 import type { Monitor } from '../health/monitor.ts'
@@ -34,10 +34,11 @@ interface Given {
 
 export type IpfsParts = ReturnType<typeof buildIpfs>
 
-export function buildIpfs({ clock, log, settings, opened }: Basis, { store, network, pinset, kubo, monitor, tell, later }: Given) {
+export function buildIpfs({ self, clock, log, settings, opened }: Basis, { store, network, pinset, kubo, monitor, tell, later }: Given) {
   const onChange = () => later.parts.reporter.touch()
   const holder = new DesiredPins({
-    rpc: network,
+    self,
+    confirm: (peer, pin, options) => verifier.confirm(peer, pin, options),
     pinset,
     readBarrier: options => later.parts.consensus.readBarrier(options),
     kuboId: () => informer.identity.id,
@@ -83,6 +84,7 @@ export function buildIpfs({ clock, log, settings, opened }: Basis, { store, netw
     shown === null ? undefined : behindDoor('gateway of kubo', 'api.gateway.node_multiaddress', options => findGateway(shown, options))
   const holdings = new Records(store)
   const isRecorded = async (cid: Cid) => (await holdings.get(cid))?.isPinned ?? false
+  const verifier: CopyVerifier = new CopyVerifier({ rpc: network, pinset, tracker, kubo, kuboId: () => informer.identity.id, isRecorded })
   return {
     kubo,
     holdings,
@@ -94,7 +96,7 @@ export function buildIpfs({ clock, log, settings, opened }: Basis, { store, netw
     kuboSetup,
     proxyKubo,
     gateway,
-    inventory: new Inventory({ rpc: network, tracker, kubo, isRecorded }),
+    verifier,
     missing: new MissingPins({ tracker, pinset, isRecorded, known: peer => monitor.of(peer), clock }),
     /** Whether this Kubo once had the pin, and does not have it whole now. */
     async isLost(cid: Cid) {

@@ -147,7 +147,7 @@ export class Departure {
   async #handOn(peer: PeerId, { signal }: Abortable): Promise<void> {
     const { self, isConnected, clock } = this.#parts
     const readUntilMs = clock.monotonicMs() + readingMs
-    await this.#waitForOthers(peer, { copies: 'one', isReading: () => clock.monotonicMs() < readUntilMs, signal })
+    await this.#waitForOthers(peer, { copies: 'one', readMs: () => Math.max(0, Math.ceil(readUntilMs - clock.monotonicMs())), signal })
     if (peer === self || isConnected(peer)) await this.#waitForOthers(peer, { copies: 'minimum', signal })
   }
 

@@ -11,7 +11,7 @@ import { isPath } from '../../src/text/codec.ts'
 import { lastMs } from '../../src/text/time.ts'
 import type { Author, Cid, IpfsPath, PeerId, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
-import type { Inventory } from '../copies/inventory.ts'
+import type { CopyVerifier } from '../copies/verify.ts'
 import { allocate, asPresent, type Candidate, canTake, moveTo, relocate } from '../placement/allocator.ts'
 import { factorsOf } from '../placement/replication.ts'
 import { decodeResult, encodeOperation, type PinOperation, type SingleChange } from '../state/operations.ts'
@@ -31,7 +31,7 @@ export interface PinsParts {
   /** All members, as placement sees them. */
   readonly candidates: () => readonly Candidate[]
   readonly tracker: Pick<Tracker, 'adopt' | 'compare'> & Partial<Pick<Tracker, 'hush'>>
-  readonly inventory: Pick<Inventory, 'among'>
+  readonly verifier: Pick<CopyVerifier, 'among'>
   /** The time that a majority of the voters has reached. `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null
 }
@@ -160,7 +160,7 @@ export class Pins {
       const preferred =
         free.length < 2
           ? []
-          : await this.#parts.inventory.among(
+          : await this.#parts.verifier.among(
               free.map(({ id }) => id),
               before,
               { signal }

@@ -131,12 +131,17 @@ export function relocate(placement: Omit<Placement, 'isUnchanged'>, { isFilling 
   return isSame(holders, current) ? current : holders.toSorted()
 }
 
+/** Whether `peer` is a holder of `pin`. A meta-pin has no content, and so no holders. */
+export function holds(peer: PeerId, pin: Pick<Pin, 'allocations' | 'type'>): boolean {
+  return pin.type !== 'meta-pin' && (pin.allocations.length === 0 || pin.allocations.includes(peer))
+}
+
 /**
  * Whether a pin has fewer holders than its minimum, or none. Must be fast, because long lists ask it for every pin.
  *
  * @param kubos the Kubo of each member, `null` if it is unknown
  */
-export function isShort(
+export function isUnderReplicated(
   { allocations, replicationMin }: Pick<Pin, 'allocations' | 'replicationMin'>,
   kubos: ReadonlyMap<PeerId, string | null>
 ): boolean {

@@ -12,7 +12,7 @@ import type { CidPage } from '../copies/cid-search.ts'
 import { namesOf } from '../health/names.ts'
 import { PinSearch, type PinSearchParts } from '../pins/pin-search.ts'
 import type { Pins } from '../pins/pins.ts'
-import { asPresent, type Candidate, isShort, relocate } from '../placement/allocator.ts'
+import { asPresent, type Candidate, isUnderReplicated, relocate } from '../placement/allocator.ts'
 import { UnplacedPins } from './unplaced-pins.ts'
 
 export interface UpkeepParts {
@@ -68,7 +68,7 @@ export class Upkeep {
 
   /** A part of the pins that {@link short} counts. */
   listShort(after: Cid | null): Promise<CidPage> {
-    const matches = (pin: Pin) => isShort(pin, this.#kubos) && !this.#canMove(pin)
+    const matches = (pin: Pin) => isUnderReplicated(pin, this.#kubos) && !this.#canMove(pin)
     return this.#short.list(after, { pinset: this.#parts.pinset, matches })
   }
 
@@ -99,7 +99,7 @@ export class Upkeep {
 
   #isMisplaced(pin: Pin, isListed: boolean): boolean {
     if (this.#candidates === null) return false
-    const isLacking = isShort(pin, this.#kubos)
+    const isLacking = isUnderReplicated(pin, this.#kubos)
     if (!isLacking && pin.allocations.every(id => this.#kubos.has(id))) return false
     if (this.#canMove(pin)) return true
     if (isLacking && !isListed) this.#hasNewShort = true

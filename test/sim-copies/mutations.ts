@@ -138,8 +138,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'counts-a-holder-that-says-no',
     file: 'copies/holder',
-    line: 'this.#ask(peer, method, pin, options)',
-    wrong: 'this.#ask(peer, method, pin, options).then(id => id ?? peer)'
+    line: 'this.#parts.confirm(peer, pin, options)',
+    wrong: 'this.#parts.confirm(peer, pin, options).then(id => id ?? peer)'
   },
   {
     name: 'takes-an-unknown-error-for-no-pin',

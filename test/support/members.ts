@@ -4,8 +4,8 @@
  */
 
 import type { Beginning } from '../../cluster/consensus/raft-consensus.ts'
-import { Inventory } from '../../cluster/copies/inventory.ts'
 import { lastCopiesOf } from '../../cluster/copies/last-copies.ts'
+import { CopyVerifier } from '../../cluster/copies/verify.ts'
 import { Departure } from '../../cluster/peers/removal.ts'
 import { Transfer } from '../../cluster/pins/export-import.ts'
 import { Pins } from '../../cluster/pins/pins.ts'
@@ -82,13 +82,15 @@ export class Members implements AsyncDisposable {
     const { id, consensus, pinset, rpc } = peer
     const kubo = new Set<Cid>()
     const hasPin = async ({ cid }: { cid: Cid }) => kubo.has(cid)
-    const inventory = new Inventory({
+    const verifier = new CopyVerifier({
       rpc,
       tracker: { hasPin, verify: hasPin, inspectionError: '' },
+      pinset,
       kubo: { hasPin },
+      kuboId: () => id,
       isRecorded: async cid => kubo.has(cid)
     })
-    inventory.start()
+    verifier.start()
     const members = () => consensus.members.map(member => member.id)
     // The worst case: no member learns that another one is marked as leaving.
     const candidates = (): Candidate[] =>
@@ -108,7 +110,7 @@ export class Members implements AsyncDisposable {
         resolve: async () => Promise.reject(new Error('no paths here')),
         candidates,
         tracker: { adopt: async () => {}, compare: async () => {} },
-        inventory,
+        verifier,
         agreedTimeMs: () => Date.now(),
         requireState
       },
@@ -130,7 +132,7 @@ export class Members implements AsyncDisposable {
       pinset,
       lastCopies: (member, options) => {
         const others = () => members().filter(other => other !== member)
-        return lastCopiesOf(member, { pinset, inventory, others, wasWithout: (_peer, cid) => this.without.has(cid) }, options)
+        return lastCopiesOf(member, { pinset, verifier, others, wasWithout: (_peer, cid) => this.without.has(cid) }, options)
       },
       isConnected: member => rpc.isConnected(member),
       onMarked: () => {},

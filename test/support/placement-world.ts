@@ -6,7 +6,7 @@
 
 import { Copies } from '../../cluster/copies/copies.ts'
 import { DesiredPins } from '../../cluster/copies/holder.ts'
-import { Inventory } from '../../cluster/copies/inventory.ts'
+import { CopyVerifier } from '../../cluster/copies/verify.ts'
 import { Absences } from '../../cluster/health/absences.ts'
 import { Monitor } from '../../cluster/health/monitor.ts'
 import type { Report } from '../../cluster/health/report.ts'
@@ -243,7 +243,13 @@ export class PlacementWorld implements Disposable {
       { tags: {}, spreadOver: [], lostAfterMs: delayMs ?? Number.POSITIVE_INFINITY }
     )
     const candidates = (): readonly Candidate[] => roster.candidates
-    const holder = new DesiredPins({ rpc, pinset, readBarrier, kuboId: () => kubo.identity })
+    const holder = new DesiredPins({
+      self: id,
+      confirm: (...args) => verifier.confirm(...args),
+      pinset,
+      readBarrier,
+      kuboId: () => kubo.identity
+    })
     const tracker: KuboTracker = new KuboTracker(
       {
         kubo,
@@ -259,10 +265,10 @@ export class PlacementWorld implements Disposable {
     holder.start(tracker)
     const holdings = new Records(store)
     const isRecorded = async (cid: Cid) => (await holdings.get(cid))?.isPinned ?? false
-    const inventory = new Inventory({ rpc, tracker, kubo, isRecorded })
+    const verifier: CopyVerifier = new CopyVerifier({ rpc, pinset, tracker, kubo, kuboId: () => kubo.identity, isRecorded })
     const copies = new Copies({ rpc, pinset, tracker, clock })
     copies.start()
-    inventory.start()
+    verifier.start()
     const pins = new Pins(
       {
         self: id,
@@ -272,7 +278,7 @@ export class PlacementWorld implements Disposable {
         resolve: async () => Promise.reject(new Error('no paths here')),
         candidates,
         tracker,
-        inventory,
+        verifier,
         agreedTimeMs: () => clock.wallMs(),
         requireState: () => {}
       },

@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { decode, encode } from 'cborg'
 import { DesiredPins } from '../../../cluster/copies/holder.ts'
-import { decodeHeld, encodeHeld, encodeHeldQuestion, methods } from '../../../cluster/copies/messages.ts'
+import { serveOlderPeers } from '../../../cluster/copies/legacy.ts'
+import { CopyVerifier } from '../../../cluster/copies/verify.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
+import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { MemoryNetwork } from '../../support/memory-rpc.ts'
@@ -42,25 +45,38 @@ class Member {
       onReplaced: () => ({ [Symbol.dispose]: () => {} })
     }
     this.holder = new DesiredPins({
-      rpc,
+      self: id,
+      confirm: (...args) => verifier.confirm(...args),
       pinset,
       readBarrier: () => this.barrier(),
       kuboId: () => this.kuboId,
       kuboOf: peer => this.reportedKubos.get(peer)
     })
-    this.holder.start({
+    const tracker = {
+      inspectionError: '',
       start: () => void this.told.push('start'),
       [Symbol.asyncDispose]: async () => void this.told.push('stop'),
       expect: () => {},
-      want: ({ version }) => void this.told.push(`want ${version}`),
-      release: (_cid, index) => void this.told.push(`release ${index}`),
+      want: ({ version }: { version: number }) => void this.told.push(`want ${version}`),
+      release: (_cid: Cid, index: number) => void this.told.push(`release ${index}`),
       recover: async () => 0,
       hasPin: async () => this.hasPin,
       verify: async () => {
         this.onRead()
         return this.hasPin && this.isReadable
       }
+    }
+    this.holder.start(tracker)
+    const verifier: CopyVerifier = new CopyVerifier({
+      rpc,
+      pinset,
+      tracker,
+      kubo: tracker,
+      kuboId: () => this.kuboId,
+      isRecorded: async () => false
     })
+    verifier.start()
+    serveOlderPeers(rpc)
   }
 
   replace(after: Pin): void {
@@ -184,10 +200,10 @@ test('a holder whose Kubo lists the pin but cannot read it does not count, and n
   const [first, second] = [new Member(a, network), new Member(b, network)]
   const earlier = network.open(c)
   earlier.setMembers([a, b, c].map(id => ({ id })))
-  earlier.handle(methods.held, async () => encodeHeld('kubo of c'))
+  earlier.handle('pins/held', async () => encode('kubo of c'))
   for (const member of [first, second]) member.apply(on([b, c], 1), 5)
   Object.assign(second, { hasPin: true, isReadable: false })
-  const isHeldForEarlier = async () => decodeHeld(await earlier.call(b, methods.held, encodeHeldQuestion({ cid, version: 5 }), {})) !== null
+  const isHeldForEarlier = async () => decode(await earlier.call(b, 'pins/held', encode([cidBytes(cid), 5]), {})) !== null
   assert.deepEqual([await isSpare(first), await isHeldForEarlier()], [false, false])
   second.isReadable = true
   assert.deepEqual([await isSpare(first), await isHeldForEarlier()], [true, true])

@@ -40,7 +40,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       ...parts,
       resolve: () => assert.fail(),
       candidates: () => [],
-      inventory: { among: async () => [] },
+      verifier: { among: async () => [] },
       agreedTimeMs: nowMs,
       tracker: { adopt: async () => {}, compare: async () => {} }
     },

@@ -32,7 +32,7 @@ function changesOn(peers: TestPeers, number: number, { hasOlder = false } = {}):
       resolve: async () => testCid('path'),
       candidates: () => [],
       tracker: unused,
-      inventory: { among: async () => [] },
+      verifier: { among: async () => [] },
       agreedTimeMs,
       requireState
     },

@@ -58,7 +58,7 @@ class Agreed {
       requireState: () => {
         if (!this.consensus.isReady) throw new ClusterError({ code: 'not_ready' }, 'it is catching up')
       },
-      inventory: { among: async () => this.having },
+      verifier: { among: async () => this.having },
       tracker: {
         adopt: async () => void this.told.push(`adopt before ${this.proposals + 1}`),
         compare: async () => void this.told.push(`compare after ${this.proposals}`)

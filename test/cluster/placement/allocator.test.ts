@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allocate, type Candidate, isShort, moveTo, type Placement, relocate } from '../../../cluster/placement/allocator.ts'
+import { allocate, type Candidate, isUnderReplicated, moveTo, type Placement, relocate } from '../../../cluster/placement/allocator.ts'
 import { isFault } from '../../../src/errors.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
@@ -199,7 +199,7 @@ test('members with one Kubo have one copy together', () => {
   const twins = { ...shared, current: [peer(1), peer(2)], candidates: candidates.slice(0, 2) }
   assert.equal(relocate(twins), twins.current, 'where there is no other Kubo, nothing is gained')
   const isShortOn = (...numbers: number[]) =>
-    isShort({ allocations: numbers.map(peer), replicationMin: 2 }, new Map(candidates.map(({ id, kuboId }) => [id, kuboId])))
+    isUnderReplicated({ allocations: numbers.map(peer), replicationMin: 2 }, new Map(candidates.map(({ id, kuboId }) => [id, kuboId])))
   assert.deepEqual([isShortOn(1, 2), isShortOn(1, 3), isShortOn(3, 9), isShortOn()], [true, false, true, false])
 })
 

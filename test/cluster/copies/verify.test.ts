@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Inventory } from '../../../cluster/copies/inventory.ts'
-import { encodePage, methods } from '../../../cluster/copies/messages.ts'
+import { encode } from 'cborg'
+import { CopyVerifier } from '../../../cluster/copies/verify.ts'
 import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
@@ -12,7 +12,7 @@ const [a, b, c] = ['peer-a', 'peer-b', 'peer-c'] as [PeerId, PeerId, PeerId]
 const [held, busy, lacking] = ['held', 'busy', 'lacking'].map(inline) as [Cid, Cid, Cid]
 const pins = [held, busy, lacking].map(cid => ({ cid, mode: 'recursive' as const }))
 
-test('a peer looks into its Kubo; if that does not answer it says what it remembers, and so does one of the released version', async () => {
+test('a peer queries its Kubo, and falls back on its records if Kubo does not answer; older peers are asked by their own calls', async () => {
   const network = new MemoryNetwork()
   const [first, second, old] = [a, b, c].map(id => {
     const rpc = network.open(id)
@@ -29,25 +29,32 @@ test('a peer looks into its Kubo; if that does not answer it says what it rememb
   const parts = {
     tracker: { hasPin: look([held]), verify: look([held]), inspectionError: '' },
     kubo: { hasPin: look([held, busy]) },
+    pinset: { get: async () => undefined },
+    kuboId: () => null,
     isRecorded: async (cid: Cid) => cid === lacking
   }
-  new Inventory({ ...parts, rpc: second }).start()
-  const inventory = new Inventory({ ...parts, rpc: first })
+  new CopyVerifier({ ...parts, rpc: second }).start()
+  const verifier = new CopyVerifier({ ...parts, rpc: first })
+  verifier.start()
   for (const peer of [a, b]) {
     isThere = true
-    assert.deepEqual(await inventory.of(peer, pins), ['yes', 'unsure', 'no'])
+    assert.deepEqual(await verifier.find(peer, pins), ['yes', 'unsure', 'no'])
     isThere = false
-    assert.deepEqual(await inventory.of(peer, pins), ['no', 'no', 'unsure'])
+    assert.deepEqual(await verifier.find(peer, pins), ['no', 'no', 'unsure'])
   }
   isThere = true
-  assert.deepEqual(await inventory.among([a, b, c], { cid: busy, mode: 'recursive' }), [a, b])
-  old.handle(methods.found, () => Promise.reject(new ClusterError({ code: 'not_ready' }, 'it runs another release')))
-  old.handle(methods.page, async () => encodePage((['pinned', 'pinning', 'pin_error'] as const).map(status => ({ ...nothing, status }))))
-  assert.deepEqual(await inventory.of(c, pins), ['yes', 'no', 'no'])
+  assert.deepEqual(await verifier.among([a, b, c], { cid: busy, mode: 'recursive' }), [a, b])
+  const unknownCall = () => Promise.reject(new ClusterError({ code: 'not_ready' }, 'it runs another release'))
+  old.handle('copies/find', unknownCall)
+  old.handle('pins/found', async () => encode(Uint8Array.of(2, 1, 0)))
+  assert.deepEqual(await verifier.find(c, pins, { readMs: 100 }), ['unsure', 'yes', 'no'], '0.2.0')
+  old.handle('pins/found', unknownCall)
+  old.handle('pins/page', async () => encode([1, { ...nothing, status: 'pinning' }, { ...nothing, status: 'pin_error' }]))
+  assert.deepEqual(await verifier.find(c, pins), ['yes', 'no', 'no'])
   parts.tracker.inspectionError = 'Access Denied'
-  assert.deepEqual(await inventory.of(b, pins), ['unsure', 'unsure', 'no'], 'copies that cannot be checked')
+  assert.deepEqual(await verifier.find(b, pins), ['unsure', 'unsure', 'no'], 'copies that cannot be checked')
   network.close(c)
-  assert.equal(await inventory.of(c, pins), undefined)
+  assert.equal(await verifier.find(c, pins), undefined)
 })
 
 const nothing: Omit<LocalStatus, 'status'> = { error: '', attemptCount: 0, priorityPin: false, timestamp: 1, progress: null }

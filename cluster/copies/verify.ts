@@ -1,0 +1,106 @@
+/**
+ * Asks the Kubos themselves which copies they have. The view (`view.ts`) relies on the trackers' records, which can be out of date, so only
+ * these answers justify removing a copy or a peer.
+ */
+import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
+import type { Cid, PeerId, Pin } from '../../src/types.ts'
+import { covers, type Kubo } from '../kubo/kubo.ts'
+import type { Rpc } from '../net/rpc.ts'
+import { holds } from '../placement/allocator.ts'
+import type { Pinset } from '../state/pinset.ts'
+import type { Tracker } from '../tracker/tracker-api.ts'
+import { confirmCopy, type Finding, findCopies } from './endpoints.ts'
+import { findOnOlderPeer, isUnknownCall } from './legacy.ts'
+
+export interface CopyVerifierParts {
+  readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
+  readonly pinset: Pick<Pinset, 'get'>
+  readonly tracker: Pick<Tracker, 'hasPin' | 'verify' | 'inspectionError'>
+  readonly kubo: Pick<Kubo, 'hasPin'>
+  /** The peer id of this peer's Kubo. `null` until it is known. */
+  readonly kuboId: () => string | null
+  /** Whether the tracker's record says that Kubo has the pin. */
+  readonly isRecorded: (cid: Cid) => Promise<boolean>
+}
+
+type KuboPin = Pick<Pin, 'cid' | 'mode'>
+
+/** Time limit for all lookups of one request in a Kubo that may be busy. */
+const lookupsMs = 30_000
+/** Concurrent calls to Kubo for one request. */
+const concurrency = 8
+const amongMax = 8
+
+export class CopyVerifier {
+  readonly #parts: CopyVerifierParts
+
+  constructor(parts: CopyVerifierParts) {
+    this.#parts = parts
+  }
+
+  start(): void {
+    const { rpc, pinset, tracker, kuboId } = this.#parts
+    findCopies.serve(rpc, ({ pins, readMs }, { signal }) => this.#findAll(pins, readMs, deadline(lookupsMs, signal)))
+    confirmCopy.serve(rpc, async ({ cid, version, readsBlocks }, { signal }) => {
+      const pin = await pinset.get(cid)
+      // A peer that has not applied `version` yet may be about to remove its copy.
+      if (pin === undefined || pin.version < version || !holds(rpc.self, pin)) return null
+      if (!(await (readsBlocks ? tracker.verify(pin, { signal }) : tracker.hasPin(pin, { signal })))) return null
+      // The pin may have moved or changed while Kubo was reading it.
+      const latest = await pinset.get(cid)
+      return latest?.mode === pin.mode && holds(rpc.self, latest) ? kuboId() : null
+    })
+  }
+
+  /** See {@link confirmCopy}. `null` also if the peer does not answer, or runs 0.2.0, which cannot check the blocks. */
+  confirm(peer: PeerId, { cid, version }: Pin, { readsBlocks, signal }: { readsBlocks: boolean } & Abortable): Promise<string | null> {
+    return confirmCopy.callOr(this.#parts.rpc, peer, { cid, version, readsBlocks }, { signal, fallback: () => null })
+  }
+
+  /** See {@link findCopies}. @returns one finding for each pin, in the same order; `undefined` if the peer does not answer */
+  async find(
+    peer: PeerId,
+    pins: readonly KuboPin[],
+    { readMs = 0, signal }: { readMs?: number | undefined } & Abortable = {}
+  ): Promise<readonly Finding[] | undefined> {
+    const { rpc } = this.#parts
+    // COMPAT(0.2.0): after the next release, the fallback is always `undefined`.
+    const fallback = (error: unknown) => (isUnknownCall(error) ? findOnOlderPeer(rpc, peer, pins, { signal }) : undefined)
+    const findings = await findCopies.callOr(rpc, peer, { pins, readMs }, { signal, fallback })
+    return findings?.length === pins.length ? findings : undefined
+  }
+
+  /** Those of `peers` whose Kubo may have the pin. Asks only the first {@link amongMax}, because this runs for every pin that moves. */
+  async among(peers: readonly PeerId[], pin: KuboPin, options: Abortable = {}): Promise<readonly PeerId[]> {
+    const asked = peers.slice(0, amongMax)
+    const answers = await Promise.all(asked.map(peer => this.find(peer, [pin], options)))
+    return asked.filter((_, at) => answers[at]?.[0] === 'yes' || answers[at]?.[0] === 'unsure')
+  }
+
+  async #findAll(pins: readonly KuboPin[], readMs: number, signal: AbortSignal): Promise<readonly Finding[]> {
+    const { tracker, isRecorded } = this.#parts
+    if (readMs > 0) {
+      // A copy that Kubo cannot read is marked as damaged, so the lookup below does not count it.
+      const reading = { signal: deadline(readMs, signal) }
+      for (let from = 0; from < pins.length && !reading.signal.aborted; from += concurrency)
+        await Promise.allSettled(pins.slice(from, from + concurrency).map(pin => tracker.verify(pin, reading)))
+    }
+    const findings: Finding[] = []
+    try {
+      for (let from = 0; from < pins.length; from += concurrency)
+        findings.push(...(await Promise.all(pins.slice(from, from + concurrency).map(pin => this.#findOne(pin, { signal })))))
+      return findings
+    } catch {
+      signal.throwIfAborted()
+      // Kubo does not answer. It may still have what it had before.
+      return Promise.all(pins.map(async ({ cid }) => ((await isRecorded(cid)) ? 'unsure' : 'no')))
+    }
+  }
+
+  async #findOne(pin: KuboPin, options: Abortable): Promise<Finding> {
+    const { tracker, kubo } = this.#parts
+    // If Kubo refuses scrubbing, there is no evidence that its copies are intact.
+    if (await tracker.hasPin(pin, options)) return tracker.inspectionError === '' ? 'yes' : 'unsure'
+    return (await covers(kubo, pin, options)) ? 'unsure' : 'no'
+  }
+}
