@@ -68,7 +68,7 @@ async function upload(url: string): Promise<Cost> {
 }
 
 const rest = `${urlOf(socketAddressOf(daemon.rest))}/add`
-const door = `${urlOf(socketAddressOf(daemon.door))}/api/v0/add`
+const door = `${urlOf(socketAddressOf(daemon.proxy))}/api/v0/add`
 const results: { readonly rest: Cost; readonly door: Cost }[] = []
 for (let round = 0; round < rounds; round++) {
   // Whoever comes first changes from round to round.

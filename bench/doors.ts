@@ -14,10 +14,10 @@ import { parseMultiaddr } from '../src/text/codec.ts'
 import { inline } from '../test/support/cids.ts'
 import { TestDaemon } from '../test/support/daemon.ts'
 import { FakeKubo } from '../test/support/fake-kubo.ts'
+import { killOnExit } from '../test/support/kill-on-exit.ts'
 import { installPackage } from '../test/support/package.ts'
 import { freePorts } from '../test/support/ports.ts'
 import { until } from '../test/support/until.ts'
-import { endsWithUs } from '../test/support/wards.ts'
 import { memoryMiB } from './processes.ts'
 import { pins } from './systems.ts'
 
@@ -79,7 +79,7 @@ export async function openServers({ kubo, pinned, goFolder }: DoorWish): Promise
 
 /** Streams of lines, from a process of its own. */
 export async function lineServer(): Promise<Backend> {
-  const child = endsWithUs(spawn(process.execPath, [join(import.meta.dirname, 'door-lines.ts')], { stdio: ['ignore', 'pipe', 'inherit'] }))
+  const child = killOnExit(spawn(process.execPath, [join(import.meta.dirname, 'door-lines.ts')], { stdio: ['ignore', 'pipe', 'inherit'] }))
   const rpc = await new Promise<number>((resolve, reject) => {
     child.stdout.once('data', bytes => resolve(Number(bytes)))
     child.once('exit', code => reject(new Error(`the server of lines ended with ${code}`)))
@@ -207,7 +207,7 @@ async function started(
     env
   }: { folder: string; port: number; command: [string, ...string[]]; env?: NodeJS.ProcessEnv }
 ): Promise<BenchedProxy> {
-  const child = endsWithUs(spawn(file, words, { stdio: 'ignore', ...(env && { env }) }))
+  const child = killOnExit(spawn(file, words, { stdio: 'ignore', ...(env && { env }) }))
   const ended = new Promise(resolve => child.once('exit', resolve))
   const dispose = async () => {
     child.kill('SIGKILL')

@@ -10,8 +10,8 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import Table from 'cli-table3'
 import { ensureKubo } from '../cli/up/kubo-binary.ts'
+import { killOnExit } from '../test/support/kill-on-exit.ts'
 import { LocalCluster } from '../test/support/local-cluster.ts'
-import { endsWithUs } from '../test/support/wards.ts'
 import { cpuMs, median, memoryMiB } from './processes.ts'
 import { pidIn, pins } from './systems.ts'
 
@@ -30,7 +30,7 @@ async function turn(isRead: boolean): Promise<{ readonly perSecond: number; read
   const { rest, pid } = cluster.peer(await cluster.leader())
   const words = ['--url', rest, '--count', String(readers), '--query', query]
   const reading = isRead
-    ? endsWithUs(spawn(process.execPath, [join(import.meta.dirname, 'readers.ts'), ...words], { stdio: ['ignore', 'pipe', 'inherit'] }))
+    ? killOnExit(spawn(process.execPath, [join(import.meta.dirname, 'readers.ts'), ...words], { stdio: ['ignore', 'pipe', 'inherit'] }))
     : undefined
   if (reading?.stdout) await once(reading.stdout, 'data')
   const before = cpuMs([pid])

@@ -97,7 +97,7 @@ const publisher = runner(rest)
 async function shown(title: string): Promise<void> {
   say(`--- ${title}`)
   for (const [number, follower] of followers.entries())
-    console.log(`follower ${number}, ${await held(follower)} pins in his Kubo:\n${(await follower.tell('ls')).out}`)
+    console.log(`follower ${number}, ${await held(follower)} pins in his Kubo:\n${(await follower.command('ls')).out}`)
 }
 async function shownByPublisher(title: string): Promise<void> {
   say(`--- the publisher: ${title}`)
@@ -151,7 +151,7 @@ const backMs = performance.now()
 let last = ''
 while (performance.now() - backMs < 10 * minuteMs + 60_000) {
   const now = [
-    ...(await Promise.all(followers.map(async follower => `${(await follower.tell('ls')).out}`))),
+    ...(await Promise.all(followers.map(async follower => `${(await follower.command('ls')).out}`))),
     (await publisher('publish', 'ls')).out,
     (await publisher('status')).out
   ].join('\n')

@@ -6,10 +6,10 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { testCid } from '../test/support/cids.ts'
+import { killOnExit } from '../test/support/kill-on-exit.ts'
 import { LocalCluster, type LocalPeer } from '../test/support/local-cluster.ts'
 import { installPackage } from '../test/support/package.ts'
 import { freeBase } from '../test/support/ports.ts'
-import { endsWithUs } from '../test/support/wards.ts'
 import { writeExport } from './export.ts'
 import { memoryMiB, settled } from './processes.ts'
 import { pidIn } from './systems.ts'
@@ -133,7 +133,7 @@ export class ScaleCluster implements AsyncDisposable {
     { words = [], variables = {} }: { words?: readonly string[]; variables?: Record<string, string> } = {}
   ): ChildProcess {
     const env = { ...process.env, ...variables, FLOTILLA_PATH: peer.dir }
-    const child = endsWithUs(spawn(this.#program, ['daemon', ...words], { env, stdio: 'ignore' }))
+    const child = killOnExit(spawn(this.#program, ['daemon', ...words], { env, stdio: 'ignore' }))
     this.#started.push(child)
     return child
   }

@@ -8,9 +8,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
+import { killPidOnExit } from '../test/support/kill-on-exit.ts'
 import { LocalCluster } from '../test/support/local-cluster.ts'
 import { installPackage } from '../test/support/package.ts'
-import { pidEndsWithUs } from '../test/support/wards.ts'
 
 const run = promisify(execFile)
 
@@ -142,7 +142,7 @@ export function pidIn(file: string): number {
 
 /** What ends processes that scripts have started, and removes their folder. They end with this process, too. */
 function ending(pids: readonly number[], dir: string): () => Promise<void> {
-  const wards = pids.map(pidEndsWithUs)
+  const wards = pids.map(killPidOnExit)
   return async () => {
     for (const pid of pids) process.kill(pid, 'SIGKILL')
     for (const ward of wards) ward[Symbol.dispose]()

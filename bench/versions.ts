@@ -7,9 +7,9 @@
 import { join, resolve } from 'node:path'
 import Table from 'cli-table3'
 import { ensureKubo } from '../cli/up/kubo-binary.ts'
-import { checkout } from '../test/support/earlier.ts'
 import { LocalCluster } from '../test/support/local-cluster.ts'
 import { installPackage } from '../test/support/package.ts'
+import { checkout } from '../test/support/releases.ts'
 import { median, settled } from './processes.ts'
 import { pidIn, pins } from './systems.ts'
 

@@ -1,4 +1,4 @@
-/** The start of a container, with stand-ins for what only an image has: the user node, `setpriv`, and the program at its place. */
+/** The start of a container, with stand-ins for what only an image has: the user node, `setpriv`, and the program at its path. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { chmod, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
@@ -11,15 +11,15 @@ const script = await readFile(resolve(import.meta.dirname, '../docker-entrypoint
 
 async function startIn(root: string, variables: Readonly<Record<string, string>>) {
   const programs = join(root, 'bin')
-  const place = (name: string, text: string) => writeFile(join(programs, name), text).then(() => chmod(join(programs, name), 0o755))
+  const install = (name: string, text: string) => writeFile(join(programs, name), text).then(() => chmod(join(programs, name), 0o755))
   await mkdir(programs, { recursive: true })
-  await place('flotilla', script.replaceAll('/opt/flotilla/cli', programs).replaceAll('/data/', `${root}/data/`))
-  await place('id', '#!/bin/sh\necho $AS_USER\n')
-  await place('setpriv', '#!/bin/sh\nshift 3\nAS_USER=1000 exec "$@"\n')
+  await install('flotilla', script.replaceAll('/opt/flotilla/cli', programs).replaceAll('/data/', `${root}/data/`))
+  await install('id', '#!/bin/sh\necho $AS_USER\n')
+  await install('setpriv', '#!/bin/sh\nshift 3\nAS_USER=1000 exec "$@"\n')
   // As with files that are mounted read-only, and `find` says that it failed.
-  await place('find', '#!/bin/sh\necho "chown: Read-only file system" >&2\nexit 1\n')
+  await install('find', '#!/bin/sh\necho "chown: Read-only file system" >&2\nexit 1\n')
   // Commands other than the daemon run for real.
-  await place(
+  await install(
     'bin.js',
     `#!/bin/sh\n[ "$1" = daemon ] && echo "daemon in $FLOTILLA_PATH" && exit\nexec "${process.execPath}" "${bin}" "$@"\n`
   )

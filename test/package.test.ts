@@ -10,11 +10,11 @@ import { build } from 'esbuild'
 import { socketAddressOf, urlOf } from '../src/text/address.ts'
 import { testCid } from './support/cids.ts'
 import { DaemonProcess } from './support/daemon-process.ts'
-import { earlierPrograms } from './support/earlier-programs.ts'
 import { FakeKubo } from './support/fake-kubo.ts'
 import { MemoryCluster } from './support/memory-cluster.ts'
 import { oldestNode } from './support/oldest-node.ts'
 import { type InstalledPackage, installPackage } from './support/package.ts'
+import { releasePrograms } from './support/release-programs.ts'
 import { openTestServer } from './support/rest.ts'
 import { until } from './support/until.ts'
 
@@ -44,9 +44,9 @@ describe('the package', () => {
     await symlink(installed.folder, join(folder, 'node_modules/flotilla'))
     await writeFile(join(folder, 'package.json'), '{ "type": "module" }')
     const files = await Promise.all(
-      Object.values(earlierPrograms).map(async (text, place) => {
-        await writeFile(join(folder, `${place}.ts`), text)
-        return `${place}.ts`
+      Object.values(releasePrograms).map(async (text, index) => {
+        await writeFile(join(folder, `${index}.ts`), text)
+        return `${index}.ts`
       })
     )
     const compilerOptions = {
@@ -69,7 +69,7 @@ describe('the package', () => {
     describe(`on ${name}`, { skip: 'missing' in program && program.missing }, () => {
       const node = 'path' in program ? program.path : ''
 
-      test('its program tells its version', async () => {
+      test('its program prints its version', async () => {
         const { stdout } = await run(node, [installed.program, '--version'])
         assert.equal(stdout.trim(), installed.manifest.version)
       })
@@ -86,10 +86,10 @@ describe('the package', () => {
       })
 
       test('its client works in a bundle of either kind, without settings for the bundler', async () => {
-        await using door = await openTestServer(new MemoryCluster())
+        await using server = await openTestServer(new MemoryCluster())
         const cid = testCid(1)
         const contents = `import { FlotillaClient } from 'flotilla'
-          new FlotillaClient({ address: '${door.url}' }).pin('${cid}').then(pin => console.log(pin.cid))`
+          new FlotillaClient({ address: '${server.url}' }).pin('${cid}').then(pin => console.log(pin.cid))`
         for (const [format, file] of [['esm', 'app.mjs'] as const, ['cjs', 'app.cjs'] as const]) {
           const outfile = join(installed.folder, file)
           const stdin = { contents, resolveDir: installed.folder }
@@ -99,7 +99,7 @@ describe('the package', () => {
         }
       })
 
-      test('a peer is made, starts, pins, tells of it, serves the dashboard, and stops', async () => {
+      test('a peer is made, starts, pins, reports the status, serves the dashboard, and stops', async () => {
         await using kubo = await FakeKubo.start()
         const anywhere = '/ip4/127.0.0.1/tcp/0'
         const folder = await mkdtemp(join(installed.folder, 'peer-'))
@@ -172,7 +172,7 @@ describe('npm installs it from git', () => {
   })
   after(() => rm(folder, { recursive: true, force: true }))
 
-  /** Runs a command as somebody who has just got this machine. */
+  /** Runs a command as a user of a freshly installed machine. */
   async function inNewHome(command: string) {
     const home = await mkdtemp(join(folder, 'home-'))
     const variables = {

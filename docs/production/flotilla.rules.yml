@@ -1,5 +1,5 @@
 # Alerts for Prometheus: one for each problem that "flotilla health" knows. Load this file by rule_files in prometheus.yml.
-# Problems have a severity: critical if a person has to act, warning if the cluster mends it, info if it can wait.
+# Problems have a severity: critical if a person has to act, warning if the cluster repairs it, info if it can wait.
 groups:
   - name: flotilla
     rules:
@@ -200,7 +200,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'The port {{ $labels.door }} has refused more than 100 passwords or tokens in 10 minutes'
-          description: 'A program has an old secret, or somebody is guessing. The log of the peers has the addresses.'
+          description: 'A program has an old secret, or a client is guessing. The log of the peers has the addresses.'
       - alert: FlotillaNotMonitored
         expr: absent(flotilla_problems)
         for: 300s

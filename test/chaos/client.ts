@@ -6,10 +6,10 @@ import { exportLine } from '../../src/pin-files/lines.ts'
 import type { Cid } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
 import { examplePin } from '../support/pins.ts'
-import type { SeenPin } from './sightings.ts'
+import type { VersionedPin } from './local-reads.ts'
 
 export type Answer =
-  | { readonly type: 'done'; readonly pin: SeenPin }
+  | { readonly type: 'done'; readonly pin: VersionedPin }
   | { readonly type: 'absent' }
   /** It certainly did not happen. */
   | { readonly type: 'refused'; readonly code: string }
@@ -55,7 +55,7 @@ export class Client implements AsyncDisposable {
   }
 
   /** Everything the peer has agreed on, as it has it on disk. @throws Error where it does not answer */
-  async list(signal: AbortSignal): Promise<Map<string, SeenPin>> {
+  async list(signal: AbortSignal): Promise<Map<string, VersionedPin>> {
     const { statusCode, body } = await this.#agent.request({ origin: this.#url, path: '/allocations', method: 'GET', signal })
     const text = await body.text()
     if (statusCode !== 200 && statusCode !== 204) throw new Error(`${this.#url} answers ${statusCode}: ${text}`)
@@ -136,7 +136,7 @@ export class Client implements AsyncDisposable {
   }
 }
 
-function pinOf(line: string): [cid: string, pin: SeenPin] {
+function pinOf(line: string): [cid: string, pin: VersionedPin] {
   const { cid, name, version } = JSON.parse(line) as { cid: string; name: string; version: number }
   return [cid, { name, version }]
 }

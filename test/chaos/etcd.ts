@@ -5,7 +5,7 @@ import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { until } from '../support/until.ts'
-import { addressOf, namespaceOf } from './wires.ts'
+import { addressOf, namespaceOf } from './bridge.ts'
 
 const run = promisify(execFile)
 const ports = { clients: 2379, members: 2380 }

@@ -1,4 +1,4 @@
-/** Loaded into a peer before the program: one of the bugs on purpose, in a real daemon. `?mutation=NAME` says which. */
+/** Loaded into a peer before the program: one of the planted bugs, in a real daemon. `?mutation=NAME` says which. */
 import { registerHooks } from 'node:module'
 import { mutated } from '../sim/mutated.ts'
 import { mutations } from './mutations.ts'

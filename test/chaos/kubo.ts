@@ -8,14 +8,14 @@ import { prepareKubo } from '../../cli/up/local-kubo.ts'
 import type { Cid } from '../../src/types.ts'
 import { emptyRepository } from '../support/kubo.ts'
 import { until } from '../support/until.ts'
-import { addressOf, namespaceOf } from './wires.ts'
+import { addressOf, namespaceOf } from './bridge.ts'
 
 const ports = { rpc: 5001, gateway: 8080, swarm: 4001 }
 const readyMs = 60_000
 const answerMs = 2_000
 
 /** What a Kubo has at one moment, seen from outside. */
-export interface KuboLook {
+export interface KuboSnapshot {
   /** The same in two looks: nothing was done to it in between. `null`: something is being done to it now. */
   readonly epoch: number | null
   /** Its process has ended, or stands still. */
@@ -29,7 +29,7 @@ export class ChaosKubo {
   /** Of its RPC, for the clients of the harness. */
   readonly url: string
   /** Pins that were taken away by hand since the repository was new. */
-  readonly robbed = new Set<Cid>()
+  readonly unpinnedManually = new Set<Cid>()
   readonly #folder: string
   readonly #binary: string
   #child: ChildProcess | undefined
@@ -99,7 +99,7 @@ export class ChaosKubo {
   /** One that does not run forgets all it had; it is another node afterwards, or the same one. */
   async empty({ isAnother }: { readonly isAnother: boolean }): Promise<void> {
     await this.#change(async () => {
-      this.robbed.clear()
+      this.unpinnedManually.clear()
       if (!isAnother) return emptyRepository(this.#binary, this.#folder)
       await rm(this.#folder, { recursive: true })
       await this.#initialize()
@@ -114,7 +114,7 @@ export class ChaosKubo {
         const answer = await this.#ask(`pin/rm?arg=${cid}`)
         await answer.text()
         if (answer.status !== 200) continue
-        this.robbed.add(cid)
+        this.unpinnedManually.add(cid)
         count++
       }
     })
@@ -122,7 +122,7 @@ export class ChaosKubo {
   }
 
   /** @param cid looks for this pin only */
-  async look(cid?: Cid): Promise<KuboLook> {
+  async snapshot(cid?: Cid): Promise<KuboSnapshot> {
     // Of a Kubo that is changed while it is asked nothing is known.
     const epoch = this.#changes === 0 ? this.#epoch : null
     const isSilent = this.#child === undefined || this.#isFrozen

@@ -181,7 +181,7 @@ describe('histories of pin, unpin and get', () => {
     assert.ok(changed > 50, `only ${changed} histories had such a read`)
   })
 
-  test('tells the longest explanation there is', () => {
+  test('reports the longest linearization', () => {
     const [verdict] = check(bad['an unpin is undone'] ?? [])
     assert.deepEqual(
       verdict?.placed.map(({ kind }) => kind),

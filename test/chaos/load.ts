@@ -6,7 +6,7 @@ import type { Random } from '../sim/random.ts'
 import { inline } from '../support/cids.ts'
 import type { Answer, Client } from './client.ts'
 import type { Operation } from './history.ts'
-import type { Sighting } from './sightings.ts'
+import type { LocalRead } from './local-reads.ts'
 
 /** CIDs in use at once: few, so that clients meet. */
 const keysOpen = 5
@@ -19,7 +19,7 @@ export type Asked = 'pin' | 'unpin' | 'get'
 
 export class Load {
   readonly operations: Operation[] = []
-  readonly sightings: Sighting[] = []
+  readonly localReads: LocalRead[] = []
   /** Names of pins that somebody said would not be. */
   readonly denied = new Set<string>()
   readonly refused = new Map<string, number>()
@@ -119,7 +119,7 @@ export class Load {
     const pin = answer.type === 'done' ? answer.pin : null
     if (kind === 'get') {
       if (isLost) return answer
-      this.sightings.push({ ...span, pin })
+      this.localReads.push({ ...span, pin })
       if (asked.consistency === 'linearizable') this.operations.push({ ...span, kind, found: pin?.name ?? null })
       return answer
     }
@@ -130,16 +130,16 @@ export class Load {
     }
     if (pin === null) {
       // What is not pinned is refused after a look at the peer's own state: that is a local read.
-      this.sightings.push({ ...span, pin })
+      this.localReads.push({ ...span, pin })
       return answer
     }
     this.acknowledged++
     if (kind === 'pin') {
       this.operations.push({ ...span, kind, name: asked.name })
-      this.sightings.push({ ...span, pin })
+      this.localReads.push({ ...span, pin })
     } else {
       this.operations.push({ ...span, kind, found: pin.name })
-      this.sightings.push({ ...span, pin: null, ended: pin })
+      this.localReads.push({ ...span, pin: null, ended: pin })
     }
     return answer
   }

@@ -10,12 +10,12 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { ensureKubo } from '../../cli/up/kubo-binary.ts'
 import { withoutEtcd } from '../support/etcd.ts'
-import { whyNot } from './ability.ts'
+import { Bridge } from './bridge.ts'
 import { type Engine, members } from './etcd.ts'
 import { mutations } from './mutations.ts'
 import { type Nemesis, nemeses } from './nemeses.ts'
+import { whyNoChaos } from './requirements.ts'
 import { type RoundEnd, type RoundResult, runRound } from './round.ts'
-import { Wires } from './wires.ts'
 
 const usage = `npm run chaos -- [--engine raft|etcd] [--nemesis NAME[,NAME...]] [--seconds N] [--seed S] [--mutation NAME] [--patience X] [--keep FOLDER]
 
@@ -24,15 +24,15 @@ const usage = `npm run chaos -- [--engine raft|etcd] [--nemesis NAME[,NAME...]] 
 ${Object.entries(nemeses)
   .map(([name, { about, engine }]) => `                ${name.padEnd(16)} ${about}${engine ? ` (${engine} only)` : ''}`)
   .join('\n')}
-  --seconds   how long a round does harm, 15 if not given; its end takes longer
+  --seconds   how long a round does fault, 15 if not given; its end takes longer
   --seed      what is done to whom, and when, and what clients ask for; drawn if not given
-  --mutation  builds the daemons with a bug on purpose (test/chaos/mutations.ts has their names): this must fail
+  --mutation  builds the daemons with a planted bug (test/chaos/mutations.ts has their names): this must fail
   --patience  limits of time are so many times as long, for a machine that does other things; 1 if not given
   --keep      where the logs and the history of a failed round are put; a new folder for temporary files if not given
 
 Needs Linux, root, and the programs ip, nsenter, unshare, mount; else it says so and ends.`
 
-class Mistake extends Error {}
+class UsageError extends Error {}
 
 const options = {
   engine: { type: 'string', default: 'raft' },
@@ -50,18 +50,18 @@ async function main(): Promise<number> {
   const { values } = parseArgs({ options })
   if (values.help) return print(usage)
   const { engine } = values
-  if (engine !== 'raft' && engine !== 'etcd') throw new Mistake(`--engine: ${engine} is neither raft nor etcd`)
+  if (engine !== 'raft' && engine !== 'etcd') throw new UsageError(`--engine: ${engine} is neither raft nor etcd`)
   const fits = (name: string) => (nemesisOf(name).engine ?? engine) === engine
   const names = values.nemesis?.split(',') ?? Object.keys(nemeses).filter(name => name !== 'none' && fits(name))
-  for (const name of names) if (!fits(name)) throw new Mistake(`${name} is not for --engine ${engine}`)
+  for (const name of names) if (!fits(name)) throw new UsageError(`${name} is not for --engine ${engine}`)
   const { mutation } = values
-  if (mutation !== undefined && !mutations.some(({ name }) => name === mutation)) throw new Mistake(`there is no mutation ${mutation}`)
+  if (mutation !== undefined && !mutations.some(({ name }) => name === mutation)) throw new UsageError(`there is no mutation ${mutation}`)
   const numbers = {
     seconds: positive('--seconds', values.seconds),
     patience: positive('--patience', values.patience),
     seed: values.seed === undefined ? Math.floor(Math.random() * 1_000_000) : positive('--seed', values.seed)
   }
-  const reason = whyNot() ?? (engine === 'etcd' && withoutEtcd ? withoutEtcd : undefined)
+  const reason = whyNoChaos() ?? (engine === 'etcd' && withoutEtcd ? withoutEtcd : undefined)
   if (reason !== undefined) {
     say(`SKIPPED: ${reason}`)
     return print(JSON.stringify({ skipped: reason }))
@@ -95,13 +95,13 @@ interface Settings {
 
 async function rounds(names: readonly string[], { seconds, patience, seed, engine, mutation, keep }: Settings): Promise<number> {
   const peers = Math.max(...names.map(nemesisOf).map(({ founders, spare = 0 }) => founders + spare))
-  const wires = await Wires.open(peers + (engine === 'etcd' ? members : 0))
+  const bridge = await Bridge.open(peers + (engine === 'etcd' ? members : 0))
   const results: RoundResult[] = []
   for (const [at, name] of names.entries()) {
     const dir = await mkdtemp(join(tmpdir(), 'flotilla-chaos-'))
     const settings = { nemesis: name, seed: seed + at, seconds, dir, build: { mutation }, engine, patience, say }
     try {
-      const end = await runRound(wires, nemesisOf(name), settings)
+      const end = await runRound(bridge, nemesisOf(name), settings)
       const { result } = end
       results.push(result)
       const again = `npm run chaos --${engine === 'raft' ? '' : ` --engine ${engine}`} --nemesis ${name} --seconds ${seconds} --seed ${settings.seed}${mutation ? ` --mutation ${mutation}` : ''}`
@@ -130,7 +130,7 @@ async function rounds(names: readonly string[], { seconds, patience, seed, engin
 
 function nemesisOf(name: string): Nemesis {
   const nemesis = nemeses[name]
-  if (nemesis === undefined) throw new Mistake(`there is no nemesis ${name}`)
+  if (nemesis === undefined) throw new UsageError(`there is no nemesis ${name}`)
   return nemesis
 }
 
@@ -154,7 +154,7 @@ async function keepTraces(
 
 function positive(name: string, text: string): number {
   const number = Number(text)
-  if (text === '' || !Number.isSafeInteger(number) || number < 1) throw new Mistake(`${name}: ${text} is not a whole number from 1 on`)
+  if (text === '' || !Number.isSafeInteger(number) || number < 1) throw new UsageError(`${name}: ${text} is not a whole number from 1 on`)
   return number
 }
 
@@ -170,7 +170,7 @@ function print(line: string): 0 {
 try {
   process.exitCode = await main()
 } catch (error) {
-  if (!(error instanceof Mistake) && !(error instanceof TypeError && 'code' in error)) throw error
+  if (!(error instanceof UsageError) && !(error instanceof TypeError && 'code' in error)) throw error
   say(`${error.message}\n\n${usage}`)
   process.exitCode = 2
 }

@@ -1,4 +1,4 @@
-/** The bugs on purpose that a daemon can be built with: those of the simulation, and some that it cannot find, because it has no Kubo and no etcd. */
+/** The planted bugs that a daemon can be built with: those of the simulation, and some that it cannot find, because it has no Kubo and no etcd. */
 import { type Mutation, mutations as simulated } from '../sim/mutations.ts'
 
 export const mutations: readonly Mutation[] = [

@@ -1,10 +1,10 @@
-/** The kinds of harm by name, to which cluster, for how long, and what is promised meanwhile and afterwards. */
+/** The kinds of fault by name, to which cluster, for how long, and what is promised meanwhile and afterwards. */
 import type { Disk, DiskKind } from './disks.ts'
 import type { Engine } from './etcd.ts'
-import { etcdCompacted, etcdInterrupted, etcdKilled, etcdLeaderKilled } from './etcd-harms.ts'
-import * as harms from './harms.ts'
-import { kubosStruck } from './kubo-harms.ts'
-import { lied } from './lies.ts'
+import { etcdCompacted, etcdInterrupted, etcdKilled, etcdLeaderKilled } from './etcd-faults.ts'
+import * as faults from './faults.ts'
+import { kubosStruck } from './kubo-faults.ts'
+import { lied } from './lying-peer.ts'
 import type { ChaosPeer } from './peer.ts'
 import type { World } from './world.ts'
 
@@ -27,13 +27,13 @@ export interface Nemesis {
   readonly kubos?: 'collected' | 'watched'
   /** Processes may end by themselves. */
   readonly mayDie?: boolean
-  /** How long the harm lasts, in milliseconds. */
+  /** How long the fault lasts, in milliseconds. */
   readonly holdMs: readonly [low: number, high: number]
-  /** From the end of the harm to the first acknowledged write of every peer; where processes are started, with their start. */
+  /** From the end of the fault to the first acknowledged write of every peer; where processes are started, with their start. */
   readonly healedMs: number
   /** From its begin to that of every peer that must go on. */
   readonly goOnMs: number
-  strike(world: World): Promise<harms.Harm>
+  strike(world: World): Promise<faults.InjectedFault>
 }
 
 /** Links and processes that stood still: everybody writes within two seconds, and those that are left elect a leader after 1.5 s of silence. */
@@ -48,74 +48,74 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
     ...still,
     about: 'nothing is done: what is found then is a mistake of the harness, or a very plain one of the product',
     holdMs: [500, 500],
-    strike: async ({ running }) => harms.harm('nothing', async () => {}, { goOn: running })
+    strike: async ({ running }) => faults.injectedFault('nothing', async () => {}, { goOn: running })
   },
   'kill-leader': {
     ...restarted,
     about: 'kill -9 of the leader; it is started again later',
-    strike: async world => harms.killed(world, [await world.leader()])
+    strike: async world => faults.killed(world, [await world.leader()])
   },
   'kill-some': {
     ...restarted,
     about: 'kill -9 of one or two of five',
     founders: 5,
-    strike: world => harms.killed(world, harms.some(world, world.random.between(1, 2)))
+    strike: world => faults.killed(world, faults.some(world, world.random.between(1, 2)))
   },
   'kill-all': {
     ...restarted,
     about: 'kill -9 of all at once, in the middle of their writes',
     holdMs: [0, 500],
-    strike: world => harms.killed(world, world.running)
+    strike: world => faults.killed(world, world.running)
   },
   'stop-leader': {
     ...restarted,
     about: 'SIGTERM to the leader; it is started again later',
     goOnMs: 2_000,
-    strike: async world => harms.stopped(world, await world.leader())
+    strike: async world => faults.stopped(world, await world.leader())
   },
   'lagging-heir': {
     ...restarted,
     engine: 'raft',
     about: 'a follower is cut off for a while; in the moment that it is back, the two that know more are killed',
     holdMs: [1_000, 2_500],
-    strike: harms.heirs
+    strike: faults.laggingCandidate
   },
   'cut-leader': {
     ...still,
     about: 'the leader is cut off from all others',
-    strike: async world => harms.cutOff(world, [await world.leader()])
+    strike: async world => faults.cutOff(world, [await world.leader()])
   },
   'cut-some': {
     ...still,
     about: 'one or two of five are cut off from the others',
     founders: 5,
-    strike: world => harms.cutOff(world, harms.some(world, world.random.between(1, 2)))
+    strike: world => faults.cutOff(world, faults.some(world, world.random.between(1, 2)))
   },
   'cut-halves': {
     ...still,
     about: 'four peers are cut into two and two: nobody may go on',
     founders: 4,
     async strike(world) {
-      const half = harms.some(world, 2)
-      return harms.cut(world, harms.names(half), harms.between(half))
+      const half = faults.some(world, 2)
+      return faults.cut(world, faults.names(half), faults.between(half))
     }
   },
   'cut-all': {
     ...still,
     about: 'no peer reaches any other',
-    strike: world => harms.cut(world, 'every link', () => true, { alone: world.running })
+    strike: world => faults.cut(world, 'every link', () => true, { alone: world.running })
   },
   'one-way': {
     ...still,
     about: 'the leader is heard and hears nobody, or the other way round',
     async strike(world) {
       const leader = await world.leader()
-      const isDeaf = world.random.chance(0.5)
-      return harms.cut(
+      const isInbound = world.random.chance(0.5)
+      return faults.cut(
         world,
-        `${leader.name} ${isDeaf ? 'hears nobody' : 'is not heard'}`,
-        (from, to) => (isDeaf ? to : from) === leader.number,
-        { goOn: harms.othersThan([leader], world), alone: [leader] }
+        `${leader.name} ${isInbound ? 'hears nobody' : 'is not heard'}`,
+        (from, to) => (isInbound ? to : from) === leader.number,
+        { goOn: faults.othersThan([leader], world), alone: [leader] }
       )
     }
   },
@@ -124,8 +124,8 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
     about: 'one follower and the leader do not reach each other; both reach everybody else',
     async strike(world) {
       const leader = await world.leader()
-      const [follower, other] = harms.othersThan([leader], world) as [ChaosPeer, ChaosPeer]
-      return harms.cut(world, `${leader.name} and ${follower.name}`, harms.pair(leader, follower), { goOn: [leader, other] })
+      const [follower, other] = faults.othersThan([leader], world) as [ChaosPeer, ChaosPeer]
+      return faults.cut(world, `${leader.name} and ${follower.name}`, faults.pair(leader, follower), { goOn: [leader, other] })
     }
   },
   bridge: {
@@ -133,32 +133,32 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
     about: 'five peers of which all reach one, and only that one (Howard and Abraham, 2020)',
     founders: 5,
     async strike(world) {
-      const [hub] = harms.some(world, 1) as [ChaosPeer]
-      return harms.cut(world, `all but ${hub.name}`, (from, to) => from !== hub.number && to !== hub.number)
+      const [hub] = faults.some(world, 1) as [ChaosPeer]
+      return faults.cut(world, `all but ${hub.name}`, (from, to) => from !== hub.number && to !== hub.number)
     }
   },
   flapping: {
     ...still,
     about: 'links between all peers come and go, each direction by itself',
-    strike: harms.flapping
+    strike: faults.flapping
   },
   'freeze-leader': {
     ...still,
     about: 'the leader is stopped by SIGSTOP, and goes on where it was, believing that it leads',
     holdMs: [300, 6_000],
-    strike: async world => harms.frozen(world, [await world.leader()])
+    strike: async world => faults.frozen(world, [await world.leader()])
   },
   'freeze-all': {
     ...still,
     about: 'all are stopped by SIGSTOP, as with the machine that they run on',
-    strike: world => harms.frozen(world, world.running)
+    strike: world => faults.frozen(world, world.running)
   },
   'full-disk': {
     ...restarted,
     about: 'the disk of one peer is full: it steps aside, and comes back by itself once there is room',
     goOnMs: still.goOnMs,
     disk: 'small',
-    strike: world => harms.diskHarm(world, fill, disk => disk.free())
+    strike: world => faults.diskFault(world, fill, disk => disk.free())
   },
   'full-leader': {
     ...restarted,
@@ -166,20 +166,20 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
     goOnMs: still.goOnMs,
     disk: 'small',
     kubos: 'collected',
-    strike: world => harms.diskHarm(world, fill, disk => disk.free(), { leaderShare: 1 })
+    strike: world => faults.diskFault(world, fill, disk => disk.free(), { leaderShare: 1 })
   },
   'failing-disk': {
     ...broken,
     about: 'the disk of one peer fails to write, and becomes read-only; the peer is started again on what reached it',
     disk: 'failing',
-    strike: world => harms.diskHarm(world, fill, repair)
+    strike: world => faults.diskFault(world, fill, repair)
   },
   'stalled-disk': {
     ...still,
     about: 'writes to the disk of one peer neither fail nor end',
     disk: 'failing',
     strike: world =>
-      harms.diskHarm(
+      faults.diskFault(
         world,
         disk => disk.stall(),
         disk => disk.resume()
@@ -190,14 +190,14 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
     about: 'the wall clocks of some peers jump by seconds to years, forward and back',
     holdMs: [500, 1_500],
     goOnMs: 2_000,
-    strike: harms.clocksJump
+    strike: faults.clocksJump
   },
   join: {
     ...restarted,
     about: 'peers join and are killed while they do; members are killed as well',
     spare: 2,
     holdMs: [0, 1_500],
-    strike: harms.joining
+    strike: faults.joining
   },
   transfer: {
     ...restarted,
@@ -207,7 +207,7 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
     holdMs: [200, 2_500],
     trailingLogs: 50,
     stock: 5_000,
-    strike: harms.transferInterrupted
+    strike: faults.transferInterrupted
   },
   garbage: {
     ...restarted,
@@ -215,7 +215,7 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
       'garbage is collected all the time while pins change, and peers and their Kubos are killed; every block of every pin is looked for',
     kubos: 'collected',
     goOnMs: still.goOnMs,
-    strike: harms.killedWithKubo
+    strike: faults.killedWithKubo
   },
   kubos: {
     ...restarted,
@@ -230,7 +230,7 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
     about: 'members leave or are removed, also dead or cut off, also while the leader is killed, and join again with empty disks',
     founders: 4,
     goOnMs: still.goOnMs,
-    strike: harms.churned
+    strike: faults.churned
   },
   lies: {
     ...restarted,

@@ -9,7 +9,7 @@ import { Secret } from '../../src/secret.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import { bin } from '../support/command.ts'
-import { addressOf, namespaceOf } from './wires.ts'
+import { addressOf, namespaceOf } from './bridge.ts'
 
 /** Those of its first line. */
 const flags = readFileSync(bin, 'utf8').split('\n')[0]?.match(/--\S+/g) ?? []
@@ -26,7 +26,7 @@ export interface NewPeer {
 }
 
 export interface Build {
-  /** One of the bugs on purpose. */
+  /** One of the planted bugs. */
   readonly mutation: string | undefined
 }
 
@@ -43,7 +43,7 @@ export class ChaosPeer {
   /** Of the REST API. */
   readonly url: string
   /** Of the IPFS proxy. */
-  readonly door: string
+  readonly proxy: string
   readonly #build: Build
   readonly #onDeath: (death: Death) => void
   #child: ChildProcess | undefined
@@ -59,7 +59,7 @@ export class ChaosPeer {
     this.id = identity.id
     this.folder = folder
     this.url = `http://${addressOf(number)}:9094`
-    this.door = `http://${addressOf(number)}:9095`
+    this.proxy = `http://${addressOf(number)}:9095`
     this.#build = build
     this.#onDeath = onDeath
   }

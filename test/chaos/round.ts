@@ -1,16 +1,16 @@
-/** One round: a new cluster under load, one kind of harm again and again, and then the reckoning. */
+/** One round: a new cluster under load, one kind of fault again and again, and then the reckoning. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { messageOf } from '../../src/errors.ts'
 import { deadline } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
+import type { Bridge } from './bridge.ts'
 import type { Engine } from './etcd.ts'
-import type { Harm } from './harms.ts'
+import type { InjectedFault } from './faults.ts'
 import { describe } from './history.ts'
 import { check } from './linearizable.ts'
+import { brokenPromises } from './local-reads.ts'
 import type { Nemesis } from './nemeses.ts'
 import type { Build, ChaosPeer } from './peer.ts'
-import { brokenPromises } from './sightings.ts'
-import type { Wires } from './wires.ts'
 import { World } from './world.ts'
 
 export interface RoundSettings {
@@ -36,7 +36,7 @@ export interface RoundResult {
   readonly operations: number
   readonly cids: number
   readonly linearizableReads: boolean
-  /** From the end of a harm until the last peer acknowledged a write: the longest. */
+  /** From the end of a fault until the last peer acknowledged a write: the longest. */
   readonly healedMs: number | null
   /** From its begin until the last of the peers that must go on did. */
   readonly goOnMs: number | null
@@ -55,7 +55,7 @@ const hangMs = 15_000
 /** A peer that reaches nobody says so within this time. */
 const aloneLimitMs = 2_000
 const agreeMs = 15_000
-/** Between a harm and the first look at who goes on. */
+/** Between a fault and the first look at who goes on. */
 const settleMs = 300
 
 export interface RoundEnd {
@@ -66,12 +66,12 @@ export interface RoundEnd {
   readonly unexplained: readonly string[]
 }
 
-export async function runRound(wires: Wires, nemesis: Nemesis, settings: RoundSettings): Promise<RoundEnd> {
+export async function runRound(bridge: Bridge, nemesis: Nemesis, settings: RoundSettings): Promise<RoundEnd> {
   const { founders, spare = 0, disk = 'plain', trailingLogs, stock = 0, kubos } = nemesis
-  await using world = await World.start(wires, { ...settings, founders, spare, disk, trailingLogs, stock, kubos })
+  await using world = await World.start(bridge, { ...settings, founders, spare, disk, trailingLogs, stock, kubos })
   const round = new Round(world, nemesis, settings)
   await round.run()
-  return { result: round.result(), history: [...world.load.operations, ...world.load.sightings], unexplained: round.unexplained }
+  return { result: round.result(), history: [...world.load.operations, ...world.load.localReads], unexplained: round.unexplained }
 }
 
 class Round {
@@ -99,7 +99,7 @@ class Round {
       this.#strikes++
       await this.#strike()
     }
-    await this.#reckon()
+    await this.#verify()
   }
 
   get #isFlawless(): boolean {
@@ -130,20 +130,20 @@ class Round {
     }
   }
 
-  /** Harm, for a while, and its end; each with what is promised meanwhile. */
+  /** InjectedFault, for a while, and its end; each with what is promised meanwhile. */
   async #strike(): Promise<void> {
     const { random } = this.#world
     const [low, high] = this.#nemesis.holdMs
     const holdMs = random.between(low, high)
     const askedMs = performance.now()
-    const harm = await this.#nemesis.strike(this.#world)
-    const { beganMs = askedMs } = harm
-    this.#say(`${harm.what}, for ${holdMs} ms`)
+    const fault = await this.#nemesis.strike(this.#world)
+    const { beganMs = askedMs } = fault
+    this.#say(`${fault.what}, for ${holdMs} ms`)
     const held = sleep(holdMs)
-    await Promise.all([held, this.#expectToGoOn(harm, beganMs), this.#expectToBeTold(harm, holdMs)])
+    await Promise.all([held, this.#expectToGoOn(fault, beganMs), this.#expectRefusal(fault, holdMs)])
     const healedMs = performance.now()
     try {
-      await harm.heal()
+      await fault.heal()
     } catch (error) {
       this.#violations.push(`not undone: ${messageOf(error)}`)
       return
@@ -153,7 +153,7 @@ class Round {
     if (this.#world.deaths.length > 0 && this.#nemesis.mayDie !== true) this.#violations.push('a process ended by itself')
   }
 
-  async #expectToGoOn({ goOn, what }: Harm, sinceMs: number): Promise<void> {
+  async #expectToGoOn({ goOn, what }: InjectedFault, sinceMs: number): Promise<void> {
     if (goOn.length === 0) return
     // What was under way when it struck may still end well.
     await sleep(settleMs)
@@ -162,7 +162,7 @@ class Round {
   }
 
   /** Asks once the loss can be known: a link is given up after 1.5 s of silence. */
-  async #expectToBeTold({ alone, what }: Harm, holdMs: number): Promise<void> {
+  async #expectRefusal({ alone, what }: InjectedFault, holdMs: number): Promise<void> {
     if (alone.length === 0 || holdMs < 2 * aloneLimitMs) return
     await sleep(aloneLimitMs)
     const waits = await Promise.all(alone.map(peer => this.#world.answered(peer, this.#hangMs)))
@@ -175,7 +175,7 @@ class Round {
     const limitMs = performance.now() - sinceMs + this.#hangMs
     const waits = await this.#world.resumed(running, { sinceMs, limitMs })
     this.#say(`all write again after ${waits.map(ms => (ms === null ? 'never' : Math.round(ms))).join(', ')} ms`)
-    this.#longest.healed = Math.max(this.#longest.healed, this.#judge(waits, running, this.#nemesis.healedMs, 'after the end of the harm'))
+    this.#longest.healed = Math.max(this.#longest.healed, this.#judge(waits, running, this.#nemesis.healedMs, 'after the end of the fault'))
   }
 
   /** @returns the longest of them */
@@ -195,20 +195,20 @@ class Round {
   }
 
   /** Everything is whole again: what was acknowledged must be there, on all peers alike. */
-  async #reckon(): Promise<void> {
+  async #verify(): Promise<void> {
     const { load, storm, watch } = this.#world
     await load.stop()
     if (storm) {
       this.#say(`looking for the blocks of all pins, after ${storm.collections} collections`)
-      this.#violations.push(...(await storm.reckon()))
+      this.#violations.push(...(await storm.verify()))
     }
     if (watch) {
       this.#say('waiting for all copies')
-      this.#violations.push(...(await watch.reckon(new Set(load.operations.map(({ key }) => key)))))
+      this.#violations.push(...(await watch.verify(new Set(load.operations.map(({ key }) => key)))))
       this.#say(`compared with Kubos: ${JSON.stringify(watch.compared)}; lists lagged by ${JSON.stringify(watch.longest)} ms`)
     }
     await this.#expectAgreement()
-    this.#say(`checking ${load.operations.length} operations, ${load.sightings.length} sightings`)
+    this.#say(`checking ${load.operations.length} operations, ${load.localReads.length} local reads`)
     for (const { verdict, key, operations, placed } of check(load.operations)) {
       if (verdict === 'undecided') this.#undecided++
       else {
@@ -218,7 +218,7 @@ class Round {
         this.unexplained.push(key, ...describe(operations).map(line => `  ${line}`))
       }
     }
-    this.#violations.push(...brokenPromises(load.sightings, { denied: load.denied, engine: this.#settings.engine }))
+    this.#violations.push(...brokenPromises(load.localReads, { denied: load.denied, engine: this.#settings.engine }))
   }
 
   /** All peers have the same pins, and say so of every CID of the history. */
@@ -229,7 +229,7 @@ class Round {
     const end = performance.now() + (this.#violations.length === 0 ? agreeMs : 1_000)
     for (;;) {
       const lists = await Promise.all(
-        running.map(peer => this.#lookAt(peer, keys, deadline(Math.max(1_000, Math.ceil(end - performance.now())))))
+        running.map(peer => this.#readAll(peer, keys, deadline(Math.max(1_000, Math.ceil(end - performance.now())))))
       )
       if (lists.every(list => list !== undefined && list === lists[0])) return
       if (performance.now() < end) continue
@@ -242,7 +242,7 @@ class Round {
    * A pin through a peer is acknowledged when that peer has applied it, and with it all that was agreed before: the list that it then shows is a
    * read of every CID, asked for when the pin was.
    */
-  async #lookAt(peer: ChaosPeer, keys: ReadonlySet<Cid>, signal: AbortSignal): Promise<string | undefined> {
+  async #readAll(peer: ChaosPeer, keys: ReadonlySet<Cid>, signal: AbortSignal): Promise<string | undefined> {
     const { load } = this.#world
     const client = this.#world.client(peer)
     const calledAt = performance.now()
@@ -255,7 +255,7 @@ class Round {
     for (const key of keys) {
       const pin = list.get(key) ?? null
       load.operations.push({ ...span, key, kind: 'get', found: pin?.name ?? null })
-      load.sightings.push({ ...span, key, pin })
+      load.localReads.push({ ...span, key, pin })
     }
     // Also those that were there before the first client.
     for (const [key, { name, version }] of list) lines.push(`${key} ${name} ${version}`)

@@ -9,18 +9,18 @@ import { deadline } from '../../src/runtime/lifetime.ts'
 import type { Cid, PinStatus } from '../../src/types.ts'
 import type { Random } from '../sim/random.ts'
 import { uploaded } from '../support/pin-storm.ts'
-import type { ChaosKubo, KuboLook } from './kubo.ts'
+import type { ChaosKubo, KuboSnapshot } from './kubo.ts'
 
 export interface WatchedPeer {
   readonly id: string
   readonly name: string
   /** URLs: the IPFS proxy and the REST API. */
-  readonly door: string
+  readonly proxy: string
   readonly rest: string
   readonly kubo: ChaosKubo
 }
 
-interface Site extends WatchedPeer {
+interface WatchedClient extends WatchedPeer {
   readonly client: FlotillaClient
 }
 
@@ -31,7 +31,7 @@ interface Wrong {
   readonly behind: keyof typeof lags
   readonly epoch: number | null
   readonly sinceMs: number
-  isTold: boolean
+  isReported: boolean
 }
 
 interface Judged {
@@ -57,12 +57,12 @@ const lags = {
   /** It has a new identity or an emptied repository. */
   emptied: 15_000,
   /** Somebody removed a pin in it. */
-  robbed: 60_000,
+  unpinnedManually: 60_000,
   /** It has the pin again. */
   back: 15_000
 } as const
-/** From the end of all harm until everything is pinned again: a pin that was removed by hand is missed within a minute, and then fetched. */
-const settleMs = lags.robbed + 15_000
+/** From the end of all fault until everything is pinned again: a pin that was removed by hand is missed within a minute, and then fetched. */
+const settleMs = lags.unpinnedManually + 15_000
 const violationsMax = 10
 
 export interface WatchSettings {
@@ -75,7 +75,7 @@ export interface WatchSettings {
 
 export class StatusWatch implements AsyncDisposable {
   readonly documents: Cid[] = []
-  readonly #sites: readonly Site[]
+  readonly #sites: readonly WatchedClient[]
   readonly #random: Random
   readonly #patience: number
   readonly #isQuiet: boolean
@@ -86,7 +86,7 @@ export class StatusWatch implements AsyncDisposable {
   /** Answers that were compared, by what the Kubo had. */
   readonly compared = { has: 0, lacks: 0, silent: 0 }
   /** How long lists and `health` lagged, in milliseconds. */
-  readonly longest: Record<keyof typeof lags, number> = { silent: 0, emptied: 0, robbed: 0, back: 0 }
+  readonly longest: Record<keyof typeof lags, number> = { silent: 0, emptied: 0, unpinnedManually: 0, back: 0 }
 
   constructor(peers: readonly WatchedPeer[], { random, patience, isQuiet }: WatchSettings) {
     this.#sites = peers.map(peer => ({ ...peer, client: new FlotillaClient({ address: peer.rest }) }))
@@ -97,8 +97,8 @@ export class StatusWatch implements AsyncDisposable {
 
   async start(): Promise<void> {
     for (let number = 0; number < documentsMax; number++) {
-      const { door } = this.#random.any(this.#sites) as Site
-      this.documents.push(await uploaded(door, this.#random, documentBytes))
+      const { proxy } = this.#random.any(this.#sites) as WatchedClient
+      this.documents.push(await uploaded(proxy, this.#random, documentBytes))
     }
     const flaws = await this.#settled(new Set(this.documents), readyMs)
     if (flaws.length > 0) throw new Error(`the cluster does not get ready: ${flaws.join('; ')}`)
@@ -116,18 +116,18 @@ export class StatusWatch implements AsyncDisposable {
    * @param used every CID that was pinned at any time: those that are not agreed any more must be gone
    * @returns what was wrong since the start, and what is missing at the end, in words
    */
-  async reckon(used: ReadonlySet<Cid>): Promise<readonly string[]> {
+  async verify(used: ReadonlySet<Cid>): Promise<readonly string[]> {
     const agreed = new Set<Cid>()
-    for await (const { cid } of (this.#sites[0] as Site).client.allocations()) agreed.add(cid)
+    for await (const { cid } of (this.#sites[0] as WatchedClient).client.allocations()) agreed.add(cid)
     const flaws = this.hasFailed ? [] : await this.#settled(agreed, settleMs * this.#patience, used.difference(agreed))
     await this.#end()
-    for (const flaw of flaws) this.#violate(`${flaw}, ${settleMs / 1_000} s after the end of all harm`)
+    for (const flaw of flaws) this.#violate(`${flaw}, ${settleMs / 1_000} s after the end of all fault`)
     if (this.hasFailed) return this.#violations
     for (const cid of agreed) {
       const statuses = await Promise.all(this.#sites.map(({ client }) => client.status(cid, { signal: deadline(askMs) })))
       for (const [at, status] of statuses.entries()) {
-        const said = this.#sites.map(({ id }) => wordOf(status, id))
-        if (said.some(word => word !== 'pinned')) this.#violate(`${this.#sites[at]?.name} says of ${cid} at the end: ${said.join(', ')}`)
+        const said = this.#sites.map(({ id }) => statusText(status, id))
+        if (said.some(text => text !== 'pinned')) this.#violate(`${this.#sites[at]?.name} says of ${cid} at the end: ${said.join(', ')}`)
       }
     }
     return this.#violations
@@ -156,14 +156,14 @@ export class StatusWatch implements AsyncDisposable {
   /** `GET /pins/{cid}` asks the Kubos: it is never late. */
   async #compareOne(): Promise<void> {
     const cid = this.#random.any(this.documents.filter((_, at) => at % 2 === 0)) as Cid
-    const asked = this.#random.any(this.#sites) as Site
-    const before = await this.#look(cid)
+    const asked = this.#random.any(this.#sites) as WatchedClient
+    const before = await this.#snapshot(cid)
     const status = await asked.client.status(cid, { signal: deadline(askMs) })
-    const after = await this.#look(cid)
+    const after = await this.#snapshot(cid)
     for (const [at, site] of this.#sites.entries()) {
       const truth = truthOf(cid, before[at], after[at])
       if (truth !== null) this.compared[truth]++
-      if (truth === null || truth === 'has' || wordOf(status, site.id) !== 'pinned') continue
+      if (truth === null || truth === 'has' || statusText(status, site.id) !== 'pinned') continue
       this.#violate(`GET /pins/${cid} of ${asked.name} says that ${site.name} has it pinned, and its Kubo ${said[truth]}`)
     }
   }
@@ -171,7 +171,7 @@ export class StatusWatch implements AsyncDisposable {
   /** `GET /pins` and `health` of all peers go by records, which may lag. */
   async #compareLists(): Promise<void> {
     const askedMs = performance.now()
-    const before = await this.#look()
+    const before = await this.#snapshot()
     const answers = await Promise.all(
       this.#sites.map(async ({ client }) => {
         const signal = deadline(askMs)
@@ -179,19 +179,19 @@ export class StatusWatch implements AsyncDisposable {
         return { list, problems: problemDetails }
       })
     )
-    const after = await this.#look()
+    const after = await this.#snapshot()
     for (const [at, site] of this.#sites.entries()) {
       const { epoch = null, isSilent = false } = before[at] ?? {}
       for (const [of, { list, problems }] of answers.entries()) {
-        const asked = this.#sites[of] as Site
+        const asked = this.#sites[of] as WatchedClient
         for (const cid of this.documents) {
           const truth = truthOf(cid, before[at], after[at])
           if (truth !== null) this.compared[truth]++
-          const word = wordOf(list.get(cid), site.id)
-          const isWrong = truth !== null && (word === 'pinned') !== (truth === 'has')
+          const text = statusText(list.get(cid), site.id)
+          const isWrong = truth !== null && (text === 'pinned') !== (truth === 'has')
           this.#judge(`${asked.name} ${site.name} ${cid}`, {
-            wrong: isWrong ? `GET /pins of ${asked.name} says of ${cid} on ${site.name}: ${word}; its Kubo ${said[truth]}` : '',
-            behind: changeOf(truth, site.kubo.robbed.has(cid)),
+            wrong: isWrong ? `GET /pins of ${asked.name} says of ${cid} on ${site.name}: ${text}; its Kubo ${said[truth]}` : '',
+            behind: changeOf(truth, site.kubo.unpinnedManually.has(cid)),
             epoch,
             askedMs
           })
@@ -212,12 +212,12 @@ export class StatusWatch implements AsyncDisposable {
   #judge(key: string, { wrong, behind, epoch, askedMs }: Judged): void {
     const known = this.#wrong.get(key)
     if (wrong === '') this.#wrong.delete(key)
-    else if (known?.epoch !== epoch || known.behind !== behind) this.#wrong.set(key, { behind, epoch, sinceMs: askedMs, isTold: false })
+    else if (known?.epoch !== epoch || known.behind !== behind) this.#wrong.set(key, { behind, epoch, sinceMs: askedMs, isReported: false })
     else {
       const lagMs = askedMs - known.sinceMs
       this.longest[behind] = Math.max(this.longest[behind], Math.round(lagMs))
-      if (known.isTold || lagMs <= lags[behind] * this.#patience) return
-      known.isTold = true
+      if (known.isReported || lagMs <= lags[behind] * this.#patience) return
+      known.isReported = true
       this.#violate(`${wrong}, for ${Math.round(lagMs / 1_000)} s`)
     }
   }
@@ -233,10 +233,10 @@ export class StatusWatch implements AsyncDisposable {
   }
 
   async #flaws(cids: readonly Cid[], ended: readonly Cid[]): Promise<readonly string[]> {
-    const looks = await this.#look()
+    const snapshots = await this.#snapshot()
     const flaws = this.#sites.flatMap(({ name }, at) => {
-      const missing = cids.filter(cid => !looks[at]?.pins?.has(cid))
-      const left = ended.filter(cid => looks[at]?.pins?.has(cid))
+      const missing = cids.filter(cid => !snapshots[at]?.pins?.has(cid))
+      const left = ended.filter(cid => snapshots[at]?.pins?.has(cid))
       return [
         ...(missing.length === 0 ? [] : [`the Kubo of ${name} lacks ${missing.length} pins, such as ${missing[0]}`]),
         ...(left.length === 0 ? [] : [`the Kubo of ${name} still has ${left.length} pins that nobody wants, such as ${left[0]}`])
@@ -248,17 +248,17 @@ export class StatusWatch implements AsyncDisposable {
       flaws.push(...problems.map(problem => `health of ${name} says "${problem}"`))
       const list = await listOf(client, signal)
       for (const { id, name: holder } of this.#sites) {
-        const unlisted = cids.filter(cid => wordOf(list.get(cid), id) !== 'pinned')
+        const unlisted = cids.filter(cid => statusText(list.get(cid), id) !== 'pinned')
         const [first] = unlisted
         if (first === undefined) continue
-        flaws.push(`${name} lists ${unlisted.length} pins as not pinned on ${holder}, such as ${first}: ${wordOf(list.get(first), id)}`)
+        flaws.push(`${name} lists ${unlisted.length} pins as not pinned on ${holder}, such as ${first}: ${statusText(list.get(first), id)}`)
       }
     }
     return flaws
   }
 
-  #look(cid?: Cid): Promise<readonly KuboLook[]> {
-    return Promise.all(this.#sites.map(({ kubo }) => kubo.look(cid)))
+  #snapshot(cid?: Cid): Promise<readonly KuboSnapshot[]> {
+    return Promise.all(this.#sites.map(({ kubo }) => kubo.snapshot(cid)))
   }
 
   #violate(what: string): void {
@@ -268,15 +268,15 @@ export class StatusWatch implements AsyncDisposable {
 
 const said = { has: 'has it', lacks: 'lacks it', silent: 'is dead or frozen' } as const
 
-function truthOf(cid: Cid, before: KuboLook | undefined, after: KuboLook | undefined): Truth {
+function truthOf(cid: Cid, before: KuboSnapshot | undefined, after: KuboSnapshot | undefined): Truth {
   if (before === undefined || after === undefined || before.epoch === null || before.epoch !== after.epoch) return null
   if (before.isSilent) return 'silent'
   if (before.pins === null || after.pins === null || before.pins.has(cid) !== after.pins.has(cid)) return null
   return before.pins.has(cid) ? 'has' : 'lacks'
 }
 
-function changeOf(truth: Truth, isRobbed: boolean): keyof typeof lags {
-  if (truth === 'lacks') return isRobbed ? 'robbed' : 'emptied'
+function changeOf(truth: Truth, isUnpinnedManually: boolean): keyof typeof lags {
+  if (truth === 'lacks') return isUnpinnedManually ? 'unpinnedManually' : 'emptied'
   return truth === 'silent' ? 'silent' : 'back'
 }
 
@@ -286,7 +286,7 @@ async function listOf(client: FlotillaClient, signal: AbortSignal): Promise<Read
   return list
 }
 
-function wordOf(status: PinStatus | undefined, peer: string): string {
+function statusText(status: PinStatus | undefined, peer: string): string {
   for (const [id, copy] of status?.peers ?? []) if (id === peer) return copy.error === '' ? copy.status : `${copy.status} (${copy.error})`
   return 'not listed'
 }

@@ -4,6 +4,7 @@ import { deadline } from '../../src/runtime/lifetime.ts'
 import { Random } from '../sim/random.ts'
 import { PinStorm } from '../support/pin-storm.ts'
 import { until } from '../support/until.ts'
+import type { Bridge } from './bridge.ts'
 import { Client } from './client.ts'
 import { Disk, type DiskKind } from './disks.ts'
 import { ChaosEtcd, type Engine, members } from './etcd.ts'
@@ -12,7 +13,6 @@ import { Load } from './load.ts'
 import type { Nemesis } from './nemeses.ts'
 import { type Build, ChaosPeer, type Death, makeFolders } from './peer.ts'
 import { StatusWatch } from './status-watch.ts'
-import type { Wires } from './wires.ts'
 
 export interface WorldSettings {
   /** An empty folder. */
@@ -41,7 +41,7 @@ const stockMs = 60_000
 const tryMs = 100
 
 export class World implements AsyncDisposable {
-  readonly wires: Wires
+  readonly bridge: Bridge
   readonly random: Random
   readonly load: Load
   readonly disks: readonly Disk[]
@@ -56,8 +56,8 @@ export class World implements AsyncDisposable {
   watch: StatusWatch | undefined
   readonly #clients: readonly Client[]
 
-  private constructor(wires: Wires, peers: readonly ChaosPeer[], disks: readonly Disk[], deaths: Death[], settings: WorldSettings) {
-    this.wires = wires
+  private constructor(bridge: Bridge, peers: readonly ChaosPeer[], disks: readonly Disk[], deaths: Death[], settings: WorldSettings) {
+    this.bridge = bridge
     this.random = new Random(settings.seed)
     this.load = new Load(`${settings.seed}`, this.random.fork())
     this.peers = peers
@@ -67,15 +67,15 @@ export class World implements AsyncDisposable {
   }
 
   /** Ready, and under load. */
-  static async start(wires: Wires, settings: WorldSettings): Promise<World> {
-    const etcd = settings.engine === 'etcd' ? await ChaosEtcd.start(settings.dir, wires.last(members)) : undefined
+  static async start(bridge: Bridge, settings: WorldSettings): Promise<World> {
+    const etcd = settings.engine === 'etcd' ? await ChaosEtcd.start(settings.dir, bridge.last(members)) : undefined
     const folders = await makeFolders(settings.dir, { ...settings, etcd: etcd?.endpoints })
     const disks: Disk[] = []
     for (const { folder } of folders) disks.push(await Disk.mount(folder, settings.disk))
     const deaths: Death[] = []
     const { build } = settings
     const peers = folders.map(folder => new ChaosPeer(folder, { build, onDeath: death => deaths.push(death) }))
-    const world = new World(wires, peers, disks, deaths, settings)
+    const world = new World(bridge, peers, disks, deaths, settings)
     world.etcd = etcd
     try {
       const founders = peers.slice(0, settings.founders)
@@ -97,18 +97,18 @@ export class World implements AsyncDisposable {
     if (stock > 0) await this.client(founders[0] as ChaosPeer).stock(stock, deadline(stockMs))
     // Calls find out what happened to a Kubo: peers must notice it without them as well.
     const isQuiet = kubos === 'watched' && this.random.chance(0.5)
-    if (!isQuiet) for (const peer of founders) this.employ(peer)
+    if (!isQuiet) for (const peer of founders) this.addClients(peer)
     if (kubos === 'watched') {
       const peers = this.kubos.map(kubo => {
-        const { id, name, door, url: rest } = founders[kubo.number] as ChaosPeer
-        return { id, name, door, rest, kubo }
+        const { id, name, proxy, url: rest } = founders[kubo.number] as ChaosPeer
+        return { id, name, proxy, rest, kubo }
       })
       this.watch = new StatusWatch(peers, { random: this.random.fork(), patience, isQuiet })
       return this.watch.start()
     }
     const [first, ...others] = this.kubos.map(({ number, url }) => {
-      const { id, door, url: rest } = founders[number] as ChaosPeer
-      return { id, door, rest, kubo: url }
+      const { id, proxy, url: rest } = founders[number] as ChaosPeer
+      return { id, proxy, rest, kubo: url }
     })
     if (first === undefined) return
     this.storm = new PinStorm([first, ...others], this.random.fork())
@@ -116,7 +116,7 @@ export class World implements AsyncDisposable {
   }
 
   /** Puts clients in front of a peer. */
-  employ(peer: ChaosPeer): void {
+  addClients(peer: ChaosPeer): void {
     for (let worker = 0; worker < workersPerPeer; worker++) this.load.work(peer.name, this.client(peer))
   }
 
@@ -194,7 +194,7 @@ export class World implements AsyncDisposable {
     await this.etcd?.[Symbol.asyncDispose]()
     await this.load.stop()
     await Promise.all(this.#clients.map(client => client[Symbol.asyncDispose]()))
-    await this.wires.heal()
+    await this.bridge.heal()
     for (const disk of this.disks) await disk[Symbol.asyncDispose]()
   }
 }

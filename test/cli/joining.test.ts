@@ -18,7 +18,7 @@ test('an invitation of one line is enough to join, and its secret is shown nowhe
   assert.match(out, /^flotilla-invitation-2:\S+\n$/)
   const secret = Buffer.from(parseInvitation(out).secret?.reveal() ?? []).toString('hex')
   const byStdin = await b.run('flotilla init --join -', { stdin: out })
-  await writeFile(join(world.desk, 'invitation'), other)
+  await writeFile(join(world.workFolder, 'invitation'), other)
   const byFile = await c.run('flotilla init --join invitation')
   for (const { code, out, err } of [byStdin, byFile]) {
     assert.equal(code, 0, err)

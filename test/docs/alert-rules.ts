@@ -4,7 +4,7 @@ import { alertNameOf, problemTitles } from '../../src/problem-titles.ts'
 import { problemCodes } from '../../src/types.ts'
 
 export interface AlertTimes {
-  /** How long a problem lasts before somebody hears of it: longer than the restart of a peer. */
+  /** How long a problem lasts before its alert fires: longer than the restart of a peer. */
   readonly afterSeconds: number
   /** The same for figures that say nothing about their age. */
   readonly forSeconds: number
@@ -35,7 +35,7 @@ export function alertRules({ afterSeconds, forSeconds }: AlertTimes = { afterSec
       expression: 'sum without (instance, pod) (increase(flotilla_refused_secrets_total[10m])) > 100',
       severity: 'warning',
       summary: "'The port {{ $labels.door }} has refused more than 100 passwords or tokens in 10 minutes'",
-      description: 'A program has an old secret, or somebody is guessing. The log of the peers has the addresses.'
+      description: 'A program has an old secret, or a client is guessing. The log of the peers has the addresses.'
     }),
     rule('FlotillaNotMonitored', {
       expression: 'absent(flotilla_problems)',
@@ -47,7 +47,7 @@ export function alertRules({ afterSeconds, forSeconds }: AlertTimes = { afterSec
   ]
   return [
     '# Alerts for Prometheus: one for each problem that "flotilla health" knows. Load this file by rule_files in prometheus.yml.',
-    '# Problems have a severity: critical if a person has to act, warning if the cluster mends it, info if it can wait.',
+    '# Problems have a severity: critical if a person has to act, warning if the cluster repairs it, info if it can wait.',
     'groups:',
     '  - name: flotilla',
     '    rules:',

@@ -13,12 +13,12 @@ const run = promisify(execFile)
 
 test('the program on the page of the client works as it stands', async () => {
   const [, program = ''] = /```ts\n([\s\S]*?)```/.exec(await readFile(join(root, 'docs/client.md'), 'utf8')) ?? []
-  await using door = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(new MemoryCluster())
   // Inside of the project, where its packages are found.
   const folder = await mkdtemp(join(root, 'test/docs/client-'))
   try {
     const file = join(folder, 'program.ts')
-    await writeFile(file, program.replace("'flotilla'", "'../../../src/index.ts'").replace('http://127.0.0.1:9094', door.url))
+    await writeFile(file, program.replace("'flotilla'", "'../../../src/index.ts'").replace('http://127.0.0.1:9094', server.url))
     const { stdout } = await run(process.execPath, [file])
     assert.deepEqual(stdout.split('\n'), [
       '3 of 2 copies',

@@ -4,7 +4,7 @@ import type { CommonOptions } from '../../cli/connection.ts'
 import { withCommands } from '../../cli/main.ts'
 import { rowsOf } from './table.ts'
 
-/** What a command has told yargs about itself. */
+/** What a command has declared to yargs. */
 interface Help {
   readonly commands: CommandModule<CommonOptions, never>[]
   readonly positionals: (readonly [string, Options])[]

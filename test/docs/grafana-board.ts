@@ -35,7 +35,7 @@ const alarmed = (color: string) => ({
 
 const panels: readonly Panel[] = [
   {
-    title: 'Somebody has to act',
+    title: 'Action needed',
     kind: 'stat',
     size: [4, 4],
     queries: [{ expression: `count(${onAllPeers} (${problemAges.name}{${chosen}, severity="critical"})) or vector(0)` }],
@@ -180,8 +180,8 @@ export function grafanaBoard(): string {
       fieldConfig: { defaults: { unit, ...look }, overrides: [] },
       ...(options && { options }),
       ...(transformations && { transformations }),
-      targets: queries.map(({ expression, legend }, place) => ({
-        refId: String.fromCharCode(65 + place),
+      targets: queries.map(({ expression, legend }, index) => ({
+        refId: String.fromCharCode(65 + index),
         datasource,
         expr: expression,
         ...(legend && { legendFormat: legend }),

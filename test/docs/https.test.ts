@@ -36,8 +36,8 @@ function hasTrailers(): boolean {
 
 test('a large import gets through', { skip }, async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  const port = Number(new URL(door.url).port)
+  await using server = await openTestServer(cluster)
+  const port = Number(new URL(server.url).port)
   await using proxy = await Nginx.start(nginx, [port], await settingsOfPage())
   await using client = new FlotillaClient({ address: `/unix${proxy.socketOf(port)}` })
   const pins = Array.from({ length: 3_000 }, (_, seed) => ({ ...examplePin, cid: testCid(seed), name: 'x'.repeat(500) }))
@@ -49,8 +49,8 @@ test('any program can see that a list is incomplete', { skip: skip || (!hasTrail
   const cluster = new MemoryCluster()
   await cluster.pin(testCid(1))
   cluster.lateFault = new ClusterError({ code: 'kubo_unreachable' }, 'too late')
-  await using door = await openTestServer(cluster)
-  const port = Number(new URL(door.url).port)
+  await using server = await openTestServer(cluster)
+  const port = Number(new URL(server.url).port)
   await using proxy = await Nginx.start(nginx, [port], await settingsOfPage())
   const trailers = await new Promise<NodeJS.Dict<string>>((resolve, reject) => {
     const asked = request({ socketPath: proxy.socketOf(port), path: '/allocations' }, answer => {

@@ -18,8 +18,8 @@ test('the page of imports works as it stands', async () => {
   const commands = [...page.matchAll(/^```sh\n([\s\S]*?)^```$/gm)].flatMap(([, block = '']) => block.trim().split('\n'))
   assert.equal(commands.length, 8)
   const [cluster, other] = [new MemoryCluster(), new MemoryCluster()]
-  await using door = await openTestServer(cluster)
-  await using otherDoor = await openTestServer(other)
+  await using server = await openTestServer(cluster)
+  await using otherServer = await openTestServer(other)
   await using kubo = await FakeKubo.start()
   kubo.pins.set(inline('kubo'), { mode: 'recursive', name: 'of a Kubo' })
   await other.pin(inline('other'), { name: 'of another cluster' })
@@ -30,12 +30,12 @@ test('the page of imports works as it stands', async () => {
   try {
     await writeFile(join(folder, 'pins.json'), JSON.stringify([inline('file')]))
     await writeFile(join(folder, 'cids.txt'), `${inline('file')}\n${inline('list')}\n`)
-    const env = { PATH: process.env.PATH ?? '', FLOTILLA_HOST: door.url }
+    const env = { PATH: process.env.PATH ?? '', FLOTILLA_HOST: server.url }
     for (const command of commands) {
       const script = command
         .replace('flotilla', `"${process.execPath}" "${join(root, 'cli/bin.js')}"`)
         .replace('http://10.0.0.1:5001', kubo.api)
-        .replace('http://10.0.0.2:9094', otherDoor.url)
+        .replace('http://10.0.0.2:9094', otherServer.url)
         .replace('https://pinning.example/psa', service.url)
       await new Promise<void>((done, fail) =>
         execFile('sh', ['-c', script], { cwd: folder, env }, (error, _out, err) => (error ? fail(new Error(`${command}: ${err}`)) : done()))

@@ -8,7 +8,7 @@ import { ipfsProxyPage } from './ipfs-proxy-page.ts'
 
 const file = resolve(import.meta.dirname, '../../docs/reference/ipfs-proxy.md')
 
-test('the page of the door is the one that its table prints (WRITE_PAGES=1 writes it)', () => {
+test('the page of the proxy is the one that its table prints (WRITE_PAGES=1 writes it)', () => {
   if (process.env.WRITE_PAGES === '1') writeFileSync(file, ipfsProxyPage())
   assert.equal(readFileSync(file, 'utf8'), ipfsProxyPage())
 })

@@ -25,7 +25,7 @@ export function metricsPage(): string {
     '### Problems',
     [
       `\`${problemGauge.name}\` and \`${problemAges.name}\` know each problem of \`flotilla health\` by the label \`code\`, which never changes.`,
-      'The label `severity` is `critical` if a person has to act, `warning` if the cluster mends it, and `info` if it can wait.'
+      'The label `severity` is `critical` if a person has to act, `warning` if the cluster repairs it, and `info` if it can wait.'
     ].join('\n'),
     rowsOf(
       ['code', 'problem', 'alert'],

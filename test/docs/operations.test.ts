@@ -1,4 +1,4 @@
-/** Every command of the pages for operators, in their order, on machines that share nothing but the operator's desk. */
+/** Every command of the pages for operators, in their order, on machines that share nothing but the operator's working folder. */
 import assert from 'node:assert/strict'
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -14,7 +14,7 @@ const pages = ['operations.md', 'failures.md', 'backup.md']
 
 interface Block {
   /** Page and line. */
-  readonly place: string
+  readonly location: string
   readonly host: string
   readonly script: string
   /** The text that shows that it is done: the commands are repeated until they say it. */
@@ -25,7 +25,7 @@ interface Block {
 async function blocksOf(page: string): Promise<readonly Block[]> {
   const text = await readFile(join(folder, page), 'utf8')
   return [...text.matchAll(/^```sh(.*)\n([\s\S]*?)^```$/gm)].map(({ 1: words = '', 2: script = '', index }) => ({
-    place: `docs/${page}, line ${text.slice(0, index).split('\n').length}`,
+    location: `docs/${page}, line ${text.slice(0, index).split('\n').length}`,
     host: /host=(\w+)/.exec(words)?.[1] ?? 'a',
     script: script.trim(),
     until: /until="([^"]+)"/.exec(words)?.[1],
@@ -37,30 +37,30 @@ async function blocksOf(page: string): Promise<readonly Block[]> {
 test('the pages for operators work as they stand', { timeout: 400_000 }, async () => {
   const blocks = (await Promise.all(pages.map(blocksOf))).flat()
   assert.ok(blocks.length > 40)
-  const desk = await mkdtemp(join(tmpdir(), 'flotilla-operations-'))
+  const workFolder = await mkdtemp(join(tmpdir(), 'flotilla-operations-'))
   const names = [...new Set(blocks.map(({ host }) => host))]
   const port = await freeBase(names.length)
   const hosts = new Map<string, TestHost>()
   try {
-    for (const [at, name] of names.entries()) hosts.set(name, await TestHost.open(name, { desk, port: port + 10 * at }))
+    for (const [at, name] of names.entries()) hosts.set(name, await TestHost.open(name, { workFolder, port: port + 10 * at }))
     let said = ''
     for (const block of blocks) said = (await follow(block, hosts, said)) ?? said
   } finally {
     for (const host of hosts.values()) await host[Symbol.asyncDispose]()
-    await rm(desk, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 })
+    await rm(workFolder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 })
   }
 })
 
-/** @param said by the commands before: what the reader has to fill in, he has seen there */
+/** @param said by the commands before: it has the values that the reader has to fill in */
 async function follow(block: Block, hosts: ReadonlyMap<string, TestHost>, said: string): Promise<string | undefined> {
   const host = hosts.get(block.host)
   assert.ok(host)
-  const [, place = 'TERM/INDEX'] = /--accept-data-loss (\d+\/\d+)/.exec(said) ?? []
+  const [, position = 'TERM/INDEX'] = /--accept-data-loss (\d+\/\d+)/.exec(said) ?? []
   const script = block.script
-    .replace('TERM/INDEX', place)
+    .replace('TERM/INDEX', position)
     .replace('ADDRESS', hosts.get('a')?.address ?? '')
     .replace('PEER', /^c {2}(\S+)/m.exec(said)?.[1] ?? 'PEER')
-  const at = `${block.place}, on ${block.host}`
+  const at = `${block.location}, on ${block.host}`
   if (block.isDaemon) {
     const [, words = ''] = /^flotilla daemon(.*)$/.exec(script) ?? []
     await host.start(...words.split(' ').filter(word => word !== ''))

@@ -17,12 +17,12 @@ const routes = new Map(described.map(route => [`${route.method} ${shownPath(rout
 /** @param page as it is now. The printed parts stay where they are, and new ones come where they belong */
 export function restApiPage(page: string): string {
   const [head = '', ...sections] = page.split(/^(?=### )/m)
-  const shown = new Shown()
-  return [withPart(head, 'status', errorTable(), 'end'), ...sections.map(section => printed(section, shown))].join('')
+  const printedTables = new PrintedTables()
+  return [withPart(head, 'status', errorTable(), 'end'), ...sections.map(section => printed(section, printedTables))].join('')
 }
 
 /** What earlier sections have explained. */
-class Shown {
+class PrintedTables {
   readonly #seen = new Set<unknown>()
 
   /** @returns whether `what` is new */
@@ -33,25 +33,25 @@ class Shown {
   }
 }
 
-function printed(section: string, shown: Shown): string {
+function printed(section: string, printedTables: PrintedTables): string {
   const [, name = ''] = /^### `([^`]+)`/.exec(section) ?? []
   const route = routes.get(name)
   if (route === undefined) return section
   // "The same for a path" needs no second table.
   const isSame = /^The same for /m.test(section)
-  const options = isSame ? '' : optionTable(route, shown)
+  const options = isSame ? '' : optionTable(route, printedTables)
   // Fields are explained beside an example.
-  const fields = route.answers && section.includes('```json') ? fieldTable(schemaOf(route.answers), shown) : ''
+  const fields = route.answers && section.includes('```json') ? fieldTable(schemaOf(route.answers), printedTables) : ''
   const withTables = withPart(withPart(section, 'option', options, 'before example'), 'field', fields, 'end')
   return withErrors(withTables, isSame ? {} : (route.errors ?? {}))
 }
 
 /** Replaces the table whose first column is `kind`. */
-function withPart(text: string, kind: string, table: string, place: 'before example' | 'end'): string {
+function withPart(text: string, kind: string, table: string, position: 'before example' | 'end'): string {
   const old = new RegExp(`^\\| ${kind} \\|.*\\n(\\|.*\\n)*\\n?`, 'm')
   if (old.test(text)) return text.replace(old, () => (table === '' ? '' : `${table}\n\n`))
   if (table === '') return text
-  const example = place === 'before example' ? text.indexOf('```json') : -1
+  const example = position === 'before example' ? text.indexOf('```json') : -1
   // A heading may follow, of the next part of the page.
   const at = example >= 0 ? example : (/^## /m.exec(text)?.index ?? text.length)
   return `${text.slice(0, at).trimEnd()}\n\n${table}\n\n${text.slice(at)}`
@@ -73,11 +73,11 @@ function errorTable(): string {
 }
 
 /** Of many options, those that an earlier section has are left out: the text names that section. */
-function optionTable({ query }: RouteDescription, shown: Shown): string {
+function optionTable({ query }: RouteDescription, printedTables: PrintedTables): string {
   const shape: Readonly<Record<string, z.ZodType>> = query ? schemaOf(query).shape : {}
   const explained = Object.entries(shape).filter(([, option]) => notesOf(option).description !== undefined && !notesOf(option).isGeneral)
   const options = explained
-    .filter(([, option]) => shown.add(option) || explained.length === 1)
+    .filter(([, option]) => printedTables.add(option) || explained.length === 1)
     .map(([name, option]) => [name, notesOf(option)] as const)
   if (options.length === 0) return ''
   const hasDefaults = options.some(([, { absent }]) => absent !== undefined)
@@ -93,10 +93,10 @@ function meaningOf({ description = '', isOurs }: OptionNotes): string {
 }
 
 /** Without the fields that mean the same in an earlier table. */
-function fieldTable(schema: z.ZodType, shown: Shown): string {
+function fieldTable(schema: z.ZodType, printedTables: PrintedTables): string {
   const { byKey, components } = jsonSchemasOf({ schema })
   const fields = fieldsOf(byKey.schema ?? {}, components, '').filter(([name, meaning]) =>
-    shown.add(`${name.split('.').at(-1)}: ${meaning}`)
+    printedTables.add(`${name.split('.').at(-1)}: ${meaning}`)
   )
   return fields.length === 0
     ? ''

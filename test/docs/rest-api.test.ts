@@ -64,10 +64,10 @@ const mayBeMissing = /^\.(ipfs\.(id|addresses)|ipfs_links|cluster_to_ipfs|links\
 
 test('the examples have the fields that the API answers with', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
+  await using server = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
   const headers = { authorization: `Basic ${Buffer.from('ann:hunter2').toString('base64')}` }
   const cid = testCid(1)
-  await fetch(`${door.url}/pins/${cid}?name=site&replication-min=1&replication-max=2&meta-owner=ann`, { method: 'POST', headers })
+  await fetch(`${server.url}/pins/${cid}?name=site&replication-min=1&replication-max=2&meta-owner=ann`, { method: 'POST', headers })
   await cluster.addToken('site', { prefix: 'site/' })
   await cluster.publish('books')
   let compared = 0
@@ -76,7 +76,7 @@ test('the examples have the fields that the API answers with', async () => {
     if (example === undefined || path === '/add') continue
     const filled = path.replace('{cid}', cid).replace('{peer}', memoryPeers[0]).replace('{name}', 'freespace')
     const options = method === 'POST' && filled.endsWith(cid) ? '?name=site&replication-min=1&replication-max=2&meta-owner=ann' : ''
-    const answer = await fetch(`${door.url}${filled}${options}`, { method, headers })
+    const answer = await fetch(`${server.url}${filled}${options}`, { method, headers })
     const [line = ''] = (await answer.text()).split('\n')
     const [said, shown] = [fieldsOf(JSON.parse(line)), fieldsOf(example)]
     const odd = [...said.symmetricDifference(shown)].filter(field => !mayBeMissing.test(field))

@@ -18,7 +18,7 @@ import { freePorts } from '../support/ports.ts'
 type Headers = Readonly<Record<string, string>>
 const browser = { 'user-agent': 'Mozilla/5.0', 'accept-language': 'en', 'accept-encoding': 'gzip, deflate' }
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` })
-/** Made once from her password: it holds on every port that has her. */
+/** Derived once from the password: it is valid on every port that has this user. */
 const tokenOfAnn = (await new Authentication({ ann: 'hunter2' }).tokenFor(`Basic ${btoa('ann:hunter2')}`)) ?? ''
 
 /** What each client of the page sends. A page that reads from its own site names no origin. */
@@ -109,7 +109,7 @@ describe('the ports', () => {
       const file = JSON.stringify(fileOf(settings, { kubo, ports }))
       const { config } = parseConfig(file, { file: 'service.json', variables: {} })
       const parts = { api: cluster, log: openLog({ level: 'silent', name: 'test' }) }
-      await using _doors = await openServers(parts, serverSettings(config, '/'))
+      await using _servers = await openServers(parts, serverSettings(config, '/'))
       const headersOf = clients[client] ?? assert.fail(`there is no client "${client}"`)
       const may = async (what: 'reads' | 'changes') => {
         const [method, path] = calls[port][what]

@@ -57,10 +57,10 @@ test('files and folders have the CIDs of ipfs add with the same options', async 
   ]
   for (const [query, words] of options) {
     const { answer } = await add(query, { 'folder/a b.txt': 'a', 'folder/sub/big': content })
-    const told = (await cluster.ipfs(0, 'add', '-n', '-r', '--progress=false', ...words, join(cluster.dir, 'folder')))
+    const expected = (await cluster.ipfs(0, 'add', '-n', '-r', '--progress=false', ...words, join(cluster.dir, 'folder')))
       .replace(/\n$/, '')
       .split('\n')
-    assert.deepEqual(answer.map(({ cid, name }) => `added ${cid} ${name}`).sort(), told.sort(), query)
+    assert.deepEqual(answer.map(({ cid, name }) => `added ${cid} ${name}`).sort(), expected.sort(), query)
   }
 })
 

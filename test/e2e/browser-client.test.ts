@@ -41,7 +41,7 @@ describe('the client in a page', { skip }, () => {
     await world?.[Symbol.asyncDispose]()
   })
 
-  test('it uploads 200 MB and tells how far it is', { timeout: 120_000 }, async () => {
+  test('it uploads 200 MB and reports progress', { timeout: 120_000 }, async () => {
     const { added, steps } = await page.evaluate<{
       added: readonly { readonly name: string; readonly cid: string }[]
       steps: readonly { readonly sentBytes: number; readonly totalBytes: number }[]
@@ -58,7 +58,7 @@ describe('the client in a page', { skip }, () => {
     assert.equal(await page.evaluate(`client.allocation('${added.at(-1)?.cid}').then(({ name }) => name)`), 'from a page')
   })
 
-  test('files of a folder keep their places', async () => {
+  test('files of a folder keep their paths', async () => {
     const names = await page.evaluate(`client.upload([
       { path: 'site/index.html', content: new Blob(['first']) },
       { path: 'site/pictures/a b%.png', content: new Blob(['second']) }

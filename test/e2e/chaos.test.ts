@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { describe, test } from 'node:test'
 import { promisify } from 'node:util'
-import { whyNot } from '../chaos/ability.ts'
+import { whyNoChaos } from '../chaos/requirements.ts'
 import { withoutEtcd } from '../support/etcd.ts'
 
 const program = resolve(import.meta.dirname, '../chaos/main.ts')
@@ -32,7 +32,7 @@ async function chaos(words: readonly string[]): Promise<{ code: number; summary:
   return { code: settled.code, summary: JSON.parse(lines.at(-1) ?? ''), output: settled.stdout }
 }
 
-describe('process chaos', { skip: whyNot() ?? false }, () => {
+describe('process chaos', { skip: whyNoChaos() ?? false }, () => {
   for (const [title, nemeses] of [
     ['a kill of all, a cut, a full disk and a member that goes and comes back', ['kill-all', 'cut-leader', 'full-disk', 'churn']],
     ['a one-way cut, a frozen leader, a failing disk and clocks that jump', ['one-way', 'freeze-leader', 'failing-disk', 'clock']]
@@ -58,7 +58,7 @@ describe('process chaos', { skip: whyNot() ?? false }, () => {
     ['takes-half-for-a-majority', 'cut-halves', 'raft'],
     ['does-not-compare-what-a-change-was-planned-on', 'none', 'etcd']
   ] as const) {
-    test(`a daemon that ${mutation.replaceAll('-', ' ')} is found out`, { skip: engine === 'etcd' && withoutEtcd }, async () => {
+    test(`a daemon that ${mutation.replaceAll('-', ' ')} is detected`, { skip: engine === 'etcd' && withoutEtcd }, async () => {
       const outputs: string[] = []
       // What real processes do within some seconds is not the seed's alone: on a busy machine the moment may pass.
       for (const seed of ['5', '6', '7', '8']) {

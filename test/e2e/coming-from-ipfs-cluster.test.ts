@@ -94,7 +94,7 @@ for (const consensus of ['crdt', 'raft'] as const) {
           continue
         }
         if (script.startsWith('flotilla state export')) {
-          // What somebody does between the way there and the way back.
+          // Changes made between the migration and its reversal.
           const listed = await run(second, 'ipfs-cluster-ctl pin ls')
           for (const [cid, name] of [
             [everywhere, 'site'],

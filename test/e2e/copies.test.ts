@@ -14,7 +14,7 @@ function leastCopies(world: DaemonWorld, cids: Iterable<string>, gone?: number):
 }
 
 describe('copies', () => {
-  test('a peer that is killed loses its pins to others after the delay; when it is back, what is too much goes, and no pin is short', async () => {
+  test('a peer that is killed loses its pins to others after the delay; when it is back, surplus copies go, and no pin is under-replicated', async () => {
     // Long enough for a restart on a busy machine.
     await using world = await DaemonWorld.open({ kubos, variables: { ...variables, CLUSTER_FLOTILLA_REPINDELAY: '12s' } })
     const before = await world.placements(0)

@@ -45,9 +45,9 @@ test('a person follows a domain', { skip: whyNoMachines() ?? false, timeout: 180
 
   run(home, bin, 'follow', 'archive.example', '--space', '10MB')
   const status = async () => (await readStatus(join(world.folder, 'follow')))?.lists[0]
-  await until('he holds all pins', async () => (await status())?.pins === 5, 90_000)
+  await until('the follower holds all pins', async () => (await status())?.pins === 5, 90_000)
   const { heardAt } = (await status()) ?? {}
-  assert.ok(heardAt, 'he asks the publisher, whose address is in the list')
+  assert.ok(heardAt, 'it asks the publisher, whose address is in the list')
 
   // With an address in the DNS, a Kubo that has no DHT and knows no other node is enough.
   const remote = world.add('10.7.0.3/24')

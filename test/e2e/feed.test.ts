@@ -6,9 +6,9 @@ import type { Pin } from '../../src/types.ts'
 import { findChromium, TestPage } from '../support/chromium.ts'
 import { inline } from '../support/cids.ts'
 import { DaemonWorld } from '../support/daemon-world.ts'
-import { checkout, isKnown, releases } from '../support/earlier.ts'
 import { FeedCopy } from '../support/feed-copy.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
+import { checkout, isKnown, releases } from '../support/releases.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -109,12 +109,12 @@ test('an EventSource in a page goes on by itself after its peer was killed and s
   await using page = await TestPage.open(chromium ?? '')
   await page.goTo(`http://127.0.0.1:${/\/tcp\/(\d+)/.exec(rest)?.[1]}/version`)
   await page.evaluate(`(() => {
-    window.told = []
+    window.received = []
     window.source = new EventSource('/changes?kinds=pin')
-    source.onmessage = ({ data }) => told.push(JSON.parse(data))
+    source.onmessage = ({ data }) => received.push(JSON.parse(data))
   })()`)
   const names = () =>
-    page.evaluate<readonly string[]>(`told.flatMap(({ kind, name, reason }) => kind === 'pin' ? name : kind === 'reset' ? reason : [])`)
+    page.evaluate<readonly string[]>(`received.flatMap(({ kind, name, reason }) => kind === 'pin' ? name : kind === 'reset' ? reason : [])`)
   const begun = 'the feed begins here'
   await until('it has begun', async () => (await names()).length === 1)
   await client.pin(inline('first'), { name: 'first' })
@@ -128,7 +128,7 @@ test('an EventSource in a page goes on by itself after its peer was killed and s
 
 const unknown = (await isKnown(releases['0.1.0'])) ? false : 'the commit of version 0.1.0 is not in this clone'
 
-test('beside peers of version 0.1.0, the feed tells the pins, and whose copies it cannot tell', {
+test('beside peers of version 0.1.0, the feed reports the pins, and names the peers whose copies it cannot report', {
   timeout: 240_000,
   skip: unknown
 }, async () => {

@@ -57,7 +57,9 @@ describe('five Kubos', { timeout: 900_000 }, () => {
     await until('none has too many', haveTwo(), slowMs)
   })
 
-  test('a peer is killed and comes back while its pins move: the rest stays, and no pin is short', { timeout: 300_000 }, async () => {
+  test('a peer is killed and comes back while its pins move: the rest stays, and no pin is under-replicated', {
+    timeout: 300_000
+  }, async () => {
     await world.kill(3)
     await until('some have moved', async () => /to other peers now: [1-9]/.test(await problems()), slowMs)
     await world.start(3)
@@ -102,7 +104,7 @@ describe('five Kubos', { timeout: 900_000 }, () => {
     )
     assert.match(copy.error, /^no block has come for \d+ s/)
     const isFetched = async () => (await world.kubo(holder).running()).includes('pin/add')
-    // The reason is told after ten seconds, and just then the peer ends its call to Kubo and makes a new one.
+    // The reason is reported after ten seconds, and just then the peer ends its call to Kubo and makes a new one.
     await until('Kubo fetches it', isFetched)
     const { peers } = await client.cancel(cid)
     assert.ok([...peers.values()].filter(({ status }) => status === 'pin_error').every(({ error }) => /^it was cancelled/.test(error)))
@@ -123,11 +125,11 @@ describe('five Kubos', { timeout: 900_000 }, () => {
     await world.start(5)
     const isFull = async () => (await Promise.all(wide.map(cid => world.holders(cid)))).every(holders => holders.includes(5))
     await until('it has what may have more copies', isFull, slowMs)
-    await until('events tell why', async () => {
-      const told = await Array.fromAsync(client.events())
+    await until('events give the reasons', async () => {
+      const events = await Array.fromAsync(client.events())
       return (
-        told.some(({ text }) => /got new holders, because there is room for more copies/.test(text)) &&
-        told.some(({ text }) => /peer-1 was taken out/.test(text))
+        events.some(({ text }) => /got new holders, because there is room for more copies/.test(text)) &&
+        events.some(({ text }) => /peer-1 was taken out/.test(text))
       )
     })
   })

@@ -1,4 +1,4 @@
-/** What days do to a follower with a real Kubo. His clock is set forward. */
+/** What days do to a follower with a real Kubo. Its clock is set forward. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { mkdtempDisposable } from 'node:fs/promises'
@@ -19,7 +19,7 @@ import { until } from '../support/until.ts'
 
 const dayMs = 86_400_000
 
-test('a follower keeps his pins of earlier days while his Kubo is stopped, and pins again what it has lost', async () => {
+test('a follower keeps its pins of earlier days while its Kubo is stopped, and pins again what it has lost', async () => {
   await using kubo = await TestKubo.start()
   await using publisher = await TestPublisher.open(kubo)
   await using folder = await mkdtempDisposable(join(tmpdir(), 'flotilla-follower-'))
@@ -40,16 +40,16 @@ test('a follower keeps his pins of earlier days while his Kubo is stopped, and p
   const twoDaysLater = async () => {
     aheadMs += 2 * dayMs
     const laterMs = clock.wallMs() + 2_000
-    await until('he has looked a few times', () => (follower.status[0]?.heardAt ?? 0) > laterMs, 30_000)
+    await until('the follower has polled a few times', () => (follower.status[0]?.heardAt ?? 0) > laterMs, 30_000)
   }
   const isPinned = async (cid: string) => (await kubo.call('pin/ls?type=recursive')).text.includes(cid)
-  await until('he holds two', () => counts() === '2 whole, 2 missing', 30_000)
+  await until('the follower holds two', () => counts() === '2 whole, 2 missing', 30_000)
   for (let attempt = 0; attempt < 10 && counts() === '2 whole, 2 missing'; attempt++) await twoDaysLater()
   assert.equal(counts(), '2 whole, 1 missing', 'only the pin that fails again and again is given up')
 
   await kubo.call(`pin/rm?arg=${lost}`)
   await kubo.stop()
-  await until('he misses Kubo', () => follower.kuboError, 30_000)
+  await until('the follower misses Kubo', () => follower.kuboError, 30_000)
   await twoDaysLater()
   assert.equal(counts(), '2 whole, 1 missing')
   await kubo.run()

@@ -10,33 +10,33 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { TestPublisher } from '../support/publisher.ts'
 import { until } from '../support/until.ts'
 
-test('a follower holds published pins, and never touches his own', { timeout: 180_000 }, async () => {
+test('a follower holds published pins, and never touches manual ones', { timeout: 180_000 }, async () => {
   await using world = await KuboWorld.open({ peers: 1, hasGateways: true, variables: { CLUSTER_FLOTILLA_FOLLOWERINTERVAL: '2s' } })
   await using follower = await TestFollower.open()
   const { client } = world.peer(0)
   const cids = await world.content(30, { bytes: 20_000 })
   for (const [number, cid] of cids.entries()) await client.pin(cid, { name: `book ${number}` })
   const [named, unnamed, later, ...others] = cids as unknown as [string, string, string, ...string[]]
-  // Three pins of his own: two before he follows, and one after.
+  // Three manual pins: two before it follows, and one after.
   await follower.kubo.call(`swarm/connect?arg=/ip4/127.0.0.1/tcp/${world.source.swarm}/p2p/${world.source.id}`)
   await follower.kubo.call(`pin/add?arg=${named}&name=mine`)
   await follower.kubo.call(`pin/add?arg=${unnamed}`)
   const { link } = await client.publish('books')
   const running = follower.follow(link, '--space', '10MB', '--name', 'books')
   await running.logs('following')
-  await until('he holds all pins', async () => (await follower.status())?.pins === 30, 90_000)
-  const shown = await until('the cluster has seen blocks of his', async () => {
+  await until('the follower holds all pins', async () => (await follower.status())?.pins === 30, 90_000)
+  const shown = await until('the cluster has seen its blocks', async () => {
     const [publication] = await client.publications()
     return publication?.copies.proven === 1 && publication.copies.alone === 0 ? publication : undefined
   })
   assert.deepEqual([shown.copies.followers, shown.copies.least, shown.copies.failed], [1, 1, 0])
   assert.equal((await client.outsideCopies(cids[5]!))?.copies, 1)
-  assert.match((await follower.tell('ls')).out, /you hold +30 pins/)
+  assert.match((await follower.command('ls')).out, /you hold +30 pins/)
 
   await follower.kubo.call(`pin/add?arg=${later}`)
-  const ended = await follower.tell('rm', 'books', '--remove')
+  const ended = await follower.command('rm', 'books', '--remove')
   assert.equal(ended.code, 0, ended.err)
-  assert.equal(await until('he ends', async () => (running.isRunning ? undefined : 'ended')), 'ended')
+  assert.equal(await until('the follower ends', async () => (running.isRunning ? undefined : 'ended')), 'ended')
   const left = await until('the pins are gone', async () => {
     const pins = await follower.pins()
     return others.some(cid => pins.has(cid)) ? undefined : pins
@@ -47,13 +47,13 @@ test('a follower holds published pins, and never touches his own', { timeout: 18
     ['mine'],
     'the pin of the list itself is gone, too'
   )
-  await until('the cluster counts on him no more', async () => {
+  await until('the cluster counts on it no more', async () => {
     const [publication] = await client.publications()
     return publication?.copies.followers === 0 && publication.copies.alone === 30
   })
 })
 
-test('a follower who ends a list while his program does not run tells the publisher at its next start', async () => {
+test('a follower that ends a list while its program does not run notifies the publisher at its next start', async () => {
   await using world = await KuboWorld.open({ peers: 1, hasGateways: true, variables: { CLUSTER_FLOTILLA_FOLLOWERINTERVAL: '2s' } })
   await using follower = await TestFollower.open()
   const { client } = world.peer(0)
@@ -61,22 +61,24 @@ test('a follower who ends a list while his program does not run tells the publis
   const { link } = await client.publish('books')
   const copies = async () => (await client.publications())[0]?.copies
   follower.follow(link, '--space', '10MB', '--name', 'books')
-  await until('his copy counts', async () => (await copies())?.least === 1, 90_000)
+  await until('its copy counts', async () => (await copies())?.least === 1, 90_000)
   await follower.stop()
-  assert.equal((await follower.tell('rm', 'books')).code, 0)
+  assert.equal((await follower.command('rm', 'books')).code, 0)
   follower.follow()
   await until('it counts no more', async () => (await copies())?.alone === 1)
 })
 
-test('a follower whose Kubo has too little room is told so, and one that gives too little space, too', { timeout: 120_000 }, async () => {
+test('a follower whose Kubo has too little free space gets a warning, and so does one that gives too little space', {
+  timeout: 120_000
+}, async () => {
   await using follower = await TestFollower.open()
   await using publisher = await TestPublisher.open(follower.kubo)
   await publisher.publish(new Map([[testCid('a film'), 2e15]]), 1)
   const running = follower.follow(publisher.link, '--space', '1000TB', '--name', 'films')
   await running.logs('list taken')
-  const shows = (text: RegExp) => until(`${text}`, async () => text.test((await follower.tell('ls')).out), 30_000)
+  const shows = (text: RegExp) => until(`${text}`, async () => text.test((await follower.command('ls')).out), 30_000)
   await shows(/not held +1 pin, .*larger than all your space.*problem +your Kubo has room for only [\d.]+ .iB of it: "ipfs repo gc"/s)
-  await follower.tell('films', '--space', '1MB')
+  await follower.command('films', '--space', '1MB')
   await shows(/of the 976\.6 KiB that you give(?!.*your Kubo has room).*problem +no pin fits into the space that you give/s)
 })
 
@@ -84,9 +86,9 @@ test('options that a running follower cannot take on are refused', async () => {
   await using follower = await TestFollower.open()
   await using publisher = await TestPublisher.open(follower.kubo)
   await follower.follow(publisher.link, '--space', '1GB', '--name', 'films').logs('following')
-  assert.match((await follower.tell('films', '--kubo', 'http://127.0.0.1:1')).err, /follows with another Kubo: stop it first/)
-  assert.match((await follower.tell(publisher.link, '--name', 'other')).err, /under the name films, which cannot be changed/)
-  assert.equal((await follower.tell(publisher.link, '--name', 'films', '--kubo', follower.kubo.address)).code, 0)
+  assert.match((await follower.command('films', '--kubo', 'http://127.0.0.1:1')).err, /follows with another Kubo: stop it first/)
+  assert.match((await follower.command(publisher.link, '--name', 'other')).err, /under the name films, which cannot be changed/)
+  assert.equal((await follower.command(publisher.link, '--name', 'films', '--kubo', follower.kubo.address)).code, 0)
 })
 
 test('a follower logs in to its Kubo, and shows the password nowhere', async () => {
@@ -101,7 +103,7 @@ test('a follower logs in to its Kubo, and shows the password nowhere', async () 
   await using publisher = await TestPublisher.open(follower.kubo, 'Bearer all')
   await publisher.publish(new Map([[inline('a novel'), 100]]), 1)
   const address = (password: string) => follower.kubo.url.replace('//', `//ann:${password}@`)
-  const shows = (text: RegExp) => until(`${text}`, async () => text.exec((await follower.tell('ls')).out)?.input, 30_000)
+  const shows = (text: RegExp) => until(`${text}`, async () => text.exec((await follower.command('ls')).out)?.input, 30_000)
 
   const refused = follower.follow(publisher.link, '--space', '1MB', '--kubo', address('hunter2-mistyped'))
   const shown = await shows(/it refuses the login: start the follower with FLOTILLA_KUBO_AUTH/)
@@ -111,5 +113,5 @@ test('a follower logs in to its Kubo, and shows the password nowhere', async () 
   const processList = process.platform === 'linux' ? await readFile(`/proc/${running.pid}/cmdline`, 'utf8') : ''
   await follower.kubo.stop()
   const texts = [shown, refused.output, processList, await shows(/Your Kubo does not answer/), running.output]
-  assert.doesNotMatch([...texts, (await follower.tell('ls', '--json')).out].join('\n'), /hunter2/)
+  assert.doesNotMatch([...texts, (await follower.command('ls', '--json')).out].join('\n'), /hunter2/)
 })

@@ -1,4 +1,4 @@
-/** A page of another origin, open in the browser of whoever runs a peer: it changes nothing through the REST API unless the configuration names it. */
+/** A page of another origin, open in the browser of a peer's operator: it changes nothing through the REST API unless the configuration names it. */
 import assert from 'node:assert/strict'
 import { createServer, type Server } from 'node:http'
 import { after, before, describe, test } from 'node:test'

@@ -159,7 +159,7 @@ describe('what passes the gateway is what Kubo gives', () => {
     for (const host of ['ip4/127.0.0.1', 'dns4/localhost']) await findGateway(`/${host}/tcp/${kubo.gateway}`)
   })
 
-  test('the RPC port is told from a gateway', async () => {
+  test('the RPC port is distinguished from a gateway', async () => {
     await assert.rejects(findGateway(`/dns4/localhost/tcp/${kubo.rpc}`), /is no gateway of Kubo: it says status \d+$/)
     await assert.rejects(findGateway(kubo.address), /is no gateway of Kubo: it says status \d+$/)
   })

@@ -1,4 +1,4 @@
-/** A follower behind a home router: he can call others, and nobody can call him. */
+/** A follower behind a home router: it can call others, and nobody can call it. */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
 import { join } from 'node:path'
@@ -34,7 +34,7 @@ function connectHome(router: Machine, inner: Machine): void {
   atRouter('nft', 'add rule ip home through iifname eth0 ct state new drop')
 }
 
-test('a follower behind a home router gets his share, and can show it', { skip, timeout: 180_000 }, async () => {
+test('a follower behind a home router gets its share, and passes block checks', { skip, timeout: 180_000 }, async () => {
   await using world = await Machines.open()
   const outside = world.add(`${publisherIp}/24`)
   const router = world.add('203.0.113.20/24')
@@ -68,18 +68,18 @@ test('a follower behind a home router gets his share, and can show it', { skip, 
   const words = ['netns', 'exec', home.namespace, process.execPath, bin, 'follow', link, '--space', '10MB', '--name', 'books']
   stack.use(new DaemonProcess(['ip', ...words], { env: { ...process.env, ...variables } }))
   const status = async () => (await readStatus(variables.FLOTILLA_FOLLOW_PATH))?.lists[0]
-  const holds = (count: number) => until(`he holds ${count} pins`, async () => (await status())?.pins === count, 60_000)
+  const holds = (count: number) => until(`the follower holds ${count} pins`, async () => (await status())?.pins === count, 60_000)
   await holds(20)
-  await until('he has shown blocks, and every pin has a copy', async () => {
+  await until('the follower has shown blocks, and every pin has a copy', async () => {
     const [publication] = await client.publications()
     return publication?.copies.proven === 1 && publication.copies.alone === 0
   })
 
   // The router forgets connections without traffic, and the publisher cannot make them again.
   assert.equal((await start(['follow', 'pause', 'books'], variables)).code, 0)
-  await until('he pauses', async () => (await status())?.isPaused)
+  await until('the follower pauses', async () => (await status())?.isPaused)
   await pinSome(5)
-  await until('he knows the new list', async () => (await status())?.listPins === 25, 60_000)
+  await until('the follower knows the new list', async () => (await status())?.listPins === 25, 60_000)
   await kubo.call(`swarm/disconnect?arg=/p2p/${sourceId}`)
   assert.equal((await start(['follow', 'resume', 'books'], variables)).code, 0)
   await holds(25)

@@ -13,7 +13,7 @@ import { until } from '../support/until.ts'
 
 const none = '' as Cid
 
-test('two lists share one Kubo, and a person leaves out what he does not want', { timeout: 180_000 }, async () => {
+test('two lists share one Kubo, and single pins can be excluded', { timeout: 180_000 }, async () => {
   await using follower = await TestFollower.open()
   await using one = await TestPublisher.open(follower.kubo)
   await using other = await TestPublisher.open(follower.kubo)
@@ -22,40 +22,40 @@ test('two lists share one Kubo, and a person leaves out what he does not want', 
   await other.publish(new Map([b, c].map(cid => [cid, 1_100])), 1)
   const running = follower.follow(one.link, '--space', '1GB', '--name', 'one', '--except', unwanted)
   await running.logs('following')
-  const added2 = await follower.tell(other.link, '--space', '1GB', '--name', 'other')
+  const added2 = await follower.command(other.link, '--space', '1GB', '--name', 'other')
   assert.match(added2.out, /takes it on/)
   const holds = (name: string, count: number) =>
     until(`${name} has ${count}`, async () => (await follower.status(name))?.pins === count, 60_000)
   await holds('one', 2)
   await holds('other', 2)
   assert.ok(!(await follower.pins()).has(unwanted))
-  const shows = (text: RegExp) => until(`${text}`, async () => text.test((await follower.tell('ls')).out), 30_000)
-  await follower.tell('one', '--except', `https://gateway.example/ipfs/${a}`, '--except', b)
+  const shows = (text: RegExp) => until(`${text}`, async () => text.test((await follower.command('ls')).out), 30_000)
+  await follower.command('one', '--except', `https://gateway.example/ipfs/${a}`, '--except', b)
   await shows(
     new RegExp(`3 pins, .*left out by your exceptions.*${unwanted}: 1 pin.*${a}: 1 pin.*${b}: has no effect, .*another list`, 's')
   )
   await until('the excepted pin has left Kubo', async () => !(await follower.pins()).has(a))
-  await follower.tell('one', '--allow', a, '--allow', b)
+  await follower.command('one', '--allow', a, '--allow', b)
   await holds('one', 2)
-  // Paused, he fetches nothing, and keeps what he has.
-  assert.equal((await follower.tell('pause', 'other')).code, 0)
-  await until('he pauses', async () => (await follower.status('other'))?.isPaused)
+  // Paused, it fetches nothing, and keeps what it has.
+  assert.equal((await follower.command('pause', 'other')).code, 0)
+  await until('the follower pauses', async () => (await follower.status('other'))?.isPaused)
   const d = await added(follower.kubo, 1_000)
   await other.publish(new Map([b, c, d].map(cid => [cid, 1_100])), 2)
   await until('the new list is there', async () => (await follower.status('other'))?.listPins === 3)
-  assert.equal((await follower.tell('rm', 'one', '--remove')).code, 0)
+  assert.equal((await follower.command('rm', 'one', '--remove')).code, 0)
   await until('only the pins of the other list are left', async () => {
     const pins = await follower.pins()
     return !pins.has(a) && pins.has(b) && pins.has(c) && !pins.has(d)
   })
-  assert.equal((await follower.tell('resume', 'other')).code, 0)
+  assert.equal((await follower.command('resume', 'other')).code, 0)
   await holds('other', 3)
-  // He gives less.
-  assert.equal((await follower.tell('other', '--space', '2400B')).code, 0)
+  // The follower gives less.
+  assert.equal((await follower.command('other', '--space', '2400B')).code, 0)
   await holds('other', 2)
   const kept = [...(await follower.pins()).keys()].filter(cid => [b, c, d].some(one => one === cid))
-  // Ended without --remove, the pins are his own, and the program ends.
-  assert.equal((await follower.tell('rm', 'other')).code, 0)
+  // Ended without --remove, the pins become manual ones, and the program ends.
+  assert.equal((await follower.command('rm', 'other')).code, 0)
   await until('the program ends', () => !running.isRunning)
   const left = await follower.pins()
   assert.deepEqual([kept.length, kept.every(cid => left.has(cid))], [2, true])
@@ -68,7 +68,7 @@ async function added(kubo: TestKubo, bytes: number): Promise<Cid> {
   return parseCid((JSON.parse(text) as { Hash: string }).Hash)
 }
 
-test('a follower keeps what he has, whatever the publisher says', { timeout: 180_000 }, async () => {
+test('a follower keeps its pins, whatever the publisher says', { timeout: 180_000 }, async () => {
   await using follower = await TestFollower.open()
   await using publisher = await TestPublisher.open(follower.kubo)
   const small = await Promise.all(Array.from({ length: 40 }, () => added(follower.kubo, 1_000)))
@@ -77,7 +77,7 @@ test('a follower keeps what he has, whatever the publisher says', { timeout: 180
   follower.follow(publisher.link, '--space', '1GB', '--name', 'books')
   const has = (count: number) => until(`${count} pins`, async () => (await follower.status())?.pins === count, 60_000)
   const says = (problem: RegExp) =>
-    until(`he says ${problem}`, async () => (await follower.status())?.problems.find(text => problem.test(text)), 30_000)
+    until(`the follower says ${problem}`, async () => (await follower.status())?.problems.find(text => problem.test(text)), 30_000)
   await has(40)
 
   await publisher.publish(new Map([...pins].slice(1)), 4)
@@ -102,12 +102,12 @@ test('a follower keeps what he has, whatever the publisher says', { timeout: 180
   await publisher.publish(new Map(), 8)
   await says(/40 pins that are here are no longer in the list/)
   assert.equal((await follower.status())?.pins, 40)
-  // After a restart he still knows the number of the last list.
+  // After a restart it still knows the number of the last list.
   await follower.kill()
   await publisher.publish(pins, 7)
   follower.follow()
   await says(/older than the present one/)
-  assert.equal((await follower.tell('tidy', 'books')).code, 0)
+  assert.equal((await follower.command('tidy', 'books')).code, 0)
   await until('they are removed', async () => (await follower.status())?.pins === 0, 60_000)
   const left = await follower.pins()
   assert.ok(small.every(cid => !left.has(cid)))
@@ -119,7 +119,7 @@ test('many pins that are each a little larger than the list says take no more th
   const cids = await Promise.all(Array.from({ length: 20 }, () => added(follower.kubo, 200_000)))
   await publisher.publish(new Map(cids.map(cid => [cid, 10])), 1)
   follower.follow(publisher.link, '--space', '1MB', '--name', 'books')
-  await until('he has counted what Kubo holds, and that fits', async () => {
+  await until('the follower has counted what Kubo holds, and that fits', async () => {
     const [status, pins] = [await follower.status(), await follower.pins()]
     const held = cids.filter(cid => pins.has(cid)).length
     return held > 0 && held <= 5 && status?.missing === 0 && status.bytes === held * 200_000
@@ -135,9 +135,9 @@ test('a list whose blocks do not come holds up no other list, and can be ended',
   await other.publish(new Map([[await added(follower.kubo, 1_000), 1_100]]), 1)
   await follower.follow(slow.link, '--space', '1GB', '--name', 'slow').logs('following')
   await until('Kubo looks for the list', async () => (await follower.kubo.call('bitswap/wantlist')).text.includes(root))
-  await follower.tell(other.link, '--space', '1GB', '--name', 'other')
+  await follower.command(other.link, '--space', '1GB', '--name', 'other')
   // Kubo waits a minute for the block.
   await until('the pin of the other list is there', async () => (await follower.status('other'))?.pins === 1, 25_000)
-  assert.equal((await follower.tell('rm', 'slow')).code, 0)
+  assert.equal((await follower.command('rm', 'slow')).code, 0)
   await until('the list is ended', async () => (await follower.status('slow')) === undefined)
 })

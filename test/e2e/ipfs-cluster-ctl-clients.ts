@@ -95,11 +95,11 @@ export async function playClients(cluster: RunningCluster, modules: string): Pro
   return answers
 }
 
-function described(word: unknown): string {
-  if (word instanceof File) return `(file ${word.name})`
-  if (word instanceof Blob) return '(blob)'
-  if (Array.isArray(word)) return `[${word.map(described).join(', ')}]`
-  return typeof word === 'string' ? word : JSON.stringify(word)
+function described(argument: unknown): string {
+  if (argument instanceof File) return `(file ${argument.name})`
+  if (argument instanceof Blob) return '(blob)'
+  if (Array.isArray(argument)) return `[${argument.map(described).join(', ')}]`
+  return typeof argument === 'string' ? argument : JSON.stringify(argument)
 }
 
 /** Lists whose order nobody promises. */

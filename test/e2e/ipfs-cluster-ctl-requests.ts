@@ -30,7 +30,7 @@ export async function playRequests(cluster: RunningCluster): Promise<ReadonlyMap
     const answer = await new Promise<IncomingMessage>((resolve, reject) => {
       request({ host: '127.0.0.1', port, method, path, headers, agent: false }, resolve).on('error', reject).end(body)
     })
-    const told = await text(answer)
+    const received = await text(answer)
     const shown = Object.entries(answer.headersDistinct)
       // An answer without a body has no trailer that could be announced.
       .filter(([name]) => telling.test(name) && !(name === 'trailer' && answer.statusCode === 204))
@@ -43,7 +43,7 @@ export async function playRequests(cluster: RunningCluster): Promise<ReadonlyMap
       ...Object.entries(headers).map(([name, value]) => `${name}: ${value}`),
       ...(machine === 0 ? [] : [`(peer-${machine})`])
     ]
-    answers.set(call.join(' '), [`${answer.statusCode}`, ...[...shown, ...trailers, ...documents(told)].map(normalise)])
+    answers.set(call.join(' '), [`${answer.statusCode}`, ...[...shown, ...trailers, ...documents(received)].map(normalise)])
   }
 
   const [a = '', b = '', c = ''] = await Promise.all(['request a', 'request b', 'request c'].map(text => content(first, text)))

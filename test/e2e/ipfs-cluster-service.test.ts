@@ -81,7 +81,7 @@ async function linesOf(file: string): Promise<readonly string[]> {
 
 /** A hundred thousand differences are not to be printed. */
 function isSame(lines: readonly string[], others: readonly string[]): boolean {
-  const different = lines.findIndex((line, place) => line !== others[place])
+  const different = lines.findIndex((line, index) => line !== others[index])
   if (different === -1) return lines.length === others.length
   assert.equal(lines[different], others[different])
   return false

@@ -8,7 +8,7 @@ import { until } from '../support/until.ts'
 
 describe('processes that are killed', () => {
   for (const victim of ['leader', 'follower'] as const) {
-    test(`the ${victim} is killed while a client pins through another door: no error, a gap under three seconds, nothing lost`, async () => {
+    test(`the ${victim} is killed while a client pins through another peer: no error, a gap under three seconds, nothing lost`, async () => {
       await using cluster = await LocalCluster.start()
       const leader = await cluster.leader()
       const killed = victim === 'leader' ? leader : [0, 1, 2].find(number => number !== leader)!

@@ -45,7 +45,7 @@ test('a pin that no peer has whole any more is named at once, and before that th
   await world.kubo(1).run()
   await world.kubo(2).run()
   const backMs = performance.now()
-  const told = await until(
+  const message = await until(
     'the pin is named',
     async () => {
       const text = await problems()
@@ -53,8 +53,8 @@ test('a pin that no peer has whole any more is named at once, and before that th
     },
     30_000
   )
-  console.log(`named after ${Math.round(performance.now() - backMs)} ms:\n${told}`)
-  assert.ok(told.startsWith(`1 pin is whole on no peer: ${cid}.`))
+  console.log(`named after ${Math.round(performance.now() - backMs)} ms:\n${message}`)
+  assert.ok(message.startsWith(`1 pin is whole on no peer: ${cid}.`))
   assert.deepEqual(await world.holders(cid), [])
 
   // What is left of it may be all there is, so no Kubo that has a part collects anything.
@@ -82,7 +82,7 @@ test('a pin that no peer has whole any more is named at once, and before that th
     assert.match(error, new RegExp(`^nothing was collected: ${cid} is whole on no peer, and parts of it are here`))
   assert.equal((await world.kubo(1).call(`block/stat?arg=${cid}&offline=true`)).status, 200)
 
-  // It is whole again once somebody adds the content.
+  // It is whole again once the content is added.
   assert.equal(await folderAt(world, 2), cid)
   await until('three copies', async () => (await world.holders(cid)).length === 3, 60_000)
   await until('nothing is wrong', async () => (await problems()) === '', 30_000)

@@ -11,7 +11,9 @@ import { until } from '../support/until.ts'
 test('a page has size and copies; a call that ends with its peer is repeated through another', async () => {
   await using cluster = await LocalCluster.start()
   await using client = cluster.client(0)
-  const [file] = await client.upload([{ path: 'Harbour.txt', content: new Blob(['x'.repeat(600_000)]) }], { name: 'Harbour wall' })
+  const [file] = await client.upload([{ path: 'LargeCluster.txt', content: new Blob(['x'.repeat(600_000)]) }], {
+    name: 'LargeCluster wall'
+  })
   assert.ok(file)
   const page = await until('all copies stand', async () => {
     const page = await client.findPins({ search: 'harbour W' })
@@ -21,7 +23,7 @@ test('a page has size and copies; a call that ends with its peer is repeated thr
   assert.deepEqual([page.total, page.isTotalExact, page.next], [1, true, null])
   assert.ok(Math.abs((page.pins[0]?.size ?? 0) - 600_000) < 1_000, `${page.pins[0]?.size}`)
 
-  const wished = Array.from(
+  const changes = Array.from(
     { length: 3_000 },
     (_, number): WishedChange => ({ cid: inline(`many ${number}`), options: { name: `many ${number}` } })
   )
@@ -30,7 +32,7 @@ test('a page has size and copies; a call that ends with its peer is repeated thr
   await using _other = other
   let seen = 0
   try {
-    for await (const { isDone } of client.changePins(streamOf(wished), options)) {
+    for await (const { isDone } of client.changePins(streamOf(changes), options)) {
       assert.ok(isDone)
       if (++seen === 1) await cluster.kill(0)
     }
@@ -41,7 +43,7 @@ test('a page has size and copies; a call that ends with its peer is repeated thr
     const { leader, peers } = await other.overview()
     return leader !== null && leader !== peers.find(({ name }) => name === 'peer-0')?.id
   })
-  const outcomes = await collect(other.changePins(streamOf(wished), options))
+  const outcomes = await collect(other.changePins(streamOf(changes), options))
   assert.ok(outcomes.every(({ isDone }) => isDone))
   assert.ok(outcomes[0]?.isRepeated)
   const { total, pins } = await until('the names are counted', async () => {

@@ -18,7 +18,7 @@ import { until } from '../support/until.ts'
 
 const program = findProgram('prometheus')
 const mebibyte = 2 ** 20
-const patienceMs = 60_000
+const timeoutMs = 60_000
 
 test('alerts begin and end with what happens to peers, Kubos and disks', {
   skip: program === undefined && 'Prometheus is not installed'
@@ -51,10 +51,10 @@ test('alerts begin and end with what happens to peers, Kubos and disks', {
   const alerts = async () =>
     (await prometheus.firing()).map(({ labels }) => `${labels.alertname?.replace('Flotilla', '')} ${labels.peer ?? ''}`.trim())
   const fire = (...wanted: readonly string[]) =>
-    Promise.all(wanted.map(alert => until(`${alert} fires`, async () => (await alerts()).includes(alert), patienceMs)))
+    Promise.all(wanted.map(alert => until(`${alert} fires`, async () => (await alerts()).includes(alert), timeoutMs)))
   const remain = (...wanted: readonly string[]) =>
-    until(`only these fire: ${wanted}`, async () => JSON.stringify(await alerts()) === JSON.stringify(wanted), patienceMs)
-  await until('a peer is read', async () => (await prometheus.query('flotilla_problems')).length > 0, patienceMs)
+    until(`only these fire: ${wanted}`, async () => JSON.stringify(await alerts()) === JSON.stringify(wanted), timeoutMs)
+  await until('a peer is read', async () => (await prometheus.query('flotilla_problems')).length > 0, timeoutMs)
   await remain()
   const metrics = await (await fetch(`http://${world.peer(0).metrics}/metrics`)).text()
   assert.deepEqual(
@@ -82,7 +82,7 @@ test('alerts begin and end with what happens to peers, Kubos and disks', {
   const [cid] = await world.content(1)
   assert.ok(cid)
   await client.pin(cid, onlyOnLast)
-  await until('it has a copy', async () => (await world.holders(cid)).includes(2), patienceMs)
+  await until('it has a copy', async () => (await world.holders(cid)).includes(2), timeoutMs)
   await world.kill(2)
   await fire('PeerUnreachable peer-2', 'PinsUnreachable')
   await world.start(2, { CLUSTER_IPFSPROXY_NODEMULTIADDRESS: '/ip4/127.0.0.1/tcp/9' })
@@ -94,8 +94,8 @@ test('alerts begin and end with what happens to peers, Kubos and disks', {
   await fire('NoLeader peer-1, peer-2')
   await Promise.all([world.start(1), world.start(2)])
   await remain('DiskNearlyFull peer-0')
-  // Nobody is told of a problem that ends within half a minute, and a fast machine is here sooner.
-  await until('the webhook hears of the disk', () => JSON.stringify(messages).includes('disk-nearly-full'), patienceMs)
+  // No notification is sent for a problem that ends within half a minute, and a fast machine is here sooner.
+  await until('the webhook hears of the disk', () => JSON.stringify(messages).includes('disk-nearly-full'), timeoutMs)
   await rm(join(disk, 'filler'))
   await remain()
 

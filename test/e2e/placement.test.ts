@@ -31,7 +31,7 @@ test('no pin moves by itself while a peer is killed, frozen and back, again and 
   }
 })
 
-test('a peer that reaches nobody moves no pin, also where it is told to; the same call moves them once it has a majority', async () => {
+test('a peer that reaches nobody moves no pin, even on request; the same call moves them once it has a majority', async () => {
   await using world = await DaemonWorld.open()
   const before = await world.placements(0)
   const third = await world.idOf(2)

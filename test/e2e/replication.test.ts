@@ -25,9 +25,9 @@ describe('a cluster of three', () => {
   })
 
   for (const number of [0, 1, 2]) {
-    test(`ipfs add, pin ls and pin rm through door ${number} reach every Kubo`, async () => {
+    test(`ipfs add, pin ls and pin rm through proxy ${number} reach every Kubo`, async () => {
       const file = join(cluster.dir, `file-${number}`)
-      await writeFile(file, `content of door ${number}`)
+      await writeFile(file, `content of proxy ${number}`)
       const cid = (await cluster.ipfs(number, 'add', '-Q', file)).trim()
       await everywhere(cluster, cid, true)
       assert.match(await cluster.ipfs((number + 1) % 3, 'pin', 'ls', '--type=recursive'), new RegExp(`${cid} recursive`))
@@ -35,7 +35,7 @@ describe('a cluster of three', () => {
       await everywhere(cluster, cid, false)
     })
 
-    test(`ipfs pin add of a CIDv0, a CIDv1 and a path through door ${number} reaches every Kubo`, async () => {
+    test(`ipfs pin add of a CIDv0, a CIDv1 and a path through proxy ${number} reaches every Kubo`, async () => {
       const file = join(cluster.dir, `pin-${number}`)
       await writeFile(file, `to be pinned at ${number}`)
       const old = (await cluster.ipfs(number, 'add', '-Q', '--pin=false', file)).trim()
@@ -66,7 +66,7 @@ describe('a cluster of three', () => {
     assert.equal((await cluster.ipfs(0, 'swarm', 'peers')).trim().split('\n').length, 2)
   })
 
-  test('kubo-rpc-client works through the door', async () => {
+  test('kubo-rpc-client works through the proxy', async () => {
     const [, , ip, , port] = cluster.peer(2).door.split('/')
     const kubo = create({ url: `http://${ip}:${port}` })
     const { cid } = await kubo.add('by the client', { pin: true })
@@ -79,13 +79,13 @@ describe('a cluster of three', () => {
     await assert.rejects(kubo.pin.rm(cid), /not pinned or pinned indirectly/)
   })
 
-  test('bad input through the door is answered in the words of Kubo', async () => {
+  test('bad input through the proxy is answered with the messages of Kubo', async () => {
     await assert.rejects(cluster.ipfs(0, 'pin', 'add', 'nonsense'), /invalid path/)
     await assert.rejects(cluster.ipfs(0, 'pin', 'ls', 'QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPbdG'), /is not pinned/)
     await assert.rejects(cluster.ipfs(0, 'pin', 'rm', 'QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPbdG'), /not pinned or pinned indirectly/)
   })
 
-  test('a page of another origin may not pin through the door', async () => {
+  test('a page of another origin may not pin through the proxy', async () => {
     const [, , ip, , port] = cluster.peer(0).door.split('/')
     const url = `http://${ip}:${port}/api/v0/pin/add?arg=QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPbdG`
     assert.equal((await fetch(url, { method: 'POST', headers: { origin: 'http://evil.example' } })).status, 403)
@@ -140,11 +140,11 @@ describe('a cluster of three', () => {
     process.kill(pid, 'SIGSTOP')
     process.kill(pid, 'SIGKILL')
     await client.pin(cid)
-    const word = await until('status says why', async () => {
+    const reason = await until('status says why', async () => {
       const { problems } = await client.overview()
       return problems.find(problem => /peer-1.*Kubo does not answer/.test(problem))
     })
-    assert.match(word, /pins wait/)
+    assert.match(reason, /pins wait/)
     assert.match(cluster.complaint(), /kubo of peer-1 ended by signal SIGKILL.*:\n {2}\S.*\n {2}\S/, 'its last lines, each on its own')
     const [, , ip, , port] = cluster.peer(1).door.split('/')
     const answer = await fetch(`http://${ip}:${port}/api/v0/id`, { method: 'POST' })

@@ -35,7 +35,7 @@ test('what does not fit on a small disk is held by others, and the Kubo on it go
   const [last] = await world.content(1)
   assert.ok(last)
   await client.pin(last)
-  await until('health names the disk, or there is room', async () => {
+  await until('health names the disk, or it has free space', async () => {
     const { peers, problems } = await client.overview()
     const free = peers.find(({ id }) => id === small)?.freeBytes ?? 0
     return free > 0 || problems.some(problem => /^peer-2: the disk of its Kubo is full, \d+ MiB are left/.test(problem))

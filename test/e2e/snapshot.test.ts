@@ -72,7 +72,7 @@ test('pins that arrive inside a state go to the Kubo of that peer at once, as no
   third.process.signal('SIGSTOP')
   // Before that its socket would take what it hears when it thaws.
   await until('it is given up', reaches(2), 30_000)
-  const names = Array.from({ length: 1_500 }, (_, place) => `inside ${place}`)
+  const names = Array.from({ length: 1_500 }, (_, index) => `inside ${index}`)
   for (let from = 0; from < names.length; from += clients) {
     await Promise.all(names.slice(from, from + clients).map(name => first.client.pin(inline(name))))
   }

@@ -1,4 +1,4 @@
-/** What the reader of a status is told while the Kubo of a copy is not as the cluster left it. */
+/** What a status reports while the Kubo of a copy is not as the cluster left it. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
@@ -25,14 +25,14 @@ describe('status', () => {
     }
     for (const daemon of started) await daemon.process.logs('ready')
     asked = started[0] as Daemon
-    await until('two members, which have told of their Kubos', async () => {
+    await until('two members, which have reported on their Kubos', async () => {
       const { votersReached, peers } = await asked.client.overview()
       return votersReached === 2 && peers.every(({ freeBytes }) => freeBytes !== null)
     })
   })
   after(() => stack.disposeAsync())
 
-  /** The copy in `kubo`, as `GET /pins/{cid}` of the other peer tells it. */
+  /** The copy in `kubo`, as `GET /pins/{cid}` of the other peer reports it. */
   async function copyOf(cid: Cid): Promise<PeerStatus> {
     const { peers } = await asked.client.status(cid)
     const copy = [...peers.values()].find(({ ipfsId }) => ipfsId === kubo.id)

@@ -7,8 +7,8 @@ import { inline } from '../support/cids.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { until } from '../support/until.ts'
 
-describe('processes that are told to stop', () => {
-  test('the leader is told to stop while a client pins through another door: it hands over, one election, no error, nothing lost', async t => {
+describe('processes that get SIGTERM', () => {
+  test('the leader is told to stop while a client pins through another peer: it hands over, one election, no error, nothing lost', async t => {
     await using cluster = await LocalCluster.start()
     const leader = await cluster.leader()
     const [through = 0, other = 0] = [0, 1, 2].filter(number => number !== leader)

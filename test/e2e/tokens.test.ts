@@ -8,9 +8,9 @@ import { promisify } from 'node:util'
 import { ensureKubo } from '../../cli/up/kubo-binary.ts'
 import { FlotillaClient } from '../../src/client.ts'
 import { isFault } from '../../src/errors.ts'
-import { checkout, isKnown, releases } from '../support/earlier.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
+import { checkout, isKnown, releases } from '../support/releases.ts'
 import { until } from '../support/until.ts'
 
 const run = promisify(execFile)
@@ -42,7 +42,7 @@ describe('tokens of a running cluster', () => {
   }
   const made = (name: string, ...options: string[]) => flotilla(['token', 'add', name, ...options])
 
-  test('two customers share a file: each has it in his lists, until he removes it', async () => {
+  test('two customers share a file: it stays listed for each until that customer removes it', async () => {
     const [a, b] = [await made('a', '--prefix', 'a/', '--max-bytes', '1MB', '--for', '90d'), await made('b', '--prefix', 'b/')]
     const file = join(cluster.dir, 'shared.txt')
     await writeFile(file, 'both want this')
@@ -80,9 +80,9 @@ describe('tokens of a running cluster', () => {
     for await (const _ of client.collectGarbage());
     await client.replaceSecret({ keepOld: true })
     await client.endOldSecret()
-    const told: string[] = []
-    for await (const { author, text } of client.events()) if (author?.name === 'operator') told.push(text)
-    assert.deepEqual(told, [
+    const texts: string[] = []
+    for await (const { author, text } of client.events()) if (author?.name === 'operator') texts.push(text)
+    assert.deepEqual(texts, [
       'an invitation for a new peer was made',
       'an invitation was revoked',
       'a garbage collection was asked for',

@@ -7,9 +7,9 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { kuboIsUp } from '../../cli/up/local-kubo.ts'
+import { killOnExit } from '../support/kill-on-exit.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { freePorts } from '../support/ports.ts'
-import { endsWithUs } from '../support/wards.ts'
 
 const program = resolve(import.meta.dirname, '../../cli/up/built-in-node/main.ts')
 const missing = 'bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy'
@@ -26,7 +26,7 @@ describe('the built-in node answers as Kubo does', () => {
     kubo = await TestKubo.start()
     folder = await mkdtemp(join(tmpdir(), 'flotilla-node-'))
     ;[rpc, gateway] = await freePorts()
-    node = endsWithUs(spawn(process.execPath, [program, folder, String(rpc), String(gateway)], { stdio: 'inherit' }))
+    node = killOnExit(spawn(process.execPath, [program, folder, String(rpc), String(gateway)], { stdio: 'inherit' }))
     await kuboIsUp(rpc, AbortSignal.timeout(20_000))
   })
   after(async () => {

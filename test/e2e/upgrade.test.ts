@@ -8,8 +8,8 @@ import { isFault } from '../../src/errors.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
-import { checkout, isKnown, released, releases } from '../support/earlier.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
+import { checkout, isKnown, released, releases } from '../support/releases.ts'
 import { until } from '../support/until.ts'
 
 const reason = (await isKnown(released)) ? false : `the released commit ${released} is not in this clone`

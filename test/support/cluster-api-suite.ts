@@ -18,7 +18,7 @@ interface Subject extends AsyncDisposable {
 }
 
 /** A CID that is never pinned. */
-const stranger = parseCid('bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy')
+const unpinned = parseCid('bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy')
 
 export function clusterApiSuite(name: string, open: () => Promise<Subject>): void {
   suite(`${name} keeps the promises of ClusterApi`, () => {
@@ -314,12 +314,12 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>): voi
 
     test('what nobody pinned cannot be followed', async () => {
       await using subject = await open()
-      await assert.rejects(collect(subject.api.follow(stranger)), error => isFault(error, 'not_pinned') && error.fault.cid === stranger)
+      await assert.rejects(collect(subject.api.follow(unpinned)), error => isFault(error, 'not_pinned') && error.fault.cid === unpinned)
     })
 
     test('of an unknown CID every peer says unpinned', async () => {
       await using subject = await open()
-      const status = await subject.api.status(stranger)
+      const status = await subject.api.status(unpinned)
       assert.ok(status.peers.size > 0)
       assert.ok([...status.peers.values()].every(peer => peer.status === 'unpinned'))
     })
@@ -333,7 +333,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>): voi
       assert.ok([...peers.values()].some(({ status }) => status === 'pinned'))
       assert.equal((await subject.api.recover(cid, { local: true })).peers.size, 1)
       assert.deepEqual(await collect(subject.api.recoverAll()), [])
-      await assert.rejects(subject.api.recover(stranger), error => isFault(error, 'not_pinned') && error.fault.cid === stranger)
+      await assert.rejects(subject.api.recover(unpinned), error => isFault(error, 'not_pinned') && error.fault.cid === unpinned)
     })
 
     test('a local status asks only the peer that answers', async () => {

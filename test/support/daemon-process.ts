@@ -2,8 +2,8 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { bin } from './command.ts'
+import { killOnExit } from './kill-on-exit.ts'
 import { until } from './until.ts'
-import { endsWithUs } from './wards.ts'
 
 export type Command = readonly [file: string, ...words: string[]]
 
@@ -23,7 +23,7 @@ export class DaemonProcess implements AsyncDisposable {
   #output = ''
 
   constructor([file, ...words]: Command, { env, cwd }: DaemonProcessOptions) {
-    this.#child = endsWithUs(spawn(file, words, { cwd, env: env as NodeJS.ProcessEnv, stdio: ['ignore', 'pipe', 'pipe'] }))
+    this.#child = killOnExit(spawn(file, words, { cwd, env: env as NodeJS.ProcessEnv, stdio: ['ignore', 'pipe', 'pipe'] }))
     for (const stream of [this.#child.stdout, this.#child.stderr])
       stream?.on('data', chunk => (this.#output = `${this.#output}${chunk}`.slice(-outputLengthMax)))
   }

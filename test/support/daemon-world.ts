@@ -44,9 +44,7 @@ export class DaemonWorld implements AsyncDisposable {
     try {
       for (const number of names.keys()) await world.start(number)
       const { client } = world.peer(0)
-      await until('every peer says how much room it has', async () =>
-        (await client.overview()).peers.every(peer => peer.freeBytes !== null)
-      )
+      await until('every peer reports its free space', async () => (await client.overview()).peers.every(peer => peer.freeBytes !== null))
       await world.reaches(0, names.length)
       for (let number = 0; number < pins; number++) await client.pin(inline(`placement ${number}`))
       await until('all copies are there', () => [...byName.values()].reduce((sum, kubo) => sum + kubo.pins.size, 0) === 2 * pins)

@@ -14,7 +14,7 @@ export class TestDaemon implements AsyncDisposable {
   /** Port of the IPFS proxy. */
   readonly port: number
   /** Multiaddress of the IPFS proxy. */
-  readonly door: string
+  readonly proxy: string
   readonly rest: string
   readonly #process: DaemonProcess
   readonly #login: string | undefined
@@ -26,7 +26,7 @@ export class TestDaemon implements AsyncDisposable {
     this.#login = login
     this.#process = process
     this.folder = folder
-    this.door = kubo
+    this.proxy = kubo
     this.rest = rest
     this.port = Number(/\/tcp\/(\d+)/.exec(kubo)?.[1])
   }

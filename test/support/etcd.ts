@@ -7,9 +7,9 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { EtcdSettings } from '../../cluster/consensus/etcd/settings.ts'
 import { EtcdLinks } from './etcd-links.ts'
+import { killOnExit } from './kill-on-exit.ts'
 import { freeBase } from './ports.ts'
 import { until } from './until.ts'
-import { endsWithUs } from './wards.ts'
 
 const run = promisify(execFile)
 
@@ -119,7 +119,7 @@ export class EtcdServers implements AsyncDisposable {
       '--initial-cluster': cluster,
       '--log-level': 'error'
     }
-    member.process = endsWithUs(spawn('etcd', [...Object.entries(options).flat(), ...this.#words, ...words], { stdio: 'ignore' }))
+    member.process = killOnExit(spawn('etcd', [...Object.entries(options).flat(), ...this.#words, ...words], { stdio: 'ignore' }))
     await until('etcd listens', () => isListening(client + offset), 20_000)
   }
 

@@ -35,7 +35,7 @@ export class TestFollower implements AsyncDisposable {
   }
 
   /** Runs `flotilla follow …` to its end. */
-  tell(...words: string[]): Promise<Outcome> {
+  command(...words: string[]): Promise<Outcome> {
     return start(['follow', ...words], this.#variables)
   }
 

@@ -12,17 +12,17 @@ export class TestHost implements AsyncDisposable {
   /** The program that `flotilla` starts in the shell. */
   program = bin
   readonly #variables: Readonly<Record<string, string>>
-  readonly #desk: string
+  readonly #workFolder: string
   #daemon: DaemonProcess | undefined
 
-  private constructor(name: string, { desk, folder, port }: { desk: string; folder: string; port: number }) {
+  private constructor(name: string, { workFolder, folder, port }: { workFolder: string; folder: string; port: number }) {
     const at = (offset: number) => `/ip4/127.0.0.1/tcp/${port + offset}`
     this.name = name
     this.folder = join(folder, '.flotilla')
-    this.#desk = desk
+    this.#workFolder = workFolder
     this.#variables = {
       HOME: folder,
-      PATH: [join(desk, 'bin'), process.env.PATH].join(delimiter),
+      PATH: [join(workFolder, 'bin'), process.env.PATH].join(delimiter),
       CLUSTER_PEERNAME: name,
       CLUSTER_LISTENMULTIADDRESS: at(2),
       CLUSTER_RESTAPI_HTTPLISTENMULTIADDRESS: at(0),
@@ -34,20 +34,20 @@ export class TestHost implements AsyncDisposable {
     }
   }
 
-  /** @param desk working folder of the operator, the same for all hosts */
-  static async open(name: string, { desk, port }: { desk: string; port: number }): Promise<TestHost> {
-    const folder = join(desk, `home-${name}`)
+  /** @param workFolder working folder of the operator, the same for all hosts */
+  static async open(name: string, { workFolder, port }: { workFolder: string; port: number }): Promise<TestHost> {
+    const folder = join(workFolder, `home-${name}`)
     await mkdir(folder)
-    await mkdir(join(desk, 'bin'), { recursive: true })
-    await writeFile(join(desk, 'bin', 'flotilla'), `#!/bin/sh\nexec "${process.execPath}" "$TEST_PROGRAM" "$@"\n`, { mode: 0o755 })
-    return new TestHost(name, { desk, folder, port })
+    await mkdir(join(workFolder, 'bin'), { recursive: true })
+    await writeFile(join(workFolder, 'bin', 'flotilla'), `#!/bin/sh\nexec "${process.execPath}" "$TEST_PROGRAM" "$@"\n`, { mode: 0o755 })
+    return new TestHost(name, { workFolder, folder, port })
   }
 
   /** Runs a script in bash. */
   run(script: string, { stdin = '', variables = {} }: { stdin?: string; variables?: Record<string, string> } = {}): Promise<Outcome> {
     return new Promise(done => {
       const env = { ...this.#variables, TEST_PROGRAM: this.program, ...variables }
-      const child = execFile('bash', ['--norc', '-euc', script], { cwd: this.#desk, env, timeout: 60_000 }, (error, out, err) =>
+      const child = execFile('bash', ['--norc', '-euc', script], { cwd: this.#workFolder, env, timeout: 60_000 }, (error, out, err) =>
         done({ code: typeof error?.code === 'number' ? error.code : error ? -1 : 0, out, err })
       )
       child.stdin?.on('error', () => {}) // A script may end without reading its input.
@@ -62,7 +62,7 @@ export class TestHost implements AsyncDisposable {
   async start(...given: (string | Readonly<Record<string, string>>)[]): Promise<void> {
     const words = given.filter(item => typeof item === 'string')
     this.#daemon = new DaemonProcess([process.execPath, this.program, 'daemon', ...words], {
-      cwd: this.#desk,
+      cwd: this.#workFolder,
       env: Object.assign({}, this.#variables, ...given.filter(item => typeof item !== 'string'))
     })
     await this.#daemon.logs('ready')

@@ -40,7 +40,7 @@ export class KuboWorld implements AsyncDisposable {
     try {
       await Promise.all(Array.from({ length: peers }, (_, number) => world.startKubo(number)))
       for (let number = 0; number < peers; number++) await world.start(number)
-      await until('every peer says how much room it has', async () => {
+      await until('every peer reports its free space', async () => {
         const overview = await world.peer(0).client.overview()
         return overview.votersReached === peers && overview.peers.every(({ freeBytes }) => freeBytes !== null)
       })

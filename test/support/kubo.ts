@@ -6,9 +6,9 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { ensureKubo } from '../../cli/up/kubo-binary.ts'
 import { kuboIsUp, prepareKubo } from '../../cli/up/local-kubo.ts'
+import { killOnExit } from './kill-on-exit.ts'
 import { freePorts } from './ports.ts'
 import { until } from './until.ts'
-import { endsWithUs } from './wards.ts'
 
 export type KuboConfig = Record<string, Record<string, unknown>>
 
@@ -89,7 +89,7 @@ export class TestKubo implements AsyncDisposable {
 
   async run(): Promise<void> {
     let complaint = ''
-    const child = endsWithUs(
+    const child = killOnExit(
       spawn(this.#binary, ['daemon'], {
         env: { ...process.env, IPFS_PATH: this.folder },
         stdio: ['ignore', 'ignore', 'pipe']

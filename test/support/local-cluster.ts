@@ -9,9 +9,9 @@ import { ensureKubo } from '../../cli/up/kubo-binary.ts'
 import { FlotillaClient } from '../../src/client.ts'
 import { bin } from './command.ts'
 import { type Command, DaemonProcess, ownDaemon } from './daemon-process.ts'
+import { killOnExit } from './kill-on-exit.ts'
 import { freeBase } from './ports.ts'
 import { until } from './until.ts'
-import { endsWithUs } from './wards.ts'
 
 const run = promisify(execFile)
 
@@ -21,6 +21,7 @@ export interface LocalPeer {
   readonly role: string
   readonly pid: number
   readonly rest: string
+  /** The IPFS proxy, under the key that `up --json` prints. */
   readonly door: string
   readonly pinning: string
   readonly kubo: string
@@ -64,7 +65,7 @@ export class LocalCluster implements AsyncDisposable {
     const port = basePort ?? (await freeBase(peers))
     const words = ['up', '--json', '--peers', String(peers), '--dir', folder, '--base-port', String(port)]
     if (!choosesNode) words.push('--ipfs', await ensureKubo({ say: line => console.log(line) }))
-    const up = endsWithUs(spawn(process.execPath, [program, ...words], { stdio: ['ignore', 'pipe', 'pipe'] }))
+    const up = killOnExit(spawn(process.execPath, [program, ...words], { stdio: ['ignore', 'pipe', 'pipe'] }))
     let output = ''
     let complaint = ''
     up.stdout?.on('data', chunk => (output += chunk))

@@ -1,5 +1,5 @@
 /**
- * The smallest implementation of `ClusterApi`, for tests of the doors and the client: three peers without a network, which agree at once.
+ * The smallest implementation of `ClusterApi`, for tests of the HTTP servers and the client: three peers without a network, which agree at once.
  * Their Kubos pin at once, or when the test calls `release`.
  */
 import { renewed } from '../../cluster/pins/kept-options.ts'
@@ -63,7 +63,7 @@ import type {
   Status,
   WishedChange
 } from '../../src/types.ts'
-import { pageIn } from './memory-finding.ts'
+import { pageIn } from './memory-pin-search.ts'
 
 import { MemoryTokens } from './memory-tokens.ts'
 
@@ -173,9 +173,9 @@ export class MemoryCluster implements ClusterApi {
 
   async revokeInvitation(id: string, { signal }: Abortable = {}): Promise<void> {
     this.#enter(signal)
-    const place = this.#invitations.findIndex(invitation => invitation.id === id)
-    if (place === -1) throw new ClusterError({ code: 'refused' }, `there is no invitation ${id}`)
-    this.#invitations.splice(place, 1)
+    const index = this.#invitations.findIndex(invitation => invitation.id === id)
+    if (index === -1) throw new ClusterError({ code: 'refused' }, `there is no invitation ${id}`)
+    this.#invitations.splice(index, 1)
   }
 
   readonly known = new MemoryTokens(this.pins, resolve)
@@ -427,16 +427,16 @@ export class MemoryCluster implements ClusterApi {
   async *events({ signal }: EventsOptions = {}): AsyncIterable<ClusterEvent> {
     this.#enter(signal)
     const [peer] = memoryPeers
-    const told = { peer, peerName: 'peer-0', timestamp: 0 }
+    const source = { peer, peerName: 'peer-0', timestamp: 0 }
     yield* this.#stream([
       {
-        ...told,
+        ...source,
         id: `0-${peer}`,
         kind: 'alert_begins',
         text: 'peer-2 does not answer peer-0 for 12 s.',
         problem: { id: 'peer-unreachable-0a1b2c3d4e', code: 'peer-unreachable', since: 0 }
       } as const,
-      { ...told, id: `1-${peer}`, kind: 'decision', text: 'peer-2 is being drained', author: { name: 'ann', address: '' } } as const
+      { ...source, id: `1-${peer}`, kind: 'decision', text: 'peer-2 is being drained', author: { name: 'ann', address: '' } } as const
     ])
   }
 

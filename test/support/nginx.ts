@@ -22,7 +22,7 @@ export class Nginx implements AsyncDisposable {
     this.#process = process
   }
 
-  /** @param settings lines for the place where requests are passed on, such as `proxy_http_version 1.1;` */
+  /** @param settings lines for the `location` block, such as `proxy_http_version 1.1;` */
   static async start(program: string, ports: readonly number[], settings = ''): Promise<Nginx> {
     return Nginx.serve(program, folder =>
       ports.map(port => `server { listen unix:${folder}/${port}; location / { proxy_pass http://127.0.0.1:${port}; ${settings} } }`)

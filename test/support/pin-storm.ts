@@ -12,7 +12,7 @@ import { until } from './until.ts'
 export interface Site {
   readonly id: string
   /** URLs: the IPFS proxy, the REST API, and the Kubo behind them. */
-  readonly door: string
+  readonly proxy: string
   readonly rest: string
   readonly kubo: string
 }
@@ -54,7 +54,7 @@ export class PinStorm {
   }
 
   /** Ends all calls, runs a last collection, and checks every block. @returns a sentence for each missing block */
-  async reckon(): Promise<readonly string[]> {
+  async verify(): Promise<readonly string[]> {
     this.#stop.abort()
     await Promise.all(this.#running)
     const missing: string[] = []
@@ -63,14 +63,14 @@ export class PinStorm {
     // These CIDs contain their content, and have no blocks.
     for await (const { cid } of client.allocations()) if (!cid.startsWith('bafkqa')) agreed.push(cid)
     for (const { cid } of this.#documents) if (!agreed.includes(cid)) missing.push(`${cid} is not agreed any more`)
-    const stands = async (cid: Cid) =>
+    const statusesOf = async (cid: Cid) =>
       [...(await client.status(cid)).peers.values()].map(({ status, error }) => `${status} ${error}`.trim())
     const endMs = performance.now() + settleMs
     // One after the other: each question asks all Kubos, which still have to work.
     for (const cid of agreed) {
-      const isThere = async () => (await stands(cid)).every(word => word === 'pinned' || word === 'remote')
+      const isThere = async () => (await statusesOf(cid)).every(status => status === 'pinned' || status === 'remote')
       await until(`${cid} is on its holders`, isThere, Math.max(1_000, endMs - performance.now())).catch(async () =>
-        missing.push(`${cid}: ${(await stands(cid)).join('; ')}`)
+        missing.push(`${cid}: ${(await statusesOf(cid)).join('; ')}`)
       )
     }
     await Promise.all(this.#sites.map(({ kubo }) => post(`${kubo}/api/v0/repo/gc?quiet=true`)))
@@ -119,7 +119,7 @@ export class PinStorm {
   /** Pins an existing pin again, as some scripts do. */
   #again(random: Random): Promise<boolean> {
     return this.#with(random, async ({ cid }) => {
-      const { status } = await post(`${random.pick(this.#sites).door}/api/v0/pin/add?arg=${cid}&name=${random.pick(['', 'again'])}`)
+      const { status } = await post(`${random.pick(this.#sites).proxy}/api/v0/pin/add?arg=${cid}&name=${random.pick(['', 'again'])}`)
       return status === 200
     })
   }
@@ -139,9 +139,9 @@ export class PinStorm {
   #cancel(random: Random): Promise<boolean> {
     return this.#with(random, async ({ cid }) => {
       const ms = random.between(1, 400)
-      const { door } = random.pick(this.#sites)
-      if (random.chance(0.5)) await post(`${door}/api/v0/pin/add?arg=${cid}&timeout=${ms}ms&flotilla-wait=all`)
-      else await post(`${door}/api/v0/pin/add?arg=${cid}&flotilla-wait=all`, { signal: AbortSignal.timeout(ms) }).catch(() => {})
+      const { proxy } = random.pick(this.#sites)
+      if (random.chance(0.5)) await post(`${proxy}/api/v0/pin/add?arg=${cid}&timeout=${ms}ms&flotilla-wait=all`)
+      else await post(`${proxy}/api/v0/pin/add?arg=${cid}&flotilla-wait=all`, { signal: AbortSignal.timeout(ms) }).catch(() => {})
       return true
     })
   }
@@ -152,10 +152,10 @@ export class PinStorm {
     document.isMoving = true
     try {
       while (document.users > 0) await sleep(10)
-      const { door, kubo } = random.pick(this.#sites)
+      const { proxy, kubo } = random.pick(this.#sites)
       // Adds the new version to one Kubo, pins it there, and then updates the pin of the cluster.
       const cid = await added(`${kubo}/api/v0/add`, bytesOf(random, random.pick(blocks) * 1_024))
-      const { status } = await post(`${door}/api/v0/pin/update?arg=${document.cid}&arg=${cid}`)
+      const { status } = await post(`${proxy}/api/v0/pin/update?arg=${document.cid}&arg=${cid}`)
       if (status !== 200) return false
       document.cid = cid
       return true
@@ -176,14 +176,14 @@ export class PinStorm {
   }
 
   async #upload(size: number): Promise<Document> {
-    const { door } = this.#random.pick(this.#sites)
-    return { cid: await uploaded(door, this.#random, size * 1_024), users: 0, isMoving: false }
+    const { proxy } = this.#random.pick(this.#sites)
+    return { cid: await uploaded(proxy, this.#random, size * 1_024), users: 0, isMoving: false }
   }
 }
 
 /** Adds random content in blocks of 1 KiB. @param length in bytes, a multiple of four */
-export function uploaded(door: string, random: Random, length: number): Promise<Cid> {
-  return added(`${door}/api/v0/add`, bytesOf(random, length))
+export function uploaded(proxy: string, random: Random, length: number): Promise<Cid> {
+  return added(`${proxy}/api/v0/add`, bytesOf(random, length))
 }
 
 /** @param length a multiple of four */

@@ -31,12 +31,12 @@ export async function freePorts(): Promise<[number, number, number]> {
 
 /** @returns the server that marks the block as taken, or `undefined` if one of its ports is in use */
 async function claim(base: number): Promise<Server | undefined> {
-  const mark = await listen(base + blockSize - 1)
-  if (mark === undefined) return undefined
+  const marker = await listen(base + blockSize - 1)
+  if (marker === undefined) return undefined
   const trials = await Promise.all(Array.from({ length: blockSize - 1 }, (_, offset) => listen(base + offset)))
   await Promise.all(trials.map(server => server && new Promise(resolve => server.close(resolve))))
-  if (trials.every(server => server !== undefined)) return mark.unref()
-  mark.close()
+  if (trials.every(server => server !== undefined)) return marker.unref()
+  marker.close()
   return undefined
 }
 

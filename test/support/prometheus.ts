@@ -4,9 +4,9 @@ import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { killOnExit } from './kill-on-exit.ts'
 import { freePorts } from './ports.ts'
 import { until } from './until.ts'
-import { endsWithUs } from './wards.ts'
 
 /** The path of an installed `prometheus` or `promtool`, if there is one. */
 export function findProgram(name: 'prometheus' | 'promtool'): string | undefined {
@@ -52,7 +52,7 @@ export class Prometheus implements AsyncDisposable {
       `--web.listen-address=127.0.0.1:${port}`,
       '--log.level=warn'
     ]
-    const child = endsWithUs(spawn(program, words, { stdio: ['ignore', 'ignore', 'pipe'] }))
+    const child = killOnExit(spawn(program, words, { stdio: ['ignore', 'ignore', 'pipe'] }))
     let complaint = ''
     child.stderr?.on('data', chunk => (complaint = `${complaint}${chunk}`.slice(-2_000)))
     const prometheus = new Prometheus(folder, port, child)

@@ -1,4 +1,4 @@
-/** A publisher that signs what a test tells it to, also nonsense. Its lists lie in the Kubo of the follower, so that nothing has to be fetched. */
+/** A publisher that signs whatever a test gives it, even invalid lists. They are stored in the Kubo of the follower, so that nothing has to be fetched. */
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { deflateRawSync } from 'node:zlib'

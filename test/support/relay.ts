@@ -77,8 +77,8 @@ function same(bytes: Buffer): Buffer {
 }
 
 /** A frozen process with a full queue of connections, so that new connections get no answer. */
-export async function deafHost(): Promise<AsyncDisposable & { readonly address: Multiaddr }> {
-  const child = fork(join(import.meta.dirname, 'deaf-host.ts'), { execArgv: [] })
+export async function unresponsiveHost(): Promise<AsyncDisposable & { readonly address: Multiaddr }> {
+  const child = fork(join(import.meta.dirname, 'unresponsive-host.ts'), { execArgv: [] })
   const [port] = (await once(child, 'message')) as [number]
   child.kill('SIGSTOP')
   const fillers = Array.from({ length: 8 }, () => connect(port, '127.0.0.1').on('error', () => {}))

@@ -13,7 +13,7 @@ import { aborted } from '../../../src/runtime/lifetime.ts'
 import { parseMultiaddr } from '../../../src/text/codec.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { introduce, memberOf, openNetwork, placeOf } from '../../support/network.ts'
-import { deafHost, Relay } from '../../support/relay.ts'
+import { Relay, unresponsiveHost } from '../../support/relay.ts'
 import { until } from '../../support/until.ts'
 
 const nothing = new Uint8Array()
@@ -93,7 +93,7 @@ test('a cut that nobody is told of is noticed on both sides, and after its heal 
 
 test('a host that does not take connections is asked anew after a second, and given time where a person waits', async () => {
   await using a = await openNetwork()
-  await using host = await deafHost()
+  await using host = await unresponsiveHost()
   const { id } = await createIdentity()
   a.setMembers([{ id, addresses: [host.address] }])
   await assert.rejects(a.call(id, 'echo', nothing), error => isUnreachable(error) && /no answer within 1 s/.test(String(error)))

@@ -1,5 +1,5 @@
 /**
- * Clients that are slow, huge, many or gone. The door keeps serving the others, and afterwards has no more sockets, commands at Kubo and,
+ * Clients that are slow, huge, many or gone. The proxy keeps serving the others, and afterwards has no more sockets, commands at Kubo and,
  * roughly, memory than before.
  */
 import assert from 'node:assert/strict'
@@ -135,7 +135,7 @@ describe('clients that would do harm', { skip: isLinux ? false : 'needs /proc to
   })
 
   test('ten thousand connections, one call each, and others are served meanwhile', async t => {
-    // The door has two sockets for each.
+    // The proxy has two sockets for each.
     const count = Math.min(connectionsMax, Math.floor((openFilesMax() - 1_000) / 2))
     if (count < connectionsMax) t.diagnostic(`${count} connections only, as a process may have ${openFilesMax()} open files here`)
     await using crowd = await Crowd.of(count, daemon.port)

@@ -1,4 +1,4 @@
-/** Pages in a browser: the one on the port of the door may do what the WebUI does, the one of another origin may not. As at Kubo's own port. */
+/** Pages in a browser: the one on the port of the proxy may do what the WebUI does, the one of another origin may not. As at Kubo's own port. */
 import assert from 'node:assert/strict'
 import { createServer, type Server } from 'node:http'
 import { after, before, describe, test } from 'node:test'
@@ -9,10 +9,10 @@ const chromium = findChromium()
 if (chromium === undefined) {
   console.warn('SKIPPED: no Chromium is installed')
   // A suite that is skipped counts as none.
-  test('a browser cannot tell the door from Kubo', { skip: 'no Chromium is installed' }, () => {})
+  test('a browser cannot tell the proxy from Kubo', { skip: 'no Chromium is installed' }, () => {})
 }
 
-describe('a browser cannot tell the door from Kubo', { skip: chromium === undefined ? 'no Chromium is installed' : false }, () => {
+describe('a browser cannot tell the proxy from Kubo', { skip: chromium === undefined ? 'no Chromium is installed' : false }, () => {
   let twins: Twins
   let page: TestPage
   let foreign: Server
@@ -93,15 +93,17 @@ describe('a browser cannot tell the door from Kubo', { skip: chromium === undefi
     const { port } = foreign.address() as { port: number }
     const { blocks } = twins.content
     await page.goTo(`http://127.0.0.1:${port}/`)
-    const door = `http://127.0.0.1:${twins.daemon.port}/api/v0/pin/add?arg=`
-    await page.evaluate(`new Promise(resolve => { const image = new Image(); image.onerror = resolve; image.src = '${door}${blocks[0]}' })`)
+    const proxy = `http://127.0.0.1:${twins.daemon.port}/api/v0/pin/add?arg=`
+    await page.evaluate(
+      `new Promise(resolve => { const image = new Image(); image.onerror = resolve; image.src = '${proxy}${blocks[0]}' })`
+    )
     await page.evaluate(`new Promise(resolve => {
       const frame = document.createElement('iframe'); frame.name = 'answer'; document.body.append(frame)
-      const form = document.createElement('form'); form.method = 'POST'; form.enctype = 'multipart/form-data'; form.action = '${door}${blocks[1]}'
+      const form = document.createElement('form'); form.method = 'POST'; form.enctype = 'multipart/form-data'; form.action = '${proxy}${blocks[1]}'
       form.target = 'answer'; document.body.append(form); frame.onload = resolve; form.submit() })`)
-    await page.evaluate(`navigator.sendBeacon('${door}${blocks[2]}', 'a')`)
+    await page.evaluate(`navigator.sendBeacon('${proxy}${blocks[2]}', 'a')`)
     await page.evaluate(`new Promise(resolve => { const frame = document.createElement('iframe'); frame.sandbox = 'allow-scripts'
-      frame.srcdoc = "<script>fetch('${door}${blocks[3]}', { method: 'POST', mode: 'no-cors' }).finally(() => parent.postMessage(1, '*'))</script>"
+      frame.srcdoc = "<script>fetch('${proxy}${blocks[3]}', { method: 'POST', mode: 'no-cors' }).finally(() => parent.postMessage(1, '*'))</script>"
       addEventListener('message', resolve, { once: true }); document.body.append(frame) })`)
     for (const block of blocks.slice(0, 4)) assert.match((await twins.behind.call(`pin/ls?arg=${block}`)).text, /is not pinned/)
   })

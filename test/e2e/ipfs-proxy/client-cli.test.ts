@@ -1,4 +1,4 @@
-/** The `ipfs` program, every command of it that works remotely, once at Kubo and once at the door: same words, same exit code. */
+/** The `ipfs` program, every command of it that works remotely, once at Kubo and once at the proxy: same words, same exit code. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
@@ -134,7 +134,7 @@ const lines: readonly (string | { readonly sorted: string } | { readonly status:
   'nope'
 ]
 
-describe('the ipfs program cannot tell the door from Kubo', () => {
+describe('the ipfs program cannot tell the proxy from Kubo', () => {
   let twins: Twins
   let ipfs: string
   let folder: string
@@ -163,8 +163,8 @@ describe('the ipfs program cannot tell the door from Kubo', () => {
   for (const line of lines) {
     const text = typeof line === 'string' ? line : 'sorted' in line ? line.sorted : line.status
     test(`ipfs ${text.replaceAll('\n', ' ')}`, async () => {
-      const door = `/ip4/127.0.0.1/tcp/${twins.daemon.port}`
-      const [direct, through] = await Promise.all([at(twins.plain.address, text), at(door, text)])
+      const proxy = `/ip4/127.0.0.1/tcp/${twins.daemon.port}`
+      const [direct, through] = await Promise.all([at(twins.plain.address, text), at(proxy, text)])
       const shape = (outcome: Outcome): unknown => {
         if (typeof line === 'string') return outcome
         if ('status' in line) return outcome.code

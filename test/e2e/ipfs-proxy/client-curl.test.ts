@@ -1,4 +1,4 @@
-/** curl, at Kubo and at the door: heads, bodies, and its own exit code. */
+/** curl, at Kubo and at the proxy: heads, bodies, and its own exit code. */
 import assert from 'node:assert/strict'
 import { execFile, execFileSync } from 'node:child_process'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
@@ -16,7 +16,7 @@ const curl = (() => {
 })()
 if (curl === undefined) console.warn('SKIPPED: curl is not installed')
 
-describe('curl cannot tell the door from Kubo', { skip: curl === undefined ? 'curl is not installed' : false }, () => {
+describe('curl cannot tell the proxy from Kubo', { skip: curl === undefined ? 'curl is not installed' : false }, () => {
   let twins: Twins
   let folder: string
   before(async () => {

@@ -1,4 +1,4 @@
-/** kubo-rpc-client, at Kubo and at the door: what it returns and what it throws. */
+/** kubo-rpc-client, at Kubo and at the proxy: what it returns and what it throws. */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { create, type KuboRPCClient } from 'kubo-rpc-client'
@@ -109,7 +109,7 @@ const calls: Readonly<Record<string, Call>> = {
 /** Lists that Kubo writes in no order. */
 const unordered = /^(pin\.ls|refs\.local|repo\.gc|swarm\.localAddrs|config|log|commands)/
 
-describe('kubo-rpc-client cannot tell the door from Kubo', () => {
+describe('kubo-rpc-client cannot tell the proxy from Kubo', () => {
   let twins: Twins
   before(async () => {
     twins = await startTwins()

@@ -1,4 +1,4 @@
-/** Clients of other languages, at Kubo and at the door. Where a language is not installed its test is skipped and says so. */
+/** Clients of other languages, at Kubo and at the proxy. Where a language is not installed its test is skipped and says so. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
@@ -13,10 +13,10 @@ import { neutral, startTwins, type Twins } from './twins.ts'
 
 const run = promisify(execFile)
 
-/** What the door still does wrong. It is to be empty. */
-const pending = [{ of: /^\{"call": "pin\.add"/, reason: 'a pin that is there at once tells of no progress; Kubo tells its last figures' }]
+/** What the proxy still does wrong. It is to be empty. */
+const pending = [{ of: /^\{"call": "pin\.add"/, reason: 'a pin that is there at once reports no progress; Kubo reports its last figures' }]
 
-describe('clients of other languages cannot tell the door from Kubo', () => {
+describe('clients of other languages cannot tell the proxy from Kubo', () => {
   let twins: Twins
   let folder: string
   before(async () => {

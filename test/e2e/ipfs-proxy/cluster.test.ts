@@ -1,4 +1,4 @@
-/** The door in front of one of three peers: what it tells of the others. */
+/** The proxy in front of one of three peers: what it reports of the others. */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { isFault } from '../../../src/errors.ts'
@@ -14,7 +14,7 @@ interface Progress {
   readonly Pins?: readonly string[]
 }
 
-describe('one door of three', () => {
+describe('one proxy of three', () => {
   let cluster: LocalCluster
   /** Knows nobody. */
   let source: TestKubo
@@ -25,7 +25,7 @@ describe('one door of three', () => {
   })
   after(() => owned.disposeAsync())
 
-  const door = () => {
+  const proxy = () => {
     const [, port] = /\/tcp\/(\d+)/.exec(cluster.peer(0).door) ?? []
     return { url: `http://127.0.0.1:${port}` }
   }
@@ -60,7 +60,7 @@ describe('one door of three', () => {
     const elsewhere = parsePeerId(cluster.peer(1).id)
     await client.pin(parseCid(root), { replicationMin: 1, replicationMax: 1, userAllocations: [elsewhere] })
     assert.deepEqual((await client.allocation(parseCid(root))).allocations, [elsewhere])
-    const answer = await fetch(`${door().url}/api/v0/pin/add?arg=${root}&progress=true`, { method: 'POST' })
+    const answer = await fetch(`${proxy().url}/api/v0/pin/add?arg=${root}&progress=true`, { method: 'POST' })
     const lines: Progress[] = []
     const reading = (async () => {
       let rest = ''
@@ -71,14 +71,14 @@ describe('one door of three', () => {
       }
     })()
     await give(1, 0, 1, 2)
-    await until('three nodes are told', () => lines.some(line => line.Progress === 3), 30_000)
+    await until('three nodes are reported', () => lines.some(line => line.Progress === 3), 30_000)
     assert.ok((lines.find(line => line.Progress === 3)?.Bytes ?? 0) > 2 * (256 << 10))
     await give(1, 3, 4)
     await reading
-    const told = lines.map(line => line.Progress ?? 0)
+    const progress = lines.map(line => line.Progress ?? 0)
     assert.deepEqual(
-      told.slice(0, -1),
-      told.slice(0, -1).toSorted((a, b) => a - b),
+      progress.slice(0, -1),
+      progress.slice(0, -1).toSorted((a, b) => a - b),
       'never less than before'
     )
     assert.equal(lines.at(-2)?.Progress, 5)
@@ -91,7 +91,7 @@ describe('one door of three', () => {
   test('a pin whose client leaves is taken back on every peer, and fetched nowhere', { timeout: 60_000 }, async () => {
     const { root } = await unknownFile('nobody waits')
     const leaving = new AbortController()
-    const answer = call(door(), `pin/add?arg=${root}`, { signal: leaving.signal }).catch(() => {})
+    const answer = call(proxy(), `pin/add?arg=${root}`, { signal: leaving.signal }).catch(() => {})
     await using client = cluster.client(2)
     await until('it is agreed', () => client.allocation(parseCid(root)).catch(() => undefined))
     leaving.abort()
@@ -114,7 +114,7 @@ describe('one door of three', () => {
     const own = await Promise.all(
       cluster.peers.map(async ({ kubo }) => (await (await fetch(`${kubo}/api/v0/repo/stat`, { method: 'POST' })).json()) as Stat)
     )
-    const sum = JSON.parse((await call(door(), 'repo/stat')).text) as Stat
+    const sum = JSON.parse((await call(proxy(), 'repo/stat')).text) as Stat
     assert.equal(
       sum.NumObjects,
       own.reduce((all, { NumObjects }) => all + NumObjects, 0)
@@ -124,8 +124,8 @@ describe('one door of three', () => {
     await give(2, 1)
     const kept = await unknownFile('kept')
     await kept.give(0, 0, 1, 2, 3, 4)
-    assert.equal((await call(door(), `pin/add?arg=${kept.root}&flotilla-wait=all`)).status, 200)
-    const lines = (await call(door(), 'repo/gc')).text.trim().split('\n')
+    assert.equal((await call(proxy(), `pin/add?arg=${kept.root}&flotilla-wait=all`)).status, 200)
+    const lines = (await call(proxy(), 'repo/gc')).text.trim().split('\n')
     const removed = lines.map(line => (JSON.parse(line) as { Key: { '/': string } }).Key['/'])
     assert.ok(removed.length >= 1)
     const left = await (await fetch(`${cluster.peer(2).kubo}/api/v0/block/stat?offline=true&arg=${blocks[1]}`, { method: 'POST' })).text()
@@ -136,18 +136,18 @@ describe('one door of three', () => {
   test('files of one Kubo are replicated by pinning their root', { timeout: 60_000 }, async () => {
     const form = new FormData()
     form.append('data', new Blob(['kept in MFS']))
-    assert.equal((await call(door(), 'files/write?arg=/a&create=true', { body: form })).status, 200)
-    const { Hash } = JSON.parse((await call(door(), 'files/stat?arg=/&hash=true')).text) as { Hash: string }
-    assert.equal((await call(door(), `pin/add?arg=${Hash}&name=my-files&flotilla-wait=all`)).status, 200)
+    assert.equal((await call(proxy(), 'files/write?arg=/a&create=true', { body: form })).status, 200)
+    const { Hash } = JSON.parse((await call(proxy(), 'files/stat?arg=/&hash=true')).text) as { Hash: string }
+    assert.equal((await call(proxy(), `pin/add?arg=${Hash}&name=my-files&flotilla-wait=all`)).status, 200)
     for (const peer of [0, 1, 2]) assert.ok(await cluster.hasPin(peer, Hash))
   })
 
-  test('a peer that is down is told of in the trailer of a collection, and missing in a sum', { timeout: 60_000 }, async () => {
+  test('a peer that is down is named in the trailer of a collection, and missing in a sum', { timeout: 60_000 }, async () => {
     await cluster.kill(2)
-    const { status, text } = await call(door(), 'repo/gc?stream-errors=true')
+    const { status, text } = await call(proxy(), 'repo/gc?stream-errors=true')
     assert.equal(status, 200)
     assert.match(text, new RegExp(`\\{"Key":null,"Error":"${cluster.peer(2).id}: `))
-    assert.equal((await call(door(), 'repo/stat')).status, 200)
+    assert.equal((await call(proxy(), 'repo/stat')).status, 200)
   })
 })
 

@@ -1,4 +1,4 @@
-/** Compares what two sides sent, field by field. Nothing is mended: header order and case, chunks, trailers, the fate of the connection. */
+/** Compares what two sides sent, field by field. Nothing is normalised: header order and case, chunks, trailers, the fate of the connection. */
 
 import type { WireAnswer } from '../../support/http-answers.ts'
 import type { Recording } from '../../support/http-bytes.ts'
@@ -8,36 +8,36 @@ export interface Difference {
   /** Such as `status`, `header Server`, `header order`, `trailers`, `body`, `chunks`, `answers`, `interim`, `end`. */
   readonly field: string
   readonly kubo: string
-  readonly door: string
+  readonly proxy: string
 }
 
-/** What differs between two Kubos only because they are two: ports, folders. Each becomes the same word on both sides. */
+/** What differs between two Kubos only because they are two: ports, folders. Each becomes the same placeholder on both sides. */
 export interface Side {
   readonly recording: Recording
-  readonly own: readonly (readonly [text: string, word: string])[]
+  readonly own: readonly (readonly [text: string, placeholder: string])[]
 }
 
-export function compare(kubo: Side, door: Side, varies: readonly Varies[] = []): readonly Difference[] {
+export function compare(kubo: Side, proxy: Side, varies: readonly Varies[] = []): readonly Difference[] {
   const found: Difference[] = []
   const differ = (field: string, left: string, right: string) => {
-    if (left !== right) found.push({ field, kubo: left, door: right })
+    if (left !== right) found.push({ field, kubo: left, proxy: right })
   }
-  const [left, right] = [kubo.recording, door.recording]
+  const [left, right] = [kubo.recording, proxy.recording]
   const isTimed = varies.includes('connection')
   differ('answers', String(left.answers.length), String(right.answers.length))
   differ('interim', left.interim.join('|'), right.interim.join('|'))
   if (!isTimed) differ('end', left.end, right.end)
-  differ('rest', plain(left.rest, kubo), plain(right.rest, door))
+  differ('rest', plain(left.rest, kubo), plain(right.rest, proxy))
   for (const [number, answer] of left.answers.entries()) {
     const other = right.answers[number]
     if (other === undefined) break
     differ('status', answer.statusLine, other.statusLine)
     differ('complete', String(answer.isComplete), String(other.isComplete))
     headers(answer, other)
-    differ('trailers', pairs(answer.trailers, kubo), pairs(other.trailers, door))
+    differ('trailers', pairs(answer.trailers, kubo), pairs(other.trailers, proxy))
     if (!varies.includes('body')) {
       const lines = (text: string) => (varies.includes('lines') ? sorted(text) : text)
-      differ('body', lines(plain(answer.body, kubo)), lines(plain(other.body, door)))
+      differ('body', lines(plain(answer.body, kubo)), lines(plain(other.body, proxy)))
     }
     if (!varies.includes('chunks') && !varies.includes('body')) differ('chunks', String(answer.chunks), String(other.chunks))
   }
@@ -55,7 +55,7 @@ export function compare(kubo: Side, door: Side, varies: readonly Varies[] = []):
       if (missing.includes(name) || name === 'Date' || varies.includes(`header ${name}`)) continue
       const values = (of: WireAnswer, side: Side) =>
         of.headers.filter(([other]) => other === name).map(([, value]) => replaced(value, side.own))
-      differ(`header ${name}`, values(answer, kubo).join(' | '), values(other, door).join(' | '))
+      differ(`header ${name}`, values(answer, kubo).join(' | '), values(other, proxy).join(' | '))
     }
   }
 }
@@ -68,11 +68,11 @@ function plain(bytes: Buffer, side: Side): string {
   return replaced(bytes.toString('latin1'), side.own)
 }
 
-/** Each text becomes its word; a port only where it is the whole number. The size on disk counts the journals of Kubo's databases, and is never the same twice. */
+/** Each text becomes its placeholder; a port only where it is the whole number. The size on disk counts the journals of Kubo's databases, and is never the same twice. */
 export function replaced(text: string, own: Side['own']): string {
   const done = own.reduce(
-    (done, [mine, word]) =>
-      /^\d+$/.test(mine) ? done.replace(new RegExp(`(?<!\\d)${mine}(?!\\d)`, 'g'), word) : done.replaceAll(mine, word),
+    (done, [mine, placeholder]) =>
+      /^\d+$/.test(mine) ? done.replace(new RegExp(`(?<!\\d)${mine}(?!\\d)`, 'g'), placeholder) : done.replaceAll(mine, placeholder),
     text
   )
   return done.replace(/(\bRepoSize\W{1,6})\d+n?/gi, '$1{size}')

@@ -38,13 +38,13 @@ describe('the comparer', () => {
 
   const breaks: readonly (readonly [what: string, title: string, field: string, changes: RelayChanges])[] = [
     [
-      'a door that drops trailers',
+      'a proxy that drops trailers',
       'a trailer after bytes',
       'trailers',
       { toClient: replacing(/0\r\nX-Stream-Error: [^\r]*\r\n\r\n/, '0\r\n\r\n') }
     ],
     [
-      'a door that routes in lower case',
+      'a proxy that routes in lower case',
       'POST /api/v0/PIN/add',
       'status',
       {
@@ -57,7 +57,7 @@ describe('the comparer', () => {
     ],
     ['a lower-case header', 'version', 'header Vary', { toClient: replacing('Vary:', 'vary:') }],
     ['headers in another order', 'version', 'header order', { toClient: replacing(/(Vary: Origin\r\n)(Date: [^\r]*\r\n)/, '$2$1') }],
-    ['a header of its own', 'version', 'header Via', { toClient: replacing('Vary:', 'Via: 1.1 door\r\nVary:') }],
+    ['a header of its own', 'version', 'header Via', { toClient: replacing('Vary:', 'Via: 1.1 proxy\r\nVary:') }],
     ['another reason', 'GET of a command', 'status', { toClient: replacing('Method Not Allowed', 'Not Allowed') }],
     ['one byte of a body', 'version', 'body', { toClient: replacing('Commit', 'commit') }],
     ['chunks that are joined', 'cat of 600 KiB', 'chunks', { toClient: joiningChunks() }],

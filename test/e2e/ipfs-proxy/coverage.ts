@@ -1,7 +1,7 @@
 /** What the suite must hold, one line a fact of Kubo's protocol and one a row of its commands. A case names what it covers by these words. */
 export const facts: Readonly<Record<string, string>> = {
   'decoded before routing': 'a percent-encoded path, a path argument and a percent-encoded key mean what they mean to Kubo',
-  'own origins': 'a page on the port of the door is what a page on its own port is to Kubo',
+  'own origins': 'a page on the port of the proxy is what a page on its own port is to Kubo',
   'same gate': 'a call that pins asks of its caller what Kubo asks',
   'error in a trailer': 'an error behind the head travels as X-Stream-Error',
   'answer before the upload ends': 'Kubo answers while the body is still on its way',
@@ -49,7 +49,7 @@ export const facts: Readonly<Record<string, string>> = {
   'several roots': 'several files are several pins',
   'odd heads': 'what is no proper head is refused in the words of Kubo',
   pipelined: 'requests sent without waiting',
-  smuggling: 'the door ends a request where Kubo ends it',
+  smuggling: 'the proxy ends a request where Kubo ends it',
   'split heads': 'in any pieces'
 }
 

@@ -1,4 +1,4 @@
-/** Where the door may answer other than Kubo, each with its reason; an entry that no case needs any more fails the suite. */
+/** Where the proxy may answer other than Kubo, each with its reason; an entry that no case needs any more fails the suite. */
 import type { Difference } from './compare.ts'
 
 export interface Allowed {
@@ -27,11 +27,11 @@ export const allowed: readonly Allowed[] = [
   {
     cases: /^what is pinned after /,
     field: /^body$/,
-    reason: 'of a pinned upload that failed in the middle, Kubo keeps pins that it never told of as done; the cluster has none of them'
+    reason: 'of a pinned upload that failed in the middle, Kubo keeps pins that it never reported as done; the cluster has none of them'
   }
 ]
 
-/** What the door still does wrong. It is to be empty. */
+/** What the proxy still does wrong. It is to be empty. */
 export const pending: readonly Allowed[] = []
 
 export function isAllowed(title: string, { field }: Difference, table: readonly Allowed[]): Allowed | undefined {

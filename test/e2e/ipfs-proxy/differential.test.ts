@@ -1,4 +1,4 @@
-/** The same requests, as bytes, to Kubo and through the door in front of its twin. */
+/** The same requests, as bytes, to Kubo and through the proxy in front of its twin. */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { isAtLeast } from '../../../src/kubo/versions.ts'
@@ -8,15 +8,15 @@ import { type Allowed, allowed, isAllowed, pending } from './differences.ts'
 import { type Asked, allCases, ask } from './differential.ts'
 import { startTwins } from './twins.ts'
 
-describe('nobody can tell the door from Kubo', () => {
+describe('nobody can tell the proxy from Kubo', () => {
   let kubo: Asked
-  let door: Asked
+  let proxy: Asked
   let cases: readonly Case[]
   const owned = new AsyncDisposableStack()
   before(async () => {
     const { plain, behind, daemon, content } = owned.use(await startTwins())
     kubo = { where: plain.rpc, kubo: plain }
-    door = { where: daemon.port, kubo: behind }
+    proxy = { where: daemon.port, kubo: behind }
     cases = allCases(content)
   })
   after(() => owned.disposeAsync())
@@ -38,7 +38,7 @@ describe('nobody can tell the door from Kubo', () => {
     for (const one of cases) {
       const skip = one.since !== undefined && !isAtLeast(version, one.since) && `Kubo ${version} does not have this option`
       await t.test(one.title, { skip }, async () => {
-        const found = await ask(one, kubo, door)
+        const found = await ask(one, kubo, proxy)
         const wrong = found.filter(difference => {
           const entry = isAllowed(one.title, difference, allowed) ?? isAllowed(one.title, difference, pending)
           if (entry) used.add(entry)

@@ -1,4 +1,4 @@
-/** Asks two sides the same things in the same order, and tells where they differ. */
+/** Asks two sides the same things in the same order, and reports where they differ. */
 
 import { exchange } from '../../support/http-bytes.ts'
 import type { TestKubo } from '../../support/kubo.ts'
@@ -30,14 +30,14 @@ export function allCases(content: Content): readonly Case[] {
   })
 }
 
-export async function ask(one: Case, kubo: Asked, door: Asked, limitMs?: number): Promise<readonly Difference[]> {
+export async function ask(one: Case, kubo: Asked, proxy: Asked, limitMs?: number): Promise<readonly Difference[]> {
   const [left, right] = await Promise.all(
-    [kubo, door].map(({ where }) => exchange(where, { ...one, isLeft: one.varies?.includes('connection') }, limitMs))
+    [kubo, proxy].map(({ where }) => exchange(where, { ...one, isLeft: one.varies?.includes('connection') }, limitMs))
   )
   if (left === undefined || right === undefined) throw new Error('two were asked')
   // Two that say nothing are the same, and nothing was learnt.
   if (left.answers.length === 0 && left.end === 'silent') throw new Error(`Kubo does not answer: ${one.title}`)
-  return compare({ recording: left, own: ownOf(kubo) }, { recording: right, own: ownOf(door) }, one.varies)
+  return compare({ recording: left, own: ownOf(kubo) }, { recording: right, own: ownOf(proxy) }, one.varies)
 }
 
 function ownOf({ where, kubo }: Asked): readonly (readonly [string, string])[] {

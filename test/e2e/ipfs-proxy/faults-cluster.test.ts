@@ -1,4 +1,4 @@
-/** The door of a peer without a quorum, and of one whose leader is killed in the middle of a pin. */
+/** The proxy of a peer without a quorum, and of one whose leader is killed in the middle of a pin. */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { testCid } from '../../support/cids.ts'
@@ -8,7 +8,7 @@ import { until } from '../../support/until.ts'
 
 const portOf = (address: string) => Number(/\/tcp\/(\d+)/.exec(address)?.[1])
 
-describe('a cluster that fails behind its doors', () => {
+describe('a cluster that fails behind its proxies', () => {
   let cluster: LocalCluster
   before(async () => {
     cluster = await LocalCluster.start()

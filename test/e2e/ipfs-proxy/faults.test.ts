@@ -49,7 +49,7 @@ describe('a Kubo that fails', () => {
   })
   after(() => owned.disposeAsync())
   beforeEach(async () => {
-    await until('the door answers', async () => isOk(await ask(request('POST /api/v0/version'))), 20_000)
+    await until('the proxy answers', async () => isOk(await ask(request('POST /api/v0/version'))), 20_000)
   })
 
   const ask = (...steps: Exchange['steps']) => exchange(daemon.port, { steps }, 20_000)

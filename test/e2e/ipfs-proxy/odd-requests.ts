@@ -1,6 +1,6 @@
 /**
  * Streams of requests at random, valid ones and broken ones, for showing that two readers find the same requests in them. Most are one call that the
- * cluster answers, as it is the one that must not get past the door.
+ * cluster answers, as it is the one that must not get past the proxy.
  */
 import fc from '../../support/fast-check.ts'
 
@@ -197,7 +197,7 @@ const path = fc
   )
   .map(parts => parts.join(''))
 
-/** Ways to write the one call: what is one to Kubo must be one to the door. */
+/** Ways to write the one call: what is one to Kubo must be one to the proxy. */
 export const listings = fc
   .tuple(
     fc.oneof(

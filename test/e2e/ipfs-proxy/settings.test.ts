@@ -17,16 +17,16 @@ import { freePorts } from '../../support/ports.ts'
 import { until } from '../../support/until.ts'
 import { nowhere } from './case.ts'
 
-const kuboSecret = 'bearer:kubos-own-word'
+const kuboSecret = 'bearer:kubos-own-secret'
 
 /** What the daemon asks for at its start, from a Kubo that lets in only who has its secret. */
-async function guardedKubo(): Promise<{ kubo: ScriptedKubo; strangers: string[] }> {
-  const strangers: string[] = []
+async function guardedKubo(): Promise<{ kubo: ScriptedKubo; unauthorized: string[] }> {
+  const unauthorized: string[] = []
   const guarded =
     (script: Scripted): Scripted =>
     (request, response, query) => {
-      if (request.headers.authorization === 'Bearer kubos-own-word') return script(request, response, query)
-      strangers.push(`${request.url} ${request.headers.authorization}`)
+      if (request.headers.authorization === 'Bearer kubos-own-secret') return script(request, response, query)
+      unauthorized.push(`${request.url} ${request.headers.authorization}`)
       response.writeHead(403).end()
     }
   const option = (...Names: string[]) => ({ Names })
@@ -45,11 +45,11 @@ async function guardedKubo(): Promise<{ kubo: ScriptedKubo; strangers: string[] 
       }).map(([command, script]) => [command, guarded(script)])
     )
   )
-  return { kubo, strangers }
+  return { kubo, unauthorized }
 }
 
 test('strict mode, secrets, what Kubo wants to see, sums and metrics come from the file', { timeout: 60_000 }, async () => {
-  const { kubo, strangers } = await guardedKubo()
+  const { kubo, unauthorized } = await guardedKubo()
   await using _kubo = kubo
   const [port] = await freePorts()
   const rules = {
@@ -60,40 +60,40 @@ test('strict mode, secrets, what Kubo wants to see, sums and metrics come from t
     flotilla: { strictPinning: true, repositorySums: 'local', doorAccess: new Secret(rules), kuboAuthorization: new Secret(kuboSecret) },
     observations: { metrics: { enableStats: true, prometheusEndpoint: parseMultiaddr(`/ip4/127.0.0.1/tcp/${port}`) } }
   })
-  const door = { url: `http://127.0.0.1:${daemon.port}` }
+  const proxy = { url: `http://127.0.0.1:${daemon.port}` }
   const shows = (authorization: string) => ({ headers: { Authorization: authorization } })
   const ann = shows(`Basic ${Buffer.from('ann:hunter2').toString('base64')}`)
 
-  const refused = await call(door, 'version')
+  const refused = await call(proxy, 'version')
   assert.equal(refused.status, 403)
   assert.match(refused.text, /^Kubo RPC Access Denied: /)
-  assert.equal((await call(door, 'repo/stat', shows('Bearer may-pin'))).status, 403)
-  assert.equal((await call(door, 'version', shows('Bearer may-pin'))).status, 200)
-  assert.deepEqual((await call(door, 'pin/ls', shows('Bearer may-pin'))).text, '{}\n')
+  assert.equal((await call(proxy, 'repo/stat', shows('Bearer may-pin'))).status, 403)
+  assert.equal((await call(proxy, 'version', shows('Bearer may-pin'))).status, 200)
+  assert.deepEqual((await call(proxy, 'pin/ls', shows('Bearer may-pin'))).text, '{}\n')
   // Of one Kubo, as it says it.
-  assert.equal(JSON.parse((await call(door, 'repo/stat?api-auth=hunter2', ann)).text).NumObjects, 3)
+  assert.equal(JSON.parse((await call(proxy, 'repo/stat?api-auth=hunter2', ann)).text).NumObjects, 3)
 
   const unknown = await until('the commands are learnt', async () => {
-    const answer = await call(door, 'pin/future?arg=x', ann)
+    const answer = await call(proxy, 'pin/future?arg=x', ann)
     return answer.status === 501 ? answer : undefined
   })
   assert.match(unknown.text, /^pin\/future would pin on one node only/)
   const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
   assert.match(metrics, /^flotilla_unreplicated_pinning_calls_total\{command="pin\/future",fate="refused"\} 1$/m)
 
-  assert.deepEqual(strangers, [], 'Kubo hears its own secret, and none of the clients')
-  assert.doesNotMatch(daemon.log, /hunter2|may-pin|kubos-own-word|YW5uOmh1bnRlcjI/)
+  assert.deepEqual(unauthorized, [], 'Kubo hears its own secret, and none of the clients')
+  assert.doesNotMatch(daemon.log, /hunter2|may-pin|kubos-own-secret|YW5uOmh1bnRlcjI/)
 })
 
 test('how long a pin waits, and whether it is still tried when nobody waits any more', { timeout: 60_000 }, async () => {
   await using kubo = await TestKubo.start()
   await using daemon = await TestDaemon.start(kubo.address, { flotilla: { pinWait: 'committed', keepTrying: true } })
-  const door = { url: `http://127.0.0.1:${daemon.port}` }
+  const proxy = { url: `http://127.0.0.1:${daemon.port}` }
   const other = 'QmPZ9gcCEpqKTo6aq61g2nXGUhM4iCL3ewB6LDXZCtioEB'
-  assert.deepEqual((await call(door, `pin/add?arg=${nowhere}`)).text, `{"Pins":["${nowhere}"]}\n`)
-  const late = await call(door, `pin/add?arg=${other}&timeout=300ms`, { headers: { 'X-Flotilla-Wait': 'min' } })
+  assert.deepEqual((await call(proxy, `pin/add?arg=${nowhere}`)).text, `{"Pins":["${nowhere}"]}\n`)
+  const late = await call(proxy, `pin/add?arg=${other}&timeout=300ms`, { headers: { 'X-Flotilla-Wait': 'min' } })
   assert.deepEqual([late.status, JSON.parse(late.text).Message], [500, 'pin: context deadline exceeded'])
-  const { Keys } = JSON.parse((await call(door, 'pin/ls?type=recursive')).text)
+  const { Keys } = JSON.parse((await call(proxy, 'pin/ls?type=recursive')).text)
   assert.deepEqual(Object.keys(Keys).toSorted(), [other, nowhere].toSorted())
 })
 
@@ -104,15 +104,15 @@ test('a Kubo behind https is reached by calls that pass, calls that pin, and upl
   const request = ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=localhost', '-addext', 'subjectAltName=DNS:localhost']
   await promisify(execFile)('openssl', [...request, '-keyout', files.key, '-out', files.certificate])
   await using kubo = await TestKubo.start()
-  const proxy = createServer({ key: await readFile(files.key), cert: await readFile(files.certificate) }, client => {
+  const tls = createServer({ key: await readFile(files.key), cert: await readFile(files.certificate) }, client => {
     const upstream = connect(kubo.rpc, '127.0.0.1')
     client.pipe(upstream).pipe(client)
     for (const socket of [client, upstream])
       socket.on('error', () => {}).on('close', () => (socket === client ? upstream : client).destroy())
   })
-  await new Promise<void>(resolve => proxy.listen(0, '127.0.0.1', resolve))
-  t.after(() => proxy.close())
-  const { port } = proxy.address() as { port: number }
+  await new Promise<void>(resolve => tls.listen(0, '127.0.0.1', resolve))
+  t.after(() => tls.close())
+  const { port } = tls.address() as { port: number }
   const anyPort = [parseMultiaddr('/ip4/127.0.0.1/tcp/0')]
   const node = parseMultiaddr(`/dns4/localhost/tcp/${port}`)
   await using daemon = await TestDaemon.start(
@@ -125,11 +125,11 @@ test('a Kubo behind https is reached by calls that pass, calls that pin, and upl
     },
     { variables: { NODE_EXTRA_CA_CERTS: files.certificate } }
   )
-  const door = { url: `http://127.0.0.1:${daemon.port}` }
-  assert.match((await call(door, 'version')).text, /"Version":/)
+  const proxy = { url: `http://127.0.0.1:${daemon.port}` }
+  assert.match((await call(proxy, 'version')).text, /"Version":/)
   const form = new FormData()
   form.append('file', new Blob(['over TLS']), 'a')
-  const { Hash } = JSON.parse((await call(door, 'add', { body: form })).text) as { Hash: string }
-  assert.deepEqual(JSON.parse((await call(door, `pin/add?arg=${Hash}`)).text), { Pins: [Hash] })
-  assert.equal((await call(door, `cat?arg=${Hash}`)).text, 'over TLS')
+  const { Hash } = JSON.parse((await call(proxy, 'add', { body: form })).text) as { Hash: string }
+  assert.deepEqual(JSON.parse((await call(proxy, `pin/add?arg=${Hash}`)).text), { Pins: [Hash] })
+  assert.equal((await call(proxy, `cat?arg=${Hash}`)).text, 'over TLS')
 })

@@ -1,6 +1,6 @@
 /**
- * What the door takes for a request is what Kubo takes for one: random streams are sent to both. Where one of them read another request than the other,
- * the answers would not be the same in number and status; and where a call of the cluster's got past the door unseen, Kubo's own list would show.
+ * What the proxy takes for a request is what Kubo takes for one: random streams are sent to both. Where one of them read another request than the other,
+ * the answers would not be the same in number and status; and where a call of the cluster's got past the proxy unseen, Kubo's own list would show.
  */
 import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
@@ -29,25 +29,25 @@ interface Stream {
   readonly cuts: readonly number[]
 }
 
-describe('the door reads requests as Kubo reads them', () => {
+describe('the proxy reads requests as Kubo reads them', () => {
   let twins: Twins
   /** Pinned at the Kubos themselves, and in no list of the cluster's. */
-  let mark: string
+  let marker: string
   before(async () => {
     twins = await startTwins()
-    mark = twins.content.small
-    for (const kubo of [twins.plain, twins.behind]) await kubo.call(`pin/add?arg=${mark}&recursive=false`)
+    marker = twins.content.small
+    for (const kubo of [twins.plain, twins.behind]) await kubo.call(`pin/add?arg=${marker}&recursive=false`)
   })
   after(() => twins?.[Symbol.asyncDispose]())
 
   async function compare({ text, cuts }: Stream): Promise<void> {
     const bytes = Buffer.from(text + sentinel, 'latin1')
     using kubo = new Reading(twins.plain.rpc, bytes, cuts)
-    using door = new Reading(twins.daemon.port, bytes, cuts)
-    await until('both come to the same', () => kubo.isQuiet && door.isQuiet && kubo.outcome === door.outcome, agreedMs).catch(() => {
-      assert.equal(door.outcome, kubo.outcome, JSON.stringify(text))
+    using proxy = new Reading(twins.daemon.port, bytes, cuts)
+    await until('both come to the same', () => kubo.isQuiet && proxy.isQuiet && kubo.outcome === proxy.outcome, agreedMs).catch(() => {
+      assert.equal(proxy.outcome, kubo.outcome, JSON.stringify(text))
     })
-    assert.ok(!door.said.includes(mark), `a list of the cluster's came from Kubo: ${JSON.stringify(text)}`)
+    assert.ok(!proxy.said.includes(marker), `a list of the cluster's came from Kubo: ${JSON.stringify(text)}`)
   }
 
   async function hold(some: fc.Arbitrary<Stream>): Promise<void> {
@@ -57,11 +57,11 @@ describe('the door reads requests as Kubo reads them', () => {
     await fc.assert(property, { numRuns, seed, endOnFailure: true })
   }
 
-  test('the mark is what tells the lists apart', async () => {
+  test('the marker pin is listed by Kubo, and not by the cluster', async () => {
     const bytes = Buffer.from(`POST /api/v0/pin/ls?type=direct HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n${sentinel}`)
     for (const port of [twins.plain.rpc, twins.behind.rpc]) {
       using kubo = new Reading(port, bytes, [])
-      await until('Kubo lists it', () => kubo.isOver && kubo.said.includes(mark))
+      await until('Kubo lists it', () => kubo.isOver && kubo.said.includes(marker))
     }
   })
 

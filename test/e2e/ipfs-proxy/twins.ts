@@ -1,4 +1,4 @@
-/** Two Kubos with one identity and the same content, one of them behind a door: what every comparison starts from. */
+/** Two Kubos with one identity and the same content, one of them behind a proxy: what every comparison starts from. */
 import assert from 'node:assert/strict'
 import type { ConfigChanges } from '../../../cli/config/config.ts'
 import { TestDaemon } from '../../support/daemon.ts'
@@ -9,7 +9,7 @@ import { replaced } from './compare.ts'
 export interface Twins extends AsyncDisposable {
   /** Asked directly. */
   readonly plain: TestKubo
-  /** Behind the door. */
+  /** Behind the proxy. */
   readonly behind: TestKubo
   readonly daemon: TestDaemon
   readonly content: Content

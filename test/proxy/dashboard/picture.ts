@@ -3,11 +3,11 @@
  * second argument is a page, such as `pins`, and the third `dark`. It looks best if the machine has a font such as Inter.
  */
 import { Dashboard } from '../../support/dashboard.ts'
-import { Harbour } from '../../support/harbour.ts'
+import { LargeCluster } from '../../support/large-cluster.ts'
 
 const [file = 'docs/dashboard.png', place = '', colorScheme = 'light'] = process.argv.slice(2)
 
-await using dashboard = await Dashboard.open(new Harbour({ isTroubled: process.argv.includes('troubled') }))
+await using dashboard = await Dashboard.open(new LargeCluster({ isTroubled: process.argv.includes('troubled') }))
 const { page } = dashboard
 await page.emulateMedia({ colorScheme: colorScheme === 'dark' ? 'dark' : 'light' })
 await dashboard.goTo(place)

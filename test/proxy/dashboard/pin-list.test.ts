@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Find, PinList } from '../../../proxy/dashboard/page/pin-list.ts'
-import { Harbour } from '../../support/harbour.ts'
+import { LargeCluster } from '../../support/large-cluster.ts'
 import { examplePin } from '../../support/pins.ts'
 
 const total = 1_204_318
 
 /** Pages of computed pins, and the number of calls. @param timeOf the time of a place, which never grows */
 function world(timeOf: (place: number) => number) {
-  const harbour = new Harbour({ total })
+  const largeCluster = new LargeCluster({ total })
   const counted = { calls: 0 }
   /** The first place that is not younger than `time`. */
   const placeAt = (time: number) => {
@@ -26,7 +26,7 @@ function world(timeOf: (place: number) => number) {
     const from = before === undefined ? 0 : placeAt(before)
     const start = order === 'oldest' ? total - limit : cursor === undefined ? from : Number(cursor)
     const end = Math.min(total, start + limit)
-    const pins = Array.from({ length: end - start }, (_, at) => ({ ...harbour.shownAt(start + at), timestamp: timeOf(start + at) }))
+    const pins = Array.from({ length: end - start }, (_, at) => ({ ...largeCluster.pinAt(start + at), timestamp: timeOf(start + at) }))
     return {
       pins: order === 'oldest' ? pins.reverse() : pins,
       total: total - from,
@@ -36,7 +36,7 @@ function world(timeOf: (place: number) => number) {
   }
   const check = async (list: PinList, place: number) => {
     await list.load(place, place + 30)
-    for (let at = place; at < Math.min(total, place + 30); at++) assert.equal(list.at(at)?.name, harbour.nameAt(at), `place ${at}`)
+    for (let at = place; at < Math.min(total, place + 30); at++) assert.equal(list.at(at)?.name, largeCluster.nameAt(at), `place ${at}`)
   }
   return { counted, find, check }
 }

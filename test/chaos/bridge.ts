@@ -9,11 +9,11 @@ import { mkdir } from 'node:fs/promises'
 import { promisify } from 'node:util'
 
 const run = promisify(execFile)
-const bridge = 'chaos'
+const bridgeName = 'chaos'
 const clients = '10.77.0.254'
 const nobody = '02:00:00:00:77:00'
 
-export class Wires {
+export class Bridge {
   readonly #count: number
   readonly #cuts = new Set<string>()
 
@@ -22,22 +22,27 @@ export class Wires {
   }
 
   /** In the network of this process, which must be its own. */
-  static async open(count: number): Promise<Wires> {
-    const wires = new Wires(count)
+  static async open(count: number): Promise<Bridge> {
+    const bridge = new Bridge(count)
     // Names of namespaces are files: here, they are seen by this process alone.
     await mkdir('/run/netns', { recursive: true })
     await run('mount', ['-t', 'tmpfs', 'names', '/run/netns'])
-    await batch(['link set lo up', `link add ${bridge} type bridge`, `addr add ${clients}/24 dev ${bridge}`, `link set ${bridge} up`])
+    await batch([
+      'link set lo up',
+      `link add ${bridgeName} type bridge`,
+      `addr add ${clients}/24 dev ${bridgeName}`,
+      `link set ${bridgeName} up`
+    ])
     for (let peer = 0; peer < count; peer++) {
       await run('ip', ['netns', 'add', namespaceOf(peer)])
       await batch([
         `link add cable${peer} type veth peer name eth0 netns ${namespaceOf(peer)} address ${cardOf(peer)}`,
-        `link set cable${peer} master ${bridge} up`
+        `link set cable${peer} master ${bridgeName} up`
       ])
       await batch(['link set lo up', `addr add ${addressOf(peer)}/24 dev eth0`, 'link set eth0 up'], peer)
     }
-    await wires.heal()
-    return wires
+    await bridge.heal()
+    return bridge
   }
 
   /** Numbers of networks that no peer has. */

@@ -1,4 +1,4 @@
-/** A Kubo that waits for a garbage collection, refuses to look for missing blocks, or cannot count them: none of this is damage, and no pin fails for it. */
+/** A Kubo that waits for a garbage collection, refuses to check for missing blocks, or cannot count them: none of this is damage, and no pin fails for it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -41,7 +41,7 @@ test('time in which Kubo waits for a garbage collection, or collects, counts for
   const old = await added(kubo, 'pinned before')
   await client.pin(old)
   await untilPinned(daemon, old)
-  const [here, through] = [await added(kubo, 'all blocks are here'), await added(kubo, 'through the door')]
+  const [here, through] = [await added(kubo, 'all blocks are here'), await added(kubo, 'through the proxy')]
   // A fetch that finds nothing keeps the collection waiting, and that keeps all other pins waiting.
   const fetching = new AbortController()
   const lacking = await withoutLeaf(kubo)
@@ -59,7 +59,7 @@ test('time in which Kubo waits for a garbage collection, or collects, counts for
   await sleep(500)
   await client.pin(here)
   await client.unpin(old)
-  const door = fetch(`http://127.0.0.1:${daemon.port}/api/v0/pin/add?arg=${through}`, { method: 'POST' })
+  const proxy = fetch(`http://127.0.0.1:${daemon.port}/api/v0/pin/add?arg=${through}`, { method: 'POST' })
   await until('the status says why', async () => /collects garbage, or is about to/.test((await copyOf(daemon, here))?.error ?? ''), 10_000)
   // More than twice the limits.
   await sleep(8_000)
@@ -71,7 +71,7 @@ test('time in which Kubo waits for a garbage collection, or collects, counts for
     assert.equal((await copyOf(daemon, cid))?.status, status, JSON.stringify(await copyOf(daemon, cid)))
   fetching.abort()
   await Promise.all([waits, collects])
-  assert.equal((await door).status, 200)
+  assert.equal((await proxy).status, 200)
   await untilPinned(daemon, here)
   await until('the old one is gone', async () => (await copyOf(daemon, old))?.status === 'unpinned')
 })
@@ -141,7 +141,7 @@ test('a secret for the documented paths is enough for everything that a peer doe
   assert.doesNotMatch(daemon.log, /denied/i)
 })
 
-test('a Kubo that does not let its peer look for missing blocks has no damaged pins, and health names it', {
+test('a Kubo that does not let its peer check for missing blocks has no damaged pins, and health names it', {
   timeout: 60_000
 }, async () => {
   await using opened = new AsyncDisposableStack()

@@ -31,7 +31,7 @@ function cut(machines: readonly Machine[], one: number, other: number): void {
   }
 }
 
-test('200 pins get their copies, whoever leads, while each peer is killed once', { skip, timeout: 900_000 }, async () => {
+test('200 pins get their copies, under three leaders, while each peer is killed once', { skip, timeout: 900_000 }, async () => {
   await using world = await Machines.open()
   const machines = [0, 1, 2, 3, 4].map(at => world.add(`${addressOf(at)}/24`))
   cut(machines, 0, 1)

@@ -9,17 +9,17 @@ const pids = new Set<number>()
 let isWatching = false
 
 /** @returns `child` */
-export function endsWithUs<C extends ChildProcess>(child: C): C {
+export function killOnExit<C extends ChildProcess>(child: C): C {
   const { pid } = child
   if (pid !== undefined) {
-    const ward = pidEndsWithUs(pid)
-    child.once('exit', () => ward[Symbol.dispose]())
+    const registration = killPidOnExit(pid)
+    child.once('exit', () => registration[Symbol.dispose]())
   }
   return child
 }
 
 /** Must be disposed of when the process has ended, because another process may get its id. */
-export function pidEndsWithUs(pid: number): Disposable {
+export function killPidOnExit(pid: number): Disposable {
   if (!isWatching) watch()
   pids.add(pid)
   return { [Symbol.dispose]: () => void pids.delete(pid) }
@@ -29,12 +29,12 @@ function watch(): void {
   isWatching = true
   process.once('exit', () => {
     // A frozen process receives SIGTERM when SIGCONT wakes it up.
-    for (const signal of ['SIGTERM', 'SIGCONT'] as const) for (const pid of pids) tell(pid, signal)
+    for (const signal of ['SIGTERM', 'SIGCONT'] as const) for (const pid of pids) send(pid, signal)
   })
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => process.exit(128 + constants.signals[signal]))
 }
 
-function tell(pid: number, signal: NodeJS.Signals): void {
+function send(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal)
   } catch {

@@ -1,5 +1,5 @@
 /**
- * Makes random calls through all doors of a cluster, and compares the result with a model, which repeats the tables of
+ * Makes random calls through all APIs of a cluster, and compares the result with a model, which repeats the tables of
  * docs/reference/pins.md. In between, daemons are killed, garbage is collected, and pins are made directly in a Kubo.
  */
 import assert from 'node:assert/strict'
@@ -27,7 +27,7 @@ const settleMs = 60_000
 const years = [2040, 2050, 2060].map(year => Date.UTC(year, 0))
 const everywhere = { replicationMin: -1, replicationMax: -1 }
 
-export class PinLife {
+export class PinLifecycle {
   readonly #cluster: LocalCluster
   readonly #random: Random
   readonly #documents: Document[] = []
@@ -57,7 +57,7 @@ export class PinLife {
   async step(): Promise<void> {
     const acts = {
       upload: () => this.#upload(),
-      'pin through the door': () => this.#pinThroughDoor(),
+      'pin through the proxy': () => this.#pinThroughProxy(),
       'pin through REST': () => this.#pinThroughRest(),
       update: () => this.#update(),
       import: () => this.#import(),
@@ -67,7 +67,7 @@ export class PinLife {
       collect: () => this.#collect(),
       kill: () => this.#kill()
     }
-    const often = ['upload', 'pin through the door', 'pin through REST', 'collect', 'collect'] as const
+    const often = ['upload', 'pin through the proxy', 'pin through REST', 'collect', 'collect'] as const
     const kind = this.#random.pick([...often, ...(Object.keys(acts) as (keyof typeof acts)[])])
     this.history.push(kind)
     await acts[kind]()
@@ -107,7 +107,7 @@ export class PinLife {
     const document = this.#random.pick(this.#documents as [Document, ...Document[]])
     const name = this.#random.chance(0.5) ? this.#name() : undefined
     const named = name === undefined ? '' : `&pin-name=${name}`
-    const { status, text } = await this.#door(`add?cid-version=1&chunker=size-1024&quieter=true${named}`, document.content)
+    const { status, text } = await this.#proxy(`add?cid-version=1&chunker=size-1024&quieter=true${named}`, document.content)
     this.history.push(`  ${document.cid} ${named}: ${status} ${text.trim()}`)
     assert.equal(status, 200, text)
     const before = this.#agreed.get(document.cid) ?? this.#fresh()
@@ -117,10 +117,10 @@ export class PinLife {
     for (const pins of this.#byHand.values()) if (pins.has(document.cid)) pins.set(document.cid, null)
   }
 
-  async #pinThroughDoor(): Promise<void> {
+  async #pinThroughProxy(): Promise<void> {
     const document = await this.#ready()
     const name = this.#random.chance(0.5) ? this.#name() : ''
-    const { status, text } = await this.#door(`pin/add?arg=${document.cid}&name=${name}`)
+    const { status, text } = await this.#proxy(`pin/add?arg=${document.cid}&name=${name}`)
     this.history.push(`  ${document.cid} name=${name}: ${status} ${text.trim()}`)
     assert.equal(status, 200, text)
     const before = this.#agreed.get(document.cid) ?? this.#fresh()
@@ -145,7 +145,7 @@ export class PinLife {
     const before = from && this.#agreed.get(from.cid)
     if (from === undefined || before === undefined || from === to) return
     const keeps = this.#random.chance(0.5)
-    const { status, text } = await this.#door(`pin/update?arg=${from.cid}&arg=${to.cid}&unpin=${!keeps}`)
+    const { status, text } = await this.#proxy(`pin/update?arg=${from.cid}&arg=${to.cid}&unpin=${!keeps}`)
     this.history.push(`  ${from.cid} to ${to.cid}, keeps ${keeps}: ${status} ${text.trim()}`)
     // Kubo refuses the same case.
     const isRefused = this.#agreed.get(to.cid)?.mode === 'recursive'
@@ -181,9 +181,9 @@ export class PinLife {
   async #unpin(): Promise<void> {
     const cid = this.#random.any([...this.#agreed.keys()])
     if (cid === undefined) return
-    const isThroughDoor = this.#random.chance(0.5)
-    this.history.push(`  ${cid}, ${isThroughDoor ? 'door' : 'REST'}`)
-    if (isThroughDoor) assert.equal((await this.#door(`pin/rm?arg=${cid}`)).status, 200)
+    const isThroughProxy = this.#random.chance(0.5)
+    this.history.push(`  ${cid}, ${isThroughProxy ? 'proxy' : 'REST'}`)
+    if (isThroughProxy) assert.equal((await this.#proxy(`pin/rm?arg=${cid}`)).status, 200)
     else {
       await using client = this.#cluster.client(this.#through())
       await client.unpin(cid)
@@ -201,7 +201,7 @@ export class PinLife {
       await client.pin(cid, options)
       this.#agreed.set(cid, { ...this.#fresh(), ...options })
     }
-    const { status, text } = await this.#door(`pin/add?arg=${cid}&name=other&timeout=300ms`)
+    const { status, text } = await this.#proxy(`pin/add?arg=${cid}&name=other&timeout=300ms`)
     assert.ok(status !== 200 || text.includes('"Message"'), `${cid} is pinned: ${text}`)
     // Without a leader, the pin is removed only after the answer.
     await until('what was there is back', () =>
@@ -321,7 +321,7 @@ export class PinLife {
     return this.#random.any(running) ?? 0
   }
 
-  #door(path: string, content?: Blob): Promise<{ status: number; text: string }> {
+  #proxy(path: string, content?: Blob): Promise<{ status: number; text: string }> {
     const [, host, port] = /^\/ip4\/([^/]+)\/tcp\/(\d+)/.exec(this.#cluster.peer(this.#through()).door) ?? []
     return post(`http://${host}:${port}/api/v0/${path}`, content)
   }

@@ -6,7 +6,7 @@ import type { Disk } from './disks.ts'
 import type { ChaosPeer } from './peer.ts'
 import type { World } from './world.ts'
 
-export interface Harm {
+export interface InjectedFault {
   /** For people: to whom it is done. */
   readonly what: string
   /** Peers whose clients must be able to go on writing meanwhile. */
@@ -29,18 +29,22 @@ const transferMs = 20_000
 type IsCut = (from: number, to: number) => boolean
 
 /** Of which nobody is promised anything, but for those that are named. */
-export function harm(what: string, heal: () => Promise<void>, { goOn = [], alone = [] }: Partial<Pick<Harm, 'goOn' | 'alone'>> = {}): Harm {
+export function injectedFault(
+  what: string,
+  heal: () => Promise<void>,
+  { goOn = [], alone = [] }: Partial<Pick<InjectedFault, 'goOn' | 'alone'>> = {}
+): InjectedFault {
   return { what, goOn, alone, heal }
 }
 
-export async function killed(world: World, victims: readonly ChaosPeer[]): Promise<Harm> {
+export async function killed(world: World, victims: readonly ChaosPeer[]): Promise<InjectedFault> {
   const goOn = othersThan(victims, world)
   await Promise.all(victims.map(peer => peer.kill()))
-  return harm(names(victims), () => started(victims), { goOn })
+  return injectedFault(names(victims), () => started(victims), { goOn })
 }
 
 /** A peer, its Kubo, or both. */
-export async function killedWithKubo(world: World): Promise<Harm> {
+export async function killedWithKubo(world: World): Promise<InjectedFault> {
   const [victim] = some(world, 1) as [ChaosPeer]
   const kubo = world.kubos[victim.number]
   const what = world.random.pick(['peer', 'kubo', 'both'] as const)
@@ -51,73 +55,78 @@ export async function killedWithKubo(world: World): Promise<Harm> {
     await kubo?.start()
     await started(victims)
   }
-  return harm(`${victim.name} (${what})`, heal, { goOn })
+  return injectedFault(`${victim.name} (${what})`, heal, { goOn })
 }
 
-export async function stopped(world: World, victim: ChaosPeer): Promise<Harm> {
+export async function stopped(world: World, victim: ChaosPeer): Promise<InjectedFault> {
   const goOn = othersThan([victim], world)
   await victim.stop()
-  return harm(victim.name, () => started([victim]), { goOn })
+  return injectedFault(victim.name, () => started([victim]), { goOn })
 }
 
 /** From all others. */
-export async function cutOff(world: World, victims: readonly ChaosPeer[]): Promise<Harm> {
+export async function cutOff(world: World, victims: readonly ChaosPeer[]): Promise<InjectedFault> {
   return cut(world, names(victims), between(victims), { goOn: othersThan(victims, world), alone: victims.length === 1 ? victims : [] })
 }
 
-export async function cut(world: World, what: string, isCut: IsCut, promises: Parameters<typeof harm>[2] = {}): Promise<Harm> {
-  await world.wires.cutWhere(isCut)
-  return harm(what, () => world.wires.heal(), promises)
+export async function cut(
+  world: World,
+  what: string,
+  isCut: IsCut,
+  promises: Parameters<typeof injectedFault>[2] = {}
+): Promise<InjectedFault> {
+  await world.bridge.cutWhere(isCut)
+  return injectedFault(what, () => world.bridge.heal(), promises)
 }
 
-export async function frozen(world: World, victims: readonly ChaosPeer[]): Promise<Harm> {
+export async function frozen(world: World, victims: readonly ChaosPeer[]): Promise<InjectedFault> {
   const goOn = othersThan(victims, world)
   for (const peer of victims) peer.freeze()
   const thaw = async () => {
     for (const peer of victims) peer.thaw()
   }
-  return harm(names(victims), thaw, { goOn })
+  return injectedFault(names(victims), thaw, { goOn })
 }
 
 /** Links come and go, each direction by itself. */
-export async function flapping(world: World): Promise<Harm> {
-  const { random, wires } = world
+export async function flapping(world: World): Promise<InjectedFault> {
+  const { random, bridge } = world
   const stop = new AbortController()
   const flap = async () => {
     while (!stop.signal.aborted) {
       const ends = new Set(world.peers.filter(() => random.chance(0.4)).map(({ number }) => number))
-      const isDeaf = random.chance(0.5)
-      await wires.heal(() => random.chance(0.7))
-      await wires.cutWhere((from, to) => ends.has(isDeaf ? to : from) && random.chance(0.8))
+      const isInbound = random.chance(0.5)
+      await bridge.heal(() => random.chance(0.7))
+      await bridge.cutWhere((from, to) => ends.has(isInbound ? to : from) && random.chance(0.8))
       await sleep(random.pick([50, 200, 500, 900, 1_800]), undefined, { signal: stop.signal }).catch(() => {})
     }
   }
   const flapped = flap()
-  return harm('all links', async () => {
+  return injectedFault('all links', async () => {
     stop.abort()
     await flapped
-    await wires.heal()
+    await bridge.heal()
   })
 }
 
 /** A follower that lags, and the two that know more killed in the moment that it is back. */
-export async function heirs(world: World): Promise<Harm> {
+export async function laggingCandidate(world: World): Promise<InjectedFault> {
   const leader = await world.leader()
-  const [heir, other] = othersThan([leader], world) as [ChaosPeer, ChaosPeer]
-  await world.wires.cutWhere(between([heir]))
+  const [candidate, other] = othersThan([leader], world) as [ChaosPeer, ChaosPeer]
+  await world.bridge.cutWhere(between([candidate]))
   const heal = async () => {
     await Promise.all([leader.kill(), other.kill()])
-    await world.wires.heal()
+    await world.bridge.heal()
     other.start()
-    // The heir has all the time it needs to be elected, if anybody votes for it.
+    // The candidate has all the time it needs to be elected, if anybody votes for it.
     await sleep(world.random.between(1_500, 3_000))
     leader.start()
   }
-  return harm(`${heir.name} behind ${leader.name}`, heal, { goOn: [leader, other], alone: [heir] })
+  return injectedFault(`${candidate.name} behind ${leader.name}`, heal, { goOn: [leader, other], alone: [candidate] })
 }
 
 /** A newcomer is killed while it joins; where all have joined, members are killed. */
-export async function joining(world: World): Promise<Harm> {
+export async function joining(world: World): Promise<InjectedFault> {
   const members = world.running
   const newcomer = world.peers.find(({ isRunning }) => !isRunning)
   if (newcomer === undefined) return killed(world, some(world, world.random.between(1, 2)))
@@ -127,16 +136,16 @@ export async function joining(world: World): Promise<Harm> {
   await newcomer.kill()
   const heal = async () => {
     newcomer.start()
-    world.employ(newcomer)
+    world.addClients(newcomer)
   }
-  return harm(newcomer.name, heal, { goOn: members })
+  return injectedFault(newcomer.name, heal, { goOn: members })
 }
 
 /**
  * A member is taken out: it leaves, or another one removes it, which may be a dead one or one that knows nothing of it yet. At times the leader is
  * killed in the middle. Then it comes back as a new member.
  */
-export async function churned(world: World): Promise<Harm> {
+export async function churned(world: World): Promise<InjectedFault> {
   const { random } = world
   const leader = await world.leader()
   const victim = random.chance(0.4) ? leader : (random.any(othersThan([leader], world)) ?? leader)
@@ -151,7 +160,7 @@ export async function churned(world: World): Promise<Harm> {
     return false
   }
   if (how === 'is removed dead') await victim.kill()
-  if (how === 'is removed cut off') await world.wires.cutWhere(between([victim]))
+  if (how === 'is removed cut off') await world.bridge.cutWhere(between([victim]))
   const going = how === 'leaves' ? victim.leave(() => world.client(victim).remove('self', deadline(removeMs))) : remove()
   const isInterrupted = victim !== leader && random.chance(0.3)
   if (isInterrupted) {
@@ -164,7 +173,7 @@ export async function churned(world: World): Promise<Harm> {
     // The answer may be lost, and who left in vain is still a member.
     if (!(await remove())) throw new Error(`nobody removes ${victim.name}`)
     await victim.kill()
-    await world.wires.heal()
+    await world.bridge.heal()
     await victim.moveDataAside()
     await invitedAgain(victim, rest, world)
     victim.start()
@@ -173,7 +182,9 @@ export async function churned(world: World): Promise<Harm> {
     const known = () => world.client(witness).voters(deadline(1_000))
     await until(`${victim.name} has a vote`, async () => (await known().catch(() => 0)) === voters, voteMs)
   }
-  return harm(`${victim.name} ${how}${isInterrupted ? `, ${leader.name} is killed` : ''}`, heal, { goOn: isInterrupted ? [] : rest })
+  return injectedFault(`${victim.name} ${how}${isInterrupted ? `, ${leader.name} is killed` : ''}`, heal, {
+    goOn: isInterrupted ? [] : rest
+  })
 }
 
 /** Whoever was removed stays out else. */
@@ -186,17 +197,17 @@ export async function invitedAgain(peer: ChaosPeer, members: readonly ChaosPeer[
  * A follower is away until it needs the state. While that comes in, the follower or the leader, who sends it, is killed or frozen, or they do not reach
  * each other. Without its leader the third one needs the follower, and with it the whole of the state: nobody must go on before.
  */
-export async function transferInterrupted(world: World): Promise<Harm> {
-  const { random, wires } = world
+export async function transferInterrupted(world: World): Promise<InjectedFault> {
+  const { random, bridge } = world
   const leader = await world.leader()
   const receiver = random.any(othersThan([leader], world)) ?? leader
   const isDead = random.chance(0.3)
   if (isDead) await receiver.kill()
-  else await wires.cutWhere(between([receiver]))
+  else await bridge.cutWhere(between([receiver]))
   await sleep(random.between(2_000, 3_500))
   const from = receiver.logBytes
   if (isDead) receiver.start()
-  else await wires.heal()
+  else await bridge.heal()
   await until(`the state comes in at ${receiver.name}`, () => receiver.logged('state is coming in', from), transferMs)
   await sleep(random.between(0, 1_000))
   const sender = await world.leader()
@@ -212,7 +223,7 @@ export async function transferInterrupted(world: World): Promise<Harm> {
     () => cut(world, `${receiver.name} from ${sender.name}`, pair(receiver, sender))
   ])()
   const isWithoutSender = of.what === names([sender])
-  return { ...harm(`${what}; ${of.what} is struck`, heal, { goOn: isWithoutSender ? [] : others }), beganMs }
+  return { ...injectedFault(`${what}; ${of.what} is struck`, heal, { goOn: isWithoutSender ? [] : others }), beganMs }
 }
 
 export function pair(one: ChaosPeer, other: ChaosPeer): IsCut {
@@ -221,21 +232,21 @@ export function pair(one: ChaosPeer, other: ChaosPeer): IsCut {
 }
 
 /** Something is done to the disk of one peer, the leader half of the time, or as often as `leaderShare` says. */
-export async function diskHarm(
+export async function diskFault(
   world: World,
   strike: (disk: Disk) => Promise<void>,
   heal: (disk: Disk, victim: ChaosPeer) => Promise<void>,
   { leaderShare = 0.5 } = {}
-): Promise<Harm> {
+): Promise<InjectedFault> {
   const leader = await world.leader()
   const victim = world.random.chance(leaderShare) ? leader : (world.random.any(othersThan([leader], world)) ?? leader)
   const disk = world.disks[victim.number] as Disk
   await strike(disk)
   const what = `${victim.name}, which ${victim === leader ? 'leads' : 'follows'}`
-  return harm(what, () => heal(disk, victim), { goOn: othersThan([victim], world) })
+  return injectedFault(what, () => heal(disk, victim), { goOn: othersThan([victim], world) })
 }
 
-export async function clocksJump(world: World): Promise<Harm> {
+export async function clocksJump(world: World): Promise<InjectedFault> {
   const { random } = world
   const victims = some(world, random.between(1, 3))
   for (const peer of victims) {
@@ -243,7 +254,7 @@ export async function clocksJump(world: World): Promise<Harm> {
     await peer.shiftClock(random.chance(0.5) ? distanceMs : -distanceMs)
   }
   // They stay wrong: nobody depends on them.
-  return harm(names(victims), async () => {}, { goOn: world.running })
+  return injectedFault(names(victims), async () => {}, { goOn: world.running })
 }
 
 /** Those that run, and are not among `victims`. */

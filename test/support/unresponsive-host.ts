@@ -1,4 +1,4 @@
-/** A process that listens with the shortest possible queue. `deafHost` freezes it. */
+/** A process that listens with the shortest possible queue. `unresponsiveHost` freezes it. */
 import { type AddressInfo, createServer } from 'node:net'
 
 const server = createServer().listen({ host: '127.0.0.1', port: 0, backlog: 1 }, () => {

@@ -1,41 +1,41 @@
 /** What can be done to the etcd of a cluster, and to the way there. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ChaosEtcd } from './etcd.ts'
-import { between, cut, type Harm, harm, killed, some } from './harms.ts'
+import { between, cut, type InjectedFault, injectedFault, killed, some } from './faults.ts'
 import type { ChaosPeer } from './peer.ts'
 import type { World } from './world.ts'
 
 const betweenCutsMs = 250
 
-export async function etcdLeaderKilled(world: World): Promise<Harm> {
+export async function etcdLeaderKilled(world: World): Promise<InjectedFault> {
   const etcd = etcdOf(world)
   const leader = await etcd.leader()
   await etcd.kill(leader)
-  return harm(`etcd-${leader}, which leads`, () => etcd.begin(leader), { goOn: world.running })
+  return injectedFault(`etcd-${leader}, which leads`, () => etcd.begin(leader), { goOn: world.running })
 }
 
-export async function etcdKilled(world: World): Promise<Harm> {
+export async function etcdKilled(world: World): Promise<InjectedFault> {
   const etcd = etcdOf(world)
   await Promise.all(etcd.numbers.map(number => etcd.kill(number)))
   const heal = async () => {
     await Promise.all(etcd.numbers.map(number => etcd.begin(number)))
   }
-  return harm('all of etcd', heal, { alone: world.running })
+  return injectedFault('all of etcd', heal, { alone: world.running })
 }
 
 /** All connections of the peers to etcd are cut, again and again. */
-export async function etcdInterrupted(world: World): Promise<Harm> {
+export async function etcdInterrupted(world: World): Promise<InjectedFault> {
   const stop = new AbortController()
   let count = 0
   const interrupt = async () => {
     while (!stop.signal.aborted) {
-      const ended = await Promise.all(world.running.map(({ number }) => world.wires.endConnections(number, etcdOf(world).port)))
+      const ended = await Promise.all(world.running.map(({ number }) => world.bridge.endConnections(number, etcdOf(world).port)))
       count += ended.reduce((sum, one) => sum + one, 0)
       await sleep(betweenCutsMs, undefined, { signal: stop.signal }).catch(() => {})
     }
   }
   const interrupted = interrupt()
-  return harm('connections to etcd', async () => {
+  return injectedFault('connections to etcd', async () => {
     stop.abort()
     await interrupted
     if (count === 0) throw new Error('this kernel does not end connections (CONFIG_INET_DIAG_DESTROY)')
@@ -43,14 +43,14 @@ export async function etcdInterrupted(world: World): Promise<Harm> {
 }
 
 /** A peer is killed or cut off, and etcd has forgotten that time when it comes back. */
-export async function etcdCompacted(world: World): Promise<Harm> {
+export async function etcdCompacted(world: World): Promise<InjectedFault> {
   const [victim] = some(world, 1) as [ChaosPeer]
   const { what, heal, goOn } = await (world.random.chance(0.5) ? killed(world, [victim]) : cut(world, victim.name, between([victim]), {}))
   const back = async () => {
     await etcdOf(world).compact()
     await heal()
   }
-  return harm(`${what} misses a compaction`, back, { goOn })
+  return injectedFault(`${what} misses a compaction`, back, { goOn })
 }
 
 function etcdOf({ etcd }: World): ChaosEtcd {

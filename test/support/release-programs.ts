@@ -28,7 +28,7 @@ const first = {
 }
 `
 
-export const earlierPrograms: Readonly<Record<string, string>> = {
+export const releasePrograms: Readonly<Record<string, string>> = {
   'a test double of the first release': `${nouns}
 export class Fake implements ClusterApi {
   id = first.id; version = first.version; peers = first.peers; removePeer = first.removePeer; leave = first.leave; pin = first.pin

@@ -12,9 +12,9 @@ import { openLog } from '../../src/runtime/log.ts'
 import { parseMultiaddr, parsePeerId } from '../../src/text/codec.ts'
 import { newcomer } from '../support/newcomer.ts'
 import { until } from '../support/until.ts'
-import { type Harm, harm, invitedAgain } from './harms.ts'
+import { addressOf } from './bridge.ts'
+import { type InjectedFault, injectedFault, invitedAgain } from './faults.ts'
 import type { ChaosPeer } from './peer.ts'
-import { addressOf } from './wires.ts'
 import type { World } from './world.ts'
 
 /** As long as an operator waits for one answer. */
@@ -25,7 +25,7 @@ const againMs = 100
 /** Behind everything that a round agrees on. */
 const farIndex = 1_000_000_000
 
-export async function lied(world: World): Promise<Harm> {
+export async function lied(world: World): Promise<InjectedFault> {
   const leader = await world.leader()
   const liar = world.random.any(world.running.filter(peer => peer !== leader)) ?? leader
   const rest = world.running.filter(peer => peer !== liar)
@@ -43,7 +43,7 @@ export async function lied(world: World): Promise<Harm> {
     const known = () => world.client(leader).voters(deadline(1_000))
     await until(`${liar.name} has a vote`, async () => (await known().catch(() => 0)) === rest.length + 1, voteMs)
   }
-  return harm(`${liar.name} lies`, heal, { goOn: rest })
+  return injectedFault(`${liar.name} lies`, heal, { goOn: rest })
 }
 
 /** With the identity of `liar`, from the network of the clients. `end` returns how many lies were listened to, and whether somebody let it in. */

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 
 /** In words for people; `undefined` where it can. */
-export function whyNot(): string | undefined {
+export function whyNoChaos(): string | undefined {
   if (process.platform !== 'linux') return 'process chaos needs Linux: it cuts peers off by network namespaces'
   if (process.getuid?.() !== 0) return 'process chaos needs root: it makes network namespaces and mounts'
   for (const [program, ...words] of [

@@ -1,59 +1,59 @@
 /**
- * What is promised of every read, also of a local one: on one peer, a CID never goes back, whoever asks and however often the peer was killed in
+ * What is promised of every read, also of a local one: on one peer, a CID never goes back, whichever client asks and however often the peer was killed in
  * between; one's own acknowledged write is seen; and one version is one pin, everywhere and for ever. With etcd, pins of several CIDs may share a version.
  */
 
 import type { Engine } from './etcd.ts'
 
-/** One look at what a peer has for a CID. */
-export interface Sighting {
+/** One read of a peer's own state for a CID. */
+export interface LocalRead {
   readonly key: string
   readonly peer: string
   readonly calledAt: number
   readonly returnedAt: number
   /** `null`: it is not pinned there. */
-  readonly pin: SeenPin | null
+  readonly pin: VersionedPin | null
   /** The pin that this very answer says has ended: an unpin. */
-  readonly ended?: SeenPin | undefined
+  readonly ended?: VersionedPin | undefined
 }
 
-export interface SeenPin {
+export interface VersionedPin {
   readonly name: string
-  /** Of its place in the agreed order. */
+  /** Its position in the agreed order. */
   readonly version: number
 }
 
 /** @returns one sentence for each promise that is broken, at most ten */
 export function brokenPromises(
-  sightings: readonly Sighting[],
+  localReads: readonly LocalRead[],
   { denied, engine = 'raft' }: { readonly denied: ReadonlySet<string>; readonly engine?: Engine }
 ): string[] {
   const broken: string[] = []
   const nameOf = new Map<string, string>()
   const floors = new Map<string, number>()
-  const events = sightings.flatMap(sighting => [
-    { ms: sighting.calledAt, isCall: true, sighting },
-    { ms: sighting.returnedAt, isCall: false, sighting }
+  const events = localReads.flatMap(read => [
+    { ms: read.calledAt, isCall: true, read },
+    { ms: read.returnedAt, isCall: false, read }
   ])
   // In the same instant a call comes first: nothing says that the answer did.
   events.sort((a, b) => a.ms - b.ms || Number(b.isCall) - Number(a.isCall))
-  const before = new Map<Sighting, number>()
-  for (const { isCall, sighting } of events) {
-    const { key, peer, pin, ended } = sighting
-    const place = `${peer} ${key}`
-    const floor = floors.get(place) ?? 0
+  const before = new Map<LocalRead, number>()
+  for (const { isCall, read } of events) {
+    const { key, peer, pin, ended } = read
+    const register = `${peer} ${key}`
+    const floor = floors.get(register) ?? 0
     if (isCall) {
-      before.set(sighting, floor)
+      before.set(read, floor)
       continue
     }
-    const known = before.get(sighting) ?? 0
-    before.delete(sighting)
+    const known = before.get(read) ?? 0
+    before.delete(read)
     for (const { name, version } of [pin, ended].filter(seen => seen != null)) {
       if (denied.has(name)) broken.push(`${peer} has pin ${name} of ${key}, which it was said would not happen`)
-      const place = engine === 'etcd' ? `${version} of ${key}` : String(version)
-      const first = nameOf.get(place) ?? name
-      nameOf.set(place, first)
-      if (first !== name) broken.push(`version ${place} is pin ${first}, and on ${peer} it is pin ${name}`)
+      const slot = engine === 'etcd' ? `${version} of ${key}` : String(version)
+      const first = nameOf.get(slot) ?? name
+      nameOf.set(slot, first)
+      if (first !== name) broken.push(`version ${slot} is pin ${first}, and on ${peer} it is pin ${name}`)
     }
     // A pin counts twice its version, its end one more: what is not there must have ended after the latest that was.
     const seen = pin ?? ended
@@ -62,7 +62,7 @@ export function brokenPromises(
       broken.push(`${peer} went back to pin ${seen.name} (version ${seen.version}) of ${key}, ${after}`)
     }
     const rank = pin !== null ? 2 * pin.version : ended !== undefined ? 2 * ended.version + 1 : known | 1
-    floors.set(place, Math.max(floor, rank))
+    floors.set(register, Math.max(floor, rank))
     if (broken.length >= 10) break
   }
   return broken

@@ -15,8 +15,8 @@ for (const [signal, way] of [
   test(`what a test has started ends with it where it is ${way}`, { skip: process.platform !== 'linux' && 'looks at /proc' }, async () => {
     const words = [
       `import { spawn } from 'node:child_process'`,
-      `import { endsWithUs } from ${JSON.stringify(join(import.meta.dirname, 'wards.ts'))}`,
-      `console.log(endsWithUs(spawn('sleep', ['60'])).pid)`
+      `import { killOnExit } from ${JSON.stringify(join(import.meta.dirname, 'kill-on-exit.ts'))}`,
+      `console.log(killOnExit(spawn('sleep', ['60'])).pid)`
     ]
     const parent = spawn(process.execPath, ['--input-type=module', '--eval', words.join('\n')], { stdio: ['ignore', 'pipe', 'inherit'] })
     const [said] = await once(parent.stdout, 'data')

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { brokenPromises, type SeenPin, type Sighting } from './sightings.ts'
+import { brokenPromises, type LocalRead, type VersionedPin } from './local-reads.ts'
 
 const none: ReadonlySet<string> = new Set()
 
-function seen(at: number, pin: SeenPin | null, more: Partial<Sighting> = {}): Sighting {
+function seen(at: number, pin: VersionedPin | null, more: Partial<LocalRead> = {}): LocalRead {
   return { key: 'k', peer: 'p', calledAt: at, returnedAt: at + 1, pin, ...more }
 }
 const a = { name: 'a', version: 3 }
@@ -13,8 +13,8 @@ const b = { name: 'b', version: 5 }
 describe('what every read must show', () => {
   test('a CID goes forward: pinned, replaced, ended, pinned again', () => {
     const later = { name: 'c', version: 9 }
-    const sightings = [seen(0, null), seen(2, a), seen(4, b), seen(6, null, { ended: b }), seen(8, null), seen(10, later)]
-    assert.deepEqual(brokenPromises(sightings, { denied: none }), [])
+    const localReads = [seen(0, null), seen(2, a), seen(4, b), seen(6, null, { ended: b }), seen(8, null), seen(10, later)]
+    assert.deepEqual(brokenPromises(localReads, { denied: none }), [])
   })
 
   test('reads beside each other may see the old and the new', () => {
@@ -25,14 +25,14 @@ describe('what every read must show', () => {
     assert.deepEqual(brokenPromises([seen(0, b), seen(2, a, { peer: 'q' })], { denied: none }), [])
   })
 
-  for (const [title, sightings] of Object.entries({
+  for (const [title, localReads] of Object.entries({
     'an older pin comes back': [seen(0, b), seen(2, a)],
     'a pin comes back after its unpin': [seen(0, null, { ended: a }), seen(2, a)],
     'a pin comes back that was not there any more': [seen(0, a), seen(2, null), seen(4, a)],
     'one version is two pins': [seen(0, a), seen(2, { ...b, version: a.version }, { peer: 'q' })],
     'a slow read does not hide what was seen before it': [seen(0, b), seen(2, a, { returnedAt: 50 })]
   })) {
-    test(`broken: ${title}`, () => assert.equal(brokenPromises(sightings, { denied: none }).length, 1))
+    test(`broken: ${title}`, () => assert.equal(brokenPromises(localReads, { denied: none }).length, 1))
   }
 
   test('with etcd, one version may be pins of several CIDs, but not two of one', () => {

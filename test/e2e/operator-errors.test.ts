@@ -152,7 +152,7 @@ describe('mistakes', () => {
     assert.match(said, /the data folder belongs to cluster .* is a member of another one/)
   })
 
-  test('a peer whose disk is full steps aside with a sentence, and with room again comes back by itself with all it acknowledged', {
+  test('a peer whose disk is full steps aside with a sentence, and with free space again comes back by itself with all it acknowledged', {
     skip: cannotMount
   }, async () => {
     const disk = join(folder, 'disk')
@@ -198,7 +198,7 @@ describe('mistakes', () => {
     }
   })
 
-  test('a peer that waits for room ends when it is told to, and one that is started on a full disk waits as well', {
+  test('a peer that waits for free space stops on a signal, and one that is started on a full disk waits as well', {
     skip: cannotMount
   }, async () => {
     const disk = join(folder, 'small')

@@ -1,9 +1,9 @@
-/** What is agreed and held after random calls through all doors, with kills and garbage collections in between, is what docs/reference/pins.md says. */
+/** What is agreed and held after random calls through all APIs, with kills and garbage collections in between, is what docs/reference/pins.md says. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../sim/random.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
-import { PinLife } from '../support/pin-life.ts'
+import { PinLifecycle } from '../support/pin-lifecycle.ts'
 
 const seeds = process.env.SEEDS?.split(',').map(Number) ?? [1]
 const steps = 100
@@ -13,7 +13,7 @@ for (const seed of seeds) {
     timeout: 300_000
   }, async () => {
     await using cluster = await LocalCluster.start()
-    const life = new PinLife(cluster, new Random(seed))
+    const life = new PinLifecycle(cluster, new Random(seed))
     try {
       await life.begin()
       for (let step = 0; step < steps; step++) await life.step()

@@ -71,7 +71,7 @@ test('the pins without enough copies are counted as the Kubos have them, with a 
     assert.equal(total, emptied.unreachable)
   }
 
-  const begun = await until('the beginning is told', async () =>
+  const begun = await until('the start of the problem is an event', async () =>
     (await collect(world.peer(1).client.events())).find(({ kind, problem }) => kind === 'alert_begins' && problem?.id === lost.id)
   )
   await world.kill(0)

@@ -1,20 +1,22 @@
 /** What can be done to the Kubos of a cluster whose peers are left alone. */
-import { type Harm, harm } from './harms.ts'
+import { type InjectedFault, injectedFault } from './faults.ts'
 import type { ChaosKubo } from './kubo.ts'
 import type { World } from './world.ts'
 
-type Blow = 'killed' | 'frozen' | 'emptied' | 'another' | 'robbed'
+type Blow = 'killed' | 'frozen' | 'emptied' | 'another' | 'unpinnedManually'
 
 /** One or two Kubos are killed, frozen, emptied, replaced by new ones or robbed of some pins. */
-export async function kubosStruck(world: World): Promise<Harm> {
+export async function kubosStruck(world: World): Promise<InjectedFault> {
   const { random } = world
   const [first, second] = shuffled(world)
-  const blows = [await struck(world, first, random.pick(['killed', 'frozen', 'emptied', 'another', 'robbed', 'robbed']))]
-  if (random.chance(0.4)) blows.push(await struck(world, second, random.pick(['killed', 'frozen', 'robbed'])))
+  const blows = [
+    await struck(world, first, random.pick(['killed', 'frozen', 'emptied', 'another', 'unpinnedManually', 'unpinnedManually']))
+  ]
+  if (random.chance(0.4)) blows.push(await struck(world, second, random.pick(['killed', 'frozen', 'unpinnedManually'])))
   const heal = async () => {
     await Promise.all(blows.map(({ heal }) => heal()))
   }
-  return { ...harm(blows.map(({ what }) => what).join(', '), heal, { goOn: world.running }), beganMs: performance.now() }
+  return { ...injectedFault(blows.map(({ what }) => what).join(', '), heal, { goOn: world.running }), beganMs: performance.now() }
 }
 
 async function struck(world: World, kubo: ChaosKubo | undefined, wish: Blow): Promise<{ what: string; heal: () => Promise<void> }> {
@@ -29,7 +31,7 @@ async function struck(world: World, kubo: ChaosKubo | undefined, wish: Blow): Pr
     case 'frozen':
       await kubo.freeze()
       return { what, heal: () => kubo.thaw() }
-    case 'robbed': {
+    case 'unpinnedManually': {
       const cids = (world.watch?.documents ?? []).filter(() => world.random.chance(0.3))
       return { what: `${what} of ${await kubo.rob(cids)} pins`, heal: async () => {} }
     }
@@ -45,8 +47,8 @@ async function struck(world: World, kubo: ChaosKubo | undefined, wish: Blow): Pr
 
 /** Only if another one has everything: what no other has would be lost. */
 async function mayBeEmptied({ kubos, watch }: World, kubo: ChaosKubo): Promise<boolean> {
-  const looks = await Promise.all(kubos.filter(other => other !== kubo).map(other => other.look()))
-  return looks.some(({ pins }) => pins !== null && (watch?.documents ?? []).every(cid => pins.has(cid)))
+  const snapshots = await Promise.all(kubos.filter(other => other !== kubo).map(other => other.snapshot()))
+  return snapshots.some(({ pins }) => pins !== null && (watch?.documents ?? []).every(cid => pins.has(cid)))
 }
 
 function shuffled({ kubos, random }: World): readonly ChaosKubo[] {

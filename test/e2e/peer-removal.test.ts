@@ -20,7 +20,7 @@ async function ask(cluster: LocalCluster, number: number, command: string): Prom
   assert.equal(status, 200, command)
 }
 
-test('a dead peer goes although nobody has one of its pins; started again it touches no pin', async () => {
+test('a dead peer is removed although nobody has one of its pins; started again it touches no pin', async () => {
   await using cluster = await LocalCluster.start()
   await using client = cluster.client(0)
   const id = cluster.peer(2).id as PeerId

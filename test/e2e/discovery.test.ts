@@ -1,4 +1,4 @@
-/** Peers that nobody has told of each other: daemons on machines of their own, without Kubo. */
+/** Peers that have no addresses of each other: daemons on machines of their own, without Kubo. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { initFolder } from '../../cli/folder/peer-folder.ts'
@@ -31,20 +31,20 @@ test('peers with one secret on one network form one cluster, and find each other
   await using machines = await Machines.open()
   const all = [1, 2, 3].map(number => machines.add(`10.5.0.${number}/24`))
   const [a, b, c] = all as [Machine, Machine, Machine]
-  // A cluster of somebody else is on the same network.
-  const stranger = machines.add('10.5.0.4/24')
-  await stranger.start({ CLUSTER_SECRET: 'cd'.repeat(32) })
+  // A cluster with another secret is on the same network.
+  const outsider = machines.add('10.5.0.4/24')
+  await outsider.start({ CLUSTER_SECRET: 'cd'.repeat(32) })
   await Promise.all([a.start(secret), b.start(secret)])
   await a.daemon.logs('ready')
   await c.start(secret)
   await formOneCluster(all)
-  await formOneCluster([stranger])
+  await formOneCluster([outsider])
   for (const machine of all) await machine.daemon.kill()
   // As containers get them when they are made anew: none has the address that the others know.
   for (const [at, machine] of all.entries()) machine.plug(`10.5.0.${11 + at}/24`)
   for (const machine of all) await machine.start(secret)
   await formOneCluster(all)
-  assert.doesNotMatch(stranger.daemon.output, /"level":(40|50).*(10\.5\.0|peer)/, 'strangers are no trouble')
+  assert.doesNotMatch(outsider.daemon.output, /"level":(40|50).*(10\.5\.0|peer)/, 'peers of another cluster cause no warning')
 })
 
 test('peers behind one name form one cluster, though it leads to each of them only later, and find each other by it', {

@@ -1,5 +1,5 @@
 /**
- * A cluster of five peers with 1.2 million pins, each of which is computed when somebody asks for it: for pictures of the dashboard, and for
+ * A cluster of five peers with 1.2 million pins, each of which is computed on demand: for pictures of the dashboard, and for
  * tests of long lists.
  */
 import { base58btc } from 'multiformats/bases/base58'
@@ -79,8 +79,8 @@ const kinds: readonly (readonly [share: number, bytes: number, nameOf: (n: numbe
   [130, 600e3, n => `minutes/${2004 + (n % 23)}-${padded(n >>> 5, 12, 2)}-${padded(n >>> 9, 28, 2)}.pdf`]
 ]
 
-function kindAt(place: number) {
-  let share = mix(place) % 1_000
+function kindAt(index: number) {
+  let share = mix(index) % 1_000
   return kinds.find(([own]) => (share -= own) < 0) ?? one(kinds, 0)
 }
 
@@ -181,11 +181,11 @@ interface Given {
   readonly isTroubled?: boolean
 }
 
-export class Harbour extends MemoryCluster {
+export class LargeCluster extends MemoryCluster {
   readonly #total: number
   readonly #isTroubled: boolean
   readonly #nowMs = Date.now()
-  readonly #places = new Map<Cid, number>()
+  readonly #indexes = new Map<Cid, number>()
 
   constructor({ total = 1_204_318, isTroubled = false }: Given = {}) {
     super()
@@ -197,28 +197,28 @@ export class Harbour extends MemoryCluster {
     return machines.map(({ id }) => id)
   }
 
-  timeOf(place: number): number {
-    return this.#nowMs - place * 37_400 - (mix(place) % 30) * 1_000 - 95_000
+  timeOf(index: number): number {
+    return this.#nowMs - index * 37_400 - (mix(index) % 30) * 1_000 - 95_000
   }
 
-  nameAt(place: number): string {
-    const known = newest[place]
+  nameAt(index: number): string {
+    const known = newest[index]
     if (known) return known[0]
-    return kindAt(place)[2](mix(place + 11))
+    return kindAt(index)[2](mix(index + 11))
   }
 
   /** A pin with its size and its copies. Place 0 is the newest. */
-  shownAt(place: number): Pin & { readonly size: number; readonly copies: ReadonlyMap<PeerId, PeerStatus> } {
-    const cid = testCid(`harbour ${place}`)
-    this.#places.set(cid, place)
-    const [, known, copies = [0, 1, 2].map(at => [(mix(place) + at * (1 + (mix(place + 1) % 2))) % 5, 'pinned'] as Copy), metadata = {}] =
-      newest[place] ?? []
-    const size = Math.round(known ?? (0.3 + (mix(place + 3) % 1_500) / 1_000) * kindAt(place)[1])
-    const timestamp = this.timeOf(place)
+  pinAt(index: number): Pin & { readonly size: number; readonly copies: ReadonlyMap<PeerId, PeerStatus> } {
+    const cid = testCid(`harbour ${index}`)
+    this.#indexes.set(cid, index)
+    const [, known, copies = [0, 1, 2].map(at => [(mix(index) + at * (1 + (mix(index + 1) % 2))) % 5, 'pinned'] as Copy), metadata = {}] =
+      newest[index] ?? []
+    const size = Math.round(known ?? (0.3 + (mix(index + 3) % 1_500) / 1_000) * kindAt(index)[1])
+    const timestamp = this.timeOf(index)
     const statuses = copies.map(([at, status, share]) => {
       const machine = one(machines, at)
       const isAway = this.#isTroubled && machine.name === 'curlew'
-      const isFailed = this.#isTroubled && machine.name === 'egret' && (place === 4 || place === 7)
+      const isFailed = this.#isTroubled && machine.name === 'egret' && (index === 4 || index === 7)
       const progress =
         share === undefined || isAway ? null : { nodes: 70_000 * share, bytes: Math.round(size * share), size, lastBlock: Date.now() - 900 }
       const shown: PeerStatus = {
@@ -241,7 +241,7 @@ export class Harbour extends MemoryCluster {
       ...{
         cid,
         type: 'pin',
-        name: this.nameAt(place),
+        name: this.nameAt(index),
         mode: 'recursive',
         replicationMin: 2,
         replicationMax: 3,
@@ -249,12 +249,12 @@ export class Harbour extends MemoryCluster {
         expireAt: null,
         metadata
       },
-      ...{ pinUpdate: null, origins: [], maxDepth: -1, reference: null, shardSize: 0, timestamp, version: this.#total - place },
+      ...{ pinUpdate: null, origins: [], maxDepth: -1, reference: null, shardSize: 0, timestamp, version: this.#total - index },
       ...{ size, copies: new Map(statuses) }
     }
   }
 
-  /** The first place that is not younger than `time`. */
+  /** The first index that is not younger than `time`. */
   #placeAt(time: number): number {
     let [low, high] = [0, this.#total]
     while (low < high) {
@@ -267,28 +267,28 @@ export class Harbour extends MemoryCluster {
 
   override async findPins({ search = '', status, before, order = 'newest', limit = 50, cursor }: PinQuery = {}): Promise<PinsPage> {
     const wanted = search.toLowerCase()
-    const isFound = (place: number) => wanted === '' || this.nameAt(place).toLowerCase().includes(wanted)
-    const hasStatus = (place: number) => !status || [...this.shownAt(place).copies.values()].some(copy => status.includes(copy.status))
+    const isFound = (index: number) => wanted === '' || this.nameAt(index).toLowerCase().includes(wanted)
+    const hasStatus = (index: number) => !status || [...this.pinAt(index).copies.values()].some(copy => status.includes(copy.status))
     const from = before === undefined ? 0 : this.#placeAt(before)
     // Only the newest pins are on their way, or have failed.
     const end = status ? Math.min(this.#total, 50) : this.#total
-    const places: number[] = []
+    const indexes: number[] = []
     if (wanted === '' && !status) {
       const start = order === 'oldest' ? end - limit : cursor === undefined ? from : Number(cursor)
-      for (let place = Math.max(0, start); place < Math.min(end, start + limit); place++) places.push(place)
+      for (let index = Math.max(0, start); index < Math.min(end, start + limit); index++) indexes.push(index)
       const next = start + limit
-      return this.#page(order === 'oldest' ? places.reverse() : places, { total: end - from, next: next < end ? next : null })
+      return this.#page(order === 'oldest' ? indexes.reverse() : indexes, { total: end - from, next: next < end ? next : null })
     }
-    for (let place = from; place < end; place++) if (isFound(place) && hasStatus(place)) places.push(place)
+    for (let index = from; index < end; index++) if (isFound(index) && hasStatus(index)) indexes.push(index)
     const start = Number(cursor ?? 0)
-    return this.#page(places.slice(start, start + limit), {
-      total: places.length,
-      next: start + limit < places.length ? start + limit : null
+    return this.#page(indexes.slice(start, start + limit), {
+      total: indexes.length,
+      next: start + limit < indexes.length ? start + limit : null
     })
   }
 
-  #page(places: readonly number[], { total, next }: { readonly total: number; readonly next: number | null }): PinsPage {
-    return { pins: places.map(place => this.shownAt(place)), total, isTotalExact: true, next: next === null ? null : String(next) }
+  #page(indexes: readonly number[], { total, next }: { readonly total: number; readonly next: number | null }): PinsPage {
+    return { pins: indexes.map(index => this.pinAt(index)), total, isTotalExact: true, next: next === null ? null : String(next) }
   }
 
   override async *allocations({ order, before, limit }: PinFilter = {}): AsyncIterable<Pin> {
@@ -300,9 +300,9 @@ export class Harbour extends MemoryCluster {
   }
 
   #known(cid: Cid) {
-    const place = this.#places.get(cid) ?? newest.findIndex((_, at) => testCid(`harbour ${at}`) === cid)
-    if (place === -1) throw new ClusterError({ code: 'not_pinned', cid }, `${cid} is not part of the pinset`)
-    return this.shownAt(place)
+    const index = this.#indexes.get(cid) ?? newest.findIndex((_, at) => testCid(`harbour ${at}`) === cid)
+    if (index === -1) throw new ClusterError({ code: 'not_pinned', cid }, `${cid} is not part of the pinset`)
+    return this.pinAt(index)
   }
 
   override async allocation(cid: Cid): Promise<Pin> {
