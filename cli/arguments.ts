@@ -1,14 +1,14 @@
 /**
- * Carries `-` and the words after `--` through yargs, which takes some of them for options and drops others. They get a mark in front, which
- * no argument of a process can contain, and lose it before a command sees them.
+ * Protects `-` and the arguments after `--` from yargs, which reads some of them as options and drops others. They are escaped with a NUL,
+ * which no process argument can contain, and unescaped before a command sees them.
  */
 import type { Argv } from 'yargs'
 
 const mark = '\0'
-/** Stands for `--`, because it ends an option with several values, as `--` does. */
+/** A hidden flag that replaces `--`. Like `--`, it ends an option with several values. */
 export const endOfOptions = 'end-of-options'
 
-/** @param words the arguments after the name of the program */
+/** @param args the arguments after the program name */
 export function marked(words: readonly string[]): readonly string[] {
   const options = optionsIn(words)
   const rest = words.slice(options.length + 1)
@@ -18,7 +18,7 @@ export function marked(words: readonly string[]): readonly string[] {
   ]
 }
 
-/** Joins `--space 200 GB`, as sizes are printed, which the shell has split into two words. */
+/** Rejoins a size that the shell has split into two arguments, as in `--space 200 GB`. */
 export function withWholeSizes(words: readonly string[]): readonly string[] {
   const joined: string[] = []
   const options = optionsIn(words)
@@ -29,26 +29,26 @@ export function withWholeSizes(words: readonly string[]): readonly string[] {
   return [...joined, ...words.slice(options.length)]
 }
 
-/** The words before `--`. */
+/** The arguments before `--`. */
 export function optionsIn(words: readonly string[]): readonly string[] {
   const end = words.indexOf('--')
   return end === -1 ? words : words.slice(0, end)
 }
 
-/** Removes the marks from a text of yargs. */
+/** Unescapes a message of yargs. */
 export function unmarked(text: string): string {
   return text.replaceAll(mark, '')
 }
 
-/** Removes the marks from the values that yargs has found. */
+/** Unescapes the values that yargs has parsed. */
 export function unmarkedValues(given: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   const one = (value: unknown) => (typeof value === 'string' ? unmarked(value) : value)
   return Object.fromEntries(Object.entries(given).map(([name, value]) => [name, Array.isArray(value) ? value.map(one) : one(value)]))
 }
 
-/** For a command that takes a word of its own beside its commands: yargs would take the word for a misspelt command. */
+/** For a command with both a positional argument and subcommands: yargs would take the argument for a misspelt subcommand. */
 export function withOwnWord<T>(parser: Argv<T>): Argv<T> {
-  // Its types do not know the parameter.
+  // The type declarations of yargs lack this parameter.
   ;(parser as unknown as { recommendCommands(isOn: boolean): unknown }).recommendCommands(false)
   return parser
 }

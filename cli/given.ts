@@ -1,6 +1,6 @@
 /**
- * What a command is given: arguments, and for `-` the list on stdin. A list is read through before anything is done, so that a mistake in its
- * last line is found in time, and it is never held in memory.
+ * The items that a command works on: its arguments, and for `-` a list on stdin. The list is validated completely before anything is done,
+ * so a bad last line changes nothing. It is never held in memory.
  */
 import { ClusterError, invalid, isFault } from '../src/errors.ts'
 import { counted, noteLine, printJson } from './output.ts'
@@ -15,13 +15,13 @@ export interface Given<Item> extends AsyncDisposable {
 }
 
 interface Readers<Item> {
-  /** Reads an argument. @throws ClusterError `invalid` */
+  /** Parses an argument. @throws ClusterError `invalid` */
   readonly typed: (word: string) => Item
-  /** Reads a list. @throws ClusterError `invalid`, `refused` with the line number */
+  /** Parses a list. @throws ClusterError `invalid`, `refused` with the line number */
   readonly listed: (bytes: AsyncIterable<Uint8Array>) => AsyncIterable<Item>
 }
 
-/** Calls at a time for a list, so that the peers agree on several changes together. */
+/** Concurrent calls for a list, so that consensus can batch the changes. */
 const callsMax = 16
 
 /** @throws ClusterError `invalid`, `refused` if an argument or a line cannot be read */
@@ -59,7 +59,7 @@ async function checkedInput<Item>(listed: Readers<Item>['listed']): Promise<{ re
   return { input, count }
 }
 
-/** Notes that a long list of CIDs without types may have the blocks of pins as well. */
+/** Warns that a long list of bare CIDs may include indirect pins. */
 export function tellIfBlocks(count: number): void {
   // Shorter lists are mostly made by hand.
   if (count < 1_000) return
@@ -68,8 +68,8 @@ export function tellIfBlocks(count: number): void {
 }
 
 /**
- * Calls for each item, and shows the results in the same order. The first error ends the command if the items are arguments. In a list, what
- * concerns one item alone is reported and does not stop the others.
+ * Runs `call` for each item, and shows the results in input order. With arguments, the first error ends the command. In a list, an error
+ * that affects only one item is reported, and the others continue.
  */
 export async function forEachGiven<Item, Result>(
   { items, isList, count }: Given<Item>,
@@ -95,7 +95,7 @@ export async function forEachGiven<Item, Result>(
   const underWay: (readonly [Item, Promise<Result>])[] = []
   for await (const item of items) {
     const result = call(item)
-    // Its error is handled when it is its turn, which may be later.
+    // Avoids an unhandled rejection until `finish` awaits it.
     result.catch(() => {})
     underWay.push([item, result])
     if (underWay.length >= (isList ? callsMax : 1)) await finish(underWay.shift() as (typeof underWay)[number]) // it is not empty

@@ -1,6 +1,6 @@
 /**
- * The command line: all commands, their common options and the exit codes (0: done, 1: failed, 2: mistake in the call). The code of a
- * command is loaded only if it is called.
+ * The command line: all commands, their common options and the exit codes (0: success, 1: failure, 2: usage error). A command's module is
+ * loaded only when it runs.
  */
 import type { Argv, CommandModule } from 'yargs'
 import yargs from 'yargs'
@@ -11,7 +11,7 @@ import type { CommonOptions } from './connection.ts'
 import { Failed, noteLine, printJson } from './output.ts'
 import { ownVersion } from './own-version.ts'
 
-/** @param words the arguments after the name of the program */
+/** @param args the arguments after the program name */
 export async function main(words: readonly string[]): Promise<void> {
   endQuietlyWithoutReader()
   const isJson = optionsIn(words).includes('--json')
@@ -42,7 +42,7 @@ export function commandLine(words: readonly string[], version: string) {
       .strictOptions()
       .version(version)
       .wrap(Math.min(100, process.stdout.columns || 80))
-      // Mistakes in the call are thrown, and printed by `main`.
+      // Usage errors are thrown, and printed by `main`.
       .fail((message, error) => {
         throw error ?? Object.assign(new Error(withoutLogins(sentenceOf(unmarked(message), words), words)), { name: 'YError' })
       })
@@ -50,7 +50,7 @@ export function commandLine(words: readonly string[], version: string) {
   )
 }
 
-/** While a command runs, yargs composes its help, which takes longer than many commands. Nothing here asks for the help at that time. */
+/** Stops yargs from rendering its help in advance, which takes longer than many commands and is never used here. */
 function withoutUnreadHelp(parser: Argv): Argv {
   // Not in the types of yargs.
   const { getInternalMethods } = parser as unknown as { getInternalMethods(): { getUsageInstance(): { cacheHelpMessage(): void } } }
@@ -147,7 +147,7 @@ export function withCommands(parser: Argv): Argv<CommonOptions> {
     )
 }
 
-/** Refuses options that are given twice, which yargs turns into a list. @param known contains more than its type says */
+/** Refuses an option that is given twice, which yargs turns into an array. @param known yargs' option table, which its types describe wrongly */
 function requireOnce(given: Readonly<Record<string, unknown>>, known: unknown): true {
   const { array, alias } = known as { array: readonly string[]; alias: Readonly<Record<string, readonly string[]>> }
   const lists = new Set(array.flatMap(name => [name, ...(alias[name] ?? [])]))
@@ -168,7 +168,7 @@ function requirePlainNumbers(words: readonly string[], known: unknown): true {
   return true
 }
 
-/** The error of yargs as one line, with a way to correct the call. */
+/** Rewrites an error of yargs as one line that says how to correct the call. */
 function sentenceOf(message: string, words: readonly string[]): string {
   if (message.startsWith('Not enough non-option arguments')) return 'an argument is missing: --help names them'
   const unknown = /^Unknown commands?: (.*)/.exec(message)?.[1]?.split(', ')
@@ -182,7 +182,7 @@ function sentenceOf(message: string, words: readonly string[]): string {
   return `${line.charAt(0).toLowerCase()}${line.slice(1)}`
 }
 
-/** yargs repeats the words that it cannot place, and one of them may be an address with a password. */
+/** yargs echoes unknown arguments, and one of them may be a URL with a password. */
 function withoutLogins(message: string, words: readonly string[]): string {
   const values = words.map(word => word.replace(/^--[\w-]+=/, '')).filter(value => withoutLogin(value) !== value)
   return values
@@ -195,7 +195,7 @@ function withDefaultLevel(word: string): string {
   return word === '--wait' ? '--wait=min' : word
 }
 
-/** A command whose code is loaded when it is called. */
+/** A command whose module is loaded on first use. */
 function lazy<Options>(
   command: string,
   describe: string,

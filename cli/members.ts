@@ -1,4 +1,4 @@
-/** Members as people name them: by name or by id. */
+/** Resolves a member's name or id, as a user types it, to its peer id. */
 import type { FlotillaClient } from '../src/client.ts'
 import { invalid } from '../src/errors.ts'
 import { tryPeerId } from '../src/text/codec.ts'

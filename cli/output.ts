@@ -8,8 +8,8 @@ export class Failed extends Error {
 }
 
 /**
- * Text from others as one safe line: control characters, line breaks and characters that change the writing direction appear as `\n`,
- * `\x1b` or `\u202e`. A second call changes nothing.
+ * Escapes untrusted text for a terminal: control characters, line breaks and bidirectional controls appear as `\n`, `\x1b` or `\u202e`.
+ * Idempotent.
  */
 export function visible(text: string): string {
   return text.replace(/[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, sign => {
@@ -60,7 +60,7 @@ export function tableOf(head: readonly string[], rows: readonly (readonly (strin
   })
 }
 
-/** What is known of one thing: its title, and below it a line for each pair of words. */
+/** A title, followed by an indented table of labels and values. */
 export function section(title: string, rows: readonly (readonly string[])[]): readonly string[] {
   const lines = tableOf(['', ''], rows).slice(1)
   return [title, ...lines.map(line => `  ${line}`)]
@@ -88,7 +88,7 @@ export function roughly(ms: number): string {
   return seconds < 172_800 ? `${Math.floor(seconds / 3_600)}h` : `${Math.floor(seconds / 86_400)}d`
 }
 
-/** `12s ago`, for a time in Unix milliseconds. The clock that it is from may be ahead of this one. */
+/** `12s ago`, for a time in Unix milliseconds. A time from a clock that runs ahead counts as now. */
 export function ago(ms: number): string {
   return `${roughly(Math.max(0, Date.now() - ms))} ago`
 }
@@ -131,7 +131,7 @@ export class ProgressLines implements Disposable {
 
   show(lines: readonly string[]): void {
     if (!process.stderr.isTTY) return
-    // A terminal that does not know its size says 0.
+    // A terminal of unknown size reports 0.
     const [columns, rows] = [process.stderr.columns || 80, process.stderr.rows || 24]
     // Lines that have scrolled off the screen cannot be overwritten.
     const fitting = lines.slice(0, Math.max(1, rows - 2))
@@ -144,7 +144,7 @@ export class ProgressLines implements Disposable {
     this.#shown = 0
   }
 
-  /** Moves to the first of these lines, and erases them. */
+  /** The escape sequence that moves the cursor to the first of these lines, and erases them. */
   #back(): string {
     return this.#shown === 0 ? '' : `\x1b[${this.#shown}A\x1b[J`
   }

@@ -1,4 +1,4 @@
-/** Input that is read twice: first to check it, and then to work with it. What can be read only once is copied to a temporary file. */
+/** Input that is read twice: to validate it, and then to use it. Pipes and other streams are spooled to a temporary file. */
 import { randomBytes } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { type FileHandle, open, rm, stat } from 'node:fs/promises'
@@ -33,8 +33,8 @@ export async function inputFile(file: string): Promise<StoredInput> {
 }
 
 /**
- * Copies `bytes` to a compressed file without a name, which disappears with the process. It is small, because the temporary folder may be
- * in memory.
+ * Copies `bytes` to an unlinked temporary file, which disappears with the process. It is compressed, because the temporary folder may be a
+ * tmpfs.
  */
 export async function keptInput(bytes: AsyncIterable<Uint8Array>): Promise<StoredInput> {
   await using opened = new AsyncDisposableStack()
@@ -58,7 +58,7 @@ export async function keptInput(bytes: AsyncIterable<Uint8Array>): Promise<Store
     })
   }
   const { size } = await handle.stat()
-  // A stream that is destroyed still waits for its last chunk, so the file is closed behind that.
+  // A destroyed stream may still have a read in flight, so the file is closed only after that has settled.
   let isClosed = false
   const reading = new Set<Promise<unknown>>()
   opened.defer(async () => {

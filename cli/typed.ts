@@ -1,4 +1,4 @@
-/** Parses times and durations as people type or copy them. An error is one sentence that says what was expected. */
+/** Parses times, durations and sizes as users type or paste them. An error is one sentence that says what was expected. */
 
 import { invalid } from '../src/errors.ts'
 import { parseDuration } from '../src/text/codec.ts'
@@ -23,7 +23,7 @@ export function typedExpiry(option: string, text: string): Pick<PinOptions, 'exp
 }
 
 /**
- * Parses for how long something is valid: a duration, a time, or a day, at whose end it ends.
+ * Parses a validity period: a duration, an end time, or a last day.
  * @returns milliseconds from now
  * @throws ClusterError `invalid`
  */
@@ -82,7 +82,7 @@ export function typedSize(option: string, text: string): number {
   const [, number = '', unit = '', binary = ''] = /^\s*(\d+(?:\.\d+)?)\s*([kmgtp]?)(i?)b?\s*$/i.exec(text) ?? []
   const bytes = Math.round(Number(number) * (binary === '' ? 1_000 : 1_024) ** sizeUnits.indexOf(unit.toLowerCase()))
   if (number === '' || !Number.isSafeInteger(bytes)) throw invalid(`${option} "${text}" is not a size: expected text like 10GB or 500MiB`)
-  // Neither a fraction of a byte nor three zeros are meant as decimals: in much of Europe, the dot separates thousands.
+  // Ambiguous: in much of Europe, the dot separates thousands.
   if (/^[1-9]\d{0,2}\.\d{3}$/.test(number) && (unit === '' || number.endsWith('.000')))
     throw invalid(`${option} "${text}" can mean two sizes: write it without a separator of thousands`)
   return bytes

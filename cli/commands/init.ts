@@ -59,9 +59,9 @@ export const initCommand: CommandModule<CommonOptions, InitOptions> = {
     if (wanted !== 'raft') throw invalid(`the only consensus here is raft, not ${wanted}: leave out --consensus`)
     const given = await withValuesOfFiles(environment())
     const invitation = await readInvitation(join, given)
-    // Peers that all get an empty secret, as from the compose file of ipfs-cluster, should form one cluster: different secrets would prevent it.
+    // An empty secret, as in the compose file of ipfs-cluster, means an open network. Random secrets would keep such peers apart.
     const isOpen = given.CLUSTER_SECRET !== undefined && textIn(given, 'CLUSTER_SECRET') === undefined && invitation === undefined
-    // Blanks or a line end alone are a secret that got lost on its way.
+    // Only whitespace suggests a secret that a script has lost, and not a wish for an open network.
     if (isOpen && !/^(""|'')?$/.test(given.CLUSTER_SECRET ?? ''))
       throw cannotStart('the variable CLUSTER_SECRET has only blanks: set 64 hexadecimal digits, or "" for a cluster that anybody can join')
     const variables = isOpen ? { ...given, CLUSTER_SECRET: 'null' } : given

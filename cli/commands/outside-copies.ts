@@ -1,13 +1,13 @@
-/** What followers of published pinsets hold, as `status` and `health` tell it. These copies never count for the minimum of a pin. */
+/** The copies that followers of published pinsets hold, for `status` and `health`. They never count towards a pin's minimum. */
 import type { FlotillaClient } from '../../src/client.ts'
 import type { Publication } from '../../src/publications.ts'
 import type { Cid } from '../../src/types.ts'
 import { ago, counted } from '../output.ts'
 import { aloneOf, followersOf } from './publish.ts'
 
-/** One line for each published pinset. None if there is none, or if the peer has a version without them. */
+/** One line for each published pinset. Empty if the peer's version has no publishing. */
 export async function outsideCopies(client: FlotillaClient): Promise<readonly string[]> {
-  // Whoever asks for the state of the cluster gets it, also if this cannot be found out.
+  // A failure here must not hide the rest of the cluster's status.
   const publications = await client.publications().catch(() => [])
   return publications.map(lineOf)
 }

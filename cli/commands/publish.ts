@@ -50,12 +50,12 @@ function described(publication: Publication): readonly string[] {
   return section(name, rows)
 }
 
-/** How many pins have no copy of a follower. */
+/** How many pins no follower holds. */
 export function aloneOf({ pins, copies: { alone } }: Pick<Publication, 'pins' | 'copies'>): string {
   return `${alone} of ${counted(pins, 'pin')} nobody else has`
 }
 
-/** What is known of the followers, and how fresh that is. */
+/** A summary of the followers, with the age of their last report. */
 export function followersOf({ copies }: Pick<Publication, 'copies'>): string {
   const { followers, proven, silent, failed, space, reportedAt, isSettling = false } = copies
   const more = isSettling ? '. This peer has just started: more may report within two minutes' : ''

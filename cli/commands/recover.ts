@@ -21,7 +21,7 @@ export const recoverCommand: CommandModule<CommonOptions, RecoverOptions> = {
         type: 'string',
         describe: 'Do it. The value is TERM/INDEX of the last log entry, which the command prints without this option'
       })
-      // CIDs are not in the help, so they are no arguments for yargs, and must not count as unknown commands.
+      // The CIDs are not declared as positionals, so yargs must not reject them as unknown commands.
       .strictCommands(false)
       .hide('host')
       .example('$0 recover', 'shows what the folder contains, and the next step; changes nothing')

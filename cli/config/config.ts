@@ -440,15 +440,15 @@ type Rows = typeof rows
 type ValuesOf<R> = R extends Row<infer T> ? T : { readonly [K in keyof R]: ValuesOf<R[K]> }
 
 /**
- * The value of every key: durations in milliseconds, addresses checked. A door is `null`, and stays closed, if the file has a section `api`
- * without that door: whoever removed the unprotected IPFS proxy from `service.json` must not find it open. The gateway is open only if the
- * file has its section.
+ * The value of every key: durations in milliseconds, addresses validated. A server is `null`, and stays closed, if the file has a section
+ * `api` without it: an operator who removed the unprotected IPFS proxy from `service.json` must not find it open. The gateway is open only
+ * if the file has its section.
  */
 export type Config = Omit<ValuesOf<Rows>, 'api'> & {
   readonly api: { readonly [Door in keyof Rows['api']]: ValuesOf<Rows['api'][Door]> | null }
 }
 
-/** The door that is closed by default, also with a new file. */
+/** The server that stays closed unless the file has its section. New files leave it out. */
 export const doorOnRequest = 'gateway' satisfies keyof Config['api']
 
 /** Values to set, in the shape of {@link Config}. Missing keys stay as they are. */

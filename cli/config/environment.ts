@@ -1,6 +1,6 @@
 /**
- * The only reader of environment variables, so that all of them are read by the same rules. What belongs to the text of a variable and what
- * its way has put around it is decided here; what the text means, by the kind of the value (`kinds.ts`).
+ * The only reader of environment variables, so that the same rules apply to all. It strips what shells and env files add, such as quotes and
+ * line ends; `kinds.ts` parses the rest.
  */
 import { homedir } from 'node:os'
 import { resolve } from 'node:path'
@@ -8,21 +8,21 @@ import { cannotStart } from '../../src/errors.ts'
 
 export type Variables = Readonly<Record<string, string | undefined>>
 
-/** All variables as they came, to pass on to other programs. Their values are read by {@link textIn}. */
+/** The raw variables, to pass on to other programs. Read values with {@link textIn}. */
 export function environment(): Variables {
   return process.env
 }
 
 /**
  * The value of a variable, by {@link contentOf}.
- * @returns `undefined` if there is none or nothing is in it: a compose file passes on an unset variable as an empty one
+ * @returns `undefined` if it is unset or blank: Docker Compose passes an unset variable as an empty one
  */
 export function textIn(variables: Variables, name: string): string | undefined {
   const text = contentOf(variables[name] ?? '')
   return text.trim() === '' ? undefined : text
 }
 
-/** Whether a variable is set and has nothing in it, as after a command substitution that has failed. */
+/** Whether a variable is set but blank, as after a failed command substitution. */
 export function isEmptyIn(variables: Variables, name: string): boolean {
   return variables[name] !== undefined && textIn(variables, name) === undefined
 }
@@ -42,8 +42,8 @@ export function decodeText(bytes: Uint8Array): string {
 }
 
 /**
- * A text without what is not part of it: a byte-order mark and line ends, which come from a file or from `echo`, and quotes around the
- * whole, which `docker run --env-file` keeps. Blanks at the ends stay, because they may belong to a password.
+ * Strips a byte-order mark and line ends, which come from a file or from `echo`, and enclosing quotes, which `docker run --env-file` keeps.
+ * Leading and trailing spaces stay, because they may belong to a password.
  */
 export function contentOf(text: string): string {
   return withoutQuotes(text.replace(/^\ufeff/, '').replace(/^[\r\n]+|[\r\n]+$/g, ''))
@@ -65,7 +65,7 @@ export function pathIn(variables: Variables, name: string): string | undefined {
   return resolve(path)
 }
 
-/** A path that begins with `~` or `$HOME`, which a shell replaces, but no file of variables and no JSON. Other paths stay as they are. */
+/** Expands a leading `~` or `$HOME`, which only a shell does by itself: env files and JSON do not. */
 export function inHome(path: string): string {
   return path.replace(/^(~|\$HOME|\$\{HOME\})(?=\/|$)/, () => homedir())
 }

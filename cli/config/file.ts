@@ -45,7 +45,7 @@ export async function withValuesOfFiles(variables: Variables): Promise<Variables
     if (isEmptyIn(variables, `${name}_FILE`) && passwordNames.includes(name) && variables[name] === undefined)
       throw cannotStart(`the variable ${name}_FILE is empty, so the port would need no password: name a file, or unset it`)
     if (file === undefined) continue
-    // Somebody may have put the secret itself there, so only what looks like a path is shown.
+    // The variable may hold the secret itself by mistake, so only what looks like a path is shown.
     const named = /^[/.~$]/.test(textIn(variables, `${name}_FILE`) ?? '') ? `the file ${file} of the variable` : 'the file of the variable'
     if (textIn(variables, name) !== undefined) throw cannotStart(`${name} and ${name}_FILE are both set: leave one of them out`)
     try {
@@ -59,12 +59,12 @@ export async function withValuesOfFiles(variables: Variables): Promise<Variables
   return read
 }
 
-/** ipfs-cluster does not load the section without this key, and the file should work there if somebody goes back. */
+/** ipfs-cluster does not load the section without this key, and the file should still work after a move back to it. */
 const neededByOthers = 'informer.disk.metric_type'
 
 /**
- * The text of a new `service.json`: every key that has an effect, with its value in `changes` or its default. Keys that follow another one
- * are left out.
+ * The text of a new `service.json`: every key that has an effect, with its value in `changes` or its default. Keys that inherit their value
+ * from another key are left out.
  */
 export function formatConfig(changes: ConfigChanges): string {
   const json: Record<string, unknown> = {}

@@ -137,7 +137,7 @@ export function isUnsetAt(path: string, value: unknown): boolean {
   return path in unsetValues && String(value).trim() === String(unsetValues[path])
 }
 
-/** Whether somebody has chosen the value of a key without effect, so that a warning is useful. */
+/** Whether a key without effect has a value other than a generated default, so that a warning is useful. */
 export function isChosen(path: string, value: unknown, ownDefault?: unknown): boolean {
   const known = withoutUse[path]
   if (known?.generated === null || isSame(value, undefined)) return false

@@ -1,6 +1,6 @@
 /**
- * The types of configuration values. Each converts JSON and the text of a variable, and describes valid values. What a value is used for
- * later decides what is valid: a value that passes here works there.
+ * The types of configuration values. Each parses JSON and the text of a variable, and describes the valid values. Validation is as strict
+ * as the code that later uses the value, so an accepted value cannot fail there.
  */
 import { validateHeaderName, validateHeaderValue } from 'node:http'
 import { isIP } from 'node:net'
@@ -24,19 +24,19 @@ export interface Kind<T> {
   show?(value: unknown): string
   /** Completes the sentence "<key> has …" for a valid value that probably does not do what its author wanted. Secrets are not in it. */
   doubt?(value: T): string | undefined
-  /** Whether the value lets somebody in or keeps somebody out, so that a variable without a value is worth a word. */
+  /** Whether the value controls access, so that an empty variable deserves a warning. */
   readonly isForAccess?: boolean
   /**
-   * What an empty variable sets. Without this method it counts as unset: there is no empty number, and a secret is not lost by mistake.
-   * `undefined`: it is refused, because somebody who names the variable for passwords believes that there are some.
+   * The value that an empty variable sets. Without this method it counts as unset, so that a secret is not cleared by mistake.
+   * `undefined` refuses it: an operator who sets the variable for passwords expects the port to be protected.
    */
   emptied?(): T | undefined
 }
 
-/** Where an address ends and the next one begins. The path of a Unix socket may have blanks. */
+/** The separator between two multiaddresses. It must be followed by a slash, because the path of a Unix socket may have spaces. */
 const beforeSlash = /[\s,;]+(?=["']?\/)/
 
-/** Timers of Node use 32 bits, and a longer one would fire at once. */
+/** Node's timers have 32 bits, and a longer delay would fire at once. */
 const longestMs = 2 ** 31 - 1
 
 export const text: Kind<string> = {
@@ -192,7 +192,7 @@ export const credentials: Kind<Secret<Readonly<Record<string, string>>> | null> 
   }
 }
 
-/** What a peer shows to its Kubo; `null` if there is nothing to show. */
+/** The secret that a peer sends to its Kubo; `null` for none. */
 export const authorization: Kind<Secret<string> | null> = {
   expected: 'text that an HTTP header can have, or null',
   fromJson: value => (value === null || value === '' ? null : typeof value === 'string' ? authorizationIn(value) : undefined),
@@ -201,7 +201,7 @@ export const authorization: Kind<Secret<string> | null> = {
   show: () => 'something else'
 }
 
-/** The address of a receiver of messages. It may have a secret in any of its parts. */
+/** The URL of a webhook. Any part of it may be a secret. */
 export const webhook: Kind<Secret<string> | null> = {
   expected: 'an address that begins with https:// or http://, or null',
   fromJson: value => (value === null || value === '' ? null : typeof value === 'string' ? webhookIn(value) : undefined),
@@ -341,7 +341,7 @@ function isPeerAddress(value: string): boolean {
   return isHost && isPort && transports.test(rest.map(part => `/${part}`).join('')) && idsIn(rest).every(id => tryPeerId(id) !== undefined)
 }
 
-/** What may follow a port. libp2p refuses an address with any other word in it. */
+/** The protocols that may follow a port. libp2p refuses an address with any other. */
 const transports = /^(\/(ws|wss|tls|https?|noise|quic(-v1)?|webtransport|webrtc(-direct)?|p2p-circuit|(certhash|sni|p2p|ipfs)\/[^/]+))*$/
 
 function idsIn(parts: readonly string[]): readonly string[] {
@@ -400,8 +400,8 @@ function pairsIn(items: readonly string[]): readonly (readonly [string, string |
 }
 
 /**
- * Users with their passwords, separated by commas, or one a line. A password keeps its blanks, quotes and semicolons. With one user a line it
- * also keeps its commas, unless they could separate users: then the text has two meanings, and none is taken.
+ * Users with their passwords, separated by commas or line breaks. A password keeps its spaces, quotes and semicolons. With one user per line
+ * it also keeps its commas, unless they could separate users: such text is ambiguous, and refused.
  */
 function usersIn(text: string): readonly (readonly [string, string | undefined])[] {
   const lines = text.split(/[\r\n]+/).filter(line => line.trim() !== '')
@@ -429,7 +429,7 @@ function isHeaders(value: unknown): value is Headers {
 /** Headers that the server writes for each answer. */
 const ownHeaders = /^(content-length|transfer-encoding|trailer)$/i
 
-/** Why Node would refuse to send one of the headers, or send answers that nobody can read. Values are not in it: they may be secrets. */
+/** Why Node would refuse one of the headers, or why it would corrupt responses. Header values are never quoted: they may be secrets. */
 function flawOf(headers: Headers): string | undefined {
   for (const [name, values] of Object.entries(headers)) {
     if (!passes(() => validateHeaderName(name))) return `unusable, as ${shown(name)} has a sign that no name of a header may have`
@@ -457,7 +457,7 @@ function isSendable(header: string, value: string): boolean {
   return passes(() => validateHeaderValue(header, value))
 }
 
-/** The word for nothing in JSON. An empty variable counts as unset. */
+/** `null` clears a value, because an empty variable counts as unset. */
 function isNull(text: string): boolean {
   return text.trim() === 'null'
 }

@@ -13,7 +13,7 @@ import { type Place, variableOf } from './rows.ts'
 
 export interface ParsedConfig {
   readonly config: Config
-  /** Keys without effect whose value somebody has chosen, and variables `CLUSTER_*` without effect. */
+  /** Keys without effect that have a non-default value, and `CLUSTER_*` variables without effect. */
   readonly ignored: readonly string[]
   /** Sentences about valid values that probably do not do what their author wanted. */
   readonly doubts: readonly string[]
@@ -66,15 +66,15 @@ function doubtsOf(values: ReadonlyMap<Place, unknown>, { origin, variables }: { 
     const { path, variable, kind } = row
     const doubt = kind.doubt?.(value)
     const about = doubt === undefined ? [] : [`${placeOf(path, origin)} has ${doubt}`]
-    // Whoever empties one of these means to open or to close something.
+    // An operator who empties such a variable probably expects access to change.
     const isEmptied = kind.isForAccess && variables[variable] !== undefined && !origin.fromVariables.has(path)
     return isEmptied ? [...about, `the variable ${variable} is empty, so it has no effect on ${path}`] : about
   })
 }
 
 /**
- * Values of rows that follow another row. Files of ipfs-cluster, and older ones of flotilla, contain the default of such a row. It is
- * ignored if a variable sets the row that is followed.
+ * Values of rows that inherit from another row. Files of ipfs-cluster, and older ones of flotilla, contain the default of such a row. That
+ * default is ignored if a variable sets the parent row.
  */
 function followers(
   values: ReadonlyMap<Place, unknown>,
@@ -127,7 +127,7 @@ export function changesFromVariables(variables: Variables): ConfigChanges {
   return nested(fromVariables(variables)) as ConfigChanges
 }
 
-/** Values by place as one object, in the shape of {@link Config}. */
+/** Nests the values into one object, in the shape of {@link Config}. */
 function nested(values: Iterable<readonly [Place, unknown]>): Readonly<Record<string, unknown>> {
   const config: Record<string, unknown> = {}
   for (const [{ names }, value] of values) put(config, names, value)
@@ -168,7 +168,7 @@ function read(json: Readonly<Record<string, unknown>>, file: string): Found {
     try {
       if (!readKey(path, value, { file, found })) unknown.push(path)
     } catch (error) {
-      // The checks call themselves for lists and objects in each other.
+      // The checks recurse into nested lists and objects.
       if (error instanceof RangeError) throw cannotStart(`${file}: ${path} is nested too deeply`, error)
       throw error
     }
@@ -256,8 +256,8 @@ function checkTogether({ cluster, api }: Config, origin: Origin): void {
 }
 
 /**
- * Two settings with one port: the second could not listen, and would take the first for another program.
- * @returns a sentence if the pinning service stays closed for that, because nobody has asked for its port
+ * Refuses two listeners on one port: the second would fail, and blame another program.
+ * @returns a warning instead if the conflict is with the default port of the pinning service, which then stays closed
  */
 function checkPorts({ cluster, api, observations: { metrics } }: Config, origin: Origin): readonly string[] {
   const pinning = api.pinsvcapi?.httpListenMultiaddress ?? []

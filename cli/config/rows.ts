@@ -1,4 +1,4 @@
-/** Rows of the configuration: what is known of each key, and the name of its variable. */
+/** A row describes one configuration key: its path, environment variable, type, default and help. */
 import type { Kind } from './kinds.ts'
 
 export interface Row<T> {
@@ -11,7 +11,7 @@ export interface Row<T> {
   readonly help: string
   /** Default on the reference page, if the real one depends on the machine. */
   readonly shownDefault: string | undefined
-  /** Path of another row, whose value is the default of this one. New files leave this key out. */
+  /** Path of the row from which this one inherits its default. New files leave this key out. */
   readonly follows: string | undefined
   /** Value in new files, if it is safer than the default. Older files without the key rely on the default. */
   readonly inNewFile: T | undefined

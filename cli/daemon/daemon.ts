@@ -1,4 +1,4 @@
-/** `flotilla daemon`: the life of a peer process, from reading its folder to the end by a signal, by leaving or by an error. */
+/** `flotilla daemon`: runs a peer until it gets a signal, leaves the cluster or fails. */
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { CommandModule } from 'yargs'
@@ -48,7 +48,7 @@ export const daemonCommand: CommandModule<CommonOptions, DaemonOptions> = {
         'The folder is $FLOTILLA_PATH, else $IPFS_CLUSTER_PATH, else ~/.flotilla; "flotilla init" makes it. Logs are JSON lines on stdout. ' +
           'On SIGTERM and Ctrl-C it answers the running calls, and ends.'
       ),
-  // Addresses are parsed first, so that a mistake in the call is reported before anything is read or locked.
+  // Addresses are parsed first, so that a usage error is reported before anything is read or locked.
   handler: async ({ bootstrap }) => runDaemon({ bootstrap: bootstrap.flatMap(addressesIn) })
 }
 
@@ -122,8 +122,8 @@ interface PeerRun {
 }
 
 /**
- * Does `work`, and if the disk of `folder` is full, does it again when there is room. The store may be opened again after a write that failed for
- * lack of room: both engines then write everything in their log to new files, and wait for the disk.
+ * Runs `work`. If the disk of `folder` is full, waits for free space and runs it again. Reopening the store after such a write error is
+ * safe: both engines then rewrite their write-ahead log to new files, and sync them.
  *
  * @returns `undefined` if `stop` came first
  */
@@ -179,7 +179,7 @@ async function runPeer({ config, log, doors, stray }: PeerRun, settings: PeerSet
   const signal = AbortSignal.any([stop.signal, ended.signal])
   using _mistakes = stray.watch(onFatal)
   try {
-    // Most of the time of a start goes into loading what follows, so mistakes in the configuration are reported before.
+    // These imports take most of the startup time, so they come after the configuration has been validated.
     const { waitingDoor } = await import('./startup-server.ts')
     let why = starting
     const onWait = (reason: string) => {
@@ -217,9 +217,9 @@ async function runPeer({ config, log, doors, stray }: PeerRun, settings: PeerSet
   if (failure !== undefined) throw failure
 }
 
-/** Time for a peer that has failed to close what it has open, beyond that of its calls. */
+/** Time that a failed peer gets to shut down, in addition to `close_timeout`. */
 const endMs = 30_000
-/** Most peers have started by then. */
+/** A peer that is not ready by then opens its REST port to report what it waits for. */
 const patienceMs = 8_000
 const starting = 'this peer is starting: its log says what it waits for'
 

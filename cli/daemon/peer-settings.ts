@@ -91,7 +91,7 @@ export function peerSettings(
   }
 }
 
-/** A new list within 20 seconds, and some blocks of each follower once an hour, unless the decisions are faster, as in tests. */
+/** Renews a list within 20 seconds and samples each follower's blocks hourly; faster if the follower interval is short, as in tests. */
 function publishingPace(roundMs: number): NonNullable<PeerSettings['publishing']> {
   return { roundMs, renewMs: Math.min(20_000, roundMs / 2), sampleMs: Math.min(3_600_000, 6 * roundMs) }
 }

@@ -1,4 +1,4 @@
-/** Converts the configuration to the settings of the doors. */
+/** Converts the configuration to the settings of the HTTP servers. */
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import type { openServers } from '../../proxy/servers.ts'
@@ -11,7 +11,7 @@ import { inHome } from '../config/environment.ts'
 export type DoorSettings = Parameters<typeof openServers>[1]
 
 /**
- * A door without a section in the file stays closed.
+ * A server without a section in the file stays closed.
  *
  * @param folder of the peer, to which paths in the configuration are relative
  */
@@ -91,10 +91,10 @@ function apiSettings(
       maxAgeSeconds: Math.floor(api.corsMaxAgeMs / 1_000)
     },
     hostNames,
-    // Node takes no larger numbers than JavaScript counts, with what the door adds.
+    // Must remain a safe integer after the server has added its allowance.
     maxHeaderBytes: Math.min(api.maxHeaderBytes, 2 ** 52),
     readTimeoutMs: api.readTimeoutMs,
-    // The head is part of the request, and Node does not take a longer limit for it.
+    // Node refuses a header timeout that is longer than the request timeout.
     readHeaderTimeoutMs: api.readTimeoutMs > 0 ? Math.min(api.readHeaderTimeoutMs, api.readTimeoutMs) : api.readHeaderTimeoutMs,
     idleTimeoutMs: api.idleTimeoutMs,
     closeTimeoutMs

@@ -1,4 +1,4 @@
-/** Says on the REST port why this peer cannot serve yet, for as long as that takes. */
+/** Reports on the REST port why this peer cannot serve yet. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { openStartupServers } from '../../proxy/servers.ts'
 import { messageOf } from '../../src/errors.ts'
@@ -7,9 +7,9 @@ import type { Log } from '../../src/runtime/log.ts'
 import type { DoorSettings } from './server-settings.ts'
 
 /**
- * @param options.reason asked for again with each call
- * @param options.startsWithinMs for a peer that is starting: most are ready by then, so the port is opened only after that
- * @returns closes the port, so that the real door can take it
+ * @param options.reason called for each request
+ * @param options.startsWithinMs delay before the port is opened, since most peers are ready by then
+ * @returns disposal closes the port, so that the real REST server can bind it
  */
 export function waitingDoor(
   settings: DoorSettings,
@@ -22,7 +22,7 @@ export function waitingDoor(
       await using _door = await openStartupServers({ log }, settings, { reason, isStarting: startsWithinMs !== null })
       await aborted(stop)
     } catch (error) {
-      // The real door will name the port that is taken, if it still is by then.
+      // If the port is still in use later, the real REST server reports that.
       log.warn({ reason: messageOf(error) }, 'the REST port cannot say what this peer waits for')
     }
   })

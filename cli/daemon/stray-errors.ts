@@ -1,12 +1,12 @@
 /**
- * The last guard: errors that no part of the program has caught. Node would end the process for each of them, also if it is only a broken
- * connection that nobody waited for.
+ * Handles uncaught exceptions and unhandled rejections. Node would end the process for each, even for a broken connection that nothing
+ * awaited.
  */
 import { AssertionError } from 'node:assert'
 import { isFault, messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 
-/** How long `health` names the last error. */
+/** How long `health` reports the last error. */
 const namedMs = 3_600_000
 const lengthMax = 300
 
@@ -28,8 +28,8 @@ export class StrayErrors implements Disposable {
   }
 
   /**
-   * @param onMistake called until the result is disposed of, if an error shows a mistake in the program. What it has left half-done is
-   *   unknown, so the peer must be built anew
+   * @param onBug called, until the result is disposed, for an error that indicates a bug. The peer's state may then be inconsistent, so it
+   * must be restarted
    */
   watch(onMistake: (error: unknown) => void): Disposable {
     this.#onMistake = onMistake
@@ -50,7 +50,7 @@ export class StrayErrors implements Disposable {
   }
 }
 
-/** Whether the program itself is wrong. All other errors come from outside: connections, files, limits, calls that were given up. */
+/** Whether the error indicates a bug. All others are operational: connections, files, limits, aborted calls. */
 export function isMistake(error: unknown): boolean {
   return [TypeError, ReferenceError, RangeError, SyntaxError, AssertionError].some(kind => error instanceof kind)
 }

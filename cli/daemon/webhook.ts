@@ -1,6 +1,6 @@
 /**
- * Sends messages about problems to the address of `flotilla.notify_url`. The address may have a secret in each of its parts, so no error has any
- * of them. Redirects are not followed, because they could take the message, and the login, to another host.
+ * Posts notifications about problems to `flotilla.notify_url`. Any part of that URL may be a secret, so errors quote none of it. Redirects
+ * are not followed, because they could take the message and the login to another host.
  */
 import { type Notice, type NoticedProblem, type NoticeReceiver, NoticeRefusedError } from '../../src/notice.ts'
 import { alertNameOf, severities } from '../../src/problem-titles.ts'
@@ -12,19 +12,19 @@ import { ownVersion } from '../own-version.ts'
 
 const answerMs = 10_000
 const lineLengthMax = 380
-/** Of the whole text: Discord takes 2,000 characters, and ntfy 4,096 bytes. */
+/** Limits for the whole text: Discord accepts 2,000 characters, and ntfy 4,096 bytes. */
 const textMax = { length: 2_000, bytes: 4_000 }
-/** Statuses that may be due to what a message says, or to its size. 403 is that of a filter in front of the receiver. */
+/** Statuses that may be caused by a message's content or size. 403 comes from web application firewalls. */
 const refusals = [400, 403, 413, 422, 500]
 const lateMs = 120_000
-/** Alertmanager resolves an alert after some minutes unless it knows a later end. But a cluster that has fallen silent is not well. */
+/** Alertmanager resolves an alert after some minutes unless it has a later end time. An alert must stay active if the cluster goes silent. */
 const alertMsMax = 30 * 86_400_000
 
 export class Webhook implements NoticeReceiver {
   readonly #url: URL
   readonly #headers: Readonly<Record<string, string>>
 
-  /** @param address that the configuration has checked */
+  /** @param address already validated by the configuration */
   constructor(address: Secret<string>) {
     const url = new URL(address.reveal())
     const login = `${decodeURIComponent(url.username)}:${decodeURIComponent(url.password)}`
@@ -33,7 +33,7 @@ export class Webhook implements NoticeReceiver {
       'User-Agent': `flotilla/${ownVersion()}`,
       ...(login !== ':' && { Authorization: `Basic ${Buffer.from(login).toString('base64')}` })
     }
-    // fetch takes no address with a login, and its error would show it.
+    // fetch refuses a URL with a login, and its error would show the password.
     url.username = url.password = ''
     this.#url = url
   }
@@ -43,7 +43,7 @@ export class Webhook implements NoticeReceiver {
     await this.#post(this.#isAlertmanager ? alertsOf(notice) : messageOf(notice), options)
   }
 
-  /** Sends a message that says nothing but that it arrives. @throws as {@link send} */
+  /** Sends a test message. @throws as {@link send} */
   async try(): Promise<void> {
     const text = 'This is a test: messages of flotilla arrive here.'
     await this.#post(
@@ -74,7 +74,7 @@ export class Webhook implements NoticeReceiver {
       signal?.throwIfAborted()
       throw new Error(limit.aborted ? `has not answered within ${answerMs / 1_000} s` : `cannot be reached${codeIn(error)}`)
     }
-    // Its text is of no use, and may never end.
+    // The body is not needed, and may never end.
     answer.body?.cancel().catch(() => {})
     if (answer.ok) return
     if (refusals.includes(answer.status)) throw new NoticeRefusedError(`answers with status ${answer.status}`)
@@ -83,7 +83,7 @@ export class Webhook implements NoticeReceiver {
   }
 }
 
-/** Only the code: the text of the error has the name of the host. */
+/** Only the error code, because the message contains the host name. */
 function codeIn(error: unknown): string {
   const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException
   return typeof code === 'string' ? ` (${code})` : ''
@@ -91,7 +91,7 @@ function codeIn(error: unknown): string {
 
 /** For Slack, Mattermost and others that show `text`, and for programs. */
 function messageOf({ clusterId, peerName, problems, undeliveredSince }: Notice) {
-  // A short while is not worth a word.
+  // Short delivery delays are not mentioned.
   const isLate = undeliveredSince !== undefined && (problems.length === 0 || Date.now() - undeliveredSince > lateMs)
   const late = isLate ? [`Messages arrive again. None had arrived since ${momentOf(undeliveredSince)}.`] : []
   return {
@@ -110,12 +110,12 @@ const beginnings = { act: 'Please act', mending: 'Being mended', later: 'Can wai
 
 function lineOf({ status, code, urgency = 'act', text, help, since, until = since }: NoticedProblem): string {
   if (status === 'ends') return `Over after ${roughly(Math.max(0, until - since))}: ${text}`
-  // Pins are tried again, but that mends nothing if no node has their content.
+  // Failed pins are retried, but that does not help if no node has their content.
   const beginning = code === 'pins-failed' ? 'Please check' : beginnings[urgency]
   return `${beginning}: ${[text, ...help.map(({ text }) => text)].join(' ')}`
 }
 
-/** Each line gets an equal share of the limits, and what a short one leaves goes to those behind it. */
+/** Each line gets an equal share of the limits. What a short line does not use goes to the later ones. */
 function textOf(lines: readonly string[]): string {
   let text = ''
   for (const [at, line] of lines.entries()) {
@@ -138,12 +138,12 @@ function shortened(line: string, max: typeof textMax): string {
   return `${start}…`
 }
 
-/** Names of pins and peers come from others. In chats, `<!channel>` and `@all` would call everybody. */
+/** Names of pins and peers are untrusted. In chat services, `<!channel>` and `@all` would notify everybody. */
 function safe(line: string): string {
   return visible(line).replaceAll('<', '‹').replaceAll('>', '›').replaceAll('@', '@\u2060')
 }
 
-/** For `POST /api/v2/alerts` of an Alertmanager. The labels of the end must be those of the beginning: only the severity changes, and then `Notices` ends the old one. */
+/** For Alertmanager's `POST /api/v2/alerts`. Labels identify an alert, so its end must repeat them; if the severity changes, the old alert is ended. */
 function alertsOf({ clusterId, problems }: Notice) {
   return problems.map(({ id, code, urgency, since, until, text, help }) => ({
     labels: { alertname: alertNameOf(code), cluster: clusterId, problem: id, ...(urgency && { severity: severities[urgency] }) },

@@ -19,7 +19,7 @@ export function contentsToJson({ clusterId, log, members, pins, stateHash, notes
 }
 
 export function describeContents({ clusterId, log, members, pins, stateHash, notes, skipped }: FolderContents): readonly string[] {
-  // A copy of etcd has no log, and its members have no votes.
+  // A mirror of etcd has no log, and its members have no votes.
   const isCopy = log.lastTerm === 0 && members.every(({ isVoter }) => !isVoter)
   const position: readonly (readonly [string, string])[] = isCopy
     ? [['copy', `of etcd, up to revision ${log.applied}`]]

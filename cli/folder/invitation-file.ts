@@ -42,7 +42,7 @@ export async function readInvitation(source: string | undefined, variables: Vari
   }
 }
 
-/** Lines from a terminal, where nobody should have to know that Ctrl-D ends the input: until the invitation is whole, or a line is empty. */
+/** Reads from a terminal until the invitation is complete or a line is empty, so that the user need not know Ctrl-D. */
 async function pasted(): Promise<string> {
   const { createInterface } = await import('node:readline')
   process.stderr.write('Paste the invitation, and press Enter; an empty line ends the input:\n')
@@ -74,7 +74,7 @@ export async function keepJoinTarget(folder: string, { clusterId, addresses, tok
   await writeFile(fileOf(folder), `${JSON.stringify(kept, null, 2)}\n`, { mode: 0o600 })
 }
 
-/** The kept invitation; `undefined` if there is none. @throws ClusterError `cannot_start` */
+/** The saved invitation; `undefined` if there is none. @throws ClusterError `cannot_start` */
 export async function joinTargetOf(folder: string): Promise<JoinTarget | undefined> {
   const file = fileOf(folder)
   try {

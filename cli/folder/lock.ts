@@ -46,7 +46,7 @@ export async function lockFolder(folder: string, { pid = process.pid }: { pid?: 
     await writeFile(pidFile, `${pid}\n`, { mode: 0o644 })
   } catch (error) {
     if (error instanceof ClusterError) throw error
-    // On a full disk only the second file may fail. The next attempt must not find this process as the holder.
+    // On a full disk, writing `pid` may fail after `lock` has succeeded. The next attempt must not find this process as the owner.
     if ((await contentOf(file).catch(() => undefined)) === mine) await rm(file, { force: true }).catch(() => {})
     throw cannotStart(`the folder ${folder} cannot be used: ${reasonOfWrite(error, reasons)}`, error)
   } finally {
@@ -83,7 +83,7 @@ export async function holderOf(folder: string): Promise<number | undefined> {
 
 /**
  * Removes a stale lock. If two processes did this at the same time, the slower one would remove the new lock of the faster one, so a second
- * lock protects it for some microseconds.
+ * lock file guards this step.
  */
 async function removeStale(file: string, stale: string, fresh: string): Promise<void> {
   const turn = `${file}.turn`
@@ -125,7 +125,7 @@ interface Holder {
   readonly boot: string | undefined
 }
 
-/** @returns `undefined` if the text is incomplete: after a crash that did this, the process no longer runs */
+/** @returns `undefined` if the text is incomplete, which only a crash of the owner can cause */
 function holderIn(text: string): Holder | undefined {
   const [, digits, ticks, boot] = /^(\d+) (?:(\d+) (\S+))?.*\n$/.exec(text) ?? []
   return digits === undefined ? undefined : { pid: Number(digits), ticks, boot }

@@ -1,6 +1,6 @@
 /**
- * The two files by which the commands and the process of a follower talk: `follow.json` has what the person wants, and `status.json` what the process last
- * knew. So the follower needs no port. Both are replaced as a whole.
+ * The two files through which a follower's commands and its process communicate, so that it needs no port: `follow.json` has the user's
+ * configuration, and `status.json` the last status of the process. Both are replaced atomically.
  */
 import { randomBytes } from 'node:crypto'
 import { open, readFile, rename, rm, stat } from 'node:fs/promises'
@@ -31,7 +31,7 @@ const follow = z.object({
 })
 const wishes = z.object({ kubo: z.string(), follows: z.array(follow) })
 
-/** What the person wants. */
+/** The content of `follow.json`. */
 export interface Wishes {
   /** Address of the RPC API of the follower's Kubo. It may have a password: only `kubo-login.ts` reads it. */
   readonly kubo: string
@@ -49,7 +49,7 @@ export interface WrittenStatus {
 }
 
 const defaultKubo = '/ip4/127.0.0.1/tcp/5001'
-/** How long a writer waits for another one. */
+/** How long a writer waits for the lock. */
 const turnMs = 10_000
 
 /** $FLOTILLA_FOLLOW_PATH, else `~/.flotilla-follow`. @param given on the command line */
@@ -72,7 +72,7 @@ export async function readWishes(folder: string): Promise<Wishes> {
 }
 
 /**
- * Commands and the process all write the file, so they take turns: otherwise one would undo the change of another.
+ * Changes the file under a lock, because both the commands and the process write it.
  * @param change is called twice, so that no folder is made if it throws
  */
 export async function changeWishes(folder: string, change: (wishes: Wishes) => Wishes): Promise<Wishes> {
@@ -95,7 +95,7 @@ async function turnIn(folder: string): Promise<AsyncDisposable> {
   }
 }
 
-/** A number that changes with the file. */
+/** A number that changes whenever the file is replaced. */
 export async function versionOfWishes(folder: string): Promise<number> {
   return stat(join(folder, 'follow.json')).then(
     ({ mtimeMs, ino }) => mtimeMs + ino,

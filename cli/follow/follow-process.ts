@@ -63,7 +63,7 @@ export async function runFollower(folder: string): Promise<void> {
   log.info({}, wishes.follows.length === 0 ? 'nothing is followed any more' : 'stopped')
 }
 
-/** The wishes in the file. If it is damaged, the last ones hold. */
+/** Rereads the configuration. If the file is damaged, the previous one stays in effect. */
 async function changed(folder: string, before: Wishes, log: Log): Promise<Wishes> {
   try {
     return await readWishes(folder)

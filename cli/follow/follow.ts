@@ -51,7 +51,7 @@ interface NamedOptions extends FolderOptions {
   readonly name: string
 }
 
-/** A command that changes one follow. */
+/** A command that changes the settings of one followed list. */
 function changing(
   command: string,
   describe: string,
@@ -174,7 +174,7 @@ async function checkKubo(api: string, { folder, present }: { readonly folder: st
 
 type Typed = Pick<FollowOptions, 'space' | 'name' | 'hours' | 'except' | 'allow'>
 
-/** Adds a follow, or changes the options of one that exists. */
+/** Adds a list, or changes the options of one that is followed already. */
 function withLink(wishes: Wishes, link: Link, { space, name, hours, except, allow }: Typed): Wishes {
   const before = wishes.follows.find(({ ipns }) => ipns === link.ipns)
   if (before?.end) throw invalid(`${before.name} is just being ended: try again when "flotilla follow ls" does not show it any more`)

@@ -1,4 +1,4 @@
-/** Finds the list that a person means: by its link, or by a domain whose DNSLink names it. */
+/** Resolves what a user types to a published list: its link, or a domain with a DNSLink to it. */
 import { resolveTxt } from 'node:dns/promises'
 import { invalid, messageOf } from '../../src/errors.ts'
 import { type Link, linkAddressesMax, linkIn, publisherAddress } from '../../src/publications.ts'

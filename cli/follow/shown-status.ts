@@ -69,7 +69,7 @@ function described(
   return section(title === '' || title === name ? name : `${name} (${title})`, rows)
 }
 
-/** What of the list is neither here nor on its way, with a row for each reason. */
+/** The pins of the list that are neither held nor being fetched, with a row for each reason. */
 function notHeld({ notHeld, listPins, pins, missing }: FollowStatus): readonly Row[] {
   // The follower has not counted them yet, or is of an earlier version.
   if (notHeld === undefined) return listPins > pins + missing ? [['not held', `at least ${counted(listPins - pins - missing, 'pin')}`]] : []
@@ -100,7 +100,7 @@ function tooLittleSpace({ notHeld, pins, missing, name, scarceSpace }: FollowSta
 
 /** The space is filled in steps, minutes apart. Without this row the follower would seem to have stopped. */
 function nextChoice({ notHeld, pins, missing, listPins, choosesAt }: FollowStatus): readonly Row[] {
-  // A pin without room may still take the place of one that enough others have.
+  // A pin that does not fit may still replace one that has enough other copies.
   if (notHeld === undefined ? pins + missing >= listPins : !notHeld.notChosen && !notHeld.noRoom) return []
   const waitMs = choosesAt - Date.now()
   return [['chooses', waitMs > 0 ? `again in ${roughly(waitMs)}` : 'again when the publisher has answered']]

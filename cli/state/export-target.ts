@@ -35,7 +35,7 @@ export async function exportTarget(file: string): Promise<WriteExport> {
   return bytes => writeWhole(target, found.size === 0 ? bytes : unlessEmpty(bytes, file))
 }
 
-/** After a script has unpinned everything, the next export would otherwise destroy the only way back. */
+/** After a script has unpinned everything, the next export would otherwise overwrite the only backup. */
 async function* unlessEmpty(bytes: AsyncIterable<Uint8Array>, file: string): AsyncIterable<Uint8Array> {
   let length = 0
   for await (const chunk of bytes) {

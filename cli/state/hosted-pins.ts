@@ -6,12 +6,12 @@ import { ClusterError } from '../../src/errors.ts'
 
 /** An answer to `GET /pins`. */
 export interface HostedPage {
-  /** Number of pins that match the question, of which `results` are the newest. */
+  /** Number of pins that match the query, of which `results` are the newest. */
   readonly count: number
   readonly results: readonly { readonly requestid: string; readonly created: string }[]
 }
 
-/** The most that a service has to give at a time. */
+/** The largest `limit` that the specification allows. */
 const pageSize = 1_000
 /** Without it, a service lists only what it has pinned, and pins that it still fetches would be lost. */
 const status = 'queued,pinning,pinned,failed'
@@ -22,7 +22,7 @@ export function isHostedPage(value: unknown): value is HostedPage {
 }
 
 /**
- * @param ask with the query of `GET /pins`
+ * @param request sends `GET /pins` with this query
  * @param onProgress called after each page
  * @throws ClusterError `peer_unreachable` if the service does not list all of its pins
  */
@@ -43,7 +43,7 @@ export async function* hostedPins(
     const oldest = results.at(-1)
     if (results.length >= count || news.length === 0 || oldest === undefined) break
     last = new Set(results.map(({ requestid }) => requestid))
-    // Pages are divided by time. The next one begins a little earlier than this one ends, because several pins can have the same time.
+    // Pages are divided by time. They overlap by a millisecond, because several pins can have the same timestamp.
     before = new Date(Date.parse(oldest.created) + 1).toISOString()
   }
   if (told < promised)

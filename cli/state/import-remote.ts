@@ -12,7 +12,7 @@ import { statusText, withRetries } from './retries.ts'
 
 type Reply = Awaited<ReturnType<Agent['request']>>
 
-/** Limit without any data. A cluster with a million pins needs a while for the first line. */
+/** Idle timeout. A cluster with a million pins needs a while for the first line. */
 const silenceMs = 120_000
 const hostAndPort = /^([\w.-]+|\[[0-9a-f:.]+\]):\d{1,5}(\/.*)?$/i
 
@@ -55,7 +55,7 @@ export async function* remotePins(address: string, secret: string | undefined): 
       const answer = `GET /pins answers ${statusText(reply.statusCode)}${reasonIn(page)}`
       if (progress !== '')
         throw new ClusterError({ code: 'peer_unreachable', peer: null }, `the list of ${shown} broke off after ${progress}: ${answer}`)
-      // A Kubo that asks for a secret does not say what it is.
+      // A Kubo that refuses the login cannot be recognised as a Kubo.
       if (wasRefused) throw unauthorized(shown)
       throw invalid(
         `${shown} is neither the REST API of a cluster (port 9094), the RPC of a Kubo (port 5001) nor a pinning service: ${answer}`
@@ -85,7 +85,7 @@ async function listsOf(ask: Ask, { hasPath }: { readonly hasPath: boolean }): Pr
     await reply.body.dump()
     return [['GET', reply.statusCode === 200 ? '/state/export' : '/allocations']]
   }
-  // Not before: a cluster would answer this with the status of all its pins.
+  // Probed only now, because a cluster would answer this with the status of all its pins.
   if (hasPath && isHostedPage(await documentOf(await ask('GET', '/pins?limit=1')))) return []
   const kubo = await ask('POST', '/api/v0/version')
   if (typeof (await documentOf(kubo))?.Version === 'string')
@@ -124,7 +124,7 @@ async function* bytesOf(
     const text = await reply.body.text()
     throw new ClusterError({ code: 'peer_unreachable', peer: null }, `${shown} answers ${reply.statusCode}: ${text.trim().slice(0, 300)}`)
   }
-  // Without trailers, the end of a JSON array or the length tells whether all has come: ipfs-cluster before 1.0 lists in this way.
+  // Without trailers, a content length or the end of a JSON array shows that the list is complete. ipfs-cluster before 1.0 relies on that.
   let showsItsEnd = reply.headers['content-length'] !== undefined
   const trailers =
     (yield* withoutTrailerLine(
@@ -141,7 +141,7 @@ async function* bytesOf(
   if (failure !== '') throw new ClusterError({ code: 'peer_unreachable', peer: null }, `the list of ${shown} broke off: ${failure}`)
 }
 
-/** Passes the bytes on, and shows the beginning of the first. */
+/** Passes the bytes through, and gives the start of the first chunk to `onStart`. */
 async function* observed(bytes: AsyncIterable<Uint8Array>, look: (beginning: string) => void): AsyncGenerator<Uint8Array, void, undefined> {
   let isFirst = true
   for await (const chunk of bytes) {

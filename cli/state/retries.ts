@@ -1,4 +1,4 @@
-/** Repeats a request to a server that limits its rate or has a passing failure, as hosted pinning services do in the middle of a long list. */
+/** Retries a request after rate limiting or a transient failure, which hosted pinning services produce in the middle of a long list. */
 import { STATUS_CODES } from 'node:http'
 import { setTimeout } from 'node:timers/promises'
 import { ClusterError } from '../../src/errors.ts'
@@ -12,7 +12,7 @@ interface Reply {
 interface RetryOptions {
   /** The server, for messages. */
   readonly shown: string
-  /** The request only finds out what the server is. Some answer 500 for a route that they lack, so that is not repeated. */
+  /** The request only probes the kind of server. Some answer 500 for an unknown route, so that status is not retried. */
   readonly isProbe: boolean
   readonly onWait: (status: number, waitMs: number) => void
   readonly sleep?: (ms: number) => Promise<unknown>
@@ -25,7 +25,7 @@ const waitMsMax = 60_000
 const retryAfterMsMax = 3_600_000
 
 /**
- * @returns the first reply that is neither 429 nor a 5XX that may pass
+ * @returns the first reply that is neither 429 nor a transient 5XX
  * @throws ClusterError `peer_unreachable` with the last status
  */
 export async function withRetries<R extends Reply>(

@@ -53,7 +53,7 @@ const exportCommand: CommandModule<CommonOptions, ExportOptions> = {
   }
 }
 
-/** What the cluster has and a restore would not bring back. The export is written, so a failure of these calls is no error. */
+/** What a restore from this export would not bring back. The export is already written, so these calls may fail without an error. */
 async function lackingInExport(client: FlotillaClient): Promise<string | undefined> {
   const caller = await client.caller().catch(() => undefined)
   // Earlier versions have neither this route nor tokens.

@@ -1,4 +1,4 @@
-/** One member of etcd for a private cluster, with `--consensus etcd`. A folder stays with the way in which its peers agree. */
+/** A single-member etcd for `flotilla up --consensus etcd`. A folder keeps the consensus engine with which it was made. */
 import { mkdir } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { cannotStart } from '../../src/errors.ts'
@@ -10,7 +10,7 @@ import { variablesFor } from './program-variables.ts'
 
 export type Consensus = 'raft' | 'etcd'
 
-/** Ports of etcd, counted from that of the REST API of the first peer. */
+/** Ports of etcd, as offsets from the REST port of the first peer. */
 const [clientOffset, peerOffset] = [8, 9]
 const startMs = 20_000
 
@@ -19,7 +19,7 @@ export function endpointOf([first]: readonly Place[]): string {
   return `http://127.0.0.1:${(first?.rest ?? 0) + clientOffset}`
 }
 
-/** How the peers agree. @throws ClusterError `cannot_start` if the folder was made for the other way */
+/** The consensus engine of the folder. @throws ClusterError `cannot_start` if `wanted` is the other one */
 export async function consensusOf([first]: readonly Place[], wanted: Consensus | undefined): Promise<Consensus> {
   const file = configFileOf(first?.folder ?? '')
   if (!(await exists(file))) return wanted ?? 'raft'
@@ -45,7 +45,7 @@ export async function startEtcd(
     '--listen-peer-urls': peer,
     '--initial-advertise-peer-urls': peer,
     '--initial-cluster': `flotilla=${peer}`,
-    // By itself, etcd keeps its whole history until it is full.
+    // By default, etcd keeps its whole history until it reaches its quota.
     '--auto-compaction-mode': 'periodic',
     '--auto-compaction-retention': '1h'
   }

@@ -89,7 +89,7 @@ export const upCommand: CommandModule<CommonOptions, UpOptions> = {
   }
 }
 
-/** What has to end with `up`. */
+/** The child processes and tasks that end with `up`. */
 interface Running {
   readonly peers: Child[]
   /** The IPFS nodes, and etcd. They end after the peers. */

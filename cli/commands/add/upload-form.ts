@@ -1,6 +1,6 @@
 /**
- * Files, folders, stdin (`-`) and what web addresses lead to, as a multipart form for Kubo, each folder before its content. Everything is
- * read as fast as it is sent, with one chunk in memory.
+ * Streams files, folders, stdin (`-`) and the content of URLs as a multipart form for Kubo, each folder before its entries. Only one chunk
+ * is in memory at a time.
  */
 import { isUtf8 } from 'node:buffer'
 import { randomUUID } from 'node:crypto'
@@ -18,7 +18,7 @@ interface FolderOptions {
 
 interface Entry {
   readonly kind: 'file' | 'folder' | 'link'
-  /** Path in the upload, separated by `/`. A file system may have names that are no UTF-8, so names and paths are bytes. */
+  /** Path in the upload, separated by `/`. Names and paths are bytes, because file names need not be UTF-8. */
   readonly name: Buffer
   readonly source: Source
   readonly bytes: number
@@ -36,7 +36,7 @@ export class UploadForm {
   readonly #boundary = `flotilla-${randomUUID()}`
   /** Size of all files, measured before the upload. */
   totalBytes = 0
-  /** Whether `totalBytes` has everything. The sizes of stdin and of web addresses are not known before. */
+  /** Whether `totalBytes` is complete. The sizes of stdin and of URLs are not known in advance. */
   isMeasured = true
   /** Bytes of file content that were sent so far. */
   sentBytes = 0
@@ -169,7 +169,7 @@ async function chunksOf(source: Source): Promise<AsyncIterable<Uint8Array>> {
     if (process.stdin.isTTY) noteLine('reading a file from stdin, until Ctrl-D')
     return process.stdin
   }
-  // The file is wanted as it is stored there.
+  // Asks for the file as it is stored, without transfer compression.
   const answer = await fetch(source, { headers: { 'accept-encoding': 'identity' } }).catch(unreadable(source))
   if (answer.ok && answer.body !== null) return answer.body
   await answer.body?.cancel()
@@ -180,7 +180,7 @@ function unreadable(source: Source): (error: unknown) => never {
   const name = source === '-' ? 'stdin' : `"${source}"`
   return error => {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw invalid(`${name} cannot be read: ${messageOf(error)}`)
-    // Node.js writes this sign for bytes of an argument that are no UTF-8.
+    // Node.js substitutes U+FFFD for the bytes of an argument that are not UTF-8.
     const isLost = name.includes('\ufffd') && Buffer.isBuffer(source) && isUtf8(source)
     const hint = isLost ? 'its name is not UTF-8, so it can be added only with its folder, by -r' : 'expected a file or a folder'
     throw invalid(`"${source}" is not there: ${hint}`)

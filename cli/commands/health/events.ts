@@ -33,7 +33,7 @@ export const eventsCommand: CommandModule<CommonOptions, EventsOptions> = {
   }
 }
 
-/** The id of an event, which is its number and the id of its peer, or a time as the peer reads it. */
+/** An event id (`<number>-<peer id>`) unchanged, or a time in the format of the API. */
 function cursorOf(text: string): string {
   return /^\d+-\w{20,}$/.test(text.trim()) ? text.trim() : formatTime(typedMoment('--before', text, 'start'))
 }

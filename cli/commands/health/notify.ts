@@ -1,4 +1,4 @@
-/** `flotilla health --notify`: tries the receiver of messages about problems, with the configuration of this machine. No peer has to run. */
+/** `flotilla health --notify`: sends a test notification to the webhook in this machine's configuration. No peer has to run. */
 import { ClusterError, invalid, messageOf } from '../../../src/errors.ts'
 import { configFileOf, loadConfig, peerFolder } from '../../config/file.ts'
 import { Webhook } from '../../daemon/webhook.ts'

@@ -1,4 +1,4 @@
-/** What `health` and `status` can say to a token with a prefix, from which the peer hides the problems and figures of the cluster. */
+/** `health` and `status` for a token with a prefix, from which the peer hides the cluster's problems and figures. */
 import type { FlotillaClient } from '../../../src/client.ts'
 import { isFault } from '../../../src/errors.ts'
 import { type Overview, pageLimitMax } from '../../../src/types.ts'
@@ -8,7 +8,7 @@ export const restrictedNote =
 
 /** The problems that such a token can see for itself. @returns `undefined` if the client sees all problems */
 export async function restrictedProblems(client: FlotillaClient, overview: Overview): Promise<readonly string[] | undefined> {
-  // A peer that names problems hides none, and is not asked for more while it is in trouble.
+  // A peer that reports problems hides none. Further calls are avoided, since it may be in trouble.
   if (overview.problems.length > 0 || !(await hasPrefix(client))) return undefined
   const { pins: failed } = await client.findPins({ status: ['pin_error'], limit: pageLimitMax })
   const down = overview.peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '')
@@ -23,7 +23,7 @@ async function hasPrefix(client: FlotillaClient): Promise<boolean> {
   try {
     return (await client.caller()).prefix !== ''
   } catch (error) {
-    // Such a version has no tokens.
+    // Versions without this route have no tokens.
     if (isFault(error, 'older_peers')) return false
     throw error
   }

@@ -1,11 +1,11 @@
-/** Content that is pinned as `Qm…` is `bafy…` in the address bar of a browser. These are two pins, so the commands name the one that exists. */
+/** Content that is pinned as CIDv0 (`Qm…`) appears as CIDv1 (`bafy…`) in a browser. These are two pins, so commands point to the one that exists. */
 import type { FlotillaClient } from '../../../src/client.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import { otherVersionOf } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { noteLine } from '../../output.ts'
 
-/** The result of `call`. An error `not_pinned` gets the other version of its CID, if that is pinned. */
+/** Awaits `call`. A `not_pinned` error gets a hint if the other version of its CID is pinned. */
 export async function namingOtherVersion<T>(client: FlotillaClient, call: Promise<T>): Promise<T> {
   try {
     return await call
@@ -16,7 +16,7 @@ export async function namingOtherVersion<T>(client: FlotillaClient, call: Promis
   }
 }
 
-/** For a CID that seems not to be pinned, where that is no error. */
+/** Prints the same hint for commands in which an unpinned CID is no error. */
 export async function noteOtherVersion(client: FlotillaClient, cid: Cid): Promise<void> {
   const hint = await hintFor(client, cid)
   if (hint !== undefined) noteLine(hint)

@@ -72,12 +72,12 @@ const addCommand: CommandModule<CommonOptions, AddOptions> = {
       for (const pin of awaited) tellAgreed(pin, options)
       throw error
     }
-    // One after the other is enough: all pins are agreed, and the peers fetch them at the same time.
+    // Waiting in sequence costs no time: all pins are agreed, and the peers fetch them concurrently.
     for (const pin of awaited) await tellPinned(client, pin, { waitFor: options.wait ?? 'min', json: options.json })
   }
 }
 
-/** Pins that one call waits for. They are kept in memory. */
+/** Most pins that `--wait` accepts, because they are kept in memory. */
 const awaitedMax = 10_000
 
 interface RemoveOptions extends CommonOptions {
@@ -152,7 +152,7 @@ const listCommand: CommandModule<CommonOptions, ListOptions> = {
         call: cid => namingOtherVersion(client, client.allocation(cid)),
         show: (pin, position) => {
           if (options.json) printJson(pinToJson(pin))
-          // A program that reads the output counts on a line for each pin, as in the list of all.
+          // Scripts expect one line per pin, as in the full list.
           else if (!process.stdout.isTTY) printLine(lineOf(pin))
           else printLines([...(position === 0 ? [] : ['']), ...describePin(pin)])
         },

@@ -18,7 +18,7 @@ export function tellAgreed(pin: Pin, { json }: { readonly json: boolean }): void
   else printLine(`${pin.cid}  agreed, assigned to ${holders}`)
 }
 
-/** Notes which peers were asked for as holders, and are none. An empty list of holders means every peer. */
+/** Warns about peers in `--allocations` that were not allocated. Empty allocations mean every peer. */
 export function tellPassedOver({ cid, allocations }: Pin, { userAllocations = [] }: PinOptions): void {
   const missing = allocations.length === 0 ? [] : userAllocations.filter(peer => !allocations.includes(peer))
   if (missing.length > 0) noteLine(`${cid} is not assigned to ${missing.join(', ')}: "flotilla pin explain ${cid}" shows why`)

@@ -1,4 +1,4 @@
-/** The blocks that this node can give: its own, and those of its neighbours. */
+/** Reads blocks from this node's store, and fetches missing ones from its neighbours. */
 import { code as dagPbCode, decode } from '@ipld/dag-pb'
 import type { CID } from 'multiformats/cid'
 import { rawCode } from './hashes.ts'

@@ -37,7 +37,7 @@ async function show(blocks: Blocks, { method, url = '' }: IncomingMessage, respo
   let entry = await open(path)
   let type = types[extname(path).toLowerCase()]
   if (entry.isFolder) {
-    // Without the slash, links in the page would lead beside the folder.
+    // Without the slash, relative links in the page would resolve against the parent folder.
     if (!pathname.endsWith('/')) return void response.writeHead(302, { Location: `${pathname}/` }).end()
     type = types['.html']
     const hasIndex = entry.links.some(({ Name }) => Name === 'index.html')

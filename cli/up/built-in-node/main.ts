@@ -1,6 +1,6 @@
 /**
  * A small IPFS node for the first try of flotilla, on a machine without Kubo. It has the part of Kubo's RPC API that flotilla calls, listens
- * only on this machine, and finds no content of strangers. `flotilla up` starts it:
+ * only on loopback, and fetches nothing from the IPFS network. `flotilla up` starts it:
  *
  * ```
  * node main.ts FOLDER RPC_PORT GATEWAY_PORT

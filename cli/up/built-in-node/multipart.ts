@@ -1,4 +1,4 @@
-/** Reads the files of an upload one after the other, as they come. */
+/** Streams the parts of a multipart upload in order. */
 import type { IncomingMessage } from 'node:http'
 import { setImmediate } from 'node:timers/promises'
 import { Dicer } from '@fastify/busboy'
@@ -12,7 +12,7 @@ export interface Part {
   readonly body: AsyncIterable<Uint8Array>
 }
 
-/** Longer heads of a part are refused. */
+/** Limit for the headers of a part. */
 const headBytesMax = 64 << 10
 
 export async function* partsOf(request: IncomingMessage): AsyncGenerator<Part> {

@@ -1,6 +1,6 @@
 /**
- * Gets blocks from the other built-in nodes of this machine, by the same HTTP calls that clients make. flotilla tells each node of the
- * others. This is not libp2p, so no Kubo can take part.
+ * Fetches blocks from the other built-in nodes on this machine through their RPC API. flotilla connects each node to the others. This is not
+ * libp2p, so no Kubo can take part.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { CID } from 'multiformats/cid'
@@ -11,7 +11,7 @@ import type { Store } from './store.ts'
 
 /** A node that takes longer counts as gone. */
 const answerMs = 5_000
-/** Time between two rounds of questions for a block that no node has. */
+/** Interval for polling a block that no node has. */
 const patienceMs = 500
 
 export class Neighbours {

@@ -1,6 +1,6 @@
 /**
- * Blocks and pins on the disk, each in a file of its own. A file gets its name only when its content is synced, so a crash leaves no half
- * ones, and a pin gets its file only after its blocks.
+ * Blocks and pins on disk, each in a file of its own. Files are synced and then renamed into place, so a crash leaves no partial ones, and a
+ * pin is written only after its blocks.
  *
  * Garbage collection does not wait for running calls: what they read or write while it runs is kept.
  */
@@ -22,7 +22,7 @@ export class Store {
   readonly #sizes = new Map<string, number>()
   readonly #pins = new Map<string, NodePin>()
   #bytes = 0
-  /** Calls that need their blocks to stay, and the blocks that were read or written since the first of them began. */
+  /** The number of active `hold()`s, and the blocks that were read or written since the first of them began. */
   #holders = 0
   readonly #held = new Set<string>()
   /** Blocks whose files are being removed. */
@@ -107,7 +107,7 @@ export class Store {
     })
   }
 
-  /** Removes all blocks that nobody holds. The caller holds, and has read what the pins need. */
+  /** Removes all blocks that are not held. The caller must have called `hold()`, and then read every block that a pin needs. */
   async *removeOthers(): AsyncGenerator<CID> {
     for (const [name, size] of [...this.#sizes]) {
       if (this.#held.has(name)) continue
@@ -124,7 +124,7 @@ export class Store {
     return join(this.#folder, ...names)
   }
 
-  /** @returns the name of the block */
+  /** Protects the block from a running garbage collection. @returns its file name */
   #touch({ multihash }: CID): string {
     const name = String(CID.createV1(rawCode, multihash))
     if (this.#holders > 0) this.#held.add(name)
@@ -148,7 +148,7 @@ export class Store {
     await rename(fresh, this.#at(...place))
   }
 
-  /** Only then the names of new files are on the disk. */
+  /** Syncs a directory, which makes the names of new files durable. */
   async #sync(folder: string): Promise<void> {
     await using handle = await open(this.#at(folder))
     await handle.sync()

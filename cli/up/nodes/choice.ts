@@ -1,6 +1,6 @@
 /**
- * Chooses the program that keeps the content: a Kubo that is on this machine; otherwise one that is fetched within a few seconds; otherwise
- * the built-in IPFS node, while the download goes on for the next start.
+ * Chooses the IPFS node: a Kubo on this machine; otherwise one that downloads within a few seconds; otherwise the built-in node, while the
+ * download continues for the next start.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { cannotStart, messageOf } from '../../../src/errors.ts'
@@ -14,7 +14,7 @@ import type { Place } from './places.ts'
 export interface IpfsProgram {
   /** The path of a Kubo. `null`: the built-in node. */
   readonly kubo: string | null
-  /** A download that goes on. Never rejects. */
+  /** The background download. Never rejects. */
   readonly download: Promise<void>
 }
 

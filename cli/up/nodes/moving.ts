@@ -1,6 +1,6 @@
 /**
  * Moves the content of the built-in IPFS nodes into Kubos: all blocks and pins of each node into the Kubo of the same peer, before the peers
- * start. The old folders are removed when everything is there. Until then they count, and an interrupted move begins again.
+ * start. The old folders are removed only when everything has arrived, so an interrupted migration starts over.
  */
 import { rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'

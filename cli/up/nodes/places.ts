@@ -21,7 +21,7 @@ export interface Place {
   readonly kubo: { readonly rpc: number; readonly gateway: number; readonly swarm: number }
 }
 
-/** The end of the names of peers without Kubo, so that `status` and others never look as if there were one. */
+/** Suffix for the names of peers that use the built-in node, so that `status` never suggests a Kubo. */
 export const withoutKubo = '-without-kubo'
 
 export interface Shape {
@@ -30,7 +30,7 @@ export interface Shape {
   readonly peers: number
 }
 
-/** @throws ClusterError `cannot_start` if the folder has another shape, or something is in use */
+/** @throws ClusterError `cannot_start` if the folder was made with other options, or a port or folder is in use */
 export async function freePlaces(shape: Shape): Promise<readonly Place[]> {
   const places = Array.from({ length: shape.peers }, (_, number) => placeOf(resolve(shape.dir), shape['base-port'], number))
   await refuseOtherShape(places, shape)

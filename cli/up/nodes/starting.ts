@@ -14,7 +14,7 @@ interface Starting {
   readonly onDeath: (death: Death) => void
 }
 
-/** The node listens when it answers `id`, which is some time later. */
+/** Returns before the node listens: wait until it answers `id`. */
 export async function startIpfsNode(place: Place, { kubo, flags, onDeath }: Starting): Promise<Child> {
   const folder = folderOf(place, kubo)
   await mkdir(folder, { recursive: true, mode: 0o700 })
