@@ -11,19 +11,19 @@ import { constants } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { setFlagsFromString } from 'node:v8'
 
-// The package has no sources. A checkout runs from them, unless the program of `bundle.js` was made from exactly these.
+// The package has no sources. A checkout runs from them, unless the bundle is up to date.
 const source = new URL('./main.ts', import.meta.url)
 const isCheckout = existsSync(source)
-const isMade = !isCheckout || isMadeFromSources()
-/** Whether this process works for long, so that the options of V8 below pay. */
+const isBundled = !isCheckout || isBundleCurrent()
+/** Whether this process runs long enough for the V8 flags below to pay off. */
 const isLong = process.argv.includes('daemon') || process.argv.includes('import')
 /** The modules of Node.js that a peer loads. */
 const neededModules = 'child_process cluster dgram dns/promises fs/promises http2 https perf_hooks tty worker_threads zlib'
 const heapSizes = isLong ? ['--min-semi-space-size=8', '--max-semi-space-size=8'] : []
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
 hideLogins()
-// The sources use `await using`, which Node.js has from version 24 on. The program is compiled without it.
-if (major >= 24 || (isMade && (major === 23 || (major === 22 && minor >= 19)))) await run()
+// The sources use `await using`, which Node.js has from version 24 on. The bundle is compiled without it.
+if (major >= 24 || (isBundled && (major === 23 || (major === 22 && minor >= 19)))) await run()
 else if (isCheckout) await runWith(fileURLToPath(new URL('../node_modules/node/bin/node', import.meta.url)))
 else fail(`flotilla needs Node 22.19 or newer; this is ${process.versions.node}`)
 
@@ -34,8 +34,8 @@ function hideLogins() {
   if (shown.some((word, at) => word !== words[at])) process.title = ['flotilla', ...shown].join(' ')
 }
 
-/** Whether no source was changed after `bundle.js` has made the program. */
-function isMadeFromSources() {
+/** Whether no source has changed since `bundle.js` ran. */
+function isBundleCurrent() {
   try {
     const files = JSON.parse(readFileSync(new URL('../dist/program/sources.json', import.meta.url), 'utf8'))
     const root = fileURLToPath(new URL('..', import.meta.url))
@@ -48,14 +48,14 @@ function isMadeFromSources() {
   }
 }
 
-/** With any such flag, V8 refuses the compiled parts of Node.js. Those that a peer needs are therefore loaded before, which saves 0.1 s. */
+/** With any such flag, V8 rejects the code cache of the built-in modules. Those that a peer needs are therefore loaded before, which saves 0.1 s. */
 function setHeapFlags() {
   for (const name of neededModules.split(' ')) process.getBuiltinModule(name)
   // The sizes of the heap must be set before the start, these flags can be set now. One thread collects young objects, and garbage may grow
   // to half of the live heap: a quarter would save 5 to 10 MiB, and cost a tenth of the commits.
   setFlagsFromString('--no-parallel-scavenge')
   setFlagsFromString('--heap-growing-percent=50')
-  // In the first seconds V8 guesses which objects will live long. It would then allocate short-lived records in the old generation, and an
+  // Pretenuring decides in the first seconds which objects live long. It would allocate short-lived records in the old generation, and an
   // import would take 30 to 40 % more time.
   setFlagsFromString('--no-allocation-site-pretenuring')
   // A row of the store has two buffers. Freeing them on this thread takes less time than passing them to another one.
@@ -67,19 +67,19 @@ function setHeapFlags() {
 
 async function run() {
   if (isLong) setHeapFlags()
-  if (major < 24) (await import(made('disposable-stacks.js'))).addMissingStacks()
+  if (major < 24) (await import(bundled('disposable-stacks.js'))).addMissingStacks()
   // Types are removed, and files compiled, once and not at every start. The folder belongs to the owner of the checkout: code from a folder
   // that others can write to would run as this user. V8 refuses what was compiled with other options.
   const cache = `../node_modules/.cache/flotilla-${isLong ? 'long' : 'short'}-${process.execArgv.length}`
   if (isCheckout) nodeModule.enableCompileCache?.(fileURLToPath(new URL(cache, import.meta.url)))
-  const { main } = await import(isMade ? made('main.js') : source.href)
+  const { main } = await import(isBundled ? bundled('main.js') : source.href)
   // Now, and not at the end, so that daemons that "flotilla up" starts find it.
   if (isCheckout) nodeModule.flushCompileCache?.()
   await main(process.argv.slice(2))
 }
 
 /** @param {string} file */
-function made(file) {
+function bundled(file) {
   return new URL(`../dist/program/${file}`, import.meta.url).href
 }
 

@@ -1,8 +1,8 @@
 /**
- * Makes the program that `cli/bin.js` starts: the command line, the peer and their packages in a few large files. They start in half the time
+ * Builds the bundle that `cli/bin.js` starts: the command line, the peer and their packages in a few large files. They start in half the time
  * of the thousand modules that they are made from. Written in JavaScript that old versions of Node.js understand.
  *
- * Usage: node cli/bundle.js [FOLDER]; FOLDER is `dist` by default. A program that was made from the present sources is left as it is.
+ * Usage: node cli/bundle.js [FOLDER]; FOLDER is `dist` by default. A bundle that is up to date is left as it is.
  */
 import { randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ import { fileURLToPath } from 'node:url'
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const folder = resolve(process.argv[2] ?? join(root, 'dist'))
 const list = join(folder, 'program/sources.json')
-/** A running peer loads some files late, so those of earlier programs stay for a while. */
+/** A running peer loads some files late, so those of earlier bundles stay for a while. */
 const keptMs = 86_400_000
 
 const before = sources()
@@ -52,16 +52,16 @@ if (!existsSync(list) || readFileSync(list, 'utf8') !== before) {
     const path = join(folder, 'program', name)
     if (name.endsWith('.js') && !made.has(path) && statSync(path).mtimeMs < Date.now() - keptMs) rmSync(path, { force: true })
   }
-  // Last, and only if nobody has changed a source meanwhile: `bin.js` uses the program as long as this is true.
+  // Written last, and only if no source has changed meanwhile: `bin.js` uses the bundle as long as this list matches the sources.
   if (sources() === before) replace(list, before)
 }
 
 /** The present sources, as `bin.js` compares them: path, size, and time of the last change of any kind. */
 function sources() {
-  const files = ['src', 'proxy', 'cluster', 'cli'].flatMap(room =>
-    readdirSync(join(root, room), { recursive: true, encoding: 'utf8' })
-      .map(name => `${room}/${name}`)
-      // The page of the dashboard is made by itself.
+  const files = ['src', 'proxy', 'cluster', 'cli'].flatMap(top =>
+    readdirSync(join(root, top), { recursive: true, encoding: 'utf8' })
+      .map(name => `${top}/${name}`)
+      // The dashboard has its own bundle.
       .filter(name => name.endsWith('.ts') && !name.startsWith('proxy/dashboard/page/'))
   )
   // npm writes the last one whenever it changes a package.
@@ -72,7 +72,7 @@ function sources() {
   return JSON.stringify(rows)
 }
 
-/** Several processes may do this at the same time, and others read. @param {string} path @param {string | Uint8Array} contents */
+/** Atomic, because other processes may write or read the file at the same time. @param {string} path @param {string | Uint8Array} contents */
 function replace(path, contents) {
   mkdirSync(dirname(path), { recursive: true })
   const fresh = `${path}.${randomUUID()}`
@@ -109,13 +109,13 @@ function builtins() {
       build.onLoad({ filter: /./, namespace: 'imported' }, async ({ path }) => {
         const all = `process.getBuiltinModule('${path}')`
         const names = Object.keys(await import(path)).filter(name => /^\w+$/.test(name) && name !== 'default')
-        const parts = names.map((name, place) => {
+        const parts = names.map((name, index) => {
           // Most commands could use HTTPS, and few do.
           const isLate = path === 'node:https' && name !== 'globalAgent'
           const late = /^[A-Z]/.test(name)
             ? `class { constructor(...given) { return new (${all}.${name})(...given) } }`
             : `(...given) => ${all}.${name}(...given)`
-          return `const part${place} = ${isLate ? late : `/* @__PURE__ */ part('${name}')`}; export { part${place} as ${name} }`
+          return `const part${index} = ${isLate ? late : `/* @__PURE__ */ part('${name}')`}; export { part${index} as ${name} }`
         })
         const whole = `const all = /* @__PURE__ */ ${all}; const part = name => all[name]; export default all`
         return { contents: [whole, ...parts].join('\n') }
@@ -131,16 +131,18 @@ function builtins() {
  * @returns {import('esbuild').Plugin}
  */
 function parts() {
-  const loaded = readFileSync(join(root, 'cli/main.ts'), 'utf8').matchAll(/import\('\.\/(commands\/[^']+)'\)\)\.(\w+)/g)
-  // Those for a running peer. The others also load what reads the folder of a peer.
+  const loaded = readFileSync(join(root, 'cli/main.ts'), 'utf8').matchAll(
+    /lazy\(\s*'(\w+)[^']*',\s*'[^']*',\s*\(\) => import\('\.\/(commands\/[^']+)'\)/g
+  )
+  // Only commands that call a running peer. The others would add the code that opens a data folder.
   const commands = [...loaded]
-    .map(([, file, name]) => [`cli/${file}`, name])
+    .map(([, name, file]) => [`cli/${file}`, `${name}Command`])
     .filter(([file]) => !/\/(init|recover|version)\.ts$/.test(file))
   const peer = [
     ['cli/daemon/daemon.ts', 'daemonCommand'],
-    ['cli/daemon/startup-server.ts', 'waitingDoor'],
+    ['cli/daemon/startup-server.ts', 'startupServer'],
     ['cluster/peer.ts', 'startPeer'],
-    ['proxy/servers.ts', 'openDoors']
+    ['proxy/servers.ts', 'openServers']
   ]
   const all = new Map(Object.entries({ commands, peer }))
   return {
@@ -161,7 +163,7 @@ function parts() {
 }
 
 /**
- * Gives a package of CommonJS that is loaded late its named exports. esbuild would export only `default`.
+ * Gives a dynamically imported CommonJS package its named exports. esbuild would export only `default`.
  *
  * @returns {import('esbuild').Plugin}
  */
@@ -180,7 +182,7 @@ function latePackages() {
   }
 }
 
-/** Replaces parts of packages that take long and bring nothing here. @returns {import('esbuild').Plugin} */
+/** Replaces parts of packages that are slow to load and not needed here. @returns {import('esbuild').Plugin} */
 function smaller() {
   return {
     name: 'smaller',
@@ -189,7 +191,7 @@ function smaller() {
       build.onResolve({ filter: /^string-width$/ }, () => ({ path: join(root, 'node_modules/string-width/index.js') }))
       // Its main file is UMD, whose calls of `require` esbuild cannot follow.
       build.onResolve({ filter: /^jsonc-parser$/ }, () => ({ path: join(root, 'node_modules/jsonc-parser/lib/esm/main.js') }))
-      // The doors give fastify other compilers.
+      // Our servers give fastify their own compilers.
       build.onResolve({ filter: /^@fastify\/(ajv-compiler|fast-json-stringify-compiler)$/ }, ({ path }) => ({ path, namespace: 'unused' }))
       build.onLoad({ filter: /./, namespace: 'unused' }, () => ({ contents: '' }))
       // zod brings its messages in fifty languages.
@@ -203,10 +205,10 @@ function smaller() {
 /** The licences of all packages in the program. @param {readonly string[]} inputs */
 function licences(inputs) {
   const packages = new Set(inputs.flatMap(input => /^(.*node_modules\/(?:@[^/]+\/)?[^/]+)\//.exec(input)?.[1] ?? []))
-  const texts = [...packages].sort().map(place => {
-    const { name, version, license } = JSON.parse(readFileSync(join(root, place, 'package.json'), 'utf8'))
-    const files = readdirSync(join(root, place)).filter(file => /^(licen[cs]e|copying|notice)/i.test(file))
-    return [`${name} ${version}: ${license}`, ...files.map(file => readFileSync(join(root, place, file), 'utf8').trim())].join('\n\n')
+  const texts = [...packages].sort().map(path => {
+    const { name, version, license } = JSON.parse(readFileSync(join(root, path, 'package.json'), 'utf8'))
+    const files = readdirSync(join(root, path)).filter(file => /^(licen[cs]e|copying|notice)/i.test(file))
+    return [`${name} ${version}: ${license}`, ...files.map(file => readFileSync(join(root, path, file), 'utf8').trim())].join('\n\n')
   })
   return `The files in this folder contain these packages.\n\n${texts.join(`\n\n${'-'.repeat(80)}\n\n`)}\n`
 }

@@ -2,41 +2,43 @@
  * The command line: all commands, their common options and the exit codes (0: success, 1: failure, 2: usage error). A command's module is
  * loaded only when it runs.
  */
-import type { Argv, CommandModule } from 'yargs'
+
+import type { Argv } from 'yargs'
 import yargs from 'yargs'
 import { ClusterError, invalid, isFault, messageOf } from '../src/errors.ts'
 import { withoutLogin } from '../src/secret.ts'
-import { endOfOptions, marked, optionsIn, unmarked, unmarkedValues, withWholeSizes } from './arguments.ts'
+import { endOfOptions, escapeArguments, optionsIn, unescapeText, unescapeValues, withWholeSizes } from './arguments.ts'
+import type { Command } from './command.ts'
 import type { CommonOptions } from './connection.ts'
 import { Failed, noteLine, printJson } from './output.ts'
 import { ownVersion } from './own-version.ts'
 
 /** @param args the arguments after the program name */
-export async function main(words: readonly string[]): Promise<void> {
+export async function main(args: readonly string[]): Promise<void> {
   endQuietlyWithoutReader()
-  const isJson = optionsIn(words).includes('--json')
+  const isJson = optionsIn(args).includes('--json')
   try {
-    await commandLine(words, ownVersion()).parseAsync()
+    await commandLine(args, ownVersion()).parseAsync()
   } catch (error) {
     if (error instanceof Failed) {
       process.exitCode = 1
       return
     }
-    const isMistake = (error instanceof Error && error.name === 'YError') || (error instanceof ClusterError && error.code === 'invalid')
-    process.exitCode = isMistake ? 2 : 1
-    report(error, { isJson, isMistake })
+    const isUsageError = (error instanceof Error && error.name === 'YError') || (error instanceof ClusterError && error.code === 'invalid')
+    process.exitCode = isUsageError ? 2 : 1
+    report(error, { isJson, isUsageError })
   }
 }
 
-export function commandLine(words: readonly string[], version: string) {
+export function commandLine(args: readonly string[], version: string) {
   return (
-    withCommands(withoutUnreadHelp(yargs(marked(withWholeSizes(words)).map(withDefaultLevel))))
+    withCommands(withoutUnreadHelp(yargs(escapeArguments(withWholeSizes(args)).map(withDefaultLevel))))
       .scriptName('flotilla')
       .option(endOfOptions, { type: 'boolean', hidden: true, global: true })
-      .middleware(given => void Object.assign(given, unmarkedValues(given)), true)
+      .middleware(argv => void Object.assign(argv, unescapeValues(argv)), true)
       .demandCommand(1, 'which command? See flotilla --help')
       .check(requireOnce)
-      .check((_, known) => requirePlainNumbers(optionsIn(words), known))
+      .check((_, known) => requirePlainNumbers(optionsIn(args), known))
       .recommendCommands()
       .strictCommands()
       .strictOptions()
@@ -44,7 +46,7 @@ export function commandLine(words: readonly string[], version: string) {
       .wrap(Math.min(100, process.stdout.columns || 80))
       // Usage errors are thrown, and printed by `main`.
       .fail((message, error) => {
-        throw error ?? Object.assign(new Error(withoutLogins(sentenceOf(unmarked(message), words), words)), { name: 'YError' })
+        throw error ?? Object.assign(new Error(withoutLogins(sentenceOf(unescapeText(message), args), args)), { name: 'YError' })
       })
       .exitProcess(false)
   )
@@ -58,7 +60,30 @@ function withoutUnreadHelp(parser: Argv): Argv {
   return parser
 }
 
-/** Adds the commands, in the order of the help, and the options that all of them have. */
+/** In the order of the help. */
+const commands = [
+  lazy('up', 'Run a private cluster with its own Kubo daemons on this machine', () => import('./up/up.ts')),
+  lazy('init', 'Create the configuration and the identity of a peer: service.json, identity.json', () => import('./commands/init.ts')),
+  lazy('daemon', 'Run a peer until it is stopped', () => import('./daemon/daemon.ts')),
+  lazy('id', 'Show the contacted peer and its Kubo', () => import('./commands/peers/id.ts')),
+  lazy('version', 'Show the version of the contacted peer', () => import('./commands/version.ts')),
+  lazy('add <paths..>', 'Upload files and folders, and pin them', () => import('./commands/add/add.ts')),
+  lazy('pin', 'Add, remove, update, list and repair pins', () => import('./commands/pin/pin.ts')),
+  lazy('status [cid]', 'Show the state of the cluster, or the status of one pin on each peer', () => import('./commands/pin/status.ts')),
+  lazy('peers', 'List, invite, drain and remove members', () => import('./commands/peers/peers.ts')),
+  lazy('leave', 'Remove the contacted peer from the cluster, and stop it', () => import('./commands/peers/leave.ts')),
+  lazy('health', 'List problems; the exit code is 1 if there are any', () => import('./commands/health/health.ts')),
+  lazy('events', 'Show recent decisions of the peers, and problems that began or ended', () => import('./commands/health/events.ts')),
+  lazy('state', 'Export and import all pins', () => import('./state/state.ts')),
+  lazy('publish [name]', 'Publish pins, so that anybody can hold copies', () => import('./commands/publish.ts')),
+  lazy('follow [link]', 'Hold a share of the pins that somebody else publishes, in your own Kubo', () => import('./follow/follow.ts')),
+  lazy('token', 'Make, list and remove tokens for the ports', () => import('./commands/token.ts')),
+  lazy('secret', 'Replace the secret of the cluster', () => import('./commands/secret.ts')),
+  lazy('ipfs', 'Run garbage collection in the Kubos of all peers', () => import('./commands/ipfs.ts')),
+  lazy('recover', 'Continue with one peer alone after the majority was lost for good', () => import('./commands/recover.ts'))
+]
+
+/** Adds the commands, and the options that all of them have. */
 export function withCommands(parser: Argv): Argv<CommonOptions> {
   return parser
     .usage('$0 <command>\n\nKeeps IPFS pins replicated over a set of Kubo daemons.')
@@ -68,77 +93,7 @@ export function withCommands(parser: Argv): Argv<CommonOptions> {
       describe: 'REST API of the peer to contact: multiaddress, URL or host:port [default: $FLOTILLA_HOST or /ip4/127.0.0.1/tcp/9094]'
     })
     .option('json', { type: 'boolean', default: false, global: true, describe: 'Print JSON: one document, or one a line for lists' })
-    .command(
-      lazy('up', 'Run a private cluster with its own Kubo daemons on this machine', async () => (await import('./up/up.ts')).upCommand)
-    )
-    .command(
-      lazy(
-        'init',
-        'Create the configuration and the identity of a peer: service.json, identity.json',
-        async () => (await import('./commands/init.ts')).initCommand
-      )
-    )
-    .command(lazy('daemon', 'Run a peer until it is stopped', async () => (await import('./daemon/daemon.ts')).daemonCommand))
-    .command(lazy('id', 'Show the contacted peer and its Kubo', async () => (await import('./commands/peers/id.ts')).idCommand))
-    .command(lazy('version', 'Show the version of the contacted peer', async () => (await import('./commands/version.ts')).versionCommand))
-    .command(
-      lazy('add <paths..>', 'Upload files and folders, and pin them', async () => (await import('./commands/add/add.ts')).addCommand)
-    )
-    .command(lazy('pin', 'Add, remove, update, list and repair pins', async () => (await import('./commands/pin/pin.ts')).pinCommand))
-    .command(
-      lazy(
-        'status [cid]',
-        'Show the state of the cluster, or the status of one pin on each peer',
-        async () => (await import('./commands/pin/status.ts')).statusCommand
-      )
-    )
-    .command(lazy('peers', 'List, invite, drain and remove members', async () => (await import('./commands/peers/peers.ts')).peersCommand))
-    .command(
-      lazy(
-        'leave',
-        'Remove the contacted peer from the cluster, and stop it',
-        async () => (await import('./commands/peers/leave.ts')).leaveCommand
-      )
-    )
-    .command(
-      lazy(
-        'health',
-        'List problems; the exit code is 1 if there are any',
-        async () => (await import('./commands/health/health.ts')).healthCommand
-      )
-    )
-    .command(
-      lazy(
-        'events',
-        'Show recent decisions of the peers, and problems that began or ended',
-        async () => (await import('./commands/health/events.ts')).eventsCommand
-      )
-    )
-    .command(lazy('state', 'Export and import all pins', async () => (await import('./state/state.ts')).stateCommand))
-    .command(
-      lazy(
-        'publish [name]',
-        'Publish pins, so that anybody can hold copies',
-        async () => (await import('./commands/publish.ts')).publishCommand
-      )
-    )
-    .command(
-      lazy(
-        'follow [link]',
-        'Hold a share of the pins that somebody else publishes, in your own Kubo',
-        async () => (await import('./follow/follow.ts')).followCommand
-      )
-    )
-    .command(lazy('token', 'Make, list and remove tokens for the ports', async () => (await import('./commands/token.ts')).tokenCommand))
-    .command(lazy('secret', 'Replace the secret of the cluster', async () => (await import('./commands/secret.ts')).secretCommand))
-    .command(lazy('ipfs', 'Run garbage collection in the Kubos of all peers', async () => (await import('./commands/ipfs.ts')).ipfsCommand))
-    .command(
-      lazy(
-        'recover',
-        'Continue with one peer alone after the majority was lost for good',
-        async () => (await import('./commands/recover.ts')).recoverCommand
-      )
-    )
+    .command(commands)
     .example('$0 up', 'three peers and three Kubos, to try it out')
     .example('$0 pin add --name site --wait bafybei…', 'pin, and wait for the minimum number of copies')
     .example('$0 status', 'peers, free space, queues and problems')
@@ -148,20 +103,20 @@ export function withCommands(parser: Argv): Argv<CommonOptions> {
 }
 
 /** Refuses an option that is given twice, which yargs turns into an array. @param known yargs' option table, which its types describe wrongly */
-function requireOnce(given: Readonly<Record<string, unknown>>, known: unknown): true {
+function requireOnce(argv: Readonly<Record<string, unknown>>, known: unknown): true {
   const { array, alias } = known as { array: readonly string[]; alias: Readonly<Record<string, readonly string[]>> }
   const lists = new Set(array.flatMap(name => [name, ...(alias[name] ?? [])]))
-  const twice = Object.entries(given).find(([name, value]) => Array.isArray(value) && !/^(_|--)$/.test(name) && !lists.has(name))
+  const twice = Object.entries(argv).find(([name, value]) => Array.isArray(value) && !/^(_|--)$/.test(name) && !lists.has(name))
   if (twice !== undefined) throw invalid(`--${twice[0]} is given more than once: expected one value`)
   return true
 }
 
 /** Refuses what yargs would misread as a number: 1.000, a thousand in much of Europe, as one, and the empty text of an unset variable as 0. */
-function requirePlainNumbers(words: readonly string[], known: unknown): true {
+function requirePlainNumbers(args: readonly string[], known: unknown): true {
   const { number, alias } = known as { number: readonly string[]; alias: Readonly<Record<string, readonly string[]>> }
   const names = new Set(number.flatMap(name => [name, ...(alias[name] ?? [])]))
-  for (const [at, word] of words.entries()) {
-    const [, name = '', value = words[at + 1] ?? ''] = /^--([\w-]+)(?:=(.*))?$/s.exec(word) ?? []
+  for (const [at, arg] of args.entries()) {
+    const [, name = '', value = args[at + 1] ?? ''] = /^--([\w-]+)(?:=(.*))?$/s.exec(arg) ?? []
     if (names.has(name) && /^\s*(\d{1,3}([.,' ]\d{3})+)?\s*$/.test(value))
       throw invalid(`--${name} takes a number in digits alone, such as 1000, not "${value}"`)
   }
@@ -169,11 +124,11 @@ function requirePlainNumbers(words: readonly string[], known: unknown): true {
 }
 
 /** Rewrites an error of yargs as one line that says how to correct the call. */
-function sentenceOf(message: string, words: readonly string[]): string {
+function sentenceOf(message: string, args: readonly string[]): string {
   if (message.startsWith('Not enough non-option arguments')) return 'an argument is missing: --help names them'
   const unknown = /^Unknown commands?: (.*)/.exec(message)?.[1]?.split(', ')
   if (unknown !== undefined) {
-    const known = words.slice(0, words.indexOf(unknown[0] ?? '')).filter(word => /^[a-z]+$/.test(word))
+    const known = args.slice(0, args.indexOf(unknown[0] ?? '')).filter(arg => /^[a-z]+$/.test(arg))
     if (known.length === 0) return `${message.toLowerCase()}: see flotilla --help`
     return `${unknown.join(' ')}: neither a command nor an argument here, see flotilla ${known.slice(0, 2).join(' ')} --help`
   }
@@ -183,52 +138,50 @@ function sentenceOf(message: string, words: readonly string[]): string {
 }
 
 /** yargs echoes unknown arguments, and one of them may be a URL with a password. */
-function withoutLogins(message: string, words: readonly string[]): string {
-  const values = words.map(word => word.replace(/^--[\w-]+=/, '')).filter(value => withoutLogin(value) !== value)
+function withoutLogins(message: string, args: readonly string[]): string {
+  const values = args.map(arg => arg.replace(/^--[\w-]+=/, '')).filter(value => withoutLogin(value) !== value)
   return values
     .flatMap(value => [value, value.toLowerCase()])
     .reduce((text, value) => text.replaceAll(value, () => withoutLogin(value)), message)
 }
 
 /** The value of `--wait` is optional. Without this change, yargs would read the following CID as its value. */
-function withDefaultLevel(word: string): string {
-  return word === '--wait' ? '--wait=min' : word
+function withDefaultLevel(arg: string): string {
+  return arg === '--wait' ? '--wait=min' : arg
 }
 
+/** `add <paths..>` is exported as `addCommand`. The names must differ, because `bundle.js` joins the modules. */
+type ExportName<Usage extends string> = `${Usage extends `${infer Name} ${string}` ? Name : Usage}Command`
+
 /** A command whose module is loaded on first use. */
-function lazy<Options>(
-  command: string,
-  describe: string,
-  load: () => Promise<CommandModule<CommonOptions, Options>>
-): CommandModule<CommonOptions, Options> {
+function lazy<Usage extends string>(command: Usage, describe: string, load: () => Promise<Record<ExportName<Usage>, Command>>): Command {
+  const definition = async () => (await load())[`${command.split(' ')[0]}Command` as ExportName<Usage>]
   return {
     command,
     describe,
     builder: async parser => {
-      const { builder } = await load()
-      if (typeof builder === 'function') return builder(parser)
-      // A command without a builder has only the common options.
-      return (builder === undefined ? parser : parser.options(builder)) as Argv<Options>
+      const { builder } = await definition()
+      return typeof builder === 'function' ? builder(parser) : parser
     },
-    handler: async options => (await load()).handler(options)
+    handler: async options => (await definition()).handler(options)
   }
 }
 
-function report(error: unknown, { isJson, isMistake }: { isJson: boolean; isMistake: boolean }): void {
+function report(error: unknown, { isJson, isUsageError }: { isJson: boolean; isUsageError: boolean }): void {
   const isLoginMissing = isFault(error, 'unauthorized') && !error.fault.isKnown
   const login = isLoginMissing ? ': set FLOTILLA_BASIC_AUTH=user:password to log in, or FLOTILLA_TOKEN' : ''
   const message = `${messageOf(error)}${login}`
   if (isJson) {
-    const code = error instanceof ClusterError ? error.code : isMistake ? 'invalid' : 'failed'
+    const code = error instanceof ClusterError ? error.code : isUsageError ? 'invalid' : 'failed'
     return printJson({ error: { code, message } })
   }
   noteLine(`flotilla: ${message}`)
   // Any other error is a bug, and its stack trace is needed for a report.
-  if (!isMistake && !(error instanceof ClusterError) && error instanceof Error) placesOf(error).forEach(noteLine)
+  if (!isUsageError && !(error instanceof ClusterError) && error instanceof Error) stackFramesOf(error).forEach(noteLine)
 }
 
 /** The stack trace without the message, which was already printed and may contain line breaks. */
-function placesOf({ stack = '', message }: Error): readonly string[] {
+function stackFramesOf({ stack = '', message }: Error): readonly string[] {
   return stack
     .replace(message, '')
     .split('\n')

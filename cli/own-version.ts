@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs'
 
 export function ownVersion(): string {
-  for (const place of ['../package.json', '../../package.json']) {
+  for (const path of ['../package.json', '../../package.json']) {
     try {
-      return String(JSON.parse(readFileSync(new URL(place, import.meta.url), 'utf8')).version)
+      return String(JSON.parse(readFileSync(new URL(path, import.meta.url), 'utf8')).version)
     } catch {
       // The file is in the other folder.
     }

@@ -24,7 +24,7 @@ export async function inputFile(file: string): Promise<StoredInput> {
     throw invalid(`${file} cannot be read: ${messageOf(error)}`, error)
   })
   if (found.isDirectory()) throw invalid(`${file} is a folder: name a file`)
-  if (!found.isFile()) return keptInput(createReadStream(file))
+  if (!found.isFile()) return spooledInput(createReadStream(file))
   const read = () => {
     const chunks = createReadStream(file)
     return { chunks, bytesRead: () => chunks.bytesRead }
@@ -36,7 +36,7 @@ export async function inputFile(file: string): Promise<StoredInput> {
  * Copies `bytes` to an unlinked temporary file, which disappears with the process. It is compressed, because the temporary folder may be a
  * tmpfs.
  */
-export async function keptInput(bytes: AsyncIterable<Uint8Array>): Promise<StoredInput> {
+export async function spooledInput(bytes: AsyncIterable<Uint8Array>): Promise<StoredInput> {
   await using opened = new AsyncDisposableStack()
   const handle = opened.use(await unnamedFile())
   using line = new ProgressLine()
@@ -52,7 +52,7 @@ export async function keptInput(bytes: AsyncIterable<Uint8Array>): Promise<Store
     await handle.writeFile(pipeline(counting(), createGzip({ level: constants.Z_BEST_SPEED }), () => {}))
   } catch (error) {
     if (diskFaultOf(error) !== 'full') throw error
-    const way = 'set TMPDIR to a folder with more room'
+    const way = 'set TMPDIR to a folder with more free space'
     throw new ClusterError({ code: 'refused' }, `the input does not fit into ${tmpdir()}: ${way}; nothing was changed`, {
       cause: error
     })

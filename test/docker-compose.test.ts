@@ -8,7 +8,7 @@ import { resolve } from 'node:path'
 import { test } from 'node:test'
 import { parse } from 'yaml'
 import { z } from 'zod'
-import { places } from '../cli/config/config.ts'
+import { configKeys } from '../cli/config/config.ts'
 import { socketAddressOf } from '../src/text/address.ts'
 
 const root = resolve(import.meta.dirname, '..')
@@ -48,7 +48,7 @@ test('every volume is named, and none is shared', () => {
 })
 
 test('every variable is a row of the configuration, and every address one that the code reads', () => {
-  const known = new Set(places.map(({ row }) => row.variable))
+  const known = new Set(configKeys.map(({ row }) => row.variable))
   for (const [name, { environment = {} }] of services) {
     for (const [variable, value] of Object.entries(environment)) {
       assert.ok(known.has(variable), `${name}: ${variable} is no variable of ours`)

@@ -1,29 +1,21 @@
 /** `flotilla init`: makes `service.json` and `identity.json`, in the format of ipfs-cluster, before the first start of a peer. */
+
 import { randomBytes } from 'node:crypto'
-import type { CommandModule } from 'yargs'
 import { cannotStart, invalid } from '../../src/errors.ts'
 import type { Invitation } from '../../src/invitation.ts'
 import { Secret } from '../../src/secret.ts'
 import type { Multiaddr } from '../../src/types.ts'
+import { command } from '../command.ts'
 import { environment, textIn, withoutQuotes } from '../config/environment.ts'
 import { configFileOf, loadConfig, peerFolder, withValuesOfFiles } from '../config/file.ts'
 import { peerAddresses } from '../config/kinds.ts'
 import { changesFromVariables, parseConfig, unusedVariables } from '../config/parse.ts'
 import { profiles } from '../config/profiles.ts'
-import type { CommonOptions } from '../connection.ts'
-import { keepJoinTarget, readInvitation } from '../folder/invitation-file.ts'
+import { readInvitation, saveJoinTarget } from '../folder/invitation-file.ts'
 import { exists, identityFileOf, identityOf, initFolder } from '../folder/peer-folder.ts'
 import { printJson, printLine } from '../output.ts'
 
-interface InitOptions extends CommonOptions {
-  readonly force: boolean
-  readonly peers: readonly string[]
-  readonly join?: string | undefined
-  readonly profile: keyof typeof profiles
-  readonly consensus?: string | undefined
-}
-
-export const initCommand: CommandModule<CommonOptions, InitOptions> = {
+export const initCommand = command({
   builder: parser =>
     parser
       .option('peers', {
@@ -89,7 +81,7 @@ export const initCommand: CommandModule<CommonOptions, InitOptions> = {
     const { identity, isNewIdentity, isNewConfig } = isMember
       ? { identity: await identityOf(folder, variables), isNewIdentity: false, isNewConfig: false }
       : await initFolder(folder, changes, { force, variables, mayKeep: invitation === undefined })
-    if (invitation !== undefined) await keepJoinTarget(folder, invitation)
+    if (invitation !== undefined) await saveJoinTarget(folder, invitation)
     const written = { folder, id: identity.id, config: configFileOf(folder), identity: identityFileOf(folder), new_identity: isNewIdentity }
     if (json) return printJson(written)
     printLine(
@@ -111,7 +103,7 @@ export const initCommand: CommandModule<CommonOptions, InitOptions> = {
       printLine('invitation that it prints to "flotilla init --join" on the other machine.')
     }
   }
-}
+})
 
 /** A former member that is invited again keeps its configuration. */
 async function hasSecretOf({ secret }: Invitation, folder: string): Promise<boolean> {

@@ -1,15 +1,12 @@
 /** `flotilla ipfs gc`: runs garbage collection in the Kubos. */
-import type { CommandModule } from 'yargs'
+
 import { collectedToJson } from '../../src/json/repositories.ts'
 import type { PeerId } from '../../src/types.ts'
-import { type CommonOptions, connect } from '../connection.ts'
+import { command, group } from '../command.ts'
+import { connect } from '../connection.ts'
 import { counted, Failed, ProgressLine, printJson, printLine } from '../output.ts'
 
-interface CollectOptions extends CommonOptions {
-  readonly local: boolean
-}
-
-const collectCommand: CommandModule<CommonOptions, CollectOptions> = {
+const collectCommand = command({
   command: 'gc',
   describe: 'Run garbage collection in the Kubos of all peers: it removes blocks that are not pinned',
   builder: parser =>
@@ -47,9 +44,6 @@ const collectCommand: CommandModule<CommonOptions, CollectOptions> = {
     }
     if (errors.length > 0) throw new Failed('garbage collection has failed on a peer')
   }
-}
+})
 
-export const ipfsCommand: CommandModule<CommonOptions, CommonOptions> = {
-  builder: parser => parser.command(collectCommand).demandCommand(1, 'which command? See flotilla ipfs --help'),
-  handler: () => {}
-}
+export const ipfsCommand = group('ipfs', [collectCommand])

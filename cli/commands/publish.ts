@@ -1,21 +1,15 @@
 /** `flotilla publish`: publishes pins, so that anybody can hold copies. */
-import type { CommandModule } from 'yargs'
+
 import { invalid } from '../../src/errors.ts'
 import { publicationToJson } from '../../src/json/publications.ts'
 import { linkIn, type Publication, publisherAddress, requirePublicationName } from '../../src/publications.ts'
-import { withOwnWord } from '../arguments.ts'
-import { type CommonOptions, connect } from '../connection.ts'
+import { withPositional } from '../arguments.ts'
+import { command } from '../command.ts'
+import { connect } from '../connection.ts'
+import { parseMetadata } from '../option-values.ts'
 import { ago, counted, noteLine, printJson, printLine, printLines, section, sizeOf } from '../output.ts'
 
-interface PublishCommandOptions extends CommonOptions {
-  readonly name?: string | undefined
-  readonly prefix?: string | undefined
-  readonly meta: readonly string[]
-  readonly names?: boolean | undefined
-  readonly address: readonly string[]
-}
-
-const listCommand: CommandModule<CommonOptions, CommonOptions> = {
+const listCommand = command({
   command: ['ls', 'list'],
   describe: 'List the published pinsets, with their links and what followers hold',
   async handler(options) {
@@ -26,7 +20,7 @@ const listCommand: CommandModule<CommonOptions, CommonOptions> = {
       else printLines(described(publication))
     }
   }
-}
+})
 
 function described(publication: Publication): readonly string[] {
   const { name, prefix, metadata, hasNames, pins, bytes, waiting, publishedAt, error, progress, link, copies } = publication
@@ -65,11 +59,7 @@ export function followersOf({ copies }: Pick<Publication, 'copies'>): string {
   return `${followers} with ${sizeOf(space)}; ${proven} ${proven === 1 ? 'has' : 'have'} shown blocks${gone}${doubts}; the last reported ${ago(reportedAt)}${more}`
 }
 
-interface RemoveOptions extends CommonOptions {
-  readonly name: string
-}
-
-const removeCommand: CommandModule<CommonOptions, RemoveOptions> = {
+const removeCommand = command({
   command: 'rm <name>',
   describe: 'End a published pinset, and its link for good; all pins stay, also those of followers',
   builder: parser => parser.positional('name', { type: 'string', demandOption: true, describe: 'Name of the published pinset' }),
@@ -77,11 +67,11 @@ const removeCommand: CommandModule<CommonOptions, RemoveOptions> = {
     await using client = connect(options)
     await client.unpublish(name)
   }
-}
+})
 
-export const publishCommand: CommandModule<CommonOptions, PublishCommandOptions> = {
+export const publishCommand = command({
   builder: parser =>
-    withOwnWord(parser)
+    withPositional(parser)
       .positional('name', { type: 'string', describe: 'Name of the pinset, which followers see' })
       .option('prefix', { type: 'string', describe: 'Publish only pins whose names begin with this [default: all pins]' })
       .option('meta', {
@@ -109,7 +99,7 @@ export const publishCommand: CommandModule<CommonOptions, PublishCommandOptions>
   async handler({ name, prefix, meta, names, address, ...options }) {
     if (name === undefined) throw invalid('which name? flotilla publish NAME, or "flotilla publish ls" for what is published')
     requirePublicationName(name)
-    const metadata = Object.fromEntries(meta.map(entryOf))
+    const metadata = parseMetadata(meta)
     const addresses = address.map(publisherAddress)
     await using client = connect(options)
     const before = (await client.publications()).find(publication => publication.name === name)
@@ -124,16 +114,10 @@ export const publishCommand: CommandModule<CommonOptions, PublishCommandOptions>
     if (options.json) return printJson(publicationToJson(made))
     printLine(`flotilla follow ${made.link} --space 200GB`)
     const isLocal = linkIn(made.link)?.addresses.every(url => /^(localhost|127\.[\d.]+|\[::1\])$/.test(new URL(url).hostname))
-    noteLine('That is what a follower types, with the space that he gives. "flotilla publish ls" shows what followers hold.')
+    noteLine('Followers run this command, with the space that they want to give. "flotilla publish ls" shows what followers hold.')
     if (isLocal)
       noteLine(
         'Only this machine reaches the address in it: open port 9098 to others (api.gateway.http_listen_multiaddress), or name a server in front of it by --address.'
       )
   }
-}
-
-function entryOf(text: string): readonly [string, string] {
-  const at = text.indexOf('=')
-  if (at < 1) throw invalid(`--meta takes key=value, not "${text}"`)
-  return [text.slice(0, at), text.slice(at + 1)]
-}
+})

@@ -2,19 +2,15 @@
  * `flotilla recover`: continues with one peer after the majority was lost for good. With CIDs it is `pin recover`, as in ipfs-cluster; the
  * help does not show this.
  */
-import type { CommandModule } from 'yargs'
+
 import { ClusterError, invalid } from '../../src/errors.ts'
-import type { CommonOptions } from '../connection.ts'
+import { command } from '../command.ts'
 import { contentsToJson, describeContents } from '../folder/folder-contents.ts'
 import { openStopped } from '../folder/stopped-folder.ts'
 import { printJson, printLine, printLines } from '../output.ts'
 import { recoverPins } from './pin/recover.ts'
 
-interface RecoverOptions extends CommonOptions {
-  readonly acceptDataLoss?: string | undefined
-}
-
-export const recoverCommand: CommandModule<CommonOptions, RecoverOptions> = {
+export const recoverCommand = command({
   builder: parser =>
     parser
       .option('accept-data-loss', {
@@ -36,18 +32,18 @@ export const recoverCommand: CommandModule<CommonOptions, RecoverOptions> = {
     await using stopped = await openStopped()
     const contents = await stopped.peer.contents()
     const { lastTerm, lastIndex } = contents.log
-    const place = `${lastTerm}/${lastIndex}`
+    const position = `${lastTerm}/${lastIndex}`
     if (acceptDataLoss === undefined) {
       if (json) return printJson(contentsToJson(contents))
       printLines(describeContents(contents))
       printLine()
       printLines(warning.trim().split('\n'))
       printLine()
-      printLine(`  flotilla recover --accept-data-loss ${place}`)
+      printLine(`  flotilla recover --accept-data-loss ${position}`)
       return
     }
-    if (acceptDataLoss !== place) {
-      const message = `the last entry of this folder is ${place}, not ${acceptDataLoss}: check that this is the folder you mean`
+    if (acceptDataLoss !== position) {
+      const message = `the last entry of this folder is ${position}, not ${acceptDataLoss}: check that this is the folder you mean`
       throw new ClusterError({ code: 'refused' }, message)
     }
     await stopped.peer.recover()
@@ -58,7 +54,7 @@ export const recoverCommand: CommandModule<CommonOptions, RecoverOptions> = {
       'The other peers must join the new cluster: move their data folders aside, and start them with --bootstrap and the address of this peer.'
     )
   }
-}
+})
 
 const warning = `
 This would make this peer the only member of a new cluster. Do it only if a majority of the voters is lost for good, and none of them will

@@ -1,11 +1,12 @@
 /** `flotilla secret`: replaces the secret of the network while the cluster runs, and shows the progress. */
-import type { CommandModule } from 'yargs'
+
 import { secretStatusToJson } from '../../src/json/secret.ts'
 import type { PeerSecret, SecretStatus } from '../../src/types.ts'
-import { type CommonOptions, connect } from '../connection.ts'
+import { command, group } from '../command.ts'
+import { connect } from '../connection.ts'
 import { counted, printJson, printLine, printLines, tableOf } from '../output.ts'
 
-const words: Readonly<Record<PeerSecret['knows'], string>> = {
+const labels: Readonly<Record<PeerSecret['knows'], string>> = {
   new: 'the new one',
   new_and_old: 'both, and uses the new one',
   old_and_new: 'both, and uses the old one',
@@ -14,7 +15,7 @@ const words: Readonly<Record<PeerSecret['knows'], string>> = {
   unknown: 'not known'
 }
 
-const statusCommand: CommandModule<CommonOptions, CommonOptions> = {
+const statusCommand = command({
   command: 'status',
   describe: 'Show which secrets each peer accepts',
   async handler(options) {
@@ -25,7 +26,7 @@ const statusCommand: CommandModule<CommonOptions, CommonOptions> = {
       printLines(
         tableOf(
           ['PEER', 'SECRET'],
-          status.peers.map(({ id, name, knows }) => [name || id, words[knows]])
+          status.peers.map(({ id, name, knows }) => [name || id, labels[knows]])
         )
       )
       printLine('Two secrets are valid. "flotilla secret end-old" ends the old one; "flotilla secret replace" also makes a new one.')
@@ -33,15 +34,11 @@ const statusCommand: CommandModule<CommonOptions, CommonOptions> = {
       printLine(
         `one secret is valid: confirmed by ${status.peers.filter(({ knows }) => knows === 'new').length} of ${counted(status.peers.length, 'peer')}`
       )
-    if (!options.json) printLines(hindrancesOf(status))
+    if (!options.json) printLines(blockersOf(status))
   }
-}
+})
 
-interface ReplaceOptions extends CommonOptions {
-  readonly 'keep-old': boolean
-}
-
-const replaceCommand: CommandModule<CommonOptions, ReplaceOptions> = {
+const replaceCommand = command({
   command: 'replace',
   describe: 'Give all peers a new secret while they run',
   builder: parser =>
@@ -62,9 +59,9 @@ const replaceCommand: CommandModule<CommonOptions, ReplaceOptions> = {
     const where = `${counted(status.peers.length, 'peer')} ${status.peers.length === 1 ? 'has' : 'have'} a new secret, in cluster.secret of service.json`
     printLine(keepOld ? `${where}; the old one is valid until "flotilla secret end-old"` : where)
   }
-}
+})
 
-const endOldCommand: CommandModule<CommonOptions, CommonOptions> = {
+const endOldCommand = command({
   command: 'end-old',
   describe: 'End the old secret after "secret replace --keep-old"',
   async handler(options) {
@@ -73,18 +70,10 @@ const endOldCommand: CommandModule<CommonOptions, CommonOptions> = {
     if (options.json) printJson(secretStatusToJson(status))
     else printLine('the old secret is no longer valid')
   }
-}
+})
 
-function hindrancesOf({ peers }: SecretStatus): readonly string[] {
+function blockersOf({ peers }: SecretStatus): readonly string[] {
   return peers.filter(({ hindrance }) => hindrance !== '').map(({ id, name, hindrance }) => `${name || id} ${hindrance}`)
 }
 
-export const secretCommand: CommandModule<CommonOptions, CommonOptions> = {
-  builder: parser =>
-    parser
-      .command(statusCommand)
-      .command(replaceCommand)
-      .command(endOldCommand)
-      .demandCommand(1, 'which command? See flotilla secret --help'),
-  handler: () => {}
-}
+export const secretCommand = group('secret', [statusCommand, replaceCommand, endOldCommand])

@@ -1,29 +1,21 @@
 /** `flotilla token`: makes, lists and removes tokens with limited rights. */
-import type { CommandModule } from 'yargs'
+
 import { invalid } from '../../src/errors.ts'
 import { madeTokenToJson, removedTokenToJson, tokenToJson } from '../../src/json/tokens.ts'
 import { type ListedToken, type Right, requireTokenName, rights } from '../../src/tokens.ts'
-import { type CommonOptions, connect } from '../connection.ts'
+import { command, group } from '../command.ts'
+import { connect } from '../connection.ts'
+import { parseSize, parseValidity } from '../option-values.ts'
 import { ago, momentOf, noteLine, printJson, printLine, printLines, sizeOf, tableOf } from '../output.ts'
-import { typedSize, typedValidity } from '../typed.ts'
 
-interface AddOptions extends CommonOptions {
-  readonly name: string
-  readonly may: Right
-  readonly prefix?: string | undefined
-  readonly for?: string | undefined
-  readonly 'max-pins'?: number | undefined
-  readonly 'max-bytes'?: string | undefined
-}
-
-const addCommand: CommandModule<CommonOptions, AddOptions> = {
+const addCommand = command({
   command: 'add <name>',
   describe: 'Make a token and print it; it is not shown again',
   builder: parser =>
     parser
       .positional('name', { type: 'string', demandOption: true, describe: 'Name of the token, in lists and on what it changes' })
-      .option('may', { choices: rights, default: 'pin' as Right, describe: 'What the holder may do; each right includes those before it' })
-      .option('prefix', { type: 'string', describe: 'The holder sees and changes only pins whose names begin with this' })
+      .option('may', { choices: rights, default: 'pin' as Right, describe: 'What the token allows; each right includes those before it' })
+      .option('prefix', { type: 'string', describe: 'Limit the token to pins whose names begin with this' })
       .option('for', {
         type: 'string',
         describe: 'Validity, such as 12h, 90d or 6mo, or its last day (2027-05-11) [default: until "token rm"]'
@@ -43,17 +35,17 @@ const addCommand: CommandModule<CommonOptions, AddOptions> = {
     const made = await client.addToken(name, {
       may,
       ...(prefix !== undefined && { prefix }),
-      ...(time !== undefined && { forMs: typedValidity('--for', time) }),
+      ...(time !== undefined && { forMs: parseValidity('--for', time) }),
       ...(pinsMax !== undefined && { pinsMax }),
-      ...(size !== undefined && { bytesMax: typedSize('--max-bytes', size) })
+      ...(size !== undefined && { bytesMax: parseSize('--max-bytes', size) })
     })
     if (options.json) printJson(madeTokenToJson(made))
     else printLine(made.token.reveal())
     noteLine('Ports without passwords go on answering callers without a token, who may do everything there: see flotilla.require_token.')
   }
-}
+})
 
-const listCommand: CommandModule<CommonOptions, CommonOptions> = {
+const listCommand = command({
   command: ['ls', 'list'],
   describe: 'List the tokens, with their limits and what they use',
   async handler(options) {
@@ -63,7 +55,7 @@ const listCommand: CommandModule<CommonOptions, CommonOptions> = {
     else if (tokens.length > 0)
       printLines(tableOf(['NAME', 'MAY', 'PREFIX', 'PINS', 'BYTES', 'MADE', 'BY', 'UNTIL', 'LAST USED'], tokens.map(rowOf)))
   }
-}
+})
 
 function rowOf(token: ListedToken): readonly string[] {
   const { name, may, prefix, pins, pinsMax, bytes, bytesMax, createdAt, createdBy, expireAt, isExpired, lastUsedAt } = token
@@ -84,11 +76,7 @@ function dayOf(ms: number): string {
   return momentOf(ms).slice(0, 10)
 }
 
-interface RemoveOptions extends CommonOptions {
-  readonly name: string
-}
-
-const removeCommand: CommandModule<CommonOptions, RemoveOptions> = {
+const removeCommand = command({
   command: 'rm <name>',
   describe: 'End a token on all peers at once; its pins stay',
   builder: parser => parser.positional('name', { type: 'string', demandOption: true, describe: 'Name of the token' }),
@@ -100,10 +88,6 @@ const removeCommand: CommandModule<CommonOptions, RemoveOptions> = {
     if (unconfirmed.length > 0)
       noteLine(`${unconfirmed.join(', ')} did not confirm it, and may accept the token until the others are reached again.`)
   }
-}
+})
 
-export const tokenCommand: CommandModule<CommonOptions, CommonOptions> = {
-  builder: parser =>
-    parser.command(addCommand).command(listCommand).command(removeCommand).demandCommand(1, 'which command? See flotilla token --help'),
-  handler: () => {}
-}
+export const tokenCommand = group('token', [addCommand, listCommand, removeCommand])

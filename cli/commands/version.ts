@@ -1,11 +1,12 @@
 /** `flotilla version`: the version of the answering peer. `--version` prints that of the program itself. */
-import type { CommandModule } from 'yargs'
-import { versionToJson } from '../../src/json/peers.ts'
-import { type CommonOptions, connect } from '../connection.ts'
-import { noteLine, printJson, printLine } from '../output.ts'
-import { withoutKubo } from '../up/nodes/places.ts'
 
-export const versionCommand: CommandModule<CommonOptions, CommonOptions> = {
+import { versionToJson } from '../../src/json/peers.ts'
+import { command } from '../command.ts'
+import { connect } from '../connection.ts'
+import { noteLine, printJson, printLine } from '../output.ts'
+import { withoutKubo } from '../up/nodes/layout.ts'
+
+export const versionCommand = command({
   async handler(options) {
     await using client = connect(options)
     const version = await client.version()
@@ -17,4 +18,4 @@ export const versionCommand: CommandModule<CommonOptions, CommonOptions> = {
         'This peer has no Kubo: flotilla\'s built-in IPFS node stands in. Install Kubo and start "flotilla up" again to go on with it.'
       )
   }
-}
+})

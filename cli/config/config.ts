@@ -34,7 +34,7 @@ import {
   texts,
   webhook
 } from './kinds.ts'
-import { inert, type Place, placesIn, type Row, row, section } from './rows.ts'
+import { type ConfigKey, inert, keysIn, type Row, row, section } from './rows.ts'
 
 /** Most clusters do not need these keys. */
 const rare = { isTemporary: true } as const
@@ -174,7 +174,7 @@ export const rows = {
         httpAddress,
         '/ip4/127.0.0.1/tcp/5001' as Multiaddr,
         'RPC address of the Kubo behind the IPFS proxy. If only the variable of ipfshttp is set, it also replaces the default that ipfs-cluster has written into the file.',
-        { shownDefault: 'that of `ipfs_connector.ipfshttp`', follows: 'ipfs_connector.ipfshttp.node_multiaddress' }
+        { shownDefault: 'that of `ipfs_connector.ipfshttp`', inherits: 'ipfs_connector.ipfshttp.node_multiaddress' }
       ),
       nodeHttps: row('node_https', flag, false, 'Connect to this Kubo over HTTPS. An address that ends with /https does the same.'),
       readTimeoutMs: inert('read_timeout', duration(), 0, 'Time limit for reading a request; 0s means none.'),
@@ -445,18 +445,18 @@ type ValuesOf<R> = R extends Row<infer T> ? T : { readonly [K in keyof R]: Value
  * if the file has its section.
  */
 export type Config = Omit<ValuesOf<Rows>, 'api'> & {
-  readonly api: { readonly [Door in keyof Rows['api']]: ValuesOf<Rows['api'][Door]> | null }
+  readonly api: { readonly [Server in keyof Rows['api']]: ValuesOf<Rows['api'][Server]> | null }
 }
 
 /** The server that stays closed unless the file has its section. New files leave it out. */
-export const doorOnRequest = 'gateway' satisfies keyof Config['api']
+export const optInServer = 'gateway' satisfies keyof Config['api']
 
 /** Values to set, in the shape of {@link Config}. Missing keys stay as they are. */
 export type ConfigChanges = ChangesOf<Rows>
 type ChangesOf<R> = R extends Row<infer T> ? T : { readonly [K in keyof R]?: ChangesOf<R[K]> | undefined }
 
 /** Every row with its path in {@link Config}, in the order above. */
-export const places: readonly Place[] = placesIn(rows, [])
+export const configKeys: readonly ConfigKey[] = keysIn(rows, [])
 
 /** The REST API and the pinning service have the same keys. */
 function httpServer(address: Multiaddr) {

@@ -1,12 +1,13 @@
 /** Reads and writes `service.json`. Only its owner can read the file, and a crash never leaves half of it. */
-import { randomBytes } from 'node:crypto'
+
 import { existsSync } from 'node:fs'
-import { link, open, readFile, realpath, rename, rm } from 'node:fs/promises'
+import { readFile, realpath } from 'node:fs/promises'
 import { homedir } from 'node:os'
-import { dirname, join, resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { cannotStart, reasonOf } from '../../src/errors.ts'
 import { reasonOfWrite } from '../../src/runtime/disk-fault.ts'
-import { type ConfigChanges, doorOnRequest, places } from './config.ts'
+import { codeOf, writeAtomically } from '../files.ts'
+import { type ConfigChanges, configKeys, optInServer } from './config.ts'
 import { decodeText, environment, isEmptyIn, pathIn, textIn, type Variables } from './environment.ts'
 import { credentials } from './kinds.ts'
 import { type ParsedConfig, parseConfig, put } from './parse.ts'
@@ -29,8 +30,8 @@ export async function loadConfig(file: string, variables: Variables = environmen
   return parseConfig(await textOf(file), { file, variables: await withValuesOfFiles(variables) })
 }
 
-const names = ['CLUSTER_ID', 'CLUSTER_PRIVATEKEY', ...places.map(({ row }) => row.variable)]
-const passwordNames = places.filter(({ row }) => row.kind === credentials).map(({ row }) => row.variable)
+const names = ['CLUSTER_ID', 'CLUSTER_PRIVATEKEY', ...configKeys.map(({ row }) => row.variable)]
+const passwordNames = configKeys.filter(({ row }) => row.kind === credentials).map(({ row }) => row.variable)
 
 /**
  * Adds the values of variables whose name ends with `_FILE`, as Docker and Kubernetes provide secrets: `CLUSTER_SECRET_FILE` names the file
@@ -51,7 +52,10 @@ export async function withValuesOfFiles(variables: Variables): Promise<Variables
     try {
       read[name] = await readText(file)
     } catch (error) {
-      throw cannotStart(`${named} ${name}_FILE cannot be read: ${isMissing(error) ? 'it does not exist' : reasonOf(error, reasons)}`, error)
+      throw cannotStart(
+        `${named} ${name}_FILE cannot be read: ${codeOf(error) === 'ENOENT' ? 'it does not exist' : reasonOf(error, reasons)}`,
+        error
+      )
     }
     if (textIn(read, name) === undefined) throw cannotStart(`${named} ${name}_FILE is empty`)
     delete read[`${name}_FILE`]
@@ -68,11 +72,11 @@ const neededByOthers = 'informer.disk.metric_type'
  */
 export function formatConfig(changes: ConfigChanges): string {
   const json: Record<string, unknown> = {}
-  for (const { names, row } of places) {
+  for (const { names, row } of configKeys) {
     if (row.isInert && row.path !== neededByOthers) continue
-    if (names[1] === doorOnRequest && changes.api?.[doorOnRequest] === undefined) continue
+    if (names[1] === optInServer && changes.api?.[optInServer] === undefined) continue
     const value = at(changes, names)
-    if (value === undefined && (row.follows !== undefined || row.isTemporary)) continue
+    if (value === undefined && (row.inherits !== undefined || row.isTemporary)) continue
     put(json, row.path.split('.'), row.kind.toJson(value === undefined ? (row.inNewFile ?? row.default) : value))
   }
   return `${JSON.stringify(json, null, 2)}\n`
@@ -97,7 +101,7 @@ export async function editConfig(file: string, change: Readonly<Record<string, u
   const { withJsonValue } = await import('./json-edit.ts')
   const text = Object.entries(change).reduce(
     (text, [path, value]) => {
-      const row = places.find(({ row }) => row.path === path)?.row
+      const row = configKeys.find(({ row }) => row.path === path)?.row
       if (row === undefined) throw new Error(`${path} is no key of the configuration`)
       return withJsonValue(text, path.split('.'), row.isTemporary && value === row.default ? undefined : row.kind.toJson(value))
     },
@@ -116,41 +120,16 @@ async function textOf(file: string): Promise<string> {
   try {
     return await readText(file)
   } catch (error) {
-    const hint = isMissing(error) ? 'it does not exist, "flotilla init" makes one' : reasonOf(error, reasons)
+    const hint = codeOf(error) === 'ENOENT' ? 'it does not exist, "flotilla init" makes one' : reasonOf(error, reasons)
     throw cannotStart(`the configuration ${file} cannot be read: ${hint}`, error)
   }
 }
 
-/** Writes a temporary file, flushes it and renames it, so that a power failure leaves the old file or the new one. */
 async function writeWhole(file: string, text: string, { replace }: { replace: boolean }): Promise<void> {
-  const fresh = join(dirname(file), `.service.json.${randomBytes(6).toString('hex')}`)
-  try {
-    await using handle = await open(fresh, 'wx', 0o600)
-    await handle.writeFile(text)
-    await handle.sync()
-    // Unlike a rename, a link fails if the file exists.
-    if (replace) await rename(fresh, file)
-    else await link(fresh, file)
-    await syncFolder(dirname(file))
-  } catch (error) {
-    const isThere = (error as NodeJS.ErrnoException).code === 'EEXIST'
-    throw cannotStart(
-      isThere
-        ? `${file} exists already; --force overwrites it`
-        : `the configuration cannot be written to ${file}: ${reasonOfWrite(error, reasons)}`,
-      error
-    )
-  } finally {
-    await rm(fresh, { force: true })
-  }
-}
-
-/** Makes the rename durable. Otherwise a power failure may bring the old file back. */
-async function syncFolder(folder: string): Promise<void> {
-  // Windows cannot open folders.
-  if (process.platform === 'win32') return
-  await using handle = await open(folder, 'r')
-  await handle.sync()
+  await writeAtomically(file, text, { replace }).catch(error => {
+    if (codeOf(error) === 'EEXIST') throw cannotStart(`${file} exists already; --force overwrites it`, error)
+    throw cannotStart(`the configuration cannot be written to ${file}: ${reasonOfWrite(error, reasons)}`, error)
+  })
 }
 
 function at(changes: unknown, names: readonly string[]): unknown {
@@ -165,8 +144,4 @@ const reasons: Readonly<Record<string, string>> = {
   ENOENT: 'its folder does not exist',
   ENOTDIR: 'a file is in the way of its folder',
   EROFS: 'the file system is read-only'
-}
-
-function isMissing(error: unknown): boolean {
-  return (error as NodeJS.ErrnoException).code === 'ENOENT'
 }

@@ -11,7 +11,7 @@ interface Unused {
 }
 
 const unused = (because: string, ...generated: readonly unknown[]): Unused => ({ because, generated })
-const unmissed = (because: string): Unused => ({ because, generated: null })
+const unusedSilently = (because: string): Unused => ({ because, generated: null })
 
 const directReports = 'peers report to each other directly'
 const heartbeats = 'a silent connection is noticed by its heartbeats'
@@ -20,7 +20,7 @@ const asTheyCome = 'the headers of Kubo are passed on as they come'
 const byRaft = 'the peers agree by Raft'
 
 /** Keys and sections of ipfs-cluster that have no meaning here, with the reason. Their content is not checked. */
-export const withoutUse: Readonly<Record<string, Unused>> = {
+export const unusedKeys: Readonly<Record<string, Unused>> = {
   'cluster.no_announce_multiaddress': unused('announce_multiaddress names what is announced', []),
   'cluster.enable_relay_hop': unused('peers connect to each other directly', true),
   'cluster.connection_manager': unused('a peer keeps one connection to each member', {
@@ -45,8 +45,8 @@ export const withoutUse: Readonly<Record<string, Unused>> = {
   'cluster.pin_only_on_trusted_peers': unused('every member is trusted', false),
   'cluster.pin_only_on_untrusted_peers': unused('every member is trusted', false),
   'cluster.peerstore_file': unused('addresses are stored in the state of the cluster', 'peerstore'),
-  'cluster.id': unmissed('identity.json has the identity; if there is none, it is made of this key and private_key'),
-  'cluster.private_key': unmissed('identity.json has the identity; if there is none, it is made of this key and id'),
+  'cluster.id': unusedSilently('identity.json has the identity; if there is none, it is made of this key and private_key'),
+  'cluster.private_key': unusedSilently('identity.json has the identity; if there is none, it is made of this key and id'),
   'cluster.peers': unused('members are stored in the state of the cluster', []),
   'cluster.replication_factor': unused('replication_factor_min and replication_factor_max replace it', -1),
   'cluster.ipfs_sync_interval': unused('pin_recover_interval sets how often pins are compared with Kubo', '2m10s'),
@@ -109,8 +109,8 @@ export const withoutUse: Readonly<Record<string, Unused>> = {
   'monitor.monbasic': unused(heartbeats, { check_interval: '15s', failure_threshold: 3 }),
   'monitor.pubsubmon.failure_threshold': unused(heartbeats, 3),
   'informer.numpin': unused('pins are placed by free space', { metric_ttl: '10s' }),
-  state: unmissed('ipfs-cluster does not use it either'),
-  datastore: unmissed('flotilla.store chooses the engine')
+  state: unusedSilently('ipfs-cluster does not use it either'),
+  datastore: unusedSilently('flotilla.store chooses the engine')
 }
 
 /** Former defaults of ipfs-cluster, for keys that are checked but have no effect. */
@@ -138,8 +138,8 @@ export function isUnsetAt(path: string, value: unknown): boolean {
 }
 
 /** Whether a key without effect has a value other than a generated default, so that a warning is useful. */
-export function isChosen(path: string, value: unknown, ownDefault?: unknown): boolean {
-  const known = withoutUse[path]
+export function isCustomised(path: string, value: unknown, ownDefault?: unknown): boolean {
+  const known = unusedKeys[path]
   if (known?.generated === null || isSame(value, undefined)) return false
   const generated = [...(known?.generated ?? [ownDefault]), ...(formerDefaults[path] ?? [])]
   return !generated.some(other => isSame(value, other))
@@ -150,7 +150,7 @@ function isSame(value: unknown, generated: unknown): boolean {
   if (value === null || value === '' || value === generated) return true
   if (Array.isArray(value)) {
     const others = Array.isArray(generated) ? generated : generated === undefined ? [] : [generated]
-    return value.length === others.length && value.every((item, place) => item === others[place])
+    return value.length === others.length && value.every((item, index) => item === others[index])
   }
   if (typeof value === 'object' && value !== null) {
     const others = (generated ?? {}) as Readonly<Record<string, unknown>>

@@ -192,32 +192,14 @@ export const credentials: Kind<Secret<Readonly<Record<string, string>>> | null> 
   }
 }
 
-/** The secret that a peer sends to its Kubo; `null` for none. */
-export const authorization: Kind<Secret<string> | null> = {
-  expected: 'text that an HTTP header can have, or null',
-  fromJson: value => (value === null || value === '' ? null : typeof value === 'string' ? authorizationIn(value) : undefined),
-  fromText: value => (isNull(value) ? null : authorizationIn(value)),
-  toJson: value => value?.reveal() ?? null,
-  show: () => 'something else'
-}
-
+/** The secret that a peer sends to its Kubo. */
+export const authorization = optionalSecret('text that an HTTP header can have, or null', authorizationIn)
 /** The URL of a webhook. Any part of it may be a secret. */
-export const webhook: Kind<Secret<string> | null> = {
-  expected: 'an address that begins with https:// or http://, or null',
-  fromJson: value => (value === null || value === '' ? null : typeof value === 'string' ? webhookIn(value) : undefined),
-  fromText: value => (isNull(value) ? null : webhookIn(value)),
-  toJson: value => value?.reveal() ?? null,
-  show: () => 'something else'
-}
-
-/** `null` if there is none. */
+export const webhook = optionalSecret('an address that begins with https:// or http://, or null', webhookIn)
 export const password: Kind<Secret<string> | null> = {
-  expected: 'text, or null',
-  fromJson: value => (value === null || value === '' ? null : typeof value === 'string' ? new Secret(value) : undefined),
+  ...optionalSecret('text, or null', value => new Secret(value)),
   // Files of secrets often end in a line break.
-  fromText: value => (isNull(value) ? null : new Secret(value.replace(/\r?\n$/, ''))),
-  toJson: value => value?.reveal() ?? null,
-  show: () => 'something else'
+  fromText: value => (isNull(value) ? null : new Secret(value.replace(/\r?\n$/, '')))
 }
 
 /** Addresses of the members of etcd. Without a scheme it is http. */
@@ -271,6 +253,17 @@ export const textMap: Kind<Readonly<Record<string, string>>> = {
   },
   toJson: value => value,
   emptied: () => ({})
+}
+
+/** A secret text, or `null` for none. */
+function optionalSecret(expected: string, parse: (text: string) => Secret<string> | undefined): Kind<Secret<string> | null> {
+  return {
+    expected,
+    fromJson: value => (value === null || value === '' ? null : typeof value === 'string' ? parse(value) : undefined),
+    fromText: value => (isNull(value) ? null : parse(value)),
+    toJson: value => value?.reveal() ?? null,
+    show: () => 'something else'
+  }
 }
 
 /** Accepts only lists in brackets in the file, as ipfs-cluster does for these keys. */
@@ -345,7 +338,7 @@ function isPeerAddress(value: string): boolean {
 const transports = /^(\/(ws|wss|tls|https?|noise|quic(-v1)?|webtransport|webrtc(-direct)?|p2p-circuit|(certhash|sni|p2p|ipfs)\/[^/]+))*$/
 
 function idsIn(parts: readonly string[]): readonly string[] {
-  return parts.filter((_, place) => /^(p2p|ipfs)$/.test(parts[place - 1] ?? ''))
+  return parts.filter((_, index) => /^(p2p|ipfs)$/.test(parts[index - 1] ?? ''))
 }
 
 function isHostName(text: string): boolean {

@@ -5,11 +5,11 @@
 
 import { type ClusterError, cannotStart } from '../../src/errors.ts'
 import { brokenPlace } from '../../src/pin-files/json-place.ts'
-import { type Config, type ConfigChanges, doorOnRequest, places, rows } from './config.ts'
+import { type Config, type ConfigChanges, configKeys, optInServer, rows } from './config.ts'
 import { textIn, type Variables } from './environment.ts'
-import { isChosen, isUnsetAt, refused, withoutUse } from './foreign.ts'
+import { isCustomised, isUnsetAt, refused, unusedKeys } from './foreign.ts'
 import { isRecord, shown } from './kinds.ts'
-import { type Place, variableOf } from './rows.ts'
+import { type ConfigKey, variableOf } from './rows.ts'
 
 export interface ParsedConfig {
   readonly config: Config
@@ -19,13 +19,13 @@ export interface ParsedConfig {
   readonly doubts: readonly string[]
 }
 
-const byPath = new Map(places.map(place => [place.row.path, place]))
-const knownPaths = [...byPath.keys(), ...Object.keys(withoutUse), ...Object.keys(refused)]
+const byPath = new Map(configKeys.map(key => [key.row.path, key]))
+const knownPaths = [...byPath.keys(), ...Object.keys(unusedKeys), ...Object.keys(refused)]
 /** All sections, such as `api` and `api.restapi`. */
 const sections = new Set(knownPaths.flatMap(path => path.split('.').map((_, depth, names) => names.slice(0, depth).join('.'))))
 /** Variables with an effect: those of the rows, of {@link refused}, of the identity, and of the command line of ipfs-cluster. */
 const usedVariables = new Set([
-  ...places.filter(({ row }) => !row.isInert).map(({ row }) => row.variable),
+  ...configKeys.filter(({ row }) => !row.isInert).map(({ row }) => row.variable),
   ...Object.keys(refused).map(variableOf),
   'CLUSTER_ID',
   'CLUSTER_PRIVATEKEY',
@@ -33,7 +33,7 @@ const usedVariables = new Set([
 ])
 /** No known key has so many characters. */
 const longestKey = 100
-const doors = ['restapi', 'ipfsproxy', 'pinsvcapi', doorOnRequest]
+const servers = ['restapi', 'ipfsproxy', 'pinsvcapi', optInServer]
 
 /**
  * @param source.file its name, for errors
@@ -43,29 +43,32 @@ export function parseConfig(text: string, { file, variables }: { file: string; v
   const json = objectOf(text, file)
   const found = read(json, file)
   const set = new Map(fromVariables(variables))
-  const values = new Map<Place, unknown>([...places.map(place => [place, place.row.default] as const), ...found.values, ...set])
-  for (const [place, value] of followers(values, { inFile: found.values, inVariables: set })) values.set(place, value)
+  const values = new Map<ConfigKey, unknown>([...configKeys.map(key => [key, key.row.default] as const), ...found.values, ...set])
+  for (const [key, value] of inheritedValues(values, { inFile: found.values, inVariables: set })) values.set(key, value)
   const table = nested(values)
   const api = isRecord(json.api) ? json.api : undefined
-  const closed = doors.filter(door => !isRecord(api?.[door]) && (api || door === doorOnRequest))
+  const closed = servers.filter(server => !isRecord(api?.[server]) && (api || server === optInServer))
   // `places` has every key of the type, and each has a value now.
   const config = {
     ...table,
-    api: { ...(table.api as object), ...Object.fromEntries(closed.map(door => [door, null])) }
+    api: { ...(table.api as object), ...Object.fromEntries(closed.map(server => [server, null])) }
   } as unknown as Config
   const origin = { file, fromVariables: new Set([...set.keys()].map(({ row }) => row.path)) }
   checkTogether(config, origin)
   // A variable of the gateway suggests that it should be open, so it is reported if the gateway is closed.
-  const idle = closed.includes(doorOnRequest) ? [...set.keys()].filter(({ names }) => names[1] === doorOnRequest) : []
+  const idle = closed.includes(optInServer) ? [...set.keys()].filter(({ names }) => names[1] === optInServer) : []
   const ignored = [...found.unused, ...idle.map(({ row }) => row.variable), ...unusedVariables(variables)]
   return { config, ignored, doubts: [...doubtsOf(values, { origin, variables }), ...checkPorts(config, origin)] }
 }
 
-function doubtsOf(values: ReadonlyMap<Place, unknown>, { origin, variables }: { origin: Origin; variables: Variables }): readonly string[] {
+function doubtsOf(
+  values: ReadonlyMap<ConfigKey, unknown>,
+  { origin, variables }: { origin: Origin; variables: Variables }
+): readonly string[] {
   return [...values].flatMap(([{ row }, value]) => {
     const { path, variable, kind } = row
     const doubt = kind.doubt?.(value)
-    const about = doubt === undefined ? [] : [`${placeOf(path, origin)} has ${doubt}`]
+    const about = doubt === undefined ? [] : [`${sourceOf(path, origin)} has ${doubt}`]
     // An operator who empties such a variable probably expects access to change.
     const isEmptied = kind.isForAccess && variables[variable] !== undefined && !origin.fromVariables.has(path)
     return isEmptied ? [...about, `the variable ${variable} is empty, so it has no effect on ${path}`] : about
@@ -76,32 +79,32 @@ function doubtsOf(values: ReadonlyMap<Place, unknown>, { origin, variables }: { 
  * Values of rows that inherit from another row. Files of ipfs-cluster, and older ones of flotilla, contain the default of such a row. That
  * default is ignored if a variable sets the parent row.
  */
-function followers(
-  values: ReadonlyMap<Place, unknown>,
-  { inFile, inVariables }: { inFile: ReadonlyMap<Place, unknown>; inVariables: ReadonlyMap<Place, unknown> }
-): readonly (readonly [Place, unknown])[] {
-  return places.flatMap(place => {
-    const followed = byPath.get(place.row.follows ?? '')
-    if (followed === undefined || inVariables.has(place)) return []
-    const isOwn = inFile.has(place) && !(inVariables.has(followed) && inFile.get(place) === place.row.default)
-    return isOwn ? [] : [[place, values.get(followed)] as const]
+function inheritedValues(
+  values: ReadonlyMap<ConfigKey, unknown>,
+  { inFile, inVariables }: { inFile: ReadonlyMap<ConfigKey, unknown>; inVariables: ReadonlyMap<ConfigKey, unknown> }
+): readonly (readonly [ConfigKey, unknown])[] {
+  return configKeys.flatMap(key => {
+    const parent = byPath.get(key.row.inherits ?? '')
+    if (parent === undefined || inVariables.has(key)) return []
+    const isOwn = inFile.has(key) && !(inVariables.has(parent) && inFile.get(key) === key.row.default)
+    return isOwn ? [] : [[key, values.get(parent)] as const]
   })
 }
 
 /** The values that variables set. */
-function fromVariables(variables: Variables): readonly (readonly [Place, unknown])[] {
+function fromVariables(variables: Variables): readonly (readonly [ConfigKey, unknown])[] {
   for (const path of Object.keys(refused)) {
     const text = textIn(variables, variableOf(path))?.trim()
     if (text !== undefined) refuse(path, text, `the variable ${variableOf(path)}`)
   }
-  return places.flatMap(place => {
-    const { variable, kind, path } = place.row
+  return configKeys.flatMap(key => {
+    const { variable, kind, path } = key.row
     const text = textIn(variables, variable)
     const isEmptied = text === undefined && variables[variable] !== undefined && kind.emptied !== undefined
     if ((text === undefined && !isEmptied) || isUnsetAt(path, text ?? '')) return []
     const value = text === undefined ? kind.emptied?.() : kind.fromText(text)
-    if (value === undefined) throw misfit(`the variable ${variable}`, text, place)
-    return [[place, value] as const]
+    if (value === undefined) throw invalidValue(`the variable ${variable}`, text, key)
+    return [[key, value] as const]
   })
 }
 
@@ -114,7 +117,7 @@ export function unusedVariables(variables: Variables): readonly string[] {
 /** Why a key or variable in {@link ParsedConfig.ignored} has no effect. */
 export function whyIgnored(name: string): string {
   const path = knownPaths.find(path => path === name || variableOf(path) === name)
-  return path === undefined ? 'it is not known' : (withoutUse[path]?.because ?? 'nothing asks for it yet')
+  return path === undefined ? 'it is not known' : (unusedKeys[path]?.because ?? 'nothing asks for it yet')
 }
 
 function refuse(path: string, value: unknown, where: string): void {
@@ -128,7 +131,7 @@ export function changesFromVariables(variables: Variables): ConfigChanges {
 }
 
 /** Nests the values into one object, in the shape of {@link Config}. */
-function nested(values: Iterable<readonly [Place, unknown]>): Readonly<Record<string, unknown>> {
+function nested(values: Iterable<readonly [ConfigKey, unknown]>): Readonly<Record<string, unknown>> {
   const config: Record<string, unknown> = {}
   for (const [{ names }, value] of values) put(config, names, value)
   return config
@@ -147,22 +150,22 @@ function objectOf(text: string, file: string): Readonly<Record<string, unknown>>
   try {
     json = JSON.parse(text)
   } catch {
-    const place = brokenPlace(text)
-    const where = place ? ` at line ${place.line}, column ${place.column}` : ''
+    const key = brokenPlace(text)
+    const where = key ? ` at line ${key.line}, column ${key.column}` : ''
     throw cannotStart(`${file} is not JSON${where}: look there for a missing or extra comma, quote or bracket`)
   }
   if (!isRecord(json)) throw cannotStart(`${file} is ${sortOf(json)}, expected a JSON object with sections such as "cluster"`)
   return json
 }
 
-interface Found {
-  readonly values: Map<Place, unknown>
+interface FileValues {
+  readonly values: Map<ConfigKey, unknown>
   /** Keys that have no effect, and whose value was changed. */
   readonly unused: string[]
 }
 
-function read(json: Readonly<Record<string, unknown>>, file: string): Found {
-  const found: Found = { values: new Map(), unused: [] }
+function read(json: Readonly<Record<string, unknown>>, file: string): FileValues {
+  const found: FileValues = { values: new Map(), unused: [] }
   const unknown: string[] = []
   for (const [path, value] of leaves(json, '', file)) {
     try {
@@ -178,21 +181,21 @@ function read(json: Readonly<Record<string, unknown>>, file: string): Found {
 }
 
 /** @returns whether the key is known */
-function readKey(path: string, value: unknown, { file, found }: { file: string; found: Found }): boolean {
-  const place = byPath.get(path)
-  if (place !== undefined) {
-    const { kind, isInert, default: initial } = place.row
+function readKey(path: string, value: unknown, { file, found }: { file: string; found: FileValues }): boolean {
+  const key = byPath.get(path)
+  if (key !== undefined) {
+    const { kind, isInert, default: initial } = key.row
     if (isUnsetAt(path, value) || (kind.keepsOnEmptyText && (value === '' || value === null))) return true
     const parsed = kind.fromJson(value)
     // Go reads `null` as a missing key.
     if (parsed === undefined && value === null) return true
-    if (parsed === undefined) throw misfit(`${file}: ${path}`, value, place)
-    found.values.set(place, parsed)
-    if (isInert && isChosen(path, kind.toJson(parsed), kind.toJson(initial))) found.unused.push(path)
+    if (parsed === undefined) throw invalidValue(`${file}: ${path}`, value, key)
+    found.values.set(key, parsed)
+    if (isInert && isCustomised(path, kind.toJson(parsed), kind.toJson(initial))) found.unused.push(path)
   } else if (path in refused) {
     refuse(path, value, `${file}: ${path}`)
-  } else if (path in withoutUse) {
-    if (isChosen(path, value)) found.unused.push(path)
+  } else if (path in unusedKeys) {
+    if (isCustomised(path, value)) found.unused.push(path)
   } else return false
   return true
 }
@@ -223,7 +226,7 @@ interface Origin {
 function checkTogether({ cluster, api }: Config, origin: Origin): void {
   const { replicationFactorMin: min, replicationFactorMax: max } = cluster
   if (min === 0 || max === 0 || (min === -1) !== (max === -1) || min > max) {
-    const [least, most] = placesOf('cluster.replication_factor_min', 'cluster.replication_factor_max', origin)
+    const [least, most] = sourcesOf('cluster.replication_factor_min', 'cluster.replication_factor_max', origin)
     throw cannotStart(`${least} is ${min} and ${most} is ${max}, expected both -1, or both 1 or more and the minimum not above the maximum`)
   }
   for (const [path, addresses] of [
@@ -233,25 +236,25 @@ function checkTogether({ cluster, api }: Config, origin: Origin): void {
     ['api.pinsvcapi.http_listen_multiaddress', api.pinsvcapi?.httpListenMultiaddress],
     ['api.gateway.http_listen_multiaddress', api.gateway?.httpListenMultiaddress]
   ] as const) {
-    const place = placeOf(path, origin)
-    if (addresses?.length === 0) throw cannotStart(`${place} is empty, expected at least one address`)
+    const key = sourceOf(path, origin)
+    if (addresses?.length === 0) throw cannotStart(`${key} is empty, expected at least one address`)
     const encrypted = addresses?.find(isEncrypted)
     if (encrypted !== undefined)
       throw cannotStart(
-        `${place} is ${encrypted}, expected an address without TLS${path.endsWith('.http_listen_multiaddress') ? `: ${path.replace('http_listen_multiaddress', 'ssl_cert_file')} and ssl_key_file switch HTTPS on` : ', put a TLS proxy in front of it'}`
+        `${key} is ${encrypted}, expected an address without TLS${path.endsWith('.http_listen_multiaddress') ? `: ${path.replace('http_listen_multiaddress', 'ssl_cert_file')} and ssl_key_file switch HTTPS on` : ', put a TLS proxy in front of it'}`
       )
   }
   if (api.gateway?.nodeMultiaddress.length === 0)
-    throw cannotStart(`${placeOf('api.gateway.node_multiaddress', origin)} is empty, expected the address of a gateway of Kubo`)
+    throw cannotStart(`${sourceOf('api.gateway.node_multiaddress', origin)} is empty, expected the address of a gateway of Kubo`)
   for (const name of ['restapi', 'pinsvcapi', 'gateway'] as const) {
     const { sslCertFile = '', sslKeyFile = '' } = api[name] ?? {}
     if ((sslCertFile === '') === (sslKeyFile === '')) continue
     const [there, missing] = sslKeyFile === '' ? ['ssl_cert_file', 'ssl_key_file'] : ['ssl_key_file', 'ssl_cert_file']
-    throw cannotStart(`${placeOf(`api.${name}.${there}`, origin)} is set, but api.${name}.${missing} is not: HTTPS needs both`)
+    throw cannotStart(`${sourceOf(`api.${name}.${there}`, origin)} is set, but api.${name}.${missing} is not: HTTPS needs both`)
   }
   if (!cluster.listenMultiaddress.some(address => /\/tcp\/\d+$/.test(address))) {
-    const place = placeOf('cluster.listen_multiaddress', origin)
-    throw cannotStart(`${place} has no TCP address, expected one such as /ip4/0.0.0.0/tcp/9096`)
+    const key = sourceOf('cluster.listen_multiaddress', origin)
+    throw cannotStart(`${key} has no TCP address, expected one such as /ip4/0.0.0.0/tcp/9096`)
   }
 }
 
@@ -276,12 +279,12 @@ function checkPorts({ cluster, api, observations: { metrics } }: Config, origin:
       return Number(port) > 0 ? [{ path, host, port: Number(port) }] : []
     })
   )
-  for (const [place, one] of ports.entries()) {
+  for (const [key, one] of ports.entries()) {
     const isSame = ({ host, port }: (typeof ports)[number]) =>
       port === one.port && (host === one.host || [host, one.host].includes('0.0.0.0'))
-    const other = ports.slice(0, place).find(isSame)
+    const other = ports.slice(0, key).find(isSame)
     if (other === undefined) continue
-    const both = `${placesOf(other.path, one.path, origin).join(' and ')} both have port ${one.port}`
+    const both = `${sourcesOf(other.path, one.path, origin).join(' and ')} both have port ${one.port}`
     if (
       one.path === 'api.pinsvcapi.http_listen_multiaddress' &&
       pinning.join() === rows.api.pinsvcapi.httpListenMultiaddress.default.join()
@@ -293,13 +296,13 @@ function checkPorts({ cluster, api, observations: { metrics } }: Config, origin:
 }
 
 /** The source of a value, for errors: the variable or the file. */
-function placeOf(path: string, { file, fromVariables }: Origin): string {
+function sourceOf(path: string, { file, fromVariables }: Origin): string {
   return fromVariables.has(path) ? `the variable ${variableOf(path)}` : `${file}: ${path}`
 }
 
-/** As {@link placeOf} for two values in one sentence. The name of the file is in it only once. */
-function placesOf(first: string, second: string, origin: Origin): readonly [string, string] {
-  const [one, other] = [placeOf(first, origin), placeOf(second, origin)]
+/** As {@link sourceOf} for two values in one sentence. The name of the file is in it only once. */
+function sourcesOf(first: string, second: string, origin: Origin): readonly [string, string] {
+  const [one, other] = [sourceOf(first, origin), sourceOf(second, origin)]
   const start = `${origin.file}: `
   return [one, one.startsWith(start) && other.startsWith(start) ? other.slice(start.length) : other]
 }
@@ -308,7 +311,7 @@ function isEncrypted(address: string): boolean {
   return /\/(tls|https|wss)(\/|$)/.test(address)
 }
 
-function misfit(where: string, value: unknown, { row }: Place): ClusterError {
+function invalidValue(where: string, value: unknown, { row }: ConfigKey): ClusterError {
   return cannotStart(`${where} is ${row.kind.show?.(value) ?? shown(value)}, expected ${row.kind.expected}`)
 }
 

@@ -12,7 +12,7 @@ export interface Row<T> {
   /** Default on the reference page, if the real one depends on the machine. */
   readonly shownDefault: string | undefined
   /** Path of the row from which this one inherits its default. New files leave this key out. */
-  readonly follows: string | undefined
+  readonly inherits: string | undefined
   /** Value in new files, if it is safer than the default. Older files without the key rely on the default. */
   readonly inNewFile: T | undefined
   /** Whether new files leave the key out, because it exists only during an operation, or only in few clusters. */
@@ -24,22 +24,22 @@ export interface Row<T> {
 type Draft<T> = Omit<Row<T>, 'path' | 'variable'> & { readonly key: string }
 type Section<Drafts> = { readonly [K in keyof Drafts]: Drafts[K] extends Draft<infer T> ? Row<T> : never }
 
-export interface Place {
+export interface ConfigKey {
   /** Path of the value in `Config`. */
   readonly names: readonly string[]
   readonly row: Row<unknown>
 }
 
-type Exceptions<T> = { readonly shownDefault?: string; readonly follows?: string; readonly inNewFile?: T; readonly isTemporary?: boolean }
+type Exceptions<T> = { readonly shownDefault?: string; readonly inherits?: string; readonly inNewFile?: T; readonly isTemporary?: boolean }
 
 export function row<T>(
   key: string,
   kind: Kind<T>,
   initial: NoInfer<T>,
   help: string,
-  { shownDefault, follows, inNewFile, isTemporary = false }: Exceptions<NoInfer<T>> = {}
+  { shownDefault, inherits, inNewFile, isTemporary = false }: Exceptions<NoInfer<T>> = {}
 ): Draft<T> {
-  return { key, kind, default: initial, help, shownDefault, follows, inNewFile, isTemporary, isInert: false }
+  return { key, kind, default: initial, help, shownDefault, inherits, inNewFile, isTemporary, isInert: false }
 }
 
 /** A row that is checked but has no effect. */
@@ -64,9 +64,9 @@ export function variableOf(path: string): string {
 }
 
 /** Every row of a table with its path in that table, in order. */
-export function placesIn(table: object, names: readonly string[]): readonly Place[] {
+export function keysIn(table: object, names: readonly string[]): readonly ConfigKey[] {
   return Object.entries(table).flatMap(([name, entry]) => {
     const here = [...names, name]
-    return 'kind' in entry ? [{ names: here, row: entry as Row<unknown> }] : placesIn(entry, here)
+    return 'kind' in entry ? [{ names: here, row: entry as Row<unknown> }] : keysIn(entry, here)
   })
 }

@@ -1,7 +1,7 @@
 /** `flotilla daemon`: runs a peer until it gets a signal, leaves the cluster or fails. */
+
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { CommandModule } from 'yargs'
 import type { Peer } from '../../cluster/peer.ts'
 import { messageOf } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
@@ -10,29 +10,24 @@ import { aborted } from '../../src/runtime/lifetime.ts'
 import { type Log, openLog } from '../../src/runtime/log.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import type { Multiaddr } from '../../src/types.ts'
+import { command } from '../command.ts'
 import type { Config } from '../config/config.ts'
 import { environment, withoutQuotes } from '../config/environment.ts'
 import { configFileOf, loadConfig, peerFolder } from '../config/file.ts'
 import { whyIgnored } from '../config/parse.ts'
-import type { CommonOptions } from '../connection.ts'
 import { joinTargetOf } from '../folder/invitation-file.ts'
 import { lockFolder } from '../folder/lock.ts'
 import { identityOf } from '../folder/peer-folder.ts'
 import { untilSpace } from './disk-space.ts'
 import { foreignPins } from './foreign-pins.ts'
 import { type PeerSettings, peerSettings } from './peer-settings.ts'
-import { Restarts } from './restarts.ts'
 import { SecretFile } from './secret-file.ts'
 import { type DoorSettings, serverSettings, servesMembersPort } from './server-settings.ts'
-import { isMistake, StrayErrors } from './stray-errors.ts'
 import { Timing } from './timing.ts'
+import { isBug, UncaughtErrors } from './uncaught-errors.ts'
 import { Webhook } from './webhook.ts'
 
-interface DaemonOptions extends CommonOptions {
-  readonly bootstrap: readonly string[]
-}
-
-export const daemonCommand: CommandModule<CommonOptions, DaemonOptions> = {
+export const daemonCommand = command({
   builder: parser =>
     parser
       .option('bootstrap', {
@@ -50,7 +45,7 @@ export const daemonCommand: CommandModule<CommonOptions, DaemonOptions> = {
       ),
   // Addresses are parsed first, so that a usage error is reported before anything is read or locked.
   handler: async ({ bootstrap }) => runDaemon({ bootstrap: bootstrap.flatMap(addressesIn) })
-}
+})
 
 /** An empty text has no addresses: scripts pass on a variable that may be unset. */
 function addressesIn(words: string): readonly Multiaddr[] {
@@ -75,13 +70,13 @@ async function runDaemon({ bootstrap }: { bootstrap: readonly Multiaddr[] }): Pr
       stop.abort(new Error(`stopped by ${name}`))
     })
   }
-  using stray = new StrayErrors(log as unknown as Log)
-  const doors = serverSettings(config, folder)
+  using uncaught = new UncaughtErrors(log as unknown as Log)
+  const servers = serverSettings(config, folder)
   const dataFolder = join(folder, 'data')
-  const run: PeerRun = { config, log: log as unknown as Log, doors, dataFolder, stray }
+  const run: PeerRun = { config, log: log as unknown as Log, servers, dataFolder, uncaught }
   const timing = new Timing(config)
-  using _again = timing.followFile(configFileOf(folder), log)
-  const lock = await untilThereIsRoom(run, folder, stop, async () => {
+  using _reload = timing.reloadOnSignal(configFileOf(folder), log)
+  const lock = await retryOnFullDisk(run, folder, stop, async () => {
     await using opened = new AsyncDisposableStack()
     const locked = opened.use(await lockFolder(folder))
     await mkdir(dataFolder, { recursive: true, mode: 0o700 })
@@ -93,19 +88,20 @@ async function runDaemon({ bootstrap }: { bootstrap: readonly Multiaddr[] }): Pr
   const secrets = new SecretFile(configFileOf(folder), config, environment())
   const wayToPins = await foreignPins(folder)
   const settings = () => peerSettings(config, { folder, identity, bootstrap, invitedBy, timing, secrets, wayToPins })
-  const restarts = new Restarts()
-  const live = async () => {
+  let restartsMs: readonly number[] = []
+  const supervise = async () => {
     for (;;) {
       try {
         return await runPeer(run, settings(), stop)
       } catch (error) {
-        if (!isMistake(error) || !restarts.isAllowed(performance.now())) throw error
-        log.error({ reason: messageOf(error) }, 'this peer starts again after a mistake in the program')
+        restartsMs = [...restartsMs.filter(atMs => performance.now() - atMs < restartWindowMs), performance.now()]
+        if (!isBug(error) || restartsMs.length > restartsMax) throw error
+        log.error({ reason: messageOf(error) }, 'restarting after an internal error')
       }
     }
   }
   try {
-    await untilThereIsRoom(run, dataFolder, stop, live)
+    await retryOnFullDisk(run, dataFolder, stop, supervise)
   } catch (error) {
     await lock.giveBack()
     throw error
@@ -113,12 +109,16 @@ async function runDaemon({ bootstrap }: { bootstrap: readonly Multiaddr[] }): Pr
   log.info({}, 'stopped')
 }
 
+/** A bug restarts the peer within its process, up to this often in the window. One more ends the process. */
+const restartsMax = 3
+const restartWindowMs = 600_000
+
 interface PeerRun {
   readonly config: Config
   readonly log: Log
-  readonly doors: DoorSettings
+  readonly servers: DoorSettings
   readonly dataFolder: string
-  readonly stray: StrayErrors
+  readonly uncaught: UncaughtErrors
 }
 
 /**
@@ -127,8 +127,8 @@ interface PeerRun {
  *
  * @returns `undefined` if `stop` came first
  */
-async function untilThereIsRoom<T>(
-  { log, doors }: PeerRun,
+async function retryOnFullDisk<T>(
+  { log, servers }: PeerRun,
   folder: string,
   stop: AbortController,
   work: () => Promise<T>
@@ -138,18 +138,18 @@ async function untilThereIsRoom<T>(
       return await work()
     } catch (error) {
       if (diskFaultOf(error) !== 'full') throw error
-      log.warn({ folder, reason: messageOf(error) }, 'the disk is full: this peer steps aside, and comes back when there is room')
+      log.warn({ folder, reason: messageOf(error) }, 'the disk is full: this peer steps aside, and resumes when space is available')
     }
     const reason = () => fullDisk(folder)
     try {
-      const { waitingDoor } = await import('./startup-server.ts')
-      await using _door = waitingDoor(doors, { reason, log })
+      const { startupServer } = await import('./startup-server.ts')
+      await using _server = startupServer(servers, { reason, log })
       await untilSpace(folder, stop)
     } catch (error) {
       if (stop.signal.aborted) return undefined
       throw error
     }
-    log.info({ folder }, 'there is room again')
+    log.info({ folder }, 'disk space is available again')
   }
 }
 
@@ -158,16 +158,16 @@ async function untilThereIsRoom<T>(
  *
  * @throws the error that ended it, or that kept it from starting
  */
-async function runPeer({ config, log, doors, stray }: PeerRun, settings: PeerSettings, stop: AbortController): Promise<void> {
+async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: PeerSettings, stop: AbortController): Promise<void> {
   const ended = new AbortController()
   let failure: unknown
-  let endless: NodeJS.Timeout | undefined
+  let killTimer: NodeJS.Timeout | undefined
   const onFatal = (error: unknown) => {
     if (failure !== undefined) return
     failure = error
     log.fatal({ err: error, reason: messageOf(error) }, 'this peer cannot continue')
     ended.abort(error)
-    endless = setTimeout(() => {
+    killTimer = setTimeout(() => {
       log.fatal({}, 'this peer does not stop in time, so its process is ended')
       process.exit(1)
     }, config.flotilla.closeTimeoutMs + endMs)
@@ -177,19 +177,19 @@ async function runPeer({ config, log, doors, stray }: PeerRun, settings: PeerSet
     ended.abort(new Error('this peer has left the cluster'))
   }
   const signal = AbortSignal.any([stop.signal, ended.signal])
-  using _mistakes = stray.watch(onFatal)
+  using _bugs = uncaught.watch(onFatal)
   try {
     // These imports take most of the startup time, so they come after the configuration has been validated.
-    const { waitingDoor } = await import('./startup-server.ts')
+    const { startupServer } = await import('./startup-server.ts')
     let why = starting
     const onWait = (reason: string) => {
       why = `this peer waits to join a cluster: ${reason}`
     }
-    await using waiting = waitingDoor(doors, { reason: () => why, log, startsWithinMs: patienceMs })
+    await using waiting = startupServer(servers, { reason: () => why, log, startsWithinMs: startupGraceMs })
     const [{ startPeer }, { openServers }] = await Promise.all([import('../../cluster/peer.ts'), import('../../proxy/servers.ts')])
     const { notifyUrl } = config.flotilla
     const notify = notifyUrl ? new Webhook(notifyUrl) : undefined
-    const parts = { clock: systemClock, log, onFatal, onLeft, onWait, strayError: () => stray.sentence, notify }
+    const parts = { clock: systemClock, log, onFatal, onLeft, onWait, strayError: () => uncaught.sentence, notify }
     await using peer = await startPeer(parts, settings, { signal })
     await waiting[Symbol.asyncDispose]()
     await using opened = await openServers(
@@ -200,7 +200,7 @@ async function runPeer({ config, log, doors, stray }: PeerRun, settings: PeerSet
         pinRequests: () => peer.pinRequests(),
         serveHttp: servesMembersPort(config) ? accept => peer.serveHttp(accept) : undefined
       },
-      doors
+      servers
     )
     const { rest, kubo, pinning, gateway } = opened
     peer.offer(opened.services)
@@ -212,7 +212,7 @@ async function runPeer({ config, log, doors, stray }: PeerRun, settings: PeerSet
     // An error after `stop` is expected.
     if (!signal.aborted) throw error
   } finally {
-    clearTimeout(endless)
+    clearTimeout(killTimer)
   }
   if (failure !== undefined) throw failure
 }
@@ -220,11 +220,11 @@ async function runPeer({ config, log, doors, stray }: PeerRun, settings: PeerSet
 /** Time that a failed peer gets to shut down, in addition to `close_timeout`. */
 const endMs = 30_000
 /** A peer that is not ready by then opens its REST port to report what it waits for. */
-const patienceMs = 8_000
+const startupGraceMs = 8_000
 const starting = 'this peer is starting: its log says what it waits for'
 
 function fullDisk(folder: string): string {
-  return `the disk of ${folder} is full, or a quota is used up, so this peer has stepped aside: make room there, and it comes back by itself`
+  return `the disk of ${folder} is full, or a quota is used up, so this peer has stepped aside: free some space there, and it resumes by itself`
 }
 
 /** Leaves as `leave_on_shutdown` asks. If the cluster refuses, because a majority or the last copy of a pin would be lost, this peer stays a member. */

@@ -32,7 +32,7 @@ export async function untilSpace(folder: string, { signal }: { readonly signal: 
 }
 
 async function takesWrites(folder: string): Promise<boolean> {
-  const path = join(folder, 'room')
+  const path = join(folder, 'write-test')
   try {
     const file = await open(path, 'w', 0o600)
     try {

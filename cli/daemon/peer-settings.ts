@@ -7,7 +7,7 @@ import type { Config } from '../config/config.ts'
 import type { JoinTarget } from '../folder/invitation-file.ts'
 import { ownVersion } from '../own-version.ts'
 import type { SecretFile } from './secret-file.ts'
-import { kuboOfDoor } from './server-settings.ts'
+import { proxyKuboAddress } from './server-settings.ts'
 import type { Timing } from './timing.ts'
 
 export type PeerSettings = Parameters<typeof startPeer>[1]
@@ -28,7 +28,7 @@ export function peerSettings(
   { folder, identity, bootstrap, invitedBy, timing, secrets, wayToPins }: StartConditions
 ): PeerSettings {
   const { ipfshttp } = ipfsConnector
-  const proxyKubo = api.ipfsproxy && kuboOfDoor(api.ipfsproxy)
+  const proxyKubo = api.ipfsproxy && proxyKuboAddress(api.ipfsproxy)
   const { stateless } = pinTracker
   return {
     name: cluster.peername,

@@ -50,7 +50,7 @@ export function serverSettings(config: Config, folder: string): DoorSettings {
     },
     kubo: ipfsproxy && {
       listen: ipfsproxy.listenMultiaddress,
-      node: kuboOfDoor(ipfsproxy),
+      node: proxyKuboAddress(ipfsproxy),
       nodeAuthorization: flotilla.kuboAuthorization?.reveal() ?? null,
       waitFor: flotilla.pinWait,
       keepsTrying: flotilla.keepTrying,
@@ -126,6 +126,6 @@ function hostNamesOf({ api: { restapi, ipfsproxy, pinsvcapi }, cluster, flotilla
 }
 
 /** The Kubo behind the IPFS proxy. */
-export function kuboOfDoor({ nodeMultiaddress, nodeHttps }: NonNullable<Config['api']['ipfsproxy']>): Multiaddr {
+export function proxyKuboAddress({ nodeMultiaddress, nodeHttps }: NonNullable<Config['api']['ipfsproxy']>): Multiaddr {
   return nodeHttps && !/\/(https|tls)/.test(nodeMultiaddress) ? parseMultiaddr(`${nodeMultiaddress}/https`) : nodeMultiaddress
 }

@@ -11,15 +11,15 @@ import type { DoorSettings } from './server-settings.ts'
  * @param options.startsWithinMs delay before the port is opened, since most peers are ready by then
  * @returns disposal closes the port, so that the real REST server can bind it
  */
-export function waitingDoor(
+export function startupServer(
   settings: DoorSettings,
   { reason, log, startsWithinMs = null }: { readonly reason: () => string; readonly log: Log; readonly startsWithinMs?: number | null }
 ): AsyncDisposable {
   const tasks = new Tasks(logFailures(log))
-  tasks.run('waiting door', async stop => {
+  tasks.run('startup server', async stop => {
     await sleep(startsWithinMs ?? 0, undefined, { signal: stop, ref: false })
     try {
-      await using _door = await openStartupServers({ log }, settings, { reason, isStarting: startsWithinMs !== null })
+      await using _server = await openStartupServers({ log }, settings, { reason, isStarting: startsWithinMs !== null })
       await aborted(stop)
     } catch (error) {
       // If the port is still in use later, the real REST server reports that.

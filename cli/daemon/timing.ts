@@ -24,7 +24,7 @@ export class Timing implements Settings {
   /**
    * Until disposal, SIGUSR2 makes the peer read the file again. Timeouts and the log level change at once, other keys at the next start.
    */
-  followFile(file: string, log: ReturnType<typeof openLog>): Disposable {
+  reloadOnSignal(file: string, log: ReturnType<typeof openLog>): Disposable {
     const read = async () => {
       try {
         const { config } = await loadConfig(file)

@@ -106,7 +106,7 @@ function messageOf({ clusterId, peerName, problems, undeliveredSince }: Notice) 
   }
 }
 
-const beginnings = { act: 'Please act', mending: 'Being mended', later: 'Can wait' } as const
+const beginnings = { act: 'Please act', mending: 'Being repaired', later: 'Can wait' } as const
 
 function lineOf({ status, code, urgency = 'act', text, help, since, until = since }: NoticedProblem): string {
   if (status === 'ends') return `Over after ${roughly(Math.max(0, until - since))}: ${text}`

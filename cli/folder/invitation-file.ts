@@ -69,7 +69,7 @@ function fileOf(folder: string): string {
   return join(folder, 'invitation.json')
 }
 
-export async function keepJoinTarget(folder: string, { clusterId, addresses, token }: JoinTarget): Promise<void> {
+export async function saveJoinTarget(folder: string, { clusterId, addresses, token }: JoinTarget): Promise<void> {
   const kept = { cluster_id: clusterId, addresses, ...(token && { token: Buffer.from(token.reveal()).toString('base64url') }) }
   await writeFile(fileOf(folder), `${JSON.stringify(kept, null, 2)}\n`, { mode: 0o600 })
 }

@@ -6,12 +6,14 @@
  * which the kernel locks for the process that has it open: a process that takes over a stale lock opens the store next, and gives the lock
  * back if this fails.
  */
+
 import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
-import { link, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { link, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ClusterError, cannotStart } from '../../src/errors.ts'
 import { reasonOfWrite } from '../../src/runtime/disk-fault.ts'
+import { codeOf, readIfExists } from '../files.ts'
 
 interface FolderLock extends AsyncDisposable {
   /** Releases the folder. A stale lock that was taken over is restored, because its process may run in another container. */
@@ -35,10 +37,10 @@ export async function lockFolder(folder: string, { pid = process.pid }: { pid?: 
     await writeFile(fresh, mine, { flag: 'wx', mode: 0o600 })
     // A link to a complete file, so that no process reads a lock without its content.
     while (!(await didLink(fresh, file))) {
-      const text = await contentOf(file)
-      const holder = text === undefined ? undefined : livingHolder(text)
-      if (holder !== undefined) {
-        throw cannotStart(`the folder ${folder} is in use by process ${holder}: stop that one first`)
+      const text = await readIfExists(file)
+      const owner = text === undefined ? undefined : runningOwner(text)
+      if (owner !== undefined) {
+        throw cannotStart(`the folder ${folder} is in use by process ${owner}: stop that one first`)
       }
       if (text !== undefined) await removeStale(file, text, fresh)
       before = text
@@ -47,24 +49,24 @@ export async function lockFolder(folder: string, { pid = process.pid }: { pid?: 
   } catch (error) {
     if (error instanceof ClusterError) throw error
     // On a full disk, writing `pid` may fail after `lock` has succeeded. The next attempt must not find this process as the owner.
-    if ((await contentOf(file).catch(() => undefined)) === mine) await rm(file, { force: true }).catch(() => {})
+    if ((await readIfExists(file).catch(() => undefined)) === mine) await rm(file, { force: true }).catch(() => {})
     throw cannotStart(`the folder ${folder} cannot be used: ${reasonOfWrite(error, reasons)}`, error)
   } finally {
     await rm(fresh, { force: true }).catch(() => {}) // if the folder cannot be written, there is no such file
   }
   const end = async () => {
-    if ((await contentOf(file)) !== mine) return
+    if ((await readIfExists(file)) !== mine) return
     await rm(pidFile, { force: true })
     await rm(file, { force: true })
   }
   return {
     async giveBack() {
-      const holder = before === undefined ? undefined : holderIn(before)
-      if (before === undefined || holder === undefined || (await contentOf(file)) !== mine) return end()
+      const owner = before === undefined ? undefined : ownerIn(before)
+      if (before === undefined || owner === undefined || (await readIfExists(file)) !== mine) return end()
       try {
         await writeFile(fresh, before, { flag: 'wx', mode: 0o600 })
         await rename(fresh, file)
-        await writeFile(pidFile, `${holder.pid}\n`)
+        await writeFile(pidFile, `${owner.pid}\n`)
       } catch {
         // The disk may be full, which the caller of `giveBack` reports.
         await rm(fresh, { force: true })
@@ -76,9 +78,9 @@ export async function lockFolder(folder: string, { pid = process.pid }: { pid?: 
 }
 
 /** The running process that holds the lock; `undefined` if there is none. */
-export async function holderOf(folder: string): Promise<number | undefined> {
-  const text = await contentOf(join(folder, 'lock'))
-  return text === undefined ? undefined : livingHolder(text)
+export async function lockOwnerOf(folder: string): Promise<number | undefined> {
+  const text = await readIfExists(join(folder, 'lock'))
+  return text === undefined ? undefined : runningOwner(text)
 }
 
 /**
@@ -86,17 +88,17 @@ export async function holderOf(folder: string): Promise<number | undefined> {
  * lock file guards this step.
  */
 async function removeStale(file: string, stale: string, fresh: string): Promise<void> {
-  const turn = `${file}.turn`
-  if (await didLink(fresh, turn)) {
+  const guard = `${file}.turn`
+  if (await didLink(fresh, guard)) {
     try {
-      if ((await contentOf(file)) === stale) await rm(file, { force: true })
+      if ((await readIfExists(file)) === stale) await rm(file, { force: true })
     } finally {
-      await rm(turn, { force: true })
+      await rm(guard, { force: true })
     }
     return
   }
-  const other = await contentOf(turn)
-  if (other !== undefined && livingHolder(other) === undefined) await rm(turn, { force: true })
+  const other = await readIfExists(guard)
+  if (other !== undefined && runningOwner(other) === undefined) await rm(guard, { force: true })
 }
 
 async function didLink(from: string, to: string): Promise<boolean> {
@@ -104,21 +106,12 @@ async function didLink(from: string, to: string): Promise<boolean> {
     await link(from, to)
     return true
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'EEXIST') return false
+    if (codeOf(error) === 'EEXIST') return false
     throw error
   }
 }
 
-async function contentOf(file: string): Promise<string | undefined> {
-  try {
-    return await readFile(file, 'utf8')
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw error
-  }
-}
-
-interface Holder {
+interface LockOwner {
   readonly pid: number
   /** Start time of the process in ticks since the boot, and the id of the boot; `undefined` if they are unknown. */
   readonly ticks: string | undefined
@@ -126,15 +119,15 @@ interface Holder {
 }
 
 /** @returns `undefined` if the text is incomplete, which only a crash of the owner can cause */
-function holderIn(text: string): Holder | undefined {
+function ownerIn(text: string): LockOwner | undefined {
   const [, digits, ticks, boot] = /^(\d+) (?:(\d+) (\S+))?.*\n$/.exec(text) ?? []
   return digits === undefined ? undefined : { pid: Number(digits), ticks, boot }
 }
 
-function livingHolder(text: string): number | undefined {
-  const holder = holderIn(text)
-  if (holder === undefined) return undefined
-  const { pid, ticks, boot } = holder
+function runningOwner(text: string): number | undefined {
+  const owner = ownerIn(text)
+  if (owner === undefined) return undefined
+  const { pid, ticks, boot } = owner
   const differ = (then: string | undefined, now: string | undefined) => then !== undefined && now !== undefined && then !== now
   if (differ(boot, presentBoot()) || differ(ticks, ticksOf(pid))) return undefined
   // Checked last, because the process may have ended meanwhile.
@@ -146,7 +139,7 @@ function isAlive(pid: number): boolean {
     process.kill(pid, 0)
   } catch (error) {
     // EPERM: the process runs, and belongs to another user.
-    if ((error as NodeJS.ErrnoException).code !== 'EPERM') return false
+    if (codeOf(error) !== 'EPERM') return false
   }
   return !isZombie(pid)
 }

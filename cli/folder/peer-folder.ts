@@ -6,7 +6,7 @@ import { cannotStart, messageOf } from '../../src/errors.ts'
 import type { ConfigChanges } from '../config/config.ts'
 import { environment, textIn, type Variables } from '../config/environment.ts'
 import { configFileOf, readText, withValuesOfFiles, writeConfig } from '../config/file.ts'
-import { makePrivateFolder } from './private-folder.ts'
+import { makePrivateFolder } from '../files.ts'
 
 export function identityFileOf(folder: string): string {
   return join(folder, 'identity.json')

@@ -20,12 +20,12 @@ export function changedExceptions(before: readonly string[], { except = [], allo
     if (left.length === texts.length) throw invalid(`--allow "${withoutLogin(text)}" is none of the exceptions: see "flotilla follow ls"`)
     texts = left
   }
-  for (const text of except.filter(text => text !== '').map(typedException))
+  for (const text of except.filter(text => text !== '').map(parseException))
     if (!texts.some(other => isSame(text, other))) texts = [...texts, text]
   return texts
 }
 
-function typedException(text: string): string {
+function parseException(text: string): string {
   const target = exceptedTarget(text)
   if (target === undefined) return text
   if (!isPath(target)) return target

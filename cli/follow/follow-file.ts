@@ -2,8 +2,8 @@
  * The two files through which a follower's commands and its process communicate, so that it needs no port: `follow.json` has the user's
  * configuration, and `status.json` the last status of the process. Both are replaced atomically.
  */
-import { randomBytes } from 'node:crypto'
-import { open, readFile, rename, rm, stat } from 'node:fs/promises'
+
+import { stat } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -12,8 +12,8 @@ import type { FollowStatus, WantedFollow } from '../../cluster/following/followe
 import { cannotStart, messageOf } from '../../src/errors.ts'
 import { isIpnsName } from '../../src/publications.ts'
 import { environment, pathIn } from '../config/environment.ts'
+import { makePrivateFolder, readIfExists, writeAtomically } from '../files.ts'
 import { lockFolder } from '../folder/lock.ts'
-import { makePrivateFolder } from '../folder/private-folder.ts'
 
 const follow = z.object({
   name: z.string().min(1),
@@ -29,10 +29,10 @@ const follow = z.object({
   confirmedAt: z.number().default(0),
   end: z.enum(['remove', 'keep']).nullable().default(null)
 })
-const wishes = z.object({ kubo: z.string(), follows: z.array(follow) })
+const config = z.object({ kubo: z.string(), follows: z.array(follow) })
 
 /** The content of `follow.json`. */
-export interface Wishes {
+export interface FollowConfig {
   /** Address of the RPC API of the follower's Kubo. It may have a password: only `kubo-login.ts` reads it. */
   readonly kubo: string
   readonly follows: readonly WantedFollow[]
@@ -50,7 +50,7 @@ export interface WrittenStatus {
 
 const defaultKubo = '/ip4/127.0.0.1/tcp/5001'
 /** How long a writer waits for the lock. */
-const turnMs = 10_000
+const lockTimeoutMs = 10_000
 
 /** $FLOTILLA_FOLLOW_PATH, else `~/.flotilla-follow`. @param given on the command line */
 export function followFolder(given?: string): string {
@@ -58,12 +58,12 @@ export function followFolder(given?: string): string {
 }
 
 /** @throws ClusterError `cannot_start` if the file is damaged */
-export async function readWishes(folder: string): Promise<Wishes> {
+export async function readFollowConfig(folder: string): Promise<FollowConfig> {
   const file = join(folder, 'follow.json')
   const text = await textOf(file)
   if (text === undefined) return { kubo: defaultKubo, follows: [] }
   try {
-    return wishes.parse(JSON.parse(text))
+    return config.parse(JSON.parse(text))
   } catch (error) {
     if (error instanceof z.ZodError) throw cannotStart(`${file} cannot be read: ${z.prettifyError(error)}`, error)
     // The message of `JSON.parse` quotes the text, which may have the password of Kubo.
@@ -75,18 +75,18 @@ export async function readWishes(folder: string): Promise<Wishes> {
  * Changes the file under a lock, because both the commands and the process write it.
  * @param change is called twice, so that no folder is made if it throws
  */
-export async function changeWishes(folder: string, change: (wishes: Wishes) => Wishes): Promise<Wishes> {
-  change(await readWishes(folder))
+export async function changeFollowConfig(folder: string, change: (config: FollowConfig) => FollowConfig): Promise<FollowConfig> {
+  change(await readFollowConfig(folder))
   await makePrivateFolder(folder)
-  await using _turn = await turnIn(join(folder, 'turn'))
-  const changed = change(await readWishes(folder))
+  await using _lock = await waitForLock(join(folder, 'turn'))
+  const changed = change(await readFollowConfig(folder))
   await replace(join(folder, 'follow.json'), `${JSON.stringify(changed, null, 2)}\n`)
   return changed
 }
 
-async function turnIn(folder: string): Promise<AsyncDisposable> {
+async function waitForLock(folder: string): Promise<AsyncDisposable> {
   await makePrivateFolder(folder)
-  for (const endMs = performance.now() + turnMs; ; await sleep(20)) {
+  for (const endMs = performance.now() + lockTimeoutMs; ; await sleep(20)) {
     try {
       return await lockFolder(folder)
     } catch (error) {
@@ -96,7 +96,7 @@ async function turnIn(folder: string): Promise<AsyncDisposable> {
 }
 
 /** A number that changes whenever the file is replaced. */
-export async function versionOfWishes(folder: string): Promise<number> {
+export async function followConfigVersion(folder: string): Promise<number> {
   return stat(join(folder, 'follow.json')).then(
     ({ mtimeMs, ino }) => mtimeMs + ino,
     () => 0
@@ -113,25 +113,9 @@ export async function writeStatus(folder: string, status: WrittenStatus): Promis
 }
 
 async function textOf(file: string): Promise<string | undefined> {
-  try {
-    return await readFile(file, 'utf8')
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw cannotStart(`${file} cannot be read: ${messageOf(error)}`, error)
-  }
+  return readIfExists(file).catch(error => Promise.reject(cannotStart(`${file} cannot be read: ${messageOf(error)}`, error)))
 }
 
-/** A power failure leaves the old file or the new one. */
 async function replace(file: string, text: string): Promise<void> {
-  const fresh = `${file}.${randomBytes(6).toString('hex')}`
-  try {
-    await using handle = await open(fresh, 'wx', 0o600)
-    await handle.writeFile(text)
-    await handle.sync()
-    await rename(fresh, file)
-  } catch (error) {
-    throw cannotStart(`${file} cannot be written: ${messageOf(error)}`, error)
-  } finally {
-    await rm(fresh, { force: true })
-  }
+  await writeAtomically(file, text).catch(error => Promise.reject(cannotStart(`${file} cannot be written: ${messageOf(error)}`, error)))
 }

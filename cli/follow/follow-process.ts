@@ -4,48 +4,48 @@ import { messageOf } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { type Log, openLog } from '../../src/runtime/log.ts'
 import { environment } from '../config/environment.ts'
-import { StrayErrors } from '../daemon/stray-errors.ts'
+import { UncaughtErrors } from '../daemon/uncaught-errors.ts'
 import { lockFolder } from '../folder/lock.ts'
-import { changeWishes, readWishes, versionOfWishes, type Wishes, writeStatus } from './follow-file.ts'
+import { changeFollowConfig, type FollowConfig, followConfigVersion, readFollowConfig, writeStatus } from './follow-file.ts'
 import { kuboLogin } from './kubo-login.ts'
 
-const lookMs = 500
+const pollMs = 500
 const writeMs = 2_000
 
 /** @throws ClusterError `cannot_start` if another process uses the folder */
 export async function runFollower(folder: string): Promise<void> {
   await using _locked = await lockFolder(folder)
   const log = openLog({ level: 'info', name: 'follower' }) as unknown as Log
-  using _stray = new StrayErrors(log)
+  using _uncaught = new UncaughtErrors(log)
   const stop = new AbortController()
   for (const name of ['SIGTERM', 'SIGINT', 'SIGHUP'] as const) process.once(name, () => stop.abort(new Error(`stopped by ${name}`)))
-  let wishes = await readWishes(folder)
-  let version = await versionOfWishes(folder)
+  let config = await readFollowConfig(folder)
+  let version = await followConfigVersion(folder)
   let failure: unknown
   const onFatal = (error: unknown) => {
     failure = error
     stop.abort(error)
   }
   const onEnded = async (name: string) => {
-    wishes = await changeWishes(folder, present => ({
+    config = await changeFollowConfig(folder, present => ({
       ...present,
       follows: present.follows.filter(follow => follow.name !== name || follow.end === null)
     }))
     log.info({ name }, 'no longer followed')
   }
-  const kubo = kuboLogin(wishes.kubo, environment())
+  const kubo = kuboLogin(config.kubo, environment())
   {
     await using follower = await startFollower(
-      { follows: () => wishes.follows, onEnded, clock: systemClock, log, onFatal },
+      { follows: () => config.follows, onEnded, clock: systemClock, log, onFatal },
       { folder, kubo }
     )
-    log.info({ folder, kubo: kubo.api, lists: wishes.follows.map(({ name }) => name) }, 'following')
+    log.info({ folder, kubo: kubo.api, lists: config.follows.map(({ name }) => name) }, 'following')
     let writtenMs = Number.NEGATIVE_INFINITY
-    while (!stop.signal.aborted && wishes.follows.length > 0) {
-      const found = await versionOfWishes(folder)
+    while (!stop.signal.aborted && config.follows.length > 0) {
+      const found = await followConfigVersion(folder)
       if (found !== version) {
         version = found
-        wishes = await changed(folder, wishes, log)
+        config = await changed(folder, config, log)
         follower.hurry()
       }
       if (performance.now() - writtenMs >= writeMs) {
@@ -56,17 +56,17 @@ export async function runFollower(folder: string): Promise<void> {
         )
       }
       // This timer keeps the process alive.
-      await new Promise(resolve => setTimeout(resolve, lookMs))
+      await new Promise(resolve => setTimeout(resolve, pollMs))
     }
   }
   if (failure !== undefined) throw failure
-  log.info({}, wishes.follows.length === 0 ? 'nothing is followed any more' : 'stopped')
+  log.info({}, config.follows.length === 0 ? 'nothing is followed any more' : 'stopped')
 }
 
 /** Rereads the configuration. If the file is damaged, the previous one stays in effect. */
-async function changed(folder: string, before: Wishes, log: Log): Promise<Wishes> {
+async function changed(folder: string, before: FollowConfig, log: Log): Promise<FollowConfig> {
   try {
-    return await readWishes(folder)
+    return await readFollowConfig(folder)
   } catch (error) {
     log.warn({ reason: messageOf(error) }, 'the change is ignored')
     return before

@@ -1,32 +1,26 @@
 /** `flotilla follow`: holds a share of the pins that others publish. It needs a Kubo, and no rights in the cluster that publishes. */
-import type { CommandModule } from 'yargs'
+
 import type { WantedFollow } from '../../cluster/following/follower.ts'
 import { invalid } from '../../src/errors.ts'
 import type { Link } from '../../src/publications.ts'
-import { withOwnWord } from '../arguments.ts'
+import { withPositional } from '../arguments.ts'
+import { type Command, command } from '../command.ts'
 import { environment } from '../config/environment.ts'
-import type { CommonOptions } from '../connection.ts'
-import { holderOf } from '../folder/lock.ts'
+import { lockOwnerOf } from '../folder/lock.ts'
+import { parseSize } from '../option-values.ts'
 import { noteLine, printJson, printLine } from '../output.ts'
-import { typedSize } from '../typed.ts'
 import { changedExceptions } from './exceptions.ts'
-import { changeWishes, followFolder, readStatus, readWishes, type Wishes } from './follow-file.ts'
+import { changeFollowConfig, type FollowConfig, followFolder, readFollowConfig, readStatus } from './follow-file.ts'
 import { kuboLogin } from './kubo-login.ts'
-import { typedLink } from './link.ts'
-import { printStatus } from './shown-status.ts'
+import { resolveLink } from './link.ts'
+import { printStatus } from './status-output.ts'
 
-interface FolderOptions extends CommonOptions {
-  readonly dir?: string | undefined
-}
-
-interface FollowOptions extends FolderOptions {
-  readonly link?: string | undefined
-  readonly space?: string | undefined
-  readonly name?: string | undefined
-  readonly hours?: string | undefined
-  readonly except?: readonly string[] | undefined
-  readonly allow?: readonly string[] | undefined
-  readonly kubo?: string | undefined
+interface ListOptions {
+  readonly space: string | undefined
+  readonly name: string | undefined
+  readonly hours: string | undefined
+  readonly except: readonly string[] | undefined
+  readonly allow: readonly string[] | undefined
 }
 
 const folderOption = {
@@ -34,32 +28,23 @@ const folderOption = {
   describe: 'Folder of the follower [default: $FLOTILLA_FOLLOW_PATH or ~/.flotilla-follow]'
 } as const
 
-const listCommand: CommandModule<CommonOptions, FolderOptions> = {
+const listCommand = command({
   command: ['ls', 'list'],
   describe: 'Show what you hold and for whom, the space that it takes, and what you do not hold and why',
   builder: parser => parser.option('dir', folderOption),
   async handler({ dir, json }) {
     const folder = followFolder(dir)
-    const [wishes, status, holder] = [await readWishes(folder), await readStatus(folder), await holderOf(folder)]
-    const isRunning = holder !== undefined
+    const [config, status, owner] = [await readFollowConfig(folder), await readStatus(folder), await lockOwnerOf(folder)]
+    const isRunning = owner !== undefined
     if (json) printJson({ running: isRunning, ...(status ?? { lists: [] }) } as never)
-    else printStatus(wishes, status, { isRunning })
+    else printStatus(config, status, { isRunning })
   }
-}
-
-interface NamedOptions extends FolderOptions {
-  readonly name: string
-}
+})
 
 /** A command that changes the settings of one followed list. */
-function changing(
-  command: string,
-  describe: string,
-  change: (follow: WantedFollow) => Partial<WantedFollow>,
-  done: string
-): CommandModule<CommonOptions, NamedOptions> {
-  return {
-    command: `${command} <name>`,
+function changing(verb: string, describe: string, change: (follow: WantedFollow) => Partial<WantedFollow>, done: string): Command {
+  return command({
+    command: `${verb} <name>`,
     describe,
     builder: parser =>
       parser.positional('name', { type: 'string', demandOption: true, describe: 'Name from "follow ls"' }).option('dir', folderOption),
@@ -67,22 +52,18 @@ function changing(
       await changeOne(followFolder(dir), name, change)
       noteLine(done)
     }
-  }
-}
-
-async function changeOne(folder: string, name: string, change: (follow: WantedFollow) => Partial<WantedFollow>): Promise<void> {
-  await changeWishes(folder, wishes => {
-    if (!wishes.follows.some(follow => follow.name === name))
-      throw invalid(`nothing is followed under the name ${name}: see "flotilla follow ls"`)
-    return { ...wishes, follows: wishes.follows.map(follow => (follow.name === name ? { ...follow, ...change(follow) } : follow)) }
   })
 }
 
-interface RemoveOptions extends NamedOptions {
-  readonly remove: boolean
+async function changeOne(folder: string, name: string, change: (follow: WantedFollow) => Partial<WantedFollow>): Promise<void> {
+  await changeFollowConfig(folder, config => {
+    if (!config.follows.some(follow => follow.name === name))
+      throw invalid(`nothing is followed under the name ${name}: see "flotilla follow ls"`)
+    return { ...config, follows: config.follows.map(follow => (follow.name === name ? { ...follow, ...change(follow) } : follow)) }
+  })
 }
 
-const removeCommand: CommandModule<CommonOptions, RemoveOptions> = {
+const removeCommand = command({
   command: 'rm <name>',
   describe: 'End following; the pins stay as your own, or go with --remove',
   builder: parser =>
@@ -93,18 +74,18 @@ const removeCommand: CommandModule<CommonOptions, RemoveOptions> = {
   async handler({ name, remove, dir }) {
     const folder = followFolder(dir)
     await changeOne(folder, name, () => ({ end: remove ? 'remove' : 'keep' }))
-    if ((await holderOf(folder)) === undefined)
+    if ((await lockOwnerOf(folder)) === undefined)
       noteLine('The follower does not run: "flotilla follow" carries it out, and ends if nothing else is followed.')
     if (remove)
       noteLine(
         'Kubo frees the space at its next garbage collection. "ipfs repo gc" does that now: it removes all blocks that no pin and no file of yours needs.'
       )
   }
-}
+})
 
-export const followCommand: CommandModule<CommonOptions, FollowOptions> = {
+export const followCommand = command({
   builder: parser =>
-    withOwnWord(parser)
+    withPositional(parser)
       .positional('link', { type: 'string', describe: 'Link from the publisher, or its domain; without it, goes on with what is followed' })
       .option('space', { type: 'string', describe: 'Space that you give, such as 200GB' })
       .option('name', { type: 'string', describe: 'Your name for it [default: from the link]' })
@@ -140,17 +121,17 @@ export const followCommand: CommandModule<CommonOptions, FollowOptions> = {
   async handler({ link, space, name, hours, except, allow, kubo, dir }) {
     const folder = followFolder(dir)
     const { runFollower } = await import('./follow-process.ts')
-    const wishes = await readWishes(folder)
+    const config = await readFollowConfig(folder)
     // A mistake in the address or the login is refused before anything is stored.
-    kuboLogin(kubo ?? wishes.kubo, environment())
-    if (kubo !== undefined) await checkKubo(kubo, { folder, present: wishes.kubo })
+    kuboLogin(kubo ?? config.kubo, environment())
+    if (kubo !== undefined) await checkKubo(kubo, { folder, present: config.kubo })
     if (link === undefined && [space, name, hours, except, allow].some(option => option !== undefined))
       throw invalid('which list? These options belong to a link, or to a name from "flotilla follow ls"')
-    if (link === undefined && wishes.follows.length === 0)
+    if (link === undefined && config.follows.length === 0)
       throw invalid('nothing is followed yet: flotilla follow LINK --space 200GB, with the link from the publisher')
-    const list = link === undefined ? undefined : (wishes.follows.find(follow => follow.name === link) ?? (await typedLink(link)))
+    const list = link === undefined ? undefined : (config.follows.find(follow => follow.name === link) ?? (await resolveLink(link)))
     if (list !== undefined || kubo !== undefined) {
-      const { follows } = await changeWishes(folder, present => ({
+      const { follows } = await changeFollowConfig(folder, present => ({
         ...(list === undefined ? present : withLink(present, list, { space, name, hours, except, allow })),
         kubo: kubo ?? present.kubo
       }))
@@ -158,44 +139,42 @@ export const followCommand: CommandModule<CommonOptions, FollowOptions> = {
       if (changed && (except ?? allow))
         noteLine(`Exceptions of ${changed.name}: ${changed.except.map(text => `"${text}"`).join(', ') || 'none'}`)
     }
-    const holder = await holderOf(folder)
-    if (holder !== undefined && link !== undefined)
-      return printLine(`Process ${holder} takes it on: "flotilla follow ls" shows how far it is.`)
-    if (holder === undefined) noteLine('The follower runs until Ctrl-C. In another terminal, "flotilla follow ls" shows what you hold.')
+    const owner = await lockOwnerOf(folder)
+    if (owner !== undefined && link !== undefined)
+      return printLine(`Process ${owner} takes it on: "flotilla follow ls" shows how far it is.`)
+    if (owner === undefined) noteLine('The follower runs until Ctrl-C. In another terminal, "flotilla follow ls" shows what you hold.')
     await runFollower(folder)
   }
-}
+})
 
 /** @throws ClusterError `invalid` if a running follower uses another one */
 async function checkKubo(api: string, { folder, present }: { readonly folder: string; readonly present: string }): Promise<void> {
-  const holder = api === present ? undefined : await holderOf(folder)
-  if (holder !== undefined) throw invalid(`process ${holder} follows with another Kubo: stop it first, or use another --dir`)
+  const owner = api === present ? undefined : await lockOwnerOf(folder)
+  if (owner !== undefined) throw invalid(`process ${owner} follows with another Kubo: stop it first, or use another --dir`)
 }
 
-type Typed = Pick<FollowOptions, 'space' | 'name' | 'hours' | 'except' | 'allow'>
-
 /** Adds a list, or changes the options of one that is followed already. */
-function withLink(wishes: Wishes, link: Link, { space, name, hours, except, allow }: Typed): Wishes {
-  const before = wishes.follows.find(({ ipns }) => ipns === link.ipns)
+function withLink(config: FollowConfig, link: Link, { space, name, hours, except, allow }: ListOptions): FollowConfig {
+  const before = config.follows.find(({ ipns }) => ipns === link.ipns)
   if (before?.end) throw invalid(`${before.name} is just being ended: try again when "flotilla follow ls" does not show it any more`)
   if (before !== undefined && name !== undefined && name !== before.name)
     throw invalid(`you follow this list under the name ${before.name}, which cannot be changed: leave out --name`)
   if (before === undefined && space === undefined) throw invalid('how much space do you give? Add --space, such as --space 200GB')
   const follow: WantedFollow = {
-    name: before?.name ?? nameFor(wishes, name ?? link.ipns.slice(-8)),
+    name: before?.name ?? nameFor(config, name ?? link.ipns.slice(-8)),
     ipns: link.ipns,
     addresses: link.addresses.length > 0 ? link.addresses : (before?.addresses ?? []),
-    space: space === undefined ? (before?.space ?? 0) : typedSpace(space),
+    space: space === undefined ? (before?.space ?? 0) : parseSpace(space),
     isPaused: before?.isPaused ?? false,
-    hours: hours === undefined ? (before?.hours ?? null) : typedHours(hours),
+    hours: hours === undefined ? (before?.hours ?? null) : parseHours(hours),
     except: changedExceptions(before?.except ?? [], { except, allow }),
     confirmedAt: before?.confirmedAt ?? 0,
     end: null
   }
-  return { ...wishes, follows: [...wishes.follows.filter(other => other !== before), follow] }
+  return { ...config, follows: [...config.follows.filter(other => other !== before), follow] }
 }
 
-function nameFor({ follows }: Wishes, name: string): string {
+function nameFor({ follows }: FollowConfig, name: string): string {
   if (!/^[\w][\w.-]{0,63}$/.test(name))
     throw invalid(`--name "${name.slice(0, 120)}": expected up to 64 letters, digits, "_", dots and hyphens`)
   if (follows.some(follow => follow.name === name)) throw invalid(`you follow another list under the name ${name}: choose another --name`)
@@ -203,14 +182,14 @@ function nameFor({ follows }: Wishes, name: string): string {
 }
 
 /** A forgotten unit would mean a few bytes, and all that is held would be unpinned. @throws ClusterError `invalid` */
-export function typedSpace(text: string): number {
-  const bytes = typedSize('--space', text)
+export function parseSpace(text: string): number {
+  const bytes = parseSize('--space', text)
   if (!/[a-z]/i.test(text)) throw invalid(`--space ${text.trim()} has no unit: expected text like 200GB`)
   return bytes
 }
 
 /** `22:00-06:00` as minutes of the day. @throws ClusterError `invalid` */
-export function typedHours(text: string): WantedFollow['hours'] {
+export function parseHours(text: string): WantedFollow['hours'] {
   if (text === 'always') return null
   const [, ...found] = /^(\d{1,2})(?::(\d\d))?\s*[-–]\s*(\d{1,2})(?::(\d\d))?$/.exec(text.trim()) ?? []
   const [fromHour, fromMinute, toHour, toMinute] = found.map(part => Number(part ?? 0)) as [number, number, number, number]

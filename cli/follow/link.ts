@@ -8,7 +8,7 @@ import { withoutLogin } from '../../src/secret.ts'
 type ResolveTxt = (name: string) => Promise<readonly (readonly string[])[]>
 
 /** @throws ClusterError `invalid` with the reason */
-export async function typedLink(typed: string, resolve: ResolveTxt = resolveTxt): Promise<Link> {
+export async function resolveLink(typed: string, resolve: ResolveTxt = resolveTxt): Promise<Link> {
   const text = bareLink(typed)
   const link = linkIn(text)
   if (link !== undefined) return link

@@ -2,11 +2,12 @@
  * Writes an export to a file or a pipe. A file is replaced as a whole or not at all, and never by an export without pins; symbolic links are followed; other targets are
  * refused.
  */
-import { randomBytes } from 'node:crypto'
+
 import { constants } from 'node:fs'
-import { open, readlink, realpath, rename, rm, stat } from 'node:fs/promises'
+import { open, readlink, realpath, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { ClusterError, invalid, messageOf } from '../../src/errors.ts'
+import { writeAtomically } from '../files.ts'
 
 /** Writes all `bytes`. */
 export type WriteExport = (bytes: AsyncIterable<Uint8Array>) => Promise<void>
@@ -55,19 +56,9 @@ async function danglingTarget(file: string): Promise<string> {
   return next === undefined ? file : danglingTarget(resolve(dirname(file), next))
 }
 
-/** Writes a temporary file, flushes it and renames it, so that an incomplete backup never has the final name. */
 async function writeWhole(file: string, bytes: AsyncIterable<Uint8Array>): Promise<void> {
-  const fresh = `${file}.${randomBytes(6).toString('hex')}`
-  try {
-    await using handle = await open(fresh, 'wx', 0o600).catch(error => {
-      throw cannotWrite(file, error)
-    })
-    for await (const chunk of bytes) await handle.writeFile(chunk)
-    await handle.sync()
-    await rename(fresh, file)
-  } finally {
-    await rm(fresh, { force: true })
-  }
+  // Errors of the source pass unchanged; those of the file system get the name of the file.
+  await writeAtomically(file, bytes).catch(error => Promise.reject('syscall' in error ? cannotWrite(file, error) : error))
 }
 
 async function writeInto(file: string, bytes: AsyncIterable<Uint8Array>): Promise<void> {

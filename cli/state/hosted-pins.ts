@@ -27,28 +27,28 @@ export function isHostedPage(value: unknown): value is HostedPage {
  * @throws ClusterError `peer_unreachable` if the service does not list all of its pins
  */
 export async function* hostedPins(
-  ask: (query: string) => Promise<HostedPage>,
+  request: (query: string) => Promise<HostedPage>,
   onProgress: (listed: number, all: number) => void = () => {}
 ): AsyncGenerator<Uint8Array, void, undefined> {
   let before: string | undefined
   let last: ReadonlySet<string> = new Set()
-  let [told, promised] = [0, 0]
+  let [received, expected] = [0, 0]
   for (;;) {
-    const { count, results } = await ask(String(new URLSearchParams({ status, limit: String(pageSize), ...(before && { before }) })))
-    const news = results.filter(({ requestid }) => !last.has(requestid))
-    told += news.length
-    promised ||= count
-    yield Buffer.from(`${JSON.stringify({ results: news })}\n`)
-    onProgress(told, promised)
+    const { count, results } = await request(String(new URLSearchParams({ status, limit: String(pageSize), ...(before && { before }) })))
+    const unseen = results.filter(({ requestid }) => !last.has(requestid))
+    received += unseen.length
+    expected ||= count
+    yield Buffer.from(`${JSON.stringify({ results: unseen })}\n`)
+    onProgress(received, expected)
     const oldest = results.at(-1)
-    if (results.length >= count || news.length === 0 || oldest === undefined) break
+    if (results.length >= count || unseen.length === 0 || oldest === undefined) break
     last = new Set(results.map(({ requestid }) => requestid))
     // Pages are divided by time. They overlap by a millisecond, because several pins can have the same timestamp.
     before = new Date(Date.parse(oldest.created) + 1).toISOString()
   }
-  if (told < promised)
+  if (received < expected)
     throw new ClusterError(
       { code: 'peer_unreachable', peer: null },
-      `the service listed ${told} of its ${promised} pins: run the command again`
+      `the service listed ${received} of its ${expected} pins: run the command again`
     )
 }

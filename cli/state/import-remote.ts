@@ -30,7 +30,7 @@ export async function* remotePins(address: string, secret: string | undefined): 
     connect: { timeout: 10_000, ...(socketPath !== null && { socketPath }) }
   })
   const folder = folderOf(url)
-  const shown = socketPath ?? `${origin}${folder}`
+  const server = socketPath ?? `${origin}${folder}`
   const authorization = secret === undefined ? loginOf(url) : authorizationOf(kindOf(secret))
   const headers = { ...(authorization && { authorization }), [trailerLineHeader]: '1' }
   let wasRefused = false
@@ -38,27 +38,27 @@ export async function* remotePins(address: string, secret: string | undefined): 
   let progress = ''
   const onWait = (status: number, waitMs: number) => {
     line.show('')
-    noteLine(`${shown} answers ${statusText(status)}${progress && ` after ${progress}`}: next attempt in ${Math.ceil(waitMs / 1_000)} s`)
+    noteLine(`${server} answers ${statusText(status)}${progress && ` after ${progress}`}: next attempt in ${Math.ceil(waitMs / 1_000)} s`)
   }
   const ask: Ask = async (method, path, { isProbe = false } = {}) => {
-    const reply = await withRetries(() => agent.request({ origin, path: `${folder}${path}`, method, headers }), { shown, isProbe, onWait })
+    const reply = await withRetries(() => agent.request({ origin, path: `${folder}${path}`, method, headers }), { server, isProbe, onWait })
     wasRefused ||= isRefusal(reply)
     return reply
   }
   try {
     const lists = await listsOf((method, path) => ask(method, path, { isProbe: true }), { hasPath: folder !== '' })
-    for (const [method, path] of lists) yield* bytesOf(await ask(method, path), { shown, isOfCluster: method === 'GET' })
+    for (const [method, path] of lists) yield* bytesOf(await ask(method, path), { server, isOfCluster: method === 'GET' })
     const pageAt = async (query: string) => {
       const reply = await ask('GET', `/pins?${query}`)
       const page = await documentOf(reply)
       if (isHostedPage(page)) return page
       const answer = `GET /pins answers ${statusText(reply.statusCode)}${reasonIn(page)}`
       if (progress !== '')
-        throw new ClusterError({ code: 'peer_unreachable', peer: null }, `the list of ${shown} broke off after ${progress}: ${answer}`)
+        throw new ClusterError({ code: 'peer_unreachable', peer: null }, `the list of ${server} broke off after ${progress}: ${answer}`)
       // A Kubo that refuses the login cannot be recognised as a Kubo.
-      if (wasRefused) throw unauthorized(shown)
+      if (wasRefused) throw unauthorized(server)
       throw invalid(
-        `${shown} is neither the REST API of a cluster (port 9094), the RPC of a Kubo (port 5001) nor a pinning service: ${answer}`
+        `${server} is neither the REST API of a cluster (port 9094), the RPC of a Kubo (port 5001) nor a pinning service: ${answer}`
       )
     }
     if (lists.length > 0) return
@@ -68,7 +68,7 @@ export async function* remotePins(address: string, secret: string | undefined): 
     })
   } catch (error) {
     if (error instanceof ClusterError) throw error
-    throw new ClusterError({ code: 'peer_unreachable', peer: null }, `${shown} cannot be read: ${messageOf(error)}`, { cause: error })
+    throw new ClusterError({ code: 'peer_unreachable', peer: null }, `${server} cannot be read: ${messageOf(error)}`, { cause: error })
   } finally {
     await agent.destroy()
   }
@@ -115,14 +115,14 @@ function isRefusal({ statusCode }: Reply): boolean {
 
 async function* bytesOf(
   reply: Reply,
-  { shown, isOfCluster }: { shown: string; isOfCluster: boolean }
+  { server, isOfCluster }: { server: string; isOfCluster: boolean }
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  if (isRefusal(reply)) throw unauthorized(shown)
+  if (isRefusal(reply)) throw unauthorized(server)
   // An empty list.
   if (reply.statusCode === 204) return
   if (reply.statusCode !== 200) {
     const text = await reply.body.text()
-    throw new ClusterError({ code: 'peer_unreachable', peer: null }, `${shown} answers ${reply.statusCode}: ${text.trim().slice(0, 300)}`)
+    throw new ClusterError({ code: 'peer_unreachable', peer: null }, `${server} answers ${reply.statusCode}: ${text.trim().slice(0, 300)}`)
   }
   // Without trailers, a content length or the end of a JSON array shows that the list is complete. ipfs-cluster before 1.0 relies on that.
   let showsItsEnd = reply.headers['content-length'] !== undefined
@@ -134,26 +134,29 @@ async function* bytesOf(
     )) ?? reply.trailers
   // Kubo sends this trailer only if the list has failed, a cluster always.
   if (isOfCluster && trailers[streamErrorTrailer] === undefined && !showsItsEnd) {
-    const message = `the list of ${shown} may be incomplete: it came without the trailers that mark its end. Connect without a proxy, or upgrade the server`
+    const message = `the list of ${server} may be incomplete: it came without the trailers that mark its end. Connect without a proxy, or upgrade the server`
     throw new ClusterError({ code: 'peer_unreachable', peer: null }, message)
   }
   const failure = [trailers[streamErrorTrailer] ?? []].flat().filter(Boolean).join('; ')
-  if (failure !== '') throw new ClusterError({ code: 'peer_unreachable', peer: null }, `the list of ${shown} broke off: ${failure}`)
+  if (failure !== '') throw new ClusterError({ code: 'peer_unreachable', peer: null }, `the list of ${server} broke off: ${failure}`)
 }
 
 /** Passes the bytes through, and gives the start of the first chunk to `onStart`. */
-async function* observed(bytes: AsyncIterable<Uint8Array>, look: (beginning: string) => void): AsyncGenerator<Uint8Array, void, undefined> {
+async function* observed(
+  bytes: AsyncIterable<Uint8Array>,
+  onStart: (beginning: string) => void
+): AsyncGenerator<Uint8Array, void, undefined> {
   let isFirst = true
   for await (const chunk of bytes) {
-    if (isFirst) look(Buffer.from(chunk.subarray(0, 100)).toString('latin1'))
+    if (isFirst) onStart(Buffer.from(chunk.subarray(0, 100)).toString('latin1'))
     isFirst = false
     yield chunk
   }
 }
 
-function unauthorized(shown: string): ClusterError {
+function unauthorized(server: string): ClusterError {
   // The code `unauthorized` is for the peer that the command talks to, and would suggest the wrong password.
-  return new ClusterError({ code: 'refused' }, `${shown} wants a password: set FLOTILLA_FROM_AUTH=user:password, or to the token`)
+  return new ClusterError({ code: 'refused' }, `${server} wants a password: set FLOTILLA_FROM_AUTH=user:password, or to the token`)
 }
 
 function kindOf(secret: string): string {

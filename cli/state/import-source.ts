@@ -6,7 +6,7 @@ import { ClusterError } from '../../src/errors.ts'
 import { type PinFileNotes, pinsInFile } from '../../src/pin-files/pin-files.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { counted, ProgressLine } from '../output.ts'
-import { inputFile, keptInput, type StoredInput } from '../stored-input.ts'
+import { inputFile, type StoredInput, spooledInput } from '../stored-input.ts'
 
 /** Results of the first reading. */
 export interface SourceNotes extends PinFileNotes {
@@ -28,7 +28,7 @@ export interface ImportSource extends AsyncDisposable {
 /** @param given.name for messages, and the path if there are no `bytes` */
 export async function importSource(given: { readonly name: string; readonly bytes?: AsyncIterable<Uint8Array> }): Promise<ImportSource> {
   await using opened = new AsyncDisposableStack()
-  const stored = opened.use(given.bytes === undefined ? await inputFile(given.name) : await keptInput(given.bytes))
+  const stored = opened.use(given.bytes === undefined ? await inputFile(given.name) : await spooledInput(given.bytes))
   const notes = await readThrough(stored, given.name)
   const { chunks, bytesRead } = stored.read()
   opened.defer(() => void chunks.destroy())

@@ -2,15 +2,16 @@
  * `flotilla state import`: imports pins from a file, a pipe, another cluster or a Kubo, through a running peer or into the folder of a
  * stopped one.
  */
-import type { CommandModule } from 'yargs'
+
 import { ClusterError, invalid } from '../../src/errors.ts'
 import { importProgressToJson } from '../../src/json/import.ts'
 import { withoutLogin } from '../../src/secret.ts'
 import type { ImportOptions, ImportProgress } from '../../src/types.ts'
+import { command } from '../command.ts'
 import { environment, textIn } from '../config/environment.ts'
 import { type CommonOptions, connect } from '../connection.ts'
 import { openStopped } from '../folder/stopped-folder.ts'
-import { tellIfBlocks } from '../given.ts'
+import { warnIfIndirect } from '../input-items.ts'
 import { counted, noteLine, ProgressLine, printJson, printLine } from '../output.ts'
 import { remotePins } from './import-remote.ts'
 import { type ImportSource, importSource, type SourceNotes } from './import-source.ts'
@@ -26,7 +27,7 @@ interface ImportCall extends CommonOptions {
   readonly replicationMax?: number | undefined
 }
 
-export const importCommand: CommandModule<CommonOptions, ImportCall> = {
+export const importCommand = command({
   command: 'import',
   describe: 'Import pins from a file, a running cluster, a Kubo or a pinning service',
   builder: parser =>
@@ -74,20 +75,24 @@ export const importCommand: CommandModule<CommonOptions, ImportCall> = {
     if (source.notes.isList && options.replaceAll) throw invalid('a list of CIDs has no expiry times: leave out --replace-all')
     // A list of CIDs has no names, metadata and copies, so it must not reset those of existing pins.
     const asked: ImportOptions = source.notes.isList ? { ...wanted, existing: 'keep' } : wanted
-    tellBefore(source.notes)
+    printWarnings(source.notes)
     if (options.offline) {
       await using stopped = await openStopped()
       const isNew = stopped.peer.isEmpty
       if (!options.dryRun) await stopped.peer.found()
-      await follow(isNew && options.dryRun ? intoNothing(source.notes) : stopped.peer.transfer.import(source.pins, asked), source, options)
+      await showProgress(
+        isNew && options.dryRun ? dryRunOnEmpty(source.notes) : stopped.peer.transfer.import(source.pins, asked),
+        source,
+        options
+      )
       if (isNew && !source.notes.isList)
         noteLine('an export has no tokens and no published pinsets: if the old cluster had any, make them again')
       return
     }
     await using client = connect(options)
-    await follow(source.bytes ? client.importBytes(source.bytes, asked) : client.importPins(source.pins, asked), source, options)
+    await showProgress(source.bytes ? client.importBytes(source.bytes, asked) : client.importPins(source.pins, asked), source, options)
   }
-}
+})
 
 function importOptionsOf({ keep, replaceAll, replicationMin, replicationMax, dryRun = false }: ImportCall): ImportOptions {
   if (keep && replaceAll) throw invalid('--keep and --replace-all exclude each other: give one of them')
@@ -117,11 +122,11 @@ function sourceOf({ file, from }: ImportCall): Promise<ImportSource> {
   return importSource({ name: 'stdin', bytes: process.stdin })
 }
 
-function tellBefore(notes: SourceNotes): void {
+function printWarnings(notes: SourceNotes): void {
   const { pins, indirect, expired, expiredFirst, unusedColumns = [], unknownFields, hasNextPage, bare = 0, failedThere = 0 } = notes
   if (unknownFields) noteLine(`fields that this version does not know were left out: ${unknownFields.join(', ')}`)
   if (hasNextPage) noteLine('the last page in the input has a next one, whose pins are missing: "flotilla state export" has all pins')
-  if (bare === pins) tellIfBlocks(bare)
+  if (bare === pins) warnIfIndirect(bare)
   if (failedThere > 0)
     noteLine(`${counted(failedThere, 'pin')} had failed at the service: "flotilla status --filter error" shows whether they are found now`)
   if (unusedColumns.length > 0) noteLine(`columns that were ignored: ${unusedColumns.join(', ')}`)
@@ -130,12 +135,16 @@ function tellBefore(notes: SourceNotes): void {
 }
 
 /** The progress of an import into an empty folder, for a dry run. */
-async function* intoNothing({ pins, expired, expiredFirst }: SourceNotes): AsyncGenerator<ImportProgress> {
+async function* dryRunOnEmpty({ pins, expired, expiredFirst }: SourceNotes): AsyncGenerator<ImportProgress> {
   const added = pins - expired
   yield { pins: added, added, replaced: 0, unchanged: 0, ...(expired > 0 && { expired, expiredFirst }), done: true }
 }
 
-async function follow(steps: AsyncIterable<ImportProgress>, { share, notes }: ImportSource, { json, dryRun }: ImportCall): Promise<void> {
+async function showProgress(
+  steps: AsyncIterable<ImportProgress>,
+  { share, notes }: ImportSource,
+  { json, dryRun }: ImportCall
+): Promise<void> {
   using line = new ProgressLine()
   const started = performance.now()
   let last: ImportProgress = { pins: 0, added: 0, replaced: 0, unchanged: 0, done: true }

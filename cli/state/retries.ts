@@ -11,7 +11,7 @@ interface Reply {
 
 interface RetryOptions {
   /** The server, for messages. */
-  readonly shown: string
+  readonly server: string
   /** The request only probes the kind of server. Some answer 500 for an unknown route, so that status is not retried. */
   readonly isProbe: boolean
   readonly onWait: (status: number, waitMs: number) => void
@@ -30,7 +30,7 @@ const retryAfterMsMax = 3_600_000
  */
 export async function withRetries<R extends Reply>(
   request: () => Promise<R>,
-  { shown, isProbe, onWait, sleep = setTimeout }: RetryOptions
+  { server, isProbe, onWait, sleep = setTimeout }: RetryOptions
 ): Promise<R> {
   for (let attempt = 1; ; attempt++) {
     const reply = await request()
@@ -43,7 +43,7 @@ export async function withRetries<R extends Reply>(
         waitMs > retryAfterMsMax ? `and asks to wait ${Math.ceil(waitMs / 60_000)} minutes` : `to ${attemptsMax} attempts in a row`
       throw new ClusterError(
         { code: 'peer_unreachable', peer: null },
-        `${shown} answers ${statusText(status)} ${why}: nothing was imported, run the command again later`
+        `${server} answers ${statusText(status)} ${why}: nothing was imported, run the command again later`
       )
     }
     onWait(status, waitMs)

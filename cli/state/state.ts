@@ -2,26 +2,21 @@
  * `flotilla state`: exports and imports all agreed pins in the format of ipfs-cluster, through a running peer or in the folder of a stopped
  * one.
  */
+
 import type { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import type { Argv, CommandModule } from 'yargs'
 import type { FlotillaClient } from '../../src/client.ts'
 import { exportBytes } from '../../src/pin-files/lines.ts'
 import type { Pin, StateExport } from '../../src/types.ts'
-import { type CommonOptions, connect } from '../connection.ts'
+import { command, group } from '../command.ts'
+import { connect } from '../connection.ts'
 import { contentsToJson, describeContents } from '../folder/folder-contents.ts'
 import { openStopped } from '../folder/stopped-folder.ts'
 import { counted, noteLine, ProgressLine, printJson, printLine, printLines } from '../output.ts'
 import { exportTarget, isStdout, type WriteExport } from './export-target.ts'
 import { importCommand } from './import.ts'
 
-interface ExportOptions extends CommonOptions {
-  readonly file?: string | undefined
-  readonly offline: boolean
-  readonly consistency: 'local' | 'linearizable'
-}
-
-const exportCommand: CommandModule<CommonOptions, ExportOptions> = {
+const exportCommand = command({
   command: 'export',
   describe: 'Write all pins, one JSON document a line',
   builder: parser =>
@@ -51,7 +46,7 @@ const exportCommand: CommandModule<CommonOptions, ExportOptions> = {
     const lacking = await lackingInExport(client)
     if (lacking !== undefined) noteLine(lacking)
   }
-}
+})
 
 /** What a restore from this export would not bring back. The export is already written, so these calls may fail without an error. */
 async function lackingInExport(client: FlotillaClient): Promise<string | undefined> {
@@ -70,7 +65,7 @@ async function lackingInExport(client: FlotillaClient): Promise<string | undefin
 
 async function write(
   { index, pins }: StateExport,
-  { file, target, json }: ExportOptions & { readonly target: WriteExport | null }
+  { file, target, json }: { readonly file: string | undefined; readonly json: boolean; readonly target: WriteExport | null }
 ): Promise<void> {
   let count = 0
   const counting = async function* (): AsyncIterable<Pin> {
@@ -91,7 +86,7 @@ async function write(
   else printLine(`${counted(count, 'pin')} as of index ${index} written to ${file}`)
 }
 
-const infoCommand: CommandModule<CommonOptions, CommonOptions> = {
+const infoCommand = command({
   command: 'info',
   describe: 'Show the folder of a stopped peer: log, members, number of pins, state hash',
   builder: parser => parser.hide('host'),
@@ -101,10 +96,6 @@ const infoCommand: CommandModule<CommonOptions, CommonOptions> = {
     if (json) printJson(contentsToJson(contents))
     else printLines(describeContents(contents))
   }
-}
+})
 
-export const stateCommand: CommandModule<CommonOptions, CommonOptions> = {
-  builder: (parser): Argv<CommonOptions> =>
-    parser.command(exportCommand).command(importCommand).command(infoCommand).demandCommand(1, 'which command? See flotilla state --help'),
-  handler: () => {}
-}
+export const stateCommand = group('state', [exportCommand, importCommand, infoCommand])

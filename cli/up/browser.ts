@@ -9,8 +9,8 @@ const openers: Readonly<Partial<Record<NodeJS.Platform, readonly string[]>>> = {
 
 /** @param onFailure there is no browser, or none that a program can open */
 export function openInBrowser(url: string, onFailure: () => void): void {
-  const [command = '', ...words] = openers[process.platform] ?? ['xdg-open']
-  const child = spawn(command, [...words, url], { env: variablesFor('browser'), stdio: 'ignore', detached: true })
+  const [command = '', ...args] = openers[process.platform] ?? ['xdg-open']
+  const child = spawn(command, [...args, url], { env: variablesFor('browser'), stdio: 'ignore', detached: true })
   child.once('error', onFailure)
   child.once('exit', code => {
     if (code !== 0) onFailure()

@@ -4,8 +4,8 @@ import { join, resolve } from 'node:path'
 import { cannotStart } from '../../src/errors.ts'
 import { configFileOf, loadConfig } from '../config/file.ts'
 import { exists } from '../folder/peer-folder.ts'
-import type { Place } from './nodes/places.ts'
-import { Child, type Death } from './processes.ts'
+import type { PeerLayout } from './nodes/layout.ts'
+import { Child, type UnexpectedExit } from './processes.ts'
 import { variablesFor } from './program-variables.ts'
 
 export type Consensus = 'raft' | 'etcd'
@@ -15,12 +15,12 @@ const [clientOffset, peerOffset] = [8, 9]
 const startMs = 20_000
 
 /** What peers of a new folder get as `consensus.etcd.endpoints`. */
-export function endpointOf([first]: readonly Place[]): string {
+export function endpointOf([first]: readonly PeerLayout[]): string {
   return `http://127.0.0.1:${(first?.rest ?? 0) + clientOffset}`
 }
 
 /** The consensus engine of the folder. @throws ClusterError `cannot_start` if `wanted` is the other one */
-export async function consensusOf([first]: readonly Place[], wanted: Consensus | undefined): Promise<Consensus> {
+export async function consensusOf([first]: readonly PeerLayout[], wanted: Consensus | undefined): Promise<Consensus> {
   const file = configFileOf(first?.folder ?? '')
   if (!(await exists(file))) return wanted ?? 'raft'
   const { endpoints } = (await loadConfig(file, {})).config.consensus.etcd
@@ -31,12 +31,12 @@ export async function consensusOf([first]: readonly Place[], wanted: Consensus |
 
 /** Starts etcd, and returns once it answers. */
 export async function startEtcd(
-  places: readonly Place[],
-  { dir, signal, onDeath }: { readonly dir: string; readonly signal: AbortSignal; readonly onDeath: (death: Death) => void }
+  layouts: readonly PeerLayout[],
+  { dir, signal, onExit }: { readonly dir: string; readonly signal: AbortSignal; readonly onExit: (death: UnexpectedExit) => void }
 ): Promise<Child> {
   const folder = join(resolve(dir), 'etcd')
   await mkdir(folder, { recursive: true, mode: 0o700 })
-  const [client, peer] = [endpointOf(places), `http://127.0.0.1:${(places[0]?.rest ?? 0) + peerOffset}`]
+  const [client, peer] = [endpointOf(layouts), `http://127.0.0.1:${(layouts[0]?.rest ?? 0) + peerOffset}`]
   const options = {
     '--name': 'flotilla',
     '--data-dir': join(folder, 'data'),
@@ -53,10 +53,10 @@ export async function startEtcd(
     name: 'etcd',
     folder,
     command: 'etcd',
-    words: Object.entries(options).flat(),
+    args: Object.entries(options).flat(),
     variables: variablesFor('etcd'),
     locksFolder: false,
-    onDeath
+    onExit
   })
   const limit = AbortSignal.any([signal, AbortSignal.timeout(startMs)])
   while (!(await isHealthy(client))) {

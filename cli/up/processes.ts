@@ -9,14 +9,14 @@ interface ChildOptions {
   readonly name: string
   readonly folder: string
   readonly command: string
-  readonly words: readonly string[]
+  readonly args: readonly string[]
   readonly variables: Readonly<Record<string, string | undefined>>
   /** Whether the process locks its folder itself, as `flotilla daemon` does. Otherwise the lock is made here. */
   readonly locksFolder: boolean
-  readonly onDeath: (death: Death) => void
+  readonly onExit: (death: UnexpectedExit) => void
 }
 
-export interface Death {
+export interface UnexpectedExit {
   readonly name: string
   readonly folder: string
   /** For example `by signal SIGKILL` or `with exit code 1`. */
@@ -47,7 +47,7 @@ export class Child {
     const log = openSync(join(options.folder, 'log'), 'a', 0o600)
     try {
       // A process group of its own, so that Ctrl-C in a terminal reaches only `up`, which then stops all processes in order.
-      const child = spawn(options.command, options.words, {
+      const child = spawn(options.command, options.args, {
         env: options.variables as NodeJS.ProcessEnv,
         stdio: ['ignore', log, log],
         detached: true
@@ -90,8 +90,8 @@ export class Child {
     this.#process.kill('SIGKILL')
   }
 
-  async #report({ name, folder, onDeath }: ChildOptions, how: string): Promise<void> {
+  async #report({ name, folder, onExit }: ChildOptions, how: string): Promise<void> {
     const log = await readFile(join(folder, 'log'), 'utf8').catch(() => '')
-    onDeath({ name, folder, how, lastLines: log.trimEnd().split('\n').slice(-3).join('\n') })
+    onExit({ name, folder, how, lastLines: log.trimEnd().split('\n').slice(-3).join('\n') })
   }
 }

@@ -2,30 +2,32 @@
  * `flotilla up`: runs a private cluster on this machine, with an IPFS node for each peer. Processes that end unexpectedly are reported, not
  * restarted.
  */
+
 import { randomBytes } from 'node:crypto'
 import { join, relative, resolve } from 'node:path'
-import type { CommandModule } from 'yargs'
 import { FlotillaClient } from '../../src/client.ts'
 import { cannotStart, invalid, messageOf } from '../../src/errors.ts'
+import { aborted } from '../../src/runtime/lifetime.ts'
 import { Secret } from '../../src/secret.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import type { Overview, PeerId } from '../../src/types.ts'
+import { command } from '../command.ts'
 import type { ConfigChanges } from '../config/config.ts'
 import { environment } from '../config/environment.ts'
 import { configFileOf, loadConfig } from '../config/file.ts'
 import type { CommonOptions } from '../connection.ts'
+import { makePrivateFolder } from '../files.ts'
 import { lockFolder } from '../folder/lock.ts'
 import { exists, identityOf, initFolder } from '../folder/peer-folder.ts'
-import { makePrivateFolder } from '../folder/private-folder.ts'
 import { counted, noteLine, printJson, printLine, printLines, tableOf } from '../output.ts'
 import { openInBrowser } from './browser.ts'
 import { type Consensus, consensusOf, endpointOf, startEtcd } from './etcd.ts'
 import { kuboIsUp } from './local-kubo.ts'
 import { builtIn, chooseProgram } from './nodes/choice.ts'
-import { moveIntoKubos } from './nodes/moving.ts'
-import { freePlaces, type Place, withoutKubo } from './nodes/places.ts'
-import { folderOf, startIpfsNode } from './nodes/starting.ts'
-import { Child, type Death } from './processes.ts'
+import { checkedLayouts, type PeerLayout, withoutKubo } from './nodes/layout.ts'
+import { moveIntoKubos } from './nodes/migration.ts'
+import { folderOf, startIpfsNode } from './nodes/start.ts'
+import { Child, type UnexpectedExit } from './processes.ts'
 
 interface UpOptions extends CommonOptions {
   readonly peers: number
@@ -37,9 +39,7 @@ interface UpOptions extends CommonOptions {
   readonly consensus?: Consensus | undefined
 }
 
-export const upCommand: CommandModule<CommonOptions, UpOptions> = {
-  command: 'up',
-  describe: 'Run a private cluster with its own Kubo daemons on this machine',
+export const upCommand = command({
   builder: parser =>
     parser
       .option('peers', { type: 'number', default: 3, describe: 'How many peers, each with a Kubo of its own (1 to 9)' })
@@ -77,17 +77,12 @@ export const upCommand: CommandModule<CommonOptions, UpOptions> = {
           'can be started alone: FLOTILLA_PATH=.flotilla/peer-1 flotilla daemon.'
       ),
   handler: async options => {
-    const wrong =
-      !Number.isInteger(options.peers) ||
-      options.peers < 1 ||
-      options.peers > 9 ||
-      !Number.isInteger(options['base-port']) ||
-      options['base-port'] < 1 ||
-      options['base-port'] > 65_400
-    if (wrong) throw invalid('expected --peers from 1 to 9 and --base-port from 1 to 65400')
+    const isWithin = (value: number, max: number) => Number.isInteger(value) && value >= 1 && value <= max
+    if (!isWithin(options.peers, 9) || !isWithin(options['base-port'], 65_400))
+      throw invalid('expected --peers from 1 to 9 and --base-port from 1 to 65400')
     await up(options)
   }
-}
+})
 
 /** The child processes and tasks that end with `up`. */
 interface Running {
@@ -98,7 +93,7 @@ interface Running {
 }
 
 interface Ready {
-  readonly place: Place
+  readonly layout: PeerLayout
   /** The path of the Kubo program. `null`: the built-in node. */
   readonly kubo: string | null
   readonly id: PeerId
@@ -124,7 +119,7 @@ async function up(options: UpOptions): Promise<void> {
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.on(name, () => {
       if (stop.signal.aborted) for (const child of [...running.peers, ...running.nodes]) child.kill()
-      stop.abort(new Error(`told to stop by ${name}`))
+      stop.abort(new Error(`stopped by ${name}`))
     })
   }
   await makePrivateFolder(resolve(options.dir))
@@ -134,16 +129,9 @@ async function up(options: UpOptions): Promise<void> {
     announce(ready, options)
     const page = pageOf(ready)
     if (options.open) openInBrowser(page, () => noteLine(`no browser could be opened: open ${page} in yours`))
-    await new Promise<void>(resolve => {
-      if (stop.signal.aborted) resolve()
-      // An event listener does not keep the process alive, a timer does.
-      const alive = setInterval(() => {}, 1 << 30)
-      const end = () => {
-        clearInterval(alive)
-        resolve()
-      }
-      stop.signal.addEventListener('abort', end, { once: true })
-    })
+    // An event listener does not keep the process alive, a timer does.
+    using _alive = setInterval(() => {}, 1 << 30)
+    await aborted(stop.signal)
   } catch (error) {
     if (!stop.signal.aborted) throw error
   } finally {
@@ -160,104 +148,105 @@ async function start(
   { peers, nodes, tasks }: Running,
   { say, signal }: { say: (line: string) => void; signal: AbortSignal }
 ): Promise<Ready[]> {
-  const places = await freePlaces(options)
-  const consensus = await consensusOf(places, options.consensus)
-  const { kubo, download } = await chooseProgram(places, { ...options, say, signal })
+  const layouts = await checkedLayouts(options)
+  const consensus = await consensusOf(layouts, options.consensus)
+  const { kubo, download } = await chooseProgram(layouts, { ...options, say, signal })
   tasks.push(download)
   if (kubo === null) {
     say(`Using flotilla's built-in IPFS node. It is for a first try on this machine alone, and slower than Kubo.`)
     say('To go on with Kubo, install it and start this again: all pins move into it.')
   }
-  say(`starting ${counted(places.length, 'peer')} in ${options.dir} …`)
-  const identities = await prepare(places, consensus)
-  const onDeath = ({ name, folder, how, lastLines }: Death) => {
+  say(`starting ${counted(layouts.length, 'peer')} in ${options.dir} …`)
+  const identities = await prepare(layouts, consensus)
+  const onExit = ({ name, folder, how, lastLines }: UnexpectedExit) => {
     const again = folder.startsWith(join(resolve(options.dir), 'peer-'))
       ? ` Start it again with: FLOTILLA_PATH=${folder} flotilla daemon.`
       : ''
-    say(`${name} ended ${how}; it is not restarted.${again} Its last words, from ${join(folder, 'log')}:`)
+    say(`${name} ended ${how}; it is not restarted.${again} The end of ${join(folder, 'log')}:`)
     for (const line of lastLines.split('\n')) say(`  ${line}`)
   }
-  if (consensus === 'etcd') nodes.push(await startEtcd(places, { dir: options.dir, signal, onDeath }))
-  for (const place of places) nodes.push(await startIpfsNode(place, { kubo, flags: daemonFlags, onDeath }))
-  await Promise.all(places.map(place => kuboIsUp(place.kubo.rpc, AbortSignal.any([signal, AbortSignal.timeout(startMs)]))))
-  if (kubo !== null) await moveIntoKubos(places, { say, signal })
+  if (consensus === 'etcd') nodes.push(await startEtcd(layouts, { dir: options.dir, signal, onExit }))
+  for (const layout of layouts) nodes.push(await startIpfsNode(layout, { kubo, flags: daemonFlags, onExit }))
+  await Promise.all(layouts.map(layout => kuboIsUp(layout.kubo.rpc, AbortSignal.any([signal, AbortSignal.timeout(startMs)]))))
+  if (kubo !== null) await moveIntoKubos(layouts, { say, signal })
   const limit = AbortSignal.any([signal, AbortSignal.timeout(startMs)])
   // The running program, `cli/bin.js`, at the path at which the package is installed.
   const program = process.argv[1] ?? ''
-  const started = new Map<Place, Child>()
-  const addressOf = (place: Place, number: number) => `/ip4/127.0.0.1/tcp/${place.libp2p}/p2p/${identities[number]}`
-  for (const [number, place] of places.entries()) {
+  const started = new Map<PeerLayout, Child>()
+  const addressOf = (layout: PeerLayout, number: number) => `/ip4/127.0.0.1/tcp/${layout.libp2p}/p2p/${identities[number]}`
+  for (const [number, layout] of layouts.entries()) {
     // The first peer founds the cluster. Members ignore these addresses.
-    const others = places.map(addressOf).filter((_, other) => other !== number)
+    const others = layouts.map(addressOf).filter((_, other) => other !== number)
     const child = await Child.start({
-      name: place.name,
-      folder: place.folder,
+      name: layout.name,
+      folder: layout.folder,
       command: process.execPath,
-      words: [...daemonFlags, program, 'daemon', ...(number === 0 ? [] : ['--bootstrap', others.join(',')])],
-      variables: { ...daemonVariables(), ...(kubo === null && { CLUSTER_PEERNAME: nameOf(place, kubo) }), FLOTILLA_PATH: place.folder },
+      args: [...daemonFlags, program, 'daemon', ...(number === 0 ? [] : ['--bootstrap', others.join(',')])],
+      variables: { ...daemonVariables(), ...(kubo === null && { CLUSTER_PEERNAME: nameOf(layout, kubo) }), FLOTILLA_PATH: layout.folder },
       locksFolder: true,
-      onDeath
+      onExit
     })
     peers.push(child)
-    started.set(place, child)
+    started.set(layout, child)
   }
   const ready = await Promise.all(
-    places.map((place, number) =>
-      whenReady(place, { id: identities[number] as PeerId, child: started.get(place), peers: places.length, signal: limit })
+    layouts.map((layout, number) =>
+      whenReady(layout, { id: identities[number] as PeerId, child: started.get(layout), peers: layouts.length, signal: limit })
     )
   )
   return ready.map(one => ({ ...one, kubo }))
 }
 
 /** Makes complete folders, so that each peer can also be started alone. @returns the peer ids */
-async function prepare(places: readonly Place[], consensus: Consensus): Promise<PeerId[]> {
+async function prepare(layouts: readonly PeerLayout[], consensus: Consensus): Promise<PeerId[]> {
   // Peers that are added to an existing cluster need its secret.
   let secret: Secret<Uint8Array> | null = new Secret<Uint8Array>(randomBytes(32))
-  for (const { folder } of places)
+  for (const { folder } of layouts)
     if (await exists(configFileOf(folder))) secret = (await loadConfig(configFileOf(folder), {})).config.cluster.secret
   const ids: PeerId[] = []
-  for (const place of places) {
+  for (const layout of layouts) {
     // The variables are ignored, because CLUSTER_ID and others are for a single peer.
-    if (await exists(configFileOf(place.folder))) ids.push((await identityOf(place.folder, {})).id)
+    if (await exists(configFileOf(layout.folder))) ids.push((await identityOf(layout.folder, {})).id)
     else
       ids.push(
-        (await initFolder(place.folder, settingsOf(place, { secret, places, consensus }), { force: false, variables: {} })).identity.id
+        (await initFolder(layout.folder, settingsOf(layout, { secret, layouts, consensus }), { force: false, variables: {} })).identity.id
       )
   }
   return ids
 }
 
 function settingsOf(
-  place: Place,
-  { secret, places, consensus }: { secret: Secret<Uint8Array> | null; places: readonly Place[]; consensus: Consensus }
+  layout: PeerLayout,
+  { secret, layouts, consensus }: { secret: Secret<Uint8Array> | null; layouts: readonly PeerLayout[]; consensus: Consensus }
 ): ConfigChanges {
   const local = (port: number) => parseMultiaddr(`/ip4/127.0.0.1/tcp/${port}`)
   return {
-    cluster: { peername: place.name, secret, listenMultiaddress: [local(place.libp2p)] },
+    cluster: { peername: layout.name, secret, listenMultiaddress: [local(layout.libp2p)] },
     api: {
-      restapi: { httpListenMultiaddress: [local(place.rest)] },
-      ipfsproxy: { listenMultiaddress: [local(place.door)], nodeMultiaddress: local(place.kubo.rpc) },
-      pinsvcapi: { httpListenMultiaddress: [local(place.pinning)] },
+      restapi: { httpListenMultiaddress: [local(layout.rest)] },
+      ipfsproxy: { listenMultiaddress: [local(layout.proxy)], nodeMultiaddress: local(layout.kubo.rpc) },
+      pinsvcapi: { httpListenMultiaddress: [local(layout.pinning)] },
       gateway: {
-        httpListenMultiaddress: [local(place.gateway)],
-        nodeMultiaddress: [place, ...places.filter(other => other !== place)].map(({ kubo }) => local(kubo.gateway))
+        httpListenMultiaddress: [local(layout.gateway)],
+        nodeMultiaddress: [layout, ...layouts.filter(other => other !== layout)].map(({ kubo }) => local(kubo.gateway))
       }
     },
-    ipfsConnector: { ipfshttp: { nodeMultiaddress: local(place.kubo.rpc) } },
-    ...(consensus === 'etcd' && { consensus: { etcd: { endpoints: [endpointOf(places)] } } })
+    ipfsConnector: { ipfshttp: { nodeMultiaddress: local(layout.kubo.rpc) } },
+    ...(consensus === 'etcd' && { consensus: { etcd: { endpoints: [endpointOf(layouts)] } } })
   }
 }
 
 /** Waits until the peer knows a leader and all voters, and its Kubo answers. */
 async function whenReady(
-  place: Place,
+  layout: PeerLayout,
   { id, child, peers, signal }: { id: PeerId; child: Child | undefined; peers: number; signal: AbortSignal }
 ): Promise<Omit<Ready, 'kubo'>> {
-  await using client = new FlotillaClient({ address: `/ip4/127.0.0.1/tcp/${place.rest}` })
-  const log = join(place.folder, 'log')
+  await using client = new FlotillaClient({ address: `/ip4/127.0.0.1/tcp/${layout.rest}` })
+  const log = join(layout.folder, 'log')
   for (let why = ''; ; ) {
-    if (child && !child.isRunning) throw cannotStart(`${place.name} did not start: see ${log}`)
-    if (signal.aborted) throw cannotStart(`${place.name} was not ready within ${startMs / 1_000} s.${why && ` It says: ${why}`} See ${log}`)
+    if (child && !child.isRunning) throw cannotStart(`${layout.name} did not start: see ${log}`)
+    if (signal.aborted)
+      throw cannotStart(`${layout.name} was not ready within ${startMs / 1_000} s.${why && ` It says: ${why}`} See ${log}`)
     const overview: Overview | undefined = await client.overview({ signal }).catch(error => {
       if (!signal.aborted) why = `${messageOf(error)}.`
       return undefined
@@ -268,64 +257,64 @@ async function whenReady(
     const isWhole = overview?.voters === 0 ? overview.peers.length >= peers : own?.isVoter && Number(overview?.voters) >= peers
     const isReady = overview !== undefined && overview.leader !== null && isWhole && own?.kuboError === ''
     if (isReady && overview.peers.every(({ role }) => role !== 'unreachable')) {
-      const { gateway } = (await loadConfig(configFileOf(place.folder), {})).config.api
-      return { place, id, role: own.role, pid: child?.pid ?? 0, gateway: gateway && `http://127.0.0.1:${place.gateway}` }
+      const { gateway } = (await loadConfig(configFileOf(layout.folder), {})).config.api
+      return { layout, id, role: own.role, pid: child?.pid ?? 0, gateway: gateway && `http://127.0.0.1:${layout.gateway}` }
     }
     await new Promise(done => setTimeout(done, 50))
   }
 }
 
 function pageOf([first]: readonly Ready[]): string {
-  return `http://127.0.0.1:${first?.place.rest}`
+  return `http://127.0.0.1:${first?.layout.rest}`
 }
 
-function nameOf({ name }: Place, kubo: string | null): string {
+function nameOf({ name }: PeerLayout, kubo: string | null): string {
   return kubo === null ? `${name}${withoutKubo}` : name
 }
 
 function announce(ready: readonly Ready[], { json }: UpOptions): void {
   if (json) {
-    const peers = ready.map(({ place, id, role, pid, gateway, kubo }) => ({
-      name: nameOf(place, kubo),
+    const peers = ready.map(({ layout, id, role, pid, gateway, kubo }) => ({
+      name: nameOf(layout, kubo),
       id,
       role,
       pid,
-      rest: `http://127.0.0.1:${place.rest}`,
-      door: `/ip4/127.0.0.1/tcp/${place.door}`,
-      pinning: `http://127.0.0.1:${place.pinning}`,
-      kubo: `http://127.0.0.1:${place.kubo.rpc}`,
+      rest: `http://127.0.0.1:${layout.rest}`,
+      door: `/ip4/127.0.0.1/tcp/${layout.proxy}`,
+      pinning: `http://127.0.0.1:${layout.pinning}`,
+      kubo: `http://127.0.0.1:${layout.kubo.rpc}`,
       gateway,
-      dir: place.folder,
-      kuboDir: folderOf(place, kubo),
+      dir: layout.folder,
+      kuboDir: folderOf(layout, kubo),
       node: kubo === null ? builtIn : 'kubo'
     }))
     return printJson({ event: 'ready', peers })
   }
-  const rows = ready.map(({ place, kubo, role, gateway }) => [
-    nameOf(place, kubo),
+  const rows = ready.map(({ layout, kubo, role, gateway }) => [
+    nameOf(layout, kubo),
     role,
-    ...[place.rest, place.door, gateway === null ? null : place.gateway, place.kubo.rpc].map(port =>
+    ...[layout.rest, layout.proxy, gateway === null ? null : layout.gateway, layout.kubo.rpc].map(port =>
       port === null ? '' : `127.0.0.1:${port}`
     ),
-    relative(process.cwd(), place.folder)
+    relative(process.cwd(), layout.folder)
   ])
   printLines(tableOf(['NAME', 'ROLE', 'REST', 'IPFS PROXY', 'GATEWAY', 'KUBO RPC', 'DATA FOLDER'], rows))
   printLine()
   printLines(
     tableOf(
       ['NAME', 'PEER ID'],
-      ready.map(({ place, kubo, id }) => [nameOf(place, kubo), id])
+      ready.map(({ layout, kubo, id }) => [nameOf(layout, kubo), id])
     )
   )
   printLine()
   printLine(`The dashboard is at ${pageOf(ready)}`)
   const [first] = ready
-  const host = first === undefined || first.place.rest === 9094 ? '' : ` --host /ip4/127.0.0.1/tcp/${first.place.rest}`
+  const host = first === undefined || first.layout.rest === 9094 ? '' : ` --host /ip4/127.0.0.1/tcp/${first.layout.rest}`
   printLine()
   printLine('Try:')
   printLine(`  npx flotilla add --wait README.md${host}`)
   printLine(`  npx flotilla status${host}`)
-  if (first?.kubo) printLine(`  ipfs --api /ip4/127.0.0.1/tcp/${first.place.door} pin ls --names`)
+  if (first?.kubo) printLine(`  ipfs --api /ip4/127.0.0.1/tcp/${first.layout.proxy} pin ls --names`)
   if (first?.gateway) printLine(`  open ${first.gateway}/ipfs/<cid> in a browser`)
   printLine()
   printLine('Ctrl-C stops everything; the next start comes back with all pins.')

@@ -55,17 +55,17 @@ suite('every command', () => {
   let pins: ReadonlyMap<Cid, Pin>
   let host: CommandHost
   let folder: string
-  let door: Awaited<ReturnType<typeof openTestServer>>
+  let server: Awaited<ReturnType<typeof openTestServer>>
   before(async () => {
     folder = await mkdtemp(join(tmpdir(), 'flotilla-arguments-'))
-    door = await openTestServer(cluster)
-    host = new CommandHost({ FLOTILLA_HOST: door.url, FLOTILLA_PATH: join(folder, 'none') })
+    server = await openTestServer(cluster)
+    host = new CommandHost({ FLOTILLA_HOST: server.url, FLOTILLA_PATH: join(folder, 'none') })
     for (const cid of [a, b]) await cluster.pin(cid)
     pins = new Map(cluster.pins)
   })
   after(async () => {
     await host[Symbol.asyncDispose]()
-    await door[Symbol.asyncDispose]()
+    await server[Symbol.asyncDispose]()
     await rm(folder, { recursive: true })
   })
   const run = (words: readonly string[], stdin?: string) => {

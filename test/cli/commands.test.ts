@@ -21,8 +21,8 @@ const cid = testCid(1)
 
 test('a pin is added, listed, shown and removed', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  const run = runner(door.url)
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
   const words = ['pin', 'add', '--name', 'site', '--rmin', '1', '--rmax', '2', '--meta', 'a=b=c', '--expire-in', '2h', '--wait', cid]
   assert.deepEqual(await run(...words), { code: 0, out: `${cid}  pinned by 2 peers\n`, err: '' })
   const pin = cluster.pins.get(cid)
@@ -37,8 +37,8 @@ test('a pin is added, listed, shown and removed', async () => {
 
 test('a pin is named as its address was copied, and its times have a zone', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  const run = runner(door.url)
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
   assert.equal((await run('pin', 'add', '--expire-at', '2917-05-11T10:17:41Z', `https://ipfs.io/ipfs/${cid}`)).code, 0)
   assert.equal((await run('pin', 'ls', ` ipfs://${cid} `)).out, `${cid}  everywhere\n`)
   assert.match((await run('status', `https://${cid}.ipfs.dweb.link/`)).out, / {2}pinned {2}.* UTC\n/)
@@ -47,18 +47,18 @@ test('a pin is named as its address was copied, and its times have a zone', asyn
 
 test('on a terminal pins are shown in full', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
+  await using server = await openTestServer(cluster)
   const [a, b] = [testCid(1), testCid(2)]
   const options = ['--name', 'site', '--meta', 'a=b=c', '--expire-at', '2917-05-11T10:17:41Z']
-  await runner(door.url)('pin', 'add', ...options, a, b)
-  const shown = await onTerminal(door.url, 'pin', 'ls', a, b)
+  await runner(server.url)('pin', 'add', ...options, a, b)
+  const shown = await onTerminal(server.url, 'pin', 'ls', a, b)
   assert.match(shown, new RegExp(`^cid +${a}\nname +site\n[\\s\\S]*\n\ncid +${b}\n`))
   assert.match(shown, /^added .* UTC\nexpires {2}2917-05-11 10:17:41 UTC\nmeta {5}a=b=c\n/m)
 })
 
 test('an option that is given twice, or is empty where all pins would be meant, is refused', async () => {
-  await using door = await openTestServer(new MemoryCluster())
-  const run = runner(door.url)
+  await using server = await openTestServer(new MemoryCluster())
+  const run = runner(server.url)
   const refused = async (...words: string[]) => {
     const { code, out, err } = await run(...words)
     assert.deepEqual([code, out], [2, ''], words.join(' '))
@@ -74,8 +74,8 @@ test('an option that is given twice, or is empty where all pins would be meant, 
 
 test('several pins are added, shown and removed by one call', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  const run = runner(door.url)
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
   const [a, b] = [testCid(1), testCid(2)]
   assert.equal((await run('pin', 'add', '--name', 'both', a, b)).out.match(/agreed/g)?.length, 2)
   assert.deepEqual([cluster.pins.get(a)?.name, cluster.pins.get(b)?.name], ['both', 'both'])
@@ -87,7 +87,7 @@ test('several pins are added, shown and removed by one call', async () => {
   assert.deepEqual([half.code, half.out], [2, `${a}  agreed, assigned to every peer\n`])
   await run('pin', 'rm', a)
   assert.equal((await run('pin', 'add', a, 'nope')).code, 2)
-  assert.equal(cluster.pins.size, 0, 'a mistake in one word is told before anything is pinned')
+  assert.equal(cluster.pins.size, 0, 'a mistake in one word is reported before anything is pinned')
 })
 
 for (const speaksHttps of [false, true]) {
@@ -98,15 +98,15 @@ for (const speaksHttps of [false, true]) {
       await writeFile(certFile, certificates.first.cert)
       await writeFile(keyFile, certificates.first.key)
       const certificate = speaksHttps ? { certFile, keyFile } : null
-      await using door = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' }, certificate })
+      await using server = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' }, certificate })
       const restapi = {
-        httpListenMultiaddress: [parseMultiaddr(door.addresses[0] ?? '')],
+        httpListenMultiaddress: [parseMultiaddr(server.addresses[0] ?? '')],
         ...(speaksHttps && { sslCertFile: certFile, sslKeyFile: keyFile })
       }
       await initFolder(folder, { api: { restapi } }, { force: false, variables: {} })
       const isAlive = async () => (await start(['health', '--alive'], { FLOTILLA_PATH: folder })).code === 0
       assert.equal(await isAlive(), true)
-      await door[Symbol.asyncDispose]()
+      await server[Symbol.asyncDispose]()
       assert.equal(await isAlive(), false)
     } finally {
       await rm(folder, { recursive: true })
@@ -115,8 +115,8 @@ for (const speaksHttps of [false, true]) {
 }
 
 test('a peer is named by its multiaddress, by a URL, or by host and port as `up` shows them', async () => {
-  await using door = await openTestServer(new MemoryCluster())
-  const { hostname, port } = new URL(door.url)
+  await using server = await openTestServer(new MemoryCluster())
+  const { hostname, port } = new URL(server.url)
   for (const host of [`/ip4/${hostname}/tcp/${port}`, `http://${hostname}:${port}`, `${hostname}:${port}`, `localhost:${port}`]) {
     assert.equal((await start(['version', '--host', host])).out, '0.1.0\n', host)
   }
@@ -124,8 +124,8 @@ test('a peer is named by its multiaddress, by a URL, or by host and port as `up`
 
 test('with --json every command prints documents, lists one a line, also when it fails', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  const run = runner(door.url)
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
   const json = async (...words: string[]) =>
     (await run(...words, '--json')).out
       .trim()
@@ -153,8 +153,8 @@ test('with --json every command prints documents, lists one a line, also when it
 
 test('pins are listed by name and by time', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  const run = runner(door.url)
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
   for (const [seed, name] of ['site', 'site-2', 'other'].entries()) {
     const pin = await cluster.pin(testCid(seed), { name })
     cluster.pins.set(pin.cid, { ...pin, timestamp: Date.parse('2026-05-11T10:00:00Z') + seed * 3_600_000 })
@@ -181,8 +181,8 @@ test('pins are listed by name and by time', async () => {
 test('the status screen fits into 80 columns and says what is wrong', async () => {
   const cluster = new MemoryCluster()
   cluster.problems = ['peer-2 has been silent for 12 s: is it running?']
-  await using door = await openTestServer(cluster)
-  const { code, out } = await runner(door.url)('status')
+  await using server = await openTestServer(cluster)
+  const { code, out } = await runner(server.url)('status')
   assert.equal(code, 0)
   assert.match(out, /peer-0 answers; peer-1 leads in term 4; 2 of 3 voters reached/)
   assert.match(out, /peer-0 {2}follower +0 {2}11.5 GiB/)
@@ -193,8 +193,8 @@ test('the status screen fits into 80 columns and says what is wrong', async () =
 
 test('health prints nothing if all is well, and fails when something is wrong', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  const run = runner(door.url)
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
   assert.deepEqual(await run('health'), { code: 0, out: '', err: '' })
   cluster.problems = ['one', 'two']
   assert.deepEqual(await run('health'), { code: 1, out: 'one\ntwo\n', err: '' })
@@ -202,12 +202,12 @@ test('health prints nothing if all is well, and fails when something is wrong', 
 
 test('a line break in what others wrote makes no line of its own, and no escape sequence reaches the terminal', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  const run = runner(door.url)
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
   const [name, shown] = ['site\n\x1b[2Kforged\u202e', 'site\\n\\x1b[2Kforged\\u202e']
   assert.equal((await run('pin', 'add', '--name', name, '--meta', `k\r=${name}`, cid)).code, 0)
   assert.equal((await run('pin', 'ls')).out, `${cid}  everywhere  ${shown}\n`)
-  assert.match(await onTerminal(door.url, 'pin', 'ls', cid), /^name {5}site\\n\\x1b\[2Kforged\\u202e\n[\s\S]*^meta {5}k\\r=site\\n/m)
+  assert.match(await onTerminal(server.url, 'pin', 'ls', cid), /^name {5}site\\n\\x1b\[2Kforged\\u202e\n[\s\S]*^meta {5}k\\r=site\\n/m)
   assert.equal((await run('status', cid)).out.split('\n')[0], `${cid}  ${shown}`)
   cluster.problems = [`${name} does not answer`]
   assert.ok((await run('status')).out.endsWith(`\nProblems:\n- ${shown} does not answer\n`))
@@ -219,8 +219,8 @@ test('a line break in what others wrote makes no line of its own, and no escape 
 })
 
 test('`recover` with CIDs is `pin recover`, which the help does not show', async () => {
-  await using door = await openTestServer(new MemoryCluster())
-  const run = runner(door.url)
+  await using server = await openTestServer(new MemoryCluster())
+  const run = runner(server.url)
   await run('pin', 'add', cid)
   const recovered = await run('recover', cid)
   assert.equal(recovered.code, 0)
@@ -236,8 +236,8 @@ test('the pins with a copy in some state are listed, with the reasons', async ()
     await cluster.pin(testCid(2))
   ]
   cluster.failures.set(failed.cid, 'nobody has it\nnow')
-  await using door = await openTestServer(cluster)
-  const run = runner(door.url)
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
   assert.equal((await run('status', '--filter', 'error')).out, `${failed.cid}  site\n  peer-0: pin_error, nobody has it\\nnow\n`)
   assert.match((await run('status', '--filter', 'pinned')).out, new RegExp(`^${fine.cid}\n  peer-0: pinned\n`, 'm'))
   assert.match((await run('status', '--filter', 'pinned')).err, /last compared with Kubo 41s ago.*"flotilla status <cid>" asks Kubo/)
@@ -247,8 +247,8 @@ test('the pins with a copy in some state are listed, with the reasons', async ()
 })
 
 test('the host comes from the environment when no option names one, the password only from there', async () => {
-  await using door = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
-  const variables = { FLOTILLA_HOST: door.addresses[0] ?? '' }
+  await using server = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+  const variables = { FLOTILLA_HOST: server.addresses[0] ?? '' }
   const refused = await start(['id'], variables)
   assert.equal(refused.code, 1)
   assert.match(refused.err, /^flotilla: unauthorized: /)
@@ -285,10 +285,10 @@ suite('a mistake in the call is exit code 2 and one sentence', () => {
 })
 
 test('where no daemon listens, the sentence asks for it', async () => {
-  const door = await openTestServer(new MemoryCluster())
-  await door[Symbol.asyncDispose]()
-  const { code, err } = await runner(door.url)('id')
-  assert.deepEqual([code, err], [1, `flotilla: nothing answers at ${door.url}: is the daemon running?\n`])
+  const server = await openTestServer(new MemoryCluster())
+  await server[Symbol.asyncDispose]()
+  const { code, err } = await runner(server.url)('id')
+  assert.deepEqual([code, err], [1, `flotilla: nothing answers at ${server.url}: is the daemon running?\n`])
 })
 
 test('help names every command and ends well', async () => {
@@ -335,8 +335,8 @@ suite('under a Node that is too old', () => {
   const skip = oldNode === undefined && 'no Node before 24 on the PATH'
 
   test('the launcher finds the one of the checkout, and passes on words, outputs and exit code', { skip }, async () => {
-    await using door = await openTestServer(new MemoryCluster())
-    const host = ['--host', door.url]
+    await using server = await openTestServer(new MemoryCluster())
+    const host = ['--host', server.url]
     assert.deepEqual(await start(['version', ...host], {}, oldNode), { code: 0, out: '0.1.0\n', err: '' })
     assert.deepEqual(await start(['frobnicate'], {}, oldNode), {
       code: 2,
@@ -347,9 +347,9 @@ suite('under a Node that is too old', () => {
 
   test('a signal goes through the launcher to the command', { skip }, async () => {
     const cluster = new MemoryCluster()
-    await using door = await openTestServer(cluster)
+    await using server = await openTestServer(cluster)
     cluster.held.add(cid)
-    const child = spawn(oldNode ?? '', [bin, 'pin', 'add', '--wait', cid, '--host', door.url], { stdio: 'ignore' })
+    const child = spawn(oldNode ?? '', [bin, 'pin', 'add', '--wait', cid, '--host', server.url], { stdio: 'ignore' })
     await until('the command follows the pin', () => cluster.openStreams === 1)
     child.kill('SIGTERM')
     const [code] = await once(child, 'exit')
@@ -361,8 +361,8 @@ suite('under a Node that is too old', () => {
 test('a reader that leaves early is no failure', async () => {
   const cluster = new MemoryCluster()
   for (let seed = 0; seed < 3_000; seed++) await cluster.pin(testCid(seed))
-  await using door = await openTestServer(cluster)
-  const child = spawn(process.execPath, [bin, 'pin', 'ls', '--host', door.url], { stdio: ['ignore', 'pipe', 'pipe'] })
+  await using server = await openTestServer(cluster)
+  const child = spawn(process.execPath, [bin, 'pin', 'ls', '--host', server.url], { stdio: ['ignore', 'pipe', 'pipe'] })
   let err = ''
   child.stderr.on('data', chunk => {
     err += chunk

@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { withWholeSizes } from '../../cli/arguments.ts'
 import { changedExceptions } from '../../cli/follow/exceptions.ts'
-import { typedHours, typedSpace } from '../../cli/follow/follow.ts'
-import { changeWishes, readWishes } from '../../cli/follow/follow-file.ts'
+import { parseHours, parseSpace } from '../../cli/follow/follow.ts'
+import { changeFollowConfig, readFollowConfig } from '../../cli/follow/follow-file.ts'
 import { kuboLogin } from '../../cli/follow/kubo-login.ts'
-import { typedLink } from '../../cli/follow/link.ts'
+import { resolveLink } from '../../cli/follow/link.ts'
 import { isWithin } from '../../cluster/following/follow.ts'
 import { linkText } from '../../src/publications.ts'
 
@@ -16,13 +16,13 @@ const ipns = `k51${'q'.repeat(59)}`
 
 test('a link is read as people type and copy it', async () => {
   const link = { ipns, addresses: ['http://archive.example:9098', 'https://other.example/books'] }
-  assert.deepEqual(await typedLink(` ${linkText(link)} `), link)
-  assert.deepEqual(await typedLink(`/ipns/${ipns}`), { ipns, addresses: [] })
-  assert.deepEqual(await typedLink(`ipns://${ipns}@archive.example/`), { ipns, addresses: ['http://archive.example'] })
+  assert.deepEqual(await resolveLink(` ${linkText(link)} `), link)
+  assert.deepEqual(await resolveLink(`/ipns/${ipns}`), { ipns, addresses: [] })
+  assert.deepEqual(await resolveLink(`ipns://${ipns}@archive.example/`), { ipns, addresses: ['http://archive.example'] })
   for (const wrong of ['', 'k51', 'a b', `${ipns}@ann:secret@archive.example`, `${ipns}@http://archive.example?x`, '-x.example'])
-    await assert.rejects(typedLink(wrong), /expected text like/)
+    await assert.rejects(resolveLink(wrong), /expected text like/)
   for (const address of ['ftp://archive.example', 'https:/archive.example', 'https//archive.example', '/dns4/archive.example/tcp/9098'])
-    await assert.rejects(typedLink(`${ipns}@${address}`), /is no address of a publisher/)
+    await assert.rejects(resolveLink(`${ipns}@${address}`), /is no address of a publisher/)
 })
 
 test('a link is read as mail gives it', async () => {
@@ -30,11 +30,11 @@ test('a link is read as mail gives it', async () => {
   const text = linkText(link)
   const wrapped = (between: string) => `${text.slice(0, 50)}${between}${text.slice(50)}`
   for (const typed of [`<${text}>`, `${text}.`, `(“${text}”),`, `\u200b${text}`, wrapped('\r\n'), wrapped(' '), `> ${wrapped('\n> > ')}`])
-    assert.deepEqual(await typedLink(typed), link, typed)
+    assert.deepEqual(await resolveLink(typed), link, typed)
 })
 
 test('a domain gives the name of the list, and addresses of its publisher', async () => {
-  const linkOf = (...records: string[]) => typedLink('archive.example.', async () => records.map(record => [record]))
+  const linkOf = (...records: string[]) => resolveLink('archive.example.', async () => records.map(record => [record]))
   const dnslink = `dnslink=/ipns/${ipns}`
   assert.deepEqual(await linkOf(dnslink, 'other'), { ipns, addresses: [] })
   assert.deepEqual(await linkOf('flotilla=https://a.example, b.example:9098', dnslink, 'flotilla=https://c.example/'), {
@@ -75,19 +75,19 @@ test('a size may have a blank before its unit', () => {
 
 test('hours may go over midnight', () => {
   const at = (hour: number, minute = 0) => new Date(2026, 4, 11, hour, minute)
-  const night = typedHours('22:00-06:00')
+  const night = parseHours('22:00-06:00')
   assert.deepEqual(
     [21, 22, 3, 6].map(hour => isWithin(night, at(hour))),
     [false, true, true, false]
   )
-  assert.deepEqual(typedHours('9 - 17:30'), [540, 1_050])
-  assert.ok(isWithin(typedHours('always'), at(12)))
-  for (const wrong of ['', '9', '9-9', '25:00-26:00', '9:70-10', 'now']) assert.throws(() => typedHours(wrong), /expected text like/)
+  assert.deepEqual(parseHours('9 - 17:30'), [540, 1_050])
+  assert.ok(isWithin(parseHours('always'), at(12)))
+  for (const wrong of ['', '9', '9-9', '25:00-26:00', '9:70-10', 'now']) assert.throws(() => parseHours(wrong), /expected text like/)
 })
 
 test('space without a unit is refused', () => {
-  assert.deepEqual(['200GB', '1.5 TiB', '200B'].map(typedSpace), [200e9, 1.5 * 2 ** 40, 200])
-  for (const bare of ['200', ' 0 ', '1.5']) assert.throws(() => typedSpace(bare), /has no unit: expected text like 200GB/)
+  assert.deepEqual(['200GB', '1.5 TiB', '200B'].map(parseSpace), [200e9, 1.5 * 2 ** 40, 200])
+  for (const bare of ['200', ' 0 ', '1.5']) assert.throws(() => parseSpace(bare), /has no unit: expected text like 200GB/)
 })
 
 test('changes at the same time do not undo each other', async () => {
@@ -95,7 +95,7 @@ test('changes at the same time do not undo each other', async () => {
   const follow = { ipns, addresses: [], space: 1, isPaused: false, hours: null, except: [], confirmedAt: 0, end: null }
   const names = ['a', 'b', 'c', 'd', 'e']
   await Promise.all(
-    names.map(name => changeWishes(folder.path, wishes => ({ ...wishes, follows: [...wishes.follows, { ...follow, name }] })))
+    names.map(name => changeFollowConfig(folder.path, wishes => ({ ...wishes, follows: [...wishes.follows, { ...follow, name }] })))
   )
-  assert.deepEqual((await readWishes(folder.path)).follows.map(({ name }) => name).toSorted(), names)
+  assert.deepEqual((await readFollowConfig(folder.path)).follows.map(({ name }) => name).toSorted(), names)
 })

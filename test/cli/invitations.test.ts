@@ -78,7 +78,7 @@ test('an invitation lets in one of two newcomers, ends in its time, and is liste
 
   const short = await invitation(a, '--for 1s')
   const needless = await invitation(a, '--for 2w')
-  await new Promise(resolve => setTimeout(resolve, 1_100))
+  await until('the short one has expired', async () => /expired/.test((await inside.run('flotilla peers invitations')).out))
   await until('both vote', async () => (await votersSeenBy(a)) === 2)
   const { out: list } = await inside.run('flotilla peers invitations')
   assert.match(list, new RegExp(`^ID +STATE +UNTIL +FOR +USED BY\\n\\w+ +used .* any peer +${id}\\n\\w+ +expired .*\\n\\w+ +open .*\\n$`))
@@ -100,7 +100,7 @@ test('an invitation lets in one of two newcomers, ends in its time, and is liste
   await until('all vote', async () => (await votersSeenBy(a)) === 3)
 })
 
-test('with flotilla.admission = invitation the secret alone lets nobody in, whoever leads', async () => {
+test('with flotilla.admission = invitation the secret alone lets nobody in, under any leader', async () => {
   await using world = await TestHosts.open('a', 'b', 'c')
   const [a, b, c] = world.hosts as [TestHost, TestHost, TestHost]
   await founded(world.hosts, { CLUSTER_FLOTILLA_ADMISSION: 'invitation' })

@@ -101,7 +101,7 @@ test('a peer that would leave no majority behind stays, and runs on; the last on
   await client.pin(inline('alone'))
 })
 
-test('with leave_on_shutdown a peer that is told to stop leaves first, and the last one stays a member', async () => {
+test('with leave_on_shutdown a peer that gets SIGTERM leaves first, and the last one stays a member', async () => {
   await using world = await TestHosts.open('a', 'b')
   await clusterOf(world.hosts, { CLUSTER_LEAVEONSHUTDOWN: 'true' })
   const [a, b] = world.hosts as [TestHost, TestHost]

@@ -4,9 +4,9 @@ import { mkdtempDisposable, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { readWishes } from '../../cli/follow/follow-file.ts'
+import { readFollowConfig } from '../../cli/follow/follow-file.ts'
 import { kuboLogin } from '../../cli/follow/kubo-login.ts'
-import { typedLink } from '../../cli/follow/link.ts'
+import { resolveLink } from '../../cli/follow/link.ts'
 import { remotePins } from '../../cli/state/import-remote.ts'
 import { FlotillaClient } from '../../src/client.ts'
 import { publisherAddress } from '../../src/publications.ts'
@@ -15,7 +15,13 @@ import { typedCid } from '../../src/text/typed-cid.ts'
 import { start } from '../support/command.ts'
 
 test('readers of addresses repeat no password, however wrong the address is', async () => {
-  const readers = [kuboAddress, socketAddressOf, publisherAddress, typedLink, (text: string) => typedLink(`k51${'q'.repeat(59)}@${text}`)]
+  const readers = [
+    kuboAddress,
+    socketAddressOf,
+    publisherAddress,
+    resolveLink,
+    (text: string) => resolveLink(`k51${'q'.repeat(59)}@${text}`)
+  ]
   for (const password of ['hunter2', 'a/hunter2', 'a@hunter2', 'a hunter2', `hunter2${'x'.repeat(300)}`]) {
     const isSilent = (error: Error) => /expected text like/.test(error.message) && !error.message.includes('hunter2')
     for (const before of ['', 'http://', 'htp://', 'http:/', '/dns4/'])
@@ -45,7 +51,10 @@ test('a multiaddress with a login is refused', () => {
 test('a damaged file of a follower is not quoted', async () => {
   await using folder = await mkdtempDisposable(join(tmpdir(), 'flotilla-logins-'))
   await writeFile(join(folder.path, 'follow.json'), '{"kubo": hunter2@localhost", "follows": []}')
-  await assert.rejects(readWishes(folder.path), (error: Error) => /is not JSON/.test(error.message) && !error.message.includes('hunter2'))
+  await assert.rejects(
+    readFollowConfig(folder.path),
+    (error: Error) => /is not JSON/.test(error.message) && !error.message.includes('hunter2')
+  )
 })
 
 test('commands and the configuration repeat no password', async () => {

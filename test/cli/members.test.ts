@@ -11,8 +11,8 @@ const [first, second, third] = memoryPeers
 
 test('a pin is held by the peers that it is given to, and one that cannot is named', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  await using host = new CommandHost({ FLOTILLA_HOST: door.url })
+  await using server = await openTestServer(cluster)
+  await using host = new CommandHost({ FLOTILLA_HOST: server.url })
   const add = (...words: string[]) => host.run(['pin', 'add', '--rmin', '1', '--rmax', '2', cid, ...words])
   const held = () => [...(cluster.pins.get(cid)?.allocations ?? [])].sort()
   assert.equal((await add('--allocations', `peer-2, ${second}`)).err, '')
@@ -31,8 +31,8 @@ test('a pin is held by the peers that it is given to, and one that cannot is nam
 
 test('a peer is removed by its name as well', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  await using host = new CommandHost({ FLOTILLA_HOST: door.url })
+  await using server = await openTestServer(cluster)
+  await using host = new CommandHost({ FLOTILLA_HOST: server.url })
   assert.equal((await host.run(['peers', 'rm', 'peer-1'])).code, 0)
   assert.equal((await host.run(['peers', 'rm', third])).code, 0)
   assert.equal((await host.run(['peers', 'rm', 'peer'])).code, 2)

@@ -24,8 +24,8 @@ const documents = (text: string) =>
 
 test('an update pins the new version with the options of the old one, which stays', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  const run = runner(door.url)
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
   const [from, to] = [testCid(1), testCid(2)]
   await run('pin', 'add', '--name', 'site', '--rmin', '1', '--rmax', '2', from)
   assert.deepEqual(await run('pin', 'update', from, `ipfs://${to}`), { code: 0, out: `${to}  agreed, assigned to 2 peers\n`, err: '' })
@@ -39,8 +39,8 @@ test('an update pins the new version with the options of the old one, which stay
 })
 
 test('a garbage collection counts what each peer removes, and fails if one of them does', async () => {
-  await using door = await openTestServer(new MemoryCluster())
-  const run = runner(door.url)
+  await using server = await openTestServer(new MemoryCluster())
+  const run = runner(server.url)
   assert.deepEqual(await run('ipfs', 'gc', '--local'), { code: 0, out: 'peer-0  1 block removed\n', err: '' })
   const all = await run('ipfs', 'gc')
   assert.deepEqual([all.code, all.err], [1, ''])
@@ -51,8 +51,8 @@ test('a garbage collection counts what each peer removes, and fails if one of th
 })
 
 test('metrics are listed by name, and those of a silent peer are alerts', async () => {
-  await using door = await openTestServer(new SilentCluster())
-  const run = runner(door.url)
+  await using server = await openTestServer(new SilentCluster())
+  const run = runner(server.url)
   assert.equal((await run('health', 'metrics')).out, 'freespace\nping\npinqueue\n')
   assert.match((await run('health', 'metrics', 'freespace')).out, /^PEER .*\npeer-0 .* 11\.5 GiB\npeer-1 .*\n$/)
   assert.match((await run('health', 'alerts')).out, /^peer-2 {2}ping has expired at .* UTC\n$/)
@@ -63,16 +63,16 @@ test('metrics are listed by name, and those of a silent peer are alerts', async 
     ['metrics', '/monitor/metrics'],
     ['graph', '/health/graph']
   ] as const) {
-    assert.deepEqual(documents((await run('health', words, '--json')).out), [await (await fetch(`${door.url}${path}`)).json()])
+    assert.deepEqual(documents((await run('health', words, '--json')).out), [await (await fetch(`${server.url}${path}`)).json()])
   }
   const [alert] = documents((await run('health', 'alerts', '--json')).out)
   assert.deepEqual([alert.peer, alert.name, typeof alert.triggered_at], [memoryPeers[2], 'ping', 'string'])
 })
 
-test('health alone still tells what is wrong, and nothing if all is well', async () => {
+test('health alone still reports what is wrong, and nothing if all is well', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  const run = runner(door.url)
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
   assert.deepEqual(await run('health'), { code: 0, out: '', err: '' })
   assert.deepEqual(await run('health', 'alerts'), { code: 0, out: '', err: '' })
   cluster.problems = ['one']

@@ -17,7 +17,7 @@ test('sizes are for people, also at the edges of their units', () => {
   assert.deepEqual(sizes, ['-', '0 B', '1023 B', '1.0 KiB', '1.0 MiB', '5120.0 PiB'])
 })
 
-test('times are told in their largest unit, moments in UTC, and none where nothing is known', () => {
+test('times are shown in their largest unit, moments in UTC, and none where nothing is known', () => {
   assert.deepEqual([999, 59_999, 60_000, 3_600_000, 172_799_999, 172_800_000].map(roughly), ['0s', '59s', '1m', '1h', '47h', '2d'])
   assert.deepEqual([momentOf(0), momentOf(Date.UTC(2026, 4, 11, 10, 17, 41))], ['-', '2026-05-11 10:17:41 UTC'])
 })

@@ -30,7 +30,7 @@ async function helpOf(define: (parser: Argv<CommonOptions>) => unknown): Promise
         // A definition may be a promise of the parser, which must not look like a promise itself.
         if (typeof method !== 'string' || method === 'then') return undefined
         return (...given: readonly unknown[]) => {
-          noted[method]?.push(given[0])
+          noted[method]?.push(...[given[0]].flat())
           pairs[method]?.push(given)
           return parser
         }

@@ -1,11 +1,11 @@
 /** The reference page of the configuration, printed from the rows: `docs/reference/configuration.md`. */
 
-import { places } from '../../cli/config/config.ts'
-import { refused, withoutUse } from '../../cli/config/foreign.ts'
+import { configKeys } from '../../cli/config/config.ts'
+import { refused, unusedKeys } from '../../cli/config/foreign.ts'
 
 export function configurationPage(): string {
-  const used = places.filter(({ row }) => !row.isInert)
-  const waiting = places.filter(({ row }) => row.isInert)
+  const used = configKeys.filter(({ row }) => !row.isInert)
+  const waiting = configKeys.filter(({ row }) => row.isInert)
   const sections = [...new Set(used.map(({ row }) => sectionOf(row.path)))]
   return `${[
     '# Configuration',
@@ -44,7 +44,7 @@ export function configurationPage(): string {
     table(waiting),
     '## Keys of ipfs-cluster without effect',
     'Files of any version since 0.4 may contain them. If a value is not what ipfs-cluster generates, the same warning names the key and the reason.',
-    [['key', 'reason'], ...Object.entries(withoutUse).map(([path, { because }]) => [`\`${path}\``, because])]
+    [['key', 'reason'], ...Object.entries(unusedKeys).map(([path, { because }]) => [`\`${path}\``, because])]
       .map(line)
       .toSpliced(1, 0, rule(2))
       .join('\n'),
@@ -57,7 +57,7 @@ export function configurationPage(): string {
   ].join('\n\n')}\n`
 }
 
-function table(some: typeof places): string {
+function table(some: typeof configKeys): string {
   const cells = some.map(({ row }) => {
     const initial = row.shownDefault ?? `\`${JSON.stringify(row.kind.toJson(row.default))}\``
     return [`\`${row.path}\``, initial, `\`${row.variable}\``, row.kind.expected, row.help]

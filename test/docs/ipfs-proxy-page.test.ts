@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { test } from 'node:test'
-import { places } from '../../cli/config/config.ts'
+import { configKeys } from '../../cli/config/config.ts'
 import { passed, table } from '../../proxy/kubo/commands/table.ts'
 import { ipfsProxyPage } from './ipfs-proxy-page.ts'
 
@@ -17,6 +17,6 @@ test('every row is a sentence, and every key of the configuration that a page na
   for (const sentence of [...Object.values(table).map(({ does }) => does), ...Object.values(passed)]) {
     assert.match(sentence, /^[A-Z].*\.$/)
   }
-  const keys = new Set(places.map(({ row }) => row.path))
+  const keys = new Set(configKeys.map(({ row }) => row.path))
   for (const [, key = ''] of ipfsProxyPage().matchAll(/`((?:flotilla|api)\.[a-z_.]+)`/g)) assert.ok(keys.has(key), key)
 })

@@ -1,5 +1,5 @@
 /** The page `docs/reference/ipfs-proxy.md`: printed from the table of commands and from the rows of the configuration. */
-import { places } from '../../cli/config/config.ts'
+import { configKeys } from '../../cli/config/config.ts'
 import { table as commands, passed } from '../../proxy/kubo/commands/table.ts'
 
 const settings = [
@@ -121,8 +121,8 @@ export function ipfsProxyPage(): string {
   ].join('\n\n')}\n`
 }
 
-function place(path: string): (typeof places)[number] {
-  const found = places.find(({ row }) => row.path === path)
+function place(path: string): (typeof configKeys)[number] {
+  const found = configKeys.find(({ row }) => row.path === path)
   if (found === undefined) throw new Error(`there is no key ${path}`)
   return found
 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
-import { places } from '../../cli/config/config.ts'
+import { configKeys } from '../../cli/config/config.ts'
 import { listLimits } from '../../cluster/pins/list-limits.ts'
 import { listLimits as pageLimits } from '../../proxy/pinning/listing.ts'
 import { readAheadLimits } from '../../proxy/rest/read-ahead.ts'
@@ -27,7 +27,7 @@ function constantOf(file: string, name: string): number {
 }
 
 function defaultOf(key: string): number {
-  return Number(places.find(({ row }) => row.path === key)?.row.default)
+  return Number(configKeys.find(({ row }) => row.path === key)?.row.default)
 }
 
 const kib = (bytes: number) => `${bytes / 1_024} KiB`

@@ -1,28 +1,18 @@
 /** `flotilla add`: sends files and folders to the Kubo of the answering peer, and pins them in the cluster. */
-import type { CommandModule } from 'yargs'
-import type { WaitLevel } from '../../../src/api.ts'
+
 import { addedFileToJson } from '../../../src/json/add.ts'
 import type { Cid } from '../../../src/types.ts'
-import { type CommonOptions, connect } from '../../connection.ts'
+import { command } from '../../command.ts'
+import { connect } from '../../connection.ts'
 import { counted, noteLine, ProgressLine, printJson, printLine, sizeOf } from '../../output.ts'
-import { allocationsOf, pinOptionsOf, type TypedPinOptions, withPinOptions } from '../pin/options.ts'
-import { followCopies, waitOption } from '../pin/wait.ts'
+import { allocationsOf, pinOptionsOf, withPinOptions } from '../pin/options.ts'
+import { waitForCopies, waitOption } from '../pin/wait.ts'
 import { UploadForm } from './upload-form.ts'
-
-interface AddOptions extends CommonOptions, TypedPinOptions {
-  readonly paths: readonly string[]
-  readonly recursive: boolean
-  readonly hidden: boolean
-  readonly wrapWithDirectory?: boolean | undefined
-  readonly cidVersion?: 0 | 1 | undefined
-  readonly quieter: boolean
-  readonly wait?: WaitLevel | undefined
-}
 
 /** Interval of the progress display. */
 const progressMs = 200
 
-export const addCommand: CommandModule<CommonOptions, AddOptions> = {
+export const addCommand = command({
   builder: parser =>
     withPinOptions(
       parser
@@ -83,9 +73,9 @@ export const addCommand: CommandModule<CommonOptions, AddOptions> = {
       line.clear()
     }
     for (const cid of wait ? pinned : []) {
-      const copies = await followCopies(client, { cid }, { waitFor: wait ?? 'min', isQuiet })
+      const copies = await waitForCopies(client, { cid }, { waitFor: wait ?? 'min', isQuiet })
       if (!isQuiet) printLine(`${cid}  pinned by ${counted(copies.pinned, 'peer')}`)
     }
     if (options.quieter && !options.json) printLine(pinned.at(-1))
   }
-}
+})

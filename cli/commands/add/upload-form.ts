@@ -101,16 +101,16 @@ export class UploadForm {
         continue
       }
       // A link that the user names is followed. Links inside of folders are not.
-      const found = await stat(source).catch(unreadable(source))
-      if (found.isDirectory() && !this.#options.recursive) throw invalid(`"${path}" is a folder: add -r to take all that is in it`)
-      yield* this.#under({ path: source, name, found, onHidden })
+      const stats = await stat(source).catch(unreadable(source))
+      if (stats.isDirectory() && !this.#options.recursive) throw invalid(`"${path}" is a folder: add -r to take all that is in it`)
+      yield* this.#under({ path: source, name, stats, onHidden })
     }
   }
 
-  async *#under({ path, name, found, onHidden }: Found): AsyncGenerator<Entry, void, undefined> {
-    if (found.isFile()) return yield { kind: 'file', name, source: path, bytes: found.size }
-    if (found.isSymbolicLink()) return yield { kind: 'link', name, source: path, bytes: 0 }
-    if (!found.isDirectory()) throw invalid(`"${path}" is neither a file nor a folder: expected one of them`)
+  async *#under({ path, name, stats, onHidden }: WalkState): AsyncGenerator<Entry, void, undefined> {
+    if (stats.isFile()) return yield { kind: 'file', name, source: path, bytes: stats.size }
+    if (stats.isSymbolicLink()) return yield { kind: 'link', name, source: path, bytes: 0 }
+    if (!stats.isDirectory()) throw invalid(`"${path}" is neither a file nor a folder: expected one of them`)
     yield { kind: 'folder', name, source: path, bytes: 0 }
     for (const inner of (await readdir(path, 'buffer').catch(unreadable(path))).sort(Buffer.compare)) {
       if (inner.toString('latin1').startsWith('.') && !this.#options.hidden) {
@@ -118,17 +118,17 @@ export class UploadForm {
         continue
       }
       const at = Buffer.concat([path, slash, inner])
-      yield* this.#under({ path: at, name: Buffer.concat([name, slash, inner]), found: await lstat(at).catch(unreadable(at)), onHidden })
+      yield* this.#under({ path: at, name: Buffer.concat([name, slash, inner]), stats: await lstat(at).catch(unreadable(at)), onHidden })
     }
   }
 }
 
 const slash = Buffer.from('/')
 
-interface Found {
+interface WalkState {
   readonly path: Buffer
   readonly name: Buffer
-  readonly found: Stats
+  readonly stats: Stats
   readonly onHidden: () => void
 }
 

@@ -1,19 +1,14 @@
 /** `flotilla events`: the latest decisions and observations of the peers, with their reasons. */
-import type { CommandModule } from 'yargs'
+
 import { eventToJson } from '../../../src/json/monitoring.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import type { ClusterEvent } from '../../../src/types.ts'
-import { type CommonOptions, connect } from '../../connection.ts'
+import { command } from '../../command.ts'
+import { connect } from '../../connection.ts'
+import { parsePastTime } from '../../option-values.ts'
 import { momentOf, printJson, printLine } from '../../output.ts'
-import { typedMoment } from '../../typed.ts'
 
-interface EventsOptions extends CommonOptions {
-  readonly follow: boolean
-  readonly limit: number | undefined
-  readonly before: string | undefined
-}
-
-export const eventsCommand: CommandModule<CommonOptions, EventsOptions> = {
+export const eventsCommand = command({
   builder: parser =>
     parser
       .option('follow', { type: 'boolean', default: false, describe: 'Print new events as they come, until Ctrl-C' })
@@ -31,16 +26,16 @@ export const eventsCommand: CommandModule<CommonOptions, EventsOptions> = {
       else printLine(describe(event))
     }
   }
-}
+})
 
 /** An event id (`<number>-<peer id>`) unchanged, or a time in the format of the API. */
 function cursorOf(text: string): string {
-  return /^\d+-\w{20,}$/.test(text.trim()) ? text.trim() : formatTime(typedMoment('--before', text, 'start'))
+  return /^\d+-\w{20,}$/.test(text.trim()) ? text.trim() : formatTime(parsePastTime('--before', text, 'start'))
 }
 
-const marks = { decision: '', alert_begins: 'ALERT ', alert_ends: 'over: ' } as const
+const prefixes = { decision: '', alert_begins: 'ALERT ', alert_ends: 'over: ' } as const
 
 function describe({ timestamp, peer, peerName, kind, text, author }: ClusterEvent): string {
   const by = author?.name ? ` (by ${author.name})` : ''
-  return `${momentOf(timestamp)}  ${peerName || peer}  ${marks[kind]}${text}${by}`
+  return `${momentOf(timestamp)}  ${peerName || peer}  ${prefixes[kind]}${text}${by}`
 }

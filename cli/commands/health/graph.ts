@@ -1,10 +1,11 @@
 /** `flotilla health graph`: the connections of peers and Kubos as a graph for Graphviz. */
-import type { CommandModule } from 'yargs'
+
 import { type ConnectionGraph, graphToJson } from '../../../src/json/monitoring.ts'
-import { type CommonOptions, connect } from '../../connection.ts'
+import { command } from '../../command.ts'
+import { connect } from '../../connection.ts'
 import { printJson, printLines, visible } from '../../output.ts'
 
-export const graphCommand: CommandModule<CommonOptions, CommonOptions> = {
+export const graphCommand = command({
   command: 'graph',
   describe: 'Print the connections between peers and between their Kubos as a graph for Graphviz',
   builder: parser => parser.example('$0 health graph | dot -Tsvg > graph.svg', 'a picture of the connections'),
@@ -14,7 +15,7 @@ export const graphCommand: CommandModule<CommonOptions, CommonOptions> = {
     if (options.json) printJson(graphToJson(graph))
     else printLines(drawingOf(graph))
   }
-}
+})
 
 /** @see https://graphviz.org/doc/info/lang.html */
 export function drawingOf({ names, peerLinks, kuboLinks, kubos }: ConnectionGraph): readonly string[] {

@@ -1,26 +1,22 @@
 /** `flotilla health`: prints problems, and nothing if the cluster is healthy. Details are in `health metrics`, `alerts` and `graph`. */
+
 import { get, type IncomingMessage } from 'node:http'
 import { get as getSecurely } from 'node:https'
-import type { CommandModule } from 'yargs'
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import { problemToJson } from '../../../src/json/problems.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
 import type { Multiaddr, Problem } from '../../../src/types.ts'
+import { command } from '../../command.ts'
 import { configFileOf, loadConfig, peerFolder } from '../../config/file.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
-import { holderOf } from '../../folder/lock.ts'
+import { lockOwnerOf } from '../../folder/lock.ts'
 import { Failed, momentOf, noteLine, printJson, printLine } from '../../output.ts'
-import { outsideCopies } from '../outside-copies.ts'
+import { outsideCopies } from '../follower-copies.ts'
 import { graphCommand } from './graph.ts'
 import { alertsCommand, metricsCommand } from './metrics.ts'
 import { restrictedNote, restrictedProblems } from './restricted-view.ts'
 
-interface HealthOptions extends CommonOptions {
-  readonly alive: boolean
-  readonly notify: boolean
-}
-
-export const healthCommand: CommandModule<CommonOptions, HealthOptions> = {
+export const healthCommand = command({
   builder: parser =>
     parser
       .option('alive', {
@@ -59,14 +55,14 @@ export const healthCommand: CommandModule<CommonOptions, HealthOptions> = {
     if (!options.json) for (const line of [...notes, ...(await outsideCopies(client))]) noteLine(line)
     if (problems.length > 0) throw new Failed('unhealthy')
   }
-}
+})
 
 function ageOf(problem: Problem | undefined): string {
   return problem === undefined ? '' : ` (since ${momentOf(problem.since)})`
 }
 
 /** Calls the REST API at the address in the configuration. If there is none, it checks that the process of the peer runs. */
-async function mustAnswer({ host, json }: HealthOptions): Promise<void> {
+async function mustAnswer({ host, json }: CommonOptions): Promise<void> {
   const folder = peerFolder()
   const { config } = await loadConfig(configFileOf(folder))
   const { restapi } = config.api
@@ -77,8 +73,8 @@ async function mustAnswer({ host, json }: HealthOptions): Promise<void> {
       if (!isFault(error, 'unauthorized')) throw error
     })
   } else if (listened !== undefined) {
-    await isOpen(listened, { speaksHttps: restapi?.sslCertFile !== '' })
-  } else if ((await holderOf(folder)) === undefined) {
+    await probeHealth(listened, { speaksHttps: restapi?.sslCertFile !== '' })
+  } else if ((await lockOwnerOf(folder)) === undefined) {
     throw new ClusterError({ code: 'peer_unreachable', peer: null }, `no process runs the peer of ${folder}`)
   }
   if (json) printJson({ alive: true })
@@ -87,19 +83,19 @@ async function mustAnswer({ host, json }: HealthOptions): Promise<void> {
 /**
  * Calls `GET /health`, which needs no password. The certificate is not checked, because it is for public names and not for this address.
  */
-async function isOpen(listened: Multiaddr, { speaksHttps }: { readonly speaksHttps: boolean }): Promise<void> {
-  const place = socketAddressOf(listened)
-  const where = 'path' in place ? { socketPath: place.path } : { host: place.host, port: place.port }
+async function probeHealth(listened: Multiaddr, { speaksHttps }: { readonly speaksHttps: boolean }): Promise<void> {
+  const address = socketAddressOf(listened)
+  const where = 'path' in address ? { socketPath: address.path } : { host: address.host, port: address.port }
   const options = { ...where, path: '/health', agent: false, signal: AbortSignal.timeout(answerMs) }
   await new Promise<void>((resolve, reject) => {
-    const heard = (answer: IncomingMessage) => {
+    const onResponse = (answer: IncomingMessage) => {
       answer.resume()
       resolve()
     }
-    const asked = speaksHttps ? getSecurely({ ...options, rejectUnauthorized: false }, heard) : get(options, heard)
-    asked.on('error', reject)
+    const request = speaksHttps ? getSecurely({ ...options, rejectUnauthorized: false }, onResponse) : get(options, onResponse)
+    request.on('error', reject)
   }).catch(error => {
-    const message = `the peer does not answer at ${urlOf(place)}: ${messageOf(error)}`
+    const message = `the peer does not answer at ${urlOf(address)}: ${messageOf(error)}`
     throw new ClusterError({ code: 'peer_unreachable', peer: null }, message, { cause: error })
   })
 }

@@ -1,17 +1,14 @@
 /** `flotilla health metrics [name]` and `health alerts`: the metrics of the peers, and those that have expired. */
-import type { CommandModule } from 'yargs'
+
 import type { FlotillaClient } from '../../../src/client.ts'
 import { invalid } from '../../../src/errors.ts'
 import { alertToJson, type Metric, metricToJson } from '../../../src/json/monitoring.ts'
 import type { PeerId } from '../../../src/types.ts'
-import { type CommonOptions, connect } from '../../connection.ts'
+import { command } from '../../command.ts'
+import { connect } from '../../connection.ts'
 import { momentOf, printJson, printLine, printLines, roughly, sizeOf, tableOf } from '../../output.ts'
 
-interface MetricsOptions extends CommonOptions {
-  readonly name?: string | undefined
-}
-
-export const metricsCommand: CommandModule<CommonOptions, MetricsOptions> = {
+export const metricsCommand = command({
   command: 'metrics [name]',
   describe: 'Show a metric of every peer; without a name, list the metrics',
   builder: parser =>
@@ -35,9 +32,9 @@ export const metricsCommand: CommandModule<CommonOptions, MetricsOptions> = {
       printLines(tableOf(['PEER', 'EXPIRES IN', 'VALUE'], rows))
     }
   }
-}
+})
 
-export const alertsCommand: CommandModule<CommonOptions, CommonOptions> = {
+export const alertsCommand = command({
   command: 'alerts',
   describe: 'List peers that no longer report their metrics',
   async handler(options) {
@@ -49,7 +46,7 @@ export const alertsCommand: CommandModule<CommonOptions, CommonOptions> = {
       for (const { peer, name, expireAt } of alerts) printLine(`${nameOf(peer)}  ${name} has expired at ${momentOf(expireAt)}`)
     }
   }
-}
+})
 
 /** An empty list is correct if no peer reports the metric at the moment, but an unknown name is an error. */
 async function mustBeKnown(client: FlotillaClient, name: string): Promise<void> {

@@ -11,7 +11,7 @@ export async function sendTest({ json }: { readonly json: boolean }): Promise<vo
   const { notifyUrl } = config.flotilla
   if (notifyUrl === null) {
     throw invalid(
-      `nobody is told of problems: set flotilla.notify_url in ${file}, or the variable CLUSTER_FLOTILLA_NOTIFYURL here and for the peer`
+      `no webhook is configured: set flotilla.notify_url in ${file}, or the variable CLUSTER_FLOTILLA_NOTIFYURL here and for the peer`
     )
   }
   try {

@@ -1,64 +1,64 @@
 /** `flotilla peers cordon|drain|maintenance|uncordon <peer>`: sets the duty of a member. */
-import type { CommandModule } from 'yargs'
+
 import { planToJson } from '../../../src/json/placement.ts'
 import type { MachineDuty, PlannedPeer } from '../../../src/types.ts'
+import { type Command, command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { memberNamed } from '../../members.ts'
+import { parseValidity } from '../../option-values.ts'
 import { counted, printJson, printLine, printLines, tableOf } from '../../output.ts'
-import { typedValidity } from '../../typed.ts'
 
 interface DutyOptions extends CommonOptions {
   readonly peer: string
   readonly for?: string | undefined
 }
 
-const duties: readonly { readonly name: string; readonly duty: MachineDuty; readonly describe: string; readonly told: string }[] = [
+const duties: readonly { readonly name: string; readonly duty: MachineDuty; readonly describe: string; readonly confirmation: string }[] = [
   {
     name: 'cordon',
     duty: 'cordoned',
     describe: 'Assign no new pins to a peer; it keeps its present ones',
-    told: 'gets no new pins until "flotilla peers uncordon"'
+    confirmation: 'gets no new pins until "flotilla peers uncordon"'
   },
   {
     name: 'drain',
     duty: 'drained',
     describe: 'Move all pins of a peer to others; each copy stays until the new ones are complete',
-    told: 'is being drained: "flotilla status" shows how many pins are left on it. Pins that no other peer can take stay: "flotilla peers plan" counts them'
+    confirmation:
+      'is being drained: "flotilla status" shows how many pins are left on it. Pins that no other peer can take stay: "flotilla peers plan" counts them'
   },
   {
     name: 'maintenance',
     duty: 'maintenance',
     describe: 'Put a peer into maintenance: its pins are not copied to others',
-    told: 'is in maintenance: its pins are not copied to others, and it gets no new ones'
+    confirmation: 'is in maintenance: its pins are not copied to others, and it gets no new ones'
   },
-  { name: 'uncordon', duty: 'full', describe: 'End cordon, drain or maintenance', told: 'gets new pins again' }
+  { name: 'uncordon', duty: 'full', describe: 'End cordon, drain or maintenance', confirmation: 'gets new pins again' }
 ]
 
-export const dutyCommands: readonly CommandModule<CommonOptions, DutyOptions>[] = duties.map(({ name, duty, describe, told }) => ({
-  command: `${name} <peer>`,
-  describe,
-  builder: parser => {
-    const named = parser.positional('peer', { type: 'string', demandOption: true, describe: 'Id or name of the peer' })
-    if (duty !== 'maintenance') return named
-    return named
-      .option('for', { type: 'string', demandOption: true, describe: 'Duration, such as 30m, 2h or 1d, or the time at which it ends' })
-      .example('$0 peers maintenance --for 2h peer-b', 'before its machine is restarted')
-  },
-  async handler({ peer, for: time, ...options }) {
-    const forMs = time === undefined ? undefined : typedValidity('--for', time)
-    await using client = connect(options)
-    const id = await memberNamed(client, peer)
-    await client.setDuty(id, duty, { forMs })
-    if (options.json) printJson({ peer: id, duty })
-    else printLine(`${peer} ${told}`)
-  }
-}))
+export const dutyCommands: readonly Command[] = duties.map(({ name, duty, describe, confirmation }) =>
+  command<DutyOptions>({
+    command: `${name} <peer>`,
+    describe,
+    builder: parser => {
+      const named = parser.positional('peer', { type: 'string', demandOption: true, describe: 'Id or name of the peer' })
+      if (duty !== 'maintenance') return named
+      return named
+        .option('for', { type: 'string', demandOption: true, describe: 'Duration, such as 30m, 2h or 1d, or the time at which it ends' })
+        .example('$0 peers maintenance --for 2h peer-b', 'before its machine is restarted')
+    },
+    async handler({ peer, for: time, ...options }) {
+      const forMs = time === undefined ? undefined : parseValidity('--for', time)
+      await using client = connect(options)
+      const id = await memberNamed(client, peer)
+      await client.setDuty(id, duty, { forMs })
+      if (options.json) printJson({ peer: id, duty })
+      else printLine(`${peer} ${confirmation}`)
+    }
+  })
+)
 
-interface PlanOptions extends CommonOptions {
-  readonly drain?: string | undefined
-}
-
-export const planCommand: CommandModule<CommonOptions, PlanOptions> = {
+export const planCommand = command({
   command: 'plan',
   describe: 'Show how many pins are about to move to and from each peer',
   builder: parser =>
@@ -75,7 +75,7 @@ export const planCommand: CommandModule<CommonOptions, PlanOptions> = {
       printLines([...tableOf(['PEER', 'GETS', 'GIVES'], rows), ...peers.flatMap(stayingLines)])
     }
   }
-}
+})
 
 function stayingLines({ peer, peerName, staying }: PlannedPeer): readonly string[] {
   if (staying === undefined) return []
@@ -84,7 +84,7 @@ function stayingLines({ peer, peerName, staying }: PlannedPeer): readonly string
   const examples = `${named.join(', ')}${stuck > named.length ? ', ...' : ''}`
   const lines = [
     stuck > 0 &&
-      `${counted(stuck, 'pin')} cannot move from ${name}, because no other peer can take ${stuck === 1 ? 'it' : 'them'} (${examples}): add a peer, make room, or ask for fewer copies.`,
+      `${counted(stuck, 'pin')} cannot move from ${name}, because no other peer can take ${stuck === 1 ? 'it' : 'them'} (${examples}): add a peer, free disk space, or ask for fewer copies.`,
     everywhere > 0 &&
       `${counted(everywhere, 'pin')} ${everywhere === 1 ? 'is' : 'are'} on every peer, and ${name} keeps ${everywhere === 1 ? 'it' : 'them'} while it is a member.`
   ].filter(line => line !== false)

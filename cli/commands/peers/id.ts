@@ -1,18 +1,19 @@
 /** `flotilla id`: describes the answering peer. */
-import type { CommandModule } from 'yargs'
+
 import { peerInfoToJson } from '../../../src/json/peers.ts'
 import type { PeerInfo } from '../../../src/types.ts'
-import { type CommonOptions, connect } from '../../connection.ts'
+import { command } from '../../command.ts'
+import { connect } from '../../connection.ts'
 import { counted, printJson, printLines } from '../../output.ts'
 
-export const idCommand: CommandModule<CommonOptions, CommonOptions> = {
+export const idCommand = command({
   async handler(options) {
     await using client = connect(options)
     const info = await client.id()
     if (options.json) printJson(peerInfoToJson(info))
     else printLines(describePeer(info))
   }
-}
+})
 
 /** A few lines about one peer. */
 export function describePeer(info: PeerInfo): readonly string[] {

@@ -1,13 +1,9 @@
 /** `flotilla leave`: removes the answering peer from the cluster, like `peers rm`, and ends its process. */
-import type { CommandModule } from 'yargs'
-import { type CommonOptions, connect } from '../../connection.ts'
+import { command } from '../../command.ts'
+import { connect } from '../../connection.ts'
 import { printJson, printLine } from '../../output.ts'
 
-interface LeaveOptions extends CommonOptions {
-  readonly force: boolean
-}
-
-export const leaveCommand: CommandModule<CommonOptions, LeaveOptions> = {
+export const leaveCommand = command({
   builder: parser =>
     parser
       .option('force', { type: 'boolean', default: false, describe: 'Leave even if the majority or the only copy of a pin is lost' })
@@ -21,4 +17,4 @@ export const leaveCommand: CommandModule<CommonOptions, LeaveOptions> = {
     if (json) printJson({ left: id })
     else printLine(`peer ${id} has left the cluster and stops`)
   }
-}
+})

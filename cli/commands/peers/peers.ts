@@ -1,5 +1,5 @@
 /** `flotilla peers`: lists members, makes invitations, and removes members. */
-import type { CommandModule } from 'yargs'
+
 import type { InviteOptions } from '../../../src/api.ts'
 import type { FlotillaClient } from '../../../src/client.ts'
 import { isFault } from '../../../src/errors.ts'
@@ -8,15 +8,16 @@ import { invitationToJson } from '../../../src/json/invitations.ts'
 import { peerInfoToJson } from '../../../src/json/peers.ts'
 import { parsePeerId } from '../../../src/text/codec.ts'
 import type { ListedInvitation, MadeInvitation } from '../../../src/types.ts'
+import { command, group } from '../../command.ts'
 import { configFileOf, loadConfig, peerFolder } from '../../config/file.ts'
-import { type CommonOptions, connect } from '../../connection.ts'
+import { connect } from '../../connection.ts'
 import { memberNamed } from '../../members.ts'
+import { parseValidity } from '../../option-values.ts'
 import { momentOf, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
-import { typedValidity } from '../../typed.ts'
 import { dutyCommands, planCommand } from './duty.ts'
 import { describePeer } from './id.ts'
 
-const listCommand: CommandModule<CommonOptions, CommonOptions> = {
+const listCommand = command({
   command: ['ls', 'list'],
   describe: 'List the members; those that do not answer come last',
   async handler(options) {
@@ -26,14 +27,9 @@ const listCommand: CommandModule<CommonOptions, CommonOptions> = {
       else printLines(describePeer(info))
     }
   }
-}
+})
 
-interface RemoveOptions extends CommonOptions {
-  readonly peer: string
-  readonly force: boolean
-}
-
-const removeCommand: CommandModule<CommonOptions, RemoveOptions> = {
+const removeCommand = command({
   command: 'rm <peer>',
   describe: 'Remove a peer from the cluster, running or not; its pins move to others',
   builder: parser =>
@@ -48,14 +44,9 @@ const removeCommand: CommandModule<CommonOptions, RemoveOptions> = {
     await using client = connect(options)
     await client.removePeer(await memberNamed(client, peer), { force })
   }
-}
+})
 
-interface AddOptions extends CommonOptions {
-  readonly for?: string | undefined
-  readonly peer?: string | undefined
-}
-
-const addCommand: CommandModule<CommonOptions, AddOptions> = {
+const addCommand = command({
   command: 'add',
   describe: 'Print an invitation for one new peer; run it on the machine of a member',
   builder: parser =>
@@ -72,25 +63,25 @@ const addCommand: CommandModule<CommonOptions, AddOptions> = {
       ),
   async handler({ for: time, peer, ...options }) {
     const asked = {
-      ...(time !== undefined && { forMs: typedValidity('--for', time) }),
+      ...(time !== undefined && { forMs: parseValidity('--for', time) }),
       ...(peer !== undefined && { peer: parsePeerId(peer) })
     }
     const { config } = await loadConfig(configFileOf(peerFolder()))
     await using client = connect(options)
-    const made = await inviteOrSay(client, asked, { isNeeded: config.flotilla.admission === 'invitation' })
+    const made = await inviteOrWarn(client, asked, { isNeeded: config.flotilla.admission === 'invitation' })
     const [info, { clusterId }] = [await client.id(), await client.overview()]
     const { secret } = config.cluster
     const invitation = formatInvitation({ clusterId, secret, addresses: reachable(info), token: made?.token ?? null })
     if (options.json) printJson({ invitation, ...(made && invitationToJson(made)) })
     else printLine(invitation)
   }
-}
+})
 
 /**
  * @param options.isNeeded whether new peers cannot join without a token
  * @returns `undefined` if a member has a version without tokens; the invitation then has none
  */
-async function inviteOrSay(
+async function inviteOrWarn(
   client: FlotillaClient,
   asked: InviteOptions,
   { isNeeded }: { isNeeded: boolean }
@@ -105,7 +96,7 @@ async function inviteOrSay(
   }
 }
 
-const invitationsCommand: CommandModule<CommonOptions, CommonOptions> = {
+const invitationsCommand = command({
   command: 'invitations',
   describe: 'List invitations, the newest last',
   async handler(options) {
@@ -114,17 +105,13 @@ const invitationsCommand: CommandModule<CommonOptions, CommonOptions> = {
     if (options.json) for (const invitation of invitations) printJson(invitationToJson(invitation))
     else if (invitations.length > 0) printLines(tableOf(['ID', 'STATE', 'UNTIL', 'FOR', 'USED BY'], invitations.map(rowOf)))
   }
-}
+})
 
 function rowOf({ id, state, expireAt, peer, usedBy }: ListedInvitation): readonly string[] {
   return [id, state, momentOf(expireAt), peer ?? 'any peer', usedBy ?? '-']
 }
 
-interface RevokeOptions extends CommonOptions {
-  readonly id: string
-}
-
-const revokeCommand: CommandModule<CommonOptions, RevokeOptions> = {
+const revokeCommand = command({
   command: 'revoke <id>',
   describe: 'Revoke an unused invitation',
   builder: parser =>
@@ -133,21 +120,14 @@ const revokeCommand: CommandModule<CommonOptions, RevokeOptions> = {
     await using client = connect(options)
     await client.revokeInvitation(id)
   }
-}
+})
 
-export const peersCommand: CommandModule<CommonOptions, CommonOptions> = {
-  builder: parser =>
-    dutyCommands
-      .reduce(
-        (all, command) => all.command(command),
-        parser
-          .command(listCommand)
-          .command(addCommand)
-          .command(invitationsCommand)
-          .command(revokeCommand)
-          .command(removeCommand)
-          .command(planCommand)
-      )
-      .demandCommand(1, 'which command? See flotilla peers --help'),
-  handler: () => {}
-}
+export const peersCommand = group('peers', [
+  listCommand,
+  addCommand,
+  invitationsCommand,
+  revokeCommand,
+  removeCommand,
+  planCommand,
+  ...dutyCommands
+])

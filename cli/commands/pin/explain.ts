@@ -1,19 +1,16 @@
 /** `flotilla pin explain <cids..>`: why a pin is on its peers, and why not on the others. */
-import type { CommandModule } from 'yargs'
+
 import { placementToJson } from '../../../src/json/placement.ts'
 import { cidsInFile } from '../../../src/pin-files/pin-files.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { PinPlacement } from '../../../src/types.ts'
-import { type CommonOptions, connect } from '../../connection.ts'
-import { forEachGiven, givenItems } from '../../given.ts'
+import { command } from '../../command.ts'
+import { connect } from '../../connection.ts'
+import { forEachItem, inputItems } from '../../input-items.ts'
 import { printJson, printLines, sizeOf, tableOf } from '../../output.ts'
 import { noteOtherVersion } from './other-version.ts'
 
-interface PinExplainOptions extends CommonOptions {
-  readonly cids: readonly string[]
-}
-
-export const pinExplainCommand: CommandModule<CommonOptions, PinExplainOptions> = {
+export const pinExplainCommand = command({
   command: 'explain <cids..>',
   describe: 'Explain why each peer holds a pin or not; for an unpinned CID, which peers would hold it',
   builder: parser =>
@@ -26,9 +23,9 @@ export const pinExplainCommand: CommandModule<CommonOptions, PinExplainOptions> 
       })
       .example('$0 pin explain bafybei…', 'each peer with the reason'),
   async handler({ cids, ...options }) {
-    await using given = await givenItems(cids, { typed: typedCid, listed: cidsInFile })
+    await using input = await inputItems(cids, { parseArgument: typedCid, parseList: cidsInFile })
     await using client = connect(options)
-    await forEachGiven(given, {
+    await forEachItem(input, {
       async call(cid) {
         const placement = await client.explain(cid)
         if (!placement.isPinned) await noteOtherVersion(client, cid)
@@ -39,7 +36,7 @@ export const pinExplainCommand: CommandModule<CommonOptions, PinExplainOptions> 
       json: options.json
     })
   }
-}
+})
 
 function describe({ cid, isPinned, replicationMin, replicationMax, problem, peers }: PinPlacement): readonly string[] {
   const range = replicationMin === replicationMax ? `${replicationMin}` : `${replicationMin} to ${replicationMax}`

@@ -1,13 +1,14 @@
 /** Options of the commands that make pins. */
+
 import type { Argv } from 'yargs'
 import type { FlotillaClient } from '../../../src/client.ts'
 import { invalid } from '../../../src/errors.ts'
 import type { PinOptions } from '../../../src/types.ts'
 import { membersNamed } from '../../members.ts'
-import { typedExpiry } from '../../typed.ts'
+import { parseExpiry, parseMetadata } from '../../option-values.ts'
 
 /** Options of every new pin. */
-export interface TypedPinOptions {
+export interface PinArguments {
   readonly name?: string | undefined
   readonly replicationMin?: number | undefined
   readonly replicationMax?: number | undefined
@@ -38,7 +39,7 @@ export function withExpiry<T>(parser: Argv<T>) {
 }
 
 /** @throws ClusterError `invalid` */
-export function pinOptionsOf({ name, replicationMin, replicationMax, expireIn, meta }: TypedPinOptions): PinOptions {
+export function pinOptionsOf({ name, replicationMin, replicationMax, expireIn, meta }: PinArguments): PinOptions {
   for (const factor of [replicationMin, replicationMax]) {
     if (factor !== undefined && (!Number.isInteger(factor) || factor < -1 || factor === 0)) {
       throw invalid('a replication factor is a whole number from 1, or -1 for every peer')
@@ -48,21 +49,12 @@ export function pinOptionsOf({ name, replicationMin, replicationMax, expireIn, m
     ...(name && { name }),
     ...(replicationMin && { replicationMin }),
     ...(replicationMax && { replicationMax }),
-    ...(expireIn && typedExpiry('--expire-in', expireIn)),
-    ...(meta && { metadata: Object.fromEntries(meta.map(entryOf)) })
+    ...(expireIn && parseExpiry('--expire-in', expireIn)),
+    ...(meta && { metadata: parseMetadata(meta) })
   }
 }
 
 /** The peers of `--allocations`, for the options of a pin. @throws ClusterError `invalid` for a name that no member has */
-export async function allocationsOf(
-  client: FlotillaClient,
-  { allocations }: TypedPinOptions
-): Promise<Pick<PinOptions, 'userAllocations'>> {
+export async function allocationsOf(client: FlotillaClient, { allocations }: PinArguments): Promise<Pick<PinOptions, 'userAllocations'>> {
   return allocations === undefined ? {} : { userAllocations: await membersNamed(client, allocations) }
-}
-
-function entryOf(text: string): readonly [string, string] {
-  const at = text.indexOf('=')
-  if (at < 1) throw invalid(`--meta takes key=value, not "${text}"`)
-  return [text.slice(0, at), text.slice(at + 1)]
 }

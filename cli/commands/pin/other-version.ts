@@ -6,7 +6,7 @@ import type { Cid } from '../../../src/types.ts'
 import { noteLine } from '../../output.ts'
 
 /** Awaits `call`. A `not_pinned` error gets a hint if the other version of its CID is pinned. */
-export async function namingOtherVersion<T>(client: FlotillaClient, call: Promise<T>): Promise<T> {
+export async function withVersionHint<T>(client: FlotillaClient, call: Promise<T>): Promise<T> {
   try {
     return await call
   } catch (error) {

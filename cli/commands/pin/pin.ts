@@ -1,31 +1,24 @@
 /** `flotilla pin add|rm|update|ls|recover`: changes and lists the pins of the cluster. */
-import type { CommandModule } from 'yargs'
-import type { WaitLevel } from '../../../src/api.ts'
+
 import type { FlotillaClient } from '../../../src/client.ts'
 import { invalid } from '../../../src/errors.ts'
 import { pinToJson } from '../../../src/json/pins.ts'
 import { cidsInFile, targetsInFile } from '../../../src/pin-files/pin-files.ts'
 import { typedCid, typedTarget } from '../../../src/text/typed-cid.ts'
 import { type Cid, type IpfsPath, type Pin, type PinFilter, pageLimitMax } from '../../../src/types.ts'
+import { command, group } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
-import { forEachGiven, givenItems, tellIfBlocks } from '../../given.ts'
+import { forEachItem, inputItems, warnIfIndirect } from '../../input-items.ts'
+import { parsePastTime } from '../../option-values.ts'
 import { momentOf, printJson, printLine, printLines } from '../../output.ts'
-import { typedMoment } from '../../typed.ts'
-import { pinCancelCommand } from './cancel.ts'
 import { pinExplainCommand } from './explain.ts'
-import { allocationsOf, pinOptionsOf, type TypedPinOptions, withPinOptions } from './options.ts'
-import { namingOtherVersion } from './other-version.ts'
-import { pinRecoverCommand } from './recover.ts'
+import { allocationsOf, pinOptionsOf, withPinOptions } from './options.ts'
+import { withVersionHint } from './other-version.ts'
+import { pinCancelCommand, pinRecoverCommand } from './recover.ts'
 import { pinUpdateCommand } from './update.ts'
-import { tellAgreed, tellPassedOver, tellPinned, waitOption } from './wait.ts'
+import { printAgreed, waitAndPrint, waitOption, warnIfNotAllocated } from './wait.ts'
 
-interface AddOptions extends CommonOptions, TypedPinOptions {
-  readonly targets: readonly string[]
-  readonly mode?: 'recursive' | 'direct' | undefined
-  readonly wait?: WaitLevel | undefined
-}
-
-const addCommand: CommandModule<CommonOptions, AddOptions> = {
+const addCommand = command({
   command: 'add <targets..>',
   describe: 'Pin CIDs, or the present content of paths',
   builder: parser =>
@@ -50,41 +43,37 @@ const addCommand: CommandModule<CommonOptions, AddOptions> = {
       .example('$0 pin add --wait=all --meta owner=ann bafybei…', 'returns when there are all copies'),
   async handler(options) {
     const wanted = { ...pinOptionsOf(options), ...(options.mode && { mode: options.mode }) }
-    await using given = await givenItems(options.targets, { typed: typedTarget, listed: targetsInFile })
-    if (options.wait && given.count > awaitedMax)
+    await using input = await inputItems(options.targets, { parseArgument: typedTarget, parseList: targetsInFile })
+    if (options.wait && input.count > awaitedMax)
       throw invalid(`--wait takes at most ${awaitedMax} pins: leave it out, and see "flotilla status" for the progress`)
-    if (given.isList) tellIfBlocks(given.count)
+    if (input.isList) warnIfIndirect(input.count)
     await using client = connect(options)
     const asked = { ...wanted, ...(await allocationsOf(client, options)) }
     const awaited: Pin[] = []
     try {
-      await forEachGiven(given, {
+      await forEachItem(input, {
         call: target => client.pin(target, asked),
         show: pin => {
-          tellPassedOver(pin, asked)
+          warnIfNotAllocated(pin, asked)
           if (options.wait) awaited.push(pin)
-          else tellAgreed(pin, options)
+          else printAgreed(pin, options)
         },
         json: options.json
       })
     } catch (error) {
       // The pins stay, so they are printed although waiting has ended.
-      for (const pin of awaited) tellAgreed(pin, options)
+      for (const pin of awaited) printAgreed(pin, options)
       throw error
     }
     // Waiting in sequence costs no time: all pins are agreed, and the peers fetch them concurrently.
-    for (const pin of awaited) await tellPinned(client, pin, { waitFor: options.wait ?? 'min', json: options.json })
+    for (const pin of awaited) await waitAndPrint(client, pin, { waitFor: options.wait ?? 'min', json: options.json })
   }
-}
+})
 
 /** Most pins that `--wait` accepts, because they are kept in memory. */
 const awaitedMax = 10_000
 
-interface RemoveOptions extends CommonOptions {
-  readonly targets: readonly string[]
-}
-
-const removeCommand: CommandModule<CommonOptions, RemoveOptions> = {
+const removeCommand = command({
   command: ['rm <targets..>', 'remove <targets..>'],
   describe: 'Unpin CIDs from the cluster',
   builder: parser =>
@@ -95,15 +84,15 @@ const removeCommand: CommandModule<CommonOptions, RemoveOptions> = {
       describe: 'CIDs or paths; - reads a list from stdin'
     }),
   async handler(options) {
-    await using given = await givenItems(options.targets, { typed: typedTarget, listed: cidsInFile })
+    await using input = await inputItems(options.targets, { parseArgument: typedTarget, parseList: cidsInFile })
     await using client = connect(options)
-    await forEachGiven<Cid | IpfsPath, Pin>(given, {
-      call: target => namingOtherVersion(client, client.unpin(target)),
+    await forEachItem<Cid | IpfsPath, Pin>(input, {
+      call: target => withVersionHint(client, client.unpin(target)),
       show: pin => (options.json ? printJson(pinToJson(pin)) : printLine(`${pin.cid}  unpinned`)),
       json: options.json
     })
   }
-}
+})
 
 interface ListOptions extends CommonOptions {
   readonly cids?: readonly string[] | undefined
@@ -116,7 +105,7 @@ interface ListOptions extends CommonOptions {
   readonly limit?: number | undefined
 }
 
-const listCommand: CommandModule<CommonOptions, ListOptions> = {
+const listCommand = command({
   command: ['ls [cids..]', 'list [cids..]'],
   describe: 'List pins. For the copies on each peer: flotilla status',
   builder: parser =>
@@ -145,11 +134,11 @@ const listCommand: CommandModule<CommonOptions, ListOptions> = {
       .example('$0 pin ls --order newest --limit 10', 'the latest ten pins'),
   async handler(options) {
     const filter = filterOf(options)
-    await using given = await givenItems(options.cids ?? [], { typed: typedCid, listed: cidsInFile })
+    await using input = await inputItems(options.cids ?? [], { parseArgument: typedCid, parseList: cidsInFile })
     await using client = connect(options)
-    if (given.count > 0)
-      return await forEachGiven(given, {
-        call: cid => namingOtherVersion(client, client.allocation(cid)),
+    if (input.count > 0)
+      return await forEachItem(input, {
+        call: cid => withVersionHint(client, client.allocation(cid)),
         show: (pin, position) => {
           if (options.json) printJson(pinToJson(pin))
           // Scripts expect one line per pin, as in the full list.
@@ -159,16 +148,16 @@ const listCommand: CommandModule<CommonOptions, ListOptions> = {
         json: options.json
       })
     // Printed as they arrive. A table would first need all pins, and there may be millions.
-    const pins = options.search === undefined ? client.allocations(filter) : found(client, { ...filter, search: options.search })
+    const pins = options.search === undefined ? client.allocations(filter) : searchResults(client, { ...filter, search: options.search })
     for await (const pin of pins) {
       if (options.json) printJson(pinToJson(pin))
       else printLine(lineOf(pin))
     }
   }
-}
+})
 
 /** All pages of a search. */
-async function* found(
+async function* searchResults(
   client: FlotillaClient,
   { search, after, before, order, limit = Number.POSITIVE_INFINITY }: PinFilter & { readonly search: string }
 ): AsyncGenerator<Pin, void, undefined> {
@@ -193,26 +182,22 @@ function filterOf({ name, namePrefix, search, after, before, order, limit }: Lis
   return {
     name,
     namePrefix,
-    after: after === undefined ? undefined : typedMoment('--after', after, 'start'),
-    before: before === undefined ? undefined : typedMoment('--before', before, 'end'),
+    after: after === undefined ? undefined : parsePastTime('--after', after, 'start'),
+    before: before === undefined ? undefined : parsePastTime('--before', before, 'end'),
     order,
     limit
   }
 }
 
-export const pinCommand: CommandModule<CommonOptions, CommonOptions> = {
-  builder: parser =>
-    parser
-      .command(addCommand)
-      .command(removeCommand)
-      .command(pinUpdateCommand)
-      .command(listCommand)
-      .command(pinRecoverCommand)
-      .command(pinCancelCommand)
-      .command(pinExplainCommand)
-      .demandCommand(1, 'which command? See flotilla pin --help'),
-  handler: () => {}
-}
+export const pinCommand = group('pin', [
+  addCommand,
+  removeCommand,
+  pinUpdateCommand,
+  listCommand,
+  pinRecoverCommand,
+  pinCancelCommand,
+  pinExplainCommand
+])
 
 function lineOf(pin: Pin): string {
   return `${pin.cid}  ${factorsOf(pin)}${pin.name && `  ${pin.name}`}`

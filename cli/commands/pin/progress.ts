@@ -23,11 +23,11 @@ export function copyLines(copies: readonly CopyProgress[]): readonly string[] {
 }
 
 /** A line for each copy whose status has changed since the last call. Progress within a status is left out. */
-export function* changedCopies(copies: readonly CopyProgress[], told: Map<string, string>): Iterable<string> {
+export function* changedCopies(copies: readonly CopyProgress[], printed: Map<string, string>): Iterable<string> {
   for (const copy of copies) {
     const state = copy.status === 'pinning' ? 'pinning' : stateOf(copy)
-    if (told.get(copy.peer) === state) continue
-    told.set(copy.peer, state)
+    if (printed.get(copy.peer) === state) continue
+    printed.set(copy.peer, state)
     yield `${nameOf(copy)}: ${state}`
   }
 }

@@ -1,6 +1,6 @@
 /** `flotilla status`: the whole cluster at a glance; with a CID, its status on each peer. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { CommandModule } from 'yargs'
 import type { FlotillaClient } from '../../../src/client.ts'
 import { ClusterError, invalid } from '../../../src/errors.ts'
 import { statusFilter } from '../../../src/json/options.ts'
@@ -22,22 +22,15 @@ import {
   type Status,
   shortageFilters
 } from '../../../src/types.ts'
+import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { counted, momentOf, printJson, printLine, printLines, roughly, sizeOf, tableOf } from '../../output.ts'
+import { copiesOutside, outsideCopies } from '../follower-copies.ts'
 import { restrictedNote, restrictedProblems } from '../health/restricted-view.ts'
-import { copiesOutside, outsideCopies } from '../outside-copies.ts'
 import { noteOtherVersion } from './other-version.ts'
 import { fetchedText } from './progress.ts'
 
-interface StatusOptions extends CommonOptions {
-  readonly cid?: string | undefined
-  readonly local?: boolean | undefined
-  readonly filter?: string | undefined
-  readonly shortage?: ShortageFilter | undefined
-  readonly watch: boolean
-}
-
-export const statusCommand: CommandModule<CommonOptions, StatusOptions> = {
+export const statusCommand = command({
   builder: parser =>
     parser
       .positional('cid', { type: 'string', describe: 'Show the status of this pin on each peer' })
@@ -76,18 +69,18 @@ export const statusCommand: CommandModule<CommonOptions, StatusOptions> = {
       else if (!options.json) printLine()
     }
   }
-}
+})
 
 const watchMs = 2_000
 
-interface Shown extends CommonOptions {
+interface StatusQuery extends CommonOptions {
   readonly cid: Cid | undefined
   readonly filter: readonly Status[] | undefined
   readonly shortage?: ShortageFilter | undefined
   readonly local?: boolean | undefined
 }
 
-async function show(client: FlotillaClient, { cid, filter, shortage, ...options }: Shown): Promise<void> {
+async function show(client: FlotillaClient, { cid, filter, shortage, ...options }: StatusQuery): Promise<void> {
   if (shortage !== undefined) {
     for await (const status of shortPins(client, shortage)) {
       if (options.json) printJson(pinStatusToJson(status))
@@ -215,7 +208,7 @@ function copiesOf({ copies }: Overview): string {
 
 /** The status of one pin on each peer, with the reasons as sentences. */
 export function describeStatus(status: PinStatus): readonly string[] {
-  const rows = [...status.peers].map(([id, one]) => [shortened(one.peerName || id, 24), wordFor(one), momentOf(one.timestamp)] as const)
+  const rows = [...status.peers].map(([id, one]) => [shortened(one.peerName || id, 24), statusLabel(one), momentOf(one.timestamp)] as const)
   // Reasons are whole sentences, so they are below the table.
   const reasons = [...status.peers].filter(([, one]) => one.error !== '').map(([id, one]) => `- ${one.peerName || id}: ${reasonOf(one)}`)
   return [
@@ -234,7 +227,7 @@ function describeAge(ageMs: number | null): string {
 
 /** A pin in a list: one line for the pin, and one for each listed copy. */
 function describeCopies(status: PinStatus): readonly string[] {
-  const copies = [...status.peers].map(([id, one]) => `  ${one.peerName || id}: ${wordFor(one)}${one.error && `, ${one.error}`}`)
+  const copies = [...status.peers].map(([id, one]) => `  ${one.peerName || id}: ${statusLabel(one)}${one.error && `, ${one.error}`}`)
   return [status.name === '' ? status.cid : `${status.cid}  ${status.name}`, ...copies]
 }
 
@@ -243,7 +236,7 @@ function reasonOf({ error, nextAttempt }: PeerStatus): string {
   return nextAttempt > Date.now() ? `${error} (next attempt: ${momentOf(nextAttempt)})` : `${error} (it is being tried again)`
 }
 
-function wordFor(one: PeerStatus): string {
+function statusLabel(one: PeerStatus): string {
   if (one.progress !== null && one.status === 'pinning') return `${one.status}, ${fetchedText(one.progress)}`
   return one.attemptCount > 1 ? `${one.status}, attempt ${one.attemptCount}` : one.status
 }

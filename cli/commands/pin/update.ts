@@ -1,21 +1,13 @@
 /** `flotilla pin update FROM TO`: replaces a pin by a new version of its content. Kubo fetches only the blocks that differ. */
-import type { CommandModule } from 'yargs'
-import type { WaitLevel } from '../../../src/api.ts'
+
 import { typedCid, typedTarget } from '../../../src/text/typed-cid.ts'
-import { type CommonOptions, connect } from '../../connection.ts'
+import { command } from '../../command.ts'
+import { connect } from '../../connection.ts'
 import { pinOptionsOf, withExpiry } from './options.ts'
-import { namingOtherVersion } from './other-version.ts'
-import { tellAgreed, tellPinned, waitOption } from './wait.ts'
+import { withVersionHint } from './other-version.ts'
+import { printAgreed, waitAndPrint, waitOption } from './wait.ts'
 
-interface UpdateOptions extends CommonOptions {
-  readonly from: string
-  readonly to: string
-  readonly name?: string | undefined
-  readonly expireIn?: string | undefined
-  readonly wait?: WaitLevel | undefined
-}
-
-export const pinUpdateCommand: CommandModule<CommonOptions, UpdateOptions> = {
+export const pinUpdateCommand = command({
   command: 'update <from> <to>',
   describe: 'Pin a new version of the content with the options of the old one; the old pin stays',
   builder: parser =>
@@ -32,8 +24,8 @@ export const pinUpdateCommand: CommandModule<CommonOptions, UpdateOptions> = {
     const target = typedTarget(to)
     const asked = pinOptionsOf({ name, expireIn })
     await using client = connect(options)
-    const pin = await namingOtherVersion(client, client.pin(target, { ...asked, pinUpdate }))
-    if (wait) await tellPinned(client, pin, { waitFor: wait, json: options.json })
-    else tellAgreed(pin, options)
+    const pin = await withVersionHint(client, client.pin(target, { ...asked, pinUpdate }))
+    if (wait) await waitAndPrint(client, pin, { waitFor: wait, json: options.json })
+    else printAgreed(pin, options)
   }
-}
+})

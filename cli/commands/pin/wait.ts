@@ -12,25 +12,25 @@ export const waitOption = {
   describe: 'Wait for the minimum number of copies (--wait), or for all copies (--wait=all)'
 }
 
-export function tellAgreed(pin: Pin, { json }: { readonly json: boolean }): void {
+export function printAgreed(pin: Pin, { json }: { readonly json: boolean }): void {
   const holders = pin.allocations.length === 0 ? 'every peer' : counted(pin.allocations.length, 'peer')
   if (json) printJson(pinToJson(pin))
   else printLine(`${pin.cid}  agreed, assigned to ${holders}`)
 }
 
 /** Warns about peers in `--allocations` that were not allocated. Empty allocations mean every peer. */
-export function tellPassedOver({ cid, allocations }: Pin, { userAllocations = [] }: PinOptions): void {
+export function warnIfNotAllocated({ cid, allocations }: Pin, { userAllocations = [] }: PinOptions): void {
   const missing = allocations.length === 0 ? [] : userAllocations.filter(peer => !allocations.includes(peer))
   if (missing.length > 0) noteLine(`${cid} is not assigned to ${missing.join(', ')}: "flotilla pin explain ${cid}" shows why`)
 }
 
 /** Waits for the copies, with progress on a terminal. */
-export async function tellPinned(
+export async function waitAndPrint(
   client: FlotillaClient,
   pin: Pin,
   { waitFor, json }: { readonly waitFor: WaitLevel; readonly json: boolean }
 ): Promise<void> {
-  const { pinned } = await followCopies(client, pin, { waitFor, isQuiet: json })
+  const { pinned } = await waitForCopies(client, pin, { waitFor, isQuiet: json })
   if (json) printJson(pinToJson(pin))
   else printLine(`${pin.cid}  pinned by ${counted(pinned, 'peer')}`)
 }
@@ -40,20 +40,20 @@ export async function tellPinned(
  * change of a status.
  * @throws ClusterError as `ClusterApi.follow`
  */
-export async function followCopies(
+export async function waitForCopies(
   client: FlotillaClient,
   { cid }: Pick<Pin, 'cid'>,
   { waitFor, isQuiet }: { waitFor: WaitLevel; isQuiet: boolean }
 ): Promise<PinProgress> {
   using lines = new ProgressLines()
-  const told = new Map<string, string>()
+  const printed = new Map<string, string>()
   let last: PinProgress | undefined
   for await (const progress of client.follow(cid, { until: waitFor })) {
     last = progress
     if (isQuiet) continue
     const { copies = [], pinned, wanted } = progress
     lines.show([`${pinned} of ${wanted} copies`, ...copyLines(copies)])
-    if (!process.stderr.isTTY) for (const line of changedCopies(copies, told)) noteLine(line)
+    if (!process.stderr.isTTY) for (const line of changedCopies(copies, printed)) noteLine(line)
   }
   if (!last?.done)
     throw new ClusterError({ code: 'outcome_unknown' }, 'the peer no longer reports the progress; the pin continues: see flotilla status')

@@ -1,6 +1,6 @@
 /** The command `add`. Options that would change the CIDs in a way that this node does not know are refused. */
 import type { CID } from 'multiformats/cid'
-import { type Added, addFile, addFolder, type Folder, place } from './adding.ts'
+import { type Added, addFile, addFolder, type Folder, insertEntry } from './adding.ts'
 import { partsOf } from './multipart.ts'
 import type { NodeParts } from './node-parts.ts'
 import { checkedName } from './pin-commands.ts'
@@ -52,12 +52,12 @@ async function* add({ store }: NodeParts, call: Call): AsyncGenerator {
     if (type === 'application/x-directory') {
       // A folder without a name contains everything that follows.
       if (path === '') isWrapped = true
-      else place(all, path, new Map())
+      else insertEntry(all, path, new Map())
       continue
     }
     const added = await addFile(body, settings)
     const named = path || String(added.cid)
-    place(all, named, added)
+    insertEntry(all, named, added)
     if (call.flag('progress', false)) yield { Name: path, Bytes: added.size }
     yield await lineOf(named, added)
   }

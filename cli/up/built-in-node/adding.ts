@@ -62,7 +62,7 @@ export async function* addFolder(
 }
 
 /** @throws RpcError if another entry has the name */
-export function place(root: Folder, path: string, entry: Folder | Added): void {
+export function insertEntry(root: Folder, path: string, entry: Folder | Added): void {
   const names = path.split('/')
   const last = names.pop() ?? ''
   let folder = root

@@ -12,7 +12,7 @@ import type { Store } from './store.ts'
 /** A node that takes longer counts as gone. */
 const answerMs = 5_000
 /** Interval for polling a block that no node has. */
-const patienceMs = 500
+const pollMs = 500
 
 export class Neighbours {
   readonly #store: Store
@@ -50,7 +50,7 @@ export class Neighbours {
         await this.#store.put(cid, bytes)
         return bytes
       }
-      await sleep(patienceMs, undefined, signal ? { signal } : {})
+      await sleep(pollMs, undefined, signal ? { signal } : {})
       const bytes = await this.#store.read(cid)
       if (bytes !== undefined) return bytes
     }

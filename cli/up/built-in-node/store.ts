@@ -23,7 +23,7 @@ export class Store {
   readonly #pins = new Map<string, NodePin>()
   #bytes = 0
   /** The number of active `hold()`s, and the blocks that were read or written since the first of them began. */
-  #holders = 0
+  #holds = 0
   readonly #held = new Set<string>()
   /** Blocks whose files are being removed. */
   readonly #leaving = new Map<string, Promise<void>>()
@@ -63,10 +63,10 @@ export class Store {
    * beginning until the pin is there.
    */
   hold(): Disposable {
-    this.#holders++
+    this.#holds++
     return {
       [Symbol.dispose]: () => {
-        if (--this.#holders === 0) this.#held.clear()
+        if (--this.#holds === 0) this.#held.clear()
       }
     }
   }
@@ -127,7 +127,7 @@ export class Store {
   /** Protects the block from a running garbage collection. @returns its file name */
   #touch({ multihash }: CID): string {
     const name = String(CID.createV1(rawCode, multihash))
-    if (this.#holders > 0) this.#held.add(name)
+    if (this.#holds > 0) this.#held.add(name)
     return name
   }
 
@@ -142,10 +142,10 @@ export class Store {
     return changed
   }
 
-  async #write(place: string[], content: string | Uint8Array): Promise<void> {
+  async #write(path: string[], content: string | Uint8Array): Promise<void> {
     const fresh = this.#at('new', randomBytes(8).toString('hex'))
     await writeFile(fresh, content, { flush: true })
-    await rename(fresh, this.#at(...place))
+    await rename(fresh, this.#at(...path))
   }
 
   /** Syncs a directory, which makes the names of new files durable. */

@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
-import { keepKubo, kuboVersion } from './cache.ts'
+import { cacheKubo, kuboVersion } from './cache.ts'
 import { runProgram } from './run-program.ts'
 
 /**
@@ -30,9 +30,9 @@ export async function buildKubo({ say, signal }: { readonly say: (line: string) 
     )
     await writeFile(join(folder, 'tools.go'), '//go:build tools\npackage tools\nimport _ "github.com/ipfs/kubo/cmd/ipfs"\n')
     const program = join(folder, 'ipfs')
-    const words = ['build', '-mod=mod', '-o', program, 'github.com/ipfs/kubo/cmd/ipfs']
-    await runProgram('go', words, { as: 'go', cwd: folder, timeoutMs: buildMs, signal })
-    const cached = await keepKubo(program, { signal })
+    const args = ['build', '-mod=mod', '-o', program, 'github.com/ipfs/kubo/cmd/ipfs']
+    await runProgram('go', args, { as: 'go', cwd: folder, timeoutMs: buildMs, signal })
+    const cached = await cacheKubo(program, { signal })
     say(`Kubo ${kuboVersion} is in ${cached}`)
     return cached
   } finally {

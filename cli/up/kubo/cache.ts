@@ -34,7 +34,7 @@ export async function isKubo(file: string, { signal }: Abortable): Promise<boole
  *
  * @returns its path in the cache
  */
-export async function keepKubo(program: string, { signal }: Abortable): Promise<string> {
+export async function cacheKubo(program: string, { signal }: Abortable): Promise<string> {
   const cached = cachedKubo()
   const fresh = `${cached}.${randomBytes(6).toString('hex')}`
   await mkdir(dirname(cached), { recursive: true })

@@ -11,7 +11,7 @@ import { messageOf } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { withoutLogin } from '../../../src/secret.ts'
 import { environment } from '../../config/environment.ts'
-import { keepKubo } from './cache.ts'
+import { cacheKubo } from './cache.ts'
 import { type KuboArchive, kuboArchive } from './release.ts'
 
 const programInArchive = 'kubo/ipfs'
@@ -67,7 +67,7 @@ async function downloadFrom(url: string, checksum: string | null, { signal }: Ab
     })
     if (hash.digest('hex') !== expected) throw new Error('it does not match the checksum of the official build')
     await chmod(program, 0o755)
-    return await keepKubo(program, { signal })
+    return await cacheKubo(program, { signal })
   } finally {
     await dispatcher.destroy()
     await rm(folder, { recursive: true, force: true })

@@ -11,20 +11,20 @@ interface RunOptions extends Abortable {
 }
 
 /** @returns the output @throws Error with the last line on stderr */
-export function runProgram(command: string, words: readonly string[], { as, cwd, timeoutMs, signal }: RunOptions): Promise<string> {
+export function runProgram(command: string, args: readonly string[], { as, cwd, timeoutMs, signal }: RunOptions): Promise<string> {
   const limit = signal ? AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]) : AbortSignal.timeout(timeoutMs)
   return new Promise((resolve, reject) => {
-    const child = spawn(command, words, { cwd, env: variablesFor(as), signal: limit, stdio: ['ignore', 'pipe', 'pipe'] })
+    const child = spawn(command, args, { cwd, env: variablesFor(as), signal: limit, stdio: ['ignore', 'pipe', 'pipe'] })
     let output = ''
-    let complaint = ''
+    let stderr = ''
     child.stdout.on('data', chunk => (output += chunk))
-    child.stderr.on('data', chunk => (complaint = (complaint + chunk).slice(-4_000)))
+    child.stderr.on('data', chunk => (stderr = (stderr + chunk).slice(-4_000)))
     child.on('error', error => {
       const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT'
       reject(isMissing ? new Error(`${command} is not installed`) : limit.aborted ? new Error('took too long') : error)
     })
     child.on('close', code =>
-      code === 0 ? resolve(output) : reject(new Error(complaint.trim().split('\n').at(-1) || `${command} ended with ${code}`))
+      code === 0 ? resolve(output) : reject(new Error(stderr.trim().split('\n').at(-1) || `${command} ended with ${code}`))
     )
   })
 }

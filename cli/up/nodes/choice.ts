@@ -8,8 +8,8 @@ import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { kuboVersion } from '../kubo/cache.ts'
 import { downloadKubo } from '../kubo/download.ts'
 import { ensureKubo, findKubo, kuboAdvice } from '../kubo-binary.ts'
-import { needsKubo } from './moving.ts'
-import type { Place } from './places.ts'
+import type { PeerLayout } from './layout.ts'
+import { needsKubo } from './migration.ts'
 
 export interface IpfsProgram {
   /** The path of a Kubo. `null`: the built-in node. */
@@ -28,13 +28,13 @@ interface Choice extends Abortable {
 /** The value of `--ipfs` for the built-in node. */
 export const builtIn = 'built-in'
 /** The start waits this long for a download. */
-const patienceMs = 3_000
+const downloadWaitMs = 3_000
 const nothing = Promise.resolve()
 
 /** @throws ClusterError `cannot_start` if the folder has content that only a Kubo can read, and there is none */
-export async function chooseProgram(places: readonly Place[], choice: Choice): Promise<IpfsProgram> {
+export async function chooseProgram(layouts: readonly PeerLayout[], choice: Choice): Promise<IpfsProgram> {
   const { ipfs, say, signal } = choice
-  const mustBeKubo = await needsKubo(places)
+  const mustBeKubo = await needsKubo(layouts)
   if (ipfs === builtIn) {
     if (mustBeKubo)
       throw cannotStart('the content of this folder is in Kubo, which the built-in node cannot read: leave out --ipfs built-in')
@@ -47,7 +47,7 @@ export async function chooseProgram(places: readonly Place[], choice: Choice): P
     path => ({ path, failure: '' }),
     error => ({ path: null, failure: messageOf(error) })
   )
-  const first = await Promise.race([download, ...(mustBeKubo ? [] : [sleep(patienceMs, undefined, { ref: false })])])
+  const first = await Promise.race([download, ...(mustBeKubo ? [] : [sleep(downloadWaitMs, undefined, { ref: false })])])
   signal?.throwIfAborted()
   if (first?.path) {
     say(`Kubo ${kuboVersion} is in ${first.path}`)
@@ -55,10 +55,10 @@ export async function chooseProgram(places: readonly Place[], choice: Choice): P
   }
   if (mustBeKubo) throw cannotStart(`the content of this folder is in Kubo, and there is none here (${first?.failure}): ${kuboAdvice}`)
   say(first ? `It cannot be fetched: ${first.failure}` : 'This takes longer, and goes on meanwhile.')
-  const tell = async () => {
+  const notifyWhenDone = async () => {
     const { path } = await download
     if (first === undefined && path !== null && !signal?.aborted)
       say(`Kubo ${kuboVersion} is here now. To use it, stop this with Ctrl-C and start it again.`)
   }
-  return { kubo: null, download: tell() }
+  return { kubo: null, download: notifyWhenDone() }
 }

@@ -6,14 +6,14 @@ import { start } from '../../support/command.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { openTestServer } from '../../support/rest.ts'
 
-test('a token with a prefix is not told that the cluster is healthy, and fails on what it can see', async () => {
+test('a token with a prefix gets no claim that the cluster is healthy, and fails on what it can see', async () => {
   const cluster = new MemoryCluster()
   const example = await cluster.overview()
   let overview = { ...example, peers: example.peers.slice(0, 2), problems: ['A Kubo is full.'] }
   cluster.overview = async () => overview
   const token = (await cluster.addToken('site', { prefix: 'site/' })).token.reveal()
-  await using door = await openTestServer(cluster)
-  const run = (...words: string[]) => start([...words, '--host', door.url], { FLOTILLA_TOKEN: token })
+  await using server = await openTestServer(cluster)
+  const run = (...words: string[]) => start([...words, '--host', server.url], { FLOTILLA_TOKEN: token })
   const unknown = /healthy is not known: a token with a prefix/
 
   const [text, json, status] = await Promise.all([run('health'), run('health', '--json'), run('status')])

@@ -86,7 +86,7 @@ test('with --force the configuration is new, and the identity stays', async () =
   assert.equal(JSON.parse(await readFile(join(folder.path, 'service.json'), 'utf8')).cluster.secret, secret)
 })
 
-test('a CLUSTER_SECRET without a secret makes an open network, and people are told so; a later start keeps the secret that there is', async () => {
+test('a CLUSTER_SECRET without a secret makes an open network, and init says so; a later start keeps the secret that there is', async () => {
   for (const text of ['', '""', 'null']) {
     await using folder = await temporaryFolder()
     const { code, out } = await flotilla(['init'], folder, { CLUSTER_SECRET: text })

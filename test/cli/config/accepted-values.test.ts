@@ -1,11 +1,11 @@
 /**
- * What passes at the start works later: for every key of the doors, each value that is accepted is given to real doors, which then have to
+ * What passes at the start works later: for every key of the servers, each value that is accepted is given to real servers, which then have to
  * answer. The keys are those of the table, so a new key is tried without a change here.
  */
 import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import { test } from 'node:test'
-import { places } from '../../../cli/config/config.ts'
+import { configKeys } from '../../../cli/config/config.ts'
 import { parseConfig, put } from '../../../cli/config/parse.ts'
 import { serverSettings } from '../../../cli/daemon/server-settings.ts'
 import { openServers } from '../../../proxy/servers.ts'
@@ -58,7 +58,7 @@ const values: readonly unknown[] = [
   ...words.map(word => ({ a: { AuthSecret: word, AllowedPaths: ['/'] } }))
 ]
 const anywhere = '/ip4/127.0.0.1/tcp/0'
-const keys = places.filter(
+const keys = configKeys.filter(
   ({ row: { path, isInert, isTemporary } }) =>
     /^(api|flotilla)\./.test(path) &&
     !isInert &&
@@ -80,19 +80,19 @@ function ask(url: string, { method = 'GET', user = 'a:b' } = {}): Promise<{ stat
   })
 }
 
-/** What is wrong with the answers of the doors of this configuration; `undefined` if nothing is. */
+/** What is wrong with the answers of the servers of this configuration; `undefined` if nothing is. */
 async function fault(config: ReturnType<typeof parseConfig>['config'], api: MemoryCluster): Promise<string | undefined> {
   try {
-    await using doors = await openServers(
+    await using servers = await openServers(
       { api, log: openLog({ level: 'silent', name: 'test' }) },
       { ...serverSettings(config, '/'), gateway: null }
     )
     const [user = 'a', password = 'b'] = Object.entries(config.api.restapi?.basicAuthCredentials?.reveal() ?? {})[0] ?? []
     const login = { user: `${user}:${password}` }
     const calls = [
-      ...doors.rest.flatMap(address => [['/id', address, login] as const, ['/allocations', address, login] as const]),
-      ...doors.pinning.map(address => ['/pins', address, {}] as const),
-      ...doors.kubo.map(address => ['/api/v0/version', address, { method: 'POST' }] as const)
+      ...servers.rest.flatMap(address => [['/id', address, login] as const, ['/allocations', address, login] as const]),
+      ...servers.pinning.map(address => ['/pins', address, {}] as const),
+      ...servers.kubo.map(address => ['/api/v0/version', address, { method: 'POST' }] as const)
     ]
     const answers = await Promise.all(calls.map(([path, address, how]) => ask(`${urlOf(socketAddressOf(address))}${path}`, how)))
     for (const { status, body } of answers) {
@@ -105,11 +105,11 @@ async function fault(config: ReturnType<typeof parseConfig>['config'], api: Memo
   return undefined
 }
 
-test('the doors answer with every value that they accept', async () => {
+test('the servers answer with every value that they accept', async () => {
   await using kubo = await FakeKubo.start()
   const api = new MemoryCluster()
   await api.pin(testCid(1), {})
-  const doors = {
+  const servers = {
     restapi: { http_listen_multiaddress: anywhere },
     pinsvcapi: { http_listen_multiaddress: anywhere },
     ipfsproxy: { listen_multiaddress: anywhere }
@@ -118,8 +118,8 @@ test('the doors answer with every value that they accept', async () => {
   let accepted = 0
   for (const { row } of keys) {
     for (const value of values) {
-      // Only the doors that the key is about: a door without a section stays closed.
-      const own = Object.entries(doors).filter(([name]) => row.path.startsWith(`api.${name}.`) || row.path.startsWith('flotilla.'))
+      // Only the servers that the key is about: a server without a section stays closed.
+      const own = Object.entries(servers).filter(([name]) => row.path.startsWith(`api.${name}.`) || row.path.startsWith('flotilla.'))
       const file = { api: structuredClone(Object.fromEntries(own)), ipfs_connector: { ipfshttp: { node_multiaddress: kubo.api } } }
       put(file, row.path.split('.'), value)
       let config: ReturnType<typeof parseConfig>['config']

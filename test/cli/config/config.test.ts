@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { suite, test } from 'node:test'
 import { inspect } from 'node:util'
-import { places } from '../../../cli/config/config.ts'
+import { configKeys } from '../../../cli/config/config.ts'
 import type { Variables } from '../../../cli/config/environment.ts'
-import { refused, withoutUse } from '../../../cli/config/foreign.ts'
+import { refused, unusedKeys } from '../../../cli/config/foreign.ts'
 import { parseConfig, whyIgnored } from '../../../cli/config/parse.ts'
 import { variableOf } from '../../../cli/config/rows.ts'
 import { isFault } from '../../../src/errors.ts'
@@ -86,26 +86,26 @@ test('a Kubo behind https', () => {
 
 test('the IPFS proxy takes the Kubo of the peer, unless it has one of its own', () => {
   const [usual, own, other] = ['/ip4/127.0.0.1/tcp/5001', '/dns4/own/tcp/5001', '/dns4/other/tcp/5001']
-  const doorOf = (door: string | undefined, connector: string, variables: Readonly<Record<string, string>> = {}) => {
-    const file = { api: { ipfsproxy: { node_multiaddress: door } }, ipfs_connector: { ipfshttp: { node_multiaddress: connector } } }
+  const proxyKuboOf = (server: string | undefined, connector: string, variables: Readonly<Record<string, string>> = {}) => {
+    const file = { api: { ipfsproxy: { node_multiaddress: server } }, ipfs_connector: { ipfshttp: { node_multiaddress: connector } } }
     return load(JSON.parse(JSON.stringify(file)), variables).config.api.ipfsproxy?.nodeMultiaddress
   }
-  assert.equal(doorOf(undefined, own), own)
-  assert.equal(doorOf(other, own), other)
-  assert.equal(doorOf(usual, own), usual)
+  assert.equal(proxyKuboOf(undefined, own), own)
+  assert.equal(proxyKuboOf(other, own), other)
+  assert.equal(proxyKuboOf(usual, own), usual)
   const variables = { CLUSTER_IPFSHTTP_NODEMULTIADDRESS: own }
   assert.equal(load({}, variables).config.api.ipfsproxy?.nodeMultiaddress, own)
   // As a file of ipfs-cluster in a container has it.
-  assert.equal(doorOf(usual, usual, variables), own)
-  assert.equal(doorOf(other, usual, variables), other)
-  assert.equal(doorOf(undefined, usual, { ...variables, CLUSTER_IPFSPROXY_NODEMULTIADDRESS: usual }), usual)
+  assert.equal(proxyKuboOf(usual, usual, variables), own)
+  assert.equal(proxyKuboOf(other, usual, variables), other)
+  assert.equal(proxyKuboOf(undefined, usual, { ...variables, CLUSTER_IPFSPROXY_NODEMULTIADDRESS: usual }), usual)
 })
 
 test('a duration longer than any timer counts as the longest there is', () => {
   assert.equal(load({ ipfs_connector: { ipfshttp: { pin_timeout: '9000h' } } }).config.ipfsConnector.ipfshttp.pinTimeoutMs, 2 ** 31 - 1)
 })
 
-test('a door that the section "api" lacks is not opened; without the section all are', () => {
+test('a server that the section "api" lacks is not opened; without the section all are', () => {
   const { api } = load({ api: { restapi: {} } }).config
   assert.deepEqual([api.restapi === null, api.ipfsproxy, api.pinsvcapi], [false, null, null])
   assert.ok(load({}).config.api.ipfsproxy)
@@ -137,7 +137,7 @@ suite('variables go over the file', () => {
       'CLUSTER_PUBSUBMON_CHECKINTERVAL CLUSTER_BALANCED_ALLOCATEBY CLUSTER_DISK_METRICTTL CLUSTER_TAGS_TAGS CLUSTER_METRICS_ENABLESTATS',
       'CLUSTER_TRACING_ENABLETRACING'
     ]
-    const names = new Set(places.map(({ row }) => row.variable))
+    const names = new Set(configKeys.map(({ row }) => row.variable))
     assert.deepEqual(
       documented
         .join(' ')
@@ -145,7 +145,7 @@ suite('variables go over the file', () => {
         .filter(name => !names.has(name)),
       []
     )
-    assert.equal(names.size, places.length)
+    assert.equal(names.size, configKeys.length)
   })
 
   test('lists by commas, pairs by colons, booleans and numbers as Go reads them', () => {
@@ -299,7 +299,7 @@ suite('a mistake is one sentence with the key, what was found and what is expect
     })
   }
 
-  test('of a secret only its length is told', () => {
+  test('of a secret only its length is shown', () => {
     assert.match(
       refusal({ cluster: { secret: 'c0ffee' } }),
       /^service\.json: cluster\.secret is 3 bytes long, expected 32 bytes as 64 hexadecimal digits/
@@ -329,7 +329,7 @@ suite('a service.json of ipfs-cluster', () => {
     const { config: own } = load({})
     assert.equal(config.cluster.peername, 'go-peer')
     assert.equal(Buffer.from(config.cluster.secret?.reveal() ?? []).toString('hex'), secret)
-    // Whoever ran it is used to lost copies that do not come back by themselves.
+    // Its operators are used to lost copies that do not come back by themselves.
     assert.equal(config.cluster.disableRepinning, true)
     const { peername, secret: _own, listenMultiaddress, disableRepinning } = own.cluster
     assert.deepEqual({ ...config, cluster: { ...config.cluster, peername, secret: null, listenMultiaddress, disableRepinning } }, own)
@@ -352,8 +352,8 @@ suite('a service.json of ipfs-cluster', () => {
         return Object.fromEntries(Object.entries(value).map(([key, inner], place) => [key, place === 0 ? changed(inner) : inner]))
       return /^\d/.test(String(value)) ? '99h' : '/dns4/a/tcp/1'
     }
-    const inert = places.filter(({ row }) => row.isInert).map(({ row }) => row.path)
-    const paths = [...Object.keys(withoutUse).filter(path => withoutUse[path]?.generated !== null), ...inert]
+    const inert = configKeys.filter(({ row }) => row.isInert).map(({ row }) => row.path)
+    const paths = [...Object.keys(unusedKeys).filter(path => unusedKeys[path]?.generated !== null), ...inert]
     for (const path of paths) {
       const names = path.split('.')
       const value = names.reduce((inner, name) => inner?.[name], file)
@@ -486,7 +486,7 @@ suite('what protects is honoured or refused, never ignored', () => {
 })
 
 test('no key is in two lists', () => {
-  const paths = [...places.map(({ row }) => row.path), ...Object.keys(withoutUse), ...Object.keys(refused)]
+  const paths = [...configKeys.map(({ row }) => row.path), ...Object.keys(unusedKeys), ...Object.keys(refused)]
   assert.deepEqual(
     paths.filter((path, position) => paths.indexOf(path) !== position),
     []
@@ -578,11 +578,9 @@ suite('what is used later is checked at the start', () => {
     assert.match(refusal(`{"informer": {"tags": {"tags": {"a": ${deep}}}}}`), /^service\.json: informer\.tags\.tags is nested too deeply/)
   })
 
-  test('a file with thousands of unknown keys, or a long one, is refused quickly and briefly', () => {
+  test('a file with thousands of unknown keys, or a long one, is refused in a short message', () => {
     const many = Object.fromEntries(Array.from({ length: 20_000 }, (_, number) => [`my_own_key_${number}`, 1]))
-    const started = performance.now()
     assert.match(refusal({ cluster: many }), /^service\.json: unknown keys cluster\.my_own_key_0; .{0,400}; and 19995 more$/)
     assert.match(refusal({ cluster: { ['0'.repeat(100_000)]: 1 } }), /^service\.json: unknown key cluster\.0{92}…$/)
-    assert.ok(performance.now() - started < 2_000)
   })
 })

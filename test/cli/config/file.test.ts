@@ -25,7 +25,7 @@ test('what is written is read again, warns of nothing, and is for its owner only
   assert.deepEqual(await readdir(folder.path), ['service.json'])
 })
 
-test('a new file leaves the Kubo of the door open, so that it is the one of the peer', () => {
+test('a new file leaves the Kubo of the IPFS proxy unset, so that it is the one of the peer', () => {
   const sectionOf = (changes: Parameters<typeof formatConfig>[0]) => JSON.parse(formatConfig(changes)).api.ipfsproxy
   const kubo = parseMultiaddr('/dns4/kubo/tcp/5001')
   assert.equal(sectionOf({ ipfsConnector: { ipfshttp: { nodeMultiaddress: kubo } } }).node_multiaddress, undefined)

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { places } from '../../../cli/config/config.ts'
+import { configKeys } from '../../../cli/config/config.ts'
 import { pathIn, textIn } from '../../../cli/config/environment.ts'
 import { isUnsetAt } from '../../../cli/config/foreign.ts'
 import { parseConfig } from '../../../cli/config/parse.ts'
@@ -22,10 +22,10 @@ const ways: Readonly<Record<string, (text: string) => string>> = {
 }
 const empty = ['', ' ', '\r\n', '""', "''", '\ufeff', ' "" \n']
 
-type Place = (typeof places)[number]
+type ConfigKey = (typeof configKeys)[number]
 
 /** A text that the variable takes and that changes the configuration. */
-function otherTextOf({ row }: Place): string {
+function otherTextOf({ row }: ConfigKey): string {
   const { path, kind } = row
   const initial = kind.toJson(row.default)
   const texts = [
@@ -63,14 +63,14 @@ const beside: Readonly<Record<string, string>> = {
 const opened = JSON.stringify({ api: { restapi: {}, ipfsproxy: {}, pinsvcapi: {}, gateway: {} } })
 
 /** The value of the key with this text in its variable, as the file would have it. */
-function valueWith({ names, row }: Place, text: string | undefined): unknown {
+function valueWith({ names, row }: ConfigKey, text: string | undefined): unknown {
   const other = beside[row.variable]
   const variables = { [row.variable]: text, ...(other !== undefined && { [other]: text }) }
   const { config } = parseConfig(opened, { file: 'service.json', variables })
   return row.kind.toJson(names.reduce<unknown>((inner, name) => (inner as Readonly<Record<string, unknown>>)[name], config))
 }
 
-for (const place of places) {
+for (const place of configKeys) {
   test(`${place.row.variable} is read alike in every way of writing it, and an empty one is nothing`, () => {
     const text = otherTextOf(place).replace(/^0$/, '1')
     const [unset, expected] = [valueWith(place, undefined), valueWith(place, text)]
@@ -92,7 +92,7 @@ suite('lists are split where no item goes on', () => {
   const between = [',', ', ', ' ', '\n', '\r\n', ';', ';\n', ' ,\n  ']
 
   test('every list, at commas, blanks, semicolons and line ends', () => {
-    const lists = places.filter(({ row }) => Array.isArray(row.default))
+    const lists = configKeys.filter(({ row }) => Array.isArray(row.default))
     assert.ok(lists.length > 10)
     for (const place of lists) {
       const isUrl = place.row.variable === 'CLUSTER_ETCD_ENDPOINTS'

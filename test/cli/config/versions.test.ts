@@ -1,4 +1,4 @@
-/** `service.json` as `init` of ipfs-cluster has written it since version 0.4: it loads, and the warning tells what its owner has to know. */
+/** `service.json` as `init` of ipfs-cluster has written it since version 0.4: it loads, and the warning says what its owner has to know. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseConfig } from '../../../cli/config/parse.ts'

@@ -32,14 +32,14 @@ test('a peer whose files may not grow steps aside, says why, and comes back with
     )
   }
   assert.match(daemon.log, /File too large/)
-  const door = await until('the REST port is open again', () =>
+  const server = await until('the REST port is open again', () =>
     daemon.log.split('\n').findLast(line => line.includes('startup REST API open'))
   )
-  const answer = await fetch(`http://127.0.0.1:${portOf(door)}/health`)
+  const answer = await fetch(`http://127.0.0.1:${portOf(server)}/health`)
   assert.equal(answer.status, 503)
   assert.match(await answer.text(), /the disk of .* is full, or a quota is used up/)
   const starts = () => daemon.log.split('"msg":"ready"').length - 1
-  // Longer than the pause between two looks at the free space, of which there is enough.
+  // Longer than the pause between two checks of the free space, of which there is enough.
   await new Promise(resolve => setTimeout(resolve, 2_000))
   assert.equal(starts(), 1, 'it does not come back before it can write')
   limitFiles(daemon.pid, 'unlimited')
@@ -52,7 +52,7 @@ test('a peer whose files may not grow steps aside, says why, and comes back with
   }
 })
 
-test('the others learn why a peer has stepped aside, with its folder, though nobody was connected to its doors', {
+test('the others learn why a peer has stepped aside, with its folder, though nobody was connected to its ports', {
   skip: process.platform === 'linux' ? false : 'limits of a running process need Linux'
 }, async () => {
   await using world = await TestHosts.open('a', 'b')

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { foreignPins } from '../../../cli/daemon/foreign-pins.ts'
 
-test('a folder in which ipfs-cluster has left pins is told from one that it has only set up', async () => {
+test('a folder in which ipfs-cluster has left pins is distinguished from one that it has only set up', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-foreign-'))
   try {
     for (const file of ['service.json', 'identity.json', 'peerstore']) await writeFile(join(folder, file), '')

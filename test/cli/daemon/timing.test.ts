@@ -15,7 +15,7 @@ test('the shortest timeout that is accepted is one that the consensus can keep',
   assert.ok(heartbeatMs >= tickMs && electionMs >= 3 * heartbeatMs)
 })
 
-test('a peer that is told to reads its timeouts again while it runs, and a file with a mistake changes nothing', async () => {
+test('on SIGUSR2 a peer reloads its timeouts, and a file with a mistake changes nothing', async () => {
   await using world = await TestHosts.open('a')
   const [a] = world.hosts as [TestHost]
   await a.run('flotilla init')

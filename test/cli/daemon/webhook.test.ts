@@ -108,7 +108,7 @@ test('the text of a large outage fits Discord in characters and ntfy in bytes, a
   }
 })
 
-test('pins that fail are not said to be mended, because their content may be nowhere', async () => {
+test('pins that fail are not said to be repaired, because their content may be nowhere', async () => {
   await using receiver = await Receiver.open()
   await at(`http://${receiver.host}`).send(
     noticeOf({ ...full, code: 'pins-failed', urgency: 'mending', text: '2 pins failed.', help: [] }),
@@ -117,7 +117,7 @@ test('pins that fail are not said to be mended, because their content may be now
   assert.equal(receiver.received[0]?.body.text, 'Please check: 2 pins failed.')
 })
 
-test('a message that is refused is told apart from a receiver that is busy or away', async () => {
+test('a message that is refused is distinguished from a receiver that is busy or away', async () => {
   for (const [status, isRefused] of Object.entries({ 400: true, 413: true, 429: false, 503: false })) {
     await using receiver = await Receiver.open(reply => reply.writeHead(Number(status)).end())
     await assert.rejects(at(`http://${receiver.host}`).send(noticeOf(full), {}), error => error instanceof NoticeRefusedError === isRefused)

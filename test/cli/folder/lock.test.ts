@@ -5,7 +5,7 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
-import { holderOf, lockFolder } from '../../../cli/folder/lock.ts'
+import { lockFolder, lockOwnerOf } from '../../../cli/folder/lock.ts'
 import { initFolder } from '../../../cli/folder/peer-folder.ts'
 import { openStore } from '../../../cluster/state/open-store.ts'
 import { isFault } from '../../../src/errors.ts'
@@ -19,7 +19,7 @@ test('a folder has one holder, a second one is refused with its number, and disp
   {
     await using _lock = await lockFolder(folder.path)
     assert.equal(await readFile(join(folder.path, 'pid'), 'utf8'), `${process.pid}\n`)
-    assert.equal(await holderOf(folder.path), process.pid)
+    assert.equal(await lockOwnerOf(folder.path), process.pid)
     await assert.rejects(
       lockFolder(folder.path),
       error =>
@@ -27,20 +27,20 @@ test('a folder has one holder, a second one is refused with its number, and disp
         error.message === `the folder ${folder.path} is in use by process ${process.pid}: stop that one first`
     )
   }
-  assert.equal(await holderOf(folder.path), undefined)
+  assert.equal(await lockOwnerOf(folder.path), undefined)
   assert.deepEqual(await readdir(folder.path), [])
-  await using _again = await lockFolder(folder.path)
+  await using _reload = await lockFolder(folder.path)
 })
 
 test('the lock of a killed process is taken over', async () => {
   await using folder = await temporaryFolder()
-  const { child } = await holderIn(folder.path)
-  assert.equal(await holderOf(folder.path), child.pid)
+  const { child } = await ownerIn(folder.path)
+  assert.equal(await lockOwnerOf(folder.path), child.pid)
   child.kill('SIGKILL')
   await once(child, 'exit')
-  assert.equal(await holderOf(folder.path), undefined)
+  assert.equal(await lockOwnerOf(folder.path), undefined)
   await using _lock = await lockFolder(folder.path)
-  assert.equal(await holderOf(folder.path), process.pid)
+  assert.equal(await lockOwnerOf(folder.path), process.pid)
 })
 
 test('a process that only has the number of the holder is not the holder', async () => {
@@ -48,7 +48,7 @@ test('a process that only has the number of the holder is not the holder', async
   // This very process, but started at another time; and the same after the machine was started anew.
   for (const start of ['1 an-old-boot', '']) {
     await writeFile(join(folder.path, 'lock'), `${process.pid} ${start}\n`)
-    const holder = await holderOf(folder.path)
+    const holder = await lockOwnerOf(folder.path)
     assert.equal(holder, start === '' ? process.pid : undefined, 'without a start, the number alone counts')
   }
   await writeFile(join(folder.path, 'lock'), `${process.pid} 1 an-old-boot\n`)
@@ -59,13 +59,13 @@ test('a killed process whose parent never asks how it ended does not hold the fo
   await using folder = await temporaryFolder()
   const { pid, parent } = await orphanHolderIn(folder.path)
   try {
-    assert.equal(await holderOf(folder.path), pid)
+    assert.equal(await lockOwnerOf(folder.path), pid)
     process.kill(pid, 'SIGKILL')
     await until('it is a zombie', async () => /^State:\s+Z/m.test(await readFile(`/proc/${pid}/status`, 'utf8')))
-    await until('all of it has ended', async () => (await holderOf(folder.path)) === undefined)
+    await until('all of it has ended', async () => (await lockOwnerOf(folder.path)) === undefined)
     process.kill(pid, 0) // Its number is still taken.
     await using _lock = await lockFolder(folder.path)
-    assert.equal(await holderOf(folder.path), process.pid)
+    assert.equal(await lockOwnerOf(folder.path), process.pid)
   } finally {
     parent.kill('SIGKILL')
   }
@@ -73,7 +73,7 @@ test('a killed process whose parent never asks how it ended does not hold the fo
 
 test('a process that is stopped holds its folder', async () => {
   await using folder = await temporaryFolder()
-  const { child } = await holderIn(folder.path)
+  const { child } = await ownerIn(folder.path)
   try {
     child.kill('SIGSTOP')
     await until('it is stopped', async () => /^State:\s+T/m.test(await readFile(`/proc/${child.pid}/status`, 'utf8')))
@@ -104,7 +104,7 @@ test('a lock that seemed to be left over is there again if its successor gives i
   await writeFile(join(folder.path, 'lock'), elsewhere)
   {
     await using lock = await lockFolder(folder.path)
-    assert.equal(await holderOf(folder.path), process.pid)
+    assert.equal(await lockOwnerOf(folder.path), process.pid)
     await lock.giveBack()
   }
   assert.equal(await readFile(join(folder.path, 'lock'), 'utf8'), elsewhere)
@@ -148,12 +148,12 @@ test('a folder can be held for a child, and outlives the parent', async () => {
   const child = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1e9)'], { stdio: 'ignore' })
   try {
     await lockFolder(folder.path, { pid: child.pid ?? 0 })
-    assert.equal(await holderOf(folder.path), child.pid)
+    assert.equal(await lockOwnerOf(folder.path), child.pid)
   } finally {
     child.kill('SIGKILL')
     await once(child, 'exit')
   }
-  assert.equal(await holderOf(folder.path), undefined)
+  assert.equal(await lockOwnerOf(folder.path), undefined)
 })
 
 test('a folder that does not exist is named, with a way out', async () => {
@@ -168,7 +168,7 @@ test('a folder that does not exist is named, with a way out', async () => {
 const holding = (folder: string) =>
   `const { lockFolder } = await import(${JSON.stringify(lockModule)}); await lockFolder(${JSON.stringify(folder)}); console.log('locked'); setInterval(() => {}, 1e9)`
 
-async function holderIn(folder: string) {
+async function ownerIn(folder: string) {
   const child = spawn(process.execPath, ['--input-type=module', '-e', holding(folder)], { stdio: ['ignore', 'pipe', 'inherit'] })
   await once(child.stdout, 'data')
   return { child }

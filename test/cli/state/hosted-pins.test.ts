@@ -21,17 +21,17 @@ async function requestsOf(pages: AsyncIterable<Uint8Array>): Promise<readonly st
   return texts.flatMap(({ results }) => results.map(({ requestid }) => requestid))
 }
 
-test('every pin is told once, also if several have the same time', async () => {
+test('every pin is listed once, also if several have the same time', async () => {
   const times = fc.array(fc.integer({ min: 0, max: 12 }), { maxLength: 40 })
   const holds = fc.asyncProperty(times, async times => {
     const most = Math.max(0, ...times.map(time => times.filter(other => other === time).length))
-    const told = await requestsOf(hostedPins(service(times, { pageMax: most + 1 })))
-    assert.deepEqual([...told].sort(), [...times.keys()].map(String).sort())
+    const reported = await requestsOf(hostedPins(service(times, { pageMax: most + 1 })))
+    assert.deepEqual([...reported].sort(), [...times.keys()].map(String).sort())
   })
   await fc.assert(holds, { seed: 5, numRuns: 300 })
 })
 
-test('a service that does not tell all of its pins is named, and not taken for a short list', async () => {
+test('a service that does not list all of its pins is named, and not taken for a short list', async () => {
   const sameTime = Array.from({ length: 30 }, () => 7)
   await assert.rejects(
     requestsOf(hostedPins(service(sameTime, { pageMax: 10 }))),

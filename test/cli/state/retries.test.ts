@@ -13,7 +13,7 @@ async function outcomeOf(answers: readonly Answer[], { isProbe = false } = {}): 
     return { statusCode, headers, body: { dump: async () => {} } }
   }
   const sleep = async (ms: number) => waits.push(ms / 1_000)
-  return [(await withRetries(request, { shown: 'the service', isProbe, onWait: () => {}, sleep })).statusCode, waits]
+  return [(await withRetries(request, { server: 'the service', isProbe, onWait: () => {}, sleep })).statusCode, waits]
 }
 
 test('Retry-After is obeyed in seconds and as a date, and without it the waits grow', async () => {

@@ -67,7 +67,7 @@ test('an empty folder has nothing to export', async () => {
   assert.deepEqual([code, err], [1, 'flotilla: the folder is empty: there is nothing in it\n'])
 })
 
-test('recovery is told twice: what there is to lose first, and then which folder is meant', async () => {
+test('recovery takes two calls: the first shows what can be lost, the second confirms the folder', async () => {
   await using folder = await peerFolder()
   await folder.run('state', 'import', '--offline', '--file', goExport)
   const asked = await folder.run('recover')
@@ -88,44 +88,44 @@ test('recovery is told twice: what there is to lose first, and then which folder
 test('through a peer: out to a file that is whole, and in again from stdin', async () => {
   await using folder = await peerFolder()
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
+  await using server = await openTestServer(cluster)
   for (const name of ['a', 'b', 'c']) await cluster.pin(inline(name), { name })
   const file = join(folder.path, 'pins.ndjson')
-  const exported = await folder.run('state', 'export', '--host', door.url, '--file', file)
+  const exported = await folder.run('state', 'export', '--host', server.url, '--file', file)
   assert.equal(exported.out, `3 pins as of index 3 written to ${file}\n`)
   cluster.pins.delete(inline('b'))
-  const imported = await folder.run('state', 'import', '--host', door.url, { stdin: await readFile(file, 'utf8') })
+  const imported = await folder.run('state', 'import', '--host', server.url, { stdin: await readFile(file, 'utf8') })
   assert.equal(imported.out, '3 pins: 1 added, 0 replaced, 2 as they were\n')
-  const json = await folder.run('state', 'import', '--json', '--keep', '--host', door.url, '--file', file)
+  const json = await folder.run('state', 'import', '--json', '--keep', '--host', server.url, '--file', file)
   assert.deepEqual(JSON.parse(json.out), { pins: 3, added: 0, replaced: 0, unchanged: 3, done: true })
 })
 
 test('an export that is cut off leaves no file', async () => {
   await using folder = await peerFolder()
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
+  await using server = await openTestServer(cluster)
   await cluster.pin(inline('a'))
   await cluster.pin(inline('b'))
   cluster.lateFault = new Error('gone')
-  const { code } = await folder.run('state', 'export', '--host', door.url, '--file', join(folder.path, 'pins.ndjson'))
+  const { code } = await folder.run('state', 'export', '--host', server.url, '--file', join(folder.path, 'pins.ndjson'))
   assert.equal(code, 1)
   assert.deepEqual((await readdir(folder.path)).sort(), ['identity.json', 'service.json'])
 })
 
 test('an export without pins does not replace a backup', async () => {
   await using folder = await peerFolder()
-  await using door = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(new MemoryCluster())
   const file = join(folder.path, 'pins.ndjson')
   await writeFile(file, exportLine(examplePin))
-  const { code, err } = await folder.run('state', 'export', '--host', door.url, '--file', file)
+  const { code, err } = await folder.run('state', 'export', '--host', server.url, '--file', file)
   assert.deepEqual([code, await readFile(file, 'utf8')], [1, exportLine(examplePin)])
   assert.match(err, /there are no pins to export, so .* was not replaced/)
 })
 
-test('a mistake in the file is told with its line, and how to go on', async () => {
+test('a mistake in the file is reported with its line, and how to go on', async () => {
   await using folder = await peerFolder()
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
+  await using server = await openTestServer(cluster)
   const good = exportLine(examplePin)
   const file = join(folder.path, 'pins.ndjson')
   for (const [bad, reason] of [
@@ -134,15 +134,15 @@ test('a mistake in the file is told with its line, and how to go on', async () =
     ['{', 'line 3: it is not a JSON document']
   ]) {
     await writeFile(file, `${good}\n${bad}\n${good}`)
-    const { code, err } = await folder.run('state', 'import', '--host', door.url, '--file', file)
+    const { code, err } = await folder.run('state', 'import', '--host', server.url, '--file', file)
     assert.equal(code, 2)
     assert.equal(err, `flotilla: ${file}: ${reason}; nothing was imported\n`)
     assert.equal(cluster.pins.size, 0, 'a file is read through first')
-    const piped = await folder.run('state', 'import', '--host', door.url, { stdin: `${good}\n${bad}\n${good}` })
+    const piped = await folder.run('state', 'import', '--host', server.url, { stdin: `${good}\n${bad}\n${good}` })
     assert.deepEqual([piped.code, piped.err], [2, `flotilla: stdin: ${reason}; nothing was imported\n`])
     assert.equal(cluster.pins.size, 0, 'so is what is piped')
   }
-  const forging = await folder.run('state', 'import', '--host', door.url, { stdin: `${good}\n{"cid":"x\\nforged\\u001b[2K"}` })
+  const forging = await folder.run('state', 'import', '--host', server.url, { stdin: `${good}\n{"cid":"x\\nforged\\u001b[2K"}` })
   assert.match(forging.err, /^flotilla: stdin: line 3: .*x\\nforged\\x1b\[2K.*\n$/)
   const missing = await folder.run('state', 'import', '--file', join(folder.path, 'none'))
   assert.equal(missing.code, 2)
@@ -163,12 +163,12 @@ test('a factor that is no whole number is a mistake in the call, before anything
 test('a list of CIDs adds pins, and leaves those that are there as they are', async () => {
   await using folder = await peerFolder()
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
+  await using server = await openTestServer(cluster)
   await cluster.pin(inline('a'), { name: 'a' })
-  const { out } = await folder.run('state', 'import', '--host', door.url, { stdin: `${inline('a')}\n${inline('b')}\n` })
+  const { out } = await folder.run('state', 'import', '--host', server.url, { stdin: `${inline('a')}\n${inline('b')}\n` })
   assert.equal(out, '2 pins: 1 added, 0 replaced, 1 as they were\n')
   assert.equal(cluster.pins.get(inline('a'))?.name, 'a')
-  const { code, err } = await folder.run('state', 'import', '--host', door.url, { stdin: '' })
+  const { code, err } = await folder.run('state', 'import', '--host', server.url, { stdin: '' })
   assert.equal(code, 1)
   assert.match(err, /there are no pins in it: an export that has failed leaves such a file/)
 })
@@ -176,10 +176,10 @@ test('a list of CIDs adds pins, and leaves those that are there as they are', as
 test('an export goes to where a link leads, into a pipe, to stdout by a dash, and never in the place of a folder', async () => {
   await using folder = await peerFolder()
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
+  await using server = await openTestServer(cluster)
   await cluster.pin(inline('a'), { name: 'a' })
   const at = (name: string) => join(folder.path, name)
-  const exportTo = (file: string) => folder.run('state', 'export', '--host', door.url, '--file', file)
+  const exportTo = (file: string) => folder.run('state', 'export', '--host', server.url, '--file', file)
   await mkdir(at('disk'))
   await writeFile(at('disk/old'), 'yesterday')
   await symlink('disk/old', at('to-old'))
@@ -231,13 +231,13 @@ test('a backup of last month, read into a cluster that runs, ends no pin and bri
   assert.equal((await client.overview()).pins, 2)
 })
 
-test('a dry run tells what an import would do, also to an empty folder, and changes nothing', async () => {
+test('a dry run shows what an import would do, also to an empty folder, and changes nothing', async () => {
   await using folder = await peerFolder()
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
+  await using server = await openTestServer(cluster)
   await cluster.pin(inline('a'), { name: 'a' })
   const list = { stdin: `${inline('a')}\n${inline('b')}\n` }
-  const tried = await folder.run('state', 'import', '--dry-run', '--host', door.url, list)
+  const tried = await folder.run('state', 'import', '--dry-run', '--host', server.url, list)
   assert.equal(tried.out, '2 pins: 1 added, 0 replaced, 1 as they were (dry run: nothing was changed)\n')
   assert.equal(cluster.pins.size, 1)
   const offline = await folder.run('state', 'import', '--dry-run', '--offline', '--file', goExport)
@@ -248,22 +248,22 @@ test('a dry run tells what an import would do, also to an empty folder, and chan
 test('the pins of a Kubo, and those of a cluster, come directly from there', async () => {
   await using folder = await peerFolder()
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
+  await using server = await openTestServer(cluster)
   await using kubo = await FakeKubo.start()
   kubo.pins.set(inline('a'), { mode: 'recursive', name: 'a site' })
   kubo.pins.set(inline('b'), { mode: 'direct', name: '' })
-  const first = await folder.run('state', 'import', '--from', kubo.api, '--host', door.url)
+  const first = await folder.run('state', 'import', '--from', kubo.api, '--host', server.url)
   assert.deepEqual([first.err, first.out], ['', '2 pins: 2 added, 0 replaced, 0 as they were\n'])
   assert.deepEqual([cluster.pins.get(inline('a'))?.name, cluster.pins.get(inline('b'))?.mode], ['a site', 'direct'])
 
   const other = new MemoryCluster()
-  await using otherDoor = await openTestServer(other)
-  const second = await folder.run('state', 'import', '--from', door.url, '--host', otherDoor.url)
+  await using otherServer = await openTestServer(other)
+  const second = await folder.run('state', 'import', '--from', server.url, '--host', otherServer.url)
   assert.deepEqual([second.err, second.out], ['', '2 pins: 2 added, 0 replaced, 0 as they were\n'])
   assert.deepEqual([...other.pins.keys()], [...cluster.pins.keys()])
 
   await using closed = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
-  const locked = await folder.run('state', 'import', '--from', closed.url, '--host', otherDoor.url)
+  const locked = await folder.run('state', 'import', '--from', closed.url, '--host', otherServer.url)
   assert.match(locked.err, /wants a password: set FLOTILLA_FROM_AUTH=user:password, or to the token\n$/)
 
   await using nothing = await openTestServer(new MemoryCluster())
@@ -271,11 +271,11 @@ test('the pins of a Kubo, and those of a cluster, come directly from there', asy
   assert.match(empty.err, /^flotilla: http:\/\/\*\*\*@127.*there are no pins in it/)
 
   cluster.lateFault = new Error('gone')
-  const cut = await folder.run('state', 'import', '--from', door.url, '--host', otherDoor.url)
+  const cut = await folder.run('state', 'import', '--from', server.url, '--host', otherServer.url)
   assert.match(cut.err, /^flotilla: the list of http:.* broke off: /)
   const nobody = await folder.run('state', 'import', '--from', 'http://127.0.0.1:1')
   assert.match(nobody.err, /^flotilla: http:\/\/127\.0\.0\.1:1 cannot be read: /)
-  const both = await folder.run('state', 'import', '--from', door.url, '--file', goExport)
+  const both = await folder.run('state', 'import', '--from', server.url, '--file', goExport)
   assert.deepEqual([both.code, both.err], [2, 'flotilla: --file and --from are two sources: give one of them\n'])
 })
 
@@ -294,8 +294,8 @@ test('the pins of a hosted service come with their names, by a token that is no 
   await once(service, 'listening')
   const address = `http://127.0.0.1:${(service.address() as AddressInfo).port}/psa/`
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  await using host = new CommandHost({ FLOTILLA_HOST: door.url, FLOTILLA_FROM_AUTH: 'hunter2' })
+  await using server = await openTestServer(cluster)
+  await using host = new CommandHost({ FLOTILLA_HOST: server.url, FLOTILLA_FROM_AUTH: 'hunter2' })
   const { code, out, err } = await host.run(['state', 'import', '--from', address])
   assert.deepEqual([code, out], [0, '2 pins: 2 added, 0 replaced, 0 as they were\n'])
   assert.match(err, /^1 pin had failed at the service: "flotilla status --filter error" shows/)
@@ -304,8 +304,8 @@ test('the pins of a hosted service come with their names, by a token that is no 
     results.map(({ pin }) => [pin.name, pin.meta])
   )
   assert.deepEqual([...new Set(asked)], ['/psa/version', '/psa/pins'], 'nothing else is asked of a service')
-  await using stranger = new CommandHost({ FLOTILLA_HOST: door.url })
-  const refused = await stranger.run(['state', 'import', '--from', address])
+  await using anonymous = new CommandHost({ FLOTILLA_HOST: server.url })
+  const refused = await anonymous.run(['state', 'import', '--from', address])
   assert.match(refused.err, /^flotilla: http:\S+ wants a password: set FLOTILLA_FROM_AUTH=user:password, or to the token\n$/)
 })
 
@@ -325,8 +325,8 @@ test('a hosted service that limits its rate is waited for, and one that refuses 
   }).listen(0, '127.0.0.1')
   await once(service, 'listening')
   const address = `http://127.0.0.1:${(service.address() as AddressInfo).port}`
-  await using door = await openTestServer(new MemoryCluster())
-  await using host = new CommandHost({ FLOTILLA_HOST: door.url })
+  await using server = await openTestServer(new MemoryCluster())
+  await using host = new CommandHost({ FLOTILLA_HOST: server.url })
   const { out, err } = await host.run(['state', 'import', '--from', address])
   assert.equal(err, `${address} answers 429 Too Many Requests after 1 of 2 pins: next attempt in 1 s\n`)
   assert.equal(out, '2 pins: 2 added, 0 replaced, 0 as they were\n')
@@ -337,8 +337,8 @@ test('a hosted service that limits its rate is waited for, and one that refuses 
 })
 
 test('many CIDs without types are named, as "ipfs pin ls -q" gives blocks for pins', async () => {
-  await using door = await openTestServer(new MemoryCluster())
-  await using host = new CommandHost({ FLOTILLA_HOST: door.url })
+  await using server = await openTestServer(new MemoryCluster())
+  await using host = new CommandHost({ FLOTILLA_HOST: server.url })
   const list = (count: number) => Array.from({ length: count }, (_, seed) => `${testCid(seed)}\n`).join('')
   const { out, err } = await host.run(['state', 'import', '--dry-run'], list(1_000))
   assert.match(out, /^1000 pins: 1000 added/)

@@ -4,7 +4,7 @@ import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { kuboVersion } from '../../../cli/up/kubo-binary.ts'
-import { broken, KuboPlace, kubo } from './kubo-place.ts'
+import { broken, KuboPlace, kubo } from './kubo-sandbox.ts'
 
 test('the program that is named is taken and no other, also by KUBO_BIN', async () => {
   await using place = await KuboPlace.make()

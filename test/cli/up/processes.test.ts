@@ -4,22 +4,22 @@ import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { holderOf } from '../../../cli/folder/lock.ts'
-import { Child, type Death } from '../../../cli/up/processes.ts'
+import { lockOwnerOf } from '../../../cli/folder/lock.ts'
+import { Child, type UnexpectedExit } from '../../../cli/up/processes.ts'
 import { until } from '../../support/until.ts'
 
 test('a child runs with a log and holds its folder, and lets go of it when it is stopped', async () => {
   await using folder = await temporaryFolder()
-  const deaths: Death[] = []
-  const child = await startScript(folder.path, 'echo up; trap "echo bye; exit 0" TERM; while :; do sleep 0.05; done', deaths)
+  const exits: UnexpectedExit[] = []
+  const child = await startScript(folder.path, 'echo up; trap "echo bye; exit 0" TERM; while :; do sleep 0.05; done', exits)
   await until('it has started', async () => (await logOf(folder.path)).includes('up'))
-  assert.equal(await holderOf(folder.path), child.pid)
+  assert.equal(await lockOwnerOf(folder.path), child.pid)
   assert.equal(await readFile(join(folder.path, 'pid'), 'utf8'), `${child.pid}\n`)
   await child.stop(20_000)
   assert.equal(child.isRunning, false)
   assert.equal(await logOf(folder.path), 'up\nbye\n')
   assert.deepEqual(await readdir(folder.path), ['log'])
-  assert.deepEqual(deaths, [], 'an end that was asked for is no death')
+  assert.deepEqual(exits, [], 'an end that was asked for is no death')
 })
 
 test('one that does not listen to SIGTERM is killed after its time', async () => {
@@ -32,21 +32,21 @@ test('one that does not listen to SIGTERM is killed after its time', async () =>
 
 test('one that ends by itself is reported with how, and with the last lines of its log', async () => {
   await using folder = await temporaryFolder()
-  const deaths: Death[] = []
-  const child = await startScript(folder.path, 'for n in 1 2 3 4 5; do echo line $n; done; exit 3', deaths)
-  await until('its death is told', () => deaths.length === 1)
-  assert.deepEqual(deaths, [{ name: 'script', folder: folder.path, how: 'with exit code 3', lastLines: 'line 3\nline 4\nline 5' }])
+  const exits: UnexpectedExit[] = []
+  const child = await startScript(folder.path, 'for n in 1 2 3 4 5; do echo line $n; done; exit 3', exits)
+  await until('its exit is reported', () => exits.length === 1)
+  assert.deepEqual(exits, [{ name: 'script', folder: folder.path, how: 'with exit code 3', lastLines: 'line 3\nline 4\nline 5' }])
   await child.stop(1_000)
-  assert.equal(await holderOf(folder.path), undefined)
+  assert.equal(await lockOwnerOf(folder.path), undefined)
 })
 
 test('one that is killed is reported with the signal', async () => {
   await using folder = await temporaryFolder()
-  const deaths: Death[] = []
-  const child = await startScript(folder.path, 'while :; do sleep 0.05; done', deaths)
+  const exits: UnexpectedExit[] = []
+  const child = await startScript(folder.path, 'while :; do sleep 0.05; done', exits)
   process.kill(child.pid, 'SIGKILL')
-  await until('its death is told', () => deaths.length === 1)
-  assert.equal(deaths[0]?.how, 'by signal SIGKILL')
+  await until('its exit is reported', () => exits.length === 1)
+  assert.equal(exits[0]?.how, 'by signal SIGKILL')
   await child.stop(1_000)
 })
 
@@ -57,15 +57,15 @@ test('a folder that another process holds is refused, and the child does not sta
   await first.stop(5_000)
 })
 
-function startScript(folder: string, script: string, deaths: Death[]): Promise<Child> {
+function startScript(folder: string, script: string, exits: UnexpectedExit[]): Promise<Child> {
   return Child.start({
     name: 'script',
     folder,
     command: '/bin/bash',
-    words: ['-c', script],
+    args: ['-c', script],
     variables: { PATH: process.env.PATH },
     locksFolder: false,
-    onDeath: death => deaths.push(death)
+    onExit: death => exits.push(death)
   })
 }
 

@@ -1,4 +1,4 @@
-/** `flotilla add` in front of a Kubo that says what a test wants: what is sent, what is told, and what a mistake leaves. */
+/** `flotilla add` in front of a Kubo that says what a test wants: what is sent, what is printed, and what a mistake leaves. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdir, mkdtemp, rm, symlink, truncate, writeFile } from 'node:fs/promises'
@@ -38,9 +38,9 @@ async function open(add: Scripted, settings: Parameters<typeof openTestServer>[1
   await using opened = new AsyncDisposableStack()
   const cluster = new MemoryCluster()
   const kubo = opened.use(await ScriptedKubo.start({ add }))
-  const door = opened.use(await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null }, ...settings }))
+  const server = opened.use(await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null }, ...settings }))
   const owned = opened.move()
-  return { cluster, kubo, door, run: runner(door.url), [Symbol.asyncDispose]: () => owned.disposeAsync() }
+  return { cluster, kubo, server, run: runner(server.url), [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }
 
 /** As Kubo, which reads the whole upload first. */
@@ -51,7 +51,7 @@ const reads =
     await says(...values)(request, response, query)
   }
 
-const told = [
+const reported = [
   { Name: 'site/sub/c', Hash: a, Size: '9' },
   { Name: 'site', Hash: b, Size: '60' }
 ]
@@ -102,7 +102,7 @@ test('stdin and what a web address leads to are added as files', async () => {
   }).listen(0, '127.0.0.1')
   await once(server, 'listening')
   const web = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-  await using host = new CommandHost({ FLOTILLA_HOST: world.door.url })
+  await using host = new CommandHost({ FLOTILLA_HOST: world.server.url })
   const outcome = async (words: readonly string[], stdin?: string) => {
     const { code, out, err } = await host.run(words, stdin)
     return [code, out, err]
@@ -118,7 +118,7 @@ test('stdin and what a web address leads to are added as files', async () => {
 })
 
 test('a folder becomes one pin with the options of the call', async () => {
-  await using world = await open(reads(...told))
+  await using world = await open(reads(...reported))
   const words = ['add', '-r', '--name', 'site', '--rmin', '1', '--rmax', '2', '--expire-in', '1d', '--meta', 'k=v', at('site')]
   assert.deepEqual(await world.run(...words), {
     code: 0,
@@ -133,8 +133,8 @@ test('a folder becomes one pin with the options of the call', async () => {
   assert.deepEqual(JSON.parse(lines[0] ?? ''), { name: 'site/sub/c', cid: a, size: 9 })
 })
 
-test('a mistake is told before anything is sent', async () => {
-  await using world = await open(reads(...told))
+test('a mistake is reported before anything is sent', async () => {
+  await using world = await open(reads(...reported))
   const mistakes = [
     [[at('site')], /"[^"]+site" is a folder: add -r/],
     [['-', '-'], /two of the paths end with the same name/],
@@ -156,11 +156,11 @@ test('a mistake is told before anything is sent', async () => {
 })
 
 test('a file that goes away meanwhile is named, and nothing is pinned', async () => {
-  await using world = await open(reads(...told))
+  await using world = await open(reads(...reported))
   await writeFile(at('short-lived'), 'x')
   const form = await UploadForm.of([at('short-lived')], everything)
   await rm(at('short-lived'))
-  await using client = new FlotillaClient({ address: world.door.url })
+  await using client = new FlotillaClient({ address: world.server.url })
   await assert.rejects(async () => {
     for await (const _ of client.add(form.bytes(), { type: form.type }));
   }, /short-lived" is not there/)
@@ -171,13 +171,13 @@ test('a file is read no faster than Kubo takes it', async () => {
   const reading = Promise.withResolvers<void>()
   await using world = await open(async (request, response, query) => {
     await reading.promise
-    await reads(...told)(request, response, query)
+    await reads(...reported)(request, response, query)
   })
   const size = 256 << 20
   await writeFile(at('large'), '')
   await truncate(at('large'), size)
   const form = await UploadForm.of([at('large')], everything)
-  await using client = new FlotillaClient({ address: world.door.url })
+  await using client = new FlotillaClient({ address: world.server.url })
   const added = Array.fromAsync(client.add(form.bytes(), { type: form.type }))
   let before = -1
   await until('nothing more is read', async () => {
@@ -197,7 +197,7 @@ test('a file is read no faster than Kubo takes it', async () => {
 })
 
 test('a large upload with a wrong password ends with that reason', async () => {
-  await using world = await open(reads(...told), { basicAuth: { ann: 'hunter2' } })
+  await using world = await open(reads(...reported), { basicAuth: { ann: 'hunter2' } })
   await writeFile(at('refused'), '')
   await truncate(at('refused'), 64 << 20)
   const { code, err } = await world.run('add', at('refused'))

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { CID } from 'multiformats/cid'
-import { type AddSettings, addFile, addFolder, type Folder, place } from '../../../../cli/up/built-in-node/adding.ts'
+import { type AddSettings, addFile, addFolder, type Folder, insertEntry } from '../../../../cli/up/built-in-node/adding.ts'
 import { Blocks } from '../../../../cli/up/built-in-node/blocks.ts'
 import { contentOf, entryOf, resolve } from '../../../../cli/up/built-in-node/files.ts'
 import { Random } from '../../../sim/random.ts'
@@ -30,9 +30,9 @@ test('a path leads to a file in folders, and one that leads nowhere is refused w
   const world = new MemoryBlocks({ hasRawLeaves: false })
   const file = await addFile(chunks(Buffer.from('hello')), world.settings)
   const root: Folder = new Map()
-  place(root, 'b/a file', file)
-  place(root, 'b', new Map())
-  place(root, 'empty', new Map())
+  insertEntry(root, 'b/a file', file)
+  insertEntry(root, 'b', new Map())
+  insertEntry(root, 'empty', new Map())
   const paths: string[] = []
   let top = file.cid
   for await (const { path, cid } of addFolder(root, '', world.settings)) {
@@ -53,11 +53,11 @@ test('no entry of a folder takes the place of another, and a folder that Kubo wo
   const { settings } = new MemoryBlocks({ hasRawLeaves: false })
   const file = await addFile(chunks(), settings)
   const root: Folder = new Map()
-  place(root, 'a', file)
-  assert.throws(() => place(root, 'a', file), /already has entry by that name/)
-  assert.throws(() => place(root, 'a', new Map()), /already has entry by that name/)
-  assert.throws(() => place(root, 'a/b', file), /"a" in "a\/b" is a file/)
-  for (let number = 0; number < 6_500; number++) place(root, `file ${number}`, file)
+  insertEntry(root, 'a', file)
+  assert.throws(() => insertEntry(root, 'a', file), /already has entry by that name/)
+  assert.throws(() => insertEntry(root, 'a', new Map()), /already has entry by that name/)
+  assert.throws(() => insertEntry(root, 'a/b', file), /"a" in "a\/b" is a file/)
+  for (let number = 0; number < 6_500; number++) insertEntry(root, `file ${number}`, file)
   await assert.rejects(Array.fromAsync(addFolder(root, 'many', settings)), /^Error: a folder with as many entries as "many" needs Kubo/)
 })
 

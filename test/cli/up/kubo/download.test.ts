@@ -12,7 +12,7 @@ import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { kuboArchive } from '../../../../cli/up/kubo/release.ts'
 import { kuboVersion } from '../../../../cli/up/kubo-binary.ts'
-import { broken, KuboPlace, kubo } from '../kubo-place.ts'
+import { broken, KuboPlace, kubo } from '../kubo-sandbox.ts'
 
 test('the program of the archive is kept, and whatever lies before and behind it is not', async () => {
   await using place = await KuboPlace.make()

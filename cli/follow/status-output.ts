@@ -1,7 +1,7 @@
 /** The output of `follow ls`. */
 import type { ExceptionStatus, FollowStatus, NotHeldReason } from '../../cluster/following/follower.ts'
 import { ago, counted, momentOf, noteLine, printLine, printLines, roughly, section, sizeOf } from '../output.ts'
-import type { Wishes, WrittenStatus } from './follow-file.ts'
+import type { FollowConfig, WrittenStatus } from './follow-file.ts'
 
 type Row = readonly [label: string, text: string]
 
@@ -10,27 +10,27 @@ const reasons: Readonly<Record<NotHeldReason, string>> = {
   excepted: 'left out by your exceptions',
   tooLarge: 'larger than all your space',
   comparing: 'being compared with a pin that has left the list, to fetch only what is new',
-  waitsForDelisted: 'no room until the delisted pins are unpinned',
-  noRoom: 'no room in the rest of your space',
+  waitsForDelisted: 'no space until the delisted pins are unpinned',
+  noRoom: 'too large for the rest of your space',
   wrongSize: 'larger than the list says',
   unavailable: 'did not arrive within a day',
   notChosen: 'not chosen so far'
 }
 
-export function printStatus(wishes: Wishes, status: WrittenStatus | undefined, { isRunning }: { readonly isRunning: boolean }): void {
-  if (wishes.follows.length === 0) return noteLine('You follow nothing: flotilla follow LINK --space 200GB, with the link from a publisher')
+export function printStatus(config: FollowConfig, status: WrittenStatus | undefined, { isRunning }: { readonly isRunning: boolean }): void {
+  if (config.follows.length === 0) return noteLine('You follow nothing: flotilla follow LINK --space 200GB, with the link from a publisher')
   if (!isRunning) {
     const since = status === undefined ? '' : `, and this is what it knew ${ago(status.writtenAt)}`
     printLine(`The follower does not run${since}. What you hold stays in your Kubo; "flotilla follow" goes on.`)
   }
   if (status?.kuboError) printLine(`Your Kubo does not answer: ${status.kuboError}`)
   if (status?.kuboWarning) printLine(status.kuboWarning)
-  const given = wishes.follows.reduce((sum, { space }) => sum + space, 0)
+  const given = config.follows.reduce((sum, { space }) => sum + space, 0)
   if (status?.kuboMaxBytes != null && status.kuboMaxBytes < given)
     printLine(
       `Your Kubo stores ${sizeOf(status.kuboMaxBytes)} at most, and you give ${sizeOf(given)}: raise Datastore.StorageMax in its configuration, and restart it.`
     )
-  for (const { name, end, except } of wishes.follows) {
+  for (const { name, end, except } of config.follows) {
     const list = status?.lists.find(list => list.name === name)
     if (end !== null) printLine(`${name}: is being ended`)
     else if (list === undefined) printLine(`${name}: has not begun yet`)
@@ -62,7 +62,7 @@ function described(
     ...(pause === '' && isRunning ? nextChoice(status) : []),
     ['list', share],
     ['publisher', heardAt === null ? 'has not answered since the follower started' : `answered ${ago(heardAt)}`],
-    ...lackOfRoom(status),
+    ...lackOfSpace(status),
     ...tooLittleSpace(status),
     ...problems.map(problem => ['problem', problem])
   ]
@@ -106,7 +106,7 @@ function nextChoice({ notHeld, pins, missing, listPins, choosesAt }: FollowStatu
   return [['chooses', waitMs > 0 ? `again in ${roughly(waitMs)}` : 'again when the publisher has answered']]
 }
 
-function lackOfRoom({ scarceSpace }: FollowStatus): readonly Row[] {
+function lackOfSpace({ scarceSpace }: FollowStatus): readonly Row[] {
   if (scarceSpace == null) return []
   const ways = '"ipfs repo gc" removes what no pin and no file of yours needs; or raise Datastore.StorageMax, or free the disk'
   return [['problem', `your Kubo has room for only ${sizeOf(scarceSpace)} of it: ${ways}`]]

@@ -7,13 +7,13 @@ import { isFault, messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 
 /** How long `health` reports the last error. */
-const namedMs = 3_600_000
+const reportedMs = 3_600_000
 const lengthMax = 300
 
-export class StrayErrors implements Disposable {
+export class UncaughtErrors implements Disposable {
   readonly #log: Log
   readonly #listener = (error: unknown): void => this.#take(error)
-  #onMistake: ((error: unknown) => void) | undefined
+  #onBug: ((error: unknown) => void) | undefined
   #last: { readonly text: string; readonly atMs: number } | undefined
 
   constructor(log: Log) {
@@ -24,16 +24,16 @@ export class StrayErrors implements Disposable {
 
   /** The last error in a sentence for `health`; `null` if there was none lately. */
   get sentence(): string | null {
-    return this.#last !== undefined && performance.now() - this.#last.atMs < namedMs ? this.#last.text : null
+    return this.#last !== undefined && performance.now() - this.#last.atMs < reportedMs ? this.#last.text : null
   }
 
   /**
    * @param onBug called, until the result is disposed, for an error that indicates a bug. The peer's state may then be inconsistent, so it
    * must be restarted
    */
-  watch(onMistake: (error: unknown) => void): Disposable {
-    this.#onMistake = onMistake
-    return { [Symbol.dispose]: () => (this.#onMistake = undefined) }
+  watch(onBug: (error: unknown) => void): Disposable {
+    this.#onBug = onBug
+    return { [Symbol.dispose]: () => (this.#onBug = undefined) }
   }
 
   [Symbol.dispose](): void {
@@ -46,11 +46,11 @@ export class StrayErrors implements Disposable {
     if (isFault(error, 'storage_failed')) return this.#log.debug({ reason }, 'a write without a waiting caller failed')
     this.#log.error({ err: error, reason }, 'uncaught error')
     this.#last = { text: reason.slice(0, lengthMax), atMs: performance.now() }
-    if (isMistake(error)) this.#onMistake?.(error)
+    if (isBug(error)) this.#onBug?.(error)
   }
 }
 
 /** Whether the error indicates a bug. All others are operational: connections, files, limits, aborted calls. */
-export function isMistake(error: unknown): boolean {
+export function isBug(error: unknown): boolean {
   return [TypeError, ReferenceError, RangeError, SyntaxError, AssertionError].some(kind => error instanceof kind)
 }

@@ -12,54 +12,54 @@ import { counted, sizeOf } from '../../output.ts'
 import { Blocks } from '../built-in-node/blocks.ts'
 import { type NodePin, Store } from '../built-in-node/store.ts'
 import { kuboClient } from '../local-kubo.ts'
-import type { Place } from './places.ts'
+import type { PeerLayout } from './layout.ts'
 
-interface Moving extends Abortable {
+interface MigrationOptions extends Abortable {
   readonly say: (line: string) => void
 }
 
 /** Blocks that are sent to Kubo at the same time. The client makes one request for each. */
 const parallelPuts = 16
 
-const storeOf = ({ builtInFolder }: Place) => join(builtInFolder, 'store')
+const storeOf = ({ builtInFolder }: PeerLayout) => join(builtInFolder, 'store')
 
 /** Whether the content of a peer is in a Kubo and nowhere else. */
-export async function needsKubo(places: readonly Place[]): Promise<boolean> {
-  for (const place of places) if ((await exists(join(place.kuboFolder, 'config'))) && !(await exists(storeOf(place)))) return true
+export async function needsKubo(layouts: readonly PeerLayout[]): Promise<boolean> {
+  for (const layout of layouts) if ((await exists(join(layout.kuboFolder, 'config'))) && !(await exists(storeOf(layout)))) return true
   return false
 }
 
 /** The Kubos run, the peers do not. @throws ClusterError `cannot_start` if something could not be moved */
-export async function moveIntoKubos(places: readonly Place[], moving: Moving): Promise<void> {
-  const waiting: Place[] = []
-  for (const place of places) if (await exists(storeOf(place))) waiting.push(place)
+export async function moveIntoKubos(layouts: readonly PeerLayout[], moving: MigrationOptions): Promise<void> {
+  const waiting: PeerLayout[] = []
+  for (const layout of layouts) if (await exists(storeOf(layout))) waiting.push(layout)
   if (waiting.length === 0) return
   moving.say('There is a Kubo now. The content of the built-in IPFS nodes moves into it:')
-  const incomplete = new Set<Place>()
-  for (const place of waiting) {
+  const incomplete = new Set<PeerLayout>()
+  for (const layout of waiting) {
     try {
-      if (!(await moveOne(place, moving))) incomplete.add(place)
+      if (!(await moveOne(layout, moving))) incomplete.add(layout)
     } catch (error) {
       moving.signal?.throwIfAborted()
       const advice = 'Nothing is lost: start again to go on, or use the old node with --ipfs built-in'
-      throw cannotStart(`the content of ${place.name} could not be moved into Kubo: ${messageOf(error)}. ${advice}`, error)
+      throw cannotStart(`the content of ${layout.name} could not be moved into Kubo: ${messageOf(error)}. ${advice}`, error)
     }
   }
   // Only now, because until then all peers can go back to the built-in nodes.
-  for (const place of waiting) {
+  for (const layout of waiting) {
     // A store that is removed only in part would look like one that still has to be moved.
-    await rename(storeOf(place), join(place.builtInFolder, 'moved'))
-    if (incomplete.has(place)) moving.say(`  ${place.builtInFolder} stays: remove it when "flotilla status" says that nothing is wrong`)
-    else await rm(place.builtInFolder, { recursive: true, force: true })
+    await rename(storeOf(layout), join(layout.builtInFolder, 'moved'))
+    if (incomplete.has(layout)) moving.say(`  ${layout.builtInFolder} stays: remove it when "flotilla status" says that nothing is wrong`)
+    else await rm(layout.builtInFolder, { recursive: true, force: true })
   }
 }
 
 /** @returns whether all pins were complete */
-async function moveOne(place: Place, { say, signal }: Moving): Promise<boolean> {
-  const store = await Store.open(place.builtInFolder)
+async function moveOne(layout: PeerLayout, { say, signal }: MigrationOptions): Promise<boolean> {
+  const store = await Store.open(layout.builtInFolder)
   const blocks = new Blocks(store, null)
-  const kubo = await kuboClient(place.kubo.rpc)
-  say(`  ${place.name}: ${counted(store.pins.size, 'pin')}, ${sizeOf(store.size.bytes)}`)
+  const kubo = await kuboClient(layout.kubo.rpc)
+  say(`  ${layout.name}: ${counted(store.pins.size, 'pin')}, ${sizeOf(store.size.bytes)}`)
   const put = async (cid: CID) => {
     const bytes = await store.read(cid)
     // A damaged block. Pins that need it are reported later.
@@ -83,7 +83,7 @@ async function moveOne(place: Place, { say, signal }: Moving): Promise<boolean> 
       say(`  ${cid} is not complete here, and comes from the other peers later: ${messageOf(error)}`)
       continue
     }
-    await addPin(place.kubo.rpc, { cid, mode, name }, { signal })
+    await addPin(layout.kubo.rpc, { cid, mode, name }, { signal })
   }
   return isComplete
 }

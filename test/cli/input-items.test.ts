@@ -17,8 +17,8 @@ after(() => host[Symbol.asyncDispose]())
 
 test('a list is pinned with the options of the call, listed and removed, in its order', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  const run = (stdin: string, ...words: string[]) => host.run(['--host', door.url, ...words], stdin)
+  await using server = await openTestServer(cluster)
+  const run = (stdin: string, ...words: string[]) => host.run(['--host', server.url, ...words], stdin)
   const added = await run(list, 'pin', 'add', '--name', 'all', '-')
   assert.deepEqual([added.code, added.err], [0, ''])
   assert.deepEqual(added.out.match(/^\S+/gm), cids)
@@ -37,22 +37,22 @@ test('a list is pinned with the options of the call, listed and removed, in its 
   assert.match(rest.err, /^(flotilla: \S+ is not part of the pinset\n){3}flotilla: 3 of 100 items failed, the others are done\n$/)
 })
 
-test('what failed is mended by a pipe from the list of statuses', async () => {
+test('what failed is recovered by a pipe from the list of statuses', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
+  await using server = await openTestServer(cluster)
   await cluster.pin(first)
   await cluster.pin(second)
   cluster.failures.set(second, 'nobody has it')
-  const run = (stdin: string, ...words: string[]) => host.run(['--host', door.url, ...words], stdin)
+  const run = (stdin: string, ...words: string[]) => host.run(['--host', server.url, ...words], stdin)
   const failed = await run('', 'status', '--filter', 'error', '--json')
   const { code, out } = await run(failed.out, 'pin', 'recover', '-')
   assert.deepEqual([code, out.match(/^baf\w+/gm)], [0, [second]])
 })
 
-test('a mistake in the last line is told with its number, and nothing is done', async () => {
+test('a mistake in the last line is reported with its number, and nothing is done', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
-  const run = (stdin: string, ...words: string[]) => host.run(['--host', door.url, ...words], stdin)
+  await using server = await openTestServer(cluster)
+  const run = (stdin: string, ...words: string[]) => host.run(['--host', server.url, ...words], stdin)
   const wrong = await run(`${list}bafyx\n`, 'pin', 'add', '-')
   assert.deepEqual([wrong.code, wrong.out], [2, ''])
   assert.match(wrong.err, /^flotilla: stdin: line 102: "bafyx" is neither a CID nor a path: .*; nothing was done\n$/)
@@ -66,9 +66,9 @@ test('a mistake in the last line is told with its number, and nothing is done', 
 
 test('a cluster without a leader ends the command, with the way on', async () => {
   const cluster = new MemoryCluster()
-  await using door = await openTestServer(cluster)
+  await using server = await openTestServer(cluster)
   cluster.fault = new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'nobody leads')
-  const { code, err } = await host.run(['--host', door.url, 'pin', 'add', '-'], list)
+  const { code, err } = await host.run(['--host', server.url, 'pin', 'add', '-'], list)
   assert.equal(code, 1)
   assert.match(err, /^flotilla: nobody leads \(after at least 0 of 100: solve the problem and run it again with the same list\)\n$/)
 })

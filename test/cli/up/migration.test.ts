@@ -9,8 +9,8 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { cidFor, rawCode } from '../../../cli/up/built-in-node/hashes.ts'
 import { Store } from '../../../cli/up/built-in-node/store.ts'
-import { moveIntoKubos } from '../../../cli/up/nodes/moving.ts'
-import type { Place } from '../../../cli/up/nodes/places.ts'
+import type { PeerLayout } from '../../../cli/up/nodes/layout.ts'
+import { moveIntoKubos } from '../../../cli/up/nodes/migration.ts'
 
 const bytes = Buffer.from('content')
 const cid = cidFor(bytes, { codec: rawCode, version: 1 })
@@ -51,7 +51,7 @@ async function move(answers: Readonly<Record<string, object | undefined>>) {
     response.end(answer && JSON.stringify(answer))
   })
   await once(kubo.listen(0, '127.0.0.1'), 'listening')
-  const place = { name: 'peer-0', builtInFolder, kubo: { rpc: (kubo.address() as AddressInfo).port } } as Place
-  const error = await moveIntoKubos([place], { say: () => {} }).then(() => '', String)
+  const layout = { name: 'peer-0', builtInFolder, kubo: { rpc: (kubo.address() as AddressInfo).port } } as PeerLayout
+  const error = await moveIntoKubos([layout], { say: () => {} }).then(() => '', String)
   return { error, calls, isKept: existsSync(join(builtInFolder, 'store')) }
 }

@@ -10,13 +10,13 @@ import type { PinOptions } from '../src/types.ts'
  * cluster.
  * @throws ClusterError `invalid`
  */
-export function typedExpiry(option: string, text: string): Pick<PinOptions, 'expireAt' | 'expireInMs'> {
+export function parseExpiry(option: string, text: string): Pick<PinOptions, 'expireAt' | 'expireInMs'> {
   const expireAt = momentOrDay(text, 'end')
   if (expireAt !== undefined) {
     if (expireAt <= Date.now()) throw invalid(`${option} "${text}" is in the past: expected a later time`)
     return { expireAt }
   }
-  const expireInMs = typedDuration(text)
+  const expireInMs = parseDurationOption(text)
   if (expireInMs < 1_000) throw invalid(`${option} "${text}" is too short: expected at least 1s`)
   if (Date.now() + expireInMs > lastMs) throw invalid(`${option} "${text}" is after the year 9999: leave it out for a pin that stays`)
   return { expireInMs }
@@ -27,9 +27,9 @@ export function typedExpiry(option: string, text: string): Pick<PinOptions, 'exp
  * @returns milliseconds from now
  * @throws ClusterError `invalid`
  */
-export function typedValidity(option: string, text: string): number {
+export function parseValidity(option: string, text: string): number {
   const endsAt = momentOrDay(text, 'end')
-  if (endsAt === undefined) return typedDuration(text)
+  if (endsAt === undefined) return parseDurationOption(text)
   if (endsAt <= Date.now()) throw invalid(`${option} "${text}" is in the past: expected a later time`)
   return endsAt - Date.now()
 }
@@ -39,10 +39,10 @@ export function typedValidity(option: string, text: string): number {
  * @param edge whether a date means its first or its last moment
  * @throws ClusterError `invalid`
  */
-export function typedMoment(option: string, text: string, edge: 'start' | 'end'): number {
+export function parsePastTime(option: string, text: string, edge: 'start' | 'end'): number {
   const ms = momentOrDay(text, edge)
   if (ms !== undefined) return ms
-  if (/^\s*[\d.]+ ?[a-zµ]/i.test(text)) return Date.now() - typedDuration(text, 'past')
+  if (/^\s*[\d.]+ ?[a-zµ]/i.test(text)) return Date.now() - parseDurationOption(text, 'past')
   throw invalid(`${option} takes a time like 2026-05-11T10:17:41Z, a date like 2026-05-11, or a duration like 2h or 3d, not "${text}"`)
 }
 
@@ -50,7 +50,7 @@ export function typedMoment(option: string, text: string, edge: 'start' | 'end')
  * Parses weeks, days and the units of Go: `2w`, `1d12h`, also in words, as in `3 days`. A day has 24 hours. Whole months or years
  * (`3 months`, `3mo`, `1y`) are those of the calendar, from now on in `direction`.
  */
-function typedDuration(text: string, direction: 'future' | 'past' = 'future'): number {
+function parseDurationOption(text: string, direction: 'future' | 'past' = 'future'): number {
   const [, count, unit = ''] = /^\s*(\d{1,4})\s*(mo|months?|y|yrs?|years?)\s*$/i.exec(text) ?? []
   if (count !== undefined) return monthsMs(Number(count) * (/^y/i.test(unit) ? 12 : 1) * (direction === 'past' ? -1 : 1))
   const short = text
@@ -75,10 +75,20 @@ function monthsMs(months: number): number {
   return Math.abs(then.getTime() - now.getTime())
 }
 
+/** Parses the values of `--meta`. @throws ClusterError `invalid` */
+export function parseMetadata(texts: readonly string[]): Record<string, string> {
+  const entries = texts.map(text => {
+    const at = text.indexOf('=')
+    if (at < 1) throw invalid(`--meta takes key=value, not "${text}"`)
+    return [text.slice(0, at), text.slice(at + 1)]
+  })
+  return Object.fromEntries(entries)
+}
+
 const sizeUnits = ['', 'k', 'm', 'g', 't', 'p']
 
 /** Parses bytes such as `500`, `10GB` (powers of 1000) or `10GiB` (powers of 1024). @throws ClusterError `invalid` */
-export function typedSize(option: string, text: string): number {
+export function parseSize(option: string, text: string): number {
   const [, number = '', unit = '', binary = ''] = /^\s*(\d+(?:\.\d+)?)\s*([kmgtp]?)(i?)b?\s*$/i.exec(text) ?? []
   const bytes = Math.round(Number(number) * (binary === '' ? 1_000 : 1_024) ** sizeUnits.indexOf(unit.toLowerCase()))
   if (number === '' || !Number.isSafeInteger(bytes)) throw invalid(`${option} "${text}" is not a size: expected text like 10GB or 500MiB`)

@@ -1,7 +1,7 @@
 /** Times as people type and copy them, in a time zone whose clocks change. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, suite, test } from 'node:test'
-import { typedExpiry, typedMoment, typedSize, typedValidity } from '../../cli/typed.ts'
+import { parseExpiry, parsePastTime, parseSize, parseValidity } from '../../cli/option-values.ts'
 import { ClusterError } from '../../src/errors.ts'
 
 const refusal = (sentence: RegExp) => (error: unknown) =>
@@ -19,9 +19,9 @@ suite('in a time zone whose clocks change', () => {
 
   test('a date is a whole day there: a pin lasts until its end, a list has all of it', () => {
     // The day has 23 hours.
-    assert.deepEqual(typedExpiry('--expire-in', '2917-03-28'), { expireAt: Date.parse('2917-03-28T21:59:59Z') })
-    assert.equal(typedMoment('--after', '2027-03-28', 'start'), Date.parse('2027-03-27T23:00:00Z'))
-    assert.equal(typedMoment('--before', ' 2027-03-28 ', 'end'), Date.parse('2027-03-28T21:59:59Z'))
+    assert.deepEqual(parseExpiry('--expire-in', '2917-03-28'), { expireAt: Date.parse('2917-03-28T21:59:59Z') })
+    assert.equal(parsePastTime('--after', '2027-03-28', 'start'), Date.parse('2027-03-27T23:00:00Z'))
+    assert.equal(parsePastTime('--before', ' 2027-03-28 ', 'end'), Date.parse('2027-03-28T21:59:59Z'))
   })
 
   test('a time has its own zone, and that of the machine if it names none', () => {
@@ -31,7 +31,7 @@ suite('in a time zone whose clocks change', () => {
       ['2027-05-11 10:17 +03:00', '07:17:00'],
       ['2027-05-11 10:17', '08:17:00']
     ] as const
-    for (const [text, time] of times) assert.equal(typedMoment('--after', text, 'start'), Date.parse(`2027-05-11T${time}Z`), text)
+    for (const [text, time] of times) assert.equal(parsePastTime('--after', text, 'start'), Date.parse(`2027-05-11T${time}Z`), text)
   })
 })
 
@@ -48,7 +48,7 @@ test('durations have weeks and days', () => {
     ' 90m ': 1.5
   }
   for (const [text, count] of Object.entries(hours)) {
-    assert.deepEqual(typedExpiry('--expire-in', text), { expireInMs: count * 3_600_000 }, text)
+    assert.deepEqual(parseExpiry('--expire-in', text), { expireInMs: count * 3_600_000 }, text)
   }
 })
 
@@ -62,17 +62,17 @@ test('months and years are those of the calendar, and a validity may end on a da
     '2 Years': [2029, 0, 31]
   } as const
   for (const [text, [year, month, day]] of Object.entries(ends))
-    assert.equal(Date.now() + typedValidity('--for', text), new Date(year, month, day, 12).getTime(), text)
-  assert.equal(typedMoment('--after', '2 months', 'start'), new Date(2026, 10, 30, 12).getTime())
-  assert.equal(Date.now() + typedValidity('--for', '2027-05-11'), new Date(2027, 4, 11, 23, 59, 59).getTime())
-  assert.equal(typedValidity('--for', '3m'), 180_000)
-  assert.throws(() => typedValidity('--for', '3M'), refusal(/is not a duration/))
-  assert.throws(() => typedValidity('--for', '2027-01-30'), refusal(/^--for "2027-01-30" is in the past/))
+    assert.equal(Date.now() + parseValidity('--for', text), new Date(year, month, day, 12).getTime(), text)
+  assert.equal(parsePastTime('--after', '2 months', 'start'), new Date(2026, 10, 30, 12).getTime())
+  assert.equal(Date.now() + parseValidity('--for', '2027-05-11'), new Date(2027, 4, 11, 23, 59, 59).getTime())
+  assert.equal(parseValidity('--for', '3m'), 180_000)
+  assert.throws(() => parseValidity('--for', '3M'), refusal(/is not a duration/))
+  assert.throws(() => parseValidity('--for', '2027-01-30'), refusal(/^--for "2027-01-30" is in the past/))
 })
 
 test('a dot in a size that can only be meant between thousands is refused', () => {
-  for (const text of ['500.000', '1.000GB']) assert.throws(() => typedSize('--max-bytes', text), refusal(/can mean two sizes/), text)
-  assert.equal(typedSize('--max-bytes', '1.25 GB'), 1_250_000_000)
+  for (const text of ['500.000', '1.000GB']) assert.throws(() => parseSize('--max-bytes', text), refusal(/can mean two sizes/), text)
+  assert.equal(parseSize('--max-bytes', '1.25 GB'), 1_250_000_000)
 })
 
 test('a time that cannot be meant is refused', () => {
@@ -84,6 +84,6 @@ test('a time that cannot be meant is refused', () => {
     ['-5m', /is too short/],
     ['99999999h', /is after the year 9999/]
   ] as const
-  for (const [text, sentence] of wrong) assert.throws(() => typedExpiry('--expire-in', text), refusal(sentence), text)
-  assert.throws(() => typedMoment('--after', 'noon', 'start'), refusal(/^--after takes a time like .* not "noon"$/))
+  for (const [text, sentence] of wrong) assert.throws(() => parseExpiry('--expire-in', text), refusal(sentence), text)
+  assert.throws(() => parsePastTime('--after', 'noon', 'start'), refusal(/^--after takes a time like .* not "noon"$/))
 })

@@ -4,9 +4,9 @@
  */
 import { ClusterError, invalid, isFault } from '../src/errors.ts'
 import { counted, noteLine, printJson } from './output.ts'
-import { keptInput, type StoredInput } from './stored-input.ts'
+import { type StoredInput, spooledInput } from './stored-input.ts'
 
-export interface Given<Item> extends AsyncDisposable {
+export interface InputItems<Item> extends AsyncDisposable {
   /** At least 1, unless there are no arguments. */
   readonly count: number
   readonly isList: boolean
@@ -16,41 +16,41 @@ export interface Given<Item> extends AsyncDisposable {
 
 interface Readers<Item> {
   /** Parses an argument. @throws ClusterError `invalid` */
-  readonly typed: (word: string) => Item
+  readonly parseArgument: (arg: string) => Item
   /** Parses a list. @throws ClusterError `invalid`, `refused` with the line number */
-  readonly listed: (bytes: AsyncIterable<Uint8Array>) => AsyncIterable<Item>
+  readonly parseList: (bytes: AsyncIterable<Uint8Array>) => AsyncIterable<Item>
 }
 
 /** Concurrent calls for a list, so that consensus can batch the changes. */
 const callsMax = 16
 
 /** @throws ClusterError `invalid`, `refused` if an argument or a line cannot be read */
-export async function givenItems<Item>(words: readonly string[], { typed, listed }: Readers<Item>): Promise<Given<Item>> {
-  const items = words.map(word => (word === '-' ? null : typed(word)))
+export async function inputItems<Item>(args: readonly string[], { parseArgument, parseList }: Readers<Item>): Promise<InputItems<Item>> {
+  const items = args.map(arg => (arg === '-' ? null : parseArgument(arg)))
   const lists = items.filter(item => item === null).length
   if (lists > 1) throw invalid('"-" is given more than once, and stdin can be read only once')
-  const stored = lists === 0 ? undefined : await checkedInput(listed)
+  const stored = lists === 0 ? undefined : await checkedInput(parseList)
   const all = async function* () {
     for (const item of items) {
       if (item !== null) yield item
-      else if (stored !== undefined) yield* listed(stored.input.read().chunks)
+      else if (stored !== undefined) yield* parseList(stored.input.read().chunks)
     }
   }
   return {
-    count: words.length - lists + (stored?.count ?? 0),
+    count: args.length - lists + (stored?.count ?? 0),
     isList: stored !== undefined,
     items: all(),
     [Symbol.asyncDispose]: async () => stored?.input[Symbol.asyncDispose]()
   }
 }
 
-async function checkedInput<Item>(listed: Readers<Item>['listed']): Promise<{ readonly input: StoredInput; readonly count: number }> {
+async function checkedInput<Item>(parseList: Readers<Item>['parseList']): Promise<{ readonly input: StoredInput; readonly count: number }> {
   if (process.stdin.isTTY) noteLine('reading a list from stdin, until Ctrl-D')
   await using opened = new AsyncDisposableStack()
-  const input = opened.use(await keptInput(process.stdin))
+  const input = opened.use(await spooledInput(process.stdin))
   let count = 0
   try {
-    for await (const _ of listed(input.read().chunks)) count++
+    for await (const _ of parseList(input.read().chunks)) count++
   } catch (error) {
     if (!(error instanceof ClusterError)) throw error
     throw invalid(`stdin: ${error.message}; nothing was done`, error)
@@ -60,7 +60,7 @@ async function checkedInput<Item>(listed: Readers<Item>['listed']): Promise<{ re
 }
 
 /** Warns that a long list of bare CIDs may include indirect pins. */
-export function tellIfBlocks(count: number): void {
+export function warnIfIndirect(count: number): void {
   // Shorter lists are mostly made by hand.
   if (count < 1_000) return
   const way = 'so take "ipfs pin ls -q --type=recursive"'
@@ -71,8 +71,8 @@ export function tellIfBlocks(count: number): void {
  * Runs `call` for each item, and shows the results in input order. With arguments, the first error ends the command. In a list, an error
  * that affects only one item is reported, and the others continue.
  */
-export async function forEachGiven<Item, Result>(
-  { items, isList, count }: Given<Item>,
+export async function forEachItem<Item, Result>(
+  { items, isList, count }: InputItems<Item>,
   { call, show, json }: { call: (item: Item) => Promise<Result>; show: (result: Result, position: number) => void; json: boolean }
 ): Promise<void> {
   let [done, failed] = [0, 0]
@@ -82,7 +82,7 @@ export async function forEachGiven<Item, Result>(
       done++
     } catch (error) {
       if (!isList || !(error instanceof ClusterError)) throw error
-      if (!concernsOne.some(code => isFault(error, code))) {
+      if (!itemErrors.some(code => isFault(error, code))) {
         const way = 'solve the problem and run it again with the same list'
         throw new ClusterError(error.fault, `${error.message} (after at least ${done} of ${count}: ${way})`, { cause: error })
       }
@@ -92,15 +92,15 @@ export async function forEachGiven<Item, Result>(
       else noteLine(`flotilla: ${message}`)
     }
   }
-  const underWay: (readonly [Item, Promise<Result>])[] = []
+  const inFlight: (readonly [Item, Promise<Result>])[] = []
   for await (const item of items) {
     const result = call(item)
     // Avoids an unhandled rejection until `finish` awaits it.
     result.catch(() => {})
-    underWay.push([item, result])
-    if (underWay.length >= (isList ? callsMax : 1)) await finish(underWay.shift() as (typeof underWay)[number]) // it is not empty
+    inFlight.push([item, result])
+    if (inFlight.length >= (isList ? callsMax : 1)) await finish(inFlight.shift() as (typeof inFlight)[number]) // it is not empty
   }
-  for (const result of underWay) await finish(result)
+  for (const result of inFlight) await finish(result)
   if (failed > 0)
     throw new ClusterError(
       { code: 'refused' },
@@ -108,4 +108,4 @@ export async function forEachGiven<Item, Result>(
     )
 }
 
-const concernsOne = ['invalid', 'refused', 'not_pinned', 'conflict', 'kubo_error', 'pin_failed', 'timeout'] as const
+const itemErrors = ['invalid', 'refused', 'not_pinned', 'conflict', 'kubo_error', 'pin_failed', 'timeout'] as const

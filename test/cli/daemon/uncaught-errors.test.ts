@@ -26,7 +26,7 @@ test('a connection that breaks while nobody waits for it ends no peer, and healt
   assert.equal(daemon.log.split('"msg":"ready"').length - 1, 1, 'it never stopped')
 })
 
-test('after a mistake in the program the peer starts again in the same process, and after too many the process ends', async () => {
+test('after a bug the peer restarts in the same process, and after too many the process ends', async () => {
   await using kubo = await FakeKubo.start()
   await using daemon = await TestDaemon.start(kubo.api, {}, { command: withTrouble('undefined.x') })
   const starts = () => daemon.log.split('"msg":"ready"').length - 1
