@@ -24,7 +24,7 @@ export type Method = 'GET' | 'POST' | 'DELETE'
 
 const methods = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS']
 
-/** Where there is `GET`, `HEAD` is answered in the same way, and Node leaves out the body. Other methods without a handler get status 405, with the possible ones. */
+/** A `GET` handler also serves `HEAD`, for which Node drops the body. Methods without a handler get 405 and an `Allow` header. */
 export function addPath(app: FastifyInstance, url: string, handlers: Partial<Record<Method, Handler>>, form: ErrorForm = restErrors): void {
   const all = Object.entries(handlers).flatMap(([method, handler]) =>
     (method === 'GET' ? ['GET', 'HEAD'] : [method]).map(name => [name, handler] as const)
@@ -38,11 +38,11 @@ export function addPath(app: FastifyInstance, url: string, handlers: Partial<Rec
         const consistency = method === 'GET' || method === 'HEAD' ? readConsistency(query, headers['x-flotilla-consistency']) : 'local'
         const reader = new SocketReader(raw.socket, run => reply.raw.once('close', run))
         try {
-          await handler({ params, query, consistency, body: raw, signal: goneSignal(reply.raw), reader }, reply)
+          await handler({ params, query, consistency, body: raw, signal: disconnectSignal(reply.raw), reader }, reply)
         } catch (error) {
-          // Fastify sends the error, unless the response has begun. It must end then, or the client would wait for ever.
+          // Fastify sends the error unless the response has begun. Then it must be destroyed, or the client would wait forever.
           if (!reply.sent) throw error
-          logOf(raw, reply.raw).error({ err: error }, 'response broke off')
+          logOf(raw, reply.raw).error({ err: error }, 'response aborted')
           reply.raw.destroy()
         }
       }
@@ -58,11 +58,20 @@ export function addPath(app: FastifyInstance, url: string, handlers: Partial<Rec
   })
 }
 
-/** Fastify's own signal is not used: it listens to the request, which has no more events once it has been read. */
-function goneSignal(response: ServerResponse): AbortSignal {
-  const gone = new AbortController()
-  response.on('close', () => {
-    if (!response.writableFinished) gone.abort(new Error('the client is gone'))
+/** Registers routes that read their request bodies as streams. Fastify consumes and discards the bodies of all other routes. */
+export function withRawBodies(app: FastifyInstance, addRoutes: (scope: FastifyInstance) => void): void {
+  app.register(async scope => {
+    scope.removeAllContentTypeParsers()
+    scope.addContentTypeParser('*', (_request, _body, done) => done(null))
+    addRoutes(scope)
   })
-  return gone.signal
+}
+
+/** Aborts when the client disconnects early. Fastify's own signal listens to the request, which emits nothing once it has been read. */
+export function disconnectSignal(response: ServerResponse): AbortSignal {
+  const disconnected = new AbortController()
+  response.on('close', () => {
+    if (!response.writableFinished) disconnected.abort(new Error('the client is gone'))
+  })
+  return disconnected.signal
 }

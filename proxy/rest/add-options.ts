@@ -27,32 +27,32 @@ const kuboNameBytesMax = 255
 
 const addOptions = made(() =>
   pinOptions().extend({
-    'wrap-with-directory': truth().meta({
+    'wrap-with-directory': goBoolean().meta({
       description: '`true`: a folder around everything becomes the only pin',
       absent: 'each file and folder is a pin'
     }),
-    format: words('format', ['unixfs', 'car']).meta({
+    format: enumeration('format', ['unixfs', 'car']).meta({
       description: '`car`: the file is a CAR archive, and its roots are pinned',
       absent: '`unixfs`'
     }),
     'cid-version': z.enum(['0', '1']).optional().meta({ description: 'as for `ipfs add`, like the next five', absent: '0' }),
     hash: text().meta({ description: 'the hash function', absent: '`sha2-256`', examples: ['sha2-256'] }),
-    'raw-leaves': truth().meta({ description: '`true`: blocks of files without a frame', absent: '`true` for version 1' }),
+    'raw-leaves': goBoolean().meta({ description: '`true`: blocks of files without a frame', absent: '`true` for version 1' }),
     chunker: parsed(chunker).meta({ description: 'how files are cut into blocks', absent: '`size-262144`', examples: ['size-262144'] }),
-    layout: words('layout', ['balanced', 'trickle']).meta({ description: '`balanced` or `trickle`', absent: '`balanced`' }),
-    nocopy: truth().meta({ description: '`true`: Kubo refers to the files instead of copying them' }),
-    'no-pin': truth().meta({ description: '`true`: store the content without a pin' }),
-    progress: truth().meta({ description: '`true`: also lines with the number of received bytes of each file' }),
-    'stream-channels': truth().meta({ description: '`false`: one list at the end', absent: 'a stream' }),
-    shard: truth().meta({ description: '`true` is refused: content is not split over peers' }),
+    layout: enumeration('layout', ['balanced', 'trickle']).meta({ description: '`balanced` or `trickle`', absent: '`balanced`' }),
+    nocopy: goBoolean().meta({ description: '`true`: Kubo refers to the files instead of copying them' }),
+    'no-pin': goBoolean().meta({ description: '`true`: store the content without a pin' }),
+    progress: goBoolean().meta({ description: '`true`: also lines with the number of received bytes of each file' }),
+    'stream-channels': goBoolean().meta({ description: '`false`: one list at the end', absent: 'a stream' }),
+    shard: goBoolean().meta({ description: '`true` is refused: content is not split over peers' }),
     // These change nothing here, but wrong values are refused. Content always comes to this peer first, as `local` demands.
-    local: truth(),
-    recursive: truth(),
-    hidden: truth()
+    local: goBoolean(),
+    recursive: goBoolean(),
+    hidden: goBoolean()
   })
 )
 
-/** `POST /add`, which `add.ts` answers. */
+/** Describes `POST /add`, which `add.ts` serves. */
 export const uploadRoute: RouteDescription = {
   method: 'POST',
   path: '/add',
@@ -73,16 +73,16 @@ export const uploadRoute: RouteDescription = {
 
 /** @throws ClusterError `invalid` with one sentence that names the parameter */
 export function readAddOptions(query: Query): AddOptions {
-  const asked = readOptions(addOptions(), query)
-  const { mode: _, pinUpdate: _source, ...pin } = pinOptionsOf(asked)
-  if (asked.shard) {
+  const given = readOptions(addOptions(), query)
+  const { mode: _, pinUpdate: _source, ...pin } = pinOptionsOf(given)
+  if (given.shard) {
     throw invalid('parameter shard invalid: this cluster does not split content over peers, leave it out to have all of it on each')
   }
-  const isWrapped = asked['wrap-with-directory'] ?? false
-  const isPinned = !asked['no-pin']
-  const common = { pin: isPinned ? pin : null, isWrapped, isStream: asked['stream-channels'] ?? true }
-  const unixfs = unixfsOptions(asked)
-  if (asked.format === 'car') {
+  const isWrapped = given['wrap-with-directory'] ?? false
+  const isPinned = !given['no-pin']
+  const common = { pin: isPinned ? pin : null, isWrapped, isStream: given['stream-channels'] ?? true }
+  const unixfs = unixfsOptions(given)
+  if (given.format === 'car') {
     if (isWrapped) throw invalid('cannot wrap a CAR file upload: leave out wrap-with-directory')
     return { ...common, command: 'dag/import', kubo: new URLSearchParams({ 'pin-roots': String(isPinned), stats: 'true' }) }
   }
@@ -95,21 +95,22 @@ export function readAddOptions(query: Query): AddOptions {
  * Sets every option that changes a CID, because Kubo's defaults depend on its `Import` settings. A Kubo ignores options that it does not know,
  * and one that lacks the limits of links has these values built in.
  */
-function unixfsOptions(asked: Described<typeof addOptions>): Record<string, string> {
-  const { hash = 'sha2-256', nocopy: isNotCopied = false } = asked
-  const isOldHash = hash === 'sha2-256'
-  const version = asked['cid-version'] ?? (isOldHash ? '0' : '1')
-  if (version === '0' && !isOldHash) throw invalid(`parameter hash invalid: CIDs of version 0 have sha2-256 only, ask for cid-version=1`)
+function unixfsOptions(given: Described<typeof addOptions>): Record<string, string> {
+  const { hash = 'sha2-256', nocopy: isNotCopied = false } = given
+  const isDefaultHash = hash === 'sha2-256'
+  const version = given['cid-version'] ?? (isDefaultHash ? '0' : '1')
+  if (version === '0' && !isDefaultHash)
+    throw invalid(`parameter hash invalid: CIDs of version 0 have sha2-256 only, ask for cid-version=1`)
   return {
-    chunker: asked.chunker ?? 'size-262144',
+    chunker: given.chunker ?? 'size-262144',
     hash,
     'cid-version': version,
-    'raw-leaves': String(asked['raw-leaves'] ?? (version === '1' || isNotCopied)),
-    trickle: String(asked.layout === 'trickle'),
+    'raw-leaves': String(given['raw-leaves'] ?? (version === '1' || isNotCopied)),
+    trickle: String(given.layout === 'trickle'),
     'max-file-links': '174',
     'max-directory-links': '0',
     'max-hamt-fanout': '256',
-    progress: String(asked.progress ?? false),
+    progress: String(given.progress ?? false),
     nocopy: String(isNotCopied)
   }
 }
@@ -119,18 +120,18 @@ function chunker(text: string): string {
   throw invalid('expected size-<bytes>, rabin, rabin-<average>, rabin-<min>-<average>-<max> or buzhash')
 }
 
-/** With the sentence of ipfs-cluster. */
-function words<const Word extends string>(name: string, known: readonly Word[]) {
+/** An enumeration, with the error message of ipfs-cluster. */
+function enumeration<const Value extends string>(name: string, known: readonly Value[]) {
   const read = (text: string) => {
-    const found = known.find(word => word === text)
+    const found = known.find(value => value === text)
     if (found === undefined) throw invalid(`${name} parameter is invalid: expected ${known.join(' or ')}`)
     return found
   }
   return option(read, { type: 'string', enum: [...known] })
 }
 
-/** As Go reads truth values. */
-function truth() {
+/** Parsed as by Go's `strconv.ParseBool`. */
+function goBoolean() {
   const read = (text: string) => {
     const value = parseBoolean(text)
     if (value === undefined) throw invalid('expected true or false')

@@ -1,9 +1,9 @@
-/** `POST /add`: makes pins of files, folders and archives in a form, with the requests and responses of ipfs-cluster. */
+/** `POST /add`: pins the files, folders and CAR archives of a multipart form, with the requests and responses of ipfs-cluster. */
 import type { FastifyInstance, FastifyReply } from 'fastify'
-import { ClusterError } from '../../src/errors.ts'
+import { ClusterError, invalid } from '../../src/errors.ts'
 import type { Json } from '../../src/json/fields.ts'
 import type { Callers } from '../http/callers.ts'
-import { addPath } from '../http/paths.ts'
+import { addPath, withRawBodies } from '../http/paths.ts'
 import { asksForList, sendJson, sendLines } from '../http/reply.ts'
 import { Upstream } from '../kubo/http/upstream.ts'
 import { type AddOptions, readAddOptions } from './add-options.ts'
@@ -38,10 +38,7 @@ export function addUploads(
   })
   const { pinTimeoutMs = defaultPinTimeoutMs } = settings
   const parts: UploadParts = { api, log, kubo, closing: closing.signal, pinTimeoutMs }
-  // The route in this Fastify scope reads a body. All others ignore it.
-  app.register(async scope => {
-    scope.removeAllContentTypeParsers()
-    scope.addContentTypeParser('*', (_request, _body, done) => done(null))
+  withRawBodies(app, scope => {
     addPath(scope, '/add', {
       async POST({ query, signal }, reply) {
         const options = readAddOptions(query)
@@ -50,12 +47,8 @@ export function addUploads(
         if (caller !== undefined && options.kubo.get('nocopy') === 'true') requireRight(caller, 'administer')
         const body = reply.request.raw
         const type = body.headers['content-type'] ?? ''
-        if (!/^multipart\/form-data\s*;.*boundary=/i.test(type)) {
-          throw new ClusterError(
-            { code: 'invalid' },
-            "request Content-Type isn't multipart/form-data: expected a form with the files to add"
-          )
-        }
+        if (!/^multipart\/form-data\s*;.*boundary=/i.test(type))
+          throw invalid("request Content-Type isn't multipart/form-data: expected a form with the files to add")
         const answered = answer(reply, upload({ ...parts, api: caller?.api ?? api }, { options, body, type, signal }), options)
         running.add(answered)
         await answered.finally(() => running.delete(answered))
@@ -66,7 +59,7 @@ export function addUploads(
 
 async function answer(reply: FastifyReply, lines: AsyncIterable<Added>, { isStream }: AddOptions): Promise<void> {
   reply.raw.setHeader('Cache-Control', 'no-cache')
-  // A list has a status for every failure, because it is sent at the end.
+  // A list is sent at the end, so every failure can still get its own status.
   if (isStream && !asksForList(reply)) {
     reply.raw.setHeader('X-Chunked-Output', '1')
     return sendLines(reply, lines, addedToJson)

@@ -8,8 +8,8 @@ import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 
 /** A file of version 2 begins with these 11 bytes. 16 bytes of flags follow, then the offset of the version 1 data. */
-const secondVersion = Buffer.from('0aa16776657273696f6e02', 'hex')
-const offsetAt = 27
+const v2Pragma = Buffer.from('0aa16776657273696f6e02', 'hex')
+const dataOffsetPosition = 27
 
 /**
  * @param beginning the first bytes of the file
@@ -17,8 +17,8 @@ const offsetAt = 27
  */
 export function archiveRoots(beginning: Buffer): readonly Cid[] | undefined {
   try {
-    const isSecond = beginning.subarray(0, secondVersion.length).equals(secondVersion)
-    const header = isSecond ? beginning.subarray(Number(beginning.readBigUInt64LE(offsetAt))) : beginning
+    const isV2 = beginning.subarray(0, v2Pragma.length).equals(v2Pragma)
+    const header = isV2 ? beginning.subarray(Number(beginning.readBigUInt64LE(dataOffsetPosition))) : beginning
     // The header begins with its length as a varint, whose last byte is the first below 0x80.
     const lengthBytes = header.findIndex(byte => byte < 0x80) + 1
     // In CBOR a CID has tag 42 and begins with a zero byte.

@@ -5,7 +5,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 
 type Key = { readonly key: string | null; readonly error?: string }
 
-/** Maximum of blocks named in the document, for all peers together. It is built in memory and takes some 150 bytes for each. */
+/** Most blocks listed in the document, over all peers. It is built in memory, at about 150 bytes a block. */
 const namedMax = 200_000
 
 export async function collectToDocument(

@@ -17,7 +17,7 @@ export async function graphOf(api: Pick<ClusterApi, 'id' | 'peers'>, { signal }:
 
   const peerLinks = new Links(members.map(({ id }) => id))
   for (const { id, links } of reached) {
-    // A peer that answered is connected to this one. Older versions do not report their connections.
+    // A peer that answered is connected to this one, even if it reports no connections.
     peerLinks.add(self, id)
     for (const other of links?.peers ?? []) peerLinks.add(id, other)
   }

@@ -1,6 +1,6 @@
 /**
- * Finds the block that an archive lacks. Kubo answers an import only when it has all blocks below the roots, and fetches those that are not in the archive:
- * if no node has one, it waits for ever, and meanwhile holds up garbage collections and other pins.
+ * Finds the block that a CAR archive lacks. Kubo answers an import only when it has all blocks below the roots, and fetches those that are
+ * not in the archive. If no node has one, it waits forever, and blocks garbage collections and other pins meanwhile.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isFault } from '../../src/errors.ts'
@@ -10,17 +10,17 @@ import type { Upstream } from '../kubo/http/upstream.ts'
 /**
  * Call it when Kubo has been sent the whole archive.
  *
- * @param options.patienceMs how long a block may be missing
+ * @param options.timeoutMs how long a block may be missing
  * @returns the block, or `null` if Kubo has everything
- * @throws the reason of `signal`, and the error of Kubo if it does not say
+ * @throws the reason of `signal`, or Kubo's error if that names no block
  */
 export async function findMissingBlock(
   kubo: Pick<Upstream, 'text'>,
   roots: readonly Cid[],
-  { patienceMs, signal }: { readonly patienceMs: number; readonly signal: AbortSignal }
+  { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal }
 ): Promise<string | null> {
   for (let before: string | null = null; ; ) {
-    await sleep(patienceMs / 2, undefined, { signal })
+    await sleep(timeoutMs / 2, undefined, { signal })
     let missing: string | null = null
     for (const root of roots) missing ??= await missingBelow(kubo, root, signal)
     if (missing === null || missing === before) return missing

@@ -1,6 +1,6 @@
 /**
- * Metrics and alerts in the sense of ipfs-cluster: a metric is a value that a peer reports and that expires. All values of a peer arrive in one report
- * here, so a silent peer causes one alert, for its metric `ping`.
+ * Metrics and alerts as ipfs-cluster defines them: a metric is a value that a peer reports, with an expiry. Here all values of a peer
+ * arrive in one report, so an unreachable peer causes one alert, for its metric `ping`.
  */
 import type { ClusterApi } from '../../src/api.ts'
 import type { Json } from '../../src/json/fields.ts'
@@ -8,7 +8,7 @@ import { alertToJson, type Metric, metricToJson } from '../../src/json/monitorin
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { PeerHealth, PeerId, PeerInfo } from '../../src/types.ts'
 
-type Figure = { readonly value: string; readonly weight: number }
+type Sample = { readonly value: string; readonly weight: number }
 
 /** The default of ipfs-cluster. Peers report every two seconds or more often. */
 const validMs = 30_000
@@ -20,7 +20,7 @@ const queueBucket = 100_000
  */
 const weightMax = 2 ** 62
 
-const figures: Readonly<Record<string, (peer: PeerHealth, info: PeerInfo | undefined) => Figure | null>> = {
+const samplers: Readonly<Record<string, (peer: PeerHealth, info: PeerInfo | undefined) => Sample | null>> = {
   // ipfs-cluster has no such metric for a full Kubo either.
   freespace: ({ freeBytes }) => (freeBytes ? { value: String(freeBytes), weight: Math.min(freeBytes, weightMax) } : null),
   ping: (peer, info) => ({ value: pingValue(peer, info), weight: 0 }),
@@ -32,12 +32,12 @@ const tagPrefix = 'tag:'
 export async function metricNames(api: Pick<ClusterApi, 'overview'>, { signal }: Abortable): Promise<readonly string[]> {
   const { peers } = await api.overview({ signal })
   const tags = new Set(peers.flatMap(({ tags = {} }) => Object.keys(tags)))
-  return [...Object.keys(figures), ...[...tags].sort().map(name => `${tagPrefix}${name}`)]
+  return [...Object.keys(samplers), ...[...tags].sort().map(name => `${tagPrefix}${name}`)]
 }
 
 /** Computes the metric `name` of a peer; `undefined` if there is no such metric. */
-function figureOf(name: string): (typeof figures)[string] | undefined {
-  if (Object.hasOwn(figures, name)) return figures[name]
+function samplerOf(name: string): (typeof samplers)[string] | undefined {
+  if (Object.hasOwn(samplers, name)) return samplers[name]
   if (!name.startsWith(tagPrefix)) return undefined
   const tag = name.slice(tagPrefix.length)
   return ({ tags = {} }) => (Object.hasOwn(tags, tag) ? { value: tags[tag] ?? '', weight: 0 } : null)
@@ -49,26 +49,26 @@ export async function metricsOf(
   name: string,
   { signal }: Abortable
 ): Promise<readonly Json[]> {
-  const figure = figureOf(name)
-  if (figure === undefined) return []
+  const sampler = samplerOf(name)
+  if (sampler === undefined) return []
   const nowMs = Date.now()
   const { peers } = await api.overview({ signal })
-  const fresh = peers.filter(peer => wasHeard(peer) && peer.silentMs < validMs)
+  const fresh = peers.filter(peer => hasReported(peer) && peer.silentMs < validMs)
   const infos = name === 'ping' ? await infosOf(api, new Set(fresh.map(({ id }) => id)), { signal }) : new Map()
   return fresh
     .toSorted((a, b) => (a.id < b.id ? -1 : 1))
     .flatMap(peer => {
-      const reported = figure(peer, infos.get(peer.id))
+      const reported = sampler(peer, infos.get(peer.id))
       return reported === null ? [] : [metricToJson(metricOf(name, { peer, nowMs, ...reported }))]
     })
 }
 
-/** One alert for each silent member. The member that became silent last comes first. */
+/** One alert for each member whose metrics have expired, the most recent first. */
 export async function alertsOf(api: Pick<ClusterApi, 'overview'>, { signal }: Abortable): Promise<readonly Json[]> {
   const nowMs = Date.now()
   const { peers } = await api.overview({ signal })
   return peers
-    .filter(peer => wasHeard(peer) && peer.silentMs >= validMs)
+    .filter(peer => hasReported(peer) && peer.silentMs >= validMs)
     .toSorted((a, b) => a.silentMs - b.silentMs)
     .map(peer => {
       const metric = metricOf('ping', { peer, nowMs, value: pingValue(peer), weight: 0 })
@@ -77,17 +77,17 @@ export async function alertsOf(api: Pick<ClusterApi, 'overview'>, { signal }: Ab
 }
 
 /** A member that has not reported since this peer started has no metric that could expire. */
-function wasHeard({ role, appliedIndex, silentMs }: PeerHealth): boolean {
+function hasReported({ role, appliedIndex, silentMs }: PeerHealth): boolean {
   return role === 'unreachable' ? silentMs > 0 : appliedIndex !== null
 }
 
-function metricOf(name: string, { peer, nowMs, value, weight }: Figure & { readonly peer: PeerHealth; readonly nowMs: number }): Metric {
+function metricOf(name: string, { peer, nowMs, value, weight }: Sample & { readonly peer: PeerHealth; readonly nowMs: number }): Metric {
   const receivedAt = nowMs - peer.silentMs
   return { name, peer: peer.id, value, weight, receivedAt, expireAt: receivedAt + validMs }
 }
 
 function pingValue({ name }: PeerHealth, info?: PeerInfo): string {
-  const addresses = info?.ipfs.addresses.filter(address => !isOwnMachine.test(address)) ?? []
+  const addresses = info?.ipfs.addresses.filter(address => !localAddress.test(address)) ?? []
   return JSON.stringify({
     ...(name !== '' && { peer_name: name }),
     ...(info?.ipfs.id && { ipfs_id: info.ipfs.id }),
@@ -96,7 +96,7 @@ function pingValue({ name }: PeerHealth, info?: PeerInfo): string {
 }
 
 /** Loopback and link-local addresses. ipfs-cluster leaves them out, because other machines cannot use them. */
-const isOwnMachine = /^\/(ip4\/(127|169\.254)\.|ip6\/(::1|fe80:[^/]*)\/)/
+const localAddress = /^\/(ip4\/(127|169\.254)\.|ip6\/(::1|fe80:[^/]*)\/)/
 
 /** Returns when all of `wanted` have answered. Other members may be unreachable and take long. */
 async function infosOf(

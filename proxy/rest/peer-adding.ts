@@ -1,6 +1,6 @@
 /**
- * `POST /peers`, by which clients of ipfs-cluster add a running peer. Here peers join by themselves, with an invitation or the secret. So this route only
- * tells whether the peer has joined, and its state.
+ * `POST /peers`, by which clients of ipfs-cluster add a running peer. Here peers join by themselves, with an invitation or the secret, so
+ * this route only returns the peer if it is a member.
  */
 import type { ClusterApi } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'

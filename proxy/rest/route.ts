@@ -1,60 +1,57 @@
-/** A route of the REST API, as data: what it needs, what it does, and the function that answers. `routes.ts` has all of them. */
+/** A route of the REST API as data: its description, and the handler. `routes.ts` lists all of them. */
 import type { FastifyReply } from 'fastify'
 import type { z } from 'zod'
 import type { ClusterApi } from '../../src/api.ts'
+import type { Json } from '../../src/json/fields.ts'
 import type { CallerRights, Right } from '../../src/tokens.ts'
 import type { Method, RouteCall } from '../http/paths.ts'
-
-/** Options that were read from the query by a schema. */
-type Options<Query extends z.ZodObject> = z.output<Query>
 
 export interface RestCall<Query extends z.ZodObject = z.ZodObject> extends RouteCall {
   /** The cluster, as this caller may see and change it. */
   readonly api: ClusterApi
   readonly caller: CallerRights
-  /** What the schema in `query` of the route has read. Empty without a schema. */
-  readonly options: Options<Query>
+  /** The query, parsed by the route's `query` schema. Empty without a schema. */
+  readonly options: z.output<Query>
 }
 
 /**
- * A schema, or better a function that makes it when it is first needed, as `made` returns it: at the start of a peer nobody needs one.
- * The same schemas check requests, print the tables of the reference, and describe the API in `GET /openapi.json`.
+ * A schema, or preferably a function that builds it on first use, which keeps schemas out of the peer's start time.
+ * The same schemas validate requests, print the tables of the reference, and describe the API in `GET /openapi.json`.
  */
 export type Schema<Type extends z.ZodType> = Type | (() => Type)
 
-/** What a route is for those who call it: checked, typed and printed from here. */
+/** The contract of a route. Validation, the reference and the OpenAPI description are derived from it. */
 export interface RouteDescription<Query extends z.ZodObject = z.ZodObject> {
   readonly method: Method
   /** Parameters begin with a colon: `/pins/:cid`. */
   readonly path: string
-  /** `null`: everybody may call, also without a password. */
+  /** Checked before the request is read; the cluster checks each call again. `null`: public, even without a password. */
   readonly right: Right | null
   /** What the route does, in a few words. */
   readonly summary: string
   /** Name of the call in generated clients. Default: made from the method and the path. */
   readonly id?: string
   /**
-   * The options in the query, by kinds of `options/kinds.ts` or plain ones of zod that read text. Others are ignored, as clients of ipfs-cluster send some
-   * that have no effect. The values are in `options` of the call.
+   * The query parameters: schemas from `options/kinds.ts`, or plain zod schemas that accept a string. Unknown parameters are ignored,
+   * because clients of ipfs-cluster send some that have no effect.
    */
   readonly query?: Schema<Query>
-  /** One document of the answer. Of a stream, each line is one. Without it the answer is empty. */
+  /** The JSON document of the response, or of each line of a stream. Without it the response is 204. */
   readonly answers?: Schema<z.ZodType>
   readonly isStream?: boolean
   /** The stream goes on until the client leaves, so it cannot be one list. A client can ask for it as server-sent events. */
   readonly isEndless?: boolean
-  /** What the body must be, if the route reads it. */
+  /** The request body. Routes without it ignore any body. */
   readonly body?: RequestBody
-  /** Headers of the answer that only this route has, with what they mean. */
+  /** Response headers that only this route has, with their meanings. */
   readonly headers?: Readonly<Record<string, string>>
   /** Statuses of errors that are special to this route, with their reasons: `404: 'the CID is not pinned'`. `openapi/statuses.ts` has those of all routes. */
   readonly errors?: Readonly<Record<number, string>>
 }
 
 export interface RestRoute<Query extends z.ZodObject = z.ZodObject> extends RouteDescription<Query> {
-  /** The route reads `body`. The bodies of all others are ignored. */
-  readonly readsBody?: boolean
-  readonly answer: (call: RestCall<Query>, reply: FastifyReply) => Promise<void> | void
+  /** Returns the JSON document, if the route has one. Only the handler of a stream writes to `reply` itself. */
+  readonly answer: (call: RestCall<Query>, reply: FastifyReply) => Promise<Json | readonly unknown[]> | Promise<void>
 }
 
 export interface RequestBody {
@@ -64,7 +61,7 @@ export interface RequestBody {
   readonly schema: Schema<z.ZodType>
 }
 
-/** A route whose `answer` gets its options with their types. */
+/** Infers the type of `options` from the route's `query` schema. */
 export function route<Query extends z.ZodObject>(typed: RestRoute<Query>): RestRoute {
   // The options that `answer` gets are those that the schema beside it has read.
   return typed as unknown as RestRoute

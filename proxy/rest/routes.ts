@@ -1,31 +1,29 @@
-/** All routes of the REST API but `POST /add`. Each one reads its options, makes one call and writes the response. Decisions belong behind `ClusterApi`. */
+/** All routes of the REST API except `POST /add`. Each parses its options and makes one call. Decisions belong behind `ClusterApi`. */
 import type { FastifyInstance } from 'fastify'
 import type { Caller, ClusterApi } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'
+import type { Json } from '../../src/json/fields.ts'
 import { allows, type Right } from '../../src/tokens.ts'
 import type { Callers } from '../http/callers.ts'
-import { addPath, type Handler, type Method } from '../http/paths.ts'
+import { addPath, type Handler, withRawBodies } from '../http/paths.ts'
+import { sendEmpty, sendJson } from '../http/reply.ts'
 import { uploadRoute } from './add-options.ts'
 import { readOptions } from './options/read-options.ts'
 import { type RestRoute, type RouteDescription, schemaOf } from './route.ts'
-import { changesOfManyRoutes } from './routes/changes-of-many.ts'
+import { bulkChangeRoutes } from './routes/bulk-changes.ts'
 import { descriptionRoute, tokenRoute } from './routes/description.ts'
 import { feedRoutes } from './routes/feed.ts'
-import { findingRoutes } from './routes/finding.ts'
 import { healthRoutes } from './routes/health.ts'
 import { peerRoutes } from './routes/peers.ts'
 import { pinRoutes } from './routes/pins.ts'
-import { problemRoutes } from './routes/problems.ts'
 import { publicationRoutes } from './routes/publications.ts'
 import { stateRoutes } from './routes/state.ts'
 import { tokenRoutes } from './routes/tokens.ts'
 
 export const routes: readonly RestRoute[] = [
   ...pinRoutes,
-  ...findingRoutes,
-  ...changesOfManyRoutes,
+  ...bulkChangeRoutes,
   ...healthRoutes,
-  ...problemRoutes,
   ...feedRoutes,
   ...peerRoutes,
   ...stateRoutes,
@@ -34,34 +32,30 @@ export const routes: readonly RestRoute[] = [
   descriptionRoute(() => described)
 ]
 
-/** Also those that are not added here. */
+/** Including the routes that are registered elsewhere. */
 export const described: readonly RouteDescription[] = [...routes, uploadRoute, tokenRoute]
 
-/** @param parts.callers says who calls. Without it, everybody may do everything. */
+/** @param parts.callers identifies callers. Without it, every caller may do everything. */
 export function addRoutes(app: FastifyInstance, { api, callers }: { api: ClusterApi; callers?: Callers | undefined }): void {
   const handlerOf =
-    ({ right, query, answer }: RestRoute): Handler =>
+    ({ right, query, answers, isStream, answer }: RestRoute): Handler =>
     async (call, reply) => {
       const caller = right === null ? undefined : await callers?.of(reply.request.raw, api)
       if (caller !== undefined && right !== null) requireRight(caller, right)
       const { author: { name } = { name: '' }, may = 'administer', prefix = '' } = caller ?? {}
       const options = query ? readOptions(schemaOf(query), call.query) : {}
-      await answer({ ...call, api: caller?.api ?? api, caller: { name, may, prefix }, options }, reply)
+      const document = await answer({ ...call, api: caller?.api ?? api, caller: { name, may, prefix }, options }, reply)
+      if (answers === undefined) sendEmpty(reply)
+      else if (!isStream) sendJson(reply, 200, document as Json) // such a route returns its document
     }
-  const handlersOf = (ofPath: readonly RestRoute[]): Partial<Record<Method, Handler>> =>
-    Object.fromEntries(ofPath.map((route): [Method, Handler] => [route.method, handlerOf(route)]))
-  const paths = Map.groupBy(routes, ({ path }) => path)
-  const withBodies = [...paths].filter(([, ofPath]) => ofPath.some(({ readsBody }) => readsBody))
-  for (const [path, ofPath] of paths) if (!ofPath.some(({ readsBody }) => readsBody)) addPath(app, path, handlersOf(ofPath))
-  // Routes in this Fastify scope read a body. All others ignore it.
-  app.register(async scope => {
-    scope.removeAllContentTypeParsers()
-    scope.addContentTypeParser('*', (_request, _body, done) => done(null))
-    for (const [path, ofPath] of withBodies) addPath(scope, path, handlersOf(ofPath))
-  })
+  for (const [path, ofPath] of Map.groupBy(routes, ({ path }) => path)) {
+    const handlers = Object.fromEntries(ofPath.map(route => [route.method, handlerOf(route)]))
+    if (ofPath.some(({ body }) => body !== undefined)) withRawBodies(app, scope => addPath(scope, path, handlers))
+    else addPath(app, path, handlers)
+  }
 }
 
-/** The cluster refuses single calls. This refuses a route before it reads or sends anything. @throws ClusterError `unauthorized` */
+/** Refuses a request before anything is read or sent; the cluster's own check comes only with the call. @throws ClusterError `unauthorized` */
 export function requireRight({ author, may }: Pick<Caller, 'author' | 'may'>, right: Right): void {
   if (allows(may, right)) return
   throw new ClusterError(

@@ -7,7 +7,7 @@ import { type ApiServerParts, type ApiServerSettings, openApiServer } from '../h
 import { restErrors, sendEmpty, sendError } from '../http/reply.ts'
 import type { OpenServer } from '../http/server.ts'
 import { addUploads, type KuboSettings } from './add.ts'
-import { sendEnd, wantsEvents } from './feed-answer.ts'
+import { sendEnd, wantsEvents } from './feed-response.ts'
 import { addRoutes } from './routes.ts'
 
 export interface RestSettings extends ApiServerSettings {
@@ -43,9 +43,9 @@ export function openRestServer(parts: RestParts, settings: RestSettings): Promis
 }
 
 export interface Wait {
-  /** One sentence for people, asked for again with each call. */
+  /** A sentence for users, evaluated again for each request. */
   readonly reason: () => string
-  /** Whether `GET /health` says that the peer runs. Other peers may be sent to this one only once it does, and it may wait for them. */
+  /** Whether `GET /health` succeeds. A load balancer may route other peers here only once it does, and this peer may be waiting for them. */
   readonly isStarting: boolean
 }
 

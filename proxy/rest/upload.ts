@@ -1,20 +1,20 @@
 /**
- * One upload of the REST API. The Kubo of this peer builds the content, and the roots become pins of the cluster. If one fails, all are removed again. Kubo
- * pins each root itself until then, so that no garbage collection removes the content before the cluster has the pin.
+ * One upload through the REST API. This peer's Kubo builds the content, and the roots become pins of the cluster; if one fails, all are
+ * rolled back. Until then Kubo pins each root itself, so that no garbage collection removes the content.
  */
 import type { IncomingMessage } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { AgreedPin, ClusterApi } from '../../src/api.ts'
-import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
+import { invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { tryCid } from '../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { FirstPart } from '../http/first-part.ts'
-import type { KuboUpload, Upstream } from '../kubo/http/upstream.ts'
+import { type KuboUpload, kuboError, type Upstream } from '../kubo/http/upstream.ts'
 import type { AddOptions } from './add-options.ts'
 import { archiveRoots } from './archive-roots.ts'
+import { detectHungKubo } from './hung-kubo.ts'
 import { findMissingBlock } from './missing-block.ts'
-import { silenceOf } from './silent-kubo.ts'
 
 /** A line of the response: a file, a folder, or the progress of a file. */
 export interface Added {
@@ -35,7 +35,7 @@ export interface UploadParts {
   readonly log: Log
   /** Ends uploads in progress when the server closes. */
   readonly closing: AbortSignal
-  /** How long Kubo may wait for a block that an archive lacks, or be silent. */
+  /** How long Kubo may wait for a block that an archive lacks, or not respond at all. */
   readonly pinTimeoutMs: number
 }
 
@@ -56,9 +56,9 @@ interface Root extends Added {
 type UploadStep = { readonly line: Added } | { readonly root: Root }
 
 /** Time for reading the size of an archive's root. The size is in the root block, which Kubo has just stored. */
-const sizeMs = 2_000
+const sizeTimeoutMs = 2_000
 /** How long Kubo may work on an upload whose client has left. Enough to walk some ten million blocks. */
-const finishMs = 600_000
+const finishTimeoutMs = 600_000
 
 /**
  * Lines of files come when Kubo has stored them. Lines of roots come last, when the cluster has their pins.
@@ -75,7 +75,7 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
       if ('root' in step) roots.push(step.root)
       else if (!signal.aborted) yield step.line
     }
-    if (roots.length === 0) throw new ClusterError({ code: 'invalid' }, 'the form has nothing to add: expected at least one file')
+    if (roots.length === 0) throw invalid('the form has nothing to add: expected at least one file')
     for (const { cid } of options.pin === null ? [] : roots) {
       signal.throwIfAborted()
       // Not aborted when the client leaves: a pin can only be removed again if it is known whether it was agreed.
@@ -89,15 +89,15 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
       yield { ...root, ...size, ...(allocations.length > 0 && { allocations }) }
     }
   } catch (error) {
-    throw storage.explained(error)
+    throw storage.classify(error)
   } finally {
-    if (!isDone) for (const root of await storage.giveUp()) roots.push(root)
+    if (!isDone) for (const root of await storage.abandon()) roots.push(root)
     storage[Symbol.dispose]()
-    if (!isDone && options.pin !== null) await takeBack(parts, roots, pins)
+    if (!isDone && options.pin !== null) await rollBack(parts, roots, pins)
   }
 }
 
-/** What Kubo says of options that it does not know, or that its configuration forbids. */
+/** Kubo's errors for options that it does not know, or that its configuration forbids. */
 const refusedOption = /hash function|digest too large|chunker|chunk size|rabin|must be enabled to use nocopy/
 
 /** The part of an upload in which Kubo stores the content. */
@@ -106,12 +106,12 @@ class KuboStorage implements Disposable {
   readonly #call: UploadCall
   readonly #stop = new AbortController()
   readonly #firstPart = new FirstPart()
-  readonly #look = (bytes: Buffer) => this.#firstPart.read(bytes)
-  // If Kubo has the whole body, it may finish. To pin a root that is pinned already, it removes that pin first, and would lose it if it were cut off.
-  readonly #leave = () => {
+  readonly #sniff = (bytes: Buffer) => this.#firstPart.read(bytes)
+  // Once Kubo has the whole body, let it finish: to pin a root again it first removes the old pin, which an abort would lose.
+  readonly #onDisconnect = () => {
     if (!this.#call.body.readableEnded) this.#stop.abort(this.#call.signal.reason)
   }
-  readonly #pinnedBesides = Promise.withResolvers<KuboUpload>()
+  readonly #pinnedSeparately = Promise.withResolvers<KuboUpload>()
   #kubo: KuboUpload | undefined
   #lines: AsyncGenerator<UploadStep, void, undefined> | undefined
 
@@ -130,39 +130,39 @@ class KuboStorage implements Disposable {
   async #begin(): Promise<AsyncGenerator<UploadStep, void, undefined>> {
     const { options, body, type, signal } = this.#call
     signal.throwIfAborted()
-    signal.addEventListener('abort', this.#leave, { once: true })
-    body.on('data', this.#look)
+    signal.addEventListener('abort', this.#onDisconnect, { once: true })
+    body.on('data', this.#sniff)
     const ends = AbortSignal.any([this.#stop.signal, this.#parts.closing])
-    void silenceOf(this.#parts.kubo, { patienceMs: this.#parts.pinTimeoutMs, signal: ends }).then(
+    void detectHungKubo(this.#parts.kubo, { timeoutMs: this.#parts.pinTimeoutMs, signal: ends }).then(
       error => this.#stop.abort(error),
       () => {} // the upload has ended
     )
     if (options.command === 'dag/import' && options.pin !== null) body.once('end', () => void this.#endIfIncomplete(ends).catch(() => {}))
     const uploaded = this.#parts.kubo.upload(options.command, body, { query: options.kubo, type, signal: ends })
-    uploaded.catch(() => {}) // it is cut off if the roots are pinned by another call
-    this.#kubo = await Promise.race([uploaded, this.#pinnedBesides.promise])
+    uploaded.catch(() => {}) // it is aborted if `#pinSeparately` wins the race
+    this.#kubo = await Promise.race([uploaded, this.#pinnedSeparately.promise])
     const { values } = this.#kubo
     return options.command === 'add' ? fileLines(values, options, this.#firstPart) : archiveLines(values, options, this.#firstPart)
   }
 
-  /** Ends the import of an archive that lacks a block which no node gives. */
+  /** Aborts the import of an archive that lacks a block which no node provides. */
   async #endIfIncomplete(signal: AbortSignal): Promise<void> {
     const { api, kubo, pinTimeoutMs } = this.#parts
     const roots = archiveRoots(this.#firstPart.content) ?? []
     if (roots.length === 0) return
-    const block = await findMissingBlock(kubo, roots, { patienceMs: pinTimeoutMs, signal })
-    if (block === null) return await this.#pinBesides(roots, signal)
+    const block = await findMissingBlock(kubo, roots, { timeoutMs: pinTimeoutMs, signal })
+    if (block === null) return await this.#pinSeparately(roots, signal)
     const message = `the archive lacks block ${block}, and no reachable node has it: nothing was pinned. If the archive comes in parts, send all but the last with no-pin=true`
-    this.#stop.abort(new ClusterError({ code: 'kubo_error', status: 500, kuboCode: 0 }, message))
-    // If a root was pinned before, Kubo has lost that pin by the import. The question has the peer notice, and pin again.
+    this.#stop.abort(kuboError(message))
+    // If a root was pinned before, the import has cost Kubo that pin. A status check makes the peer notice, and pin it again.
     for (const root of roots) await api.status(root, { local: true }).catch(() => {})
   }
 
   /**
-   * Pins the roots by a call of their own if the import goes on although Kubo has every block. It does not notice a block that comes by another import, and
-   * would wait for ever.
+   * Pins the roots by a separate call if the import hangs although Kubo has every block. An import does not notice a block that arrives
+   * through another import, and would wait forever.
    */
-  async #pinBesides(roots: readonly Cid[], signal: AbortSignal): Promise<void> {
+  async #pinSeparately(roots: readonly Cid[], signal: AbortSignal): Promise<void> {
     const { kubo, closing, pinTimeoutMs } = this.#parts
     await sleep(pinTimeoutMs / 2, undefined, { signal })
     // Not ended with the upload: Kubo could lose a pin that the import has just made.
@@ -170,34 +170,30 @@ class KuboStorage implements Disposable {
     const values = (async function* () {
       for (const root of roots) yield { Root: { Cid: { '/': root } } }
     })()
-    this.#pinnedBesides.resolve({ values, [Symbol.dispose]: () => {} })
+    this.#pinnedSeparately.resolve({ values, [Symbol.dispose]: () => {} })
   }
 
-  /** Tells invalid uploads from failures of Kubo, which has one status for both. */
-  explained(error: unknown): unknown {
+  /** Distinguishes invalid uploads from failures of Kubo, which has one status for both. */
+  classify(error: unknown): unknown {
     if (!isFault(error, 'kubo_error')) return error
-    if (refusedOption.test(messageOf(error)))
-      return new ClusterError({ code: 'invalid' }, `Kubo cannot add content with these options: ${messageOf(error)}`)
+    if (refusedOption.test(messageOf(error))) return invalid(`Kubo cannot add content with these options: ${messageOf(error)}`)
     if (!this.#firstPart.isThere || /malformed MIME header|^multipart: /.test(messageOf(error)))
-      return new ClusterError({ code: 'invalid' }, `the form cannot be read, or has no file: ${messageOf(error)}`)
+      return invalid(`the form cannot be read, or has no file: ${messageOf(error)}`)
     if (messageOf(error).includes('already has entry by that name'))
-      return new ClusterError(
-        { code: 'invalid' },
-        'two files in one folder of the upload have the same name: nothing was pinned, send each name once'
-      )
+      return invalid('two files in one folder of the upload have the same name: nothing was pinned, send each name once')
     const isArchive = this.#call.options.command === 'dag/import'
     if (!isArchive || archiveRoots(this.#firstPart.content) !== undefined) return error
-    return new ClusterError({ code: 'invalid' }, `the file cannot be read as a CAR file: ${messageOf(error)}`)
+    return invalid(`the file cannot be read as a CAR file: ${messageOf(error)}`)
   }
 
   /**
    * Lets Kubo finish if it has the whole body, and aborts otherwise.
    * @returns the roots that {@link next} has not returned
    */
-  async giveUp(): Promise<readonly Root[]> {
+  async abandon(): Promise<readonly Root[]> {
     const roots: Root[] = []
     if (!this.#call.body.readableEnded) this.#stop.abort(new Error('the upload was given up'))
-    const timer = setTimeout(() => this.#stop.abort(new Error('kubo did not finish')), finishMs)
+    const timer = setTimeout(() => this.#stop.abort(new Error('kubo did not finish')), finishTimeoutMs)
     try {
       for await (const step of this.#lines ?? []) if ('root' in step) roots.push(step.root)
     } catch {
@@ -210,8 +206,8 @@ class KuboStorage implements Disposable {
 
   [Symbol.dispose](): void {
     this.#stop.abort(new Error('the upload has ended'))
-    this.#call.signal.removeEventListener('abort', this.#leave)
-    this.#call.body.off('data', this.#look)
+    this.#call.signal.removeEventListener('abort', this.#onDisconnect)
+    this.#call.body.off('data', this.#sniff)
     this.#kubo?.[Symbol.dispose]()
   }
 }
@@ -251,11 +247,9 @@ async function* archiveLines(
     bytes += Stats?.BlockBytesCount ?? 0
   }
   const roots = pin === null ? archiveRoots(firstPart.content) : cids
-  if (roots === undefined || roots.length === 0) {
-    throw new ClusterError({ code: 'invalid' }, 'the archive names no root: expected a CAR file with at least one')
-  }
+  if (roots === undefined || roots.length === 0) throw invalid('the archive names no root: expected a CAR file with at least one')
   for (const cid of roots) yield { root: { name: firstPart.fileName, cid, bytes } }
-  if (failure !== undefined) throw new ClusterError({ code: 'kubo_error', status: 500, kuboCode: 0 }, failure)
+  if (failure !== undefined) throw kuboError(failure)
 }
 
 /** Size of the content if the archive has one root; empty if it cannot be read. */
@@ -264,7 +258,7 @@ async function sizeOf(kubo: Upstream, roots: readonly Root[]): Promise<Pick<Adde
   if (root === undefined || another !== undefined) return {}
   try {
     const query = new URLSearchParams({ arg: `/ipfs/${root.cid}` })
-    const { Size } = (await kubo.json('files/stat', { query, signal: AbortSignal.timeout(sizeMs) })) as { Size?: number }
+    const { Size } = (await kubo.json('files/stat', { query, signal: AbortSignal.timeout(sizeTimeoutMs) })) as { Size?: number }
     return Size ? { size: Size } : {}
   } catch {
     return {}
@@ -272,7 +266,7 @@ async function sizeOf(kubo: Upstream, roots: readonly Root[]): Promise<Pick<Adde
 }
 
 /** Removes the pins that this upload made, and has Kubo remove its own pins of the other roots. Pins that existed before stay. */
-async function takeBack({ api, log }: UploadParts, roots: readonly Root[], pins: readonly AgreedPin[]): Promise<void> {
+async function rollBack({ api, log }: UploadParts, roots: readonly Root[], pins: readonly AgreedPin[]): Promise<void> {
   for (const { cid, version, replaced } of pins) {
     if (replaced !== null) continue
     await api.unpin(cid, { version }).catch(error => log.warn({ cid, reason: messageOf(error) }, 'a pin of a failed upload stays'))

@@ -65,7 +65,7 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['how long a list waits', seconds(listLimits.waitMs)],
   ['lists that wait', `${listLimits.waitingMax}`],
   ['how long a client may take nothing', seconds(listLimits.patienceMs)],
-  ['how long a reader of', seconds(constantOf('proxy/rest/feed-answer.ts', 'standMs'))],
+  ['how long a reader of', seconds(constantOf('proxy/rest/feed-response.ts', 'standMs'))],
   ['items of a list that needs no place', `${constantOf('cluster/pins/list-limits.ts', 'shortMax')}`],
   ['changes that wait', `${constantOf('cluster/consensus/proposals/proposals.ts', 'windowMax')}`],
   ['garbage collections', `${constantOf('cluster/repositories/garbage-runs.ts', 'runsMax')}`],

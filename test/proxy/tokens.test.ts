@@ -46,7 +46,7 @@ suite('the REST API', () => {
   const pathOf = ({ path }: RestRoute, known = values) =>
     path.replace(/:(\w+)/g, (_, name) => known[name] ?? assert.fail(`this test needs a value for ${path}`)).replace('*', known.cid ?? '')
   const ask = async (url: string, route: RestRoute, headers: Readonly<Record<string, string>>, known = values) => {
-    const body = route.readsBody ? { body: `{"peer_id":"${memoryPeers[1]}"}` } : {}
+    const body = route.body ? { body: `{"peer_id":"${memoryPeers[1]}"}` } : {}
     const answer = await fetch(`${url}${pathOf(route, known)}${route.method === 'POST' ? '?name=x&duty=full' : ''}`, {
       method: route.method,
       headers,

@@ -1,11 +1,11 @@
 /** What the function of a command gets, and the steps that several commands share. */
 import type { ClusterApi, WaitLevel } from '../../../src/api.ts'
-import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
+import { isFault, messageOf } from '../../../src/errors.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { isPath, parseTarget, tryCid } from '../../../src/text/codec.ts'
 import type { Cid, FetchProgress, PeerId, Pin } from '../../../src/types.ts'
-import type { Upstream } from '../http/upstream.ts'
+import { kuboError, type Upstream } from '../http/upstream.ts'
 import type { Call } from './call.ts'
 import type { CommandAnswer } from './command-answer.ts'
 
@@ -124,11 +124,6 @@ export async function waitForPeers(
 ): Promise<void> {
   if (waitFor === 'committed') return
   for await (const progress of api.follow(cid, { until: waitFor, isBlind: onProgress === undefined, signal })) onProgress?.(progress)
-}
-
-/** An error in Kubo's words, with the status that Kubo uses. */
-export function kuboError(message: string): ClusterError {
-  return new ClusterError({ code: 'kubo_error', status: 500, kuboCode: 0 }, message)
 }
 
 /** Adds the prefix of Kubo's pin errors, which some tools look for. */

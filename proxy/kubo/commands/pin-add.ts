@@ -4,9 +4,10 @@ import { isFault, messageOf } from '../../../src/errors.ts'
 import { optionsOf } from '../../../src/pin-options.ts'
 import { deadline, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Cid, FetchProgress, Pin } from '../../../src/types.ts'
+import { kuboError } from '../http/upstream.ts'
 import { cidText } from './cid-text.ts'
 import { goJson, xmlText } from './command-answer.ts'
-import { type CommandContext, kuboError, nameOf, pinError, pinOf, resolve, waitForPeers } from './context.ts'
+import { type CommandContext, nameOf, pinError, pinOf, resolve, waitForPeers } from './context.ts'
 import { ProgressLines } from './pin-progress.ts'
 
 /** In XML Go also writes fields that are zero. */

@@ -4,9 +4,10 @@ import { isFault, messageOf } from '../../../src/errors.ts'
 import { PinCursor, type PinPage } from '../../../src/pin-page.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../../src/types.ts'
+import { kuboError } from '../http/upstream.ts'
 import { cidText } from './cid-text.ts'
 import { goJson } from './command-answer.ts'
-import { type CommandContext, kuboError, nameOf, pinOf, resolve } from './context.ts'
+import { type CommandContext, nameOf, pinOf, resolve } from './context.ts'
 import { type LineOptions, type ListedPin, lineOf, PinLines } from './pin-lines.ts'
 
 const types = ['direct', 'indirect', 'recursive', 'all']

@@ -1,8 +1,9 @@
 /** `pin/rm`: removes the pin from the cluster, and answers when the Kubo behind the proxy has removed it too. */
 import { isFault } from '../../../src/errors.ts'
 import type { Cid } from '../../../src/types.ts'
+import { kuboError } from '../http/upstream.ts'
 import { cidText } from './cid-text.ts'
-import { type CommandContext, kuboError, resolve } from './context.ts'
+import { type CommandContext, resolve } from './context.ts'
 import { pinsText } from './pin-add.ts'
 
 /** Interval between two checks of Kubo's pin. */

@@ -1,7 +1,8 @@
 /** `repo/stat` and `repo/gc` for the Kubos of all peers. */
 import type { Collected, PeerId } from '../../../src/types.ts'
+import { kuboError } from '../http/upstream.ts'
 import { goJson, xmlText } from './command-answer.ts'
-import { type CommandContext, kuboError } from './context.ts'
+import type { CommandContext } from './context.ts'
 
 /** Time for the answers of other peers: `patienceMs`, or `patienceFactor` times what the Kubo behind the proxy took, if that is longer. */
 const patienceMs = 5_000

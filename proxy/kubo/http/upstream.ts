@@ -231,6 +231,11 @@ function jsonOf(text: string): unknown {
   }
 }
 
+/** An error in Kubo's wording, with the status that Kubo uses for nearly all errors. */
+export function kuboError(message: string): ClusterError {
+  return new ClusterError({ code: 'kubo_error', status: 500, kuboCode: 0 }, message)
+}
+
 /** An error that Kubo reported, with Kubo's message. */
 export function kuboFailure(status: number, value: unknown, text: string): ClusterError {
   const { Message, Code } = (typeof value === 'object' && value !== null ? value : {}) as { Message?: unknown; Code?: unknown }

@@ -1,4 +1,4 @@
-/** Schemas of zod as JSON Schema. Those with a name become components, to which the others refer. */
+/** Converts zod schemas to JSON Schema. Named schemas become components, to which the others refer. */
 import { z } from 'zod'
 import type { OptionNotes } from '../options/kinds.ts'
 
@@ -18,7 +18,7 @@ const notes: Readonly<Record<keyof Omit<OptionNotes, 'description'>, true>> = {
   isOurs: true
 }
 
-/** Converts all schemas at once, so that each component is there once. @param schemas by any keys, which the result has again */
+/** Converts all schemas together, so that each component appears once. @param schemas the result has the same keys */
 export function jsonSchemasOf(schemas: Readonly<Record<string, z.ZodType>>): JsonSchemas {
   const { properties = {}, $defs = {} } = z.toJSONSchema(z.object(schemas), {
     // What clients may send and must expect: a newer peer may answer with more fields.
@@ -29,7 +29,7 @@ export function jsonSchemasOf(schemas: Readonly<Record<string, z.ZodType>>): Jso
       // Limits of JavaScript, not of the API.
       if (jsonSchema.maximum === Number.MAX_SAFE_INTEGER) delete jsonSchema.maximum
       if (jsonSchema.minimum === Number.MIN_SAFE_INTEGER) delete jsonSchema.minimum
-      // It says that names are texts, which they always are.
+      // Redundant: property names are always strings.
       delete jsonSchema.propertyNames
     }
   })

@@ -33,7 +33,7 @@ export function operationOf(route: RouteDescription, { query, answer, body }: Op
     ...(route.body && {
       requestBody: { required: true, description: route.body.description, content: { [route.body.type]: { schema: body ?? {} } } }
     }),
-    responses: { ...successOf(route, answer), ...refusalsOf(route) }
+    responses: { ...successOf(route, answer), ...errorResponsesOf(route) }
   }
 }
 
@@ -42,7 +42,7 @@ export function shownPath(path: string): string {
   return path.replace(/:(\w+)/g, '{$1}').replace('*', '{path}')
 }
 
-/** The first word of the path. */
+/** The first segment of the path. */
 export function tagOf(path: string): string {
   return /\w+/.exec(path)?.[0] ?? 'api'
 }
@@ -73,7 +73,7 @@ function optionsOf({ query }: RouteDescription, json: JsonSchema | undefined): r
   })
 }
 
-/** Options whose names begin alike. As the fields of an object they are options of their own in the query. */
+/** Options with a common prefix, as an exploded object: each field is a query parameter of its own. */
 function entriesOf(name: string, { description, prefix }: OptionNotes & { readonly prefix: string }): object {
   const schema = { type: 'object', patternProperties: { [`^${prefix}.+`]: { type: 'string' } }, additionalProperties: false }
   return { name, in: 'query', description: `\`${prefix}KEY\`: ${description}`, style: 'form', explode: true, schema }
@@ -87,7 +87,7 @@ function textOf({ description = 'has no effect: clients of ipfs-cluster may send
   ].join('\n\n')
 }
 
-/** It is not required of other clients: they get a document on each line without it. */
+/** Required only of generated clients. Others get JSON lines without it. */
 const listForm = {
   name: 'form',
   in: 'query',
@@ -101,7 +101,7 @@ function successOf(
   answer: JsonSchema | undefined
 ): object {
   if (answers === undefined) return { 204: { description: 'done' } }
-  const told = Object.entries(headers).map(([name, description]) => [name, { description, schema: { type: 'string' } }])
+  const responseHeaders = Object.entries(headers).map(([name, description]) => [name, { description, schema: { type: 'string' } }])
   if (isEndless) {
     const content = { 'application/json': { schema: answer }, 'text/event-stream': { schema: { type: 'string' } } }
     return { 200: { description: 'a stream without an end, with a document on each line or in each event', content } }
@@ -112,7 +112,7 @@ function successOf(
       description: isStream
         ? `one list. As a stream of lines, it has the trailer \`X-Stream-Error\`; with the header \`${trailerLineHeader}\`, also as its last line`
         : 'the answer',
-      ...(told.length > 0 && { headers: Object.fromEntries(told) }),
+      ...(responseHeaders.length > 0 && { headers: Object.fromEntries(responseHeaders) }),
       content: { 'application/json': { schema } }
     },
     ...(isStream && { 204: { description: 'a stream without any line' } })
@@ -134,7 +134,7 @@ function errorOf(status: string, description: string): object {
   return { description, ...(errorHeaders[status] && { headers: errorHeaders[status] }), content: errorContent }
 }
 
-function refusalsOf(route: RouteDescription): object {
+function errorResponsesOf(route: RouteDescription): object {
   const general = generalErrorsOf(route).map(status => [status, { $ref: `#/components/responses/Error${status}` }])
   const special = Object.entries(route.errors ?? {}).map(([status, reason]) => [status, errorOf(status, reason)])
   return Object.fromEntries([...general, ...special])

@@ -1,4 +1,4 @@
-/** The statuses of errors that every route can answer. The reference prints them, too. */
+/** The error statuses that routes share. The reference prints them too. */
 import type { RouteDescription } from '../route.ts'
 
 export interface ErrorStatus {
@@ -32,12 +32,12 @@ export const errorStatuses: Readonly<Record<number, ErrorStatus>> = {
   504: { meaning: 'it was not known in time whether the change was made', advice: 'repeat the call, which is always safe' }
 }
 
-/** A route has these only if it says so. */
+/** A route has these only if it declares them. */
 const special = [404, 405, 409]
 /** What remains for a route that makes no call of the cluster. */
 const withoutCluster = [400, 403, 413, 431, 503]
 
-/** Statuses of errors that a route can answer without saying so. */
+/** The error statuses that a route has without declaring them. */
 export function generalErrorsOf({ right }: Pick<RouteDescription, 'right'>): readonly number[] {
   const all = Object.keys(errorStatuses).map(Number)
   return all.filter(status => !special.includes(status) && (right !== null || withoutCluster.includes(status)))

@@ -1,4 +1,4 @@
-/** Options that choose what a list contains, and whom a call asks. */
+/** Options that filter lists, and choose which peers a call asks. */
 import { z } from 'zod'
 import { invalid } from '../../../src/errors.ts'
 import { pinTypeFilter, statusFilter } from '../../../src/json/options.ts'
@@ -8,7 +8,7 @@ import { parseTime } from '../../../src/text/time.ts'
 import type { PinFilter } from '../../../src/types.ts'
 import { count, flag, list, oneOf, option, parsed, text } from './kinds.ts'
 
-/** How recent the data of a read must be. It is read for every `GET`, see `../../http/paths.ts`. */
+/** Only describes the option: `../../http/paths.ts` reads it for every `GET`. */
 const consistency = () =>
   oneOf(['local', 'linearizable']).meta({
     description: '`linearizable`: also what any other peer has acknowledged before, which needs a majority',
@@ -27,12 +27,12 @@ export const pinFilter = made(() =>
     }),
     name: text().meta({ description: 'only pins of this name', isOurs: true }),
     'name-prefix': text().meta({ description: 'only pins whose name begins so', isOurs: true }),
-    after: parsed(moment).meta({
+    after: parsed(parseTimestamp).meta({
       description: 'only pins made since then, such as `2026-05-11T10:17:41Z`',
       format: 'date-time',
       isOurs: true
     }),
-    before: parsed(moment).meta({ description: 'only pins made until then', format: 'date-time', isOurs: true }),
+    before: parsed(parseTimestamp).meta({ description: 'only pins made until then', format: 'date-time', isOurs: true }),
     order: oneOf(['oldest', 'newest']).meta({ description: '`oldest` or `newest` first', isOurs: true }),
     limit: count({ digitsMax: 9, expected: 'a number of pins' }).meta({ description: 'the largest number of pins', isOurs: true }),
     consistency: consistency()
@@ -66,7 +66,7 @@ function local() {
   return flag().meta({ description: '`true`: asks only the peer that answers' })
 }
 
-export function moment(text: string): number {
+export function parseTimestamp(text: string): number {
   const ms = parseTime(text)
   if (ms === undefined) throw invalid('expected a time like 2026-05-11T10:17:41Z')
   return ms ?? 0

@@ -1,21 +1,21 @@
 /**
- * Kinds of options in a query. Each is a schema that reads text, and tells tools which type to write. The details in `meta` print the reference and the
- * OpenAPI description.
+ * Types of query parameters. Each is a zod schema that parses a string, and carries its JSON Schema type. The notes in `meta` are printed
+ * in the reference and the OpenAPI description.
  */
 import { z } from 'zod'
 import { invalid, messageOf } from '../../../src/errors.ts'
 
-/** What `meta` of an option can say, besides the fields of JSON Schema. */
+/** Fields of an option's `meta`, besides those of JSON Schema. */
 export interface OptionNotes {
   /** The value, in Markdown: a cell of the reference. Without it, the option is only there for clients of ipfs-cluster, and changes nothing. */
   readonly description?: string
   /** What happens without the option. */
   readonly absent?: string
-  /** Names that mean the same, if the usual one is missing. The first one counts most. */
+  /** Aliases, in order of precedence. They count only if the usual name is missing. */
   readonly otherNames?: readonly string[]
-  /** An option with which this one has no effect, so that its value is not even checked. */
+  /** An option that overrides this one, which is then not even validated. */
   readonly unless?: string
-  /** The option stands for all whose names begin so, each with a text. */
+  /** The option collects all parameters with this prefix, such as `meta-KEY=VALUE`. */
   readonly prefix?: string
   /** Many routes have it, and the reference explains it once for all. */
   readonly isGeneral?: boolean
@@ -23,13 +23,13 @@ export interface OptionNotes {
   readonly isOurs?: boolean
 }
 
-/** An option whose errors are sentences of their own. @param read throws ClusterError `invalid` with the name of the option */
+/** @param read throws ClusterError `invalid` with a complete message, which names the option */
 export function option<Value>(read: (text: string) => Value, json: z.core.JSONSchema.BaseSchema = { type: 'string' }) {
   return z.string().transform(read).optional().meta(metaOf(json))
 }
 
-/** As {@link option}, for functions that do not know the name. It is put before what they throw. */
-export function parsed<Value>(parse: (text: string) => Value, json?: z.core.JSONSchema.BaseSchema) {
+/** As {@link option}, for parsers that do not know the option's name: it is prefixed to their errors. */
+export function parsed<Value>(parse: (text: string) => Value, json: z.core.JSONSchema.BaseSchema = { type: 'string' }) {
   const read = (text: string, context: z.core.$RefinementCtx) => {
     try {
       return parse(text)
@@ -38,11 +38,7 @@ export function parsed<Value>(parse: (text: string) => Value, json?: z.core.JSON
       return z.NEVER
     }
   }
-  return z
-    .string()
-    .transform(read)
-    .optional()
-    .meta(metaOf(json ?? { type: 'string' }))
+  return z.string().transform(read).optional().meta(metaOf(json))
 }
 
 export function text() {
@@ -54,7 +50,7 @@ export function flag() {
   return option(text => text === 'true', { type: 'boolean' })
 }
 
-/** A number without a sign. */
+/** An unsigned integer. */
 export function count({ digitsMax = 15, expected = 'a number' } = {}) {
   const read = (text: string) => {
     if (!/^\d+$/.test(text) || text.length > digitsMax) throw invalid(`expected ${expected}`)
@@ -63,12 +59,12 @@ export function count({ digitsMax = 15, expected = 'a number' } = {}) {
   return parsed(read, { type: 'integer', minimum: 0, maximum: 10 ** digitsMax - 1 })
 }
 
-/** One of several words. */
-export function oneOf<const Words extends readonly [string, ...string[]]>(words: Words) {
-  return z.enum(words).optional()
+/** An enumeration. */
+export function oneOf<const Values extends readonly [string, ...string[]]>(values: Values) {
+  return z.enum(values).optional()
 }
 
-/** Texts with commas between them; `undefined` without any. */
+/** A comma-separated list; `undefined` if it is empty. */
 export function list<Value>(parse: (text: string) => Value) {
   return parsed(text => {
     const values = commaList(text).map(parse)

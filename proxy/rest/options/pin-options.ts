@@ -10,34 +10,34 @@ import type { Multiaddr, PeerId, PinOptions } from '../../../src/types.ts'
 import { commaList, list, option, parsed, text } from './kinds.ts'
 import { readOptions } from './read-options.ts'
 
-const theirs = "the configuration's"
+const configuredDefault = "the configuration's"
 
-/** The schema of the options. They are left as they are in the query: {@link pinOptionsOf} makes a noun of them. */
+/** The options under their names in the query. {@link pinOptionsOf} converts them to `PinOptions`. */
 export const pinOptions = made(() =>
   z.object({
     name: text().meta({ description: 'text', absent: 'no name' }),
-    replication: copies().meta({ description: 'number of copies: sets both of the next two', absent: theirs }),
+    replication: copies().meta({ description: 'number of copies: sets both of the next two', absent: configuredDefault }),
     'replication-min': copies().meta({
       description: 'number of copies below which the cluster chooses new holders; -1 for every peer',
-      absent: theirs,
+      absent: configuredDefault,
       unless: 'replication',
       otherNames: ['replication_factor_min']
     }),
     'replication-max': copies().meta({
       description: 'number of copies at first; -1 for every peer',
-      absent: theirs,
+      absent: configuredDefault,
       unless: 'replication',
       otherNames: ['replication_factor_max']
     }),
     'expire-in': parsed(parseDuration)
-      .transform(lasting)
+      .transform(requireOneSecond)
       .meta({
         description: 'time after which the pin ends, such as `48h30m`',
         absent: 'the pin stays',
         unless: 'expire-at',
         examples: ['48h30m']
       }),
-    'expire-at': option(moment).meta({
+    'expire-at': option(parseTimestamp).meta({
       description: 'the end of the pin, such as `2027-05-11T10:17:41Z`',
       absent: 'the pin stays',
       otherNames: ['expire_at'],
@@ -102,22 +102,22 @@ function bytes(text: string): number {
 }
 
 /** @returns `null` for Go's zero time, which means never */
-function moment(text: string): number | null {
+function parseTimestamp(text: string): number | null {
   const ms = parseTime(text)
   if (ms === undefined) throw invalid('expire-at cannot be parsed: expected a time like 2026-05-11T10:17:41Z')
   return ms
 }
 
-function lasting(ms: number | undefined): number | undefined {
+function requireOneSecond(ms: number | undefined): number | undefined {
   if (ms !== undefined && ms < 1_000) throw invalid('expire-in duration too short: expected at least 1s')
   return ms
 }
 
 /** Preferred peers. Invalid ids are ignored beside valid ones, as are peers that cannot take the pin. */
 function peerIds(text: string): readonly PeerId[] | undefined {
-  const words = commaList(text)
-  const ids = words.map(tryPeerId).filter(id => id !== undefined)
-  if (words.length > 0 && ids.length === 0) throw invalid('expected ids of peers, not their names')
+  const given = commaList(text)
+  const ids = given.map(tryPeerId).filter(id => id !== undefined)
+  if (given.length > 0 && ids.length === 0) throw invalid('expected ids of peers, not their names')
   return ids.length === 0 ? undefined : ids
 }
 

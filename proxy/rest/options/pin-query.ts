@@ -1,21 +1,21 @@
-/** The options of a page of pins. */
+/** The options of `GET /pins/page`. */
 import { z } from 'zod'
 import { statusFilter } from '../../../src/json/options.ts'
-import { type Described, made } from '../../../src/json/schemas/made.ts'
+import { made } from '../../../src/json/schemas/made.ts'
 import { parsePeerId } from '../../../src/text/codec.ts'
-import { type PinQuery, pageLimitMax, pinOrders, shortageFilters } from '../../../src/types.ts'
-import { moment } from './filters.ts'
+import { pageLimitMax, pinOrders, shortageFilters } from '../../../src/types.ts'
+import { parseTimestamp } from './filters.ts'
 import { count, oneOf, option, parsed, text } from './kinds.ts'
 
 export const pinQuery = made(() =>
   z.object({
-    search: text().meta({ description: 'a part of the name; capital and small letters are the same', examples: ['harbour'] }),
+    search: text().meta({ description: 'a part of the name; case is ignored', examples: ['holiday'] }),
     metadata: z
       .custom<Readonly<Record<string, string>>>()
       .optional()
       .meta({ description: 'only pins with this text in their metadata', prefix: 'meta-' }),
     status: option(statusFilter).meta({
-      description: 'only pins with a copy in one of these states, with commas between them; the words are those of `GET /pins`',
+      description: 'only pins with a copy in one of these states, with commas between them; the statuses are those of `GET /pins`',
       examples: ['error']
     }),
     shortage: oneOf(shortageFilters).meta({
@@ -24,8 +24,8 @@ export const pinQuery = made(() =>
     }),
     cid: text().meta({ description: 'the beginning of the CID, and behind `...` its end; in the order of CIDs', examples: ['bafybeig'] }),
     peer: parsed(parsePeerId).meta({ description: 'only pins that this peer should hold; with `status`, its copies alone count' }),
-    after: parsed(moment).meta({ description: 'only pins made since then, such as `2026-05-11T10:17:41Z`', format: 'date-time' }),
-    before: parsed(moment).meta({ description: 'only pins made until then', format: 'date-time' }),
+    after: parsed(parseTimestamp).meta({ description: 'only pins made since then, such as `2026-05-11T10:17:41Z`', format: 'date-time' }),
+    before: parsed(parseTimestamp).meta({ description: 'only pins made until then', format: 'date-time' }),
     order: oneOf(pinOrders).meta({
       description:
         '`newest` or `oldest` first; `name` or `name-descending`, where capital letters come before small ones, and no name last',
@@ -38,19 +38,3 @@ export const pinQuery = made(() =>
     cursor: text().meta({ description: '`next` of the page before, with the other options as they were', absent: 'the first page' })
   })
 )
-
-export function pinQueryOf({
-  search,
-  metadata,
-  status,
-  shortage,
-  cid,
-  peer,
-  after,
-  before,
-  order,
-  limit,
-  cursor
-}: Described<typeof pinQuery>): PinQuery {
-  return { search, metadata, status, shortage, cid, peer, after, before, order, limit, cursor }
-}

@@ -1,6 +1,6 @@
 /**
- * Reads the options of a route from the query, by its schema. An empty option is a missing one, of a repeated one the first counts, and unknown ones are
- * ignored, as in ipfs-cluster.
+ * Parses the query of a route by its schema. As in ipfs-cluster, an empty option counts as missing, the first of a repeated option wins,
+ * and unknown options are ignored.
  */
 import type { z } from 'zod'
 import { invalid } from '../../../src/errors.ts'
@@ -14,7 +14,7 @@ export function readOptions<Schema extends z.ZodObject>(schema: Schema, query: Q
   const given: Record<string, unknown> = {}
   for (const [name, option] of Object.entries(options)) {
     const { prefix, otherNames = [] } = notesOf(option)
-    const value = prefix === undefined ? textOf(query, [name, ...otherNames]) : textsOf(query, { name, prefix })
+    const value = prefix === undefined ? textOf(query, [name, ...otherNames]) : prefixedEntries(query, { name, prefix })
     if (value !== undefined) given[name] = value
   }
   for (const name of Object.keys(given)) {
@@ -23,18 +23,18 @@ export function readOptions<Schema extends z.ZodObject>(schema: Schema, query: Q
   }
   const { data, error } = schema.safeParse(given)
   if (error === undefined) return data
-  throw invalid(sentenceOf(error.issues[0]))
+  throw invalid(issueMessage(error.issues[0]))
 }
 
-/** zod puts the notes together anew at each call, which takes a twentieth of the time of a pin. */
-const known = new WeakMap<z.ZodType, OptionNotes>()
+/** Cached, because zod rebuilds `meta()` at each call, which took 5 % of the time of a pin. */
+const notesCache = new WeakMap<z.ZodType, OptionNotes>()
 
 export function notesOf(option: z.ZodType | undefined): OptionNotes {
   if (option === undefined) return {}
-  let notes = known.get(option)
+  let notes = notesCache.get(option)
   if (notes === undefined) {
     notes = (option.meta() ?? {}) as OptionNotes // `meta` has what the options were given, see `kinds.ts`
-    known.set(option, notes)
+    notesCache.set(option, notes)
   }
   return notes
 }
@@ -44,7 +44,7 @@ function textOf(query: Query, names: readonly string[]): string | undefined {
   return name === undefined ? undefined : first(query, name)
 }
 
-function textsOf(query: Query, { name, prefix }: { readonly name: string; readonly prefix: string }): unknown {
+function prefixedEntries(query: Query, { name, prefix }: { readonly name: string; readonly prefix: string }): unknown {
   if (first(query, name) !== '') throw invalid(`parameter ${name} invalid: each entry is an option of its own, ${prefix}KEY=VALUE`)
   const keys = Object.keys(query).filter(key => key.startsWith(prefix) && key.length > prefix.length)
   // `fromEntries` defines fields; an assignment would lose a field with the name "__proto__".
@@ -53,12 +53,12 @@ function textsOf(query: Query, { name, prefix }: { readonly name: string; readon
     : Object.fromEntries(keys.map(key => [withoutMark(key.slice(prefix.length)), withoutMark(first(query, key))]))
 }
 
-function sentenceOf(issue: z.core.$ZodIssue | undefined): string {
-  const expected = issue?.code === 'invalid_value' ? `expected ${wordsOf(issue.values)}` : (issue?.message ?? 'unknown value')
+function issueMessage(issue: z.core.$ZodIssue | undefined): string {
+  const expected = issue?.code === 'invalid_value' ? `expected ${alternatives(issue.values)}` : (issue?.message ?? 'unknown value')
   const name = issue?.path.join('.') ?? ''
   return name === '' ? expected : `parameter ${name} invalid: ${expected}`
 }
 
-function wordsOf(values: readonly unknown[]): string {
+function alternatives(values: readonly unknown[]): string {
   return values.length < 2 ? values.join('') : `${values.slice(0, -1).join(', ')} or ${values.at(-1)}`
 }

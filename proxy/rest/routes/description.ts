@@ -1,10 +1,9 @@
-/** The route with the description of all routes, for programs that make clients and tests from it. */
+/** `GET /openapi.json`, from which programs generate clients and tests. */
 import { z } from 'zod'
 import { made } from '../../../src/json/schemas/made.ts'
-import { sendJson } from '../../http/reply.ts'
 import { type RestRoute, type RouteDescription, route } from '../route.ts'
 
-/** `POST /token`, which every port with users answers, see `../../http/api-server.ts`. */
+/** Describes `POST /token`, which `../../http/api-server.ts` serves on every port with users. */
 export const tokenRoute: RouteDescription = {
   method: 'POST',
   path: '/token',
@@ -14,7 +13,7 @@ export const tokenRoute: RouteDescription = {
   answers: made(() => z.object({ token: z.string() }))
 }
 
-/** @param all gives the descriptions when they are first asked for, because this route is one of them */
+/** @param all a function, because this route is itself one of the described routes */
 export function descriptionRoute(all: () => readonly RouteDescription[]): RestRoute {
   return route({
     method: 'GET',
@@ -23,11 +22,11 @@ export function descriptionRoute(all: () => readonly RouteDescription[]): RestRo
     id: 'openapi',
     summary: 'describes this API as OpenAPI 3.1',
     answers: made(() => z.looseObject({ openapi: z.string() })),
-    answer: async ({ api, signal }, reply) => {
+    answer: async ({ api, signal }) => {
       const version = await api.version({ signal })
-      // Most peers are never asked, so this is not loaded when they start.
+      // Loaded on demand: most peers never get this request.
       const { openApiOf } = await import('../openapi/document.ts')
-      sendJson(reply, 200, openApiOf(all(), { version }))
+      return openApiOf(all(), { version })
     }
   })
 }

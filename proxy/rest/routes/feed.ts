@@ -1,4 +1,4 @@
-/** The route of the feed of changes. */
+/** `GET /changes`: the change feed. */
 import { z } from 'zod'
 import { invalid } from '../../../src/errors.ts'
 import { type ChangeKind, changeKinds } from '../../../src/feed.ts'
@@ -7,15 +7,15 @@ import { changeJson } from '../../../src/json/schemas/feed.ts'
 import { made } from '../../../src/json/schemas/made.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import { stoppingName } from '../../http/reply.ts'
-import { sendFeed } from '../feed-answer.ts'
+import { sendFeed } from '../feed-response.ts'
 import { list, text } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
-/** The names of lists mean the changes of their items. */
-const otherNames: Readonly<Record<string, ChangeKind>> = { pins: 'pin', copies: 'copy', events: 'event' }
+/** Plural aliases of the kinds. */
+const aliases: Readonly<Record<string, ChangeKind>> = { pins: 'pin', copies: 'copy', events: 'event' }
 
 function kindOf(name: string): ChangeKind {
-  const kind = otherNames[name] ?? changeKinds.find(kind => kind === name)
+  const kind = aliases[name] ?? changeKinds.find(kind => kind === name)
   if (kind === undefined) throw invalid(`expected some of ${changeKinds.join(', ')}`)
   return kind
 }
@@ -38,7 +38,7 @@ export const feedRoutes: readonly RestRoute[] = [
     method: 'GET',
     path: '/changes',
     right: 'read',
-    summary: 'tells what changes, until the client leaves',
+    summary: 'streams changes, until the client leaves',
     query: feedOptions,
     answers: changeJson,
     id: 'changes',
@@ -46,7 +46,7 @@ export const feedRoutes: readonly RestRoute[] = [
     isEndless: true,
     answer: ({ api, options, signal, reader }, reply) => {
       const stopping = reply.server.getDecorator<AbortSignal>(stoppingName)
-      // A browser that connects again sends the header, and the old query.
+      // A reconnecting `EventSource` repeats the old query, and sends its cursor in this header.
       const since = first(reply.request.headers, 'last-event-id') || options.since
       return sendFeed(reply, api.feed({ ...options, since, signal: AbortSignal.any([signal, stopping]) }), { reader })
     }

@@ -1,7 +1,8 @@
-/** Routes for how the cluster and its Kubos are: problems, events, metrics, disks. Some exist only because clients of ipfs-cluster use them. */
+/** Routes for the health of the cluster and its Kubos: problems, events, metrics, disks. Some exist only for clients of ipfs-cluster. */
 import { z } from 'zod'
 import { eventToJson } from '../../../src/json/monitoring.ts'
 import { overviewToJson } from '../../../src/json/overview.ts'
+import { activityToJson } from '../../../src/json/problems.ts'
 import { collectedToJson, repositorySizeToJson } from '../../../src/json/repositories.ts'
 import {
   alertsJson,
@@ -14,7 +15,8 @@ import {
   repositorySizeJson
 } from '../../../src/json/schemas/health.ts'
 import { made } from '../../../src/json/schemas/made.ts'
-import { sendEmpty, sendJson, sendLines } from '../../http/reply.ts'
+import { shortageToJson } from '../../../src/json/shortage.ts'
+import { sendLines } from '../../http/reply.ts'
 import { collectToDocument } from '../garbage.ts'
 import { graphOf } from '../graph.ts'
 import { alertsOf, metricNames, metricsOf } from '../monitoring.ts'
@@ -44,13 +46,34 @@ const repositoryOptions = made(() =>
   })
 )
 
+const shortageJson = made(() => {
+  const count = z.int().nonnegative().nullable()
+  return z.object({
+    age_ms: count.meta({ description: 'milliseconds since these pins were counted; all fields are `null` while they are being counted' }),
+    pins: count.meta({ description: 'all pins' }),
+    short: count.meta({ description: 'pins with fewer copies than asked for' }),
+    unreachable: count.meta({ description: 'of these: pins that had a copy, or may have one, and none can be reached' }),
+    arriving: count.meta({ description: 'of these: new pins that no peer has had yet' })
+  })
+})
+
+const activityJson = made(() =>
+  z.array(
+    z.object({
+      time: z.string().meta({ description: 'when the ten minutes begin' }),
+      pins: z.int().meta({ description: 'pins that were added' }),
+      copies: z.int().meta({ description: 'copies that have become complete' })
+    })
+  )
+)
+
 export const healthRoutes: readonly RestRoute[] = [
   route({
     method: 'GET',
     path: '/health',
     right: null,
-    summary: 'tells whether the peer answers',
-    answer: (_call, reply) => sendEmpty(reply)
+    summary: 'shows whether the peer answers',
+    answer: async () => {}
   }),
   route({
     method: 'GET',
@@ -58,7 +81,7 @@ export const healthRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'shows the state of the whole cluster',
     answers: overviewJson,
-    answer: async ({ api, signal }, reply) => sendJson(reply, 200, overviewToJson(await api.overview({ signal })))
+    answer: async ({ api, signal }) => overviewToJson(await api.overview({ signal }))
   }),
   route({
     method: 'GET',
@@ -66,7 +89,7 @@ export const healthRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'lists members that do not answer',
     answers: alertsJson,
-    answer: async ({ api, signal }, reply) => sendJson(reply, 200, await alertsOf(api, { signal }))
+    answer: ({ api, signal }) => alertsOf(api, { signal })
   }),
   route({
     method: 'GET',
@@ -74,7 +97,7 @@ export const healthRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'shows which peers and Kubos are connected',
     answers: graphJson,
-    answer: async ({ api, signal }, reply) => sendJson(reply, 200, await graphOf(api, { signal }))
+    answer: ({ api, signal }) => graphOf(api, { signal })
   }),
   route({
     method: 'GET',
@@ -83,7 +106,7 @@ export const healthRoutes: readonly RestRoute[] = [
     summary: 'is there for clients of ipfs-cluster, and always empty',
     // Bytes by libp2p protocol. They are not counted here.
     answers: () => z.object({}),
-    answer: (_call, reply) => sendJson(reply, 200, {})
+    answer: async () => ({})
   }),
   route({
     method: 'GET',
@@ -91,7 +114,7 @@ export const healthRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'lists the names of the metrics of ipfs-cluster',
     answers: () => z.array(z.string()),
-    answer: async ({ api, signal }, reply) => sendJson(reply, 200, await metricNames(api, { signal }))
+    answer: ({ api, signal }) => metricNames(api, { signal })
   }),
   route({
     method: 'GET',
@@ -99,7 +122,7 @@ export const healthRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'shows a metric of each member',
     answers: metricsJson,
-    answer: async ({ api, params, signal }, reply) => sendJson(reply, 200, await metricsOf(api, params.name ?? '', { signal }))
+    answer: ({ api, params, signal }) => metricsOf(api, params.name ?? '', { signal })
   }),
   route({
     method: 'GET',
@@ -141,7 +164,22 @@ export const healthRoutes: readonly RestRoute[] = [
     summary: 'removes unpinned content, and lists it at the end',
     query: localOptions,
     answers: collectionJson,
-    answer: async ({ api, options, signal }, reply) =>
-      sendJson(reply, 200, await collectToDocument(api, { local: options.local ?? false, signal }))
+    answer: ({ api, options, signal }) => collectToDocument(api, { local: options.local ?? false, signal })
+  }),
+  route({
+    method: 'GET',
+    path: '/health/pins',
+    right: 'read',
+    summary: 'counts the pins that have too few copies now',
+    answers: shortageJson,
+    answer: async ({ api, signal }) => shortageToJson(await api.shortage({ signal }))
+  }),
+  route({
+    method: 'GET',
+    path: '/health/activity',
+    right: 'read',
+    summary: 'counts new pins and copies of the last day',
+    answers: activityJson,
+    answer: async ({ api, signal }) => activityToJson(await api.activity({ signal }))
   })
 ]

@@ -1,4 +1,4 @@
-/** Routes for the members of the cluster: who they are, how others join, what each is for, and the secret between them. */
+/** Routes for membership: members, invitations, duties, and the network secret. */
 import { z } from 'zod'
 import { invitationToJson, madeInvitationToJson } from '../../../src/json/invitations.ts'
 import { peerInfoToJson, versionToJson } from '../../../src/json/peers.ts'
@@ -10,7 +10,7 @@ import { peerId } from '../../../src/json/schemas/texts.ts'
 import { secretStatusToJson } from '../../../src/json/secret.ts'
 import { parseDuration, parsePeerId } from '../../../src/text/codec.ts'
 import { machineDuties } from '../../../src/types.ts'
-import { sendEmpty, sendJson, sendLines } from '../../http/reply.ts'
+import { sendLines } from '../../http/reply.ts'
 import { count, flag, parsed } from '../options/kinds.ts'
 import { memberNamedIn } from '../peer-adding.ts'
 import { type RestRoute, route } from '../route.ts'
@@ -56,7 +56,7 @@ export const peerRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'shows the peer that answers',
     answers: peerInfoJson,
-    answer: async ({ api, signal }, reply) => sendJson(reply, 200, peerInfoToJson(await api.id({ signal })))
+    answer: async ({ api, signal }) => peerInfoToJson(await api.id({ signal }))
   }),
   route({
     method: 'GET',
@@ -64,7 +64,7 @@ export const peerRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'shows the version of the peer that answers',
     answers: versionJson,
-    answer: async ({ api, signal }, reply) => sendJson(reply, 200, versionToJson(await api.version({ signal })))
+    answer: async ({ api, signal }) => versionToJson(await api.version({ signal }))
   }),
   route({
     method: 'GET',
@@ -79,12 +79,11 @@ export const peerRoutes: readonly RestRoute[] = [
     method: 'POST',
     path: '/peers',
     right: 'administer',
-    summary: 'shows a member; others are told how to join',
-    readsBody: true,
+    summary: 'shows a member, or how to join',
     body: { type: 'application/json', description: 'the id of the peer', schema: () => z.object({ peer_id: peerId() }) },
     answers: peerInfoJson,
     errors: { 409: 'the peer is no member; the message says how it joins' },
-    answer: async ({ api, body, signal }, reply) => sendJson(reply, 200, peerInfoToJson(await memberNamedIn(body, api, { signal })))
+    answer: async ({ api, body, signal }) => peerInfoToJson(await memberNamedIn(body, api, { signal }))
   }),
   route({
     method: 'DELETE',
@@ -93,10 +92,7 @@ export const peerRoutes: readonly RestRoute[] = [
     summary: 'has the peer that answers leave the cluster',
     query: removalOptions,
     errors: removalErrors,
-    answer: async ({ api, options, signal }, reply) => {
-      await api.leave({ force: options.force, signal })
-      sendEmpty(reply)
-    }
+    answer: ({ api, options, signal }) => api.leave({ force: options.force, signal })
   }),
   route({
     method: 'DELETE',
@@ -105,10 +101,7 @@ export const peerRoutes: readonly RestRoute[] = [
     summary: 'removes a peer from the cluster',
     query: removalOptions,
     errors: removalErrors,
-    answer: async ({ api, params, options, signal }, reply) => {
-      await api.removePeer(parsePeerId(params.peer ?? ''), { force: options.force, signal })
-      sendEmpty(reply)
-    }
+    answer: ({ api, params, options, signal }) => api.removePeer(parsePeerId(params.peer ?? ''), { force: options.force, signal })
   }),
   route({
     method: 'GET',
@@ -117,8 +110,7 @@ export const peerRoutes: readonly RestRoute[] = [
     summary: 'counts the pins that are about to move',
     query: planOptions,
     answers: planJson,
-    answer: async ({ api, options, signal }, reply) =>
-      sendJson(reply, 200, planToJson(await api.plan({ drained: options.drained, signal })))
+    answer: async ({ api, options, signal }) => planToJson(await api.plan({ drained: options.drained, signal }))
   }),
   route({
     method: 'POST',
@@ -127,10 +119,8 @@ export const peerRoutes: readonly RestRoute[] = [
     summary: 'sets the duty of a member',
     query: dutyOptions,
     errors: { 409: 'a member runs a version that does not support it' },
-    answer: async ({ api, params, options, signal }, reply) => {
-      await api.setDuty(parsePeerId(params.peer ?? ''), options.duty, { forMs: options['for-ms'], signal })
-      sendEmpty(reply)
-    }
+    answer: ({ api, params, options, signal }) =>
+      api.setDuty(parsePeerId(params.peer ?? ''), options.duty, { forMs: options['for-ms'], signal })
   }),
   route({
     method: 'GET',
@@ -138,7 +128,7 @@ export const peerRoutes: readonly RestRoute[] = [
     right: 'administer',
     summary: 'lists the invitations',
     answers: () => z.array(invitationJson()),
-    answer: async ({ api, signal }, reply) => sendJson(reply, 200, (await api.invitations({ signal })).map(invitationToJson))
+    answer: async ({ api, signal }) => (await api.invitations({ signal })).map(invitationToJson)
   }),
   route({
     method: 'POST',
@@ -148,12 +138,8 @@ export const peerRoutes: readonly RestRoute[] = [
     query: inviteOptions,
     answers: madeInvitationJson,
     errors: { 409: 'a member runs a version without invitations' },
-    answer: async ({ api, options, signal }, reply) =>
-      sendJson(
-        reply,
-        200,
-        madeInvitationToJson(await api.invite({ forMs: options.for, peer: options.peer, withLine: options.line, signal }))
-      )
+    answer: async ({ api, options, signal }) =>
+      madeInvitationToJson(await api.invite({ forMs: options.for, peer: options.peer, withLine: options.line, signal }))
   }),
   route({
     method: 'DELETE',
@@ -161,10 +147,7 @@ export const peerRoutes: readonly RestRoute[] = [
     right: 'administer',
     summary: 'revokes an invitation',
     errors: { 409: 'there is no such invitation, or it was used' },
-    answer: async ({ api, params, signal }, reply) => {
-      await api.revokeInvitation(params.id ?? '', { signal })
-      sendEmpty(reply)
-    }
+    answer: ({ api, params, signal }) => api.revokeInvitation(params.id ?? '', { signal })
   }),
   route({
     method: 'GET',
@@ -172,7 +155,7 @@ export const peerRoutes: readonly RestRoute[] = [
     right: 'administer',
     summary: 'shows how far the replacement of the network secret is',
     answers: secretStatusJson,
-    answer: async ({ api, signal }, reply) => sendJson(reply, 200, secretStatusToJson(await api.secretStatus({ signal })))
+    answer: async ({ api, signal }) => secretStatusToJson(await api.secretStatus({ signal }))
   }),
   route({
     method: 'POST',
@@ -182,8 +165,7 @@ export const peerRoutes: readonly RestRoute[] = [
     query: replaceOptions,
     answers: secretStatusJson,
     errors: { 409: 'a member cannot take part; the old secret stays valid' },
-    answer: async ({ api, options, signal }, reply) =>
-      sendJson(reply, 200, secretStatusToJson(await api.replaceSecret({ keepOld: options['keep-old'], signal })))
+    answer: async ({ api, options, signal }) => secretStatusToJson(await api.replaceSecret({ keepOld: options['keep-old'], signal }))
   }),
   route({
     method: 'POST',
@@ -192,6 +174,6 @@ export const peerRoutes: readonly RestRoute[] = [
     summary: 'ends the old network secret',
     answers: secretStatusJson,
     errors: { 409: 'a member still needs the old secret' },
-    answer: async ({ api, signal }, reply) => sendJson(reply, 200, secretStatusToJson(await api.endOldSecret({ signal })))
+    answer: async ({ api, signal }) => secretStatusToJson(await api.endOldSecret({ signal }))
   })
 ]

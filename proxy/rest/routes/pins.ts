@@ -1,56 +1,56 @@
 /** Routes for pins and their copies. */
-import type { FastifyReply } from 'fastify'
 import { z } from 'zod'
 import { invalid, isFault } from '../../../src/errors.ts'
 import { recordsAgeHeader } from '../../../src/json/fault.ts'
+import { pinsPageToJson } from '../../../src/json/pin-query.ts'
 import { pinStatusToJson, pinToJson, progressToJson } from '../../../src/json/pins.ts'
 import { placementToJson } from '../../../src/json/placement.ts'
 import { made } from '../../../src/json/schemas/made.ts'
+import { pinsPageJson } from '../../../src/json/schemas/pin-query.ts'
 import { pinJson, pinProgressJson, pinStatusJson } from '../../../src/json/schemas/pins.ts'
 import { placementJson } from '../../../src/json/schemas/placement.ts'
 import { pinStatusLine } from '../../../src/json/status-line.ts'
 import { recordsAgeMs } from '../../../src/records-age.ts'
 import { parseCid, parseTarget } from '../../../src/text/codec.ts'
-import { sendJson, sendLines, sendTexts } from '../../http/reply.ts'
+import { sendLines, sendTexts } from '../../http/reply.ts'
 import { consistencyOptions, localOptions, localReadOptions, pinFilter, pinFilterOf, statusOptions } from '../options/filters.ts'
 import { count, oneOf } from '../options/kinds.ts'
 import { pinOptions, pinOptionsOf } from '../options/pin-options.ts'
+import { pinQuery } from '../options/pin-query.ts'
 import { type RestCall, type RestRoute, route } from '../route.ts'
 
-type PinCall = RestCall<ReturnType<typeof pinOptions>>
-
-async function pin(target: string, { api, options: asked, signal }: PinCall, reply: FastifyReply): Promise<void> {
+async function pin(target: string, { api, options: asked, signal }: RestCall<ReturnType<typeof pinOptions>>) {
   const options = pinOptionsOf(asked)
-  const pin = pinToJson(await api.pin(parseTarget(target), { ...options, signal }).catch(error => leadingNowhere(target, error)))
+  const pin = pinToJson(await api.pin(parseTarget(target), { ...options, signal }).catch(error => rethrowUnresolved(target, error)))
   // Preferred peers are not stored in the pin, so they are added to this response.
-  sendJson(reply, 200, options.userAllocations ? { ...pin, user_allocations: options.userAllocations } : pin)
+  return options.userAllocations ? { ...pin, user_allocations: options.userAllocations } : pin
 }
 
 const unpinOptions = made(() =>
   z.object({ version: count().meta({ description: 'removes the pin only if it has not changed since this version', isOurs: true }) })
 )
 
-async function unpin(target: string, call: RestCall<ReturnType<typeof unpinOptions>>, reply: FastifyReply): Promise<void> {
-  const { api, options, signal } = call
-  const pin = await api.unpin(parseTarget(target), { version: options.version, signal }).catch(error => leadingNowhere(target, error))
-  sendJson(reply, 200, pinToJson(pin))
+async function unpin(target: string, { api, options, signal }: RestCall<ReturnType<typeof unpinOptions>>) {
+  return pinToJson(
+    await api.unpin(parseTarget(target), { version: options.version, signal }).catch(error => rethrowUnresolved(target, error))
+  )
 }
 
-/** If Kubo answers and cannot follow a path, the path is wrong. */
-function leadingNowhere(target: string, error: unknown): never {
+/** If Kubo is up and cannot resolve a path, that is the client's error. */
+function rethrowUnresolved(target: string, error: unknown): never {
   throw target.startsWith('/') && isFault(error, 'kubo_error') ? invalid(`${target} leads to no content: ${error.message}`, error) : error
 }
 
-const followOptions = made(() =>
+const progressOptions = made(() =>
   z.object({
     until: oneOf(['min', 'all']).meta({
       description: '`all`: until all holders have their copies',
-      absent: '`min`: until the minimum of copies stands'
+      absent: '`min`: until the pin has its minimum of copies'
     })
   })
 )
 
-function cidOf({ params }: Pick<RestCall, 'params'>) {
+function cidOf(params: RestCall['params']) {
   return parseCid(params.cid ?? '')
 }
 
@@ -83,10 +83,7 @@ export const pinRoutes: readonly RestRoute[] = [
     query: consistencyOptions,
     answers: pinJson,
     errors: notPinned,
-    answer: async (call, reply) => {
-      const { api, consistency, signal } = call
-      sendJson(reply, 200, pinToJson(await api.allocation(cidOf(call), { consistency, signal })))
-    }
+    answer: async ({ api, params, consistency, signal }) => pinToJson(await api.allocation(cidOf(params), { consistency, signal }))
   }),
   route({
     method: 'GET',
@@ -113,10 +110,8 @@ export const pinRoutes: readonly RestRoute[] = [
     summary: 'shows the status of a CID on each peer',
     query: localReadOptions,
     answers: pinStatusJson,
-    answer: async (call, reply) => {
-      const { api, options, consistency, signal } = call
-      sendJson(reply, 200, pinStatusToJson(await api.status(cidOf(call), { local: options.local, consistency, signal })))
-    }
+    answer: async ({ api, params, options, consistency, signal }) =>
+      pinStatusToJson(await api.status(cidOf(params), { local: options.local, consistency, signal }))
   }),
   route({
     method: 'POST',
@@ -127,7 +122,7 @@ export const pinRoutes: readonly RestRoute[] = [
     query: pinOptions,
     answers: pinJson,
     errors: pinErrors,
-    answer: (call, reply) => pin(cidOf(call), call, reply)
+    answer: call => pin(cidOf(call.params), call)
   }),
   route({
     method: 'DELETE',
@@ -138,7 +133,7 @@ export const pinRoutes: readonly RestRoute[] = [
     query: unpinOptions,
     answers: pinJson,
     errors: unpinErrors,
-    answer: (call, reply) => unpin(cidOf(call), call, reply)
+    answer: call => unpin(cidOf(call.params), call)
   }),
   ...['ipfs', 'ipns', 'ipld'].flatMap(namespace => [
     route({
@@ -150,7 +145,7 @@ export const pinRoutes: readonly RestRoute[] = [
       query: pinOptions,
       answers: pinJson,
       errors: pinErrors,
-      answer: (call, reply) => pin(`/${namespace}/${call.params['*']}`, call, reply)
+      answer: call => pin(`/${namespace}/${call.params['*']}`, call)
     }),
     route({
       method: 'DELETE',
@@ -161,7 +156,7 @@ export const pinRoutes: readonly RestRoute[] = [
       query: unpinOptions,
       answers: pinJson,
       errors: unpinErrors,
-      answer: (call, reply) => unpin(`/${namespace}/${call.params['*']}`, call, reply)
+      answer: call => unpin(`/${namespace}/${call.params['*']}`, call)
     })
   ]),
   route({
@@ -184,10 +179,7 @@ export const pinRoutes: readonly RestRoute[] = [
     query: localOptions,
     answers: pinStatusJson,
     errors: notPinned,
-    answer: async (call, reply) => {
-      const { api, options, signal } = call
-      sendJson(reply, 200, pinStatusToJson(await api.recover(cidOf(call), { local: options.local, signal })))
-    }
+    answer: async ({ api, params, options, signal }) => pinStatusToJson(await api.recover(cidOf(params), { local: options.local, signal }))
   }),
   route({
     method: 'DELETE',
@@ -198,10 +190,7 @@ export const pinRoutes: readonly RestRoute[] = [
     query: localOptions,
     answers: pinStatusJson,
     errors: notPinned,
-    answer: async (call, reply) => {
-      const { api, options, signal } = call
-      sendJson(reply, 200, pinStatusToJson(await api.cancel(cidOf(call), { local: options.local, signal })))
-    }
+    answer: async ({ api, params, options, signal }) => pinStatusToJson(await api.cancel(cidOf(params), { local: options.local, signal }))
   }),
   route({
     method: 'GET',
@@ -210,24 +199,28 @@ export const pinRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'explains which peers hold a pin',
     answers: placementJson,
-    answer: async (call, reply) => {
-      const { api, signal } = call
-      sendJson(reply, 200, placementToJson(await api.explain(cidOf(call), { signal })))
-    }
+    answer: async ({ api, params, signal }) => placementToJson(await api.explain(cidOf(params), { signal }))
   }),
   route({
     method: 'GET',
     path: '/pins/:cid/progress',
     id: 'follow',
     right: 'read',
-    summary: 'follows a pin until it has enough copies',
-    query: followOptions,
+    summary: 'reports the progress of a pin until it has enough copies',
+    query: progressOptions,
     answers: pinProgressJson,
     isStream: true,
     errors: { ...notPinned, 409: 'fewer members than the minimum are holders' },
-    answer: (call, reply) => {
-      const { api, options, signal } = call
-      return sendLines(reply, api.follow(cidOf(call), { until: options.until ?? 'min', signal }), progressToJson)
-    }
+    answer: ({ api, params, options, signal }, reply) =>
+      sendLines(reply, api.follow(cidOf(params), { until: options.until ?? 'min', signal }), progressToJson)
+  }),
+  route({
+    method: 'GET',
+    path: '/pins/page',
+    right: 'read',
+    summary: 'shows a page of the pins, with search, total, sizes and the status of each copy',
+    query: pinQuery,
+    answers: pinsPageJson,
+    answer: async ({ api, options, signal, reader }) => pinsPageToJson(await api.findPins({ ...options, signal, reader }), options)
   })
 ]

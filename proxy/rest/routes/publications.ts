@@ -4,7 +4,6 @@ import { metadataIn, outsideCopiesToJson, publicationToJson } from '../../../src
 import { made } from '../../../src/json/schemas/made.ts'
 import { outsideCopiesJson, publicationJson } from '../../../src/json/schemas/publications.ts'
 import { parseCid } from '../../../src/text/codec.ts'
-import { sendEmpty, sendJson } from '../../http/reply.ts'
 import { flag, list, parsed, text } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
@@ -31,20 +30,20 @@ export const publicationRoutes: readonly RestRoute[] = [
     id: 'publications',
     summary: 'lists the published pinsets, and what their followers hold',
     answers: made(() => z.array(publicationJson())),
-    answer: async ({ api, signal }, reply) => sendJson(reply, 200, (await api.publications({ signal })).map(publicationToJson))
+    answer: async ({ api, signal }) => (await api.publications({ signal })).map(publicationToJson)
   }),
   route({
     method: 'POST',
     path: '/publications/:name',
     right: 'administer',
     id: 'publish',
-    summary: 'publishes pins, so that anybody can hold copies',
+    summary: 'publishes pins, so that followers can hold copies',
     query: publishOptions,
     answers: publicationJson,
     errors: { 409: 'no peer has a port for followers, or a member has a version without published pinsets' },
-    answer: async ({ api, params, options, signal }, reply) => {
+    answer: async ({ api, params, options, signal }) => {
       const { prefix, metadata, names: hasNames, addresses } = options
-      sendJson(reply, 200, publicationToJson(await api.publish(params.name ?? '', { prefix, metadata, hasNames, addresses, signal })))
+      return publicationToJson(await api.publish(params.name ?? '', { prefix, metadata, hasNames, addresses, signal }))
     }
   }),
   route({
@@ -54,19 +53,15 @@ export const publicationRoutes: readonly RestRoute[] = [
     id: 'unpublish',
     summary: 'ends a published pinset; all pins stay',
     errors: { 409: 'no such pinset is published' },
-    answer: async ({ api, params, signal }, reply) => {
-      await api.unpublish(params.name ?? '', { signal })
-      sendEmpty(reply)
-    }
+    answer: ({ api, params, signal }) => api.unpublish(params.name ?? '', { signal })
   }),
   route({
     method: 'GET',
     path: '/publications/copies/:cid',
     right: 'read',
     id: 'outside_copies',
-    summary: 'tells how many followers hold a pin',
+    summary: 'shows how many followers hold a pin',
     answers: outsideCopiesJson,
-    answer: async ({ api, params, signal }, reply) =>
-      sendJson(reply, 200, outsideCopiesToJson(await api.outsideCopies(parseCid(params.cid ?? ''), { signal })))
+    answer: async ({ api, params, signal }) => outsideCopiesToJson(await api.outsideCopies(parseCid(params.cid ?? ''), { signal }))
   })
 ]

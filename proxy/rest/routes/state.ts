@@ -1,4 +1,4 @@
-/** Routes for the whole pinset as a file. */
+/** Routes that export and import the whole pinset. */
 import { z } from 'zod'
 import { indexHeader } from '../../../src/json/fault.ts'
 import { importProgressToJson } from '../../../src/json/import.ts'
@@ -36,7 +36,6 @@ export const stateRoutes: readonly RestRoute[] = [
       id: isTrial ? 'try_import' : 'import_pins',
       summary: isTrial ? 'tells what an import would change' : 'imports pins',
       query: importOptions,
-      readsBody: true,
       body: { type: 'application/json', description: 'pins as `GET /state/export` has them, one on each line', schema: () => z.string() },
       answers: importProgressJson,
       isStream: true,

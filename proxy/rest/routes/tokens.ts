@@ -5,15 +5,14 @@ import { callerJson, madeTokenJson, removedTokenJson, tokenJson } from '../../..
 import { callerToJson, madeTokenToJson, removedTokenToJson, tokenToJson } from '../../../src/json/tokens.ts'
 import { parseDuration } from '../../../src/text/codec.ts'
 import { rights } from '../../../src/tokens.ts'
-import { sendJson } from '../../http/reply.ts'
 import { count, oneOf, parsed, text } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
 const tokenOptions = made(() =>
   z.object({
     name: text().meta({ description: 'name of the token: up to 64 letters, digits, `.`, `@`, `-` and `_`' }),
-    may: oneOf(rights).meta({ description: 'what the holder may do', absent: '`pin`' }),
-    prefix: text().meta({ description: 'the holder sees and changes only pins whose names begin with it', absent: 'all pins' }),
+    may: oneOf(rights).meta({ description: 'what the token allows', absent: '`pin`' }),
+    prefix: text().meta({ description: 'its owner sees and changes only pins whose names begin with it', absent: 'all pins' }),
     for: parsed(parseDuration).meta({ description: 'validity, such as `720h`', absent: 'until it is removed' }),
     'max-pins': count().meta({ description: 'most pins under the prefix' }),
     'max-bytes': count().meta({ description: 'most bytes of these pins' })
@@ -26,9 +25,9 @@ export const tokenRoutes: readonly RestRoute[] = [
     path: '/caller',
     right: 'read',
     id: 'caller',
-    summary: 'says who the caller is, and what he may do',
+    summary: 'shows the caller and its rights',
     answers: callerJson,
-    answer: ({ caller }, reply) => sendJson(reply, 200, callerToJson(caller))
+    answer: async ({ caller }) => callerToJson(caller)
   }),
   route({
     method: 'GET',
@@ -37,7 +36,7 @@ export const tokenRoutes: readonly RestRoute[] = [
     id: 'tokens',
     summary: 'lists the tokens, without their secrets',
     answers: made(() => z.array(tokenJson())),
-    answer: async ({ api, signal }, reply) => sendJson(reply, 200, (await api.tokens({ signal })).map(tokenToJson))
+    answer: async ({ api, signal }) => (await api.tokens({ signal })).map(tokenToJson)
   }),
   route({
     method: 'POST',
@@ -48,9 +47,9 @@ export const tokenRoutes: readonly RestRoute[] = [
     query: tokenOptions,
     answers: madeTokenJson,
     errors: { 409: 'there is a token with this name, or a member has a version without tokens' },
-    answer: async ({ api, options, signal }, reply) => {
+    answer: async ({ api, options, signal }) => {
       const { name = '', may, prefix, for: forMs, 'max-pins': pinsMax, 'max-bytes': bytesMax } = options
-      sendJson(reply, 200, madeTokenToJson(await api.addToken(name, { may, prefix, forMs, pinsMax, bytesMax, signal })))
+      return madeTokenToJson(await api.addToken(name, { may, prefix, forMs, pinsMax, bytesMax, signal }))
     }
   }),
   route({
@@ -58,10 +57,9 @@ export const tokenRoutes: readonly RestRoute[] = [
     path: '/tokens/:name',
     right: 'administer',
     id: 'remove_token',
-    summary: 'ends a token on all peers',
+    summary: 'revokes a token on all peers',
     answers: removedTokenJson,
     errors: { 409: 'there is no such token' },
-    answer: async ({ api, params, signal }, reply) =>
-      sendJson(reply, 200, removedTokenToJson(await api.removeToken(params.name ?? '', { signal })))
+    answer: async ({ api, params, signal }) => removedTokenToJson(await api.removeToken(params.name ?? '', { signal }))
   })
 ]

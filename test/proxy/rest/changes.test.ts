@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { connect } from 'node:net'
 import { test } from 'node:test'
 import { fastify } from 'fastify'
-import { sendFeed } from '../../../proxy/rest/feed-answer.ts'
+import { sendFeed } from '../../../proxy/rest/feed-response.ts'
 import { FlotillaClient } from '../../../src/client.ts'
 import type { FeedOptions, FeedPage } from '../../../src/feed.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
@@ -70,7 +70,7 @@ test('a client that takes nothing is given up, and can read why', async () => {
         return socket.bytesWritten - socket.writableLength
       }
     }
-    return sendFeed(reply, pages(), { reader, patienceMs: 1_000 })
+    return sendFeed(reply, pages(), { reader, stallTimeoutMs: 1_000 })
   })
   const url = new URL(await app.listen({ port: 0, host: '127.0.0.1' }))
   const socket = connect({ port: Number(url.port), host: url.hostname })
@@ -79,7 +79,7 @@ test('a client that takes nothing is given up, and can read why', async () => {
   await until('it is given up', () => hasEnded)
   let end = ''
   for await (const bytes of socket) end = `${end}${bytes}`.slice(-500)
-  assert.match(end, /"kind":"end","reason":"nothing was taken of this feed for 1 s/)
+  assert.match(end, /"kind":"end","reason":"nothing was read from this feed for 1 s/)
   await app.close()
 })
 

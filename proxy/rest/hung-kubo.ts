@@ -1,18 +1,18 @@
-/** Notices that Kubo has stopped answering, as if frozen, while it has an upload. Its connection stays open then, and the upload would wait for ever. */
+/** Detects a Kubo that hangs during an upload. Its connection stays open then, and the upload would wait forever. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ClusterError } from '../../src/errors.ts'
 import type { Upstream } from '../kubo/http/upstream.ts'
 
 /**
- * @param options.patienceMs after this time without an answer Kubo counts as silent
- * @returns the error for the client. Never returns while Kubo answers
+ * @param options.timeoutMs after this time without a response Kubo counts as hung
+ * @returns the error for the client. Never resolves while Kubo responds
  * @throws the reason of `signal`
  */
-export async function silenceOf(
+export async function detectHungKubo(
   kubo: Pick<Upstream, 'post' | 'shown'>,
-  { patienceMs, signal }: { readonly patienceMs: number; readonly signal: AbortSignal }
+  { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal }
 ): Promise<ClusterError> {
-  const halfMs = patienceMs / 2
+  const halfMs = timeoutMs / 2
   for (;;) {
     await sleep(halfMs, undefined, { signal })
     try {

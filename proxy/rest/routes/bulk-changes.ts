@@ -1,4 +1,4 @@
-/** The route by which programs change many pins. */
+/** `POST /pins/changes`: bulk pins and unpins. */
 import type { ClusterApi } from '../../../src/api.ts'
 import { ClusterError, invalid } from '../../../src/errors.ts'
 import { outcomeToJson, unreadableChange } from '../../../src/json/changes.ts'
@@ -9,23 +9,22 @@ import { sendLines } from '../../http/reply.ts'
 import { ReadAhead } from '../read-ahead.ts'
 import { type RestRoute, route } from '../route.ts'
 
-const keyMax = 255
+const keyLengthMax = 255
 
-export const changesOfManyRoutes: readonly RestRoute[] = [
+export const bulkChangeRoutes: readonly RestRoute[] = [
   route({
     method: 'POST',
     path: '/pins/changes',
     right: 'pin',
     summary: 'pins and unpins many CIDs',
-    readsBody: true,
     body: { type: 'application/json', description: 'a change on each line', schema: wishedChangeJson },
     answers: changeOutcomeJson,
     isStream: true,
     errors: { 409: 'the `Idempotency-Key` belongs to a call with other changes' },
     answer: async ({ api, body, signal }, reply) => {
       const key = reply.request.headers['idempotency-key']
-      if (key !== undefined && (typeof key !== 'string' || key === '' || key.length > keyMax))
-        throw invalid(`Idempotency-Key invalid: expected a text of at most ${keyMax} characters`)
+      if (key !== undefined && (typeof key !== 'string' || key === '' || key.length > keyLengthMax))
+        throw invalid(`Idempotency-Key invalid: expected a text of at most ${keyLengthMax} characters`)
       using bytes = new ReadAhead(body, reply.raw)
       await sendLines(reply, outcomesOf(changesInFile(bytes), { api, key, signal }), outcomeToJson)
     }
@@ -33,8 +32,8 @@ export const changesOfManyRoutes: readonly RestRoute[] = [
 ]
 
 /**
- * If the rest of the body cannot be read, the changes before it are finished and reported first. The reason is a last outcome, because most clients
- * see no trailers. If nothing has begun, the whole call is refused.
+ * If the rest of the body cannot be parsed, the changes before it are still applied and reported. The error follows as a last outcome,
+ * because most clients cannot read trailers. If no change has begun, the whole call is refused.
  */
 async function* outcomesOf(
   changes: AsyncIterable<WishedChange>,
@@ -49,7 +48,7 @@ async function* outcomesOf(
         yield change
       }
     } catch (error) {
-      // A call with a key begins when all of its changes have arrived.
+      // A call with an idempotency key applies nothing until all of its changes have arrived.
       if (!(error instanceof ClusterError) || count === 0 || key !== undefined) throw error
       failure = invalid(`only the first ${count} changes were read: ${error.message}`, error)
       yield unreadableChange('', failure.message)
