@@ -5,23 +5,20 @@
  */
 import { isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
-import type { Kubo } from '../kubo/kubo.ts'
-import { type PeeringCalls, Peerings } from '../kubo/peerings.ts'
+import type { Swarm } from '../kubo/swarm.ts'
 import { kuboNodesMax } from '../published/messages.ts'
 
 const endMs = 3_000
 
 export class Sources implements AsyncDisposable {
-  readonly #kubo: Pick<Kubo, 'connect'>
-  readonly #peerings: Peerings
+  readonly #swarm: Swarm
   /** Peer ids that each list needs now. */
   readonly #needed = new Map<string, ReadonlySet<string>>()
   /** Kubo may have peerings that no list needs, also from an earlier process. */
   #isTidy = false
 
-  constructor(kubo: Pick<Kubo, 'connect'> & PeeringCalls) {
-    this.#kubo = kubo
-    this.#peerings = new Peerings(kubo, 'follower')
+  constructor({ swarm }: { readonly swarm: Swarm }) {
+    this.#swarm = swarm
   }
 
   /** Connects to the nodes that have the content of a list, and keeps the connections until {@link release}. Those that do not answer are left out. */
@@ -32,7 +29,7 @@ export class Sources implements AsyncDisposable {
     this.#isTidy = false
     // Kubo forgets them when it restarts, so they are compared each time.
     await this.#peer({ signal }).catch(() => {})
-    await Promise.all(nodes.map(([, places]) => this.#kubo.connect(places, { signal }).catch(() => {})))
+    await Promise.all(nodes.map(([, places]) => this.#swarm.connect(places, { signal }).catch(() => {})))
     signal?.throwIfAborted()
   }
 
@@ -53,7 +50,7 @@ export class Sources implements AsyncDisposable {
   }
 
   #peer({ signal }: Abortable): Promise<void> {
-    return this.#peerings.keep(() => new Set([...this.#needed.values()].flatMap(ids => [...ids])), { signal })
+    return this.#swarm.setPeerings('follower', () => new Set([...this.#needed.values()].flatMap(ids => [...ids])), { signal })
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -6,7 +6,7 @@ import type { Kubo } from '../kubo/kubo.ts'
 import type { Report } from './report.ts'
 
 export interface KuboSetupParts {
-  readonly kubo: Pick<Kubo, 'version' | 'addressFilters' | 'disabledBitswapSettings'>
+  readonly kubo: Pick<Kubo, 'version' | 'swarm'>
   readonly clock: Clock
   readonly log: Log
   readonly onChange: () => void
@@ -56,8 +56,8 @@ export class KuboSetup implements AsyncDisposable {
   async #read(signal: AbortSignal): Promise<Report['kuboSetup']> {
     const { kubo } = this.#parts
     const version = await kubo.version({ signal })
-    const filters = await kubo.addressFilters({ signal })
-    const disabled = await kubo.disabledBitswapSettings({ signal })
+    const filters = await kubo.swarm.addressFilters({ signal })
+    const disabled = await kubo.swarm.disabledBitswapSettings({ signal })
     return {
       version,
       ...(filters.length > 0 && { addressFilters: { count: filters.length, named: filters.slice(0, namedMax) } }),

@@ -5,7 +5,7 @@ import { isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
-import type { KuboRpc } from './kubo-rpc.ts'
+import type { Transport } from './transport.ts'
 
 /** Time for a block to arrive from other nodes. */
 const blockMs = 60_000
@@ -20,22 +20,22 @@ const stat = z.object({ Size: z.number() })
 const routingValue = z.object({ Extra: z.string() })
 
 export class Blocks {
-  readonly #rpc: Pick<KuboRpc, 'bytes' | 'parse'>
+  readonly #transport: Pick<Transport, 'bytes' | 'parse'>
 
-  constructor(rpc: Pick<KuboRpc, 'bytes' | 'parse'>) {
-    this.#rpc = rpc
+  constructor(transport: Pick<Transport, 'bytes' | 'parse'>) {
+    this.#transport = transport
   }
 
   /** @param options.isOffline only if Kubo has the block already @throws ClusterError `timeout`, `kubo_error`, `kubo_unreachable` */
   get(cid: Cid, { bytesMax, isOffline = false, signal }: { bytesMax: number; isOffline?: boolean } & Abortable): Promise<Uint8Array> {
-    return this.#rpc.bytes(`block/get?arg=${cid}${isOffline ? '&offline=true' : ''}`, { bytesMax, signal: deadline(blockMs, signal) })
+    return this.#transport.bytes(`block/get?arg=${cid}${isOffline ? '&offline=true' : ''}`, { bytesMax, signal: deadline(blockMs, signal) })
   }
 
   /** The bytes of a block. Fetches it like {@link get}. */
   async size(cid: Cid, { isOffline = false, signal }: { isOffline?: boolean } & Abortable): Promise<number> {
     const options = { bytesMax: answerBytesMax, signal: deadline(blockMs, signal) }
-    const answer = await this.#rpc.bytes(`block/stat?arg=${cid}${isOffline ? '&offline=true' : ''}`, options)
-    return this.#rpc.parse(Buffer.from(answer).toString(), stat).Size
+    const answer = await this.#transport.bytes(`block/stat?arg=${cid}${isOffline ? '&offline=true' : ''}`, options)
+    return this.#transport.parse(Buffer.from(answer).toString(), stat).Size
   }
 
   /**
@@ -55,7 +55,7 @@ export class Blocks {
       const options = { file: [...framed([head]), ...file], bytesMax: answerBytesMax, signal: deadline(importMs, signal) }
       file = []
       bytes = 0
-      await this.#rpc.bytes(`dag/import?pin-roots=${isEnd}&silent=true&allow-big-block=false`, options)
+      await this.#transport.bytes(`dag/import?pin-roots=${isEnd}&silent=true&allow-big-block=false`, options)
     }
     for await (const [cid, block] of blocks) {
       if (bytes + block.length > callBytes) await send(false)
@@ -70,10 +70,10 @@ export class Blocks {
   async putName(ipns: string, record: Uint8Array, { signal }: Abortable = {}): Promise<void> {
     const options = { file: [record], bytesMax: answerBytesMax, signal: deadline(nameMs, signal) }
     try {
-      await this.#rpc.bytes(`name/put?arg=${ipns}&allow-offline=true`, options)
+      await this.#transport.bytes(`name/put?arg=${ipns}&allow-offline=true`, options)
     } catch (error) {
       if (!isUnknownCommand(error)) throw error
-      await this.#rpc.bytes(`routing/put?arg=/ipns/${ipns}&allow-offline=true`, options)
+      await this.#transport.bytes(`routing/put?arg=/ipns/${ipns}&allow-offline=true`, options)
     }
   }
 
@@ -81,11 +81,11 @@ export class Blocks {
   async getName(ipns: string, { signal }: Abortable = {}): Promise<Uint8Array> {
     const options = { bytesMax: answerBytesMax, signal: deadline(nameMs, signal) }
     try {
-      return await this.#rpc.bytes(`name/get?arg=${ipns}`, options)
+      return await this.#transport.bytes(`name/get?arg=${ipns}`, options)
     } catch (error) {
       if (!isUnknownCommand(error)) throw error
-      const answer = await this.#rpc.bytes(`routing/get?arg=/ipns/${ipns}`, options)
-      return Buffer.from(this.#rpc.parse(Buffer.from(answer).toString(), routingValue).Extra, 'base64')
+      const answer = await this.#transport.bytes(`routing/get?arg=/ipns/${ipns}`, options)
+      return Buffer.from(this.#transport.parse(Buffer.from(answer).toString(), routingValue).Extra, 'base64')
     }
   }
 }

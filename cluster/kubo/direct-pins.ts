@@ -1,6 +1,6 @@
 /**
- * Tells whether Kubo has a direct pin of a CID. Few Kubos have any, so one list of them answers all who ask at the same moment. The list
- * begins after the question, so it has every pin that was there by then.
+ * Looks up whether Kubo has a direct pin of a CID. Few Kubos have any, so concurrent lookups share one list of all direct pins. The list
+ * begins after the lookup, so it has every pin that existed by then.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
@@ -59,7 +59,7 @@ export class DirectPins {
       if (names === null) this.#singlyUntilMs = clock.monotonicMs() + manyMs
       return names
     } catch {
-      // Whoever asks for one CID gets the error of that call.
+      // Each caller falls back to a lookup of its own, and gets the error of that.
       return null
     }
   }

@@ -1,22 +1,22 @@
 /**
- * The commands of Kubo's RPC API that the cluster uses, for the Kubo of this peer.
+ * The commands of Kubo's RPC API that the cluster uses. Those that fetch blocks may take hours, so they have no time limit while they make
+ * progress, and are repeated if they stall (`stall-timeout.ts`).
  *
  * @see https://docs.ipfs.tech/reference/kubo/rpc/
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
-import { isFault } from '../../src/errors.ts'
-import { type Abortable, deadline, Limit } from '../../src/runtime/lifetime.ts'
+import { ClusterError, isFault } from '../../src/errors.ts'
+import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { parseCid } from '../../src/text/codec.ts'
-import type { Cid, Collected, IpfsPath, KuboIdentity, Multiaddr, PinMode, RepositorySize } from '../../src/types.ts'
+import type { Cid, Collected, FetchProgress, IpfsPath, KuboIdentity, Multiaddr, PinMode, RepositorySize } from '../../src/types.ts'
 import { Blocks } from './blocks.ts'
-import type { KuboPin, NamedPin } from './kubo-pin.ts'
-import { KuboRpc, type KuboRpcSettings, kuboError } from './kubo-rpc.ts'
-import { type Fetching, LongCalls } from './long-calls.ts'
+import { type KuboPin, type NamedPin, nameInKubo, unreadablePrefix } from './kubo-pin.ts'
+import { StallTimeout } from './stall-timeout.ts'
+import { Swarm } from './swarm.ts'
+import { badResponse, hasStalled, KuboError, Transport, type TransportSettings } from './transport.ts'
 
-export interface KuboSettings extends KuboRpcSettings {
-  /** Time limit of calls that need no blocks. */
-  readonly requestTimeoutMs: number
+export interface KuboSettings extends TransportSettings {
   /** A pin fails after this time without a new block, and is tried again later. Within this time Kubo is called several times. */
   readonly pinTimeoutMs: number
   readonly unpinTimeoutMs: number
@@ -24,35 +24,14 @@ export interface KuboSettings extends KuboRpcSettings {
   readonly checksDisk?: boolean
 }
 
-export interface KuboSpace {
-  readonly repoBytes: number
-  readonly maxBytes: number
+interface FetchOptions extends Abortable {
+  readonly onProgress?: ((progress: FetchProgress) => void) | undefined
 }
 
-const together = z.object({ Pins: z.array(z.string()) })
-const named = z.object({ Keys: z.record(z.string(), z.object({ Name: z.string().nullish() })) })
-const listed = z.object({ Cid: z.string().transform(parseCid), Name: z.string().nullish() })
-const space = z.object({ RepoSize: z.number(), StorageMax: z.number() })
-const system = z.object({ diskinfo: z.object({ free_space: z.number(), total_space: z.number() }).nullish() })
-const collected = z.object({ Key: z.object({ '/': z.string().transform(parseCid) }).nullish(), Error: z.string().nullish() })
-const resolved = z.object({ Path: z.string() })
-const swarm = z.object({ Peers: z.array(z.object({ Addr: z.string(), Peer: z.string() })).nullish() })
-const peerings = z.object({ Peers: z.array(z.object({ ID: z.string(), Addrs: z.array(z.string()).nullish() })).nullish() })
-/** A proxy in front of Kubo may refuse lines of more than 8 KiB. */
-const peeringsPerCall = 32
-const file = z.object({ CumulativeSize: z.number() })
-const routed = z.object({ Type: z.number(), Responses: z.array(z.object({ ID: z.string() })).nullish() })
-/** Type of the events that name providers, in the answer to a lookup (go-libp2p, routing.QueryEventType). */
-const providerType = 4
-const providersMax = 20
-const anything = z.unknown()
-const identity = z.object({ ID: z.string(), Addresses: z.array(z.string()).nullish() })
-const strings = z.object({ Strings: z.array(z.string()).nullish() })
-const configured = z.object({ Value: z.record(z.string(), z.unknown()).nullish() })
-const versioned = z.object({ Version: z.string() })
-const agent = z.object({ AgentVersion: z.string().nullish() })
+/** One call that fetches blocks. It must end after `idleMs` without progress. */
+type Attempt = (idleMs: number, onProgress: (progress: FetchProgress) => void) => Promise<unknown>
 
-/** Numbers since the peer started. Each pin of a shared call counts. */
+/** Counters since the peer started. Each pin of a batch counts. */
 export interface PinRequests {
   /** Pins that Kubo was asked to make. */
   readonly asked: number
@@ -60,25 +39,63 @@ export interface PinRequests {
   readonly failed: number
 }
 
+const cidText = z.string().transform(parseCid)
+/** Kubo's responses. It leaves out numbers that are 0. */
+const schemas = {
+  pinAdd: z.object({ Pins: z.array(z.string()).nullish(), Progress: z.number().nullish(), Bytes: z.number().nullish() }),
+  pinAddBatch: z.object({ Pins: z.array(z.string()) }),
+  pinLookup: z.object({ Keys: z.record(z.string(), z.object({ Name: z.string().nullish() })) }),
+  pinListLine: z.object({ Cid: cidText, Name: z.string().nullish() }),
+  dagStatLine: z.object({
+    /** Only in the last line. */
+    UniqueBlocks: z.number().nullish(),
+    /** Only before Kubo 0.21, where the last line looks like the others. */
+    NumBlocks: z.number().nullish(),
+    DagStats: z.array(z.object({ Size: z.number().default(0), NumBlocks: z.number().default(0) })).nullish()
+  }),
+  /** After all blocks were read: by `dag/stat`, by the same before Kubo 0.21, or by `block/stat`. */
+  statSummary: z.union([z.object({ UniqueBlocks: z.number() }), z.object({ NumBlocks: z.number() }), z.object({ Key: z.string() })]),
+  filesStat: z.object({ CumulativeSize: z.number() }),
+  routingEvent: z.object({ Type: z.number(), Responses: z.array(z.object({ ID: z.string() })).nullish() }),
+  repoStat: z.object({ RepoSize: z.number(), StorageMax: z.number() }),
+  repoGcLine: z.object({ Key: z.object({ '/': cidText }).nullish(), Error: z.string().nullish() }),
+  diagSys: z.object({ diskinfo: z.object({ free_space: z.number(), total_space: z.number() }).nullish() }),
+  resolve: z.object({ Path: z.string() }),
+  id: z.object({ ID: z.string(), Addresses: z.array(z.string()).nullish(), AgentVersion: z.string().nullish() }),
+  version: z.object({ Version: z.string() })
+}
+
+/** The command that reads every block that a pin keeps. */
+const statCommands = { direct: 'block/stat', recursive: 'dag/stat' } as const
+/** Type of the routing events that name providers (go-libp2p, routing.QueryEventType). */
+const providerEvent = 4
+const providersMax = 20
+/** The identity CID without content. It needs no block. */
+const emptyCid = 'bafkqaaa'
+/** While the pin lock is free, Kubo answers the probe within milliseconds. */
+const lockProbeMs = 1_000
+/** Created once: capturing a stack takes longer than the rest of the list. */
+const listTooLong = new Error('the list is too long')
+
 export class Kubo implements AsyncDisposable {
-  readonly #settings: KuboSettings
-  readonly #rpc: KuboRpc
-  readonly #longCalls: LongCalls
   readonly blocks: Blocks
-  #pinRequests: PinRequests = { asked: 0, failed: 0 }
-  /** A call that waits while Kubo holds up pins. It has no time limit, because Kubo keeps a call in its queue that was given up. */
-  #probe: Promise<boolean> | null = null
+  readonly swarm: Swarm
+  readonly #settings: KuboSettings
+  readonly #transport: Transport
+  readonly #pinRequests = { asked: 0, failed: 0 }
+  /** The call that waits for the pin lock. It has no time limit, because an aborted call would stay in Kubo's queue. */
+  #lockProbe: Promise<boolean> | null = null
+  #version: { readonly value: string | null; readonly readMs: number } | undefined
 
   constructor(settings: KuboSettings) {
     this.#settings = settings
-    this.#rpc = new KuboRpc(settings)
-    this.blocks = new Blocks(this.#rpc)
-    const hasPin = (pin: KuboPin, options: Abortable) => this.hasPin(pin, options)
-    this.#longCalls = new LongCalls({ rpc: this.#rpc, hasPin, isHoldingPins: () => this.isHoldingPins() }, settings)
+    this.#transport = new Transport(settings)
+    this.blocks = new Blocks(this.#transport)
+    this.swarm = new Swarm(this.#transport)
   }
 
   get pinRequests(): PinRequests {
-    return this.#pinRequests
+    return { ...this.#pinRequests }
   }
 
   /**
@@ -87,47 +104,44 @@ export class Kubo implements AsyncDisposable {
    *
    * @throws ClusterError `timeout` if no block arrives
    */
-  async pin(pin: NamedPin, options: Fetching = {}): Promise<void> {
-    await this.#counted(1, options.signal, () => this.#longCalls.pin(pin, options))
+  pin(pin: NamedPin, { signal, onProgress }: FetchOptions = {}): Promise<void> {
+    const label = pin.name === '' ? '' : `&name=${encodeURIComponent(nameInKubo(pin.name))}`
+    const path = `pin/add?arg=${pin.cid}&recursive=${pin.mode === 'recursive'}&progress=true${label}${pin.isQuiet ? '&fast-provide-root=false' : ''}`
+    const attempt: Attempt = async (idleMs, report) => {
+      let isPinned = false
+      let last: FetchProgress = { nodes: 0, bytes: null }
+      const onLine = (line: unknown) => {
+        const { Pins, Progress, Bytes } = schemas.pinAdd.parse(line)
+        if (Pins) return (isPinned = true)
+        // Kubo sends its progress twice a second, even if nothing has changed.
+        if ((Progress ?? 0) === last.nodes && (Bytes ?? null) === last.bytes) return false
+        last = { nodes: Progress ?? 0, bytes: Bytes ?? null }
+        report(last)
+        return true
+      }
+      // A pin that has read a node holds the lock already. A garbage collection may wait for this very pin, which must time out then.
+      const shouldKeepWaiting = async () => last.nodes === 0 && (await this.isHoldingPins())
+      await this.#transport.call({ path, onLine, idleMs, signal, shouldKeepWaiting })
+      if (!isPinned) throw badResponse('Kubo ended the pin without saying that it is pinned')
+    }
+    return this.#countPins(1, signal, this.#fetch(attempt, { onProgress, isDone: () => this.hasPin(pin, { signal }) }))
   }
 
-  /**
-   * Checks that all blocks of a pin are in Kubo's store. It takes none of Kubo's locks. There is no time limit, because Kubo may need
-   * minutes, and answers only at the end.
-   *
-   * @returns what is missing or cannot be read, as a sentence; `null` if the pin is complete
-   * @throws ClusterError `kubo_error` if Kubo does not say: it may refuse the command, or a proxy may give up waiting for it
-   */
-  missing(pin: KuboPin, options: Abortable = {}): Promise<string | null> {
-    return this.#longCalls.missing(pin, options)
-  }
-
-  /**
-   * Fetches the missing blocks of a pin, without changing the pin. Garbage collection does not remove these blocks: it keeps all that a
-   * pinned block links to, and removes nothing while a block with links is missing (kubo, gc.ColoredSet).
-   *
-   * @throws ClusterError `timeout` if no block arrives
-   */
-  complete(pin: KuboPin, options: Fetching = {}): Promise<void> {
-    return this.#longCalls.complete(pin, options)
-  }
-
-  /**
-   * The CIDs to which a node links. Fetches the node if it is missing. `null` if Kubo does not allow the command.
-   *
-   * @throws ClusterError `timeout` if the node does not arrive
-   */
-  links(cid: Cid, options: Abortable = {}): Promise<readonly Cid[] | null> {
-    return this.#longCalls.links(cid, options)
-  }
-
-  /**
-   * Like {@link pin}, but pins several CIDs recursively, one after the other, and shows no progress. If one fails, those before it are
-   * pinned.
-   */
-  async pinTogether(cids: readonly Cid[], { signal }: Abortable = {}): Promise<void> {
+  /** Like {@link pin}, but pins several CIDs recursively, in order, and reports no progress. If one fails, those before it are pinned. */
+  pinTogether(cids: readonly Cid[], { signal }: Abortable = {}): Promise<void> {
     const path = `pin/add?${cids.map(cid => `arg=${cid}`).join('&')}`
-    await this.#counted(cids.length, signal, () => this.#rpc.json(path, together, { signal }))
+    const call = this.#transport.call({ path, signal }).then(text => this.#transport.parse(text, schemas.pinAddBatch))
+    return this.#countPins(cids.length, signal, call)
+  }
+
+  /** Removes a pin from Kubo. Succeeds if there is none. */
+  async unpin(cid: Cid, { signal }: Abortable = {}): Promise<void> {
+    const { unpinTimeoutMs: idleMs } = this.#settings
+    try {
+      await this.#transport.call({ path: `pin/rm?arg=${cid}`, signal, idleMs, shouldKeepWaiting: () => this.isHoldingPins() })
+    } catch (error) {
+      if (!hasMessage(error, /not pinned( or pinned indirectly)?$/)) throw error
+    }
   }
 
   /** Whether Kubo has a pin with this mode. */
@@ -137,75 +151,26 @@ export class Kubo implements AsyncDisposable {
 
   /**
    * The name of the pin that Kubo has with this mode, or `null` if it has none. The call names the mode, because Kubo would otherwise search
-   * all recursive pins for the block. Before Kubo 0.38 the name is always empty: decide by `pin-names.ts` whose pin it is.
+   * all recursive pins for the block. Before Kubo 0.38 the name is always empty: `pin-names.ts` works around that.
    */
   async nameOf({ cid, mode }: KuboPin, { signal }: Abortable = {}): Promise<string | null> {
     const path = `pin/ls?arg=${cid}&type=${mode}&names=true`
-    const { status, text } = await this.#rpc.answer({ path, idleMs: this.#settings.requestTimeoutMs, signal })
-    if (status === 200) return Object.values(this.#rpc.parse(text, named).Keys)[0]?.Name ?? ''
+    const { status, text } = await this.#transport.request({ path, idleMs: this.#settings.requestTimeoutMs, signal })
+    if (status === 200) return Object.values(this.#transport.parse(text, schemas.pinLookup).Keys)[0]?.Name ?? ''
     // This runs for each new pin, and the usual answer is no. So do not create an error for it.
     if (text.includes('is not pinned"')) return null
-    throw kuboError(status, text)
-  }
-
-  /**
-   * The size of all blocks in bytes, as the root block states it. Fetches the root if it is missing.
-   *
-   * @throws ClusterError if the CID is not a file or folder
-   */
-  async sizeOf(cid: Cid, { signal }: Abortable = {}): Promise<number> {
-    return (await this.#json(`files/stat?arg=/ipfs/${cid}`, file, { signal })).CumulativeSize
-  }
-
-  /** How many nodes say that they have a CID, at most {@link providersMax}. May take long, because it asks the routing system. */
-  async providers(cid: Cid, { signal }: Abortable = {}): Promise<number> {
-    const found = new Set<string>()
-    for await (const { Type, Responses } of this.#rpc.stream(`routing/findprovs?arg=${cid}&num-providers=${providersMax}`, routed, {
-      signal
-    }))
-      if (Type === providerType) for (const { ID } of Responses ?? []) found.add(ID)
-    return found.size
-  }
-
-  /** Removes a pin from Kubo. Succeeds if there is none. */
-  async unpin(cid: Cid, { signal }: Abortable = {}): Promise<void> {
-    const { unpinTimeoutMs: idleMs } = this.#settings
-    try {
-      await this.#rpc.call({ path: `pin/rm?arg=${cid}`, signal, idleMs, isExcused: () => this.isHoldingPins() })
-    } catch (error) {
-      if (!isNotPinned(error)) throw error
-    }
-  }
-
-  /**
-   * Whether Kubo answers, but makes and removes no pins at the moment. That is so while it collects garbage, and while a collection waits for
-   * a running pin to end. Nothing in Kubo's API says so for all collections. So a pin is updated to itself, which changes nothing, and
-   * waits for the same lock. Never rejects.
-   */
-  async isHoldingPins(): Promise<boolean> {
-    const probe = (this.#probe ??= this.#rpc
-      .call({ path: `pin/update?arg=${emptyCid}&arg=${emptyCid}&fast-provide-root=false` })
-      // Usually Kubo says that there is no such pin.
-      .catch(() => {})
-      .then(() => {
-        this.#probe = null
-        return false
-      }))
-    if (!(await Promise.race([probe, sleep(probeMs, true, { ref: false })]))) return false
-    return this.id().then(
-      () => this.#probe === probe,
-      () => false
-    )
+    throw new KuboError(status, text)
   }
 
   /**
    * Lists all pins with one mode, in no order.
    *
-   * @param options.names gets the name of each pin before it is listed. Kubo then reads every pin, which takes longer
+   * @param options.names gets the name of each pin before it is yielded. Kubo then reads every pin, which takes longer
    */
   async *pins(mode: PinMode, { names, signal }: { readonly names?: Map<Cid, string> | undefined } & Abortable = {}): AsyncIterable<Cid> {
     const path = `pin/ls?type=${mode}&stream=true${names ? '&names=true' : ''}`
-    for await (const { Cid, Name } of this.#rpc.stream(path, listed, { signal, idleMs: this.#settings.requestTimeoutMs })) {
+    const idleMs = this.#settings.requestTimeoutMs
+    for await (const { Cid, Name } of this.#transport.stream(path, schemas.pinListLine, { signal, idleMs })) {
       names?.set(Cid, Name ?? '')
       yield Cid
     }
@@ -215,14 +180,13 @@ export class Kubo implements AsyncDisposable {
   async fewPins(mode: PinMode, { max, signal }: { readonly max: number } & Abortable): Promise<ReadonlyMap<Cid, string> | null> {
     const names = new Map<Cid, string>()
     const onLine = (line: unknown) => {
-      const { Cid, Name } = listed.parse(line)
-      names.set(Cid, Name ?? '')
-      if (names.size > max) throw tooLong
+      const { Cid, Name } = schemas.pinListLine.parse(line)
+      if (names.set(Cid, Name ?? '').size > max) throw listTooLong
       return true
     }
     try {
       const path = `pin/ls?type=${mode}&stream=true&names=true`
-      await this.#rpc.call({ path, onLine, idleMs: this.#settings.requestTimeoutMs, signal })
+      await this.#transport.call({ path, onLine, idleMs: this.#settings.requestTimeoutMs, signal })
       return names
     } catch (error) {
       if (names.size > max) return null
@@ -230,56 +194,178 @@ export class Kubo implements AsyncDisposable {
     }
   }
 
+  /**
+   * Whether Kubo answers, but its pin lock blocks all pins and unpins. That is so while it collects garbage, and while a collection waits for
+   * a running pin to end. Kubo's API does not report every collection, so the lock is probed by updating a pin to itself, which changes
+   * nothing. Never rejects.
+   */
+  async isHoldingPins(): Promise<boolean> {
+    const probe = (this.#lockProbe ??= this.#transport
+      .call({ path: `pin/update?arg=${emptyCid}&arg=${emptyCid}&fast-provide-root=false` })
+      // Usually Kubo says that there is no such pin.
+      .catch(() => {})
+      .then(() => {
+        this.#lockProbe = null
+        return false
+      }))
+    if (!(await Promise.race([probe, sleep(lockProbeMs, true, { ref: false })]))) return false
+    return this.id().then(
+      () => this.#lockProbe === probe,
+      () => false
+    )
+  }
+
+  /**
+   * Has Kubo read all blocks of a pin from its own store. This takes none of Kubo's locks. There is no time limit, because Kubo may need
+   * minutes, and answers only at the end.
+   *
+   * @returns a sentence that says what is missing or unreadable; `null` if the copy is complete
+   * @throws ClusterError `kubo_error` if there is no verdict: Kubo may refuse the command, or a proxy may time out
+   */
+  async missing({ cid, mode }: KuboPin, { signal }: Abortable = {}): Promise<string | null> {
+    try {
+      const path = `${statCommands[mode]}?arg=${cid}&progress=false&offline=true`
+      this.#transport.parse(await this.#transport.call({ path, signal, mayTakeLong: true }), schemas.statSummary)
+      return null
+    } catch (error) {
+      if (!(error instanceof KuboError)) throw error
+      const [, block] = /could not find (\w+)$/.exec(error.message) ?? []
+      if (block !== undefined) return `block ${block} is missing`
+      if (isEmptyDagError(error)) return null
+      // Whatever the message is: Kubo has tried to read the blocks, and could not.
+      if (error.hasCommandFailed && !/context canceled$/.test(error.message)) return `${unreadablePrefix}${error.message}`
+      throw error
+    }
+  }
+
+  /**
+   * Fetches the missing blocks of a pin, without changing the pin. Garbage collection does not remove these blocks: it keeps all that a
+   * pinned block links to, and removes nothing while a block with links is missing (kubo, gc.ColoredSet).
+   *
+   * @throws ClusterError `timeout` if no block arrives
+   */
+  complete({ cid, mode }: KuboPin, { signal, onProgress }: FetchOptions = {}): Promise<void> {
+    const attempt: Attempt = async (idleMs, report) => {
+      // A proxy in front of Kubo may drop the trailer with an error, so only the last line proves success.
+      let isComplete = mode === 'direct'
+      let hasNoSummary = false
+      const onLine = (line: unknown) => {
+        const { UniqueBlocks, NumBlocks, DagStats } = schemas.dagStatLine.parse(line)
+        hasNoSummary ||= Boolean(NumBlocks)
+        const [stats] = DagStats ?? []
+        if (stats) report({ nodes: stats.NumBlocks, bytes: stats.Size })
+        // An empty block has no links.
+        isComplete ||= Boolean(UniqueBlocks) || stats?.Size === 0
+        return true
+      }
+      try {
+        await this.#transport.call({ path: `${statCommands[mode]}?arg=${cid}`, onLine, idleMs, signal })
+      } catch (error) {
+        if (isEmptyDagError(error)) return
+        throw error
+      }
+      if (hasNoSummary) isComplete = (await this.missing({ cid, mode }, { signal })) === null
+      if (!isComplete) throw badResponse('Kubo stopped reading the blocks of the pin, and did not say why')
+    }
+    return this.#fetch(attempt, { onProgress })
+  }
+
+  /**
+   * The CIDs to which a node links. Fetches the node if it is missing. `null` if Kubo does not allow the command.
+   *
+   * @throws ClusterError `timeout` if the node does not arrive
+   */
+  async links(cid: Cid, { signal }: Abortable = {}): Promise<readonly Cid[] | null> {
+    let text = ''
+    try {
+      await this.#fetch(async idleMs => (text = await this.#transport.call({ path: `dag/get?arg=${cid}`, idleMs, signal })), {})
+      return linksIn(JSON.parse(text))
+    } catch (error) {
+      if (isFault(error, 'kubo_error')) return null
+      throw error
+    }
+  }
+
+  /**
+   * The size of all blocks in bytes, as the root block states it. Fetches the root if it is missing.
+   *
+   * @throws ClusterError if the CID is not a file or folder
+   */
+  async sizeOf(cid: Cid, { signal }: Abortable = {}): Promise<number> {
+    return (await this.#transport.json(`files/stat?arg=/ipfs/${cid}`, schemas.filesStat, { signal })).CumulativeSize
+  }
+
+  /** How many nodes announce a CID, at most {@link providersMax}. May take long, because it asks the routing system. */
+  async providers(cid: Cid, { signal }: Abortable = {}): Promise<number> {
+    const path = `routing/findprovs?arg=${cid}&num-providers=${providersMax}`
+    const ids = new Set<string>()
+    for await (const { Type, Responses } of this.#transport.stream(path, schemas.routingEvent, { signal }))
+      if (Type === providerEvent) for (const { ID } of Responses ?? []) ids.add(ID)
+    return ids.size
+  }
+
+  /** Connects Kubo to a node that has the content of a pin. */
+  connect(origin: Multiaddr, options: Abortable = {}): Promise<void> {
+    return this.swarm.connect([origin], options)
+  }
+
   /** Resolves a path to its present CID. */
   async resolve(path: IpfsPath, { signal }: Abortable = {}): Promise<Cid> {
-    const { Path } = await this.#json(`resolve?arg=${encodeURIComponent(path)}`, resolved, { signal })
+    const { Path } = await this.#transport.json(`resolve?arg=${encodeURIComponent(path)}`, schemas.resolve, { signal })
     return parseCid(Path.split('/')[2] ?? '')
   }
 
   /** @throws ClusterError `kubo_unreachable`, `kubo_error` */
   async id({ signal }: Abortable = {}): Promise<KuboIdentity> {
-    const { ID, Addresses } = await this.#json('id', identity, { ms: 5_000, signal })
+    const { ID, Addresses } = await this.#transport.json('id', schemas.id, { ms: 5_000, signal })
     return { id: ID, addresses: Addresses ?? [], error: '' }
   }
 
-  /** Such as `0.43.1`. `null` if Kubo answers, but does not tell it. @throws ClusterError `kubo_unreachable`, `timeout` */
-  async version({ signal }: Abortable = {}): Promise<string | null> {
-    const answer = await unlessRefused(this.#json('version', versioned, { signal }))
-    if (answer !== null) return answer.Version
-    const { AgentVersion } = await this.#json('id', agent, { signal })
-    return /^(?:kubo|go-ipfs)\/([^/]+)/.exec(AgentVersion ?? '')?.[1] ?? null
+  /**
+   * Such as `0.43.1`. `null` if Kubo answers, but does not reveal it.
+   *
+   * @param options.maxAgeMs a cached result that is younger is returned without a call
+   * @throws ClusterError `kubo_unreachable`, `timeout`
+   */
+  async version({ maxAgeMs = 0, signal }: { readonly maxAgeMs?: number } & Abortable = {}): Promise<string | null> {
+    if (this.#version && performance.now() - this.#version.readMs < maxAgeMs) return this.#version.value
+    let value = (await this.#transport.jsonIfAllowed('version', schemas.version, { signal }))?.Version ?? null
+    if (value === null) {
+      const { AgentVersion } = await this.#transport.json('id', schemas.id, { signal })
+      value = /^(?:kubo|go-ipfs)\/([^/]+)/.exec(AgentVersion ?? '')?.[1] ?? null
+    }
+    this.#version = { value, readMs: performance.now() }
+    return value
   }
 
-  async space({ signal }: Abortable = {}): Promise<KuboSpace> {
+  async space({ signal }: Abortable = {}): Promise<{ readonly repoBytes: number; readonly maxBytes: number }> {
     // "No limit" is 2^64 - 1, which loses precision as a number. That does not matter here.
-    const { RepoSize, StorageMax } = await this.#json('repo/stat?size-only=true', space, { signal })
+    const { RepoSize, StorageMax } = await this.#transport.json('repo/stat?size-only=true', schemas.repoStat, { signal })
     return { repoBytes: RepoSize, maxBytes: StorageMax }
   }
 
   /** Free bytes on the disk of the repository. `null` if Kubo does not say. */
   async diskSpace({ signal }: Abortable = {}): Promise<number | null> {
     if (this.#settings.checksDisk === false) return null
-    const diskinfo = (await unlessRefused(this.#json('diag/sys', system, { signal })))?.diskinfo
+    const diskinfo = (await this.#transport.jsonIfAllowed('diag/sys', schemas.diagSys, { signal }))?.diskinfo
     // On Linux, `total_space` is the free space for users other than root.
     return diskinfo ? Math.min(diskinfo.free_space, diskinfo.total_space) : null
   }
 
   /** @param options.isSizeOnly the objects are not counted, because that takes long */
   async size({ isSizeOnly, signal }: Abortable & { isSizeOnly: boolean }): Promise<Omit<RepositorySize, 'peer' | 'error'>> {
-    const text = await this.#rpc.call({
-      path: `repo/stat?size-only=${isSizeOnly}`,
-      signal: deadline(this.#settings.requestTimeoutMs, signal)
-    })
+    const path = `repo/stat?size-only=${isSizeOnly}`
+    const text = await this.#transport.call({ path, signal: deadline(this.#settings.requestTimeoutMs, signal) })
     // Read the numbers from the text, because a number in JavaScript cannot hold 2^64 - 1.
-    const figure = (name: string) => BigInt(new RegExp(`"${name}":(\\d{1,20})[,}]`).exec(text)?.[1] ?? 0)
-    return { repoBytes: figure('RepoSize'), maxBytes: figure('StorageMax'), objects: figure('NumObjects') }
+    const field = (name: string) => BigInt(new RegExp(`"${name}":(\\d{1,20})[,}]`).exec(text)?.[1] ?? 0)
+    return { repoBytes: field('RepoSize'), maxBytes: field('StorageMax'), objects: field('NumObjects') }
   }
 
   /** Runs a garbage collection, and yields each removed block and each error. There is no time limit except `signal`. */
   async *collect({ signal }: Abortable = {}): AsyncIterable<Omit<Collected, 'peer'>> {
     let hasErrors = false
     try {
-      for await (const { Key, Error: error } of this.#rpc.stream('repo/gc?stream-errors=true', collected, { signal })) {
+      for await (const { Key, Error: error } of this.#transport.stream('repo/gc?stream-errors=true', schemas.repoGcLine, { signal })) {
         hasErrors ||= !!error
         yield { cid: Key?.['/'] ?? null, error: error ?? '' }
       }
@@ -289,127 +375,79 @@ export class Kubo implements AsyncDisposable {
     }
   }
 
-  /** Connects Kubo to a node, which may have several addresses. Does not dial if they are connected. */
-  async connect(address: Multiaddr | readonly string[], { signal }: Abortable = {}): Promise<void> {
-    const args = [address].flat().map(each => `arg=${encodeURIComponent(each)}`)
-    await this.#json(`swarm/connect?${args.join('&')}`, anything, { ms: 10_000, signal })
-  }
-
-  /** Peer ids of the nodes to which Kubo is connected. Leaves out connections over a relay, because Bitswap does not use them. */
-  async connected({ signal }: Abortable = {}): Promise<ReadonlySet<string>> {
-    const connections = [...(await this.connections({ signal }))]
-    return new Set(connections.filter(([, addresses]) => !addresses.every(isRelayed)).map(([id]) => id))
-  }
-
-  /** The remote addresses of all connections, by peer id. */
-  async connections({ signal }: Abortable = {}): Promise<ReadonlyMap<string, readonly string[]>> {
-    const { Peers } = await this.#json('swarm/peers', swarm, { ms: 5_000, signal })
-    const byPeer = Map.groupBy(Peers ?? [], ({ Peer }) => Peer)
-    return new Map([...byPeer].map(([id, connections]) => [id, connections.map(({ Addr }) => Addr)]))
-  }
-
-  /** Closes one connection, if it is there. @param address with `/p2p/<id>`: Kubo does not find a relayed connection by the peer id alone */
-  async disconnect(address: string, { signal }: Abortable = {}): Promise<void> {
-    await this.#json(`swarm/disconnect?arg=${encodeURIComponent(address)}`, anything, { ms: 5_000, signal })
-  }
-
-  /** Networks that Kubo neither dials nor accepts connections from (`Swarm.AddrFilters`). Empty also if it does not say. */
-  async addressFilters({ signal }: Abortable = {}): Promise<readonly string[]> {
-    return (await unlessRefused(this.#json('swarm/filters', strings, { signal })))?.Strings ?? []
-  }
-
-  /** The settings that are `false`, and keep Kubo from sending blocks to others. Empty also if it does not say. */
-  async disabledBitswapSettings({ signal }: Abortable = {}): Promise<readonly string[]> {
-    const settings = (await unlessRefused(this.#json('config?arg=Bitswap', configured, { signal })))?.Value
-    return ['Libp2pEnabled', 'ServerEnabled'].filter(key => settings?.[key] === false).map(key => `Bitswap.${key}`)
-  }
-
-  /** The nodes to which Kubo keeps a connection, also those that people have chosen: peer ids, with their addresses. */
-  async peerings({ signal }: Abortable = {}): Promise<ReadonlyMap<string, readonly string[]>> {
-    const { Peers } = await this.#json('swarm/peering/ls', peerings, { ms: 5_000, signal })
-    return new Map(Peers?.map(({ ID, Addrs }) => [ID, Addrs ?? []]))
-  }
-
-  /** Has Kubo keep connections to nodes, and ask them for blocks, until it restarts. @param addresses those of a known peering are replaced */
-  async addPeerings(addresses: readonly string[], { signal }: Abortable = {}): Promise<void> {
-    await this.#changePeerings('add', addresses, signal)
-  }
-
-  /** Kubo may close the connections from now on. */
-  async removePeerings(ids: readonly string[], { signal }: Abortable = {}): Promise<void> {
-    await this.#changePeerings('rm', ids, signal)
-  }
-
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#rpc[Symbol.asyncDispose]()
+    await this.#transport[Symbol.asyncDispose]()
   }
 
-  /** Kubo answers with a line for each node. */
-  async #changePeerings(change: 'add' | 'rm', words: readonly string[], signal: AbortSignal | undefined): Promise<void> {
-    const args = words.map(each => `arg=${encodeURIComponent(each)}`)
-    for (let at = 0; at < args.length; at += peeringsPerCall) {
-      const some = args.slice(at, at + peeringsPerCall).join('&')
-      await this.#rpc.call({ path: `swarm/peering/${change}?${some}`, signal: deadline(5_000, signal) })
+  /** Repeats `attempt` while it stalls. @param options.isDone asked before each repetition @throws ClusterError `timeout` if no block arrives */
+  async #fetch(
+    attempt: Attempt,
+    { onProgress, isDone }: Pick<FetchOptions, 'onProgress'> & { isDone?: () => Promise<boolean> }
+  ): Promise<void> {
+    const { pinTimeoutMs } = this.#settings
+    const timeout = new StallTimeout(pinTimeoutMs)
+    let nodesMax = 0
+    let lastProgressMs = 0
+    const report = (progress: FetchProgress) => {
+      const nowMs = performance.now()
+      // A repeated call first counts the blocks that are already there. Only more than before is progress.
+      if (progress.nodes > nodesMax) {
+        nodesMax = progress.nodes
+        timeout.onBlock(nowMs - lastProgressMs)
+        onProgress?.(progress)
+      }
+      lastProgressMs = nowMs
     }
+    for (;;) {
+      const idleMs = timeout.nextMs
+      lastProgressMs = performance.now()
+      try {
+        await attempt(idleMs, report)
+        return
+      } catch (error) {
+        if (!hasStalled(error)) throw error
+        if (!timeout.onStall(idleMs)) break
+      }
+      if (await isDone?.()) return
+    }
+    const seconds = Math.round(pinTimeoutMs / 1_000)
+    throw new ClusterError({ code: 'timeout' }, `no block arrived for ${seconds} s: no reachable node seems to have the content`)
   }
 
-  async #counted(pins: number, signal: AbortSignal | undefined, call: () => Promise<unknown>): Promise<void> {
-    const count = (change: PinRequests) => {
-      const { asked, failed } = this.#pinRequests
-      this.#pinRequests = { asked: asked + change.asked, failed: failed + change.failed }
-    }
-    count({ asked: pins, failed: 0 })
+  async #countPins(pins: number, signal: AbortSignal | undefined, call: Promise<unknown>): Promise<void> {
+    this.#pinRequests.asked += pins
     try {
-      await call()
+      await call
     } catch (error) {
-      if (!signal?.aborted) count({ asked: 0, failed: 1 })
+      if (!signal?.aborted) this.#pinRequests.failed++
       throw error
     }
   }
-
-  /** A call with a time limit. Its timer ends with it, because it would otherwise wake a peer at rest. */
-  async #json<T>(
-    path: string,
-    shape: z.ZodType<T>,
-    { ms = this.#settings.requestTimeoutMs, signal }: { readonly ms?: number } & Abortable
-  ): Promise<T> {
-    using limit = new Limit([signal], { ms })
-    return await this.#rpc.json(path, shape, limit)
-  }
 }
-
-/** Made once: an error with a stack takes longer than the rest of the list. */
-const tooLong = new Error('the list is too long')
-/** The identity CID without content. It needs no block. */
-const emptyCid = 'bafkqaaa'
-/** Without the lock, Kubo answers the probe within milliseconds. */
-const probeMs = 1_000
 
 /** Whether Kubo keeps at least these blocks. A recursive pin also keeps the root, which is all that a direct one needs. */
 export async function covers(kubo: Pick<Kubo, 'hasPin'>, { cid, mode }: KuboPin, options: Abortable): Promise<boolean> {
   return (await kubo.hasPin({ cid, mode }, options)) || (mode === 'direct' && (await kubo.hasPin({ cid, mode: 'recursive' }, options)))
 }
 
-/** Whether a connection with this remote address leads over a circuit relay. */
-export function isRelayed(address: string): boolean {
-  return address.includes('/p2p-circuit')
-}
-
 /** Whether Kubo refused a direct pin because it has a recursive one. */
 export function isPinnedRecursively(error: unknown): boolean {
-  return isFault(error, 'kubo_error') && /already pinned recursively$/.test(error.message)
+  return hasMessage(error, /already pinned recursively$/)
 }
 
-/** `null` if Kubo answers with an error: it may be configured to allow only some commands. */
-async function unlessRefused<T>(call: Promise<T>): Promise<T | null> {
-  try {
-    return await call
-  } catch (error) {
-    if (isFault(error, 'kubo_error')) return null
-    throw error
-  }
+/** `dag/stat` fails at its end if all blocks are empty, because it divides by their size. */
+function isEmptyDagError(error: unknown): boolean {
+  return hasMessage(error, /unsupported value: NaN$/)
 }
 
-function isNotPinned(error: unknown): boolean {
-  return isFault(error, 'kubo_error') && /not pinned( or pinned indirectly)?$/.test(error.message)
+/** Kubo's errors differ only in their text. */
+function hasMessage(error: unknown, pattern: RegExp): boolean {
+  return isFault(error, 'kubo_error') && pattern.test(error.message)
+}
+
+/** The links in a node that is encoded as DAG-JSON. */
+function linksIn(node: unknown): readonly Cid[] {
+  if (typeof node !== 'object' || node === null) return []
+  const { '/': link } = node as { readonly '/'?: unknown }
+  return typeof link === 'string' ? [parseCid(link)] : Object.values(node).flatMap(linksIn)
 }

@@ -12,10 +12,8 @@ import { deadline, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { isLoopback } from '../../src/text/address.ts'
 import type { KuboIdentity, PeerId } from '../../src/types.ts'
-import { type DialingCalls, dial } from './dialing.ts'
-import { isRelayed, type Kubo } from './kubo.ts'
-import type { Peerings } from './peerings.ts'
 import { jittered, retryMinMs } from './retries.ts'
+import { isRelayed, type Swarm } from './swarm.ts'
 
 /** Another member, with what it last reported of its Kubo. */
 export interface MemberKubo {
@@ -27,8 +25,9 @@ export interface MemberKubo {
 }
 
 export interface NeighboursParts {
-  readonly kubo: Pick<Kubo, 'connected'> & DialingCalls
-  readonly peerings: Pick<Peerings, 'keep'>
+  readonly swarm: Swarm
+  /** This peer, which owns the peerings. */
+  readonly self: string
   readonly clock: Clock
   readonly log: Log
   /** An address of the Kubo of `peer` that leads there through the links of the peers. */
@@ -43,10 +42,10 @@ interface Neighbour {
   member: MemberKubo
   addresses: readonly string[]
   isConnected: boolean
-  /** Whether Kubo was asked to keep this connection. */
-  isKept: boolean
-  isDialled: boolean
-  /** The connection leads through the peers, because no dial succeeded. */
+  /** Whether `swarm/connect` has succeeded for this connection, which protects it from Kubo's connection manager. */
+  isProtected: boolean
+  isDialling: boolean
+  /** The connection is a tunnel through the peers, because no direct dial succeeded. */
   isThroughPeers: boolean
   /** The address of the tunnel, once Kubo was given it. */
   tunnel?: string
@@ -59,22 +58,22 @@ interface Neighbour {
 
 /** Time between two checks of what members report. Changes are acted on at once. */
 const tickMs = 1_000
-/** Time between two questions to Kubo, which lists all its connections: a public node has hundreds. */
-const lookMs = 5_000
+/** Interval at which Kubo's connections are listed. A public node has hundreds. */
+const pollMs = 5_000
 /** The same while Kubo does not answer. */
 const probeMs = 2_000
-/** Every so many looks, Kubo is asked for its peerings instead: it forgets them if it restarts, which may happen between two looks. */
-const peeringTurn = 6
+/** Every n-th poll checks the peerings instead: Kubo forgets them if it restarts, which may happen between two polls. */
+const peeringCheckEvery = 6
 /**
- * Kubo closes no connection to a peering, whatever its own limit is. In a larger cluster, each Kubo is a peering of as many others, and is connected to the
- * rest as long as Kubo has room.
+ * Kubo closes no connection to a peering, whatever its own limit is. In a larger cluster, each Kubo is a peering of this many others,
+ * and is connected to the rest as long as its connection limit allows.
  */
 const peeringsMax = 128
-const endMs = 2_000
+const disposeMs = 2_000
 /** Parallel dials. Kubo limits its own, and a cluster of hundreds would use them all up. */
 const dialsMax = 8
 const headStartMs = 2_000
-/** After this many failed dials the peers are the way. */
+/** After this many failed dials, a tunnel through the peers is tried. */
 const directDials = 2
 /** From this dial on, some 15 s after the first, a relayed connection is closed. Until then Kubo may use it for hole punching. */
 const relayedDials = 3
@@ -85,7 +84,7 @@ const retryMaxMs = 300_000
  */
 const steadyMs = 60_000
 /** A missing connection is reported only after this time, because a restart of Kubo takes less. */
-const missedMs = 60_000
+const reportAfterMs = 60_000
 /** The most members named in a report. */
 const namedMax = 16
 
@@ -96,9 +95,9 @@ export class Neighbours implements AsyncDisposable {
   readonly #tasks: Tasks
   /** The other Kubos by peer id. Several members may share one. */
   readonly #known = new Map<string, Neighbour>()
-  #lookAtMs = 0
-  #looks = 0
-  #isAnswered = false
+  #pollAtMs = 0
+  #polls = 0
+  #isKuboUp = false
   /** Kubo has the peerings that it needs, as far as this peer knows. */
   #isPeered = false
   #hasRefusedPeerings = false
@@ -114,20 +113,20 @@ export class Neighbours implements AsyncDisposable {
 
   async #run(stop: AbortSignal): Promise<void> {
     for (;;) {
-      const hasNews = this.#learn()
-      if (this.#known.size > 0 && (hasNews || this.#nowMs >= this.#lookAtMs)) await this.#look(stop)
+      const hasChanged = this.#readReports()
+      if (this.#known.size > 0 && (hasChanged || this.#nowMs >= this.#pollAtMs)) await this.#poll(stop)
       // A connection that is made later gets all requests for blocks that are open.
-      if (this.#isAnswered && !this.#isPeered) await this.#peer(stop)
-      if (this.#isAnswered) this.#dial()
+      if (this.#isKuboUp && !this.#isPeered) await this.#updatePeerings(stop)
+      if (this.#isKuboUp) this.#dial()
       await this.#parts.clock.sleep(tickMs, { signal: stop })
     }
   }
 
-  /** Members whose Kubos answer, but have had no connection to this one for `missedMs`. */
+  /** Members whose Kubos answer, but have had no connection to this one for `reportAfterMs`. */
   get missed(): PeerId[] {
     const nowMs = this.#nowMs
     const missed = [...this.#known.values()].filter(
-      ({ isConnected, member, changedMs }) => !isConnected && member.kuboError === '' && nowMs - changedMs >= missedMs
+      ({ isConnected, member, changedMs }) => !isConnected && member.kuboError === '' && nowMs - changedMs >= reportAfterMs
     )
     return missed.slice(0, namedMax).map(({ member }) => member.peer)
   }
@@ -139,13 +138,14 @@ export class Neighbours implements AsyncDisposable {
 
   /** Members whose Kubos are connected to this one only through the peers. */
   get throughPeers(): PeerId[] {
-    const found = [...this.#known.values()].filter(({ isConnected, isThroughPeers }) => isConnected && isThroughPeers)
-    return found.slice(0, namedMax).map(({ member }) => member.peer)
+    const tunnelled = [...this.#known.values()].filter(({ isConnected, isThroughPeers }) => isConnected && isThroughPeers)
+    return tunnelled.slice(0, namedMax).map(({ member }) => member.peer)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#tasks[Symbol.asyncDispose]()
-    if (this.#isAnswered) await this.#parts.peerings.keep(() => new Set(), { signal: deadline(endMs) }).catch(() => {})
+    if (this.#isKuboUp)
+      await this.#parts.swarm.setPeerings(this.#parts.self, () => new Set(), { signal: deadline(disposeMs) }).catch(() => {})
   }
 
   get #nowMs(): number {
@@ -153,12 +153,12 @@ export class Neighbours implements AsyncDisposable {
   }
 
   /** Reads what the members report. @returns whether a Kubo is new, has changed its addresses, or answers again */
-  #learn(): boolean {
+  #readReports(): boolean {
     const own = this.#parts.own()
     // As long as our own Kubo is unknown, another member could have the same one.
     if (own.id === null) return false
     const gone = new Set(this.#known.keys())
-    let hasNews = false
+    let hasChanged = false
     for (const member of this.#parts.others()) {
       const { ipfsId: id } = member
       if (id === null || id === own.id) continue
@@ -171,16 +171,16 @@ export class Neighbours implements AsyncDisposable {
         member,
         addresses,
         isConnected: false,
-        isKept: false,
-        isDialled: false,
+        isProtected: false,
+        isDialling: false,
         isThroughPeers: false,
-        ...this.#afresh(id)
+        ...this.#resetDials(id)
       }
       const isBack = neighbour.member.kuboError !== '' && member.kuboError === ''
       if (known === undefined || isBack || neighbour.addresses.join() !== addresses.join()) {
-        hasNews = true
+        hasChanged = true
         if (addresses.length === 0) this.#parts.log.info({ peer: member.peer, kubo: id, reason: noAddress }, 'kubos not connected')
-        Object.assign(neighbour, this.#afresh(id))
+        Object.assign(neighbour, this.#resetDials(id))
         if (known === undefined) this.#isPeered = false
         this.#known.set(id, neighbour)
       }
@@ -189,47 +189,47 @@ export class Neighbours implements AsyncDisposable {
     }
     for (const id of gone) this.#known.delete(id)
     if (gone.size > 0) this.#isPeered = false
-    return hasNews
+    return hasChanged
   }
 
-  #afresh(id: string): Pick<Neighbour, 'dials' | 'retryAtMs' | 'changedMs'> {
+  #resetDials(id: string): Pick<Neighbour, 'dials' | 'retryAtMs' | 'changedMs'> {
     const nowMs = this.#nowMs
-    return { dials: 0, retryAtMs: this.#yields(id) ? nowMs + headStartMs : 0, changedMs: nowMs }
+    return { dials: 0, retryAtMs: this.#dialsSecond(id) ? nowMs + headStartMs : 0, changedMs: nowMs }
   }
 
   /** If two Kubos dial each other at the same time, they keep two connections. So the one with the smaller peer id dials first. */
-  #yields(id: string): boolean {
+  #dialsSecond(id: string): boolean {
     return id < (this.#parts.own().id ?? '')
   }
 
-  async #look(stop: AbortSignal): Promise<void> {
-    if (this.#isAnswered && this.#isPeered && ++this.#looks % peeringTurn === 0) {
+  async #poll(stop: AbortSignal): Promise<void> {
+    if (this.#isKuboUp && this.#isPeered && ++this.#polls % peeringCheckEvery === 0) {
       this.#isPeered = false
-      this.#lookAtMs = this.#nowMs + jittered(lookMs)
+      this.#pollAtMs = this.#nowMs + jittered(pollMs)
       return
     }
     try {
-      const connected = await this.#parts.kubo.connected({ signal: stop })
-      this.#isAnswered = true
-      for (const neighbour of this.#known.values()) this.#see(neighbour, connected.has(neighbour.id))
+      const connected = await this.#parts.swarm.connected({ signal: stop })
+      this.#isKuboUp = true
+      for (const neighbour of this.#known.values()) this.#setConnected(neighbour, connected.has(neighbour.id))
     } catch {
       stop.throwIfAborted()
-      this.#isAnswered = false
+      this.#isKuboUp = false
       this.#isPeered = false
       // Kubo has not answered. Once it does again, it has no connections, and earlier dials do not count.
       for (const neighbour of this.#known.values()) {
-        Object.assign(neighbour, this.#afresh(neighbour.id), { isConnected: false, isKept: false })
+        Object.assign(neighbour, this.#resetDials(neighbour.id), { isConnected: false, isProtected: false })
       }
     }
-    this.#lookAtMs = this.#nowMs + jittered(this.#isAnswered ? lookMs : probeMs)
+    this.#pollAtMs = this.#nowMs + jittered(this.#isKuboUp ? pollMs : probeMs)
   }
 
-  async #peer(stop: AbortSignal): Promise<void> {
-    const { peerings, log } = this.#parts
-    // If this fails, it is the next turn that tries again: without peerings, Kubo still asks nodes on private networks, and those that a DHT names.
+  async #updatePeerings(stop: AbortSignal): Promise<void> {
+    const { swarm, self, log } = this.#parts
+    // A failure is retried at the next periodic check. Without peerings, Kubo still asks nodes on private networks and those in the DHT.
     this.#isPeered = true
     try {
-      await peerings.keep(() => this.#chosen, { signal: stop })
+      await swarm.setPeerings(self, () => this.#peeringIds, { signal: stop })
     } catch (error) {
       stop.throwIfAborted()
       if (this.#hasRefusedPeerings || !isFault(error, 'kubo_error')) return
@@ -238,53 +238,53 @@ export class Neighbours implements AsyncDisposable {
     }
   }
 
-  /** Those that follow this peer's Kubo if all peer ids are put in a ring. */
-  get #chosen(): ReadonlySet<string> {
+  /** The successors of this peer's Kubo in the ring of all peer ids. */
+  get #peeringIds(): ReadonlySet<string> {
     const ids = [...this.#known.keys()].sort()
     const own = this.#parts.own().id ?? ''
     return new Set([...ids.filter(id => id > own), ...ids.filter(id => id < own)].slice(0, peeringsMax))
   }
 
-  #see(neighbour: Neighbour, isConnected: boolean): void {
+  #setConnected(neighbour: Neighbour, isConnected: boolean): void {
     const nowMs = this.#nowMs
     if (isConnected !== neighbour.isConnected) {
       neighbour.changedMs = nowMs
       // Perhaps Kubo has restarted.
       if (!isConnected) this.#isPeered = false
-      if (!isConnected && this.#yields(neighbour.id)) neighbour.retryAtMs = Math.max(neighbour.retryAtMs, nowMs + headStartMs)
+      if (!isConnected && this.#dialsSecond(neighbour.id)) neighbour.retryAtMs = Math.max(neighbour.retryAtMs, nowMs + headStartMs)
     }
     neighbour.isConnected = isConnected
-    if (!isConnected) neighbour.isKept = false
+    if (!isConnected) neighbour.isProtected = false
     else if (nowMs - neighbour.changedMs >= steadyMs) Object.assign(neighbour, { dials: 0, retryAtMs: 0 })
   }
 
   #dial(): void {
     const all = [...this.#known.values()]
-    const free = dialsMax - all.filter(({ isDialled }) => isDialled).length
+    const free = dialsMax - all.filter(({ isDialling }) => isDialling).length
     const nowMs = this.#nowMs
     const due = all.filter(
-      ({ isKept, isDialled, member, retryAtMs }) => !isKept && !isDialled && member.kuboError === '' && retryAtMs <= nowMs
+      ({ isProtected, isDialling, member, retryAtMs }) => !isProtected && !isDialling && member.kuboError === '' && retryAtMs <= nowMs
     )
     // Dial those with the fewest dials first, so that unreachable ones do not delay the others.
     due.sort((a, b) => a.dials - b.dials)
     for (const neighbour of due.slice(0, free)) this.#tasks.run('connect kubos', stop => this.#connect(neighbour, stop))
   }
 
-  /** Dials a Kubo, and if it does not answer, through the peers. @returns whether that was needed */
+  /** Dials a Kubo directly, and falls back to a tunnel through the peers. @returns whether the connection is a tunnel */
   async #reach(neighbour: Neighbour, signal: AbortSignal): Promise<boolean> {
     const { id, addresses, member, dials } = neighbour
-    const { kubo, addressThroughPeers } = this.#parts
+    const { swarm, addressThroughPeers } = this.#parts
     const options = { replacesRelayed: dials >= relayedDials, signal }
     try {
       if (addresses.length === 0) throw new Error(noAddress)
-      const connections = await dial(kubo, id, addresses, options)
+      const connections = await swarm.connectDirectly(id, addresses, options)
       return connections.filter(address => !isRelayed(address)).every(address => address === neighbour.tunnel)
     } catch (error) {
       // The first dial may only have come too early, or the other side is dialling.
       if (dials < directDials || signal.aborted) throw error
       try {
         neighbour.tunnel = await addressThroughPeers(member.peer)
-        await dial(kubo, id, [`${neighbour.tunnel}/p2p/${id}`], options)
+        await swarm.connectDirectly(id, [`${neighbour.tunnel}/p2p/${id}`], options)
         return true
       } catch (tunnelError) {
         throw new Error(`${messageOf(error)}; through the peers: ${messageOf(tunnelError)}`, { cause: error })
@@ -296,19 +296,19 @@ export class Neighbours implements AsyncDisposable {
   async #connect(neighbour: Neighbour, stop: AbortSignal): Promise<void> {
     const { log } = this.#parts
     const { id, member } = neighbour
-    neighbour.isDialled = true
+    neighbour.isDialling = true
     neighbour.dials++
     try {
       const isThroughPeers = await this.#reach(neighbour, stop)
       if (!neighbour.isConnected) log[isThroughPeers ? 'info' : 'debug']({ peer: member.peer, kubo: id, isThroughPeers }, 'kubos connected')
       neighbour.isThroughPeers = isThroughPeers
-      this.#see(neighbour, true)
-      neighbour.isKept = true
+      this.#setConnected(neighbour, true)
+      neighbour.isProtected = true
     } catch (error) {
       stop.throwIfAborted()
       log.warn({ peer: member.peer, kubo: id, dials: neighbour.dials, reason: messageOf(error) }, 'kubos not connected')
     } finally {
-      neighbour.isDialled = false
+      neighbour.isDialling = false
       neighbour.retryAtMs = this.#nowMs + jittered(Math.min(retryMaxMs, retryMinMs * 2 ** (neighbour.dials - 1)))
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Reads the name of a pin in Kubo, by which a manual pin is told from one of the cluster. Kubo before 0.38 leaves the name out if it is asked
- * for one CID (kubo, `pinLsKeys`), and gives names only in the list of all pins.
+ * Reads the name of a pin in Kubo, which distinguishes a manual pin from one of the cluster. Kubo before 0.38 leaves the name out if it is
+ * asked for one CID (kubo, `pinLsKeys`), and gives names only in the list of all pins.
  *
  * That list takes long in a large Kubo, so one list also answers the unpins that are queued, for as long again as it took to read. Such a
  * name is at most twice that time old.
@@ -12,7 +12,7 @@ import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
 import type { Kubo } from './kubo.ts'
 import type { KuboPin } from './kubo-pin.ts'
-import { brokenOff } from './kubo-rpc.ts'
+import { badResponse } from './transport.ts'
 
 export interface PinNamesParts {
   readonly kubo: Pick<Kubo, 'nameOf' | 'pins' | 'version'>
@@ -26,7 +26,7 @@ export interface NameOptions extends Abortable {
   readonly isExpected?: (name: string) => boolean
 }
 
-/** Kubo is asked for its version again after this time, because it may have been replaced. */
+/** The cached version of Kubo may be this old. Kubo may be replaced at any time. */
 const versionMs = 10_000
 /** The first version of Kubo whose `add` takes a name for the pin. */
 const namedUploads = '0.37.0'
@@ -34,7 +34,6 @@ const namedUploads = '0.37.0'
 export class PinNames {
   readonly #parts: PinNamesParts
   readonly #lists: Readonly<Record<PinMode, NameList>>
-  #version: { readonly value: string | null; readonly expiresMs: number } | undefined
 
   constructor(parts: PinNamesParts) {
     this.#parts = parts
@@ -61,15 +60,12 @@ export class PinNames {
     const recent = list.takeRecent(pin.cid)
     if (recent !== undefined && isExpected?.(recent)) return recent
     const listed = await unlessAborted(list.read(pin.cid), signal)
-    if (listed === undefined) throw brokenOff('the pin changed in Kubo while its name was read')
+    if (listed === undefined) throw badResponse('the pin changed in Kubo while its name was read')
     return listed
   }
 
-  async #currentVersion(options: Abortable): Promise<string | null> {
-    const { kubo, clock } = this.#parts
-    if (this.#version === undefined || clock.monotonicMs() >= this.#version.expiresMs)
-      this.#version = { value: await kubo.version(options), expiresMs: clock.monotonicMs() + versionMs }
-    return this.#version.value
+  #currentVersion({ signal }: Abortable): Promise<string | null> {
+    return this.#parts.kubo.version({ maxAgeMs: versionMs, signal })
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Notices if this peer's Kubo stops answering, answers again, or was replaced by another one. Kubo is asked every few seconds, and more
- * often while it does not answer.
+ * The failure detector for this peer's Kubo: notices if it stops answering, answers again, or was replaced by another one. Kubo is probed
+ * every few seconds, and more often while it is down.
  */
 
 import { messageOf } from '../../src/errors.ts'
@@ -22,7 +22,7 @@ export interface PresenceParts {
 /** Time between two checks while Kubo does not answer. */
 const probeMs = 1_000
 /** Time between two checks while it answers. */
-const beatMs = 5_000
+const heartbeatMs = 5_000
 
 export class Presence {
   readonly #parts: PresenceParts
@@ -49,7 +49,7 @@ export class Presence {
     const { clock, log, onBack } = this.#parts
     for (;;) {
       try {
-        if (this.#error === '' && (await this.#isAnother(stop))) {
+        if (this.#error === '' && (await this.#hasIdChanged(stop))) {
           log.warn({ kubo: this.#id }, 'another kubo answers')
           onBack({ wasAway: true })
         }
@@ -57,7 +57,7 @@ export class Presence {
         stop.throwIfAborted()
         this.lost(messageOf(error))
       }
-      await clock.sleep(beatMs, { signal: stop })
+      await clock.sleep(heartbeatMs, { signal: stop })
     }
   }
 
@@ -71,10 +71,10 @@ export class Presence {
     tasks.run('probe', async stop => {
       for (let probes = 0; ; probes++) {
         try {
-          const isAnother = await this.#isAnother(stop)
+          const isReplaced = await this.#hasIdChanged(stop)
           this.#error = ''
           if (probes > 0) log.info({}, 'kubo answers again')
-          onBack({ wasAway: probes > 0 || isAnother })
+          onBack({ wasAway: probes > 0 || isReplaced })
           return
         } catch (error) {
           stop.throwIfAborted()
@@ -90,7 +90,7 @@ export class Presence {
    * @returns whether the peer id has changed
    * @throws Error if Kubo does not answer
    */
-  async #isAnother(stop: AbortSignal): Promise<boolean> {
+  async #hasIdChanged(stop: AbortSignal): Promise<boolean> {
     const before = this.#id
     const { id } = await this.#parts.kubo.id({ signal: stop })
     this.#id = id

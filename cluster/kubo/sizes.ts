@@ -1,22 +1,22 @@
 /**
- * The sizes of pins, as the roots of their content state them. This peer asks its Kubo when somebody looks at a pin, and remembers the answer. So
- * pins that nobody looks at cost nothing.
+ * The sizes of pins, as their root blocks state them. They are read from Kubo on demand and cached, so pins that are never displayed cost
+ * nothing.
  */
 import { isFault } from '../../src/errors.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Kubo } from './kubo.ts'
 
-const knownMax = 20_000
+const cacheMax = 20_000
 /** Calls to Kubo at the same time. */
 const callsMax = 8
-/** A caller waits this long. What comes later is there for the next one. */
-const patienceMs = 100
+/** How long a caller waits. Later results are cached for the next one. */
+const waitMs = 100
 
 export class Sizes {
   readonly #kubo: Pick<Kubo, 'sizeOf'>
-  /** `null`: the content has none that Kubo knows of. */
-  readonly #known = new Recent<Cid, number | null>(knownMax)
+  /** `null`: Kubo knows no size for this content. */
+  readonly #cache = new Recent<Cid, number | null>(cacheMax)
   readonly #waiting = new Set<Cid>()
   #calls = 0
   #wake = Promise.withResolvers<void>()
@@ -27,17 +27,17 @@ export class Sizes {
 
   /** @param cids of pins whose content is in Kubo @returns their sizes in bytes; `null` if a size is not known in time */
   async of(cids: readonly Cid[]): Promise<readonly (number | null)[]> {
-    const isKnown = (cid: Cid) => this.#known.get(cid) !== undefined
+    const isKnown = (cid: Cid) => this.#cache.get(cid) !== undefined
     const unknown = cids.filter(cid => !isKnown(cid))
     if (unknown.length > 0) {
       for (const cid of unknown) this.#waiting.add(cid)
       while (this.#calls < callsMax && this.#calls < this.#waiting.size) void this.#work()
       const late = Promise.withResolvers<'late'>()
-      const timer = setTimeout(late.resolve, patienceMs, 'late')
+      const timer = setTimeout(late.resolve, waitMs, 'late')
       while (!unknown.every(isKnown) && this.#calls > 0) if ((await Promise.race([this.#wake.promise, late.promise])) === 'late') break
       clearTimeout(timer)
     }
-    return cids.map(cid => this.#known.get(cid) ?? null)
+    return cids.map(cid => this.#cache.get(cid) ?? null)
   }
 
   async #work(): Promise<void> {
@@ -45,19 +45,19 @@ export class Sizes {
     for (const cid of this.#waiting) {
       this.#waiting.delete(cid)
       try {
-        this.#known.set(cid, await this.#kubo.sizeOf(cid))
+        this.#cache.set(cid, await this.#kubo.sizeOf(cid))
       } catch (error) {
-        // Only files and folders have a size. If Kubo does not answer, the next look at the pin asks again.
-        if (isFault(error, 'kubo_error')) this.#known.set(cid, null)
+        // Only files and folders have a size. If Kubo does not answer, the next request for the pin asks again.
+        if (isFault(error, 'kubo_error')) this.#cache.set(cid, null)
         else this.#waiting.clear()
       }
-      this.#ring()
+      this.#notify()
     }
     this.#calls--
-    this.#ring()
+    this.#notify()
   }
 
-  #ring(): void {
+  #notify(): void {
     this.#wake.resolve()
     this.#wake = Promise.withResolvers()
   }

@@ -1,10 +1,10 @@
 /**
  * Decides how long a fetch may make no progress before Kubo is called again.
  *
- * Kubo's Bitswap can stall although a connected node has every block: if a session was told too often that a node lacks blocks, it forgets
- * the node, and never repeats its requests. A new call asks again. But a new call also drops the block that is being received, so a fetch
- * over a slow line must not be interrupted again and again. Therefore the third call without a new block gets the whole limit. And if a
- * fetch has paused before, it may always pause twice as long.
+ * Kubo's Bitswap can stall although a connected node has every block: after too many DONT_HAVE responses a session drops the node, and
+ * never repeats its requests. A new call asks again. But it also discards the block that is being received, so a fetch over a slow link
+ * must not be interrupted again and again. Therefore the third call without a new block gets the whole limit, and a fetch may always
+ * pause twice as long as its longest pause so far.
  */
 export class StallTimeout {
   readonly #limitMs: number
@@ -26,13 +26,13 @@ export class StallTimeout {
   }
 
   /** Call it if a new block has arrived, `pauseMs` after the last progress. */
-  moved(pauseMs: number): void {
+  onBlock(pauseMs: number): void {
     this.#longestMs = Math.max(this.#longestMs, pauseMs)
     this.#nextMs = Math.min(this.#limitMs, Math.max(this.#firstMs, 2 * this.#longestMs))
   }
 
   /** Call it if a call has ended after `forMs` without progress. @returns whether to call Kubo again */
-  stoodStill(forMs: number): boolean {
+  onStall(forMs: number): boolean {
     this.#nextMs = forMs > this.#firstMs ? this.#limitMs : 2 * forMs
     return forMs < this.#limitMs
   }

@@ -1,12 +1,12 @@
 /**
- * A way between two Kubos that cannot dial each other, through the links of their peers. Kubo dials a port of its own peer, and the other
+ * Tunnels between two Kubos that cannot dial each other, over the links of their peers. Kubo dials a port of its own peer, and the other
  * peer connects that to the swarm port of its Kubo:
  *
  * ```
  *   Kubo A --> port of peer A --> link (perhaps through a relay) --> peer B --> swarm port of Kubo B
  * ```
  *
- * The Kubos encrypt everything and show each other their identities, as on any connection. So this is a connection like others for Bitswap.
+ * The Kubos encrypt and authenticate end to end, so for Bitswap this is an ordinary connection.
  */
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
@@ -33,8 +33,8 @@ const connectMs = 3_000
 /** Connections through this peer at the same time, in both directions. */
 const socketsMax = 256
 /**
- * A tunnel that has carried less than this in this time ends, and Kubo dials the other one directly first: the gap may be gone. Kubos that
- * are only connected exchange some bytes a second.
+ * A tunnel that has carried less than this in this time is closed, so that a direct dial is tried again: it may work by now. Idle Kubos
+ * exchange only a few bytes a second.
  */
 const idle = { bytes: 1 << 20, ms: 600_000 } as const
 
@@ -53,7 +53,7 @@ export class SwarmTunnels implements AsyncDisposable {
     this.#stop.signal.throwIfAborted()
     const listening = this.#servers.get(peer) ?? this.#listen(peer)
     this.#servers.set(peer, listening)
-    // A failure must not stay: the next call tries again.
+    // A failure is not cached: the next call tries again.
     listening.catch(() => this.#servers.delete(peer))
     const { address, port } = (await listening).address() as AddressInfo // a server on TCP
     return `/${address.includes(':') ? 'ip6' : 'ip4'}/${address}/tcp/${port}`
@@ -75,7 +75,7 @@ export class SwarmTunnels implements AsyncDisposable {
   }
 
   async #listen(peer: PeerId): Promise<Server> {
-    const host = await this.#sideOfKubo()
+    const host = await this.#localAddress()
     const server = createServer({ noDelay: true }, socket => {
       // Kubo may give up before the other side is reached.
       socket.on('error', () => {})
@@ -84,7 +84,7 @@ export class SwarmTunnels implements AsyncDisposable {
       this.#parts.open(peer, { signal }).then(
         stream => this.#join(socket, stream),
         error => {
-          this.#parts.log.debug({ peer, reason: messageOf(error) }, 'no way between the kubos')
+          this.#parts.log.debug({ peer, reason: messageOf(error) }, 'kubo tunnel failed')
           socket.destroy()
         }
       )
@@ -94,8 +94,8 @@ export class SwarmTunnels implements AsyncDisposable {
     return server
   }
 
-  /** The address of this machine that Kubo reaches: the one from which this peer reaches Kubo. */
-  async #sideOfKubo(): Promise<string> {
+  /** The address of this machine that Kubo can reach: the source address of a connection to Kubo. */
+  async #localAddress(): Promise<string> {
     const { rpc } = this.#parts
     if (rpc === null) return '127.0.0.1'
     const socket = await connected(rpc, this.#stop.signal)
@@ -105,24 +105,24 @@ export class SwarmTunnels implements AsyncDisposable {
     return localAddress.replace(/^::ffff:/, '')
   }
 
-  /** Kubo names addresses for others. Some do not lead to it from here, but the host of its RPC with the same port does. */
+  /** Kubo's announced addresses may be unreachable from here, so the host of its RPC API is tried first, with the same ports. */
   async #reachKubo(): Promise<Socket> {
     const { rpc, swarm } = this.#parts
-    const places = swarm().flatMap(address => {
+    const announced = swarm().flatMap(address => {
       const [, host, port] = /^\/ip[46]\/([^/]+)\/tcp\/(\d+)(?:\/p2p\/[^/]+)?$/.exec(address) ?? []
       return host === undefined ? [] : [{ host, port: Number(port) }]
     })
-    const ports = [...new Set(places.map(({ port }) => port))]
+    const ports = [...new Set(announced.map(({ port }) => port))]
     const nearby = ports.map(port => ({ host: rpc?.host ?? '127.0.0.1', port }))
-    for (const place of [...nearby, ...places]) {
-      const socket = await connected(place, this.#stop.signal).catch(() => undefined)
+    for (const target of [...nearby, ...announced]) {
+      const socket = await connected(target, this.#stop.signal).catch(() => undefined)
       if (socket !== undefined) return socket
     }
     throw new Error('Kubo has no swarm port that this peer reaches')
   }
 
   #join(socket: Socket, stream: Duplex): void {
-    // A side that closed meanwhile says so no more.
+    // A side that has closed meanwhile emits no further `close` event.
     if (socket.destroyed || stream.destroyed) {
       socket.destroy()
       stream.destroy()
@@ -132,7 +132,7 @@ export class SwarmTunnels implements AsyncDisposable {
       this.#sockets.add(one)
       one.once('close', () => this.#sockets.delete(one))
     }
-    // An end on one side ends both: Kubo closes whole connections only.
+    // Closing one side closes both: Kubo does not half-close connections.
     const end = () => {
       clearInterval(timer)
       socket.destroy()
@@ -150,8 +150,8 @@ export class SwarmTunnels implements AsyncDisposable {
   }
 }
 
-async function connected(place: { readonly host: string; readonly port: number }, signal: AbortSignal): Promise<Socket> {
-  const socket = connect({ ...place, noDelay: true })
+async function connected(target: { readonly host: string; readonly port: number }, signal: AbortSignal): Promise<Socket> {
+  const socket = connect({ ...target, noDelay: true })
   try {
     await once(socket, 'connect', { signal: AbortSignal.any([signal, AbortSignal.timeout(connectMs)]) })
     return socket

@@ -12,7 +12,6 @@ import type { Monitor } from '../health/monitor.ts'
 import { UpstreamCheck } from '../health/upstream-check.ts'
 import { Kubo } from '../kubo/kubo.ts'
 import { Neighbours } from '../kubo/neighbours.ts'
-import { Peerings } from '../kubo/peerings.ts'
 import { SwarmTunnels, swarmProtocol } from '../kubo/swarm-tunnels.ts'
 import type { Network } from '../net/network.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -132,8 +131,8 @@ export function connectKubos(
   )
   const neighbours = opened.use(
     new Neighbours({
-      kubo,
-      peerings: new Peerings(kubo, self),
+      swarm: kubo.swarm,
+      self,
       addressThroughPeers: peer => tunnels.addressTo(peer),
       clock,
       log,

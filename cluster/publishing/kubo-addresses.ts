@@ -3,7 +3,7 @@
  * gets an equal part, its most useful ones. Of a large cluster each reply names other Kubos, so that a follower meets all of them in time.
  */
 import { isLoopback } from '../../src/text/address.ts'
-import { isRelayed } from '../kubo/kubo.ts'
+import { isRelayed } from '../kubo/swarm.ts'
 import { kuboAddressMax, kuboNodesMax, kubosMax } from '../published/messages.ts'
 
 /** @param kubos the addresses of each Kubo @param random from 0 to 1 */

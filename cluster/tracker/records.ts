@@ -4,7 +4,7 @@
  */
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
-import { isUnreadable } from '../kubo/damage.ts'
+import { isUnreadable } from '../kubo/kubo-pin.ts'
 import { key, numberKey, numberOf, prefixRange } from '../state/keys.ts'
 import type { Store, WriteOp } from '../state/store.ts'
 

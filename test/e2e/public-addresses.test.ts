@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import { Kubo } from '../../cluster/kubo/kubo.ts'
-import { Peerings } from '../../cluster/kubo/peerings.ts'
 import type { PeerId } from '../../src/types.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { MachineKubo } from '../support/machine-kubo.ts'
@@ -61,12 +60,10 @@ test('peerings in the configuration of a Kubo stay as they are', async () => {
   const configured = { ID: theirs, Addrs: ['/ip4/127.0.0.1/tcp/9'] }
   await using test = await TestKubo.start({ configure: config => Object.assign(config, { Peering: { Peers: [configured] } }) })
   await using kubo = new Kubo({ api: test.address, requestTimeoutMs: 5_000, pinTimeoutMs: 5_000, unpinTimeoutMs: 5_000 })
-  const peerings = new Peerings(kubo, 'us')
-  const before = await kubo.peerings()
+  const before = await kubo.swarm.peerings()
   assert.deepEqual([...before], [[theirs, configured.Addrs]])
-  await peerings.keep(() => new Set([theirs, ours]))
-  assert.deepEqual(new Map(await kubo.peerings()), new Map([...before, [ours, ['/sni/flotilla-us']]]))
-  // As after a crash.
-  await new Peerings(kubo, 'us').keep(() => new Set())
-  assert.deepEqual(await kubo.peerings(), before)
+  await kubo.swarm.setPeerings('us', () => new Set([theirs, ours]))
+  assert.deepEqual(new Map(await kubo.swarm.peerings()), new Map([...before, [ours, ['/sni/flotilla-us']]]))
+  await kubo.swarm.setPeerings('us', () => new Set())
+  assert.deepEqual(await kubo.swarm.peerings(), before)
 })

@@ -20,15 +20,15 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'takes-an-unreadable-copy-for-whole',
-    file: 'kubo/long-calls',
+    file: 'kubo/kubo',
     // biome-ignore lint/suspicious/noTemplateCurlyInString: source text of the product
     line: '`${unreadablePrefix}${error.message}`',
     wrong: 'null'
   },
   {
     name: 'shows-an-unreadable-copy-as-pinned',
-    file: 'kubo/long-calls',
-    line: 'hasCommandFailed(error)',
+    file: 'kubo/kubo',
+    line: 'error.hasCommandFailed',
     wrong: 'false'
   },
   {
@@ -149,7 +149,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'takes-a-failed-pin-for-done',
-    file: 'kubo/long-calls',
+    file: 'kubo/kubo',
     line: 'await isDone?.()',
     wrong: 'true'
   },
@@ -216,8 +216,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'never-connects-the-kubos-again',
     file: 'kubo/neighbours',
-    line: '!isKept && !isDialled',
-    wrong: '!isKept && !isDialled && this.#nowMs < 5_000'
+    line: '!isProtected && !isDialling',
+    wrong: '!isProtected && !isDialling && this.#nowMs < 5_000'
   }
 ]
 

@@ -11,7 +11,7 @@ import type { Cid, FetchProgress, PinMode } from '../../src/types.ts'
 import type { Random } from '../sim/random.ts'
 
 /** The calls of the tracker and the informer. */
-export type KuboCalls = TrackerParts['kubo'] & Pick<Kubo, 'space' | 'connected'>
+export type KuboCalls = TrackerParts['kubo'] & Pick<Kubo, 'space'>
 
 interface Asked {
   readonly signal?: AbortSignal | undefined
@@ -153,10 +153,6 @@ export class ModelKubo implements KuboCalls {
 
   connect(): Promise<void> {
     return this.#serve(undefined, async () => {})
-  }
-
-  connected(): Promise<ReadonlySet<string>> {
-    return this.#serve(undefined, async () => new Set<string>())
   }
 
   async links(): Promise<null> {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Blocks } from '../../../cluster/kubo/blocks.ts'
-import { kuboError } from '../../../cluster/kubo/kubo-rpc.ts'
+import { KuboError } from '../../../cluster/kubo/transport.ts'
 
 /** A Kubo that answers the commands under `name/` with this status, and those under `routing/` as version 0.37 does. */
 function blocksOf(status: number): Blocks {
@@ -10,7 +10,7 @@ function blocksOf(status: number): Blocks {
     parse: (text, shape) => shape.parse(JSON.parse(text)),
     async bytes(path, { file = [] }) {
       const { pathname, searchParams } = new URL(path, 'http://kubo')
-      if (pathname.startsWith('/name/')) throw kuboError(status, 'not done')
+      if (pathname.startsWith('/name/')) throw new KuboError(status, 'not done')
       assert.equal(searchParams.get('arg'), '/ipns/k51name')
       if (pathname === '/routing/put') records.set(searchParams.get('arg'), Buffer.concat(file))
       return Buffer.from(JSON.stringify({ Extra: records.get(searchParams.get('arg'))?.toString('base64'), Type: 5 }))

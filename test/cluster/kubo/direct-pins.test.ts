@@ -38,7 +38,7 @@ class World {
 
 const turn = () => new Promise(resolve => setImmediate(resolve))
 
-test('all who ask at the same moment share a list, and who asks later gets one that began later', async () => {
+test('concurrent lookups share a list, and a later lookup gets one that began later', async () => {
   const world = new World()
   world.pins.set(inline('a'), 'by hand')
   const first = [world.ask(inline('a')), world.ask(inline('b'))]
@@ -72,7 +72,7 @@ test('a Kubo with many direct pins is asked for each CID, and so is one whose li
   assert.deepEqual([world.lists.length, world.single], [2, [inline('a'), inline('pin 7'), inline('pin 8')]])
 })
 
-test('who gives up does not wait for the list, and the others get theirs', async () => {
+test('an aborted lookup does not wait for the list, and the others get theirs', async () => {
   const world = new World()
   const leaving = new AbortController()
   const left = world.ask(inline('a'), leaving.signal)

@@ -46,7 +46,7 @@ test('pins that Kubo is asked for are counted, those of a shared call one by one
   assert.deepEqual(kubo.pinRequests, { asked: 5, failed: 1 })
 })
 
-test('a pin that moves on has no time limit, one that stands still has, although Kubo goes on speaking', async () => {
+test('a pin that makes progress has no time limit, a stalled one has, although Kubo keeps sending lines', async () => {
   await using fake = await FakeKubo.start()
   await using kubo = fake.client({ pinTimeoutMs: 500 })
   const enough = Promise.withResolvers<void>()
@@ -62,7 +62,7 @@ test('a pin that moves on has no time limit, one that stands still has, although
   await until('all calls to end in Kubo', () => fake.cutOff.length === fake.count('pin/add') - 1)
 })
 
-test('a fetch that stands still is begun again long before it is given up, unless Kubo has pinned it meanwhile', async () => {
+test('a stalled fetch is begun again long before it is given up, unless Kubo has pinned it meanwhile', async () => {
   await using fake = await FakeKubo.start()
   await using kubo = fake.client({ pinTimeoutMs: 3_600 })
   fake.faults.set('pin/add', { type: 'stuck' })
@@ -119,7 +119,7 @@ test('blocks are all there only if Kubo says so at the end, because a proxy may 
   await kubo.complete(pin)
 })
 
-test('a proxy whose Kubo is gone is a Kubo that cannot be reached, and one without patience for a long look is not', async () => {
+test('a proxy whose Kubo is gone is a Kubo that cannot be reached, and one that times out on a long check is not', async () => {
   await using fake = await FakeKubo.start()
   await using kubo = fake.client()
   const isGone = (error: unknown) =>
@@ -133,7 +133,7 @@ test('a proxy whose Kubo is gone is a Kubo that cannot be reached, and one witho
   }
 })
 
-test("errors carry Kubo's own words, as JSON and as text", async () => {
+test("errors carry Kubo's own message, as JSON and as text", async () => {
   await using fake = await FakeKubo.start()
   await using kubo = fake.client()
   fake.faults.set('pin/add', { type: 'error', message: 'merkledag: not found' })
@@ -185,7 +185,7 @@ test('what answers but is not Kubo is called that', async () => {
   await assert.rejects(kubo.pin(pin), error => isFault(error, 'kubo_error') && /without saying/.test(error.message))
 })
 
-test("a caller's abort ends the call with his reason, and the command in Kubo with it", async () => {
+test("a caller's abort ends the call with its reason, and the command in Kubo with it", async () => {
   await using fake = await FakeKubo.start()
   await using kubo = fake.client()
   fake.faults.set('pin/add', { type: 'stuck' })
@@ -208,7 +208,7 @@ test('unpinning what is not pinned is a success, other failures are not', async 
   await assert.rejects(kubo.unpin(cid), error => isFault(error, 'kubo_error'))
 })
 
-test('pins are listed by mode; a reader who leaves early ends the list in Kubo', async () => {
+test('pins are listed by mode; a reader that leaves early ends the list in Kubo', async () => {
   await using fake = await FakeKubo.start()
   await using kubo = fake.client()
   const all = Array.from({ length: 50 }, (_, index) => inline(`listed ${index}`))
@@ -247,14 +247,14 @@ test('a pin is there in the mode that was asked for, a path is resolved to its C
 test('a node that is reached through a relay only does not count as connected', async () => {
   await using fake = await FakeKubo.start()
   await using kubo = fake.client()
-  assert.deepEqual(await kubo.connected(), new Set())
+  assert.deepEqual(await kubo.swarm.connected(), new Set())
   fake.connections.add('a')
-  assert.deepEqual(await kubo.connected(), new Set(['a']))
+  assert.deepEqual(await kubo.swarm.connected(), new Set(['a']))
   const text = JSON.stringify({ Peers: [{ Addr: '/ip4/10.0.0.3/tcp/4001/p2p/relay/p2p-circuit', Peer: 'b' }] })
   fake.faults.set('swarm/peers', { type: 'body', text })
-  assert.deepEqual(await kubo.connected(), new Set())
+  assert.deepEqual(await kubo.swarm.connected(), new Set())
   fake.faults.set('swarm/peers', { type: 'body', text: '{"Peers":null}' })
-  assert.deepEqual(await kubo.connected(), new Set())
+  assert.deepEqual(await kubo.swarm.connected(), new Set())
 })
 
 test('a repair ends also on a Kubo before 0.21, whose walk has no summary', async () => {

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dialable, type MemberKubo, Neighbours } from '../../../cluster/kubo/neighbours.ts'
-import { Peerings } from '../../../cluster/kubo/peerings.ts'
 import { type Log, openLog } from '../../../src/runtime/log.ts'
 import type { KuboIdentity, PeerId } from '../../../src/types.ts'
 import { FakeKubo } from '../../support/fake-kubo.ts'
@@ -32,8 +31,8 @@ class World implements AsyncDisposable {
     }
     this.neighbours = stack.use(
       new Neighbours({
-        kubo,
-        peerings: new Peerings(kubo, 'us'),
+        swarm: kubo.swarm,
+        self: 'us',
         clock: fastClock(),
         log,
         own: () => own,
@@ -191,7 +190,7 @@ test('the Kubos of members are peerings before they are dialled, and no longer o
   assert.equal(fake.peerings.size, 0)
 })
 
-test('peerings of people and of other programs are neither changed nor removed', async () => {
+test('manual peerings and those of other programs are neither changed nor removed', async () => {
   await using world = await World.start()
   const { fake } = world
   const theirs: [string, string[]][] = [
@@ -208,7 +207,7 @@ test('peerings of people and of other programs are neither changed nor removed',
   assert.deepEqual([...fake.peerings], theirs)
 })
 
-test('a Kubo that has restarted between two looks gets its peerings again, and at rest no call is added for that', async () => {
+test('a Kubo that has restarted between two polls gets its peerings again, and at rest no call is added for that', async () => {
   await using world = await World.start()
   const { fake } = world
   world.others = [member('b')]
@@ -222,7 +221,7 @@ test('a Kubo that has restarted between two looks gets its peerings again, and a
   assert.equal(rest.filter(call => call === 'swarm/peering/ls').length, 4)
 })
 
-test('a Kubo that refuses peerings is connected as others are, and that is told once', async () => {
+test('a Kubo that refuses peerings is connected as others are, and that is logged once', async () => {
   const told: string[] = []
   await using world = await World.start({ ...log, info: (_fields: unknown, text: string) => void told.push(text) } as typeof log)
   const { fake } = world

@@ -68,14 +68,15 @@ test('one list answers queued unpins for as long as it took, unless the name is 
   assert.deepEqual([await nameOf(one), fake.lists], ['mine', 3])
 })
 
-test('a list that breaks off gives no name, and a Kubo of today is never asked for one', async () => {
+test('a list that breaks off gives no name, and a Kubo of today is never asked for one', async t => {
   await using stack = new AsyncDisposableStack()
   const fake = stack.use(await FakeKubo.start())
-  const { time, nameOf } = await namesIn(fake, stack)
+  const { nameOf } = await namesIn(fake, stack)
   fake.pins.set(one, { mode: 'recursive', name: '' })
   assert.deepEqual([await nameOf(one), fake.lists], ['', 0])
   fake.version = '0.37.0'
-  time.nowMs += 10_000
+  const laterMs = performance.now() + 10_000
+  t.mock.method(performance, 'now', () => laterMs)
   fake.onListed = () => fake.stop()
   await assert.rejects(nameOf(two), /Kubo does not answer/)
 })

@@ -1,0 +1,132 @@
+/** Kubo's connections to other nodes: dialling, peerings, and the settings that can keep blocks from flowing. */
+import { z } from 'zod'
+import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
+import type { Transport } from './transport.ts'
+
+const connectionList = z.object({ Peers: z.array(z.object({ Addr: z.string(), Peer: z.string() })).nullish() })
+const peeringList = z.object({ Peers: z.array(z.object({ ID: z.string(), Addrs: z.array(z.string()).nullish() })).nullish() })
+const stringList = z.object({ Strings: z.array(z.string()).nullish() })
+const configSection = z.object({ Value: z.record(z.string(), z.unknown()).nullish() })
+const anything = z.unknown()
+
+const callMs = 5_000
+const connectMs = 10_000
+/** A proxy in front of Kubo may refuse request lines of more than 8 KiB. */
+const peeringsPerCall = 32
+/**
+ * Kubo dials all addresses at once, and keeps the connection that is ready first. Only if one address is not private do relays wait for half
+ * a second (go-libp2p, `DefaultDialRanker`). This one is not private, and a TCP dial to it fails without sending a packet.
+ */
+const relayDelayingAddress = '/ip4/255.255.255.255/tcp/9'
+
+export class Swarm {
+  readonly #transport: Transport
+  /** Changes of peerings run one after the other. */
+  #lastPeeringChange: Promise<void> = Promise.resolve()
+
+  constructor(transport: Transport) {
+    this.#transport = transport
+  }
+
+  /** Connects Kubo to one node, which may have several addresses. Does not dial if they are connected. */
+  async connect(addresses: readonly string[], { signal }: Abortable = {}): Promise<void> {
+    await this.#transport.json(`swarm/connect?${queryOf(addresses)}`, anything, { ms: connectMs, signal })
+  }
+
+  /**
+   * Like {@link connect}, but the connection must carry blocks. Bitswap does not use a connection over a circuit relay, but `swarm/connect`
+   * reports one as a success, and dials no other address while it exists (go-libp2p, `Swarm.dialPeer`). Leaving out relay addresses is not
+   * enough, because Kubo also dials those that it has learned from the DHT.
+   *
+   * @param addresses each ends with `/p2p/<id>`
+   * @param options.replacesRelayed closes a relayed connection. Otherwise it stays, because Kubo needs it for hole punching
+   * @returns the remote addresses of the connections. Kubo may have dialled one that it remembers from before
+   * @throws Error if there is no connection afterwards, or only a relayed one
+   */
+  async connectDirectly(
+    id: string,
+    addresses: readonly string[],
+    { replacesRelayed, signal }: { readonly replacesRelayed: boolean } & Abortable
+  ): Promise<readonly string[]> {
+    const dial = async (candidates: readonly string[]) => {
+      await this.connect(candidates, { signal })
+      return (await this.#connections({ signal })).filter(({ Peer }) => Peer === id).map(({ Addr }) => Addr)
+    }
+    let open = await dial(addresses)
+    if (replacesRelayed && open.length > 0 && open.every(isRelayed)) {
+      // Kubo does not find a relayed connection by the peer id alone.
+      for (const address of open)
+        await this.#transport.json(`swarm/disconnect?${queryOf([`${address}/p2p/${id}`])}`, anything, { ms: callMs, signal })
+      open = await dial([...addresses, `${relayDelayingAddress}/p2p/${id}`])
+    }
+    if (open.length === 0) throw new Error('the other Kubo closed the connection at once')
+    if (open.every(isRelayed)) throw new Error('the Kubos reach each other only through a circuit relay, which carries no blocks')
+    return open
+  }
+
+  /** Peer ids of the nodes to which Kubo is connected. Leaves out connections over a relay, because Bitswap does not use them. */
+  async connected(options: Abortable = {}): Promise<ReadonlySet<string>> {
+    return new Set((await this.#connections(options)).filter(({ Addr }) => !isRelayed(Addr)).map(({ Peer }) => Peer))
+  }
+
+  /** Networks that Kubo neither dials nor accepts connections from (`Swarm.AddrFilters`). Empty also if it refuses the command. */
+  async addressFilters(options: Abortable = {}): Promise<readonly string[]> {
+    return (await this.#transport.jsonIfAllowed('swarm/filters', stringList, options))?.Strings ?? []
+  }
+
+  /** The settings that are `false`, and keep Kubo from sending blocks to others. Empty also if it refuses the command. */
+  async disabledBitswapSettings(options: Abortable = {}): Promise<readonly string[]> {
+    const settings = (await this.#transport.jsonIfAllowed('config?arg=Bitswap', configSection, options))?.Value
+    return ['Libp2pEnabled', 'ServerEnabled'].filter(key => settings?.[key] === false).map(key => `Bitswap.${key}`)
+  }
+
+  /** All peerings, also those of Kubo's configuration: peer ids, with their addresses. */
+  async peerings({ signal }: Abortable = {}): Promise<ReadonlyMap<string, readonly string[]>> {
+    const { Peers } = await this.#transport.json('swarm/peering/ls', peeringList, { ms: callMs, signal })
+    return new Map(Peers?.map(({ ID, Addrs }) => [ID, Addrs ?? []]))
+  }
+
+  /**
+   * Makes these nodes the peerings of `owner`, until Kubo restarts. Kubo asks a connected node with a public address for blocks only if it is
+   * a peering, or has sent blocks over the same connection. It also redials peerings, and its connection manager does not close them.
+   *
+   * Kubo has a single list of peerings, and `rm` also removes configured ones. So each of ours has an undialable address that names its
+   * owner. That keeps other peerings untouched, and identifies those that a crash has left behind.
+   *
+   * @param owner a name without `/`, because several programs may use one Kubo
+   * @param wanted returns the peer ids. Called once earlier changes have ended
+   */
+  async setPeerings(owner: string, wanted: () => ReadonlySet<string>, { signal }: Abortable = {}): Promise<void> {
+    const tag = `/sni/flotilla-${owner}`
+    const change = this.#lastPeeringChange.then(async () => {
+      const ids = wanted()
+      const present = await this.peerings({ signal })
+      const surplus = [...present].filter(([id, addresses]) => addresses.join() === tag && !ids.has(id)).map(([id]) => id)
+      const missing = [...ids].filter(id => !present.has(id)).map(id => `${tag}/p2p/${id}`)
+      await this.#changePeerings('rm', surplus, { signal })
+      await this.#changePeerings('add', missing, { signal })
+    })
+    this.#lastPeeringChange = change.catch(() => {})
+    await change
+  }
+
+  async #changePeerings(command: 'add' | 'rm', args: readonly string[], { signal }: Abortable): Promise<void> {
+    for (let at = 0; at < args.length; at += peeringsPerCall) {
+      const path = `swarm/peering/${command}?${queryOf(args.slice(at, at + peeringsPerCall))}`
+      await this.#transport.call({ path, signal: deadline(callMs, signal) })
+    }
+  }
+
+  async #connections({ signal }: Abortable) {
+    return (await this.#transport.json('swarm/peers', connectionList, { ms: callMs, signal })).Peers ?? []
+  }
+}
+
+/** Whether a connection with this remote address leads over a circuit relay. */
+export function isRelayed(address: string): boolean {
+  return address.includes('/p2p-circuit')
+}
+
+function queryOf(args: readonly string[]): string {
+  return args.map(arg => `arg=${encodeURIComponent(arg)}`).join('&')
+}
