@@ -57,8 +57,8 @@ async function upload(url: string): Promise<Cost> {
     const call = request(url, { method: 'POST', headers }, resolve).on('error', reject)
     Readable.from(form(), { objectMode: false }).pipe(call)
   })
-  const told = await text(answer)
-  if (answer.statusCode !== 200 || !/"(Hash|cid)":"/.test(told)) throw new Error(`${url}: ${answer.statusCode} ${told}`)
+  const body = await text(answer)
+  if (answer.statusCode !== 200 || !/"(Hash|cid)":"/.test(body)) throw new Error(`${url}: ${answer.statusCode} ${body}`)
   await settled(pids, 60_000)
   return {
     peerMs: cpuMs([daemon.pid]) - peerMs,
@@ -68,13 +68,13 @@ async function upload(url: string): Promise<Cost> {
 }
 
 const rest = `${urlOf(socketAddressOf(daemon.rest))}/add`
-const door = `${urlOf(socketAddressOf(daemon.proxy))}/api/v0/add`
-const results: { readonly rest: Cost; readonly door: Cost }[] = []
+const proxy = `${urlOf(socketAddressOf(daemon.proxy))}/api/v0/add`
+const results: { readonly rest: Cost; readonly proxy: Cost }[] = []
 for (let round = 0; round < rounds; round++) {
   // Whoever comes first changes from round to round.
-  const first = await upload(round % 2 === 0 ? rest : door)
-  const second = await upload(round % 2 === 0 ? door : rest)
-  results.push(round % 2 === 0 ? { rest: first, door: second } : { rest: second, door: first })
+  const first = await upload(round % 2 === 0 ? rest : proxy)
+  const second = await upload(round % 2 === 0 ? proxy : rest)
+  results.push(round % 2 === 0 ? { rest: first, proxy: second } : { rest: second, proxy: first })
 }
 
 const table = new Table({ head: [`${mib} MiB`, 'POST /add', 'IPFS proxy', 'ratio'], style: { head: [], border: [] } })
@@ -82,8 +82,8 @@ const row = (what: string, of: keyof Cost) =>
   table.push([
     what,
     median(results.map(({ rest }) => rest[of])),
-    median(results.map(({ door }) => door[of])),
-    of === 'grownMiB' ? '' : median(results.map(({ rest, door }) => rest[of] / door[of])).toFixed(2)
+    median(results.map(({ proxy }) => proxy[of])),
+    of === 'grownMiB' ? '' : median(results.map(({ rest, proxy }) => rest[of] / proxy[of])).toFixed(2)
   ])
 row('processor time of the peer, ms', 'peerMs')
 row('with its Kubo, ms', 'bothMs')

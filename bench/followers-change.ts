@@ -1,7 +1,7 @@
 /**
  * How long it takes until followers have a change: 50 pins of a published list are replaced by others, which makes a hundred changed rows. First with
  * followers that have just begun, then after a while in which nothing happened, and then after the publisher and its Kubo were restarted. Prints for each
- * follower the seconds until he knows the new list, and until he holds the new pins.
+ * follower the seconds until it knows the new list, and until it holds the new pins.
  *
  *     node bench/followers-change.ts --pins 1000 --idle 20
  *
@@ -36,7 +36,7 @@ const holds = async (follower: TestFollower, wanted: readonly string[]) => {
   const pins = await follower.pins()
   return wanted.every(cid => pins.has(cid))
 }
-for (const follower of followers) await until('he holds all pins', () => holds(follower, cids), 900_000)
+for (const follower of followers) await until('it holds all pins', () => holds(follower, cids), 900_000)
 say(`three followers hold ${cids.length} pins`)
 
 async function change(title: string): Promise<void> {
@@ -54,9 +54,9 @@ async function change(title: string): Promise<void> {
         const status = await follower.status()
         return status !== undefined && status.sequence > (before[number] ?? 0) && status.listPins === cids.length
       }
-      await until('he knows the new list', knows, 1_200_000)
+      await until('it knows the new list', knows, 1_200_000)
       const listed = seconds()
-      await until('he holds the new pins', () => holds(follower, fresh), 1_200_000)
+      await until('it holds the new pins', () => holds(follower, fresh), 1_200_000)
       return `${listed} s and ${seconds()} s`
     })
   )

@@ -97,7 +97,7 @@ const publisher = runner(rest)
 async function shown(title: string): Promise<void> {
   say(`--- ${title}`)
   for (const [number, follower] of followers.entries())
-    console.log(`follower ${number}, ${await held(follower)} pins in his Kubo:\n${(await follower.command('ls')).out}`)
+    console.log(`follower ${number}, ${await held(follower)} pins in its Kubo:\n${(await follower.command('ls')).out}`)
 }
 async function shownByPublisher(title: string): Promise<void> {
   say(`--- the publisher: ${title}`)

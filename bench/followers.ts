@@ -62,7 +62,7 @@ const joined = (): Follower => {
   return { space, held: new Set(), used: 0, room: Math.min(space * budget, total) }
 }
 const live = Array.from({ length: count }, joined)
-/** What a follower fetches at most in a round, as a part of his space. */
+/** What a follower fetches at most in a round, as a part of its space. */
 const rate = 0.1
 const copies = new Uint16Array(pinCount)
 const rows: { readonly least: number; readonly bare: number; readonly few: number; readonly fetched: number; readonly served: number }[] =

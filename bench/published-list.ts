@@ -1,5 +1,5 @@
 /**
- * What a change of a long list costs a follower, and when he has it. A cluster publishes many pins; then 50 go and 50 others come, three times. Peers, follower
+ * What a change of a long list costs a follower, and when it has it. A cluster publishes many pins; then 50 go and 50 others come, three times. Peers, follower
  * and Kubos are real, on loopback, with the intervals that people have. The content is in the CIDs, and the Kubo that should hold it is stopped, because to
  * pin a million would take longer than all the rest.
  *

@@ -16,7 +16,7 @@ const settings: WorldSettings = { peers: 5, fetchMs: 2_000, delayMs: 10 * minute
 
 type Story = readonly (readonly [minute: number, words: string, does: 'kill' | 'start'])[]
 
-async function told(title: string, story: Story, minutes: number): Promise<Curve> {
+async function simulate(title: string, story: Story, minutes: number): Promise<Curve> {
   using world = await PlacementWorld.open(settings)
   // Two copies on five peers: two fifths of all are on each.
   await world.fill(Math.round((lost * 5) / 2), { min: 2 })
@@ -47,8 +47,8 @@ const flaps: Story = Array.from({ length: 20 }, (_, number) => [
   number % 2 === 0 ? 'kill' : 'start'
 ])
 const curves = [
-  await told(`A peer with ${lost.toLocaleString('en')} pins dies`, [[5, 'it dies', 'kill']], 40),
-  await told(
+  await simulate(`A peer with ${lost.toLocaleString('en')} pins dies`, [[5, 'it dies', 'kill']], 40),
+  await simulate(
     'It comes back half-way',
     [
       [5, 'it dies', 'kill'],
@@ -56,7 +56,7 @@ const curves = [
     ],
     40
   ),
-  await told('It comes and goes for ten minutes', flaps, 40)
+  await simulate('It comes and goes for ten minutes', flaps, 40)
 ]
 await writeFile(out, timeline('copies on new holders', curves))
 console.log(`the plot is in ${out}`)

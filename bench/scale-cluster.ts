@@ -104,7 +104,7 @@ export class ScaleCluster implements AsyncDisposable {
     return { written: JSON.parse(Buffer.concat(await output).toString()), value }
   }
 
-  /** Waits for a list with at least so many pins, through the door. */
+  /** Waits for a list with at least so many pins, through the proxy. */
   async serves(door: string, least: number): Promise<Served> {
     const url = `http://127.0.0.1:${/\/tcp\/(\d+)/.exec(door)?.[1]}/api/v0/pin/ls?type=recursive&stream=true`
     const began = performance.now()

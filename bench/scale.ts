@@ -1,6 +1,6 @@
 /**
  * How the cost grows with the number of pins: three peers on this machine, the Kubos stopped, so that pins are agreed and wait. For each size in turn:
- * import, commits, memory, full list, restart after kill -9, the gap where a leader is killed or told to stop, and a fourth peer that joins under load.
+ * import, commits, memory, full list, restart after kill -9, the gap where a leader is killed or stopped, and a fourth peer that joins under load.
  *
  * Environment: KUBO_BIN; SIZES (default 10000,100000,1000000); OUT, a folder that gets `scale.md` and `scale.svg`.
  */

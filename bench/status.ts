@@ -54,13 +54,13 @@ async function fill(system: System): Promise<void> {
   const began = performance.now()
   await system.load({ clients: 64, count: pins })
   for (let index = 0; index < failing; index++) await fetch(`${system.rest}/pins/${unreadable(index)}`, { method: 'POST' })
-  for (let told = 0; ; ) {
+  for (let printed = 0; ; ) {
     await settled([...system.pids, ...system.kubos], 60_000)
     const { lines } = await ask(`${system.rest}/pins?filter=queued,pinning`)
     if (lines === 0) break
     if (performance.now() - began > fillMs) throw new Error(`${system.name}: ${lines} pins still wait`)
-    if (lines !== told) console.log(`${system.name}: ${lines} pins wait for their Kubos`)
-    told = lines
+    if (lines !== printed) console.log(`${system.name}: ${lines} pins wait for their Kubos`)
+    printed = lines
   }
   console.log(`${system.name}: full after ${Math.round((performance.now() - began) / 1_000)} s`)
 }

@@ -41,7 +41,7 @@ export interface System extends AsyncDisposable {
 
 let loads = 0
 
-/** Every load pins CIDs of its own. A failed pin is told, and does not count. */
+/** Every load pins CIDs of its own. A failed pin is reported, and does not count. */
 export async function pins(name: string, url: string, { clients, path, seconds, count }: LoadWish): Promise<Load> {
   const words = ['--url', url, '--clients', String(clients), '--tag', `${name}-${process.pid}-${loads++}`]
   if (path !== undefined) words.push('--path', path)

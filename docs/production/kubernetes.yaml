@@ -38,7 +38,7 @@ kind: NetworkPolicy
 metadata:
   name: flotilla
 spec:
-  # Whoever reaches port 5001 of a Kubo can delete its pins, so it is not among these ports.
+  # Any client that reaches port 5001 of a Kubo can delete its pins, so it is not among these ports.
   podSelector:
     matchLabels: { app: flotilla }
   policyTypes: [Ingress]

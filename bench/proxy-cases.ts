@@ -1,8 +1,8 @@
-/** The cases of the door's bench, each with what every door needed for it, and with the bars that are held to. */
+/** The cases of the proxy benchmark, each with what every proxy needed for it, and with the bars that are held to. */
 import { TestKubo } from '../test/support/kubo.ts'
-import { calls, download, idleStreams, upload } from './door-load.ts'
-import { type BenchedProxy, growthMiB, lineServer, openServers } from './doors.ts'
 import { cpuMs, memoryKiB, settled } from './processes.ts'
+import { calls, download, idleStreams, upload } from './proxy-load.ts'
+import { type BenchedProxy, growthMiB, lineServer, openProxies } from './proxy-servers.ts'
 
 export const caseNames = ['calls', 'latency', 'memory', 'download', 'upload', 'lists', 'lines', 'idle'] as const
 export type CaseName = (typeof caseNames)[number]
@@ -12,20 +12,20 @@ const warmings = 4
 
 export interface Figure {
   readonly what: string
-  /** By name of the door, round by round. */
+  /** By name of the proxy, round by round. */
   readonly values: Readonly<Record<string, readonly number[]>>
   readonly digits: number
   readonly bars: readonly Bar[]
 }
 
-/** Flotilla's figure in relation to that `of` another door, or the figure itself where that is `null`. Without a limit it is only told. */
+/** Flotilla's figure in relation to that `of` another proxy, or the figure itself where that is `null`. Without a limit it is only reported. */
 export interface Bar {
   readonly of: string | null
   readonly most?: number
   readonly least?: number
 }
 
-export interface CasesWish {
+export interface CaseOptions {
   readonly isWanted: (name: CaseName) => boolean
   readonly rounds: number
   /** Of the amounts of work. */
@@ -33,10 +33,10 @@ export interface CasesWish {
   readonly goFolder: string
 }
 
-/** What one turn of a door comes to; `null` where it has no part in the case. */
-type Measure = (door: BenchedProxy) => Promise<number | null>
+/** What one turn of a proxy comes to; `null` where it has no part in the case. */
+type Measure = (proxy: BenchedProxy) => Promise<number | null>
 
-export async function doorFigures({ isWanted, rounds, scale, goFolder }: CasesWish): Promise<readonly Figure[]> {
+export async function proxyFigures({ isWanted, rounds, scale, goFolder }: CaseOptions): Promise<readonly Figure[]> {
   const amounts = {
     calls: Math.ceil(10_000 * scale),
     latencies: Math.ceil(1_000 * scale),
@@ -49,18 +49,18 @@ export async function doorFigures({ isWanted, rounds, scale, goFolder }: CasesWi
   const form = new FormData()
   form.append('file', new Blob([Buffer.alloc(amounts.bytes, 'some content of some length')]))
   const cat = `cat?arg=${JSON.parse((await kubo.call('add?quieter=true', form)).text).Hash}`
-  await using opened = await openServers({ kubo, pinned: isWanted('lists') ? amounts.lines : 0, goFolder })
-  const { doors } = opened
-  const turns = new Turns(doors, rounds)
+  await using opened = await openProxies({ kubo, pinned: isWanted('lists') ? amounts.lines : 0, goFolder })
+  const { proxies } = opened
+  const turns = new Turns(proxies, rounds)
   const figures: Figure[] = []
 
   const version = (port: number) => calls(port, 'version', { clients: 32, count: amounts.calls })
-  const warmUp = async (act: (door: BenchedProxy) => Promise<unknown>) => {
-    for (let turn = 0; turn < warmings; turn++) for (const door of doors) await act(door)
+  const warmUp = async (act: (proxy: BenchedProxy) => Promise<unknown>) => {
+    for (let turn = 0; turn < warmings; turn++) for (const proxy of proxies) await act(proxy)
   }
   await warmUp(({ port }) => version(port))
   await settled(
-    doors.flatMap(({ pid }) => pid ?? []),
+    proxies.flatMap(({ pid }) => pid ?? []),
     10_000
   )
   if (isWanted('calls')) {
@@ -105,17 +105,17 @@ export async function doorFigures({ isWanted, rounds, scale, goFolder }: CasesWi
   if (isWanted('lists')) {
     // Flotilla and Go answer of what their clusters agreed; nginx and Kubo know nothing of these pins.
     const list = cost(port => download(port, 'pin/ls?stream=true&type=recursive'), 1, ['nginx'])
-    const figure = await turns.take(`pin/ls of ${amounts.lines} pins, answered by the door: ms of CPU`, list, {
+    const figure = await turns.take(`pin/ls of ${amounts.lines} pins, answered by the proxy: ms of CPU`, list, {
       bars: [{ of: 'Go', most: 0.2 }]
     })
     figures.push(figure, firstOf(figure))
   }
   if (isWanted('lines')) {
     await using server = await lineServer()
-    await using others = await openServers({ kubo: server, pinned: 0, goFolder })
+    await using others = await openProxies({ kubo: server, pinned: 0, goFolder })
     const passed = cost(port => download(port, `log/tail?lines=${amounts.lines}`), 1)
     const what = `${amounts.lines} lines as of pin/ls, passed on (a stand-in sends them): ms of CPU`
-    figures.push(await new Turns(others.doors, rounds).take(what, passed, { bars: [{ of: 'Go' }, { of: 'nginx' }] }))
+    figures.push(await new Turns(others.proxies, rounds).take(what, passed, { bars: [{ of: 'Go' }, { of: 'nginx' }] }))
   }
   if (isWanted('idle')) {
     const p99s: Record<string, number[]> = {}
@@ -129,10 +129,10 @@ export async function doorFigures({ isWanted, rounds, scale, goFolder }: CasesWi
     }
     const bars = [{ of: null, most: 12 }]
     // Those that have worked already hold memory that they can use again.
-    await using fresh = await openServers({ kubo, pinned: 0, goFolder })
-    for (const { port } of fresh.doors) await version(port)
+    await using fresh = await openProxies({ kubo, pinned: 0, goFolder })
+    for (const { port } of fresh.proxies) await version(port)
     figures.push(
-      await new Turns(fresh.doors, rounds).take(`${amounts.streams} idle streams: KiB each`, held, { turns: 1, digits: 1, bars })
+      await new Turns(fresh.proxies, rounds).take(`${amounts.streams} idle streams: KiB each`, held, { turns: 1, digits: 1, bars })
     )
     figures.push({ what: 'version meanwhile: p99 in ms', values: p99s, digits: 1, bars: [{ of: null, most: 10 }] })
   }
@@ -140,11 +140,11 @@ export async function doorFigures({ isWanted, rounds, scale, goFolder }: CasesWi
 }
 
 class Turns {
-  readonly #doors: readonly BenchedProxy[]
+  readonly #proxies: readonly BenchedProxy[]
   readonly #rounds: number
 
-  constructor(doors: readonly BenchedProxy[], rounds: number) {
-    this.#doors = doors
+  constructor(proxies: readonly BenchedProxy[], rounds: number) {
+    this.#proxies = proxies
     this.#rounds = rounds
   }
 
@@ -156,10 +156,10 @@ class Turns {
   ): Promise<Figure> {
     const values: Record<string, number[]> = {}
     for (let round = 0; round < turns; round++) {
-      const first = round % this.#doors.length
-      for (const door of [...this.#doors.slice(first), ...this.#doors.slice(0, first)]) {
-        const value = await act(door)
-        if (value !== null) (values[door.name] ??= []).push(value)
+      const first = round % this.#proxies.length
+      for (const proxy of [...this.#proxies.slice(first), ...this.#proxies.slice(0, first)]) {
+        const value = await act(proxy)
+        if (value !== null) (values[proxy.name] ??= []).push(value)
       }
     }
     const said = Object.entries(values).map(([name, all]) => `${name} ${all.map(value => value.toFixed(digits)).join(' ')}`)
@@ -168,7 +168,7 @@ class Turns {
   }
 }
 
-/** Processor time of the door for `act`, in milliseconds, times `factor`. */
+/** Processor time of the proxy for `act`, in milliseconds, times `factor`. */
 function cost(act: (port: number) => Promise<unknown>, factor: number, without: readonly BenchedProxy['name'][] = []): Measure {
   return async ({ name, port, pid }) => {
     if (pid === null || without.includes(name)) return null
@@ -182,13 +182,13 @@ function at(sorted: readonly number[], share: number): number {
   return sorted[Math.floor(sorted.length * share)] ?? Number.NaN
 }
 
-/** A door may remember what it listed before: this is what the first time cost. */
+/** A proxy may remember what it listed before: this is what the first time cost. */
 function firstOf({ what, values }: Figure): Figure {
   const first = Object.entries(values).map(([name, all]) => [name, all.slice(0, 1)] as const)
   return { what: `${what}, the first time`, values: Object.fromEntries(first), digits: 0, bars: [{ of: 'Go' }] }
 }
 
-/** What a door adds to Kubo's own latency, round by round. */
+/** What a proxy adds to Kubo's own latency, round by round. */
 function added({ values }: Figure): Figure {
   const direct = values.direct ?? []
   const more = Object.entries(values).filter(([name]) => name !== 'direct')

@@ -1,6 +1,6 @@
 /**
  * Proxies in front of one Kubo, each a process on a core of its own: flotilla's as its package is published, nginx, the Go ipfs-cluster proxy; and no
- * door at all. Kubo and the load share the other core.
+ * proxy at all. Kubo and the load share the other core.
  */
 import { execFile, execFileSync, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -23,8 +23,8 @@ import { pins } from './systems.ts'
 
 const run = promisify(execFile)
 
-/** Core of the doors; everything else works on the others. */
-const doorCore = 0
+/** Core of the proxies; everything else works on the others. */
+const proxyCore = 0
 
 export interface BenchedProxy extends AsyncDisposable {
   readonly name: 'flotilla' | 'nginx' | 'Go' | 'direct'
@@ -33,17 +33,17 @@ export interface BenchedProxy extends AsyncDisposable {
   readonly pid: number | null
 }
 
-export interface Servers extends AsyncDisposable {
-  readonly doors: readonly BenchedProxy[]
+export interface Proxies extends AsyncDisposable {
+  readonly proxies: readonly BenchedProxy[]
 }
 
-/** What stands behind all doors. */
+/** What stands behind all proxies. */
 export interface Backend extends AsyncDisposable {
   readonly rpc: number
   readonly pid: number
 }
 
-export interface DoorWish {
+export interface ProxyOptions {
   readonly kubo: Backend
   /** How many pins flotilla and Go know, for lists. */
   readonly pinned: number
@@ -51,35 +51,35 @@ export interface DoorWish {
   readonly goFolder: string
 }
 
-export async function openServers({ kubo, pinned, goFolder }: DoorWish): Promise<Servers> {
+export async function openProxies({ kubo, pinned, goFolder }: ProxyOptions): Promise<Proxies> {
   await using opened = new AsyncDisposableStack()
-  if (cpus().length < 2) console.log('There is one core only: doors, Kubo and load share it, and the figures are worth little')
-  const doors: BenchedProxy[] = [{ name: 'direct', port: kubo.rpc, pid: null, [Symbol.asyncDispose]: async () => {} }]
+  if (cpus().length < 2) console.log('There is one core only: proxies, Kubo and load share it, and the figures are worth little')
+  const proxies: BenchedProxy[] = [{ name: 'direct', port: kubo.rpc, pid: null, [Symbol.asyncDispose]: async () => {} }]
   const own = opened.use(await flotilla(kubo, pinned))
-  doors.push(own)
+  proxies.push(own)
   const others = [
     ['nginx', existsSync('/usr/sbin/nginx'), () => nginx(kubo)],
     ['the Go proxy', existsSync(join(goFolder, goService)), () => goProxy(kubo, join(goFolder, goService), pinned)]
   ] as const
   for (const [name, isThere, start] of others) {
-    if (isThere) doors.push(opened.use(await start()))
+    if (isThere) proxies.push(opened.use(await start()))
     else console.log(`${name} is left out: its program is not there`)
   }
   pinTo(
-    doorCore,
-    doors.flatMap(({ pid }) => pid ?? [])
+    proxyCore,
+    proxies.flatMap(({ pid }) => pid ?? [])
   )
-  const rest = Array.from({ length: cpus().length }, (_, core) => core).filter(core => core !== doorCore)
+  const rest = Array.from({ length: cpus().length }, (_, core) => core).filter(core => core !== proxyCore)
   pinTo(rest.join(','), [kubo.pid, process.pid])
   // What this process starts later has all cores again.
-  opened.defer(() => pinTo([doorCore, ...rest].join(','), [process.pid]))
+  opened.defer(() => pinTo([proxyCore, ...rest].join(','), [process.pid]))
   const owned = opened.move()
-  return { doors, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+  return { proxies, [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }
 
 /** Streams of lines, from a process of its own. */
 export async function lineServer(): Promise<Backend> {
-  const child = killOnExit(spawn(process.execPath, [join(import.meta.dirname, 'door-lines.ts')], { stdio: ['ignore', 'pipe', 'inherit'] }))
+  const child = killOnExit(spawn(process.execPath, [join(import.meta.dirname, 'proxy-lines.ts')], { stdio: ['ignore', 'pipe', 'inherit'] }))
   const rpc = await new Promise<number>((resolve, reject) => {
     child.stdout.once('data', bytes => resolve(Number(bytes)))
     child.once('exit', code => reject(new Error(`the server of lines ended with ${code}`)))
@@ -97,7 +97,7 @@ function pinTo(cores: string | number, pids: readonly number[]): void {
   for (const pid of pids) execFileSync('taskset', ['-acp', String(cores), String(pid)])
 }
 
-/** The pins of the cluster are kept by a Kubo in memory, so that they are there in seconds; what the door passes on goes to the real one. */
+/** The pins of the cluster are kept by a Kubo in memory, so that they are there in seconds; what the proxy passes on goes to the real one. */
 async function flotilla(kubo: Backend, pinned: number): Promise<BenchedProxy> {
   await using opened = new AsyncDisposableStack()
   const { program } = opened.use(await installPackage())

@@ -1,11 +1,11 @@
-/** `pin/add` through the door of a peer among three, beside `pin/add` of one Kubo that nobody else uses, in turns. */
+/** `pin/add` through the proxy of a peer among three, beside `pin/add` of one Kubo that nobody else uses, in turns. */
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { TestKubo } from '../test/support/kubo.ts'
 import { LocalCluster } from '../test/support/local-cluster.ts'
 import { installPackage } from '../test/support/package.ts'
-import type { Figure } from './door-cases.ts'
 import { cpuMs, settled } from './processes.ts'
+import type { Figure } from './proxy-cases.ts'
 import { type Load, pidIn, pins } from './systems.ts'
 
 /** For each replication: the part of the rate of Kubo that so many clients should reach. */
@@ -33,13 +33,13 @@ export async function pinFigures({ rounds, seconds }: { rounds: number; seconds:
     const turn = async (urls: readonly string[], clients: number) => {
       await settled([...peers, ...kubos], 20_000)
       const before = { peers: cpuMs(peers), kubos: cpuMs(kubos) }
-      const loads = await Promise.all(urls.map(url => pins('door', url, { clients: Math.ceil(clients / urls.length), path, seconds })))
+      const loads = await Promise.all(urls.map(url => pins('proxy', url, { clients: Math.ceil(clients / urls.length), path, seconds })))
       const mean = (of: keyof Load) => loads.reduce((sum, load) => sum + load[of], 0) / loads.length
       const [peersMs, kubosMs] = [(cpuMs(peers) - before.peers) / mean('done'), (cpuMs(kubos) - before.kubos) / mean('done')]
       return { perSecond: mean('perSecond'), peersMs, kubosMs }
     }
     const url = `http://127.0.0.1:${port}`
-    await pins('door', url, { clients: 64, path, seconds: warmSeconds })
+    await pins('proxy', url, { clients: 64, path, seconds: warmSeconds })
     await turn([kubo.url], 64)
     for (const clients of [1, 64] as const) {
       // Many clients keep all cores busy, which three Kubos have to share in any case.

@@ -1,4 +1,4 @@
-/** Load on a door. */
+/** Load on a proxy. */
 import type { Socket } from 'node:net'
 import { performance } from 'node:perf_hooks'
 import { Caller } from './caller.ts'
