@@ -8,7 +8,7 @@ import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { KuboIdentity } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
-import type { KuboRoom } from '../tracker/fetches.ts'
+import type { KuboRoom } from '../tracker/fetch-monitor.ts'
 
 export interface InformerParts {
   readonly kubo: Pick<Kubo, 'id' | 'space' | 'diskSpace'>

@@ -1,6 +1,6 @@
 /**
- * Runs one operation: has Kubo pin or unpin, and writes what Kubo holds into the row. An operation that was replaced by a newer one writes
- * nothing more.
+ * Runs one attempt of an operation: has Kubo pin or unpin, and writes the result into the record. Each CID is looked up in Kubo first,
+ * because to pin it again would rename a manual pin (see also `Kubo.pin`), and to unpin it might remove one.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -8,187 +8,311 @@ import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, FetchProgress, Multiaddr, PinMode } from '../../src/types.ts'
 import { isPinnedRecursively, type Kubo } from '../kubo/kubo.ts'
-import { isDamage, nameInKubo } from '../kubo/kubo-pin.ts'
+import { isDamage, type NamedPin, nameInKubo } from '../kubo/kubo-pin.ts'
 import type { PinNames } from '../kubo/pin-names.ts'
-import type { Operation, Operations } from './operations.ts'
-import type { PinBatches } from './pin-batches.ts'
-import { eitherName, type Holding, type HoldingChange, isName, type Records } from './records.ts'
+import { Lookups } from './lookups.ts'
+import type { AttemptEvent, Operation } from './operation.ts'
+import { PinBatches } from './pin-batches.ts'
+import type { Queue } from './queue.ts'
+import { eitherName, type Holding, isName, type Records } from './records.ts'
 import { mend } from './repair.ts'
 import { hasFailed } from './sweep.ts'
-import type { LocalStatus, Wanted } from './tracker-api.ts'
+import type { Wanted } from './tracker-api.ts'
+
+/** One run of an operation. It changes the operation only by reporting events to the scheduler. */
+export interface Attempt {
+  readonly signal: AbortSignal
+  abort(reason: Error): void
+  /** The operation of the CID as it is now. */
+  operation(): Operation
+  /** False once the attempt has ended or was superseded. Its reports are then ignored. */
+  isCurrent(): boolean
+  report(event: AttemptEvent): void
+  waiter(): Waiter | null
+  /** Whether its records should be written at once: a client waits, and there are no others to share the write. */
+  isUrgent(): boolean
+}
+
+/** What a waiting client needs: the `progress` of the fetch, or only its `result`. */
+export type Waiter = 'progress' | 'result'
 
 export interface ExecutorParts {
-  readonly kubo: Pick<Kubo, 'hasPin' | 'unpin' | 'connect' | 'links' | 'complete'>
+  readonly kubo: Pick<Kubo, 'hasPin' | 'nameOf' | 'fewPins' | 'pin' | 'pinTogether' | 'unpin' | 'connect' | 'links' | 'complete'>
   readonly names: Pick<PinNames, 'nameOf' | 'areHidden'>
-  readonly holdings: Records
-  readonly operations: Operations
-  readonly batches: Pick<PinBatches, 'pin'>
-  /** Whether Kubo should not announce a pin when it makes it. */
-  readonly isQuiet: (cid: Cid) => boolean
-  /** Called if the failure of a pin was set aside, and an operation for it begins. */
-  readonly onTakenBack: () => void
-  /** Called if Kubo has got a wanted pin that it did not have whole before. */
-  readonly onArrived: () => void
+  readonly records: Records
+  readonly queue: Pick<Queue, 'count' | 'adaptTo'>
+  /** Called if an operation begins for a CID whose failure was evicted from memory. */
+  readonly onReadmitted: () => void
   /** Whether Kubo may remove its copy of a CID now. `false` if that cannot be found out. */
   readonly isSpare: (cid: Cid, options: Abortable) => Promise<boolean>
   readonly clock: Clock
   readonly log: Log
 }
 
-export interface ExecutionSettings {
+export interface ExecutorSettings {
+  /** The most pins that Kubo fetches at a time, not counting stalled and long ones. */
+  readonly concurrentPins: number
+  /** Whether wanted pins that Kubo already has become ours, and may be removed later. For a Kubo that another cluster has filled. */
   readonly takesOver?: boolean | undefined
-  /** Every pin that is made here has a name, so one without was made by hand. Kubo drops the name if somebody pins a CID again without one. */
+  /** Every pin that is made here has a name, so one without is manual. Kubo drops the name if a CID is pinned again without one. */
   readonly areAllNamed?: boolean | undefined
 }
 
-/** Addresses that are dialled for one pin. */
+interface PinOptions extends Pick<Attempt, 'signal' | 'waiter'> {
+  /** Whether a pin that Kubo has of this CID was made for the cluster. */
+  readonly isOurs: boolean
+  /** The name that the cluster gave that pin, if it is known. A pin with another name is manual. */
+  readonly ownName?: string | undefined
+  /**
+   * Records the pin as ours, before Kubo is asked to make it. Not called for a manual pin.
+   * @param direct name of a direct pin that becomes recursive; `null` if there is none
+   */
+  readonly claim: (direct: string | null) => Promise<void>
+  readonly onProgress: (progress: FetchProgress) => void
+}
+
+/** The most addresses that are dialled for one pin. */
 const originsMax = 10
-const interruptedMax = 1_000
 
 export class Executor {
+  readonly lookups: Lookups
+  readonly batches: PinBatches
+  /** CIDs that Kubo should not announce when it pins them. */
+  readonly unannounced = new Recent<Cid, true>(1_000)
+  /** Wanted pins that Kubo has got, and did not have whole before. */
+  arrived = 0
   readonly #parts: ExecutorParts
-  readonly #takesOver: boolean
-  readonly #areAllNamed: boolean
+  readonly #settings: ExecutorSettings
   /** CIDs that were unpinned, and stay ours only because Kubo may still complete an interrupted pin. */
-  readonly #interrupted = new Recent<Cid, true>(interruptedMax)
+  readonly #interrupted = new Recent<Cid, true>(1_000)
+  /** Calls of {@link ensurePinned} under way, and those among them that are past their lookup and claim. */
+  #begun = 0
+  #adding = 0
 
-  constructor(parts: ExecutorParts, { takesOver = false, areAllNamed = false }: ExecutionSettings) {
-    this.#areAllNamed = areAllNamed
+  constructor(parts: ExecutorParts, settings: ExecutorSettings) {
     this.#parts = parts
-    this.#takesOver = takesOver
+    this.#settings = settings
+    this.lookups = new Lookups(parts)
+    this.batches = new PinBatches(parts)
   }
 
   /** @throws the error of Kubo, or the signal's reason */
-  async pin(operation: Operation, pin: Wanted, signal: AbortSignal): Promise<void> {
-    const { kubo, operations, clock } = this.#parts
+  async pin(attempt: Attempt, pin: Wanted): Promise<void> {
+    const { kubo, names, records } = this.#parts
+    const { signal, waiter } = attempt
     const { cid, mode, name } = pin
-    this.#become(operation, 'pinning')
-    operation.movedMs = clock.monotonicMs()
-    const before = await this.#rowOf(operation, { signal })
-    signal.throwIfAborted()
+    attempt.report({ type: 'calling' })
+    const before = await this.#readRecord(attempt, cid)
     if (pin.origins.length > 0 && !(await kubo.hasPin(pin, { signal }))) await this.connect(pin.origins, { signal })
-    let recorded = before
-    let given: string | undefined
-    // Write the row before Kubo is asked. After a crash in between, the pin would otherwise count as made by hand, and never be removed.
-    const record = async (direct: string | null) => {
-      operation.isOurs = true
-      given = nameInKubo(name)
+    let record = before
+    let givenName: string | undefined
+    // Write the record before Kubo is asked. After a crash in between, the pin would otherwise count as manual, and never be removed.
+    const claim = async (direct: string | null) => {
+      givenName = nameInKubo(name)
       // Until Kubo answers, it has the direct pin or the recursive one.
-      const either = direct === null ? given : eitherName(direct, given)
-      if (recorded?.isOurs && recorded.name === either && recorded.mode === mode) return
-      const nothing = { ...this.#row(operation, pin), isPinned: false, version: 0 }
-      const after = { ...(recorded === undefined || recorded.isPinned ? nothing : recorded), isOurs: true, mode, name: either }
-      await this.#write({ cid, before: recorded, after })
-      recorded = after
+      const either = direct === null ? givenName : eitherName(direct, givenName)
+      if (record?.isOurs && record.name === either && record.mode === mode) return
+      const after = { ...(record === undefined || record.isPinned ? this.newRecord(mode) : record), isOurs: true, mode, name: either }
+      await this.#write(attempt, record, after)
+      record = after
     }
-    const onProgress = (progress: FetchProgress) => this.#progress(operation, progress)
+    const onProgress = (progress: FetchProgress) => attempt.report({ type: 'progress', progress })
     let held: { readonly mode: PinMode; readonly name?: string }
     try {
-      const isOurs = before?.isOurs || operation.isOurs
-      held = await this.#parts.batches.pin(
-        { cid, mode, name, isQuiet: this.#parts.isQuiet(cid) },
-        { signal, onProgress, record, isOurs, ownName: before?.name, awaited: () => operations.awaited(cid) }
-      )
+      const isOurs = before?.isOurs || attempt.operation().isAdopted
+      const isQuiet = this.unannounced.get(cid) ?? false
+      held = await this.ensurePinned({ cid, mode, name, isQuiet }, { signal, waiter, onProgress, claim, isOurs, ownName: before?.name })
     } catch (error) {
       if (mode === 'recursive' || !isPinnedRecursively(error)) throw error
-      // The cluster wants only the root, but Kubo has a recursive pin: from an older version of the pin, or made by hand. It contains the
-      // root, so it stays. To replace it would leave a moment without any pin.
+      // The cluster wants only the root, but Kubo has a recursive pin: a manual one, or that of an older version. It contains the root,
+      // so it stays. Replacing it would leave a moment without any pin.
       held = { mode: 'recursive' }
     }
-    if (before?.isDamaged && isDamage(before.error))
-      await this.#mend(operation, { ...pin, mode: held.mode }, { damage: before.error, signal, onProgress })
-    if (recorded?.isOurs || this.#takesOver) operation.isOurs = true
-    // Rows of earlier versions have no name, and neither has that of an upload which came during this operation.
-    let known = given ?? recorded?.name
-    // An old Kubo does not tell the name, and to read all names for each pin would take too long.
-    if (known === undefined && held.name === '' && name !== '' && (await this.#parts.names.areHidden({ signal })))
-      known = eitherName('', nameInKubo(name))
-    await this.#pinned(operation, recorded, { mode: held.mode, name: known ?? held.name })
-    if (!before?.isPinned || before.isDamaged || before.version === 0) this.#parts.onArrived()
+    if (before?.isDamaged && isDamage(before.error)) await this.#repair(attempt, { ...pin, mode: held.mode }, before.error)
+    // Records of earlier versions have no name, and neither has that of an upload which came during this attempt.
+    let knownName = givenName ?? record?.name
+    // An old Kubo does not report the name, and listing all names for each pin would take too long.
+    if (knownName === undefined && held.name === '' && name !== '' && (await names.areHidden({ signal })))
+      knownName = eitherName('', nameInKubo(name))
+    // A newer version of the pin may arrive while the record is written. Write it again then.
+    for (let written: Wanted | null = null; attempt.isCurrent() && attempt.operation().pin !== written; ) {
+      written = attempt.operation().pin
+      const isOurs = Boolean(record?.isOurs || this.#settings.takesOver) || attempt.operation().isAdopted
+      const after = {
+        ...this.newRecord(held.mode),
+        isOurs,
+        isPinned: true,
+        version: (written ?? pin).version,
+        name: knownName ?? held.name
+      }
+      // Kubo has the pin, so a waiting client need not wait for the disk.
+      await records.writeLater([{ cid, before: record, after }])
+      record = after
+    }
+    if (!before?.isPinned || before.isDamaged || before.version === 0) this.arrived++
   }
 
   /**
+   * Pins `pin` in Kubo unless it is pinned already. Call it once at a time for each CID.
+   *
+   * @returns mode and name of the pin that Kubo has now
+   * @throws the errors of `Kubo.pin`, or the signal's reason
+   */
+  async ensurePinned(pin: NamedPin, options: PinOptions): Promise<Pick<NamedPin, 'mode' | 'name'>> {
+    const { names, queue, clock } = this.#parts
+    const { claim, isOurs, ownName } = options
+    this.#begun++
+    try {
+      const { recursive, direct, askedMs, tookMs } = await this.lookups.find(pin.cid, options)
+      // A recursive pin contains the root, which is all that a direct pin keeps.
+      if (recursive !== null) return { mode: 'recursive', name: recursive }
+      if (direct !== null && pin.mode === 'direct') return { mode: 'direct', name: direct }
+      queue.adaptTo(tookMs, clock.monotonicMs())
+      // Kubo has one pin for each CID, so a manual direct pin becomes recursive. It stays manual, and keeps its name.
+      const isRenamed = !!direct && ownName !== undefined && !isName(ownName, direct)
+      const isManual = direct !== null && (!isOurs || isRenamed)
+      if (!isManual) await claim(direct)
+      const hiddenName = isManual && direct === '' ? await names.nameOf({ cid: pin.cid, mode: 'direct' }, options) : null
+      const added = isManual ? { ...pin, name: hiddenName ?? direct } : pin
+      await this.#add(added, askedMs, options)
+      return { mode: added.mode, name: nameInKubo(added.name) }
+    } finally {
+      this.#begun--
+    }
+  }
+
+  /** @param missingMs when Kubo last reported that it lacks the pin, on the monotonic clock */
+  async #add(pin: NamedPin, missingMs: number, { signal, waiter, onProgress }: PinOptions): Promise<void> {
+    const { kubo, queue } = this.#parts
+    this.#adding++
+    try {
+      // A batch reports no progress.
+      const isBatched = this.batches.accepts(pin) && waiter() !== 'progress'
+      // The batch need not wait if a client does and no other pin is about to join, or if the queue can start no other.
+      const isSaturated = this.#adding - queue.count('stalled') - queue.count('long') >= this.#settings.concurrentPins
+      const isLast = isSaturated || (waiter() !== null && this.#adding === this.#begun)
+      if (isBatched && (await this.batches.join({ cid: pin.cid, signal, missingMs }, { isLast }))) return
+      signal.throwIfAborted()
+      // An aborted batch may have pinned it.
+      if (isBatched && (await kubo.hasPin(pin, { signal }))) return
+      await this.batches.measure(() => kubo.pin(pin, { signal, onProgress }))
+    } finally {
+      this.#adding--
+    }
+  }
+
+  /**
+   * @param onRemoving called right before Kubo removes a pin that it has
    * @returns `false` if the copy has to stay for now, because other holders do not have theirs yet
    * @throws the error of Kubo, or the signal's reason
    */
-  async unpin(operation: Operation, signal: AbortSignal): Promise<boolean> {
-    const { kubo, names, holdings, operations, clock, isSpare } = this.#parts
-    const { cid } = operation
-    const before = await this.#rowOf(operation, { signal })
-    signal.throwIfAborted()
+  async unpin(attempt: Attempt, onRemoving: () => void): Promise<boolean> {
+    const { kubo, names, records, isSpare } = this.#parts
+    const { signal } = attempt
+    const { cid, followsPin } = attempt.operation()
+    const before = await this.#readRecord(attempt, cid)
     if (before === undefined) return true
-    if (!(before.isOurs || operation.isOurs)) {
-      // The pin was made by hand. It stays in Kubo, and no longer counts as a copy of the cluster.
-      if (before.version > 0 || before.error !== '') await this.#write({ cid, before, after: { ...before, version: 0, error: '' } })
+    if (!(before.isOurs || attempt.operation().isAdopted)) {
+      // A manual pin stays in Kubo, and no longer counts as a copy of the cluster.
+      if (before.version > 0 || before.error !== '') await this.#write(attempt, before, { ...before, version: 0, error: '' })
       return true
     }
-    const mayGo = await isSpare(cid, { signal })
+    const mayRemove = await isSpare(cid, { signal })
     signal.throwIfAborted()
-    if (!mayGo) {
-      // The copy may stay for long, and somebody may pin it by hand meanwhile.
+    if (!mayRemove) {
+      // The copy may stay for long. Record its name, so that a manual pin made meanwhile is recognised.
       const name = before.name ?? (await names.nameOf({ cid, mode: before.mode }, { signal })) ?? undefined
       signal.throwIfAborted()
-      // A running sweep skips rows that have an operation. Give this one a newer generation, or the sweep would conclude that Kubo has lost
-      // the pin.
-      await this.#write({ cid, before, after: { ...before, generation: holdings.generation, name } })
+      // A running sweep skips records that have an operation. Without a newer generation it would conclude that Kubo has lost the pin.
+      await this.#write(attempt, before, { ...before, generation: records.generation, name })
       return false
     }
-    if (await this.#isMadeByHand(cid, before, { signal })) {
-      await this.#write({ cid, before, after: { ...before, isOurs: false, version: 0, error: '' } })
+    if (await this.#isManual(cid, before, { signal })) {
+      await this.#write(attempt, before, { ...before, isOurs: false, version: 0, error: '' })
       return true
     }
-    this.#become(operation, 'unpinning')
-    if (before.isPinned) operations.drop(cid)
+    attempt.report({ type: 'calling' })
+    if (before.isPinned) onRemoving()
     await kubo.unpin(cid, { signal })
-    if (!operations.isCurrent(operation)) return true
-    // If a pin was interrupted, Kubo may still complete it. So it stays ours until it was unpinned once more. The row stays too, because a
-    // list that Kubo is sending may still contain the pin.
-    const { generation } = holdings
-    const after = {
-      ...before,
-      isOurs: operation.followsPin,
-      isPinned: false,
-      isDamaged: false,
-      version: 0,
-      generation,
-      timestamp: clock.wallMs(),
-      error: ''
-    }
-    if (operation.followsPin) this.#interrupted.set(cid, true)
-    await this.#write({ cid, before, after })
+    if (attempt.isCurrent() && followsPin) this.#interrupted.set(cid, true)
+    // Kubo may still complete an interrupted pin, so that stays ours until it was unpinned once more. The record is not deleted, because
+    // a list that Kubo is sending may still contain the pin.
+    if (attempt.isCurrent()) await this.#write(attempt, before, { ...before, ...this.newRecord(before.mode), isOurs: followsPin })
     return true
   }
 
-  async #rowOf(operation: Operation, { signal }: Abortable): Promise<Holding | undefined> {
-    const { holdings, names, onTakenBack } = this.#parts
-    const { cid } = operation
-    const row = await holdings.get(cid)
-    if (operation.mayBeSetAside && row && hasFailed({ holdings }, row)) onTakenBack()
-    operation.mayBeSetAside = false
-    if (!this.#interrupted.get(cid) || !row?.isOurs || row.name === undefined) return row
+  /** Writes a failure or cancellation into the record, so that it survives a restart, unless the operation has changed meanwhile. */
+  async recordFailure({ cid, pin, state, error, attempts }: Operation, isUnchanged: () => boolean): Promise<void> {
+    const { records } = this.#parts
+    const before = await records.get(cid)
+    const cancelled = state.name === 'cancelled' ? pin : null
+    if (!isUnchanged() || (cancelled && before?.isPinned)) return
+    // A pin that was refused before Kubo was asked has no record.
+    const record = { ...(before ?? this.newRecord(pin?.mode ?? 'recursive')), generation: records.generation }
+    // The version of a cancelled pin shows whether it was requested again since.
+    const change = cancelled
+      ? { error, attempts: 1, version: cancelled.version }
+      : { error: record.isDamaged ? record.error : error, attempts }
+    await records.write([{ cid, before, after: { ...record, ...change } }])
+  }
+
+  /** Connects Kubo to nodes that have the content. Failures do not matter, because Kubo also searches the network. */
+  async connect(origins: readonly Multiaddr[], { signal }: Abortable): Promise<void> {
+    await Promise.all(origins.slice(0, originsMax).map(origin => this.#parts.kubo.connect(origin, { signal }).catch(() => {})))
+  }
+
+  /** The record of a CID that Kubo has not pinned, as of now. */
+  newRecord(mode: PinMode): Holding {
+    const { generation } = this.#parts.records
+    return {
+      isOurs: false,
+      isPinned: false,
+      isDamaged: false,
+      mode,
+      version: 0,
+      generation,
+      timestamp: this.#parts.clock.wallMs(),
+      error: ''
+    }
+  }
+
+  async #readRecord(attempt: Attempt, cid: Cid): Promise<Holding | undefined> {
+    const { records, names, onReadmitted } = this.#parts
+    const { signal } = attempt
+    const { mayBeEvicted } = attempt.operation()
+    const record = await records.get(cid)
+    if (mayBeEvicted && record && hasFailed({ holdings: records }, record)) onReadmitted()
+    if (mayBeEvicted) attempt.report({ type: 'learned', facts: { mayBeEvicted: false } })
+    signal.throwIfAborted()
+    if (!this.#interrupted.get(cid) || !record?.isOurs || record.name === undefined) return record
     // A pin that Kubo has completed late has the name of that call. With any other name, or none, it is a manual one.
-    const name = await names.nameOf({ cid, mode: row.mode }, { signal })
-    signal?.throwIfAborted()
+    const name = await names.nameOf({ cid, mode: record.mode }, { signal })
+    signal.throwIfAborted()
     this.#interrupted.delete(cid)
-    if (name === null || isName(row.name, name)) return row
-    operation.isOurs = false
-    const after = { ...row, isOurs: false }
-    await this.#write({ cid, before: row, after })
-    return after
+    if (name === null || isName(record.name, name)) return record
+    attempt.report({ type: 'learned', facts: { isAdopted: false } })
+    const manual = { ...record, isOurs: false }
+    await this.#write(attempt, record, manual)
+    signal.throwIfAborted()
+    return manual
+  }
+
+  #write(attempt: Attempt, before: Holding | undefined, after: Holding): Promise<void> {
+    return this.#parts.records.write([{ cid: attempt.operation().cid, before, after }], { isHurried: attempt.isUrgent() })
   }
 
   /**
-   * Whether somebody has made the pin anew by hand since the cluster made it: it has another name now, or another mode.
-   * A pin without a name may be either, and counts as that of the cluster unless all its pins have one.
+   * Whether a manual pin has replaced that of the cluster: it has another name now, or another mode. A pin without a name may be either,
+   * and counts as ours unless all our pins have one.
    */
-  async #isMadeByHand(cid: Cid, { mode, name, isPinned }: Holding, options: Abortable): Promise<boolean> {
+  async #isManual(cid: Cid, { mode, name, isPinned }: Holding, options: Abortable): Promise<boolean> {
     const { kubo, names } = this.#parts
     if (mode === 'direct' && (await kubo.hasPin({ cid, mode: 'recursive' }, options))) return true
     if (name === undefined) return false
     const present = await names.nameOf({ cid, mode }, { ...options, isExpected: listed => isName(name, listed) })
-    if (present === '') return this.#areAllNamed
+    if (present === '') return this.#settings.areAllNamed ?? false
     if (present === null && mode === 'recursive') {
-      // `pin/rm` also removes a direct pin. It is the cluster's only if Kubo was about to make it recursive.
+      // `pin/rm` also removes a direct pin. That is ours only if Kubo was about to make it recursive.
       const direct = await names.nameOf({ cid, mode: 'direct' }, options)
       return direct !== null && (isPinned || !isName(name, direct))
     }
@@ -196,57 +320,11 @@ export class Executor {
   }
 
   /** Fetches the blocks that Kubo has lost. The pin stays, so garbage collection cannot remove the blocks that arrive. */
-  async #mend(
-    operation: Operation,
-    pin: Wanted,
-    { damage, signal, onProgress }: { damage: string; signal: AbortSignal; onProgress: (progress: FetchProgress) => void }
-  ): Promise<void> {
-    operation.damage = damage
-    this.#parts.operations.notify(pin.cid)
+  async #repair({ signal, report }: Attempt, pin: Wanted, damage: string): Promise<void> {
+    report({ type: 'learned', facts: { damage } })
     await this.connect(pin.origins, { signal })
-    await mend(this.#parts.kubo, pin, { signal, onProgress })
-    operation.damage = ''
+    await mend(this.#parts.kubo, pin, { signal, onProgress: progress => report({ type: 'progress', progress }) })
+    report({ type: 'learned', facts: { damage: '' } })
     this.#parts.log.info({ cid: pin.cid, damage }, 'damaged pin is whole again')
-  }
-
-  /** Connects Kubo to nodes that have the content. Failures do not matter, because Kubo also asks the network. */
-  async connect(origins: readonly Multiaddr[], { signal }: Abortable): Promise<void> {
-    await Promise.all(origins.slice(0, originsMax).map(origin => this.#parts.kubo.connect(origin, { signal }).catch(() => {})))
-  }
-
-  async #pinned(operation: Operation, recorded: Holding | undefined, held: Pick<Holding, 'mode' | 'name'>): Promise<void> {
-    let before = recorded
-    let met: Wanted | null = null
-    // A newer version of the pin may arrive while the row is written. Write it again then.
-    while (this.#parts.operations.isCurrent(operation) && operation.pin !== null && operation.pin !== met) {
-      met = operation.pin
-      const after = { ...this.#row(operation, met), ...held }
-      // Kubo has the pin, and whoever waits for it need not wait for the row.
-      await this.#parts.holdings.writeLater([{ cid: operation.cid, before, after }])
-      before = after
-    }
-  }
-
-  #write(change: HoldingChange): Promise<void> {
-    const { holdings, operations } = this.#parts
-    return holdings.write([change], { isHurried: operations.areFew && operations.awaited(change.cid) !== null })
-  }
-
-  /** The row for a pin that Kubo has now. */
-  #row({ isOurs }: Operation, { mode, version }: Wanted): Holding {
-    const { generation } = this.#parts.holdings
-    return { isOurs, isPinned: true, isDamaged: false, mode, version, generation, timestamp: this.#parts.clock.wallMs(), error: '' }
-  }
-
-  #progress(operation: Operation, progress: FetchProgress): void {
-    operation.progress = progress
-    operation.movedMs = this.#parts.clock.monotonicMs()
-    operation.lastBlock = this.#parts.clock.wallMs()
-    operation.mostBytes = Math.max(operation.mostBytes, progress.bytes ?? 0)
-    if (this.#parts.operations.isCurrent(operation)) this.#parts.operations.notify(operation.cid)
-  }
-
-  #become(operation: Operation, status: LocalStatus['status']): void {
-    this.#parts.operations.become(operation, status, this.#parts.clock.wallMs())
   }
 }

@@ -1,83 +1,89 @@
 /**
- * Orders the operations that wait for Kubo, and limits how many run.
+ * Orders the attempts that wait for Kubo, and limits how many run. A CID has one job at a time.
  *
- * Running pins are in three lanes, so that neither pins without a provider nor large ones delay the others. Each pin begins in `first`. If
- * no block arrives it moves to `still`, and after fetching for a while to `long`. Operations that fetch nothing have the lane `quick`.
+ * Running pins are in three lanes, so that neither pins without a provider nor large ones delay the others. Each pin begins in `main`. If
+ * no block arrives it moves to `stalled`, and after fetching for a while to `long`. Operations that fetch nothing use the lane `quick`.
  *
- * In `first`, pins that somebody waits for start first, then young pins, then the rest. Since there may always be new ones, every fourth
- * start is for a pin that would otherwise wait. A CID has one job at a time.
+ * In `main`, pins that a client waits for start first, then those with priority, then the rest. To prevent starvation, every fourth start
+ * goes to a lower class.
  */
 import type { Cid } from '../../src/types.ts'
 
-export type Lane = 'first' | 'still' | 'long' | 'quick'
+export type Lane = 'main' | 'stalled' | 'long' | 'quick'
 
 export interface Job {
   readonly cid: Cid
-  /** The lane in which it starts: `quick` if it fetches nothing, `still` or `long` if it has already been in `first`. */
   readonly lane: Lane
-  /** In `first` it starts before jobs without priority. */
   readonly isPriority: boolean
-  /** Somebody waits for it. */
+  /** A client waits for it. */
   readonly isAwaited: boolean
   /** Resolves once the job has ended, also if it failed. Never rejects. */
   readonly run: () => Promise<void>
 }
 
-/** For each lane, how many jobs may run at the same time. */
-export type QueueLimits = Readonly<Record<Lane, number>>
-
-/** One of this many starts is for a pin with lower priority. */
 const fairShare = 4
+/** Kubo is overloaded if a lookup takes longer than this on average. Usually it takes some milliseconds. */
+const slowMs = 500
+/** Weight of the newest lookup in that moving average. */
+const latencyWeight = 0.2
+/** The least time between two changes of the limit. */
+const adaptMs = 1_000
 
 export class Queue {
-  #limits: QueueLimits
+  readonly #limits: Record<Lane, number>
+  readonly #mainMax: number
+  /** The first three wait for the lane `main`. */
   readonly #waiting = {
     awaited: new Map<Cid, Job>(),
-    young: new Map<Cid, Job>(),
-    pins: new Map<Cid, Job>(),
-    still: new Map<Cid, Job>(),
+    priority: new Map<Cid, Job>(),
+    normal: new Map<Cid, Job>(),
+    stalled: new Map<Cid, Job>(),
     long: new Map<Cid, Job>(),
     quick: new Map<Cid, Job>()
   }
   readonly #running = new Map<Cid, Lane>()
-  readonly #counts: Record<Lane, number> = { first: 0, still: 0, long: 0, quick: 0 }
+  readonly #counts: Record<Lane, number> = { main: 0, stalled: 0, long: 0, quick: 0 }
   readonly #ends = new Set<Promise<void>>()
   #starts = 0
+  #latencyMs = 0
+  #adaptedMs = Number.NEGATIVE_INFINITY
   #isPaused = false
   #isStopped = false
 
-  constructor(limits: QueueLimits) {
-    this.#limits = limits
+  /** @param limits how many jobs may run at a time in each lane */
+  constructor(limits: Readonly<Record<Lane, number>>) {
+    this.#limits = { ...limits }
+    this.#mainMax = limits.main
   }
 
   /** Adds a job. It replaces a waiting job of the same CID. */
   add(job: Job): void {
     this.remove(job.cid)
-    const { awaited, young, pins, still, long, quick } = this.#waiting
-    const first = job.isAwaited ? awaited : job.isPriority ? young : pins
-    const line = { first, still, long, quick }[job.lane]
-    line.set(job.cid, job)
-    this.#next()
+    this.#waiting[job.lane !== 'main' ? job.lane : job.isAwaited ? 'awaited' : job.isPriority ? 'priority' : 'normal'].set(job.cid, job)
+    this.#startJobs()
   }
 
-  /** Call it if somebody begins to wait for the pin. */
-  hurry(cid: Cid): void {
-    const { awaited, young, pins, still } = this.#waiting
-    const job = young.get(cid) ?? pins.get(cid) ?? still.get(cid)
-    if (job === undefined) return
-    this.remove(cid)
-    awaited.set(cid, job)
-    this.#next()
+  /** A client begins to wait for the pin. */
+  prioritize(cid: Cid): void {
+    const { priority, normal, stalled } = this.#waiting
+    const job = priority.get(cid) ?? normal.get(cid) ?? stalled.get(cid)
+    if (job) this.add({ ...job, lane: 'main', isAwaited: true })
   }
 
   remove(cid: Cid): void {
-    for (const line of Object.values(this.#waiting)) line.delete(cid)
+    for (const jobs of Object.values(this.#waiting)) jobs.delete(cid)
   }
 
-  /** Changes how many pins may run in `first`. */
-  limit(first: number): void {
-    this.#limits = { ...this.#limits, first }
-    this.#next()
+  /** Adapts the limit of `main` to the latency of a lookup in Kubo: multiplicative decrease while it is slow, additive increase after. */
+  adaptTo(latencyMs: number, nowMs: number): void {
+    this.#latencyMs += latencyWeight * (latencyMs - this.#latencyMs)
+    if (nowMs - this.#adaptedMs < adaptMs) return
+    const before = this.#limits.main
+    if (this.#latencyMs > slowMs) this.#limits.main = Math.max(1, Math.floor((before * 2) / 3))
+    else if (this.#latencyMs < slowMs / 2) this.#limits.main = Math.min(this.#mainMax, before + 1)
+    if (this.#limits.main === before) return
+    this.#adaptedMs = nowMs
+    this.#startJobs()
   }
 
   /** The lane in which the job of `cid` runs. `undefined` if none runs. */
@@ -94,21 +100,20 @@ export class Queue {
     return this.#counts[lane]
   }
 
-  /** Whether a pin waits for a place in `lane`. */
-  isAwaited(lane: 'first' | 'still' | 'long'): boolean {
-    const { awaited, young, pins, still, long } = this.#waiting
-    if (lane !== 'first') return { still, long }[lane].size > 0
-    return awaited.size + young.size + pins.size > 0
+  /** Whether a job waits for a slot in `lane`. */
+  hasWaiting(lane: 'main' | 'stalled'): boolean {
+    const { awaited, priority, normal, stalled } = this.#waiting
+    return (lane === 'main' ? awaited.size + priority.size + normal.size : stalled.size) > 0
   }
 
-  /** Moves a running pin to another lane, even if that is full. */
+  /** Moves a running job to another lane, even if that is full. */
   move(cid: Cid, lane: Lane): void {
     const before = this.#running.get(cid)
     if (before === undefined || before === lane) return
     this.#running.set(cid, lane)
     this.#counts[before]--
     this.#counts[lane]++
-    this.#next()
+    this.#startJobs()
   }
 
   /** Starts no jobs until `resume` is called. */
@@ -118,7 +123,7 @@ export class Queue {
 
   resume(): void {
     this.#isPaused = false
-    this.#next()
+    this.#startJobs()
   }
 
   /** Starts no more jobs, and waits for the running ones. */
@@ -127,59 +132,42 @@ export class Queue {
     await Promise.all(this.#ends)
   }
 
-  #next(): void {
+  #startJobs(): void {
     if (this.#isPaused || this.#isStopped) return
-    while (!this.isFull('first')) {
-      const job = this.#nextPin()
-      if (job === undefined) break
-      this.#starts++
-      this.#start(job, 'first')
-    }
-    this.#fill('still')
-    this.#fill('long')
-    this.#fill('quick')
-  }
-
-  #fill(lane: 'still' | 'long' | 'quick'): void {
-    // A pin that has left `still` for a full `first` may stall again, so no waiting one gets its place.
-    const kept = lane === 'still' ? Math.max(0, this.#counts.first - this.#limits.first) : 0
-    while (this.#counts[lane] + kept < this.#limits[lane]) {
-      const job = this.#take(this.#waiting[lane])
-      if (job === undefined) return
-      this.#start(job, lane)
+    for (const lane of ['main', 'stalled', 'long', 'quick'] as const) {
+      // A pin that has left `stalled` for a full `main` may stall again, so its slot stays reserved.
+      const reserved = lane === 'stalled' ? Math.max(0, this.#counts.main - this.#limits.main) : 0
+      while (this.#counts[lane] + reserved < this.#limits[lane]) {
+        const job = this.#take(lane)
+        if (job === undefined) break
+        this.#start(job, lane)
+      }
     }
   }
 
-  #nextPin(): Job | undefined {
-    const { awaited, young, pins } = this.#waiting
-    const turn = this.#starts % (2 * fairShare)
-    const order =
-      turn === fairShare - 1 ? [pins, young, awaited] : turn === 2 * fairShare - 1 ? [young, pins, awaited] : [awaited, young, pins]
-    for (const line of order) {
-      const job = this.#take(line)
-      if (job !== undefined) return job
-    }
+  /** Takes the next job for `lane` whose CID has no running job. */
+  #take(lane: Lane): Job | undefined {
+    for (const jobs of lane === 'main' ? this.#mainOrder() : [this.#waiting[lane]])
+      for (const [cid, job] of jobs) if (!this.#running.has(cid) && jobs.delete(cid)) return job
     return undefined
   }
 
-  /** Takes the oldest job whose CID has no running job. */
-  #take(line: Map<Cid, Job>): Job | undefined {
-    for (const [cid, job] of line) {
-      if (this.#running.has(cid)) continue
-      line.delete(cid)
-      return job
-    }
-    return undefined
+  #mainOrder(): readonly Map<Cid, Job>[] {
+    const { awaited, priority, normal } = this.#waiting
+    const position = this.#starts % (2 * fairShare)
+    if (position === fairShare - 1) return [normal, priority, awaited]
+    return position === 2 * fairShare - 1 ? [priority, normal, awaited] : [awaited, priority, normal]
   }
 
   #start(job: Job, lane: Lane): void {
+    if (lane === 'main') this.#starts++
     this.#running.set(job.cid, lane)
     this.#counts[lane]++
     const end = job.run().finally(() => {
       this.#ends.delete(end)
       this.#counts[this.#running.get(job.cid) ?? lane]--
       this.#running.delete(job.cid)
-      this.#next()
+      this.#startJobs()
     })
     this.#ends.add(end)
   }

@@ -33,14 +33,14 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'skips-the-lookup-before-a-raw-pin',
-    file: 'tracker/pin-batches',
+    file: 'tracker/executor',
     line: 'await this.lookups.find(pin.cid, options)',
     wrong:
       "pin.cid.startsWith('bafk') ? { recursive: null, direct: null, askedMs: 0, tookMs: 0 } : await this.lookups.find(pin.cid, options)"
   },
   {
     name: 'pins-again-what-kubo-has',
-    file: 'tracker/pin-batches',
+    file: 'tracker/executor',
     line: 'recursive !== null',
     wrong: 'recursive !== null && !isOurs'
   },
@@ -70,7 +70,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'renames-a-manual-direct-pin',
-    file: 'tracker/pin-batches',
+    file: 'tracker/executor',
     line: '!isOurs || isRenamed',
     wrong: 'false'
   },
@@ -119,12 +119,12 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'lists-the-pins-of-a-snapshot-as-pinned',
     file: 'tracker/tracker',
-    line: 'this.#comparison.fallBehind()',
+    line: 'this.#reconciler.fallBehind()',
     wrong: 'null'
   },
   {
     name: 'takes-a-renamed-direct-pin-for-its-own',
-    file: 'tracker/pin-batches',
+    file: 'tracker/executor',
     line: '!isName(ownName, direct)',
     wrong: 'false'
   },
@@ -161,20 +161,20 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'takes-a-direct-pin-for-recursive',
-    file: 'tracker/pin-batches',
+    file: 'tracker/executor',
     line: "direct !== null && pin.mode === 'direct'",
     wrong: 'direct !== null'
   },
   {
     name: 'takes-over-manual-pins',
     file: 'tracker/executor',
-    line: 'recorded?.isOurs || this.#takesOver',
+    line: 'record?.isOurs || this.#settings.takesOver',
     wrong: 'true'
   },
   {
     name: 'unpins-what-it-has-not-pinned',
     file: 'tracker/executor',
-    line: '!(before.isOurs || operation.isOurs)',
+    line: '!(before.isOurs || attempt.operation().isAdopted)',
     wrong: 'false'
   },
   {
@@ -191,8 +191,8 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'never-retries-a-failed-pin',
-    file: 'tracker/operation-runner',
-    line: 'operation.retryAtMs <= nowMs',
+    file: 'tracker/scheduler',
+    line: 'state.retryAtMs <= nowMs',
     wrong: 'false'
   },
   {
@@ -204,13 +204,13 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'stays-paused-when-kubo-is-back',
     file: 'tracker/tracker',
-    line: 'this.#queue.resume()',
-    wrong: 'wasAway || this.#queue.resume()'
+    line: 'queue.resume()',
+    wrong: 'wasAway || queue.resume()'
   },
   {
     name: 'pins-before-it-has-written-the-row',
     file: 'tracker/executor',
-    line: 'await this.#write({ cid, before: recorded, after })',
+    line: 'await this.#write(attempt, record, after)',
     wrong: 'null'
   },
   {

@@ -35,7 +35,7 @@ class World {
 
 test('an early lookup that found nothing is used once', async () => {
   const world = new World()
-  world.lookups.begin(cid)
+  world.lookups.prefetch(cid)
   assert.deepEqual(await world.found(cid), [null, null])
   assert.equal(world.asked.length, 1)
   world.recursive.set(cid, 'ours')
@@ -47,7 +47,7 @@ test('a pin that was there at first is looked up again: it may have been removed
   const world = new World()
   for (const pins of [world.recursive, world.direct]) {
     pins.set(cid, 'by hand')
-    world.lookups.begin(cid)
+    world.lookups.prefetch(cid)
     await new Promise(resolve => setImmediate(resolve))
     pins.clear()
     assert.deepEqual(await world.found(cid), [null, null])
@@ -59,12 +59,12 @@ test('after half a second, a failure, or a pin of our own, Kubo is asked again',
   const changes = [
     () => void (world.nowMs += 501),
     () => void (world.isGone = false),
-    () => world.lookups.forget(cid),
-    () => Array.from({ length: 16 }, (_, number) => world.lookups.begin(inline(`other ${number}`)))
+    () => world.lookups.invalidate(cid),
+    () => Array.from({ length: 16 }, (_, number) => world.lookups.prefetch(inline(`other ${number}`)))
   ]
   for (const [number, change] of changes.entries()) {
     world.isGone = number === 1
-    world.lookups.begin(cid)
+    world.lookups.prefetch(cid)
     await new Promise(resolve => setImmediate(resolve))
     change()
     world.recursive.set(cid, 'by hand')

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KuboPin } from '../../../cluster/kubo/kubo-pin.ts'
-import { type Awaited, PinBatches } from '../../../cluster/tracker/pin-batches.ts'
-import type { Clock } from '../../../src/runtime/clock.ts'
+import { Executor, type ExecutorParts, type Waiter } from '../../../cluster/tracker/executor.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Cid, PinMode } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
+import { ManualClock } from '../../support/manual-clock.ts'
 import { until } from '../../support/until.ts'
 
 /** A Kubo that ends its calls when told, and time that passes when told. */
@@ -17,32 +17,21 @@ class World {
   readonly pins = new Set<Cid>()
   /** Ends of calls for several pins, in their order; `null` ends them at once. */
   gates: PromiseWithResolvers<void>[] | null = null
-  nowMs = 0
+  readonly clock = new ManualClock()
   /** Time that a pin takes. */
   pinMs = 1
   running = 0
   runningMost = 0
-  #sleepers = new Set<{ readonly atMs: number; readonly wake: () => void }>()
-  readonly batches: PinBatches
+  readonly executor: Executor
 
   constructor() {
-    const clock: Pick<Clock, 'monotonicMs' | 'sleep' | 'every'> = {
-      monotonicMs: () => this.nowMs,
-      sleep: ms => new Promise(wake => this.#sleepers.add({ atMs: this.nowMs + ms, wake })),
-      // Once is enough here.
-      every: (ms, wake) => {
-        const sleeper = { atMs: this.nowMs + ms, wake }
-        this.#sleepers.add(sleeper)
-        return { [Symbol.dispose]: () => this.#sleepers.delete(sleeper) }
-      }
-    }
     const kubo = {
       hasPin: async ({ cid }: { cid: Cid }) => this.pins.has(cid),
       nameOf: async ({ cid, mode }: KuboPin) => (mode === 'recursive' && this.pins.has(cid) ? '' : null),
       fewPins: async () => new Map(),
       pin: async ({ cid }: { cid: Cid }) => {
         this.alone.push(cid)
-        this.nowMs += this.pinMs
+        this.clock.jump(this.pinMs)
         if (this.dead.has(cid)) throw new Error(`no ${cid}`)
         this.pins.add(cid)
       },
@@ -64,25 +53,26 @@ class World {
         }
       }
     }
-    this.batches = new PinBatches({ kubo, clock: clock as Clock }, { concurrentPins: 20 })
+    const parts = { kubo, clock: this.clock, queue: { count: () => 0, adaptTo() {} } }
+    this.executor = new Executor(parts as unknown as ExecutorParts, { concurrentPins: 20 }) // all that `ensurePinned` uses here
   }
 
   pin(
     cid: Cid,
     {
       signal = new AbortController().signal,
-      awaited = null as Awaited,
+      awaited = null as Waiter | null,
       mode = 'recursive' as PinMode,
       name = '',
       /** Who waits once the pin is written down. */
-      later = null as Awaited
+      later = null as Waiter | null
     } = {}
   ): Promise<unknown> {
     let waiting = awaited
-    const record = async () => {
+    const claim = async () => {
       waiting = later ?? awaited
     }
-    return this.batches.pin({ cid, mode, name }, { signal, awaited: () => waiting, onProgress: () => {}, record, isOurs: false })
+    return this.executor.ensurePinned({ cid, mode, name }, { signal, waiter: () => waiting, onProgress: () => {}, claim, isOurs: false })
   }
 
   /** Ten that were quick. */
@@ -91,15 +81,10 @@ class World {
     this.alone.length = 0
   }
 
-  async pass(ms: number): Promise<void> {
-    // What was asked for is gathered in a later turn.
-    await new Promise(resolve => setImmediate(resolve))
-    this.nowMs += ms
-    for (const sleeper of [...this.#sleepers]) {
-      if (sleeper.atMs > this.nowMs) continue
-      this.#sleepers.delete(sleeper)
-      sleeper.wake()
-    }
+  /** @param options.lateMs time that passes before, without any timer firing */
+  async pass(ms: number, { lateMs = 0 } = {}): Promise<void> {
+    this.clock.jump(lateMs)
+    await this.clock.advance(ms)
   }
 }
 
@@ -136,10 +121,10 @@ test('a pin whose progress somebody looks at has a call of its own, also where t
   await world.warm()
   const [one, other, late] = many(3, 'seen') as [Cid, Cid, Cid]
   const kept = [world.pin(one), world.pin(late)]
-  await world.pin(other, { awaited: 'seeing' })
+  await world.pin(other, { awaited: 'progress' })
   assert.deepEqual([world.alone, world.together], [[other], []])
-  world.batches.hurry(inline('somebody else'), false)
-  world.batches.hurry(late, false)
+  world.executor.batches.prioritize(inline('somebody else'), { wantsProgress: true })
+  world.executor.batches.prioritize(late, { wantsProgress: true })
   await kept[1]
   assert.deepEqual([world.alone, world.together], [[other, late], []])
   await world.pass(20)
@@ -151,7 +136,7 @@ test('a pin whose client comes while it is written down has a call of its own, t
   const world = new World()
   await world.warm()
   const cid = inline('met on the way')
-  await world.pin(cid, { later: 'seeing' })
+  await world.pin(cid, { later: 'progress' })
   assert.deepEqual([world.alone, world.together], [[cid], []])
 })
 
@@ -159,13 +144,13 @@ test('a pin that somebody waits for, and does not look at, leaves at once with t
   const world = new World()
   await world.warm()
   const [one, other, late] = many(3, 'awaited') as [Cid, Cid, Cid]
-  await Promise.all([world.pin(one), world.pin(other, { awaited: 'blind' })])
+  await Promise.all([world.pin(one), world.pin(other, { awaited: 'result' })])
   assert.deepEqual([world.alone, world.together], [[], [[one, other]]])
   const pin = world.pin(late)
   await new Promise(resolve => setImmediate(resolve))
-  world.batches.hurry(inline('somebody else'), true)
+  world.executor.batches.prioritize(inline('somebody else'), { wantsProgress: false })
   assert.equal(world.together.length, 1)
-  world.batches.hurry(late, true)
+  world.executor.batches.prioritize(late, { wantsProgress: false })
   await pin
   assert.deepEqual(world.together[1], [late])
 })
@@ -181,7 +166,7 @@ test('what Kubo has is not asked for again, alone or together, also if it came w
   await new Promise(resolve => setImmediate(resolve))
   world.pins.add(late)
   // Longer than a moment, in which a pin by hand is not expected.
-  await world.pass(600)
+  await world.pass(20, { lateMs: 580 })
   await Promise.all(pins)
   assert.deepEqual([world.alone, world.together], [[], [[missing]]])
 })
@@ -191,7 +176,7 @@ test('one call at a time, of sixteen pins at most; the rest leaves when it ends'
   await world.warm()
   world.gates = []
   const cids = many(50, 'crowd')
-  const pins = Promise.all(cids.map(cid => world.pin(cid, { awaited: 'blind' })))
+  const pins = Promise.all(cids.map(cid => world.pin(cid, { awaited: 'result' })))
   for (let ended = 0; world.together.flat().length < 50; ended++) {
     await until('a call', () => world.gates![ended])
     world.gates[ended]?.resolve()
@@ -279,6 +264,6 @@ test('awaited pins that begin together share one call, without a pause', async (
   const world = new World()
   await world.warm()
   const cids = many(5, 'awaited')
-  await Promise.all(cids.map(cid => world.pin(cid, { awaited: 'blind' })))
+  await Promise.all(cids.map(cid => world.pin(cid, { awaited: 'result' })))
   assert.deepEqual(world.together, [cids])
 })

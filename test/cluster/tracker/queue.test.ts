@@ -12,13 +12,13 @@ class Bench {
   readonly #ends = new Map<string, () => void>()
 
   constructor({ pins = 2 } = {}) {
-    this.queue = new Queue({ first: pins, still: 2, long: 1, quick: 1 })
+    this.queue = new Queue({ main: pins, stalled: 2, long: 1, quick: 1 })
   }
 
   add(
     name: string,
     {
-      lane = 'first',
+      lane = 'main',
       isPriority = false,
       isAwaited = false,
       cid = inline(name)
@@ -111,7 +111,7 @@ test('what somebody waits for goes before all others, but does not keep them out
   const bench = new Bench({ pins: 1 })
   for (let number = 1; number <= 8; number++) bench.add(`young ${number}`, { isPriority: true })
   bench.add('old')
-  bench.queue.hurry(inline('young 7'))
+  bench.queue.prioritize(inline('young 7'))
   for (let number = 1; number <= 6; number++) bench.add(`awaited ${number}`, { isAwaited: true })
   for (let round = 0; round < 9; round++) await bench.end(bench.started.at(-1) ?? '')
   assert.deepEqual(bench.started, [
@@ -131,35 +131,36 @@ test('what somebody waits for goes before all others, but does not keep them out
 test('a pin that goes on in another lane leaves its place to the next one', async () => {
   const bench = new Bench({ pins: 1 })
   for (const name of ['a', 'b', 'c', 'd']) bench.add(name)
-  bench.queue.move(inline('a'), 'still')
+  bench.queue.move(inline('a'), 'stalled')
   bench.queue.move(inline('b'), 'long')
   assert.deepEqual(bench.started, ['a', 'b', 'c'])
-  assert.ok(bench.queue.isFull('long') && !bench.queue.isFull('still'))
+  assert.ok(bench.queue.isFull('long') && !bench.queue.isFull('stalled'))
   await bench.end('a')
   // The place of a pin that has moved is where it ended.
-  assert.deepEqual([bench.queue.count('still'), bench.queue.count('first'), bench.started.length], [0, 1, 3])
+  assert.deepEqual([bench.queue.count('stalled'), bench.queue.count('main'), bench.started.length], [0, 1, 3])
   await bench.end('c')
   assert.deepEqual(bench.started, ['a', 'b', 'c', 'd'])
 })
 
 test('pins that had their turn start only if their lane has a place, and take none from the others', async () => {
   const bench = new Bench({ pins: 1 })
-  for (const name of ['x', 'y', 'z']) bench.add(name, { lane: 'still' })
+  for (const name of ['x', 'y', 'z']) bench.add(name, { lane: 'stalled' })
   bench.add('a')
   assert.deepEqual(bench.started, ['x', 'y', 'a'])
-  assert.ok(bench.queue.isAwaited('still') && !bench.queue.isAwaited('first'))
+  assert.ok(bench.queue.hasWaiting('stalled') && !bench.queue.hasWaiting('main'))
   // Somebody waits for it now.
-  bench.queue.hurry(inline('z'))
+  bench.queue.prioritize(inline('z'))
   await bench.end('a')
   assert.deepEqual(bench.started, ['x', 'y', 'a', 'z'])
 })
 
-test('fewer pins start after the limit was lowered', async () => {
+test('fewer pins start while Kubo answers slowly, and no more than configured once it is fast again', async () => {
   const bench = new Bench({ pins: 2 })
   for (const name of ['a', 'b', 'c', 'd']) bench.add(name)
-  bench.queue.limit(1)
+  bench.queue.adaptTo(3_000, 0)
   await bench.end('a')
-  assert.deepEqual(bench.started, ['a', 'b'])
-  bench.queue.limit(3)
-  assert.deepEqual(bench.started, ['a', 'b', 'c', 'd'])
+  for (let lookups = 0; lookups < 20; lookups++) bench.queue.adaptTo(5, 999)
+  assert.deepEqual(bench.started, ['a', 'b'], 'the limit changes once a second')
+  for (const nowMs of [1_000, 2_000, 3_000]) bench.queue.adaptTo(5, nowMs)
+  assert.deepEqual(bench.started, ['a', 'b', 'c'])
 })

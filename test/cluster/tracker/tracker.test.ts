@@ -593,7 +593,7 @@ test('the dead do not block the living: pins without a provider give their place
 })
 
 test('pins for which no block comes hold up nobody, however many there are', async () => {
-  await using world = await TrackerWorld.open({ tracker: { concurrentPins: 2, stillMax: 10 }, pace: 20 })
+  await using world = await TrackerWorld.open({ tracker: { concurrentPins: 2, stalledMax: 10 }, pace: 20 })
   world.tracker.start()
   const dead = many(40, 'dead')
   for (const one of dead) world.fake.faults.set(`pin/add ${one}`, { type: 'stuck' })
@@ -664,7 +664,7 @@ test('a store that takes nothing any more fails no pin, and no promise is left t
 })
 
 test('time in the queue does not count as time without a block, so pins that have waited behind a large one do not fail', async () => {
-  await using world = await TrackerWorld.open({ pace: 3, tracker: { concurrentPins: 1, stillMax: 1 } })
+  await using world = await TrackerWorld.open({ pace: 3, tracker: { concurrentPins: 1, stalledMax: 1 } })
   const enough = Promise.withResolvers<void>()
   world.fake.faults.set(`pin/add ${cid}`, { type: 'slow', until: enough.promise })
   const waiting = many(20)

@@ -1,12 +1,13 @@
 /** What becomes of pins that take time: their size, the nodes that have them, and the room that they need. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Fetches, type KuboRoom } from '../../../cluster/tracker/fetches.ts'
-import type { Operation } from '../../../cluster/tracker/operations.ts'
+import type { Attempt } from '../../../cluster/tracker/executor.ts'
+import { FetchMonitor, type KuboRoom } from '../../../cluster/tracker/fetch-monitor.ts'
+import { type Operation, type OperationEvent, transition } from '../../../cluster/tracker/operation.ts'
 import { Queue } from '../../../cluster/tracker/queue.ts'
-import { systemClock } from '../../../src/runtime/clock.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
+import { ManualClock } from '../../support/manual-clock.ts'
 import { TrackerWorld } from '../../support/tracker-world.ts'
 import { until } from '../../support/until.ts'
 
@@ -125,40 +126,53 @@ test('pins can be removed from a Kubo whose disk is full, however many it refuse
   await until('Kubo to let go', () => world.fake.pins.size === 0)
 })
 
-for (const [what, movingMs, places] of [
+for (const [what, movingMs, slots] of [
   ['no block comes', 0, 10],
   ['Kubo only reads the blocks that it has', 500, 10],
   ['blocks come for some seconds', 3_000, 14]
 ] as const)
-  test(`pins that are tried again take no more places than there are if ${what}`, () => {
-    let [nowMs, tick] = [0, () => {}]
-    const every = (_: number, run: () => void) => {
-      tick = run
-      return { [Symbol.dispose]: () => {} }
-    }
+  test(`retried pins take no more slots than there are if ${what}`, async () => {
+    const clock = new ManualClock()
     const never = () => new Promise<never>(() => {})
-    const queue = new Queue({ first: 2, long: 2, still: 10, quick: 1 })
-    const fetches = new Fetches({
-      kubo: { sizeOf: never, providers: never, missing: never, isHoldingPins: never },
-      operations: { notify: () => {}, awaited: () => null },
-      ...{ queue, room: () => null, onNoRoom: never },
-      clock: { ...systemClock, monotonicMs: () => nowMs, every }
-    })
-    const running: Operation[] = []
+    const queue = new Queue({ main: 2, long: 2, stalled: 10, quick: 1 })
+    const monitor = new FetchMonitor({ kubo: { sizeOf: never, providers: never, missing: never, isHoldingPins: never }, clock }, queue)
+    const started: { readonly attempt: Attempt; readonly startedMs: number }[] = []
     for (let number = 0; number < 100; number++) {
       const cid = inline(`dead ${number}`)
+      const pin = { cid, mode: 'recursive', name: '', origins: [], timestamp: 0, version: 1 } as const
+      let operation: Operation | undefined
+      const report = (event: OperationEvent) => {
+        operation = transition(cid, operation, event, {
+          monotonicMs: clock.monotonicMs(),
+          wallMs: 0,
+          priorityMaxAgeMs: 0,
+          priorityMaxRetries: 0
+        })
+      }
       const run = () => {
-        const operation = { cid, attempts: 1, startedMs: nowMs, movedMs: nowMs, progress: null } as Operation // all that is looked at
-        running.push(operation)
-        fetches.watch(operation)
+        report({ type: 'schedule', pin, history: { attempts: 1 } })
+        report({ type: 'start' })
+        const { signal } = new AbortController()
+        const attempt = {
+          signal,
+          abort() {},
+          operation: () => operation as Operation,
+          isCurrent: () => true,
+          report,
+          waiter: () => null,
+          isUrgent: () => false
+        }
+        started.push({ attempt, startedMs: clock.monotonicMs() })
+        monitor.watch(attempt)
         return never()
       }
-      queue.add({ cid, lane: 'still', isPriority: false, isAwaited: false, run })
+      queue.add({ cid, lane: 'stalled', isPriority: false, isAwaited: false, run })
     }
-    for (nowMs = 250; nowMs < 15_000; nowMs += 250) {
-      for (const operation of running.filter(({ startedMs }) => nowMs - startedMs <= movingMs))
-        Object.assign(operation, { movedMs: nowMs, progress: { nodes: 3, bytes: null } })
-      tick()
+    while (clock.monotonicMs() < 14_750) {
+      clock.jump(250)
+      for (const { attempt } of started.filter(({ startedMs }) => clock.monotonicMs() - startedMs <= movingMs))
+        attempt.report({ type: 'progress', progress: { nodes: 3, bytes: null } })
+      await clock.advance(0)
     }
-    assert.equal(running.length, places)
+    assert.equal(started.length, slots)
   })

@@ -1,0 +1,216 @@
+/**
+ * Watches the pins that Kubo is fetching. Moves stalled and long ones to their own lanes (`queue.ts`), and stops those that do not fit on
+ * the disk. Size and providers are requested only for pins that take time.
+ */
+import { ClusterError, isFault } from '../../src/errors.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import { deadline } from '../../src/runtime/lifetime.ts'
+import type { Cid } from '../../src/types.ts'
+import type { Kubo } from '../kubo/kubo.ts'
+import type { KuboPin } from '../kubo/kubo-pin.ts'
+import type { Attempt } from './executor.ts'
+import { isRunning, type Operation } from './operation.ts'
+import type { Queue } from './queue.ts'
+
+export interface FetchMonitorParts {
+  readonly kubo: Pick<Kubo, 'sizeOf' | 'providers' | 'missing' | 'isHoldingPins'>
+  /** The free space of Kubo. `null` if it is unknown. */
+  readonly room?: () => KuboRoom | null
+  /** Allocates a pin that needs `bytes` more than Kubo has free to another peer. @returns `false` if no other peer can take it */
+  readonly onNoRoom?: (cid: Cid, bytes: number) => Promise<boolean>
+  readonly clock: Clock
+}
+
+/** The space that a Kubo has left for pins. */
+export interface KuboRoom {
+  /** Bytes left up to `Datastore.StorageMax`. Kubo itself may exceed that limit. */
+  readonly limitBytes: number
+  /** Free bytes on its disk. `null` if Kubo does not report them. */
+  readonly diskBytes: number | null
+  /** With fewer bytes left than this, Kubo counts as full: pins are still being fetched, and a full disk can damage a repository. */
+  readonly reserveBytes: number
+}
+
+/** The abort reason of a large pin that gives way to others. It continues later in the lane `long`, with the blocks that it has. */
+export class Preempted extends Error {}
+
+const tickMs = 250
+/** A pin without any block after this time moves to the lane `stalled`. Blocks from a nearby node arrive sooner. */
+const firstBlockMs = 300
+/** The same for a pin that has blocks already. Kubo reports progress only twice a second. */
+const pauseMs = 2_000
+/** After this time a fetch moves to the lane `long`. */
+const longMs = 10_000
+/** A stalled pin keeps its slot for this time if others wait. If only retries wait, the time doubles with each attempt. */
+const timeSliceMs = 10_000
+/** Concurrent provider lookups. Each queries dozens of nodes. */
+const lookupsMax = 2
+const lookupTimeoutMs = 20_000
+
+export class FetchMonitor {
+  readonly #parts: FetchMonitorParts
+  readonly #queue: Queue
+  readonly #attempts = new Set<Attempt>()
+  /** Attempts whose pin was offered to other peers for lack of space. */
+  readonly #offered = new WeakSet<Attempt>()
+  #ticker: Disposable | null = null
+  #lookups = 0
+  /** Whether a garbage collection blocked all pins when Kubo was last probed. */
+  #isBlocked = false
+  #probedMs = Number.NEGATIVE_INFINITY
+
+  constructor(parts: FetchMonitorParts, queue: Queue) {
+    this.#parts = parts
+    this.#queue = queue
+  }
+
+  /** Bytes that running pins still have to fetch, as far as their size is known. */
+  get missingBytes(): number {
+    return [...this.#attempts].reduce((bytes, attempt) => bytes + (missingBytesOf(attempt.operation()) ?? 0), 0)
+  }
+
+  /** Watches an attempt until the result is disposed. */
+  watch(attempt: Attempt): Disposable {
+    this.#attempts.add(attempt)
+    this.#ticker ??= this.#parts.clock.every(tickMs, () => this.#tick())
+    return {
+      [Symbol.dispose]: () => {
+        this.#attempts.delete(attempt)
+        if (this.#attempts.size > 0) return
+        this.#ticker?.[Symbol.dispose]()
+        this.#ticker = null
+        this.#isBlocked = false
+      }
+    }
+  }
+
+  /**
+   * Checks before a pin starts that it fits on the disk. Otherwise each attempt would fill a full disk a little more. Blocks that are
+   * already there need no space.
+   *
+   * @throws ClusterError `refused`
+   */
+  async requireSpace(attempt: Attempt, pin: KuboPin): Promise<void> {
+    const { kubo, room } = this.#parts
+    const { diskBytes = null, reserveBytes = 0 } = room?.() ?? {}
+    if (diskBytes === null || diskBytes - reserveBytes >= (missingBytesOf(attempt.operation()) ?? 0)) return
+    const missing = await kubo.missing(pin, { signal: attempt.signal }).catch(error => {
+      // Kubo may be configured to allow only some commands.
+      if (!isFault(error, 'kubo_error')) throw error
+    })
+    const { maxBytes, size } = attempt.operation()
+    // Kubo may need long to walk the blocks that it has, and the pin must not be aborted for lack of space meanwhile.
+    if (missing === null) return attempt.report({ type: 'learned', facts: { maxBytes: Math.max(maxBytes, size ?? 0) } })
+    await this.#offerToOthers(attempt, diskBytes)
+    attempt.signal.throwIfAborted()
+  }
+
+  #tick(): void {
+    const queue = this.#queue
+    const nowMs = this.#parts.clock.monotonicMs()
+    // Searching for a slot takes as long as this loop, so it is not repeated once it has failed.
+    let mayFindSlot = true
+    for (const attempt of this.#attempts) {
+      const { cid, state, progress, size, isLarge, providersAfterMs } = attempt.operation()
+      if (!isRunning(state)) continue
+      // A pin that has read a node may be what the garbage collection waits for.
+      const isBlocked = this.#isBlocked && !progress?.nodes
+      if (isBlocked || state.isBlocked) attempt.report({ type: 'blocked', isBlocked })
+      const idleMs = isBlocked ? 0 : nowMs - state.progressMs
+      const ageMs = nowMs - state.startedMs
+      if ((this.#isBlocked || idleMs >= pauseMs) && nowMs - this.#probedMs >= pauseMs) void this.#probeForCollection()
+      const lane = queue.laneOf(cid)
+      if (lane === undefined || lane === 'quick') continue
+      const isStalled = idleMs >= (progress?.nodes ? pauseMs : firstBlockMs)
+      if (isStalled && lane !== 'stalled') {
+        mayFindSlot &&= !queue.isFull('stalled') || (queue.hasWaiting('main') && this.#abortLongestStalled(() => timeSliceMs))
+        if (mayFindSlot) queue.move(cid, 'stalled')
+      } else if (!isStalled && lane === 'stalled') {
+        // Progress in the first seconds of an attempt does not count: Kubo also reports the blocks that it has already.
+        if (ageMs - idleMs >= pauseMs) queue.move(cid, queue.isFull('long') ? 'main' : 'long')
+      } else if (lane === 'main' && ageMs >= longMs) {
+        if (!queue.isFull('long')) queue.move(cid, 'long')
+        else if (queue.hasWaiting('main') && !isLarge) attempt.abort(new Preempted())
+      }
+      if (idleMs >= providersAfterMs && this.#lookups < lookupsMax) void this.#findProviders(attempt, idleMs)
+      // A small pin is complete before the rest is worth checking.
+      if (ageMs < pauseMs) continue
+      this.#checkSpace(attempt)
+      if (progress?.nodes && size === undefined) void this.#measure(attempt)
+    }
+    if (queue.hasWaiting('stalled') && queue.isFull('stalled'))
+      this.#abortLongestStalled(attempts => timeSliceMs * 2 ** Math.min(attempts, 4))
+  }
+
+  async #probeForCollection(): Promise<void> {
+    this.#probedMs = Number.POSITIVE_INFINITY
+    this.#isBlocked = await this.#parts.kubo.isHoldingPins()
+    this.#probedMs = this.#parts.clock.monotonicMs()
+  }
+
+  /** Aborts the pin that has been stalled longest, if it has used up its time slice. @returns whether there was one */
+  #abortLongestStalled(timeSliceMsOf: (attempts: number) => number): boolean {
+    const nowMs = this.#parts.clock.monotonicMs()
+    let longest: Attempt | undefined
+    let idleMs = 0
+    for (const attempt of this.#attempts) {
+      const { cid, state } = attempt.operation()
+      if (!isRunning(state) || this.#queue.laneOf(cid) !== 'stalled' || attempt.signal.aborted) continue
+      // A waiting client would see the pin fail.
+      if (attempt.waiter() !== null || nowMs - state.progressMs <= idleMs) continue
+      longest = attempt
+      idleMs = nowMs - state.progressMs
+    }
+    if (longest === undefined || idleMs < timeSliceMsOf(longest.operation().attempts)) return false
+    const reason = `no block arrived for ${Math.round(idleMs / 1_000)} s, and other pins wait: no reachable node seems to have the content`
+    longest.abort(new ClusterError({ code: 'timeout' }, reason))
+    return true
+  }
+
+  #checkSpace(attempt: Attempt): void {
+    const space = this.#parts.room?.()
+    if (!space) return
+    const { limitBytes, diskBytes, reserveBytes } = space
+    const missing = missingBytesOf(attempt.operation())
+    const isDiskFull = diskBytes !== null && diskBytes - reserveBytes < (missing ?? 0)
+    if (isDiskFull || limitBytes < (missing ?? 1)) void this.#offerToOthers(attempt, isDiskFull ? diskBytes : null)
+  }
+
+  /**
+   * @param diskBytes free bytes if the pin does not fit on the disk. It then fails unless another peer takes it. `null` if only
+   * `StorageMax` is reached: then Kubo continues to fetch
+   */
+  async #offerToOthers(attempt: Attempt, diskBytes: number | null): Promise<void> {
+    if (this.#offered.has(attempt) || !attempt.isCurrent()) return
+    this.#offered.add(attempt)
+    const missing = missingBytesOf(attempt.operation())
+    const isTaken = await this.#parts.onNoRoom?.(attempt.operation().cid, missing ?? 0).catch(() => false)
+    if (isTaken || diskBytes === null) return
+    const mebibytes = (bytes: number) => `${Math.floor(bytes / 2 ** 20)} MiB`
+    const need = missing === undefined ? '' : `, and this pin needs ${mebibytes(missing)} more`
+    const reason = `the disk of its Kubo has ${mebibytes(diskBytes)} left${need}: make room there, or add a peer`
+    attempt.abort(new ClusterError({ code: 'refused' }, reason))
+  }
+
+  async #findProviders({ operation, report, signal }: Attempt, idleMs: number): Promise<void> {
+    const { cid, providersAfterMs } = operation()
+    report({ type: 'learned', facts: { providersAfterMs: Math.max(2 * providersAfterMs, idleMs) } })
+    this.#lookups++
+    // This fails in a Kubo without a routing system, which finds content only on connected nodes.
+    const providers = await this.#parts.kubo.providers(cid, { signal: deadline(lookupTimeoutMs, signal) }).catch(() => undefined)
+    this.#lookups--
+    if (providers !== undefined) report({ type: 'learned', facts: { providers } })
+  }
+
+  async #measure({ operation, report, signal }: Attempt): Promise<void> {
+    report({ type: 'learned', facts: { size: null } })
+    // Only files and directories have a size.
+    const size = await this.#parts.kubo.sizeOf(operation().cid, { signal }).catch(() => null)
+    report({ type: 'learned', facts: { size } })
+  }
+}
+
+/** The bytes that a pin still has to fetch. `undefined` if its size is unknown. */
+function missingBytesOf({ size, maxBytes }: Operation): number | undefined {
+  return size == null ? undefined : Math.max(0, size - maxBytes)
+}

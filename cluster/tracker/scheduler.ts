@@ -1,0 +1,293 @@
+/**
+ * Owns the operations in memory, one per CID at most, and is their only writer: every change is an event for `operation.ts`, whose effects
+ * are performed here. Queues attempts, retries failed ones, and repeats deferred unpins. Operations that do not fit into memory are left
+ * to the reconciler.
+ */
+import { isFault, messageOf } from '../../src/errors.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import type { Tasks } from '../../src/runtime/lifetime.ts'
+import type { Log } from '../../src/runtime/log.ts'
+import { Recent } from '../../src/runtime/recent.ts'
+import type { Cid, FetchProgress } from '../../src/types.ts'
+import { jittered, retryMinMs } from '../kubo/retries.ts'
+import { Watchers } from '../state/watchers.ts'
+import type { Attempt, Executor, Waiter } from './executor.ts'
+import { type FetchMonitor, Preempted } from './fetch-monitor.ts'
+import { isRunning, type Operation, type OperationEvent, ownsAttempt, statusOf, transition } from './operation.ts'
+import type { Queue } from './queue.ts'
+import type { Reconciler } from './reconciler.ts'
+import type { Wanted } from './tracker-api.ts'
+
+export interface SchedulerParts {
+  readonly queue: Queue
+  readonly executor: Executor
+  readonly monitor: FetchMonitor
+  /** Counts what does not fit into memory, and finds it again later. */
+  readonly backlog: Pick<Reconciler, 'drop' | 'setAside' | 'wake'>
+  readonly tasks: Tasks
+  readonly onUnreachable: (reason: string) => void
+  readonly tell?: (topic: string, text: string) => void
+  readonly onIdle?: () => void
+  readonly clock: Clock
+  readonly log: Log
+}
+
+export interface SchedulerSettings {
+  /** Time between two sweeps, and the longest backoff of a failed operation. */
+  readonly recoverIntervalMs: number
+  /** Pins that are younger than this and have failed no more than `priorityMaxRetries` times start first. */
+  readonly priorityMaxAgeMs: number
+  readonly priorityMaxRetries: number
+  /** The most operations in memory. For tests. */
+  readonly windowMax?: number
+}
+
+/** The most entries in each cache of CIDs. A deferred unpin that does not fit is found by the next sweep. */
+const cacheMax = 1_000
+
+export class Scheduler {
+  readonly #parts: SchedulerParts
+  readonly #settings: SchedulerSettings
+  readonly #windowMax: number
+  readonly #operations = new Map<Cid, Operation>()
+  /** Aborts the running attempt of a CID. */
+  readonly #aborts = new Map<Cid, AbortController>()
+  /** Unpins to repeat: other holders do not have their copies yet, or Kubo may have completed an interrupted pin. Times are monotonic. */
+  readonly #deferred = new Map<Cid, { readonly sinceMs: number; readonly dueMs: number }>()
+  /** Pins that Kubo has just removed. It has their blocks until the next garbage collection. */
+  readonly #justUnpinned = new Recent<Cid, true>(cacheMax)
+  /** The final progress of recently completed pins. */
+  readonly #fetched = new Recent<Cid, FetchProgress>(cacheMax)
+  readonly #waiters = { progress: new Watchers<Cid>(), result: new Watchers<Cid>() }
+  /** Called with each CID whose status or progress has changed. They must not throw. */
+  readonly listeners = new Set<(cid: Cid) => void>()
+  readonly #counts = { pin_queued: 0, pinning: 0, pin_error: 0, unpin_queued: 0, unpinning: 0, unpin_error: 0 }
+
+  constructor(parts: SchedulerParts, settings: SchedulerSettings) {
+    this.#parts = parts
+    this.#settings = settings
+    this.#windowMax = settings.windowMax ?? 10_000
+  }
+
+  get operations(): ReadonlyMap<Cid, Operation> {
+    return this.#operations
+  }
+
+  get counts(): { readonly queued: number; readonly pinning: number; readonly failed: number; readonly unpinning: number } {
+    const { pin_queued, pinning, pin_error, unpin_queued, unpinning, unpin_error } = this.#counts
+    return { queued: pin_queued, pinning, failed: pin_error + unpin_error, unpinning: unpin_queued + unpinning }
+  }
+
+  /** Whether the reconciler may add operations. Half of the memory is reserved for new pins, so that they do not wait behind a backlog. */
+  get hasCapacity(): boolean {
+    return this.#operations.size < this.#windowMax / 2
+  }
+
+  /** Whether there are too few operations for their records to share a write. */
+  get isNearlyIdle(): boolean {
+    return this.#operations.size <= 2
+  }
+
+  isDeferred(cid: Cid): boolean {
+    return this.#deferred.has(cid)
+  }
+
+  /** The progress of a running pin, or of one that was among the last to complete. */
+  progressOf(cid: Cid): FetchProgress | null {
+    return this.#operations.get(cid)?.progress ?? this.#fetched.get(cid) ?? null
+  }
+
+  waiterOf(cid: Cid): Waiter | null {
+    return this.#waiters.progress.has(cid) ? 'progress' : this.#waiters.result.has(cid) ? 'result' : null
+  }
+
+  /** Registers a client that waits for `cid`, until the result is disposed. Its operation moves to the front of the queue. */
+  addWaiter(cid: Cid, waiter: Waiter, listener: () => void): Disposable {
+    const subscription = this.#waiters[waiter].watch(cid, listener)
+    this.#parts.queue.prioritize(cid)
+    return subscription
+  }
+
+  /** See `Tracker.want`. */
+  want(pin: Wanted): void {
+    const { cid, origins } = pin
+    if (!this.#fits(cid)) return this.#parts.backlog.drop(cid, 'pin')
+    const before = this.#operations.get(cid)
+    const after = this.dispatch(cid, { type: 'want', pin })
+    if (after === before || after?.state !== before?.state) return
+    // The running fetch continues with the new version, which may name new origins.
+    const added = origins.filter(origin => !before?.pin?.origins.includes(origin))
+    void this.#parts.executor.connect(added, { signal: this.#aborts.get(cid)?.signal })
+  }
+
+  /** See `Tracker.release`. */
+  release(cid: Cid, version: number): void {
+    if (this.#fits(cid)) this.dispatch(cid, { type: 'release', version })
+    else this.#parts.backlog.drop(cid, 'unpin')
+  }
+
+  /** Applies `event` to the operation of `cid`, and performs the effects. @returns the operation that the event has left */
+  dispatch(cid: Cid, event: OperationEvent): Operation | undefined {
+    const { clock } = this.#parts
+    const { priorityMaxAgeMs, priorityMaxRetries } = this.#settings
+    const before = this.#operations.get(cid)
+    const context = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs(), priorityMaxAgeMs, priorityMaxRetries }
+    const after = transition(cid, before, event, context)
+    if (after === before) return after
+    if (before) this.#counts[statusOf(before)]--
+    if (after) this.#counts[statusOf(after)]++
+    if (after) this.#update(before, after)
+    else if (before) this.#remove(before)
+    return after
+  }
+
+  /** Each second, retries the failed operations and the deferred unpins that are due. */
+  async run(stop: AbortSignal): Promise<void> {
+    const { clock } = this.#parts
+    for (;;) {
+      await clock.sleep(1_000, { signal: stop })
+      const nowMs = clock.monotonicMs()
+      for (const { cid, state } of this.#operations.values())
+        if (state.name === 'failed' && state.retryAtMs <= nowMs) this.dispatch(cid, { type: 'retry' })
+      for (const [cid, { sinceMs, dueMs }] of this.#deferred)
+        if (dueMs <= nowMs) this.dispatch(cid, { type: 'schedule', pin: null, history: { sinceMs } })
+    }
+  }
+
+  /** Aborts the running attempts, and waits for their end. */
+  stop(): Promise<void> {
+    for (const abort of this.#aborts.values()) abort.abort(new Error('this peer stops'))
+    return this.#parts.queue.stop()
+  }
+
+  /** A pin that a client waits for always fits, because the number of clients is limited. */
+  #fits(cid: Cid): boolean {
+    return this.#operations.size < this.#windowMax || this.#operations.has(cid) || this.waiterOf(cid) !== null
+  }
+
+  #update(before: Operation | undefined, after: Operation): void {
+    const { cid, state } = after
+    this.#operations.set(cid, after)
+    if (before === undefined) this.#deferred.delete(cid)
+    else if (isRunning(before.state) && !isRunning(state))
+      this.#aborts.get(cid)?.abort(new Error(after.error || 'a newer version of the pin replaces this operation'))
+    if (before === undefined || isVisibleChange(before, after)) this.#notify(cid)
+    if (state === before?.state) return
+    if (state.name === 'queued') this.#enqueue(after)
+    else if (state.name === 'cancelled' && before !== undefined) {
+      this.#parts.queue.remove(cid)
+      this.#parts.tasks.run('cancelled pin', async () => void (await this.#recordFailure(after)))
+    }
+  }
+
+  #remove({ cid, pin, progress }: Operation): void {
+    this.#operations.delete(cid)
+    if (pin === null) this.#fetched.delete(cid)
+    // A pin that was already there has no new progress, so the numbers of its last fetch are kept.
+    else if (progress) this.#fetched.set(cid, progress)
+    this.#notify(cid)
+    if (this.#operations.size < this.#windowMax / 4) this.#parts.backlog.wake()
+    if (this.#operations.size === 0) this.#parts.onIdle?.()
+  }
+
+  #notify(cid: Cid): void {
+    this.#waiters.progress.notify(cid)
+    this.#waiters.result.notify(cid)
+    for (const listener of this.listeners) listener(cid)
+  }
+
+  #enqueue({ cid, pin, isLarge, isPriority, attempts }: Operation): void {
+    const { queue, tasks } = this.#parts
+    // A pin that is wanted again right after its removal starts at once, before a garbage collection takes its blocks.
+    const isQuick = pin === null || this.#justUnpinned.get(cid)
+    if (pin) this.#justUnpinned.delete(cid)
+    const isAwaited = this.waiterOf(cid) !== null
+    const lane = isQuick ? 'quick' : isLarge ? 'long' : attempts > 0 && !isAwaited ? 'stalled' : 'main'
+    queue.add({ cid, lane, isPriority, isAwaited, run: () => tasks.runToEnd('pin', () => this.#attempt(cid)) })
+  }
+
+  async #attempt(cid: Cid): Promise<void> {
+    const { executor, monitor } = this.#parts
+    const operation = this.dispatch(cid, { type: 'start' })
+    if (operation?.state.name !== 'preparing') return
+    const abort = new AbortController()
+    this.#aborts.set(cid, abort)
+    const attempt = this.#attemptOf(operation, abort)
+    try {
+      if (operation.pin) {
+        using _monitored = monitor.watch(attempt)
+        await monitor.requireSpace(attempt, operation.pin)
+        await executor.pin(attempt, operation.pin)
+      } else {
+        const isDone = await executor.unpin(attempt, () => this.#justUnpinned.set(cid, true))
+        // Kubo may complete an interrupted pin a moment later.
+        if (attempt.isCurrent() && (!isDone || operation.followsPin)) this.#defer(operation)
+      }
+    } catch (error) {
+      this.#aborts.delete(cid)
+      return this.#fail(cid, error)
+    }
+    this.#aborts.delete(cid)
+    this.dispatch(cid, { type: 'succeeded' })
+  }
+
+  #attemptOf(started: Operation, abort: AbortController): Attempt {
+    const { cid } = started
+    const operation = () => this.#operations.get(cid) ?? started
+    const isCurrent = () => this.#aborts.get(cid) === abort && ownsAttempt(operation())
+    return {
+      signal: abort.signal,
+      abort: reason => abort.abort(reason),
+      operation,
+      isCurrent,
+      report: event => void (isCurrent() && this.dispatch(cid, event)),
+      waiter: () => this.waiterOf(cid),
+      isUrgent: () => this.isNearlyIdle && this.waiterOf(cid) !== null
+    }
+  }
+
+  async #fail(cid: Cid, error: unknown): Promise<void> {
+    const { tasks, backlog, log, tell, onUnreachable } = this.#parts
+    const before = this.#operations.get(cid)
+    // If the store has failed, this peer is about to stop. The operation has not failed: the next start finds it.
+    if (!before || !isRunning(before.state) || tasks.signal.aborted || isFault(error, 'storage_failed')) return
+    if (error instanceof Preempted) return void this.dispatch(cid, { type: 'preempted' })
+    const isKuboGone = isFault(error, 'kubo_unreachable')
+    if (isKuboGone) onUnreachable(messageOf(error))
+    const backoffMs = this.#backoffMs(retryMinMs * 2 ** before.attempts)
+    const after = this.dispatch(cid, { type: 'failed', reason: messageOf(error), isKuboGone, backoffMs })
+    if (after?.state.name !== 'failed') return
+    const { pin, attempts, error: reason } = after
+    log.warn({ cid, attempt: attempts, reason }, pin ? 'pin failed' : 'unpin failed')
+    // Only the first failure is an event. The status shows the others.
+    if (attempts === 1) tell?.('pins failed', `${cid} ${pin ? 'could not be pinned' : 'could not be removed'}: ${reason}`)
+    // Failed operations must not fill the memory. Those above an eighth of it are evicted, and retried after the next sweep.
+    if (!(await this.#recordFailure(after)) || this.counts.failed <= this.#windowMax / 8) return
+    backlog.setAside()
+    this.dispatch(cid, { type: 'evict' })
+  }
+
+  /** @returns whether the operation is still in the state that was recorded */
+  async #recordFailure(operation: Operation): Promise<boolean> {
+    const isUnchanged = () => this.#operations.get(operation.cid)?.state === operation.state
+    await this.#parts.executor.recordFailure(operation, isUnchanged)
+    return isUnchanged()
+  }
+
+  /** The longer an unpin has been deferred, the later its next attempt. */
+  #defer({ cid, sinceMs }: Operation): void {
+    const nowMs = this.#parts.clock.monotonicMs()
+    if (this.#deferred.size < cacheMax)
+      this.#deferred.set(cid, { sinceMs, dueMs: nowMs + this.#backoffMs(Math.max(retryMinMs, nowMs - sinceMs)) })
+  }
+
+  #backoffMs(ms: number): number {
+    return jittered(Math.min(this.#settings.recoverIntervalMs, ms))
+  }
+}
+
+const visibleFields = ['pin', 'error', 'progress', 'damage', 'size', 'providers', 'attempts'] as const
+
+function isVisibleChange(before: Operation, after: Operation): boolean {
+  return statusOf(before) !== statusOf(after) || visibleFields.some(field => before[field] !== after[field])
+}
