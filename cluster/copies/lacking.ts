@@ -9,7 +9,7 @@ import type { Cid, PeerId } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { type Holding, isLost, type Records } from '../tracker/records.ts'
+import { type CopyRecord, isLost, type Records } from '../tracker/records.ts'
 import type { Tracker, Wanted } from '../tracker/tracker-api.ts'
 import type { Copies } from './copies.ts'
 import {
@@ -129,7 +129,7 @@ export class Lacking {
   }
 }
 
-function lackingOf({ cid, mode }: Wanted, row: Holding | undefined): readonly LackingPin[] {
+function lackingOf({ cid, mode }: Wanted, row: CopyRecord | undefined): readonly LackingPin[] {
   const isWhole = row?.isPinned && !row.isDamaged && (row.mode === 'recursive' || mode === 'direct')
   return isWhole ? [] : [{ cid, wasHeld: row !== undefined && isLost(row) }]
 }

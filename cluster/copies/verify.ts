@@ -15,7 +15,7 @@ import { findOnOlderPeer, isUnknownCall } from './legacy.ts'
 export interface CopyVerifierParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly pinset: Pick<Pinset, 'get'>
-  readonly tracker: Pick<Tracker, 'hasPin' | 'verify' | 'inspectionError'>
+  readonly tracker: Pick<Tracker, 'hasPin' | 'verify' | 'isUnchecked'>
   readonly kubo: Pick<Kubo, 'hasPin'>
   /** The peer id of this peer's Kubo. `null` until it is known. */
   readonly kuboId: () => string | null
@@ -99,8 +99,8 @@ export class CopyVerifier {
 
   async #findOne(pin: KuboPin, options: Abortable): Promise<Finding> {
     const { tracker, kubo } = this.#parts
-    // If Kubo refuses scrubbing, there is no evidence that its copies are intact.
-    if (await tracker.hasPin(pin, options)) return tracker.inspectionError === '' ? 'yes' : 'unsure'
+    // If the blocks cannot be checked, there is no evidence that the copy is intact.
+    if (await tracker.hasPin(pin, options)) return tracker.isUnchecked(pin.cid) ? 'unsure' : 'yes'
     return (await covers(kubo, pin, options)) ? 'unsure' : 'no'
   }
 }

@@ -57,7 +57,7 @@ export function failedChecks(answering: Peers, reportOf: ReportOf): Found[] {
       found(
         'pin-checks-refused',
         { about: id, peers: [id], urgency: 'later' },
-        `${name}: whether its pins are whole cannot be checked, because its Kubo refuses: ${error.replace(/\.$/, '')}`,
+        `${name}: whether its pins are whole cannot be checked: ${error.replace(/\.$/, '')}`,
         'Allow /api/v0/dag/stat and /api/v0/block/stat to the secret of this peer (API.Authorizations), and let a proxy in front of Kubo wait for their answers',
         'Until then, copies that move to this peer also stay where they were'
       )

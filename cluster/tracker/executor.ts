@@ -14,9 +14,8 @@ import { Lookups } from './lookups.ts'
 import type { AttemptEvent, Operation } from './operation.ts'
 import { PinBatches } from './pin-batches.ts'
 import type { Queue } from './queue.ts'
-import { eitherName, type Holding, isName, type Records } from './records.ts'
-import { mend } from './repair.ts'
-import { hasFailed } from './sweep.ts'
+import { type CopyRecord, eitherName, isName, type Records } from './records.ts'
+import { repair } from './scrubber.ts'
 import type { Wanted } from './tracker-api.ts'
 
 /** One run of an operation. It changes the operation only by reporting events to the scheduler. */
@@ -262,7 +261,7 @@ export class Executor {
   }
 
   /** The record of a CID that Kubo has not pinned, as of now. */
-  newRecord(mode: PinMode): Holding {
+  newRecord(mode: PinMode): CopyRecord {
     const { generation } = this.#parts.records
     return {
       isOurs: false,
@@ -276,12 +275,12 @@ export class Executor {
     }
   }
 
-  async #readRecord(attempt: Attempt, cid: Cid): Promise<Holding | undefined> {
+  async #readRecord(attempt: Attempt, cid: Cid): Promise<CopyRecord | undefined> {
     const { records, names, onReadmitted } = this.#parts
     const { signal } = attempt
     const { mayBeEvicted } = attempt.operation()
     const record = await records.get(cid)
-    if (mayBeEvicted && record && hasFailed({ holdings: records }, record)) onReadmitted()
+    if (mayBeEvicted && records.hasFailed(record)) onReadmitted()
     if (mayBeEvicted) attempt.report({ type: 'learned', facts: { mayBeEvicted: false } })
     signal.throwIfAborted()
     if (!this.#interrupted.get(cid) || !record?.isOurs || record.name === undefined) return record
@@ -297,7 +296,7 @@ export class Executor {
     return manual
   }
 
-  #write(attempt: Attempt, before: Holding | undefined, after: Holding): Promise<void> {
+  #write(attempt: Attempt, before: CopyRecord | undefined, after: CopyRecord): Promise<void> {
     return this.#parts.records.write([{ cid: attempt.operation().cid, before, after }], { isHurried: attempt.isUrgent() })
   }
 
@@ -305,7 +304,7 @@ export class Executor {
    * Whether a manual pin has replaced that of the cluster: it has another name now, or another mode. A pin without a name may be either,
    * and counts as ours unless all our pins have one.
    */
-  async #isManual(cid: Cid, { mode, name, isPinned }: Holding, options: Abortable): Promise<boolean> {
+  async #isManual(cid: Cid, { mode, name, isPinned }: CopyRecord, options: Abortable): Promise<boolean> {
     const { kubo, names } = this.#parts
     if (mode === 'direct' && (await kubo.hasPin({ cid, mode: 'recursive' }, options))) return true
     if (name === undefined) return false
@@ -323,7 +322,7 @@ export class Executor {
   async #repair({ signal, report }: Attempt, pin: Wanted, damage: string): Promise<void> {
     report({ type: 'learned', facts: { damage } })
     await this.connect(pin.origins, { signal })
-    await mend(this.#parts.kubo, pin, { signal, onProgress: progress => report({ type: 'progress', progress }) })
+    await repair(this.#parts.kubo, pin, { signal, onProgress: progress => report({ type: 'progress', progress }) })
     report({ type: 'learned', facts: { damage: '' } })
     this.#parts.log.info({ cid: pin.cid, damage }, 'damaged pin is whole again')
   }

@@ -1,7 +1,7 @@
 /** The status of a pin on this peer: from its operation or, if there is none, from its record. */
 import type { FetchProgress } from '../../src/types.ts'
 import { type Operation, stallMs, statusOf } from './operation.ts'
-import type { Holding } from './records.ts'
+import type { CopyRecord } from './records.ts'
 import type { LocalStatus, Wanted } from './tracker-api.ts'
 
 /** @param nowMs on the monotonic clock @param kuboError why a queued operation waits, if Kubo does not answer */
@@ -48,7 +48,7 @@ interface Circumstances {
 
 /** The status of a CID that has no operation. @param wanted `null` if this peer should not hold it */
 export function statusFromRecord(
-  record: Holding | undefined,
+  record: CopyRecord | undefined,
   wanted: Pick<Wanted, 'version'> | null,
   { isBehind, wallMs, fetched, kuboError }: Circumstances
 ): LocalStatus {

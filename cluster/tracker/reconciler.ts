@@ -1,239 +1,473 @@
 /**
- * Decides when wanted pins, rows and Kubo's pins are compared. A sweep compares all three, at intervals and when asked. A refill compares
- * only wanted pins and rows, while there are more operations than fit into memory. These lists may be out of date, so each difference is
- * checked once more before anything is done about it.
+ * Finds the CIDs that need an operation, by comparing three lists: the wanted pins, the records, and Kubo's pins.
+ *
+ * - A sweep compares all three, periodically and on request. It needs little memory: first Kubo's list is written into the records under a
+ *   new generation, then records and wanted pins are merged in the order of CID bytes.
+ * - A refill compares only wanted pins and records, while there is a backlog: operations that did not fit into memory.
+ * - The removal check notices pins that were removed in Kubo by hand. It is cheaper than a sweep, because it writes nothing.
+ *
+ * Lists go stale while they are read, so every difference passes through {@link Reconciler.reconcile}, which reads that CID again.
  */
-
 import { isFault, messageOf } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
+import { deadline } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import type { Cid } from '../../src/types.ts'
+import { Wakeup } from '../../src/runtime/worker.ts'
+import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
+import type { Cid, PinMode } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
-import { Backlog } from './backlog.ts'
-import { cancelledError } from './records.ts'
-import { type Difference, hasFailed, meets, record, type SweepParts, walk } from './sweep.ts'
+import { type CopyRecord, cancelledError, hasMode, meets, type Records } from './records.ts'
 import type { Wanted } from './tracker-api.ts'
 
-export interface ReconcilerParts extends Omit<SweepParts, 'nowMs' | 'takesOver'> {
-  readonly kubo: Pick<Kubo, 'pins'>
+export interface ReconcilerParts {
+  readonly kubo: Pick<Kubo, 'hasPin' | 'pins'>
+  readonly records: Records
+  readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<Wanted>
   readonly wish: (cid: Cid) => Promise<Wanted | undefined>
-  readonly hasRoom: () => boolean
-  /** Starts an operation. `pin` is `null` to unpin. `error` says why the last attempt failed, and `attempts` how many failed in a row. */
-  readonly put: (cid: Cid, pin: Wanted | null, options: PutOptions) => void
+  /** Whether an operation owns the record of `cid`. Such CIDs are skipped. */
+  readonly isOwned: (cid: Cid) => boolean
+  /** Whether Kubo answers, and there is a record for each of its pins. */
+  readonly isReady: () => boolean
+  /** Whether another operation fits into memory. */
+  readonly hasCapacity: () => boolean
+  /** Starts an operation. `pin` is `null` to unpin. */
+  readonly schedule: (cid: Cid, pin: Wanted | null, history: FailureHistory) => void
   readonly onUnreachable: (reason: string) => void
   readonly tell?: (topic: string, text: string) => void
   readonly clock: Clock
   readonly log: Log
 }
 
-export interface PutOptions {
+export interface ReconcilerSettings {
+  /** Time between two sweeps. */
+  readonly recoverIntervalMs: number
+  /** Whether wanted pins that Kubo already has become ours, and may be removed later. */
+  readonly takesOver?: boolean | undefined
+  /** Time between two lists of the removal check. The default notices a removed pin within a minute. For tests. */
+  readonly listIntervalMs?: number | undefined
+}
+
+/** What a record says about earlier attempts. */
+interface FailureHistory {
+  /** Why the last attempt failed, and how many failed in a row. */
   readonly error: string
   readonly attempts: number
-  /** The pin was cancelled, and nobody has asked for it since. */
+  /** The pin was cancelled, and has not been requested since. */
   readonly isCancelled?: boolean
 }
 
-export interface ComparisonSettings {
-  /** Time between two sweeps. */
-  readonly recoverIntervalMs: number
-  readonly takesOver?: boolean | undefined
+/** What the merge has found for one CID. */
+interface Finding {
+  readonly cid: Cid
+  /** A correction, which is written only if the record is still `before`. `null` deletes it. */
+  readonly change?: { readonly before: CopyRecord; readonly after: CopyRecord | null }
+  /**
+   * `pins`: a wanted pin that Kubo lacks. `unpins`: a copy of ours that is no longer wanted. `failures`: one of these that has failed since
+   * the last sweep began. `obsolete`: a failed pin that is no longer wanted; only in a refill.
+   */
+  readonly difference?: 'pins' | 'unpins' | 'failures' | 'obsolete'
 }
 
+const modes = ['recursive', 'direct'] as const
 /** Time until the next sweep if one has failed. */
 const retryMs = 10_000
+/** Records that a sweep writes at once. */
+const batchMax = 500
+/** Time between two spot checks. One missing pin is enough to notice an emptied repository. */
+const spotCheckMs = 5_000
+const lookupMs = 10_000
+/** Records that one spot check reads while it searches for a wanted pin. Kubo may have many other pins. */
+const spotRecordsMax = 1_000
+/** After a list, Kubo rests this many times as long as the list took. Above about 100,000 pins, lists therefore come less often. */
+const listRestFactor = 20
+/** Upper bound for the time to list one pin. If a list takes longer, Kubo hung meanwhile, which must not prolong the rest. */
+const listedPinMsMax = 0.1
+/** If more pins were removed, a sweep is cheaper than a lookup for each. */
+const removedMax = 100
 
 export class Reconciler {
+  /** Operations that are not in memory. Estimates: a CID that changes several times during a pass is counted each time. */
+  readonly backlog = { pins: 0, unpins: 0, failures: 0 }
   readonly #parts: ReconcilerParts
-  readonly #intervalMs: number
-  readonly #takesOver: boolean
-  readonly #backlog = new Backlog()
-  /** Failed operations that are no longer in memory. The next sweep tries them again. */
-  #failures = 0
-  #isAsked = false
+  readonly #settings: ReconcilerSettings
+  readonly #wakeup = new Wakeup()
+  /** CIDs that {@link reconcile} is reading. One is removed if an operation for it is dropped meanwhile. */
+  readonly #reconciling = new Set<Cid>()
+  /** True at first, because nothing is known before the first sweep. */
+  #isBehind = true
+  /** The pass over the backlog continues after this CID. */
+  #refillCursor: Cid | null = null
+  /** Whether the present pass may have missed an operation, so that another must follow. */
+  #needsAnotherPass = false
+  #droppedDuringSweep = { pins: 0, unpins: 0 }
+  #isSweepRequested = false
   #hasSwept = false
-  #sweptMs = Number.NEGATIVE_INFINITY
-  #wake = Promise.withResolvers<void>()
-  /** CIDs that are being checked. A CID is removed if an operation for it is dropped meanwhile. */
-  readonly #looking = new Set<Cid>()
+  #comparedMs = Number.NEGATIVE_INFINITY
+  #spotCursor: Uint8Array | undefined
 
-  constructor(parts: ReconcilerParts, { recoverIntervalMs, takesOver = false }: ComparisonSettings) {
+  constructor(parts: ReconcilerParts, settings: ReconcilerSettings) {
     this.#parts = parts
-    this.#intervalMs = recoverIntervalMs
-    this.#takesOver = takesOver
+    this.#settings = settings
   }
 
-  /** Whether a sweep has ended. From then on there is a row for each pin that Kubo had at the last sweep. */
+  /** Whether a sweep has completed. From then on there is a record for each pin that Kubo had at the last sweep. */
   get hasSwept(): boolean {
     return this.#hasSwept
   }
 
-  /** When the last successful sweep began, on the monotonic clock. */
-  get sweptMs(): number {
-    return this.#sweptMs
+  /** When the last complete comparison with all of Kubo's pins began, on the monotonic clock. */
+  get comparedMs(): number {
+    return this.#comparedMs
   }
 
+  /** Whether there may be pins or unpins that are not in memory. */
   get isBehind(): boolean {
-    return this.#backlog.isBehind
+    return this.#isBehind
   }
 
-  /** Whether some operations are not in memory. */
+  /** Like {@link isBehind}, but also counts evicted failures. */
   get isPartial(): boolean {
-    return this.#backlog.isBehind || this.#failures > 0
-  }
-
-  /** The number of operations that are not in memory, by kind. */
-  get beyond(): { readonly pins: number; readonly unpins: number; readonly failures: number } {
-    return { pins: this.#backlog.pins, unpins: this.#backlog.unpins, failures: this.#failures }
+    return this.#isBehind || this.backlog.failures > 0
   }
 
   /** Call it if an operation did not fit into memory. A refill finds it later. */
   drop(cid: Cid, kind: 'pin' | 'unpin'): void {
-    this.#looking.delete(cid)
-    this.#backlog.drop(kind)
+    this.#reconciling.delete(cid)
+    this.fallBehind()
+    this.backlog[`${kind}s`]++
+    this.#droppedDuringSweep[`${kind}s`]++
   }
 
-  /** Call it if wanted pins have changed without an operation for each. */
+  /** Call it if wanted pins have changed without an operation for each. The reconciler is behind until a later pass has ended. */
   fallBehind(): void {
-    this.#backlog.fallBehind()
+    this.#isBehind = true
+    this.#needsAnotherPass = true
   }
 
-  /** Call it if a failed operation leaves the memory. */
-  setAside(): void {
-    this.#failures++
+  /** Call it if a failed operation is evicted from memory. The next sweep retries it. */
+  onEvicted(): void {
+    this.backlog.failures++
   }
 
-  /** Call it if a pin whose failure was set aside has an operation again, or is no longer wanted. */
-  tookBack(): void {
-    this.#failures = Math.max(0, this.#failures - 1)
+  /** Call it if a CID whose failure was evicted has an operation again, or is no longer wanted. */
+  onReadmitted(): void {
+    this.backlog.failures = Math.max(0, this.backlog.failures - 1)
   }
 
-  /** Asks for a sweep soon. */
-  ask(): void {
-    this.#isAsked = true
-    this.#wake.resolve()
+  requestSweep(): void {
+    this.#isSweepRequested = true
+    this.#wakeup.wake()
   }
 
-  /** Call it if there may be room in memory again. */
+  /** Call it if operations may fit into memory again. */
   wake(): void {
-    if (this.#backlog.isBehind) this.#wake.resolve()
+    if (this.#isBehind) this.#wakeup.wake()
   }
 
-  async run(stop: AbortSignal): Promise<void> {
-    const { clock, holdings, hasRoom } = this.#parts
-    await holdings.start()
-    let dueMs = Number.NEGATIVE_INFINITY
-    let restedMs = Number.NEGATIVE_INFINITY
-    for (;;) {
-      this.#wake = Promise.withResolvers()
-      const beganMs = clock.monotonicMs()
-      if (beganMs >= dueMs || (this.#isAsked && beganMs >= restedMs)) {
-        this.#isAsked = false
-        const isDone = await this.#attempt(() => this.#sweep(stop), stop)
-        if (isDone) this.#sweptMs = beganMs
-        const endedMs = clock.monotonicMs()
-        // Kubo rests at least as long as a sweep took, however often sweeps are asked for.
-        restedMs = endedMs + (endedMs - beganMs)
-        dueMs = isDone ? endedMs + this.#intervalMs : Math.max(restedMs, endedMs + Math.min(this.#intervalMs, retryMs))
-      }
-      // Start another refill if an operation did not fit during this one. If none is running, nothing else would start it.
-      let goesOn = true
-      while (goesOn && this.#backlog.isBehind && hasRoom()) goesOn = await this.#attempt(() => this.#refill(stop), stop)
-      const nextMs = (this.#isAsked ? Math.min(dueMs, restedMs) : dueMs) - clock.monotonicMs()
-      await sleepUnlessWoken(clock, Math.max(0, nextMs), { woken: this.#wake.promise, signal: stop })
-    }
-  }
-
-  async #attempt(work: () => Promise<void>, stop: AbortSignal): Promise<boolean> {
-    try {
-      await work()
-      return true
-    } catch (error) {
-      stop.throwIfAborted()
-      if (isFault(error, 'kubo_unreachable')) this.#parts.onUnreachable(error.message)
-      else this.#parts.log.warn({ reason: messageOf(error) }, 'comparison with kubo failed')
-      return false
-    }
-  }
-
-  async #sweep(stop: AbortSignal): Promise<void> {
-    const parts = this.#walkParts()
-    const sweep = await parts.holdings.nextSweep()
-    // Rows of earlier versions have no names.
-    await record({ ...parts, kubo: this.#parts.kubo }, sweep, { isNaming: !this.#hasSwept, signal: stop })
-    this.#backlog.beginCount()
-    // Keep the old numbers until the sweep has seen everything.
-    const beyond = { pins: 0, unpins: 0, failures: 0 }
-    const failuresBefore = this.#failures
-    await walk(parts, {
-      sweep,
-      signal: stop,
-      onDifference: async (cid, difference) => {
-        if (difference === 'failed') beyond.failures++
-        else if (this.#parts.hasRoom()) await this.reconcile(cid)
-        else if (difference === 'surplus') beyond.unpins++
-        else beyond.pins++
-        return true
-      }
-    })
-    this.#backlog.endCount(beyond)
-    this.#hasSwept = true
-    // Add the operations that failed during the sweep, because the walk may have read their rows before that.
-    this.#failures = beyond.failures + this.#failures - failuresBefore
-  }
-
-  async #refill(stop: AbortSignal): Promise<void> {
-    const after = this.#backlog.goOn()
-    const onDifference = async (cid: Cid, difference: Difference) => {
-      // Failed operations are tried once after each sweep, not in a refill.
-      if (difference === 'failed') return true
-      if (difference === 'void') {
-        this.tookBack()
-        return true
-      }
-      this.#backlog.took(difference === 'surplus' ? 'unpin' : 'pin')
-      await this.reconcile(cid)
-      return this.#parts.hasRoom()
-    }
-    this.#backlog.stopped(await walk(this.#walkParts(), { after, signal: stop, onDifference }))
-  }
-
-  /** Reads the wanted pin and the row of `cid`, and starts the operation that is needed, if any. */
+  /** Reads the wanted pin and the record of `cid`, and starts the operation that is needed, if any. */
   async reconcile(cid: Cid): Promise<void> {
-    this.#looking.add(cid)
-    const [wish, row] = await Promise.all([this.#parts.wish(cid), this.#parts.holdings.get(cid)])
-    // The operation was dropped meanwhile, or another one has started. In the first case the next round finds it.
-    if (!this.#looking.delete(cid) || this.#parts.isOwned(cid)) return
-    // It has failed since the walk read its row, and is already counted.
-    if (row && hasFailed(this.#parts, row)) return
-    if (wish ? row && meets(row, wish) : !(row?.isOurs && row.isPinned)) return
-    if (wish && row?.error === cancelledError) {
-      const isCancelled = row.version >= wish.version
-      this.#parts.put(cid, wish, { error: isCancelled ? row.error : '', attempts: 0, isCancelled })
-      return
+    const { wish, records, isOwned, schedule } = this.#parts
+    this.#reconciling.add(cid)
+    const [pin, record] = await Promise.all([wish(cid), records.get(cid)])
+    // An operation has started meanwhile, or was dropped. In the second case the next pass finds it.
+    if (!this.#reconciling.delete(cid) || isOwned(cid)) return
+    // It has failed since the merge read its record, and is already counted.
+    if (records.hasFailed(record)) return
+    if (pin ? record && meets(record, pin) : !(record?.isOurs && record.isPinned)) return
+    if (pin && record?.error === cancelledError) {
+      const isCancelled = record.version >= pin.version
+      return schedule(cid, pin, { error: isCancelled ? record.error : '', attempts: 0, isCancelled })
     }
-    // The error in a row belongs to this operation only if that has not succeeded. If Kubo has a wanted pin, the error is about its blocks
+    // The error in a record belongs to this operation only if that has not succeeded. If Kubo has a wanted pin, the error is about its blocks
     // or about an earlier unpin.
-    const isFailure = row !== undefined && !row.isDamaged && row.isPinned === (wish === undefined)
-    this.#parts.put(cid, wish ?? null, isFailure ? { error: row.error, attempts: row.attempts ?? 1 } : { error: '', attempts: 0 })
+    const isFailure = record !== undefined && !record.isDamaged && record.isPinned === (pin === undefined)
+    schedule(cid, pin ?? null, isFailure ? { error: record.error, attempts: record.attempts ?? 1 } : { error: '', attempts: 0 })
   }
 
-  /** Call it if Kubo does not have a pin that has a row. */
-  async lost(cid: Cid): Promise<void> {
-    const { holdings, isOwned, clock, log } = this.#parts
+  /** Call it if Kubo lacks a pin that its record says it has. */
+  async markLost(cid: Cid): Promise<void> {
+    const { records, isOwned, clock, log } = this.#parts
     let isLost = false
-    await holdings.update([cid], (_, now) => {
+    await records.update([cid], (_, now) => {
+      // An operation may have started since Kubo was asked.
       if (!now?.isPinned || isOwned(cid)) return undefined
       isLost = true
       return { ...now, isPinned: false, isDamaged: false, timestamp: clock.wallMs(), error: '' }
     })
-    // An operation for it has started since Kubo was asked.
     if (!isLost) return
     log.warn({ cid }, 'pin is gone from kubo')
     this.#parts.tell?.('pins lost', `${cid} was missing in Kubo, and is pinned again`)
     await this.reconcile(cid)
   }
 
-  #walkParts(): SweepParts {
-    return { ...this.#parts, nowMs: () => this.#parts.clock.wallMs(), takesOver: this.#takesOver }
+  /** The loop of sweeps and refills. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, records, hasCapacity } = this.#parts
+    const { recoverIntervalMs } = this.#settings
+    await records.start()
+    let dueMs = Number.NEGATIVE_INFINITY
+    let earliestMs = Number.NEGATIVE_INFINITY
+    for (;;) {
+      const woken = this.#wakeup.reset()
+      const startMs = clock.monotonicMs()
+      if (startMs >= dueMs || (this.#isSweepRequested && startMs >= earliestMs)) {
+        this.#isSweepRequested = false
+        const isDone = await this.#succeeds(this.#sweep(signal), signal)
+        if (isDone) this.#comparedMs = Math.max(this.#comparedMs, startMs)
+        const endMs = clock.monotonicMs()
+        // Kubo rests at least as long as a sweep took, however often sweeps are requested.
+        earliestMs = endMs + (endMs - startMs)
+        dueMs = isDone ? endMs + recoverIntervalMs : Math.max(earliestMs, endMs + Math.min(recoverIntervalMs, retryMs))
+      }
+      // An operation may be dropped during a refill. If none is running afterwards, nothing else would start the next refill.
+      while (this.#isBehind && hasCapacity()) if (!(await this.#succeeds(this.#refill(signal), signal))) break
+      const nextMs = this.#isSweepRequested ? Math.min(dueMs, earliestMs) : dueMs
+      await sleepUnlessWoken(clock, Math.max(0, nextMs - clock.monotonicMs()), { woken, signal })
+    }
+  }
+
+  /** The loop of the removal check: it looks up one pin every few seconds, and lists all of Kubo's pins about once a minute. */
+  async watchRemovals(signal: AbortSignal): Promise<void> {
+    const { clock, log, isReady, onUnreachable } = this.#parts
+    const { listIntervalMs = 45_000 } = this.#settings
+    let listDueMs = clock.monotonicMs() + listIntervalMs
+    for (;;) {
+      await clock.sleep(spotCheckMs, { signal })
+      if (!isReady()) continue
+      const startMs = clock.monotonicMs()
+      try {
+        if (startMs < listDueMs) await this.#spotCheck(signal)
+        else {
+          const pins = await this.#findRemoved(signal)
+          this.#comparedMs = Math.max(this.#comparedMs, startMs)
+          const endMs = clock.monotonicMs()
+          listDueMs = endMs + Math.max(listIntervalMs, listRestFactor * Math.min(endMs - startMs, pins * listedPinMsMax))
+        }
+      } catch (error) {
+        signal.throwIfAborted()
+        if (isFault(error, 'kubo_unreachable') || isFault(error, 'timeout')) onUnreachable(error.message)
+        else log.warn({ reason: messageOf(error) }, 'looking for removed pins failed')
+      }
+    }
+  }
+
+  async #succeeds(work: Promise<void>, signal: AbortSignal): Promise<boolean> {
+    try {
+      await work
+      return true
+    } catch (error) {
+      signal.throwIfAborted()
+      if (isFault(error, 'kubo_unreachable')) this.#parts.onUnreachable(error.message)
+      else this.#parts.log.warn({ reason: messageOf(error) }, 'reconciliation with kubo failed')
+      return false
+    }
+  }
+
+  /** @throws if Kubo's list is incomplete. Nothing is concluded from it then */
+  async #sweep(signal: AbortSignal): Promise<void> {
+    const { records, isOwned, hasCapacity } = this.#parts
+    const sweep = await records.nextSweep()
+    for (const mode of modes) await this.#recordKuboPins(mode, sweep, signal)
+    this.#needsAnotherPass = false
+    this.#droppedDuringSweep = { pins: 0, unpins: 0 }
+    // The old backlog is reported until the sweep has seen everything.
+    const counted = { pins: 0, unpins: 0, failures: 0, obsolete: 0 }
+    const failuresBefore = this.backlog.failures
+    for await (const findings of batches(this.#merge({ sweep, signal }))) {
+      await this.#correct(findings)
+      for (const { cid, difference } of findings) {
+        if (difference === undefined || isOwned(cid)) continue
+        if (difference !== 'failures' && hasCapacity()) await this.reconcile(cid)
+        else counted[difference]++
+      }
+    }
+    this.#hasSwept = true
+    this.#refillCursor = null
+    this.#isBehind = this.#needsAnotherPass || counted.pins + counted.unpins > 0
+    this.backlog.pins = counted.pins + this.#droppedDuringSweep.pins
+    this.backlog.unpins = counted.unpins + this.#droppedDuringSweep.unpins
+    // Failures that were evicted during the sweep stay counted, because the merge may have read their records before that.
+    this.backlog.failures += counted.failures - failuresBefore
+  }
+
+  /** Continues the pass over the backlog until memory is full again. */
+  async #refill(signal: AbortSignal): Promise<void> {
+    const { isOwned, hasCapacity } = this.#parts
+    if (this.#refillCursor === null) this.#needsAnotherPass = false
+    for await (const finding of this.#merge({ after: this.#refillCursor ?? undefined, signal })) {
+      const { cid, difference } = finding
+      await this.#correct([finding])
+      // Failed operations are retried once after each sweep, not by a refill.
+      if (difference === undefined || difference === 'failures' || isOwned(cid)) continue
+      if (difference === 'obsolete') {
+        this.onReadmitted()
+        continue
+      }
+      this.backlog[difference] = Math.max(0, this.backlog[difference] - 1)
+      await this.reconcile(cid)
+      if (hasCapacity()) continue
+      this.#refillCursor = cid
+      return
+    }
+    this.#refillCursor = null
+    this.#isBehind = this.#needsAnotherPass
+    if (!this.#isBehind) Object.assign(this.backlog, { pins: 0, unpins: 0 })
+  }
+
+  /** Writes Kubo's pins of one mode into the records, as generation `sweep`. */
+  async #recordKuboPins(mode: PinMode, sweep: number, signal: AbortSignal): Promise<void> {
+    const { kubo, records, isOwned, clock } = this.#parts
+    // Records of earlier versions have no names, so the first sweep adds them.
+    const names = this.#hasSwept ? undefined : new Map<Cid, string>()
+    for await (const cids of batches(kubo.pins(mode, { names, signal }))) {
+      await records.update(cids, (cid, now) => {
+        // An operation has written the record since Kubo made the list, so the record is newer.
+        if (now && now.generation > sweep) return undefined
+        // The operation may end without another write. The merge would then take the old generation for a pin that Kubo no longer has.
+        if (isOwned(cid)) return now && { ...now, generation: sweep }
+        const timestamp = now?.isPinned && now.mode === mode ? now.timestamp : clock.wallMs()
+        // A damaged copy stays damaged, because Kubo lists pins even if their blocks are missing.
+        const { isDamaged = false, error = '', version = 0, name = names?.get(cid) } = now ?? {}
+        // The cluster never makes a direct pin recursive without an operation, so that was done by hand.
+        const isOurs = (now?.isOurs ?? false) && !(now?.isPinned && now.mode === 'direct' && mode === 'recursive')
+        return { isOurs, isPinned: true, isDamaged, mode, version, generation: sweep, timestamp, error: isDamaged ? error : '', name }
+      })
+      names?.clear()
+    }
+  }
+
+  /**
+   * Merges snapshots of the records and the wanted pins.
+   *
+   * @param options.sweep the generation of the running sweep: older records are pins that Kubo no longer has. Without it, all are trusted
+   */
+  async *#merge({ after, sweep, signal }: { after?: Cid | undefined; sweep?: number; signal: AbortSignal }): AsyncIterable<Finding> {
+    const records = this.#parts.records.all({ after: after && cidBytes(after) })[Symbol.asyncIterator]()
+    try {
+      let next = await records.next()
+      for await (const pin of this.#parts.wanted({ after })) {
+        signal.throwIfAborted()
+        const key = cidBytes(pin.cid)
+        for (; !next.done && Buffer.compare(next.value[0], key) < 0; next = await records.next()) yield* this.#unwanted(next.value, sweep)
+        const record = !next.done && Buffer.compare(next.value[0], key) === 0 ? next.value[1] : undefined
+        if (record) next = await records.next()
+        yield* this.#wanted(pin, record, sweep)
+      }
+      for (; !next.done; next = await records.next()) yield* this.#unwanted(next.value, sweep)
+    } finally {
+      await records.return?.()
+    }
+  }
+
+  *#unwanted([key, before]: readonly [Uint8Array, CopyRecord], sweep: number | undefined): Iterable<Finding> {
+    const hasFailed = this.#parts.records.hasFailed(before)
+    if (sweep !== undefined && before.generation < sweep) yield { cid: cidFromBytes(key), change: { before, after: null } }
+    else if (before.isOurs && before.isPinned) yield { cid: cidFromBytes(key), difference: hasFailed ? 'failures' : 'unpins' }
+    else if (sweep === undefined && (hasFailed || before.version > 0)) {
+      const change = { before, after: { ...before, version: 0, error: '' } }
+      yield { cid: cidFromBytes(key), change, ...(hasFailed && { difference: 'obsolete' }) }
+    }
+  }
+
+  *#wanted(pin: Wanted, before: CopyRecord | undefined, sweep: number | undefined): Iterable<Finding> {
+    const { cid, version } = pin
+    if (this.#parts.isOwned(cid)) return
+    if (sweep !== undefined && before?.isPinned && before.generation < sweep) {
+      yield { cid, change: { before, after: { ...before, isPinned: false } }, difference: 'pins' }
+    } else if (before && meets(before, pin)) {
+      return
+    } else if (before && before.generation === sweep && !before.isOurs && !before.isDamaged && hasMode(before, pin.mode)) {
+      // Kubo already has the pin, made by hand or by another cluster. It stays if this cluster removes the pin, except with `takesOver`.
+      yield { cid, change: { before, after: { ...before, isOurs: this.#settings.takesOver ?? false, version } } }
+    } else {
+      yield { cid, difference: this.#parts.records.hasFailed(before) ? 'failures' : 'pins' }
+    }
+  }
+
+  /** Writes the corrections of records that have not changed since the merge read them. Call it before {@link reconcile} reads them. */
+  async #correct(findings: readonly Finding[]): Promise<void> {
+    const changes = new Map(findings.flatMap(({ cid, change }) => (change ? [[cid, change] as const] : [])))
+    await this.#parts.records.update([...changes.keys()], (cid, now) => {
+      const change = changes.get(cid)
+      if (change === undefined || now === undefined || this.#parts.isOwned(cid)) return undefined
+      return now.generation === change.before.generation && now.version === change.before.version ? change.after : undefined
+    })
+  }
+
+  /** Looks up the next wanted pin. If Kubo lacks it, it may lack others too. */
+  async #spotCheck(signal: AbortSignal): Promise<void> {
+    let count = 0
+    for await (const [key, record] of this.#parts.records.all({ after: this.#spotCursor })) {
+      this.#spotCursor = key
+      if (++count === spotRecordsMax) return
+      if (!isWantedCopy(record)) continue
+      if (await this.#isRemoved(cidFromBytes(key), record, signal)) this.requestSweep()
+      return
+    }
+    this.#spotCursor = undefined
+  }
+
+  /** Lists all pins of Kubo, and looks up the wanted ones that are not in the list. @returns how many pins Kubo has */
+  async #findRemoved(signal: AbortSignal): Promise<number> {
+    const { kubo, records, clock } = this.#parts
+    const startMs = clock.wallMs()
+    const listed = new BloomFilter()
+    for (const mode of modes) for await (const cid of kubo.pins(mode, { signal })) listed.add(cidBytes(cid))
+    let removed = 0
+    for await (const [key, record] of records.all()) {
+      // Records that have changed since the list was requested are skipped.
+      if (!isWantedCopy(record) || record.timestamp >= startMs || listed.has(key)) continue
+      if (!(await this.#isRemoved(cidFromBytes(key), record, signal))) continue
+      if (++removed > removedMax) break
+      await this.markLost(cidFromBytes(key))
+    }
+    if (removed > removedMax) this.requestSweep()
+    return listed.size
+  }
+
+  async #isRemoved(cid: Cid, { mode }: CopyRecord, signal: AbortSignal): Promise<boolean> {
+    const { kubo, isOwned } = this.#parts
+    return !isOwned(cid) && !(await kubo.hasPin({ cid, mode }, { signal: deadline(lookupMs, signal) })) && !isOwned(cid)
+  }
+}
+
+function isWantedCopy({ isPinned, version }: CopyRecord): boolean {
+  return isPinned && version > 0
+}
+
+async function* batches<T>(items: AsyncIterable<T>): AsyncIterable<readonly T[]> {
+  let batch: T[] = []
+  for await (const item of items) {
+    if (batch.push(item) < batchMax) continue
+    yield batch
+    batch = []
+  }
+  yield batch
+}
+
+/**
+ * Always 2 MiB. False positives: one in 7,000 with 100,000 keys, one in 80 with a million. Each filter has a random seed, so the next list
+ * finds what this one has missed.
+ */
+class BloomFilter {
+  size = 0
+  readonly #bits = new Uint8Array(2 ** 24 / 8)
+  readonly #seed = Math.floor(Math.random() * 2 ** 32)
+
+  add(key: Uint8Array): void {
+    this.size++
+    for (const bit of this.#bitsOf(key)) this.#bits[bit >>> 3] = (this.#bits[bit >>> 3] ?? 0) | (1 << (bit & 7))
+  }
+
+  has(key: Uint8Array): boolean {
+    return this.#bitsOf(key).every(bit => ((this.#bits[bit >>> 3] ?? 0) & (1 << (bit & 7))) !== 0)
+  }
+
+  /** Two positions of 24 bits: the key's FNV-1a hash, and a second hash made from that. */
+  #bitsOf(key: Uint8Array): readonly [number, number] {
+    let hash = this.#seed
+    for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193)
+    const mixed = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d)
+    return [hash >>> 8, (mixed ^ (mixed >>> 13)) >>> 8]
   }
 }

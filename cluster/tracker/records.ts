@@ -1,6 +1,6 @@
 /**
- * What this peer's Kubo holds: one row on disk for each CID, so that a million pins need no memory. A row has one writer at a time: the
- * operation for its CID or, if there is none, the comparison with Kubo.
+ * What this peer's Kubo holds: one record on disk for each CID, so that a million pins need no memory. A record has one writer at a time: the
+ * operation for its CID or, if there is none, the reconciler or the scrubber.
  */
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
@@ -8,9 +8,9 @@ import { isUnreadable } from '../kubo/kubo-pin.ts'
 import { key, numberKey, numberOf, prefixRange } from '../state/keys.ts'
 import type { Store, WriteOp } from '../state/store.ts'
 
-export interface Holding {
+export interface CopyRecord {
   /**
-   * Pinned by this cluster, or about to be, so the cluster may remove it. False for pins that people made by hand, even if the cluster
+   * Pinned by this cluster, or about to be, so the cluster may remove it. False for manual pins, even if the cluster
    * wants them too.
    */
   readonly isOurs: boolean
@@ -20,38 +20,38 @@ export interface Holding {
   readonly mode: PinMode
   /** Log index of the version of the pin that Kubo has. 0 if it has none. */
   readonly version: number
-  /** The last sweep that saw the pin, an even number. An odd number means that the tracker wrote the row after the sweep below it began. */
+  /** The last sweep that saw the pin, an even number. An odd number means that the tracker wrote the record after the sweep below it began. */
   readonly generation: number
-  /** When the row last changed its meaning, in Unix milliseconds. */
+  /** When the record last changed its meaning, in Unix milliseconds. */
   readonly timestamp: number
   /** Why the last attempt failed. Empty if it did not. */
   readonly error: string
-  /** How many attempts failed in a row; at most 15 are stored. Only meaningful with an `error`, and then 1 if absent. */
+  /** How many attempts failed in a record; at most 15 are stored. Only meaningful with an `error`, and then 1 if absent. */
   readonly attempts?: number
   /**
-   * The name that Kubo's pin got from the cluster, or had when the cluster first looked. If the pin has another one now, somebody has made
-   * it anew by hand. Absent if it is not known. May be one of two names ({@link eitherName}).
+   * The name that Kubo's pin got from the cluster, or had when the cluster first saw it. If the pin has another one now, it was
+   * replaced by a manual pin. Absent if it is not known. May be one of two names ({@link eitherName}).
    */
   readonly name?: string | undefined
 }
 
-export interface HoldingChange {
+export interface RecordChange {
   readonly cid: Cid
-  /** The row as `get` returned it. */
-  readonly before: Holding | undefined
-  /** The new row. `null` deletes it. */
-  readonly after: Holding | null
+  /** The record as `get` returned it. */
+  readonly before: CopyRecord | undefined
+  /** The new record. `null` deletes it. */
+  readonly after: CopyRecord | null
 }
 
-/** The error in the row of a cancelled pin. The row has the version that the pin had when it was cancelled. */
+/** The error in the record of a cancelled pin. The record has the version that the pin had when it was cancelled. */
 export const cancelledError = 'it was cancelled: "flotilla pin recover" with its CID, or another "pin add", begins anew'
 
-/** The name in the row of a direct pin while Kubo makes it recursive, under a new name. */
+/** The name in the record of a direct pin while Kubo makes it recursive, under a new name. */
 export function eitherName(one: string, other: string): string {
   return one === other ? one : `${one}\0${other}`
 }
 
-/** Whether the pin may have the name `present` without somebody having made it anew by hand. */
+/** Whether the pin may have the name `present` without being a manual one. */
 export function isName(name: string, present: string): boolean {
   return name === present || name.split('\0').includes(present)
 }
@@ -61,7 +61,7 @@ interface WriteOptions {
   readonly isHurried?: boolean
 }
 
-type RowChange = (cid: Cid, now: Holding | undefined) => Holding | null | undefined
+type Updater = (cid: Cid, now: CopyRecord | undefined) => CopyRecord | null | undefined
 
 const prefix = 'k/'
 const generationKey = key('p/generation')
@@ -70,12 +70,13 @@ const unwrittenMax = 64
 
 export class Records {
   readonly #store: Store
-  readonly #watches = new Set<Set<Cid>>()
-  /** Lists that are being opened. Each has the rows written since, by the CID's bytes as text. */
-  readonly #openings = new Set<Map<string, Holding | null>>()
+  /** For each {@link update} that is reading, the CIDs written since it began. */
+  readonly #updates = new Set<Set<Cid>>()
+  /** Lists that are being opened. Each has the records written since, by the CID's bytes as text. */
+  readonly #openingLists = new Set<Map<string, CopyRecord | null>>()
   readonly #counts = new Counts()
   #sweeps = 0
-  /** Number of calls of {@link writeLater} whose rows are not in the store yet. */
+  /** Number of calls of {@link writeLater} whose records are not in the store yet. */
   #unwritten = 0
 
   constructor(store: Store) {
@@ -88,7 +89,7 @@ export class Records {
     this.#sweeps = value === undefined ? 0 : numberOf('', value)
   }
 
-  /** The number of wanted pins that Kubo holds. Exact once all rows were listed from the beginning. */
+  /** The number of wanted pins that Kubo holds. Exact once all records were listed from the beginning. */
   get held(): number {
     return this.#counts.held
   }
@@ -103,13 +104,13 @@ export class Records {
     return this.#counts.unreadable
   }
 
-  /** The generation of rows that the tracker writes now: newer than the running sweep, older than the next one. */
+  /** The generation of records that the tracker writes now: newer than the running sweep, older than the next one. */
   get generation(): number {
     return this.#sweeps + 1
   }
 
   /**
-   * Begins a new sweep. Its generation is stored before any row has it, so that rows of an earlier run never look new.
+   * Begins a new sweep. Its generation is stored before any record has it, so that records of an earlier run never look new.
    *
    * @returns the generation
    */
@@ -120,37 +121,41 @@ export class Records {
     return sweep
   }
 
-  async get(cid: Cid): Promise<Holding | undefined> {
-    const value = await this.#store.get(rowKey(cid))
+  /** Whether an operation has failed since the last sweep began. */
+  hasFailed(record: CopyRecord | undefined): boolean {
+    return record !== undefined && record.error !== '' && record.generation >= this.generation
+  }
+
+  async get(cid: Cid): Promise<CopyRecord | undefined> {
+    const value = await this.#store.get(recordKey(cid))
     return value && decode(value)
   }
 
-  /** Writes rows without forcing them to the disk: after a crash the next sweep corrects them. */
-  async write(changes: readonly HoldingChange[], { isHurried = false }: WriteOptions = {}): Promise<void> {
+  /** Writes records without forcing them to the disk: after a crash the next sweep corrects them. */
+  async write(changes: readonly RecordChange[], { isHurried = false }: WriteOptions = {}): Promise<void> {
     if (changes.length === 0) return
     for (const { cid, before, after } of changes) {
       this.#counts.add(after)
-      this.#counts.subtract(before)
-      for (const watch of this.#watches) watch.add(cid)
-      for (const opening of this.#openings) opening.set(nameOf(cidBytes(cid)), after)
+      this.#counts.add(before, -1)
+      for (const written of this.#updates) written.add(cid)
+      for (const opening of this.#openingLists) opening.set(latin1(cidBytes(cid)), after)
     }
     await this.#store.write(
       changes.map(({ cid, after }): WriteOp => {
-        return after === null ? { type: 'delete', key: rowKey(cid) } : { type: 'put', key: rowKey(cid), value: encode(after) }
+        return after === null ? { type: 'delete', key: recordKey(cid) } : { type: 'put', key: recordKey(cid), value: encode(after) }
       }),
       { sync: false, canWait: !isHurried }
     )
   }
 
   /**
-   * Like {@link write}, but returns as soon as reads see the rows, unless many are not written yet. For rows that a sweep would correct after
+   * Like {@link write}, but returns as soon as reads see the records, unless many are not written yet. For records that a sweep would correct after
    * a crash. Never throws: a store that cannot write stops the peer.
    */
-  async writeLater(changes: readonly HoldingChange[]): Promise<void> {
-    const written = this.write(changes).catch(() => {})
-    this.#unwritten++
-    const counted = written.then(() => void this.#unwritten--)
-    if (this.#unwritten >= unwrittenMax) await counted
+  async writeLater(changes: readonly RecordChange[]): Promise<void> {
+    const done = () => void this.#unwritten--
+    const written = this.write(changes).then(done, done)
+    if (++this.#unwritten >= unwrittenMax) await written
   }
 
   /**
@@ -161,23 +166,23 @@ export class Records {
   }
 
   /**
-   * Changes rows. `change` gets the present row, and returns the new one, or `undefined` to keep it. If another writer changes a row while
-   * it is read, that row is kept, because it is newer.
+   * Changes records. `change` gets the present record, and returns the new one, or `undefined` to keep it. If another writer changes a record while
+   * it is read, that record is kept, because it is newer.
    *
-   * @returns the CIDs of the rows that were kept for this reason
+   * @returns the CIDs of the records that were kept for this reason
    */
-  async update(cids: readonly Cid[], change: RowChange, options?: WriteOptions): Promise<readonly Cid[]> {
+  async update(cids: readonly Cid[], change: Updater, options?: WriteOptions): Promise<readonly Cid[]> {
     const written = new Set<Cid>()
-    this.#watches.add(written)
-    let rows: readonly (Holding | undefined)[]
+    this.#updates.add(written)
+    let records: readonly (CopyRecord | undefined)[]
     try {
-      rows = await Promise.all(cids.map(cid => this.get(cid)))
+      records = await Promise.all(cids.map(cid => this.get(cid)))
     } finally {
-      this.#watches.delete(written)
+      this.#updates.delete(written)
     }
     await this.write(
       cids.flatMap((cid, position) => {
-        const before = rows[position]
+        const before = records[position]
         const after = written.has(cid) ? undefined : change(cid, before)
         return after === undefined ? [] : [{ cid, before, after }]
       }),
@@ -186,76 +191,72 @@ export class Records {
     return written.size === 0 ? [] : cids.filter(cid => written.has(cid))
   }
 
-  /** Like {@link update}, but reads a row again if another writer has changed it meanwhile. Use it if no sweep would repeat the change. */
-  async updateAll(cids: readonly Cid[], change: RowChange, options?: WriteOptions): Promise<void> {
+  /** Like {@link update}, but reads a record again if another writer has changed it meanwhile. Use it if no sweep would repeat the change. */
+  async updateAll(cids: readonly Cid[], change: Updater, options?: WriteOptions): Promise<void> {
     for (let left = cids; left.length > 0; ) left = await this.update(left, change, options)
   }
 
   /**
-   * Lists the rows after `after`, by CID bytes, as they were at the first step. A list that is read from beginning to end corrects `held`
+   * Lists the records after `after`, by CID bytes, as they were at the first step. A list that is read from beginning to end corrects `held`
    * and `lost`.
    */
-  async *all({ after }: { after?: Uint8Array | undefined } = {}): AsyncIterable<readonly [name: Uint8Array, Holding]> {
-    // Rows written while the list is being opened may or may not be in it. Count them separately.
-    const unsure = new Map<string, Holding | null>()
-    this.#openings.add(unsure)
+  async *all({ after }: { after?: Uint8Array | undefined } = {}): AsyncIterable<readonly [cid: Uint8Array, CopyRecord]> {
+    // Records written while the list is being opened may or may not be in it. Count them separately.
+    const unsure = new Map<string, CopyRecord | null>()
+    this.#openingLists.add(unsure)
     const listed = new Counts()
     const before = new Counts()
     const opened = () => {
-      if (!this.#openings.delete(unsure)) return
-      for (const holding of unsure.values()) listed.add(holding)
-      before.take(this.#counts)
+      if (!this.#openingLists.delete(unsure)) return
+      for (const record of unsure.values()) listed.add(record)
+      Object.assign(before, this.#counts)
     }
     try {
-      for await (const [row, value] of this.#store.rows(prefixRange(prefix, after))) {
+      for await (const [storeKey, value] of this.#store.rows(prefixRange(prefix, after))) {
         opened()
-        const name = row.subarray(prefix.length)
-        const holding = decode(value)
-        if (unsure.size === 0 || !unsure.has(nameOf(name))) listed.add(holding)
-        yield [name, holding]
+        const cid = storeKey.subarray(prefix.length)
+        const record = decode(value)
+        if (unsure.size === 0 || !unsure.has(latin1(cid))) listed.add(record)
+        yield [cid, record]
       }
       opened()
       // The counts already contain the changes since the list was opened.
       if (after === undefined) this.#counts.correct({ by: listed, from: before })
     } finally {
-      this.#openings.delete(unsure)
+      this.#openingLists.delete(unsure)
     }
   }
 }
 
-function nameOf(name: Uint8Array): string {
-  return Buffer.from(name).toString('latin1')
+function latin1(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('latin1')
 }
 
-function rowKey(cid: Cid): Uint8Array {
+function recordKey(cid: Cid): Uint8Array {
   return key(prefix, cidBytes(cid))
 }
 
+/** Whether Kubo holds this version of the wanted pin. */
+export function meets(record: CopyRecord, pin: { readonly mode: PinMode; readonly version: number }): boolean {
+  return hasMode(record, pin.mode) && !record.isDamaged && record.version >= pin.version
+}
+
+/** A recursive pin also serves as a direct one. */
+export function hasMode({ isPinned, mode }: CopyRecord, wanted: PinMode): boolean {
+  return isPinned && (mode === wanted || mode === 'recursive')
+}
+
 /** Whether Kubo once had this wanted pin, and does not have it whole now. */
-export function isLost({ isPinned, isDamaged, version, error }: Holding): boolean {
-  // The row of a cancelled pin has a version, too.
+export function isLost({ isPinned, isDamaged, version, error }: CopyRecord): boolean {
+  // The record of a cancelled pin has a version, too.
   return version > 0 && (!isPinned || isDamaged) && error !== cancelledError
 }
 
-/** Counts rows with a wanted pin. */
+/** Counts records with a wanted pin. */
 class Counts {
   held = 0
   lost = 0
   unreadable = 0
-
-  add(holding: Holding | null | undefined): void {
-    this.#count(holding, 1)
-  }
-
-  subtract(holding: Holding | null | undefined): void {
-    this.#count(holding, -1)
-  }
-
-  take({ held, lost, unreadable }: Counts): void {
-    this.held = held
-    this.lost = lost
-    this.unreadable = unreadable
-  }
 
   correct({ by, from }: { readonly by: Counts; readonly from: Counts }): void {
     this.held += by.held - from.held
@@ -263,44 +264,44 @@ class Counts {
     this.unreadable += by.unreadable - from.unreadable
   }
 
-  #count(holding: Holding | null | undefined, step: 1 | -1): void {
-    if (!holding || holding.version === 0) return
-    if (holding.isPinned && !holding.isDamaged) this.held += step
-    else if (isLost(holding)) this.lost += step
-    if (holding.isDamaged && isLost(holding) && isUnreadable(holding.error)) this.unreadable += step
+  add(record: CopyRecord | null | undefined, step: 1 | -1 = 1): void {
+    if (!record || record.version === 0) return
+    if (record.isPinned && !record.isDamaged) this.held += step
+    else if (isLost(record)) this.lost += step
+    if (record.isDamaged && isLost(record) && isUnreadable(record.error)) this.unreadable += step
   }
 }
 
-const headBytes = 25
+const headerBytes = 25
 /** Stored in the upper half of the first byte. */
 const attemptsMax = 15
-/** Stored in the same place if the text of the row is a name. Beside an error, the name comes after it and a zero byte. */
-const namedMark = 1
+/** Stored instead of the attempts if the text of the record is only a name. Beside an error, the name comes after it and a zero byte. */
+const namedFlag = 1
 
-function encode({ isOurs, isPinned, isDamaged, mode, version, generation, timestamp, error, attempts = 1, name }: Holding): Uint8Array {
+function encode({ isOurs, isPinned, isDamaged, mode, version, generation, timestamp, error, attempts = 1, name }: CopyRecord): Uint8Array {
   const isNamed = error === '' && name !== undefined
   const reason = Buffer.from(error).subarray(0, errorBytesMax)
   const text = isNamed ? Buffer.from(name) : Buffer.concat([reason, Buffer.from(name === undefined ? '' : `\0${name}`)])
-  const value = Buffer.allocUnsafe(headBytes + text.length)
+  const value = Buffer.allocUnsafe(headerBytes + text.length)
   value[0] = (isOurs ? 1 : 0) | (isPinned ? 2 : 0) | (mode === 'direct' ? 4 : 0) | (isDamaged ? 8 : 0)
-  // Rows of older versions have no attempts.
+  // Records of older versions have no attempts.
   if (error !== '' && attempts > 1) value[0] |= Math.min(attempts, attemptsMax) << 4
-  if (isNamed) value[0] |= namedMark << 4
+  if (isNamed) value[0] |= namedFlag << 4
   value.writeDoubleBE(version, 1)
   value.writeDoubleBE(generation, 9)
   value.writeDoubleBE(timestamp, 17)
-  text.copy(value, headBytes)
+  text.copy(value, headerBytes)
   return value
 }
 
-function decode(value: Uint8Array): Holding {
+function decode(value: Uint8Array): CopyRecord {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength)
   const flags = bytes.readUInt8(0)
   const attempts = flags >> 4
-  const text = bytes.toString('utf8', headBytes)
-  const end = attempts === namedMark ? 0 : text.indexOf('\0')
+  const text = bytes.toString('utf8', headerBytes)
+  const end = attempts === namedFlag ? 0 : text.indexOf('\0')
   const error = end < 0 ? text : text.slice(0, end)
-  const name = attempts === namedMark ? text : end < 0 ? undefined : text.slice(end + 1)
+  const name = attempts === namedFlag ? text : end < 0 ? undefined : text.slice(end + 1)
   return {
     isOurs: (flags & 1) !== 0,
     isPinned: (flags & 2) !== 0,
@@ -310,7 +311,7 @@ function decode(value: Uint8Array): Holding {
     generation: bytes.readDoubleBE(9),
     timestamp: bytes.readDoubleBE(17),
     error,
-    ...(attempts > namedMark && { attempts }),
+    ...(attempts > namedFlag && { attempts }),
     ...(name !== undefined && { name })
   }
 }

@@ -23,7 +23,7 @@ export interface SchedulerParts {
   readonly executor: Executor
   readonly monitor: FetchMonitor
   /** Counts what does not fit into memory, and finds it again later. */
-  readonly backlog: Pick<Reconciler, 'drop' | 'setAside' | 'wake'>
+  readonly backlog: Pick<Reconciler, 'drop' | 'onEvicted' | 'wake'>
   readonly tasks: Tasks
   readonly onUnreachable: (reason: string) => void
   readonly tell?: (topic: string, text: string) => void
@@ -263,7 +263,7 @@ export class Scheduler {
     if (attempts === 1) tell?.('pins failed', `${cid} ${pin ? 'could not be pinned' : 'could not be removed'}: ${reason}`)
     // Failed operations must not fill the memory. Those above an eighth of it are evicted, and retried after the next sweep.
     if (!(await this.#recordFailure(after)) || this.counts.failed <= this.#windowMax / 8) return
-    backlog.setAside()
+    backlog.onEvicted()
     this.dispatch(cid, { type: 'evict' })
   }
 

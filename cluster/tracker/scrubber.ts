@@ -1,246 +1,357 @@
 /**
- * Checks whether the blocks of the pins are still there, because Kubo lists a pin even if its disk has lost them. It checks one pin at a
- * time, in the order of CID bytes, and Kubo rests much longer than it works. The position is on disk, so a restart continues there. The
- * tracker repairs what is found.
+ * Finds damaged copies by having Kubo read all their blocks. That Kubo lists a pin proves nothing: a disk may have lost blocks, and a file
+ * that was added with `--nocopy` may have been moved.
+ *
+ * The daily scrub checks one pin at a time, in the order of CID bytes, and Kubo rests much longer than it works. Its cursor is stored, so a
+ * restart continues there. A single copy is also checked on request, and before another peer removes its own.
  */
-
 import { isFault, messageOf } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
-import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { type Abortable, Limit, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { Recent } from '../../src/runtime/recent.ts'
+import { runWorker, Wakeup } from '../../src/runtime/worker.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
-import type { Cid, PinMode } from '../../src/types.ts'
+import type { Cid, FetchProgress, PinMode } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
-import type { KuboPin } from '../kubo/kubo-pin.ts'
-import { isUnreadable } from '../kubo/kubo-pin.ts'
+import { isUnreadable, type KuboPin } from '../kubo/kubo-pin.ts'
 import { key } from '../state/keys.ts'
 import type { Store } from '../state/store.ts'
-import type { Records } from './records.ts'
-import type { Wanted } from './tracker-api.ts'
+import type { ReconcilerParts } from './reconciler.ts'
 
-export interface ScrubberParts {
+export interface ScrubberParts
+  extends Pick<ReconcilerParts, 'records' | 'wanted' | 'wish' | 'isOwned' | 'isReady' | 'onUnreachable' | 'tell'> {
   readonly kubo: Pick<Kubo, 'missing'>
   readonly store: Store
-  readonly holdings: Records
-  /** Whether Kubo answers, and there is a row for each of its pins. */
-  readonly isReady: () => boolean
-  readonly onUnreachable: (reason: string) => void
-  readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<Wanted>
-  /** Whether an operation for `cid` is under way. */
-  readonly isOwned: (cid: Cid) => boolean
-  /** Called once the row of `cid` says that the pin is damaged. */
+  /** Called once the record of `cid` says that the copy is damaged. */
   readonly onDamaged: (cid: Cid, damage: string) => Promise<void>
-  readonly tell?: (topic: string, text: string) => void
+  readonly tasks: Pick<Tasks, 'runToEnd'>
   readonly clock: Clock
   readonly log: Log
 }
 
-/** After each check Kubo rests this many times as long as it worked. */
-const restFactor = 9
-/** Time between the beginnings of two rounds. */
-const roundMs = 24 * 3_600_000
-/** CIDs read at a time. A list that stays open for days would keep deleted rows on disk. */
-const pageMax = 100
-/** Time between two checks whether Kubo is ready. */
-const readyMs = 1_000
-/** A pin is skipped after this many checks during which Kubo stopped answering. */
-const attemptsMax = 2
+/** The stored position of the scrub. */
+interface Progress {
+  /** The last pin that was checked. `null` at the start of a pass. */
+  readonly cursor: Cid | null
+  /** When this pass began, in Unix milliseconds. */
+  readonly startMs: number
+  /** When the last complete pass began; 0 if there is none. Between two passes it equals `startMs`. */
+  readonly lastPassMs: number
+}
 
+interface Verification {
+  readonly startMs: number
+  readonly isWhole: Promise<boolean>
+  /** A caller has stopped waiting for the result. */
+  isLate: boolean
+}
+
+const progressKey = key('p/inspection')
+/** Time between the starts of two passes. */
+const passIntervalMs = 24 * 3_600_000
+/** After each check, Kubo rests this many times as long as it worked. */
+const restFactor = 9
+/** CIDs read at a time. An iterator that stays open for days would keep deleted keys on disk. */
+const pageMax = 100
+/** Time between two polls whether Kubo is ready. */
+const readyPollMs = 1_000
+/** A pin is postponed after this many checks during which Kubo became unreachable. */
+const attemptsMax = 2
+/** Postponed checks that are remembered, and the backoff with which they are retried. */
+const postponedMax = 1_000
+const retryMs = { min: 60_000, max: 3_600_000 } as const
 /** A proxy may answer with a whole web page. */
 const reasonMax = 200
-
-const placeKey = key('p/inspection')
-
-interface Place {
-  /** The last pin that was checked. `null` at the beginning of a round. */
-  readonly cursor: Cid | null
-  /** When this round began, in Unix milliseconds. */
-  readonly beganMs: number
-  /** When the last complete round began; 0 if there is none. Between two rounds it equals `beganMs`. */
-  readonly wholeSinceMs: number
-}
+/** How long a caller waits for a verification. Its peer runs only a few unpins at a time, so it must not wait long. */
+const verificationWaitMs = 3_000
+/** Concurrent verifications. Further requests are answered with no, and repeated by their peers. */
+const verificationsMax = 16
+/** A late result also counts for this many times as long as its read took, because all holders must have one at the same moment. */
+const validityFactor = 3
 
 export class Scrubber {
   readonly #parts: ScrubberParts
-  readonly #looks = new Map<Cid, Promise<PinMode | null>>()
-  #place: Place = { cursor: null, beganMs: 0, wholeSinceMs: 0 }
-  /** Whether this round runs without rests. */
-  #isHurried = false
-  #isAsked = false
+  readonly #validityMs: number
+  readonly #wakeup = new Wakeup()
+  readonly #checks = new Map<Cid, Promise<PinMode | null>>()
+  readonly #verifications = new Map<string, Verification>()
+  /** Until when the successes of late verifications count, on the monotonic clock. */
+  readonly #verifiedUntilMs = new Recent<string, number>(2_000)
+  /** Checks without a result, in the order of their retries, each with its error. That is empty if an operation was in the way. */
+  readonly #postponed = new Map<Cid, string>()
+  /** Whether a check of this pass did not fit into `#postponed`. It waits for the next pass. */
+  #hasOverflowed = false
+  /** Kubo's error if it does not authorise checks. */
   #refusal = ''
-  /** The last check that failed for another reason than a refusal. It ends once that pin, or all pins, could be checked. */
-  #failure: { readonly cid: Cid; readonly reason: string } | null = null
-  /** Pins that could not be checked in this round, or between two rounds in the last one. */
-  #unchecked = 0
-  #wake = Promise.withResolvers<void>()
+  #progress: Progress = { cursor: null, startMs: 0, lastPassMs: 0 }
+  #isPassRequested = false
+  /** Whether this pass was requested, and so runs without rests. */
+  #isUnthrottled = false
 
-  constructor(parts: ScrubberParts) {
+  /** @param settings.recoverIntervalMs a peer that has to keep a copy asks for its verification again within about this time */
+  constructor(parts: ScrubberParts, { recoverIntervalMs }: { readonly recoverIntervalMs: number }) {
     this.#parts = parts
+    this.#validityMs = 2 * recoverIntervalMs
   }
 
-  /** Why Kubo does not let this peer check some pins, or all. Empty if it does. */
-  get refusal(): string {
-    return this.#refusal || (this.#failure ? `${this.#failure.reason} (${this.#failure.cid})` : '')
+  /** Why some or all copies cannot be checked. Empty if they can. */
+  get error(): string {
+    if (this.#refusal !== '') return this.#refusal
+    for (const [cid, error] of this.#postponed)
+      if (error !== '') return `the check of ${cid} got no answer, and will be repeated (${error})`
+    return ''
   }
 
-  /** Within this time every pin was checked or fetched. `null` before the end of the first round, and if some could not be checked. */
+  /** Within this time every pin was checked or fetched. `null` before the end of the first pass, and while some could not be checked. */
   get ageMs(): number | null {
-    const { wholeSinceMs } = this.#place
-    return wholeSinceMs === 0 || this.#unchecked > 0 ? null : Math.max(0, this.#parts.clock.wallMs() - wholeSinceMs)
+    const { lastPassMs } = this.#progress
+    const isComplete = lastPassMs > 0 && this.#postponed.size === 0 && !this.#hasOverflowed
+    return isComplete ? Math.max(0, this.#parts.clock.wallMs() - lastPassMs) : null
   }
 
-  /** Starts a round at once that runs without rests. */
-  hurry(): void {
-    if (this.#isHurried) return
-    this.#isAsked = true
-    this.#wake.resolve()
+  /** Whether the last check of this copy had no result, or Kubo refuses all checks. */
+  isUnchecked(cid: Cid): boolean {
+    return this.#refusal !== '' || this.#postponed.has(cid)
+  }
+
+  /** Starts a pass at once that runs without rests. */
+  requestPass(): void {
+    if (this.#isUnthrottled) return
+    this.#isPassRequested = true
+    this.#wakeup.wake()
   }
 
   /**
-   * Checks one pin now. Parallel calls for the same pin share the check, and the signal of the first one. If Kubo does not say whether the
-   * pin is whole, nothing is concluded.
+   * Checks one copy now, unless it has an operation. Concurrent calls for a CID share the check, and the signal of the first.
    *
    * @returns the mode of the pin if Kubo has read all its blocks; otherwise `null`
    * @throws ClusterError `kubo_unreachable`, or the signal's reason
    */
-  look(cid: Cid, options: Abortable): Promise<PinMode | null> {
-    const running = this.#looks.get(cid)
-    if (running !== undefined) return running
-    const look = this.#look(cid, options).finally(() => this.#looks.delete(cid))
-    this.#looks.set(cid, look)
-    return look
+  async check(cid: Cid, options: Abortable): Promise<PinMode | null> {
+    if (this.#parts.isOwned(cid)) return null
+    const check = this.#checks.get(cid) ?? this.#check(cid, options).finally(() => this.#checks.delete(cid))
+    this.#checks.set(cid, check)
+    return check
   }
 
-  async #look(cid: Cid, { signal }: Abortable): Promise<PinMode | null> {
-    const { holdings, isOwned, onDamaged, log } = this.#parts
-    const row = await holdings.get(cid)
-    if (!row?.isPinned || isOwned(cid)) return null
-    const missing = await this.#missing({ cid, mode: row.mode }, { signal })
-    if (missing === undefined) return null
-    if (missing === null && !row.isDamaged) return row.mode
-    const damage = missing ?? row.error
-    let isDamaged = false
-    await holdings.updateAll([cid], (_, now) => {
-      // The pin may have been removed during the check.
-      isDamaged = now?.isPinned === true && !isOwned(cid)
-      return now && isDamaged ? { ...now, isDamaged, error: damage } : undefined
-    })
-    if (!isDamaged) return null
-    log.warn({ cid, damage }, 'pin is damaged')
-    this.#parts.tell?.('pins damaged', `${cid} is damaged${isUnreadable(damage) ? '' : ', and is being repaired'}: ${damage}`)
-    await onDamaged(cid, damage)
-    return null
-  }
-
-  /** Like `Kubo.missing`, but `undefined` if Kubo does not say. */
-  async #missing(pin: KuboPin, options: Abortable): Promise<string | null | undefined> {
-    const { kubo, log } = this.#parts
+  /**
+   * Whether Kubo has read all blocks of the pin. `false` also while that is not known: a large pin takes longer than a peer waits for an
+   * answer. The read then goes on, and its result is cached for the next request.
+   */
+  async verify(pin: KuboPin, { signal }: Abortable = {}): Promise<boolean> {
+    const { clock } = this.#parts
+    const id = `${pin.mode} ${pin.cid}`
+    if (clock.monotonicMs() < (this.#verifiedUntilMs.get(id) ?? Number.NEGATIVE_INFINITY)) return true
+    if (!this.#verifications.has(id) && this.#verifications.size >= verificationsMax) return false
+    const verification = this.#verifications.get(id) ?? this.#startVerification(id, pin)
+    using waiting = new Limit([signal])
     try {
-      const missing = await kubo.missing(pin, options)
-      this.#refusal = ''
-      if (this.#failure?.cid === pin.cid) this.#failure = null
-      return missing
+      const timeout = clock.sleep(Math.max(0, verification.startMs + verificationWaitMs - clock.monotonicMs()), waiting)
+      const isWhole = await unlessAborted(Promise.race([verification.isWhole, timeout]), signal)
+      verification.isLate ||= isWhole === undefined
+      return isWhole === true
+    } finally {
+      waiting.abort(undefined)
+    }
+  }
+
+  /** The loop of the daily scrub. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { store, wanted, clock } = this.#parts
+    const stored = await store.get(progressKey)
+    if (stored !== undefined) this.#progress = decode(stored)
+    for (;;) {
+      const { startMs, lastPassMs } = this.#progress
+      if (this.#isPassRequested || startMs === lastPassMs) {
+        await this.#rest(Math.min(passIntervalMs, startMs + passIntervalMs - clock.wallMs()), signal)
+        this.#isUnthrottled = this.#isPassRequested
+        this.#isPassRequested = false
+        this.#hasOverflowed = false
+        await this.#save({ cursor: null, startMs: Math.max(clock.wallMs(), lastPassMs + 1) })
+      }
+      const cids: Cid[] = []
+      for await (const { cid } of wanted({ after: this.#progress.cursor ?? undefined })) if (cids.push(cid) >= pageMax) break
+      for (const cid of cids) {
+        const workedMs = await this.#scrub(cid, signal)
+        await this.#save({ cursor: cid })
+        if (!this.#isUnthrottled) await this.#rest(workedMs * restFactor, signal)
+        if (this.#isPassRequested) break
+      }
+      if (this.#isPassRequested || cids.length > 0) continue
+      this.#isUnthrottled = false
+      await this.#save({ cursor: null, lastPassMs: this.#progress.startMs })
+    }
+  }
+
+  /** The loop that retries postponed checks. It backs off at the first one that has no result again, which goes to the back. */
+  retryPostponed(signal: AbortSignal): Promise<void> {
+    let pauseMs: number = retryMs.min
+    const work = async () => {
+      for (const cid of [...this.#postponed.keys()]) {
+        if (await this.#parts.wish(cid)) await this.#scrub(cid, signal)
+        else this.#postponed.delete(cid)
+        if (this.#postponed.has(cid)) return (pauseMs = Math.min(retryMs.max, 2 * pauseMs))
+      }
+      return (pauseMs = retryMs.min)
+    }
+    return runWorker({ intervalMs: retryMs.min, dutyCycle: 1 / (1 + restFactor), work }, { clock: this.#parts.clock, signal })
+  }
+
+  /** Checks one copy in the background. @returns how long Kubo worked, in milliseconds */
+  async #scrub(cid: Cid, signal: AbortSignal): Promise<number> {
+    const { clock, isReady, onUnreachable, log } = this.#parts
+    for (let attempts = 1; ; attempts++) {
+      while (!isReady()) await clock.sleep(readyPollMs, { signal })
+      const startMs = clock.monotonicMs()
+      try {
+        // Not shared with `check`, whose caller must not get the result of a read that began earlier.
+        await this.#check(cid, { signal })
+      } catch (error) {
+        signal.throwIfAborted()
+        if (isFault(error, 'kubo_unreachable')) onUnreachable(error.message)
+        if (isFault(error, 'kubo_unreachable') && attempts < attemptsMax) continue
+        this.#postpone(cid, messageOf(error))
+        log.warn({ cid, reason: messageOf(error) }, 'scrub of a pin failed')
+      }
+      return clock.monotonicMs() - startMs
+    }
+  }
+
+  async #check(cid: Cid, { signal }: Abortable): Promise<PinMode | null> {
+    const { kubo, records, isOwned, onDamaged, log } = this.#parts
+    const record = await records.get(cid)
+    // A copy that is being fetched or repaired needs no check.
+    if (!record?.isPinned || (record.isDamaged && isOwned(cid))) {
+      this.#postponed.delete(cid)
+      return null
+    }
+    let damage: string | null
+    try {
+      damage = await kubo.missing({ cid, mode: record.mode }, { signal })
     } catch (error) {
       if (!isFault(error, 'kubo_error')) throw error
       const { status } = error.fault
-      this.#unchecked++
-      this.#refusal = status === 401 || status === 403 ? error.message : ''
-      if (this.#refusal === '') this.#failure = { cid: pin.cid, reason: error.message.slice(0, reasonMax) }
-      log.warn({ cid: pin.cid, status, reason: error.message }, 'kubo does not say whether a pin is whole')
-      return undefined
+      const isRefused = status === 401 || status === 403
+      this.#refusal = isRefused ? error.message : ''
+      this.#postpone(cid, isRefused ? '' : error.message)
+      log.warn({ cid, status, reason: error.message }, 'kubo does not say whether a pin is whole')
+      return null
     }
+    this.#refusal = ''
+    this.#postponed.delete(cid)
+    if (damage === null && !record.isDamaged) return record.mode
+    const error = damage ?? record.error
+    let isRecorded = false
+    await records.updateAll([cid], (_, now) => {
+      // Only its operation may write a record, and the pin may have been removed during the check.
+      if (isOwned(cid)) this.#postpone(cid, '')
+      isRecorded = now?.isPinned === true && !isOwned(cid)
+      return now && isRecorded ? { ...now, isDamaged: true, error } : undefined
+    })
+    if (!isRecorded) return null
+    log.warn({ cid, damage: error }, 'pin is damaged')
+    this.#parts.tell?.('pins damaged', `${cid} is damaged${isUnreadable(error) ? '' : ', and is being repaired'}: ${error}`)
+    await onDamaged(cid, error)
+    return null
   }
 
-  async run(stop: AbortSignal): Promise<void> {
-    await this.#load()
-    for (;;) {
-      const { beganMs, wholeSinceMs } = this.#place
-      if (this.#isAsked || beganMs === wholeSinceMs) {
-        await this.#rest(Math.min(roundMs, beganMs + roundMs - this.#parts.clock.wallMs()), stop)
-        await this.#begin()
-      }
-      const cids = await this.#next()
-      for (const cid of cids) {
-        const workedMs = await this.#attempt(cid, stop)
-        await this.#goTo({ ...this.#place, cursor: cid })
-        if (!this.#isHurried) await this.#rest(workedMs * restFactor, stop)
-        if (this.#isAsked) break
-      }
-      if (this.#isAsked || cids.length > 0) continue
-      this.#isHurried = false
-      if (this.#unchecked === 0) this.#failure = null
-      await this.#goTo({ ...this.#place, cursor: null, wholeSinceMs: this.#place.beganMs })
-    }
+  #postpone(cid: Cid, error: string): void {
+    this.#postponed.delete(cid)
+    if (this.#postponed.size < postponedMax) this.#postponed.set(cid, error.slice(0, reasonMax))
+    else this.#hasOverflowed = true
   }
 
-  async #begin(): Promise<void> {
-    this.#isHurried = this.#isAsked
-    this.#isAsked = false
-    this.#unchecked = 0
-    const { wholeSinceMs } = this.#place
-    await this.#goTo({ cursor: null, beganMs: Math.max(this.#parts.clock.wallMs(), wholeSinceMs + 1), wholeSinceMs })
-  }
-
-  async #next(): Promise<readonly Cid[]> {
-    const cids: Cid[] = []
-    for await (const { cid } of this.#parts.wanted({ after: this.#place.cursor ?? undefined })) if (cids.push(cid) >= pageMax) break
-    return cids
-  }
-
-  /** @returns how long Kubo worked, in milliseconds */
-  async #attempt(cid: Cid, stop: AbortSignal): Promise<number> {
-    const { clock, isReady, onUnreachable, log } = this.#parts
-    for (let attempts = 1; ; attempts++) {
-      while (!isReady()) await clock.sleep(readyMs, { signal: stop })
-      const beganMs = clock.monotonicMs()
+  #startVerification(id: string, { cid, mode }: KuboPin): Verification {
+    const { tasks, clock, onUnreachable } = this.#parts
+    let readMode: PinMode | null = null
+    const ended = tasks.runToEnd('verification', async signal => {
       try {
-        // Not shared: whoever asks for a check now must not get the answer to an earlier question.
-        await this.#look(cid, { signal: stop })
-        return clock.monotonicMs() - beganMs
+        readMode = await this.check(cid, { signal })
       } catch (error) {
-        stop.throwIfAborted()
-        if (isFault(error, 'kubo_unreachable')) onUnreachable(error.message)
-        if (isFault(error, 'kubo_unreachable') && attempts < attemptsMax) continue
-        this.#unchecked++
-        log.warn({ cid, reason: messageOf(error) }, 'blocks of a pin could not be looked at')
-        return clock.monotonicMs() - beganMs
+        if (!isFault(error, 'kubo_unreachable')) throw error
+        onUnreachable(error.message)
       }
+    })
+    const startMs = clock.monotonicMs()
+    const finish = () => {
+      this.#verifications.delete(id)
+      const isWhole = readMode === 'recursive' || readMode === mode
+      const nowMs = clock.monotonicMs()
+      if (isWhole && verification.isLate) this.#verifiedUntilMs.set(id, nowMs + this.#validityMs + validityFactor * (nowMs - startMs))
+      return isWhole
+    }
+    const verification: Verification = { startMs, isLate: false, isWhole: ended.then(finish) }
+    this.#verifications.set(id, verification)
+    return verification
+  }
+
+  async #rest(ms: number, signal: AbortSignal): Promise<void> {
+    if (!this.#isPassRequested && ms > 0) await sleepUnlessWoken(this.#parts.clock, ms, { woken: this.#wakeup.reset(), signal })
+  }
+
+  async #save(change: Partial<Progress>): Promise<void> {
+    this.#progress = { ...this.#progress, ...change }
+    await this.#parts.store.write([{ type: 'put', key: progressKey, value: encode(this.#progress) }], { sync: false, canWait: true })
+  }
+}
+
+/** Subgraphs that a repair reads at the same time. */
+const subgraphsMax = 16
+/** Levels that are expanded to find that many. A folder may contain nothing but another folder. */
+const levelsMax = 4
+
+/**
+ * Fetches the blocks that Kubo has lost of a pin. The only command that does so without changing the pin, `dag/stat`, fetches one block after
+ * the other. So the subgraphs below the root are read concurrently, which is as fast as a new pin.
+ *
+ * @throws ClusterError `timeout` if no block arrives for some subgraph
+ */
+export async function repair(
+  kubo: Pick<Kubo, 'links' | 'complete'>,
+  { cid: root, mode }: KuboPin,
+  { signal, onProgress }: { readonly onProgress?: (progress: FetchProgress) => void } & Abortable = {}
+): Promise<void> {
+  using limit = new Limit([signal])
+  let roots = [root]
+  for (let level = 0; mode === 'recursive' && level < levelsMax && roots.length < subgraphsMax; level++) {
+    // Reading the links of a node also fetches it.
+    const children = await Promise.all(roots.map(cid => kubo.links(cid, { signal })))
+    if (children.includes(null)) break
+    roots = [...new Set(children.flatMap(links => links ?? []))]
+  }
+  const total = { nodes: 0, bytes: 0 }
+  const work = async () => {
+    for (let cid = roots.pop(); cid !== undefined; cid = roots.pop()) {
+      let last = { nodes: 0, bytes: 0 }
+      const add = ({ nodes, bytes }: FetchProgress) => {
+        total.nodes += nodes - last.nodes
+        total.bytes += (bytes ?? 0) - last.bytes
+        last = { nodes, bytes: bytes ?? 0 }
+        onProgress?.({ ...total })
+      }
+      await kubo.complete({ cid, mode }, { signal: limit.signal, onProgress: add })
     }
   }
-
-  async #rest(ms: number, stop: AbortSignal): Promise<void> {
-    if (this.#isAsked || ms <= 0) return
-    this.#wake = Promise.withResolvers()
-    await sleepUnlessWoken(this.#parts.clock, ms, { woken: this.#wake.promise, signal: stop })
-  }
-
-  async #load(): Promise<void> {
-    const value = await this.#parts.store.get(placeKey)
-    if (value !== undefined) this.#place = decode(value)
-  }
-
-  async #goTo(place: Place): Promise<void> {
-    this.#place = place
-    await this.#parts.store.write([{ type: 'put', key: placeKey, value: encode(place) }], { sync: false, canWait: true })
+  try {
+    await Promise.all(Array.from({ length: subgraphsMax }, work))
+  } catch (error) {
+    limit.abort(error)
+    throw error
   }
 }
 
-const headBytes = 16
+const headerBytes = 16
 
-function encode({ cursor, beganMs, wholeSinceMs }: Place): Uint8Array {
-  const name = cursor === null ? new Uint8Array() : cidBytes(cursor)
-  const value = Buffer.allocUnsafe(headBytes + name.length)
-  value.writeDoubleBE(beganMs, 0)
-  value.writeDoubleBE(wholeSinceMs, 8)
-  value.set(name, headBytes)
-  return value
+function encode({ cursor, startMs, lastPassMs }: Progress): Uint8Array {
+  const header = Buffer.allocUnsafe(headerBytes)
+  header.writeDoubleBE(startMs, 0)
+  header.writeDoubleBE(lastPassMs, 8)
+  return cursor === null ? header : Buffer.concat([header, cidBytes(cursor)])
 }
 
-function decode(value: Uint8Array): Place {
-  const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength)
-  return {
-    cursor: bytes.length > headBytes ? cidFromBytes(bytes.subarray(headBytes)) : null,
-    beganMs: bytes.readDoubleBE(0),
-    wholeSinceMs: bytes.readDoubleBE(8)
-  }
+function decode(value: Uint8Array): Progress {
+  const bytes = Buffer.from(value)
+  const cursor = bytes.length > headerBytes ? cidFromBytes(bytes.subarray(headerBytes)) : null
+  return { cursor, startMs: bytes.readDoubleBE(0), lastPassMs: bytes.readDoubleBE(8) }
 }

@@ -121,6 +121,8 @@ export interface Tracker extends AsyncDisposable {
   readonly inspectionAgeMs: number | null
   /** Why Kubo does not let this peer check whether pins are whole. Empty if it does. */
   readonly inspectionError: string
+  /** Whether the last check of this copy's blocks had no result, or Kubo refuses all checks. */
+  isUnchecked(cid: Cid): boolean
   /** Milliseconds since the rows were compared with all pins of Kubo. `null` until that has happened, also after an absence of Kubo. */
   readonly recordsAgeMs: number | null
   counts(): TrackerCounts

@@ -16,14 +16,11 @@ import { Executor, type ExecutorParts, type ExecutorSettings } from './executor.
 import { FetchMonitor, type FetchMonitorParts } from './fetch-monitor.ts'
 import { statusFromOperation, statusFromRecord } from './local-status.ts'
 import { Queue } from './queue.ts'
-import { Reconciler } from './reconciler.ts'
-import { cancelledError, type Holding, Records } from './records.ts'
-import { Removals } from './removals.ts'
+import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
+import { type CopyRecord, cancelledError, meets, Records } from './records.ts'
 import { Scheduler, type SchedulerSettings } from './scheduler.ts'
 import { Scrubber } from './scrubber.ts'
-import { meets } from './sweep.ts'
 import type { LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.ts'
-import { Verifications } from './verifications.ts'
 
 export interface TrackerParts extends FetchMonitorParts, Pick<ExecutorParts, 'isSpare'> {
   readonly kubo: ExecutorParts['kubo'] & FetchMonitorParts['kubo'] & Pick<Kubo, 'id' | 'version' | 'pins'>
@@ -40,11 +37,9 @@ export interface TrackerParts extends FetchMonitorParts, Pick<ExecutorParts, 'is
   readonly log: Log
 }
 
-export interface TrackerSettings extends SchedulerSettings, ExecutorSettings {
+export interface TrackerSettings extends SchedulerSettings, ExecutorSettings, ReconcilerSettings {
   /** The most stalled pins that run at a time. Each costs Kubo a little memory, and an occasional lookup. For tests. */
   readonly stalledMax?: number
-  /** Time between two lists of Kubo's pins (`removals.ts`). For tests. */
-  readonly listIntervalMs?: number
 }
 
 /** Time limit for Kubo to confirm a pin. It is below the 5 s that other peers wait for an answer. */
@@ -60,8 +55,6 @@ export class KuboTracker implements Tracker {
   readonly #presence: Presence
   readonly #reconciler: Reconciler
   readonly #scrubber: Scrubber
-  readonly #removals: Removals
-  readonly #verifications: Verifications
   readonly #executor: Executor
   readonly #monitor: FetchMonitor
   readonly #scheduler: Scheduler
@@ -90,7 +83,8 @@ export class KuboTracker implements Tracker {
     // The detectors find CIDs that need an operation.
     const detector = {
       ...parts,
-      holdings: records,
+      records,
+      tasks,
       onUnreachable,
       isOwned: (cid: Cid) => this.#hasOperation(cid) || this.#keeping.includes(cid),
       isReady: () => this.kuboError === '' && this.#reconciler.hasSwept
@@ -98,20 +92,18 @@ export class KuboTracker implements Tracker {
     const reconciler = new Reconciler(
       {
         ...detector,
-        hasRoom: () => this.#scheduler.hasCapacity,
-        put: (cid, pin, history) => this.#scheduler.dispatch(cid, { type: 'schedule', pin, history })
+        hasCapacity: () => this.#scheduler.hasCapacity,
+        schedule: (cid, pin, history) => this.#scheduler.dispatch(cid, { type: 'schedule', pin, history })
       },
       settings
     )
     this.#reconciler = reconciler
-    this.#removals = new Removals({ ...detector, onRemoved: cid => reconciler.lost(cid), onManyRemoved: () => reconciler.ask() }, settings)
-    this.#scrubber = new Scrubber({ ...detector, onDamaged: (cid, damage) => this.#repair(cid, damage) })
-    this.#verifications = new Verifications({ ...parts, tasks, read: (pin, options) => this.#readAllBlocks(pin, options) }, settings)
+    this.#scrubber = new Scrubber({ ...detector, onDamaged: (cid, damage) => this.#repair(cid, damage) }, settings)
 
     // The scheduler has the executor perform the operations.
     const names = new PinNames({ ...parts, isUnpinning: cid => this.#scheduler.operations.get(cid)?.pin === null })
     const isSpare = async (cid: Cid, options: Abortable) => (await parts.isSpare(cid, options)) && !this.#keeping.includes(cid)
-    const executor = new Executor({ ...parts, records, names, queue, isSpare, onReadmitted: () => reconciler.tookBack() }, settings)
+    const executor = new Executor({ ...parts, records, names, queue, isSpare, onReadmitted: () => reconciler.onReadmitted() }, settings)
     const monitor = new FetchMonitor(parts, queue)
     this.#names = names
     this.#executor = executor
@@ -144,11 +136,11 @@ export class KuboTracker implements Tracker {
   }
 
   get inspectionError(): string {
-    return this.#scrubber.refusal
+    return this.#scrubber.error
   }
 
   get recordsAgeMs(): number | null {
-    const comparedMs = Math.max(this.#reconciler.sweptMs, this.#removals.listedMs)
+    const { comparedMs } = this.#reconciler
     return comparedMs > this.#kuboBackMs ? this.#parts.clock.monotonicMs() - comparedMs : null
   }
 
@@ -156,10 +148,11 @@ export class KuboTracker implements Tracker {
     this.#isStarted = true
     const { clock } = this.#parts
     this.#tasks.supervise('presence', stop => this.#presence.watch(stop), clock)
-    this.#tasks.supervise('removals', stop => this.#removals.run(stop), clock)
+    this.#tasks.supervise('removals', stop => this.#reconciler.watchRemovals(stop), clock)
     this.#tasks.supervise('reconciler', stop => this.#reconciler.run(stop), clock)
     this.#tasks.supervise('retry', stop => this.#scheduler.run(stop), clock)
     this.#tasks.supervise('scrubber', stop => this.#scrubber.run(stop), clock)
+    this.#tasks.supervise('postponed checks', stop => this.#scrubber.retryPostponed(stop), clock)
   }
 
   want(pin: Wanted): void {
@@ -206,7 +199,7 @@ export class KuboTracker implements Tracker {
     if (name === null) return
     // An upload renames a pin of the cluster, which would otherwise count as manual.
     const isRenamed = name !== '' && nameInKubo(requestedName).endsWith(name)
-    const isOutdated = (record: Holding) => record.name !== name && (record.name === undefined || isRenamed)
+    const isOutdated = (record: CopyRecord) => record.name !== name && (record.name === undefined || isRenamed)
     await this.#records.updateAll(
       [cid],
       (_, now) => (now?.isOurs && now.isPinned && isOutdated(now) && !this.#hasOperation(cid) ? { ...now, name } : undefined),
@@ -254,7 +247,7 @@ export class KuboTracker implements Tracker {
 
   async verify(pin: KuboPin, options: Abortable = {}): Promise<boolean> {
     // The pin may be removed while its blocks are read.
-    return (await this.hasPin(pin, options)) && (await this.#verifications.isWhole(pin, options)) && this.hasPin(pin, options)
+    return (await this.hasPin(pin, options)) && (await this.#scrubber.verify(pin, options)) && this.hasPin(pin, options)
   }
 
   async status(cid: Cid, wanted: Pick<Wanted, 'version'> | null): Promise<LocalStatus> {
@@ -281,7 +274,7 @@ export class KuboTracker implements Tracker {
     }
     // Before the tracker has started, it must not change Kubo.
     if (!this.#isStarted) return { ...status, status: 'unexpectedly_unpinned', error: 'Kubo does not have this pin', progress: null }
-    await this.#reconciler.lost(pin.cid)
+    await this.#reconciler.markLost(pin.cid)
     return this.status(pin.cid, pin)
   }
 
@@ -303,17 +296,21 @@ export class KuboTracker implements Tracker {
     }
     const failed = [...this.#scheduler.operations.values()].filter(({ error, state }) => error !== '' && state.name !== 'cancelled')
     for (const { cid } of failed) this.#scheduler.dispatch(cid, { type: 'recover' })
-    this.#reconciler.ask()
+    this.#reconciler.requestSweep()
     return failed.length
   }
 
   inspect(): void {
-    this.#scrubber.hurry()
+    this.#scrubber.requestPass()
+  }
+
+  isUnchecked(cid: Cid): boolean {
+    return this.#scrubber.isUnchecked(cid)
   }
 
   counts(): TrackerCounts {
     const { queued, pinning, failed, unpinning } = this.#scheduler.counts
-    const { pins, unpins, failures } = this.#reconciler.beyond
+    const { pins, unpins, failures } = this.#reconciler.backlog
     return {
       queued: queued + pins,
       pinning,
@@ -337,7 +334,7 @@ export class KuboTracker implements Tracker {
     queue.resume()
     if (!wasAway) return
     this.#kuboBackMs = this.#parts.clock.monotonicMs()
-    this.#reconciler.ask()
+    this.#reconciler.requestSweep()
   }
 
   /** Records that the pin of `cid` is ours, unless it was a manual pin before. */
@@ -378,22 +375,20 @@ export class KuboTracker implements Tracker {
     await Promise.all(refreshed)
   }
 
-  async #readAllBlocks({ cid, mode }: KuboPin, options: Abortable): Promise<boolean> {
-    const readMode = await this.#scrubber.look(cid, options).catch(error => this.#falseIfUnreachable(error))
-    return readMode === 'recursive' || readMode === mode
-  }
-
   /** Checks that Kubo lists a pin and has all its blocks. */
   async #isWhole(cid: Cid): Promise<boolean> {
     const { signal } = this.#tasks
     const { kubo, wish } = this.#parts
     try {
       await this.#untilRenewed(cid)
-      await this.#scrubber.look(cid, { signal })
+      await this.#scrubber.check(cid, { signal })
       const [wanted, record] = await Promise.all([wish(cid), this.#records.get(cid)])
       return !!wanted && !!record && meets(record, wanted) && (await kubo.hasPin({ cid, mode: record.mode }, { signal }))
     } catch (error) {
-      return signal.aborted || this.#falseIfUnreachable(error)
+      if (signal.aborted) return true
+      if (!isFault(error, 'kubo_unreachable')) throw error
+      this.#presence.lost(error.message)
+      return false
     }
   }
 
@@ -404,12 +399,5 @@ export class KuboTracker implements Tracker {
     const ended = Promise.withResolvers<void>()
     using _waiting = this.onChange(cid, () => this.#hasOperation(cid) || ended.resolve(), { isBlind: true })
     await sleepUnlessWoken(this.#parts.clock, renewalMs, { woken: ended.promise, signal: this.#tasks.signal })
-  }
-
-  /** Reports an unreachable Kubo to the failure detector. @throws any other error */
-  #falseIfUnreachable(error: unknown): false {
-    if (!isFault(error, 'kubo_unreachable')) throw error
-    this.#presence.lost(error.message)
-    return false
   }
 }

@@ -156,8 +156,6 @@ test('a Kubo that does not let its peer check for missing blocks has no damaged 
   await client.recover(cid)
   assert.equal((await copyOf(daemon, cid))?.status, 'pinned')
   await until('health names it', async () =>
-    /whether its pins are whole cannot be checked, because its Kubo refuses: .*\/api\/v0\/dag\/stat/.test(
-      (await client.overview()).problems.join()
-    )
+    /whether its pins are whole cannot be checked: .*\/api\/v0\/dag\/stat/.test((await client.overview()).problems.join())
   )
 })

@@ -15,7 +15,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'counts-a-listed-pin-as-a-copy',
     file: 'tracker/tracker',
-    line: 'await this.#verifications.isWhole(pin, options)',
+    line: 'await this.#scrubber.verify(pin, options)',
     wrong: 'true'
   },
   {
@@ -113,7 +113,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'never-reads-blocks',
     file: 'tracker/scrubber',
-    line: 'await kubo.missing(pin, options)',
+    line: 'await kubo.missing({ cid, mode: record.mode }, { signal })',
     wrong: 'null'
   },
   {

@@ -84,7 +84,7 @@ export class Members implements AsyncDisposable {
     const hasPin = async ({ cid }: { cid: Cid }) => kubo.has(cid)
     const verifier = new CopyVerifier({
       rpc,
-      tracker: { hasPin, verify: hasPin, inspectionError: '' },
+      tracker: { hasPin, verify: hasPin, isUnchecked: (): boolean => false },
       pinset,
       kubo: { hasPin },
       kuboId: () => id,

@@ -53,7 +53,7 @@ class Member {
       kuboOf: peer => this.reportedKubos.get(peer)
     })
     const tracker = {
-      inspectionError: '',
+      isUnchecked: (): boolean => false,
       start: () => void this.told.push('start'),
       [Symbol.asyncDispose]: async () => void this.told.push('stop'),
       expect: () => {},

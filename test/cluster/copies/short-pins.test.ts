@@ -5,7 +5,7 @@ import { Lacking } from '../../../cluster/copies/lacking.ts'
 import { methods } from '../../../cluster/copies/messages.ts'
 import { type CopyHolder, ShortPins } from '../../../cluster/copies/shortage.ts'
 import { holds } from '../../../cluster/placement/allocator.ts'
-import type { Holding } from '../../../cluster/tracker/records.ts'
+import type { CopyRecord } from '../../../cluster/tracker/records.ts'
 import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { type Clock, systemClock } from '../../../src/runtime/clock.ts'
@@ -18,7 +18,7 @@ import { until } from '../../support/until.ts'
 
 const ids = ['peer-a', 'peer-b', 'peer-c'] as [PeerId, PeerId, PeerId]
 const [a, b, c] = ids
-const row: Holding = {
+const row: CopyRecord = {
   isOurs: true,
   isPinned: true,
   isDamaged: false,
@@ -33,7 +33,7 @@ const noStatus: LocalStatus = { status: 'pinning', error: '', attemptCount: 0, p
 /** Three peers whose Kubos have what `rows` says. The first one counts. */
 class World implements AsyncDisposable {
   readonly pins: readonly Pin[]
-  readonly rows = new Map(ids.map(id => [id, new Map<Cid, Holding>()]))
+  readonly rows = new Map(ids.map(id => [id, new Map<Cid, CopyRecord>()]))
   readonly partial = new Set<PeerId>()
   readonly silent = new Set<PeerId>()
   readonly older = new Set<PeerId>()
@@ -118,7 +118,7 @@ class World implements AsyncDisposable {
     this.#running = this.short.run(this.#stop.signal).catch(() => {})
   }
 
-  rowsOf(id: PeerId): Map<Cid, Holding> {
+  rowsOf(id: PeerId): Map<Cid, CopyRecord> {
     return this.rows.get(id) ?? new Map()
   }
 
@@ -163,7 +163,7 @@ class World implements AsyncDisposable {
   }
 }
 
-function isWhole(found: Holding | undefined): boolean {
+function isWhole(found: CopyRecord | undefined): boolean {
   return found?.isPinned === true && !found.isDamaged
 }
 

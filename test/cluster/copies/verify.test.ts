@@ -27,7 +27,7 @@ test('a peer queries its Kubo, and falls back on its records if Kubo does not an
       return has.includes(cid)
     }
   const parts = {
-    tracker: { hasPin: look([held]), verify: look([held]), inspectionError: '' },
+    tracker: { hasPin: look([held]), verify: look([held]), isUnchecked: (): boolean => false },
     kubo: { hasPin: look([held, busy]) },
     pinset: { get: async () => undefined },
     kuboId: () => null,
@@ -51,7 +51,7 @@ test('a peer queries its Kubo, and falls back on its records if Kubo does not an
   old.handle('pins/found', unknownCall)
   old.handle('pins/page', async () => encode([1, { ...nothing, status: 'pinning' }, { ...nothing, status: 'pin_error' }]))
   assert.deepEqual(await verifier.find(c, pins), ['yes', 'no', 'no'])
-  parts.tracker.inspectionError = 'Access Denied'
+  parts.tracker.isUnchecked = () => true
   assert.deepEqual(await verifier.find(b, pins), ['unsure', 'unsure', 'no'], 'copies that cannot be checked')
   network.close(c)
   assert.equal(await verifier.find(c, pins), undefined)

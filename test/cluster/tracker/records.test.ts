@@ -5,12 +5,12 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { openStore } from '../../../cluster/state/open-store.ts'
 import type { Store } from '../../../cluster/state/store.ts'
-import { cancelledError, type Holding, Records } from '../../../cluster/tracker/records.ts'
+import { type CopyRecord, cancelledError, Records } from '../../../cluster/tracker/records.ts'
 import { inline } from '../../support/cids.ts'
 import { collect } from '../../support/stream.ts'
 
 const [a, b, c] = [inline('a'), inline('b'), inline('c')]
-const row: Holding = {
+const row: CopyRecord = {
   isOurs: true,
   isPinned: true,
   isDamaged: false,
@@ -37,7 +37,7 @@ async function openRows(): Promise<AsyncDisposable & { readonly store: Store; re
 test('a row comes back as it was written, errors cut to what a row may cost', async () => {
   await using opened = await openRows()
   const { rows } = opened
-  const odd: Holding = {
+  const odd: CopyRecord = {
     ...row,
     isOurs: false,
     isPinned: false,

@@ -1,11 +1,10 @@
 /** What somebody does to a Kubo behind the cluster's back: statuses say so, and it is made good. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Removals } from '../../../cluster/tracker/removals.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import type { FakeKubo } from '../../support/fake-kubo.ts'
-import { fastClock, TrackerWorld, type WorldOptions } from '../../support/tracker-world.ts'
+import { TrackerWorld, type WorldOptions } from '../../support/tracker-world.ts'
 import { until } from '../../support/until.ts'
 
 const many = (count: number): Cid[] => Array.from({ length: count }, (_, index) => inline(`removed ${index}`))
@@ -60,106 +59,10 @@ test('a pin that was removed by hand comes back', async () => {
   await until('the pin', () => world.fake.pins.has(cid))
 })
 
-test('a list that lacks one pin has that one pinned again, and leaves the others alone', async () => {
-  await using world = await pinned(300)
-  const removed = Promise.withResolvers<Cid>()
-  const removals = new Removals(
-    {
-      kubo: {
-        hasPin: async ({ cid: asked }) => asked !== cid,
-        async *pins(mode) {
-          if (mode === 'recursive') yield* many(300).slice(1)
-        }
-      },
-      holdings: world.holdings(),
-      isReady: () => true,
-      isOwned: () => false,
-      onUnreachable: assert.fail,
-      onRemoved: async cid => removed.resolve(cid),
-      onManyRemoved: assert.fail,
-      clock: fastClock(),
-      log: world.log
-    },
-    { listIntervalMs: 0 }
-  )
-  const end = new AbortController()
-  const running = removals.run(end.signal)
-  assert.equal(await removed.promise, cid)
-  end.abort(new Error('enough'))
-  await assert.rejects(running, /enough/)
-})
-
 test('an emptied repository is filled again', async () => {
   await using world = await pinned(300, { pace: 20 })
   world.fake.pins.clear()
   await until('all pins', () => world.fake.pins.size === 300)
-})
-
-test('one pin after the other is looked up, and the first that is gone is enough', async () => {
-  await using world = await pinned(3)
-  const asked: Cid[] = []
-  const { promise: noticed, resolve: onManyRemoved } = Promise.withResolvers<void>()
-  const removals = new Removals({
-    kubo: {
-      hasPin: async ({ cid }) => asked.push(cid) < 5,
-      pins: () => assert.fail('it is no time for a list')
-    },
-    holdings: world.holdings(),
-    isReady: () => true,
-    isOwned: () => false,
-    onUnreachable: assert.fail,
-    onRemoved: assert.fail,
-    onManyRemoved,
-    clock: { ...fastClock(), monotonicMs: () => 0 },
-    log: world.log
-  })
-  const end = new AbortController()
-  const running = removals.run(end.signal)
-  await noticed
-  end.abort(new Error('enough'))
-  await assert.rejects(running, /enough/)
-  assert.equal(new Set(asked).size, 3)
-})
-
-test('a list during which Kubo stood still does not put off the next one', async () => {
-  await using world = await pinned(0)
-  let nowMs = 0
-  const lists: number[] = []
-  const enough = Promise.withResolvers<void>()
-  const removals = new Removals({
-    kubo: {
-      hasPin: async () => true,
-      async *pins(mode) {
-        if (mode === 'direct') return
-        if (lists.push(nowMs) === 2) enough.resolve()
-        yield cid
-        nowMs += 30_000
-      }
-    },
-    holdings: world.holdings(),
-    isReady: () => true,
-    isOwned: () => false,
-    onUnreachable: assert.fail,
-    onRemoved: assert.fail,
-    onManyRemoved: assert.fail,
-    clock: {
-      ...fastClock(),
-      monotonicMs: () => nowMs,
-      async sleep(ms, { signal } = {}) {
-        await new Promise(resolve => setImmediate(resolve))
-        signal?.throwIfAborted()
-        nowMs += ms
-      }
-    },
-    log: world.log
-  })
-  const end = new AbortController()
-  const running = removals.run(end.signal)
-  await enough.promise
-  end.abort(new Error('enough'))
-  await assert.rejects(running, /enough/)
-  const [first = 0, second = 0] = lists
-  assert.ok(second - first <= 30_000 + 60_000, `${second - first} ms`)
 })
 
 test('another Kubo is compared at once', async () => {

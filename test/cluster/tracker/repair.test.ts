@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { mend } from '../../../cluster/tracker/repair.ts'
+import { repair } from '../../../cluster/tracker/scrubber.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Cid, FetchProgress } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 
 /** A Kubo with a tree of nodes, which notes what is read below which node. */
-function treeOf(children: ReadonlyMap<Cid, readonly Cid[]>, { isShy = false, broken }: { isShy?: boolean; broken?: Cid } = {}) {
+function treeOf(children: ReadonlyMap<Cid, readonly Cid[]>, { hidesLinks = false, broken }: { hidesLinks?: boolean; broken?: Cid } = {}) {
   const read = new Set<Cid>()
   const roots: Cid[] = []
   const most = { running: 0, now: 0 }
   const below = (cid: Cid): Cid[] => [cid, ...(children.get(cid) ?? []).flatMap(below)]
   const kubo = {
     async links(cid: Cid) {
-      if (isShy) return null
+      if (hidesLinks) return null
       read.add(cid)
       return children.get(cid) ?? []
     },
@@ -42,10 +42,10 @@ const leaves = new Map(files.map((file, index) => [file, named(`leaf of ${index}
 const tree = new Map<Cid, readonly Cid[]>([[root, [folder]], [folder, files], ...leaves])
 const everything = new Set([root, folder, ...files, ...[...leaves.values()].flat()])
 
-test('all of a pin is read, its parts side by side, and their progress is one sum', async () => {
+test('all of a pin is read, its parts concurrently, and their progress is one sum', async () => {
   const { kubo, read, roots, most } = treeOf(tree)
   const progress: FetchProgress[] = []
-  await mend(kubo, { cid: root, mode: 'recursive' }, { onProgress: step => progress.push(step) })
+  await repair(kubo, { cid: root, mode: 'recursive' }, { onProgress: step => progress.push(step) })
   assert.deepEqual(read, everything)
   assert.deepEqual(new Set(roots), new Set(files))
   assert.equal(most.running, 16)
@@ -54,15 +54,15 @@ test('all of a pin is read, its parts side by side, and their progress is one su
 
 test('one part that does not come ends the others, and is the error', async () => {
   const { kubo, roots } = treeOf(tree, { broken: files.at(-1) as Cid })
-  await assert.rejects(mend(kubo, { cid: root, mode: 'recursive' }), /no block arrived/)
+  await assert.rejects(repair(kubo, { cid: root, mode: 'recursive' }), /no block arrived/)
   assert.ok(roots.length <= 32, `${roots.length} parts were begun`)
 })
 
-test('a direct pin is its root alone, and a Kubo that does not tell the links reads all at once', async () => {
+test('a direct pin is its root alone, and a Kubo that does not list links reads all at once', async () => {
   const direct = treeOf(tree)
-  await mend(direct.kubo, { cid: root, mode: 'direct' })
-  const shy = treeOf(tree, { isShy: true })
-  await mend(shy.kubo, { cid: root, mode: 'recursive' })
-  assert.deepEqual([direct.roots, shy.roots], [[root], [root]])
-  assert.deepEqual(shy.read, everything)
+  await repair(direct.kubo, { cid: root, mode: 'direct' })
+  const refusing = treeOf(tree, { hidesLinks: true })
+  await repair(refusing.kubo, { cid: root, mode: 'recursive' })
+  assert.deepEqual([direct.roots, refusing.roots], [[root], [root]])
+  assert.deepEqual(refusing.read, everything)
 })

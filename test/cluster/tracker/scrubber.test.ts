@@ -1,16 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Records } from '../../../cluster/tracker/records.ts'
-import { Scrubber } from '../../../cluster/tracker/scrubber.ts'
-import { systemClock } from '../../../src/runtime/clock.ts'
-import { logFailures, Tasks } from '../../../src/runtime/lifetime.ts'
-import { openLog } from '../../../src/runtime/log.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
-import { MemoryDisk } from '../../support/memory-store.ts'
-import { examplePin } from '../../support/pins.ts'
-import { streamOf } from '../../support/stream.ts'
 import { TrackerWorld, type WorldOptions } from '../../support/tracker-world.ts'
 import { until } from '../../support/until.ts'
 
@@ -120,50 +112,4 @@ test('a direct pin is looked at without what it links to, and one that is let go
   assert.equal(world.fake.pins.size, 0)
   assert.equal((await world.status(one)).status, 'unpinned')
   assert.equal((await world.holdings().get(one))?.isDamaged, false)
-})
-
-/** An inspection by itself, of one pin that Kubo has. */
-async function inspectionOf(missing: () => Promise<string | null>) {
-  const [store, log] = [new MemoryDisk().open({ isOver: false }), openLog({ level: 'silent', name: 'inspection' })]
-  const holdings = new Records(store)
-  const row = {
-    isOurs: true,
-    isPinned: true,
-    isDamaged: false,
-    mode: 'recursive',
-    version: 1,
-    generation: 1,
-    timestamp: 1,
-    error: ''
-  } as const
-  await holdings.write([{ cid: one, before: undefined, after: row }])
-  const inspection = new Scrubber({
-    ...{ store, holdings, log, kubo: { missing }, clock: systemClock },
-    ...{ isReady: () => true, isOwned: () => false, onUnreachable: () => {}, onDamaged: async () => {} },
-    wanted: ({ after }) => streamOf(after === undefined ? [{ ...examplePin, cid: one }] : [])
-  })
-  return { inspection, holdings, row, log }
-}
-
-test('a check that is asked for does not take the answer to the question of the round, which is older', async () => {
-  const first = Promise.withResolvers<null>()
-  let questions = 0
-  const { inspection, holdings, log } = await inspectionOf(async () => (questions++ === 0 ? first.promise : 'a block is missing'))
-  await using tasks = new Tasks(logFailures(log))
-  tasks.run('round', stop => inspection.run(stop))
-  await until('the round asks', () => questions === 1)
-  const look = inspection.look(one, {})
-  first.resolve(null)
-  await look
-  assert.equal((await holdings.get(one))?.isDamaged, true)
-})
-
-test('damage is recorded also if a sweep writes the row at that moment', async t => {
-  const { inspection, holdings, row } = await inspectionOf(async () => {
-    const swept = () => holdings.write([{ cid: one, before: row, after: { ...row, generation: 2 } }]).then(() => row)
-    t.mock.method(holdings, 'get', swept, { times: 1 })
-    return 'a block is missing'
-  })
-  await inspection.look(one, {})
-  assert.equal((await holdings.get(one))?.isDamaged, true)
 })

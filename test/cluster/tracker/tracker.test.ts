@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Holding } from '../../../cluster/tracker/records.ts'
+import type { CopyRecord } from '../../../cluster/tracker/records.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import type { Cid, Multiaddr } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
@@ -347,7 +347,7 @@ const pasts: Record<string, (world: TrackerWorld) => Promise<unknown>> = {
     await world.restart(async () => {
       const rows = world.holdings()
       for (const one of [remade, untouched]) {
-        const { name: _, ...before } = (await rows.get(one)) as Holding
+        const { name: _, ...before } = (await rows.get(one)) as CopyRecord
         await rows.write([{ cid: one, before, after: before }])
       }
     })

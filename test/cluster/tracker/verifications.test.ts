@@ -1,8 +1,6 @@
 /** Only a copy that Kubo has read to its end counts for another peer. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Verifications } from '../../../cluster/tracker/verifications.ts'
-import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import type { Fault } from '../../support/fake-kubo.ts'
 import { TrackerWorld } from '../../support/tracker-world.ts'
@@ -66,53 +64,4 @@ test('a copy that goes while it is read does not count', async () => {
   await using world = await pinned()
   world.fake.onWalked = () => void world.fake.pins.delete(cid)
   assert.equal(await world.tracker.verify(pin), false)
-})
-
-/** Reads end when the test says so, and callers never wait for them. */
-function slowReads() {
-  const state = { nowMs: 0, reads: [] as ((isWhole: boolean) => void)[], ended: [] as Promise<void>[] }
-  const verifications = new Verifications(
-    {
-      read: () => new Promise(resolve => state.reads.push(resolve)),
-      tasks: { runToEnd: (_name, task) => (state.ended[state.ended.length] = task(new AbortController().signal)) },
-      clock: { monotonicMs: () => state.nowMs, sleep: async () => {} }
-    },
-    { recoverIntervalMs: 60_000 }
-  )
-  const end = async (number: number, isWhole: boolean) => {
-    state.reads[number]?.(isWhole)
-    await state.ended[number]
-  }
-  return { state, end, isWhole: (asked: Cid = cid) => verifications.isWhole({ cid: asked, mode: 'recursive' }) }
-}
-
-test('a long read goes on, is shared, and its success counts until the peer has had time to ask again', async () => {
-  const { state, end, isWhole } = slowReads()
-  assert.deepEqual([await isWhole(), await isWhole(), state.reads.length], [false, false, 1])
-  await end(0, true)
-  state.nowMs = 119_000
-  assert.deepEqual([await isWhole(), state.reads.length], [true, 1])
-  state.nowMs = 120_000
-  assert.deepEqual([await isWhole(), state.reads.length], [false, 2])
-  await end(1, false)
-  assert.deepEqual([await isWhole(), state.reads.length], [false, 3])
-})
-
-test('holders whose reads take hours, each another time, soon all confirm the copy at once', async () => {
-  const holders = [300, 410, 530].map(minutes => ({ minutes, ...slowReads() }))
-  for (let minute = 0; minute <= 530; minute++) {
-    const answers: boolean[] = []
-    for (const holder of holders) {
-      holder.state.nowMs = minute * 60_000
-      if (minute === holder.minutes) await holder.end(0, true)
-      answers.push(await holder.isWhole())
-    }
-    assert.equal(answers.every(Boolean), minute === 530, `minute ${minute}`)
-  }
-})
-
-test('at most 16 reads run at a time', async () => {
-  const { state, isWhole } = slowReads()
-  for (let number = 0; number < 20; number++) assert.equal(await isWhole(inline(`pin ${number}`)), false)
-  assert.equal(state.reads.length, 16)
 })

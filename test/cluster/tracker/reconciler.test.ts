@@ -1,0 +1,79 @@
+/** The reconciler by itself, on a manual clock. `sweep.test.ts` and `removals.test.ts` run it inside a tracker. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Reconciler, type ReconcilerParts } from '../../../cluster/tracker/reconciler.ts'
+import type { Cid } from '../../../src/types.ts'
+import { inline } from '../../support/cids.ts'
+import { detectorParts } from '../../support/detector-parts.ts'
+import { streamOf } from '../../support/stream.ts'
+
+const many = (count: number): Cid[] => Array.from({ length: count }, (_, index) => inline(`pin ${index}`))
+const cid = inline('pin 0')
+
+function reconcilerOf(parts: Omit<ReconcilerParts, 'hasCapacity' | 'schedule'>) {
+  const scheduled: string[] = []
+  const schedule: ReconcilerParts['schedule'] = (cid, pin) => void scheduled.push(`${pin ? 'pin' : 'unpin'} ${cid}`)
+  return { scheduled, reconciler: new Reconciler({ ...parts, schedule, hasCapacity: () => true }, { recoverIntervalMs: 1e9 }) }
+}
+
+test('a surplus copy stays ours if its operation ends between the list of a sweep and its merge', async () => {
+  await using parts = await detectorParts([cid])
+  parts.owned.add(cid)
+  async function* pins(mode: string) {
+    if (mode === 'recursive') yield cid
+    else parts.owned.clear()
+  }
+  const kubo = { pins, hasPin: () => assert.fail('a sweep looks up nothing') }
+  const { reconciler, scheduled } = reconcilerOf({ ...parts, kubo, wanted: () => streamOf([]), wish: async () => undefined })
+
+  parts.tasks.run('sweep', signal => reconciler.run(signal))
+  await parts.clock.advanceUntil('the sweep ends', () => reconciler.hasSwept)
+
+  assert.deepEqual(scheduled, [`unpin ${cid}`])
+})
+
+test('a list that lacks one pin has that one pinned again within a minute, and leaves the others alone', async t => {
+  await using parts = await detectorParts(many(300))
+  const kubo: ReconcilerParts['kubo'] = {
+    hasPin: async pin => pin.cid !== cid,
+    pins: mode => streamOf(mode === 'recursive' ? many(300).slice(1) : [])
+  }
+  const { reconciler, scheduled } = reconcilerOf({ ...parts, kubo })
+  // The Bloom filter may miss a pin, depending on its seed.
+  t.mock.method(Math, 'random', () => 0.5)
+
+  parts.tasks.run('removals', signal => reconciler.watchRemovals(signal))
+  await parts.clock.advance(60_000)
+
+  assert.deepEqual(scheduled, [`pin ${cid}`])
+})
+
+test('spot checks look up one pin after the other, and the first that is gone starts a sweep', async t => {
+  await using parts = await detectorParts(many(3))
+  const asked: Cid[] = []
+  const kubo: ReconcilerParts['kubo'] = { hasPin: async pin => asked.push(pin.cid) < 5, pins: () => assert.fail('no list is due') }
+  const { reconciler } = reconcilerOf({ ...parts, kubo })
+  const { mock: sweeps } = t.mock.method(reconciler, 'requestSweep')
+
+  parts.tasks.run('removals', signal => reconciler.watchRemovals(signal))
+  await parts.clock.advanceUntil('a sweep is requested', () => sweeps.callCount() > 0, 40_000)
+
+  assert.deepEqual([asked.length, new Set(asked).size], [5, 3])
+})
+
+test('a list during which Kubo hung does not delay the next one', async () => {
+  await using parts = await detectorParts([])
+  const listsMs: number[] = []
+  async function* pins(mode: string) {
+    if (mode === 'direct') return
+    listsMs.push(parts.clock.monotonicMs())
+    yield cid
+    parts.clock.jump(30_000)
+  }
+  const { reconciler } = reconcilerOf({ ...parts, kubo: { pins, hasPin: async () => true } })
+
+  parts.tasks.run('removals', signal => reconciler.watchRemovals(signal))
+  await parts.clock.advanceUntil('two lists', () => listsMs.length === 2)
+
+  assert.deepEqual(listsMs, [45_000, 45_000 + 30_000 + 45_000])
+})
