@@ -7,71 +7,56 @@ import type { PeerId } from '../src/types.ts'
 import type { Feed } from './feed/feed.ts'
 import type { Activity } from './health/activity.ts'
 import type { Events } from './health/events.ts'
-import type { ConsensusParts } from './parts/consensus.ts'
 import type { CopiesParts } from './parts/copies.ts'
-import type { buildHealth, ReportsParts } from './parts/health.ts'
+import type { Core } from './parts/core.ts'
+import type { HealthParts } from './parts/health.ts'
 import type { PeersParts } from './parts/peers.ts'
 import type { PinsParts } from './parts/pins.ts'
 import type { PublishingParts } from './parts/publishing.ts'
-import type { PeerSettings } from './parts/settings.ts'
 import type { TokensParts } from './parts/tokens.ts'
 import { isShort, type Lists } from './pins/list-limits.ts'
 import { explained } from './placement/explanation.ts'
 import { planned } from './placement/plan.ts'
 import type { Repositories } from './repositories/repositories.ts'
-import type { Pinset } from './state/pinset.ts'
 
 export interface ClusterApiParts {
-  readonly settings: PeerSettings
-  readonly pinset: Pinset
-  readonly agreed: ConsensusParts
   readonly peers: PeersParts
   readonly pins: PinsParts
   readonly tokens: TokensParts
   readonly publishing: PublishingParts
   readonly copies: CopiesParts
   readonly repositories: Repositories
-  readonly reports: ReportsParts
-  readonly health: ReturnType<typeof buildHealth>
+  readonly health: HealthParts
   readonly events: Events
   readonly feed: Feed
   readonly activity: Activity
   readonly lists: Lists
 }
 
-export function clusterApi({
-  settings,
-  pinset,
-  agreed: { consensus, requireState, requireFresh },
-  peers: { roster, candidates, duties, invitations, departure, peers, secrets },
-  pins: { pins, changes, transfer },
-  tokens: { tokens },
-  publishing: { publisher, desk },
-  copies: { statuses, following, recovery, cancelling, table },
-  repositories,
-  reports: { absences },
-  health,
-  events,
-  feed,
-  activity,
-  lists
-}: ClusterApiParts): ClusterApi {
+export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApiParts): ClusterApi {
+  const { publishing, repositories, health, events, feed, activity, lists } = parts
+  const { consensus, requireState, requireFresh } = agreed
+  const { roster, candidates, absences, duties, invitations, removal, peers, secrets } = parts.peers
+  const { pins, changes, transfer } = parts.pins
+  const { statuses, following, recovery, cancelling, table } = parts.copies
+  const { tokens } = parts.tokens
+  const { publisher } = publishing
   /** Looks up names quickly, for answers that name many peers. */
   const names = () => {
     const byId = new Map(roster.peers.map(({ id, name }) => [id, name]))
     return (peer: PeerId) => byId.get(peer) ?? ''
   }
-  /** Tells who had the cluster do something, once it is done. */
-  const told = async <T>(work: Promise<T>, topic: string, text: string, { author }: Signed = {}): Promise<T> => {
+  /** Emits an event with the author of an action, once it has succeeded. */
+  const audited = async <T>(work: Promise<T>, topic: string, text: string, { author }: Signed = {}): Promise<T> => {
     const result = await work
-    events.tell(topic, text, { author })
+    events.emit(topic, text, { author })
     return result
   }
   return {
     id: async () => peers.own(),
     version: async () => settings.version,
     peers: (options = {}) => lists.of('peers', options, async () => peers.all(options)),
-    removePeer: (peer, options) => departure.remove(peer, options),
+    removePeer: (peer, options) => removal.remove(peer, options),
     async plan({ drained, signal } = {}) {
       requireState()
       const all = candidates().map(candidate => (candidate.id === drained ? { ...candidate, isDraining: true } : candidate))
@@ -80,16 +65,19 @@ export function clusterApi({
       return planned({ pinset, candidates: all, nameOf: names(), isOn: settings.restoring.delayMs !== null }, { signal })
     },
     setDuty: (peer, duty, options) => duties.set(peer, duty, options),
-    leave: options => departure.leave(options),
+    leave: options => removal.leave(options),
     async invite(options) {
-      const made = await told(invitations.invite(options), 'invitation made', 'an invitation for a new peer was made', options)
-      if (!options?.withLine) return made
+      const invitation = await audited(invitations.invite(options), 'invitation made', 'an invitation for a new peer was made', options)
+      if (!options?.withLine) return invitation
       const secret = settings.secrets.present && new Secret(settings.secrets.present.current)
       const { clusterId } = consensus.status()
-      return { ...made, line: new Secret(formatInvitation({ clusterId, secret, addresses: reachable(peers.own()), token: made.token })) }
+      return {
+        ...invitation,
+        line: new Secret(formatInvitation({ clusterId, secret, addresses: reachable(peers.own()), token: invitation.token }))
+      }
     },
     invitations: options => invitations.list(options),
-    revokeInvitation: (id, options) => told(invitations.revoke(id, options), 'invitation revoked', 'an invitation was revoked', options),
+    revokeInvitation: (id, options) => audited(invitations.revoke(id, options), 'invitation revoked', 'an invitation was revoked', options),
     addToken: (name, options) => tokens.add(name, options),
     tokens: options => tokens.list(options),
     removeToken: (name, options) => tokens.remove(name, options),
@@ -97,10 +85,10 @@ export function clusterApi({
     publications: options => publisher.publications(options),
     unpublish: (name, options) => publisher.unpublish(name, options),
     outsideCopies: (cid, options) => publisher.copiesOf(cid, options),
-    answerFollower: (message, options) => desk.answer(message, options),
+    answerFollower: (message, options) => publishing.desk.answer(message, options),
     pin: (target, options) => pins.pin(target, options),
     unpin: (target, options) => pins.unpin(target, options),
-    changePins: (wished, options) => changes.change(wished, options),
+    changePins: (requested, options) => changes.change(requested, options),
     async allocation(cid, options) {
       await requireFresh(options)
       const pin = await pinset.get(cid)
@@ -157,7 +145,7 @@ export function clusterApi({
     feed: options => feed.pages(options),
     repositories: options => repositories.sizes(options),
     collectGarbage: options => {
-      events.tell('garbage collection', 'a garbage collection was asked for', { author: options?.author })
+      events.emit('garbage collection', 'a garbage collection was asked for', { author: options?.author })
       return repositories.collect(options)
     },
     async exportState(options = {}) {
@@ -174,12 +162,12 @@ export function clusterApi({
         }
       } finally {
         if (pins > 0 && !options?.isTrial)
-          events.tell('pins imported', `${pins} pins of an import were agreed`, { author: options?.author })
+          events.emit('pins imported', `${pins} pins of an import were agreed`, { author: options?.author })
       }
     },
     secretStatus: options => secrets.status(options),
-    replaceSecret: options => told(secrets.replace(options), 'secret replaced', 'the secret of the cluster was replaced', options),
-    endOldSecret: options => told(secrets.endOld(options), 'old secret ended', 'the old secret of the cluster was ended', options),
+    replaceSecret: options => audited(secrets.replace(options), 'secret replaced', 'the secret of the cluster was replaced', options),
+    endOldSecret: options => audited(secrets.endOld(options), 'old secret ended', 'the old secret of the cluster was ended', options),
     overview: async () => health.overview(),
     shortage: async () => health.shortPins.current,
     activity: options => activity.all(options)

@@ -1,6 +1,6 @@
 /**
- * Reads and changes the folder of a peer that does not run, also after a crash: exports and imports pins, and recovers a lost majority. The
- * caller must hold the lock of the folder.
+ * Offline access to the folder of a stopped or crashed peer: exports and imports pins, and recovers from a lost majority. The caller must
+ * hold the folder's lock.
  */
 import { randomBytes } from 'node:crypto'
 import { ClusterError } from '../src/errors.ts'
@@ -38,9 +38,9 @@ export interface FolderContents {
   readonly members: readonly RaftMember[]
   readonly pins: number
   readonly stateHash: string
-  /** Past actions that broke the rules of the cluster, such as a forced recovery. The oldest is first. */
+  /** Past actions that bypassed consensus, such as a forced recovery. Oldest first. */
   readonly notes: readonly Note[]
-  /** Log entries that no peer could read, and that nobody has dealt with yet. */
+  /** Log entries that no peer could decode, and that no operator has dealt with yet. */
   readonly skipped: readonly SkippedEntry[]
 }
 
@@ -50,8 +50,8 @@ export class StoppedPeer implements AsyncDisposable {
   readonly #pinset: Pinset
   readonly #settings: StoppedPeerSettings
   #log: StoppedLog | undefined
-  /** Of a folder that is a copy of etcd, and has no log. */
-  #seen: Seen | undefined
+  /** Set if the folder mirrors etcd, and so has no log. */
+  #metadata: Seen | undefined
 
   private constructor({ store, state, pinset }: { store: Store; state: Spaces; pinset: Pinset }, settings: StoppedPeerSettings) {
     this.#store = store
@@ -69,7 +69,7 @@ export class StoppedPeer implements AsyncDisposable {
     await pinset.start()
     const peer = new StoppedPeer({ store, state, pinset }, settings)
     const identity = await folderIdentityOf(store, settings.self.id)
-    if (identity?.engine === 'etcd') peer.#seen = await readSeen(state, identity.clusterId)
+    if (identity?.engine === 'etcd') peer.#metadata = await readSeen(state, identity.clusterId)
     else peer.#log = await StoppedLog.open({ store, state, machine: pinset }, settings.self.id)
     await peer.#log?.catchUp()
     opened.move()
@@ -78,12 +78,12 @@ export class StoppedPeer implements AsyncDisposable {
 
   /** Whether the folder belongs to no cluster. */
   get isEmpty(): boolean {
-    return this.#log === undefined && this.#seen === undefined
+    return this.#log === undefined && this.#metadata === undefined
   }
 
   /** @throws ClusterError `refused` if the folder belongs to no cluster */
   async contents(): Promise<FolderContents> {
-    const { clusterId, log, members } = this.#place()
+    const { clusterId, log, members } = this.#position()
     const { count, hash, skipped } = this.#pinset
     const notes: Note[] = []
     for await (const { note } of noteRows(this.#state)) if (removedBy(note) === undefined) notes.push(note)
@@ -114,7 +114,7 @@ export class StoppedPeer implements AsyncDisposable {
    * @throws ClusterError `refused` if the folder belongs to no cluster
    */
   get transfer(): Transfer {
-    this.#place()
+    this.#position()
     const { id } = this.#settings.self
     return new Transfer(
       {
@@ -141,10 +141,10 @@ export class StoppedPeer implements AsyncDisposable {
     )
   }
 
-  /** Which cluster the folder belongs to, and how far it has come. @throws ClusterError `refused` if it is empty */
-  #place(): Pick<FolderContents, 'clusterId' | 'log' | 'members'> {
-    if (this.#seen !== undefined) {
-      const { index, clusterId, members } = this.#seen
+  /** The folder's cluster, log position and members. @throws ClusterError `refused` if it is empty */
+  #position(): Pick<FolderContents, 'clusterId' | 'log' | 'members'> {
+    if (this.#metadata !== undefined) {
+      const { index, clusterId, members } = this.#metadata
       const log = { lastTerm: 0, lastIndex: index, commit: index, applied: index }
       return { clusterId: clusterId ?? '', log, members: members.map(member => ({ ...member, isVoter: false })) }
     }
@@ -153,7 +153,7 @@ export class StoppedPeer implements AsyncDisposable {
   }
 
   #requireLog(): StoppedLog {
-    if (this.#seen !== undefined)
+    if (this.#metadata !== undefined)
       throw new ClusterError(
         { code: 'refused' },
         'the folder is a copy of a cluster in etcd, so it cannot be changed alone: change the pins through a peer that runs, and restore etcd itself from a backup'

@@ -5,7 +5,7 @@
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
-import type { Known } from '../health/monitor.ts'
+import type { LastReport } from '../health/monitor.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 
@@ -15,7 +15,7 @@ export interface MissingPinsParts {
   /** Whether this peer's Kubo had the pin when it was last compared. */
   readonly isRecorded: (cid: Cid) => Promise<boolean>
   /** The last report of another peer. */
-  readonly known: (peer: PeerId) => Known | undefined
+  readonly known: (peer: PeerId) => LastReport | undefined
   readonly clock: Clock
 }
 

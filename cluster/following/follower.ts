@@ -51,7 +51,6 @@ const trackerSettings = {
   takesOver: false,
   areAllNamed: true
 }
-const informerMs = 30_000
 
 /** @throws ClusterError `cannot_start` */
 export async function startFollower(parts: FollowerParts, settings: FollowerSettings): Promise<Follower> {
@@ -72,16 +71,14 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
       trackerSettings
     )
   )
-  const informer: Informer = opened.use(
-    new Informer({ kubo, reservedBytes: () => tracker.missingBytes, clock, log, onChange: () => {} }, { intervalMs: informerMs })
-  )
+  const informer: Informer = new Informer({ kubo, reservedBytes: () => tracker.missingBytes, clock, log }, { intervalMs: 30_000 })
   const calls = opened.use(new PublisherCalls())
   const sources = opened.use(new Sources(kubo))
   const tasks = opened.use(new Tasks(logFailures(log)))
   const keeper: ListKeeper = new ListKeeper({ store, kubo, clock, log, lists: () => lists.roots(), unread: () => lists.unreadRoots() })
   const lists = new Lists({ ...parts, chosen, kubo, tracker, informer, calls, sources, keeper, tasks })
   const check = new KuboCheck({ kubo, clock, log }, { hasLogin: Boolean(settings.kubo.authorization) })
-  informer.start()
+  tasks.spawn(clock, informer.worker)
   await lists.begin()
   opened.use(tracker.onEveryChange(cid => lists.moved(cid)))
   tracker.start()

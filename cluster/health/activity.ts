@@ -1,6 +1,6 @@
 /**
- * What the cluster has done in the last day, for every ten minutes: pins that were added, and copies that arrived. Every peer counts, and
- * keeps its counts over restarts. All peers see the same new pins, so the highest count is right: one that was down has missed some.
+ * Counts new pins and completed copies of the last day, in slots of ten minutes. Every peer counts, and persists its counts. All peers see
+ * the same new pins, so the highest count is the right one: a peer that was down has missed some.
  */
 
 import { readFile, rename, writeFile } from 'node:fs/promises'
@@ -10,6 +10,7 @@ import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { runWorker } from '../../src/runtime/worker.ts'
 import type { ActivitySlot, PeerId } from '../../src/types.ts'
 import { converted, endpoint } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
@@ -19,7 +20,7 @@ export interface ActivityParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly members: () => readonly PeerId[]
   readonly pinset: Pick<Pinset, 'onChange'>
-  /** Copies that this peer's Kubo has got since the start of the peer. */
+  /** Copies that this peer's Kubo has completed since the peer started. */
   readonly arrived: () => number
   /** Where the counts are kept. */
   readonly folder: string
@@ -29,11 +30,10 @@ export interface ActivityParts {
 
 const slotMs = 600_000
 const slotsMax = 144
-const lookMs = 5_000
 /** Time between two writes. A crash loses what was counted since the last one. */
 const writeMs = 60_000
 
-/** By the beginning of the ten minutes, in Unix milliseconds. */
+/** By the start of the slot, in Unix milliseconds. */
 type Counts = ReadonlyMap<number, { readonly pins: number; readonly copies: number }>
 
 /** The format of the counts, in the file and between peers. */
@@ -46,8 +46,8 @@ const activityEndpoint = endpoint('activity/read', { request: z.null(), response
 export class Activity {
   readonly #parts: ActivityParts
   readonly #own = new Map<number, { pins: number; copies: number }>()
-  /** The last answer of each peer, which counts while it does not answer. */
-  readonly #told = new Map<PeerId, Counts>()
+  /** The last response of each peer, which is used while it is unreachable. */
+  readonly #lastResponses = new Map<PeerId, Counts>()
   #arrived = 0
   #isRead = false
   #isChanged = false
@@ -64,23 +64,23 @@ export class Activity {
     })
   }
 
-  /** The whole cluster, the oldest first. The last ten minutes are not over yet. */
+  /** The counts of the whole cluster, oldest first. The last slot is still open. */
   async all({ signal }: Abortable = {}): Promise<readonly ActivitySlot[]> {
     const { rpc, members, clock } = this.#parts
     const counts = await Promise.all(
       members().map(async peer => {
-        const fallback = (): Counts => this.#told.get(peer) ?? new Map()
-        const told = await activityEndpoint.callOr(rpc, peer, null, { signal, fallback })
-        this.#told.set(peer, told)
-        return told
+        const fallback = (): Counts => this.#lastResponses.get(peer) ?? new Map()
+        const response = await activityEndpoint.callOr(rpc, peer, null, { signal, fallback })
+        this.#lastResponses.set(peer, response)
+        return response
       })
     )
     const last = slotOf(clock.wallMs())
     return Array.from({ length: slotsMax }, (_, at) => {
       const start = last - (slotsMax - 1 - at) * slotMs
-      const found = counts.flatMap(slots => slots.get(start) ?? [])
-      const pins = Math.max(0, ...found.map(({ pins }) => pins))
-      return { start, pins, copies: found.reduce((sum, { copies }) => sum + copies, 0) }
+      const slots = counts.flatMap(ofPeer => ofPeer.get(start) ?? [])
+      const pins = Math.max(0, ...slots.map(({ pins }) => pins))
+      return { start, pins, copies: slots.reduce((sum, { copies }) => sum + copies, 0) }
     })
   }
 
@@ -92,20 +92,20 @@ export class Activity {
       const nowMs = clock.wallMs()
       for (const { before, after } of changes) {
         if (before !== undefined || after === undefined) continue
-        // A peer that catches up hears late of a pin. An imported pin may be years old.
+        // A peer that is catching up applies a pin late, so its timestamp counts. But an imported pin may be years old.
         const isFromToday = after.timestamp <= nowMs && nowMs - after.timestamp < slotsMax * slotMs
         this.#slot(isFromToday ? after.timestamp : nowMs).pins++
       }
     })
     let writtenMs = clock.monotonicMs()
+    const work = async () => {
+      this.#count()
+      if (clock.monotonicMs() - writtenMs < writeMs) return
+      writtenMs = clock.monotonicMs()
+      await this.#write()
+    }
     try {
-      for (;;) {
-        await clock.sleep(lookMs, { signal: stop })
-        this.#count()
-        if (clock.monotonicMs() - writtenMs < writeMs) continue
-        writtenMs = clock.monotonicMs()
-        await this.#write()
-      }
+      await runWorker({ intervalMs: 5_000, isDelayed: true, work }, { clock, signal: stop })
     } finally {
       this.#count()
       await this.#write()
@@ -139,7 +139,7 @@ export class Activity {
         slot.copies += copies
       }
     } catch (error) {
-      // Without the file the day begins now.
+      // Without the file, counting starts now.
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
         this.#parts.log.warn({ reason: messageOf(error) }, 'activity of the last day is lost')
     }

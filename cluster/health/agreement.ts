@@ -1,7 +1,6 @@
 /**
- * Checks that all peers have the same state. Each peer reports the hash of its state at a log index, and peers that have applied that index
- * compare it. A difference means that there is a bug, or that a disk has failed. Otherwise this would be noticed only once pins are
- * missing.
+ * Detects diverged state. Each peer reports the hash of its state at a log index, and peers that have applied that index compare it with
+ * their own. A difference means a bug or a failed disk, which would otherwise go unnoticed until pins are missing.
  */
 import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
@@ -24,8 +23,8 @@ export class Agreement {
     this.#parts = parts
   }
 
-  /** Compares a report. If this peer is behind, it cannot: then the other peer compares, or the next report is used. */
-  hear(peer: PeerId, { applied, stateHash }: Pick<Report, 'applied' | 'stateHash'>): void {
+  /** Compares a report's hash, unless this peer is behind: then the other peer compares, or the next report is used. */
+  compare(peer: PeerId, { applied, stateHash }: Pick<Report, 'applied' | 'stateHash'>): void {
     if (stateHash === '' || applied > this.#parts.applied()) return
     const own = this.#parts.hashAt(applied)
     if (own === undefined || layoutOf(own) !== layoutOf(stateHash)) return
@@ -37,9 +36,7 @@ export class Agreement {
     this.#differing.set(peer, applied)
   }
 
-  /**
-   * The log index at which the state of `peer` last differed from that of this peer. `undefined` if they are the same, as far as is known.
-   */
+  /** The log index at which the state of `peer` last differed from this peer's. `undefined` if no difference is known. */
   differs(peer: PeerId): number | undefined {
     return this.#differing.get(peer)
   }

@@ -1,39 +1,30 @@
-/** Checks whether the disk of this peer will soon be full. A peer whose disk is full stops, so operators have to know before. */
-import type { Clock } from '../../src/runtime/clock.ts'
+/** Warns before this peer's disk is full, because a full disk stops the peer. */
+import type { Worker } from '../../src/runtime/worker.ts'
 
-export interface DiskRoomParts {
-  /** Measures the disk with the data folder. */
-  readonly measure: () => Promise<{ readonly freeBytes: number; readonly bytes: number }>
-  readonly clock: Clock
-}
+/** Measures the disk that holds the data folder. */
+type Measure = () => Promise<{ readonly freeBytes: number; readonly bytes: number }>
 
-const lookMs = 10_000
 /**
- * The disk is nearly full if fewer bytes than this are free, or less than a tenth if the disk is small. Compacting the store of a million
- * pins takes some hundred MiB.
+ * The disk is nearly full if fewer bytes than this are free, or less than a tenth of a small disk. Compacting a store of a million pins
+ * needs a few hundred MiB.
  */
-const littleBytes = 1 << 30
-const littleShare = 0.1
+const lowBytes = 1 << 30
+const lowShare = 0.1
 
-export class DiskRoom {
-  readonly #parts: DiskRoomParts
+export class DiskSpace {
+  readonly worker: Worker
   #scarceBytes: number | null = null
 
-  constructor(parts: DiskRoomParts) {
-    this.#parts = parts
+  constructor(measure: Measure) {
+    const work = async () => {
+      const { freeBytes, bytes } = await measure()
+      this.#scarceBytes = freeBytes < Math.min(lowBytes, bytes * lowShare) ? freeBytes : null
+    }
+    this.worker = { name: 'disk space', intervalMs: 10_000, work }
   }
 
   /** Free bytes if the disk is nearly full, otherwise `null`. */
   get scarceBytes(): number | null {
     return this.#scarceBytes
-  }
-
-  /** Measures the disk at intervals, until `stop`. */
-  async run(stop: AbortSignal): Promise<void> {
-    for (;;) {
-      const { freeBytes, bytes } = await this.#parts.measure()
-      this.#scarceBytes = freeBytes < Math.min(littleBytes, bytes * littleShare) ? freeBytes : null
-      await this.#parts.clock.sleep(lookMs, { signal: stop })
-    }
   }
 }

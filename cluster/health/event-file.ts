@@ -1,6 +1,6 @@
 /**
- * The events of this peer on disk, so that they survive a restart: in files of their own, because the first write error of the store stops
- * the peer. If they cannot be written, the peer goes on without them.
+ * Persists this peer's events. They have their own files because a write error in the store stops the peer, while a failure to write
+ * events should not.
  */
 import { appendFile, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -9,21 +9,21 @@ import type { Log } from '../../src/runtime/log.ts'
 import { eventOf, type OwnEvent } from './event-messages.ts'
 
 export interface EventFileParts {
-  /** Made by the store, before the first event. */
+  /** Created by the store, before the first event. */
   readonly folder: string
   readonly log: Log
 }
 
-/** Events in one file. There are two: when one is full, it replaces the other. */
+/** Events per file. A full file is rotated, and replaces the previous one. */
 const linesMax = 5_000
 
 export class EventFile implements AsyncDisposable {
   readonly #log: Log
-  readonly #present: string
-  readonly #former: string
-  #waiting: string[] = []
+  readonly #current: string
+  readonly #previous: string
+  #pending: string[] = []
   #writing: Promise<void> | undefined
-  /** Events in the present file. `null` until it was read. */
+  /** Events in the current file. `null` until it has been read. */
   #lines: number | null = null
   /** The last line may be incomplete, after a crash or on a full disk. */
   #isTorn = false
@@ -31,20 +31,20 @@ export class EventFile implements AsyncDisposable {
 
   constructor({ folder, log }: EventFileParts) {
     this.#log = log
-    this.#present = join(folder, 'events.jsonl')
-    this.#former = join(folder, 'events.former.jsonl')
+    this.#current = join(folder, 'events.jsonl')
+    this.#previous = join(folder, 'events.former.jsonl')
   }
 
   /** All events, the oldest first. Damaged lines are left out. */
   async read(): Promise<readonly OwnEvent[]> {
     await this.#writing
-    const texts = await Promise.all([this.#former, this.#present].map(file => this.#textOf(file)))
-    return texts.flatMap(text => text.split('\n')).flatMap(line => eventIn(line) ?? [])
+    const texts = await Promise.all([this.#previous, this.#current].map(file => this.#textOf(file)))
+    return texts.flatMap(text => text.split('\n')).flatMap(line => parseLine(line) ?? [])
   }
 
   /** Writes the event soon. Returns at once, and never fails. */
   add(event: OwnEvent): void {
-    this.#waiting.push(JSON.stringify(event))
+    this.#pending.push(JSON.stringify(event))
     this.#writing ??= this.#write().finally(() => {
       this.#writing = undefined
     })
@@ -56,27 +56,27 @@ export class EventFile implements AsyncDisposable {
   }
 
   async #write(): Promise<void> {
-    while (this.#waiting.length > 0) {
-      const lines = this.#waiting
-      this.#waiting = []
+    while (this.#pending.length > 0) {
+      const lines = this.#pending
+      this.#pending = []
       try {
         if (this.#lines === null) {
-          const text = await this.#textOf(this.#present)
+          const text = await this.#textOf(this.#current)
           this.#lines = text.split('\n').length - 1
           this.#isTorn = text !== '' && !text.endsWith('\n')
         }
         if (this.#lines >= linesMax) {
-          await rename(this.#present, this.#former)
+          await rename(this.#current, this.#previous)
           this.#lines = 0
           this.#isTorn = false
         }
-        await appendFile(this.#present, `${this.#isTorn ? '\n' : ''}${lines.join('\n')}\n`, { mode: 0o600 })
+        await appendFile(this.#current, `${this.#isTorn ? '\n' : ''}${lines.join('\n')}\n`, { mode: 0o600 })
         this.#lines += lines.length
         this.#isTorn = false
         this.#hasFailed = false
       } catch (error) {
         this.#isTorn = true
-        if (!this.#hasFailed) this.#log.warn({ reason: messageOf(error) }, 'events are not on disk, and end with this process')
+        if (!this.#hasFailed) this.#log.warn({ reason: messageOf(error) }, 'events cannot be saved, and will be lost on restart')
         this.#hasFailed = true
       }
     }
@@ -92,7 +92,7 @@ export class EventFile implements AsyncDisposable {
   }
 }
 
-function eventIn(line: string): OwnEvent | undefined {
+function parseLine(line: string): OwnEvent | undefined {
   if (line === '') return undefined
   try {
     return eventOf(JSON.parse(line))

@@ -4,13 +4,13 @@ import { z } from 'zod'
 import { type ClusterEvent, eventKinds } from '../../src/types.ts'
 import { converted, endpoint, tuple, typed } from '../net/endpoint.ts'
 
-/** An event of one peer. Its number grows with each event of that peer, also over restarts, and is about its time in Unix milliseconds. */
+/** An event of one peer. Its number increases monotonically, also across restarts, and is roughly its time in Unix milliseconds. */
 export interface OwnEvent extends Omit<ClusterEvent, 'id' | 'peer' | 'peerName'> {
   readonly number: number
 }
 
 /** Asks for the newest events: at most `limit`, from number `from` on and below `below`. */
-export interface EventsQuestion {
+export interface EventsQuery {
   readonly from?: number | undefined
   readonly below?: number | undefined
   readonly limit: number
@@ -18,14 +18,14 @@ export interface EventsQuestion {
   readonly isWaiting?: boolean | undefined
 }
 
-const question = z.object({
+const query = z.object({
   from: z.int().nonnegative().optional(),
   below: z.int().nonnegative().optional(),
   limit: z.int().positive(),
   isWaiting: z.boolean().optional()
 })
 
-/** Fields that are unknown here are ignored, and so are kinds: this message may grow. */
+/** Unknown fields and kinds are tolerated, so that later versions can add some. */
 const event = z.object({
   number: z.int().nonnegative(),
   timestamp: z.number(),
@@ -35,14 +35,14 @@ const event = z.object({
   problem: z.object({ id: z.string(), code: z.string(), since: z.number() }).optional()
 })
 
-/** A waiting call is answered after this time, even if there are no new events. */
+/** A long poll returns after this time, even without new events. */
 export const waitMs = 10_000
 export const answerMs = 5_000
-const timeoutMs = ({ isWaiting }: Pick<EventsQuestion, 'isWaiting'>): number => answerMs + (isWaiting ? waitMs : 0)
+const timeoutMs = ({ isWaiting }: Pick<EventsQuery, 'isWaiting'>): number => answerMs + (isWaiting ? waitMs : 0)
 
 export const listEvents = endpoint('events/list', {
-  request: converted(question, {
-    decode: (sent): EventsQuestion => sent,
+  request: converted(query, {
+    decode: (sent): EventsQuery => sent,
     // CBOR would carry fields that are `undefined`.
     encode: ({ limit, ...rest }) => ({ limit, ...Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== undefined)) })
   }),

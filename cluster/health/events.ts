@@ -1,6 +1,6 @@
 /**
- * What peers have decided or noticed, each with its reason, for people who ask why something happened. Every peer keeps its own latest
- * events, also over restarts. The peer that is asked collects those of all members.
+ * The event history: what peers have decided or noticed, and why. Every peer stores its own latest events, also across restarts. The peer
+ * that gets a request merges those of all members.
  */
 import type { EventsOptions } from '../../src/api.ts'
 import { invalid, isFault } from '../../src/errors.ts'
@@ -11,18 +11,21 @@ import { parseTime } from '../../src/text/time.ts'
 import type { Author, ClusterEvent, EventKind, PeerId, ProblemMark } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { EventFile } from './event-file.ts'
-import { answerMs, type EventsQuestion, listEvents, type OwnEvent, readOldEvents, waitMs } from './event-messages.ts'
+import { answerMs, type EventsQuery, listEvents, type OwnEvent, readOldEvents, waitMs } from './event-messages.ts'
 
 export interface EventsParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly members: () => readonly { readonly id: PeerId; readonly name: string }[]
-  /** Without it, events end with the process. */
+  /** Without it, events are lost on restart. */
   readonly file?: Pick<EventFile, 'add' | 'read'> | undefined
   readonly clock: Clock
   readonly log: Log
 }
 
-export interface TellOptions {
+/** {@link Events.emit}, for the parts that cause events. */
+export type EmitEvent = (topic: string, text: string, options?: EmitOptions) => void
+
+interface EmitOptions {
   readonly kind?: EventKind
   /** The person or program that caused it. */
   readonly author?: Author | undefined
@@ -31,34 +34,26 @@ export interface TellOptions {
 }
 
 /** Events of this peer in memory. */
-const keptMax = 5_000
-/** Events of one peer in an answer, unless the caller has a limit. */
-const toldMax = 1_000
+const retainedMax = 5_000
+/** Events per peer in a response, unless the caller sets a limit. */
+const pageMax = 1_000
 const textMax = 2_000
-/**
- * If events of one topic come faster than this within `alikeMs`, the others are only counted. A failing Kubo would otherwise cause an event
- * for each pin.
- */
-const alikeMax = 20
-const alikeMs = 60_000
-/** Time between two checks for new members, and between two checks whether a slow reader has caught up. */
-const lookMs = 1_000
-/** Older versions start again at the first event if this changes. */
+/** Events of one topic per `windowMs`; the rest are only counted. A failing Kubo would otherwise cause an event for each pin. */
+const perTopicMax = 20
+const windowMs = 60_000
+/** Time between two checks for new members, and for whether a slow reader has caught up. */
+const pollMs = 1_000
+/** COMPAT(0.2.0): the run id for `readOldEvents`, whose callers start over if it changes. It goes with that endpoint. */
 const oldRun = 'lasting'
-
-interface Alike {
-  readonly sinceMs: number
-  count: number
-}
 
 export class Events {
   readonly #parts: EventsParts
-  readonly #alike = new Map<string, Alike>()
-  /** The oldest first. Those of earlier runs are missing until somebody asks. */
-  #kept: OwnEvent[] = []
-  #earlier: Promise<void> | undefined
+  readonly #windows = new Map<string, { readonly sinceMs: number; count: number }>()
+  /** Oldest first. Events from before the restart are loaded on the first request. */
+  #events: OwnEvent[] = []
+  #loaded: Promise<void> | undefined
   #last = 0
-  #news = Promise.withResolvers<void>()
+  #appended = Promise.withResolvers<void>()
 
   constructor(parts: EventsParts) {
     this.#parts = parts
@@ -67,37 +62,37 @@ export class Events {
   /** Answers calls from other members. */
   start(): void {
     const { rpc } = this.#parts
-    listEvents.serve(rpc, (question, options) => this.#page(question, options))
+    listEvents.serve(rpc, (query, options) => this.#page(query, options))
     readOldEvents.serve(rpc, async ({ run, after, isWaiting }, options) => {
       const from = run === oldRun ? after : 0
-      const events = await this.#page({ from, limit: toldMax, isWaiting }, options)
+      const events = await this.#page({ from, limit: pageMax, isWaiting }, options)
       return { run: oldRun, next: Math.max(from, (events.at(-1)?.number ?? -1) + 1), events }
     })
   }
 
-  /** @param topic groups similar events: within a minute only the first ones of a topic are kept */
-  tell(topic: string, text: string, { kind = 'decision', author, problem }: TellOptions = {}): void {
+  /** @param topic groups similar events for rate limiting, and is the message of the log line */
+  emit(topic: string, text: string, { kind = 'decision', author, problem }: EmitOptions = {}): void {
     const { clock, log } = this.#parts
     const nowMs = clock.monotonicMs()
-    let alike = this.#alike.get(topic)
-    if (alike === undefined || nowMs - alike.sinceMs >= alikeMs) {
-      if (alike !== undefined && alike.count > alikeMax)
-        this.#keep({ kind: 'decision', text: `${alike.count - alikeMax} more like this: ${topic}` })
-      this.#alike.set(topic, (alike = { sinceMs: nowMs, count: 0 }))
+    let window = this.#windows.get(topic)
+    if (window === undefined || nowMs - window.sinceMs >= windowMs) {
+      if (window !== undefined && window.count > perTopicMax)
+        this.#append({ kind: 'decision', text: `${window.count - perTopicMax} more like this: ${topic}` })
+      this.#windows.set(topic, (window = { sinceMs: nowMs, count: 0 }))
     }
-    if (++alike.count > alikeMax) return
+    if (++window.count > perTopicMax) return
     log.info({ event: text, ...(problem && { code: problem.code }), ...(author && { author }) }, topic)
-    this.#keep({ kind, text: text.slice(0, textMax), ...(author && { author }), ...(problem && { problem }) })
+    this.#append({ kind, text: text.slice(0, textMax), ...(author && { author }), ...(problem && { problem }) })
   }
 
   /**
-   * The events of all members that answer, the oldest first. With `follow`, new events come after them.
+   * The events of all reachable members, oldest first. With `follow`, it then streams new events.
    *
    * @throws ClusterError `invalid` if `before` is neither the id of an event nor a time
    */
   async *all({ follow = false, limit, before, signal }: EventsOptions = {}): AsyncIterable<ClusterEvent> {
     const { members, clock } = this.#parts
-    const place = before === undefined ? undefined : placeOf(before)
+    const cursor = before === undefined ? undefined : parseCursor(before)
     const readers = new Map<PeerId, PeerReader>()
     const readerOf = (peer: PeerId) => {
       const reader = readers.get(peer) ?? new PeerReader(peer, this.#parts)
@@ -105,69 +100,62 @@ export class Events {
       return reader
     }
     const pages = await Promise.all(
-      members().map(({ id }) => readerOf(id).newest({ limit: limit ?? toldMax, below: place && belowOf(place, id) }, { signal }))
+      members().map(({ id }) => readerOf(id).newest({ limit: limit ?? pageMax, below: cursor && belowOf(cursor, id) }, { signal }))
     )
-    const found = pages.flat().toSorted(byPlace)
-    yield* limit === undefined ? found : found.slice(Math.max(0, found.length - limit))
+    const merged = pages.flat().toSorted(byCursor)
+    yield* limit === undefined ? merged : merged.slice(Math.max(0, merged.length - limit))
     if (!follow) return
     using limits = new Limit([signal])
-    const news: ClusterEvent[] = []
+    const pending: ClusterEvent[] = []
     let woken = Promise.withResolvers<void>()
     const tail = async (peer: PeerId) => {
       while (!limits.signal.aborted) {
-        news.push(...(await readerOf(peer).following(limits)))
+        pending.push(...(await readerOf(peer).poll(limits)))
         woken.resolve()
-        // If the reader is slow, ask for no more events.
-        while (news.length >= toldMax) await clock.sleep(lookMs, limits)
+        // Backpressure from a slow reader.
+        while (pending.length >= pageMax) await clock.sleep(pollMs, limits)
       }
     }
+    const startTail = (peer: PeerId) => tail(peer).catch(() => {}) // rejects only when the stream ends
     const tails = new Map<PeerId, Promise<void>>()
-    using _looks = clock.every(lookMs, () => woken.resolve())
+    using _polls = clock.every(pollMs, () => woken.resolve())
     try {
       for (;;) {
-        for (const { id } of members())
-          if (!tails.has(id))
-            tails.set(
-              id,
-              tail(id).catch(() => {})
-            )
-        yield* news.splice(0).toSorted(byPlace)
+        for (const { id } of members()) if (!tails.has(id)) tails.set(id, startTail(id))
+        yield* pending.splice(0).toSorted(byCursor)
         await woken.promise
         woken = Promise.withResolvers()
         signal?.throwIfAborted()
       }
     } finally {
-      limits.abort(new Error('nobody follows any more'))
+      limits.abort(new Error('the event stream has ended'))
       await Promise.all(tails.values())
     }
   }
 
-  #keep(event: Omit<OwnEvent, 'timestamp' | 'number'>): void {
+  #append(event: Omit<OwnEvent, 'timestamp' | 'number'>): void {
     const timestamp = this.#parts.clock.wallMs()
     this.#last = Math.max(this.#last + 1, Math.floor(timestamp))
-    const kept = { number: this.#last, timestamp, ...event }
-    this.#kept.push(kept)
-    this.#parts.file?.add(kept)
-    if (this.#kept.length > 2 * keptMax) this.#kept = this.#kept.slice(-keptMax)
-    this.#news.resolve()
-    this.#news = Promise.withResolvers()
+    const numbered = { number: this.#last, timestamp, ...event }
+    this.#events.push(numbered)
+    this.#parts.file?.add(numbered)
+    if (this.#events.length > 2 * retainedMax) this.#events = this.#events.slice(-retainedMax)
+    this.#appended.resolve()
+    this.#appended = Promise.withResolvers()
   }
 
-  async #page(
-    { from = 0, below = Number.POSITIVE_INFINITY, limit, isWaiting }: EventsQuestion,
-    { signal }: Abortable
-  ): Promise<OwnEvent[]> {
-    await (this.#earlier ??= this.#readEarlier())
-    if (isWaiting && (this.#kept.at(-1)?.number ?? -1) < from)
-      await sleepUnlessWoken(this.#parts.clock, waitMs, { woken: this.#news.promise, signal })
-    return this.#kept.filter(({ number }) => number >= from && number < below).slice(-limit)
+  async #page({ from = 0, below = Number.POSITIVE_INFINITY, limit, isWaiting }: EventsQuery, { signal }: Abortable): Promise<OwnEvent[]> {
+    await (this.#loaded ??= this.#load())
+    if (isWaiting && (this.#events.at(-1)?.number ?? -1) < from)
+      await sleepUnlessWoken(this.#parts.clock, waitMs, { woken: this.#appended.promise, signal })
+    return this.#events.filter(({ number }) => number >= from && number < below).slice(-limit)
   }
 
-  /** Puts the events of earlier runs before those of this one. */
-  async #readEarlier(): Promise<void> {
+  /** Puts the events from before the restart in front of the new ones. */
+  async #load(): Promise<void> {
     const stored = (await this.#parts.file?.read()) ?? []
-    const byNumber = new Map([...stored, ...this.#kept].map(event => [event.number, event]))
-    this.#kept = [...byNumber.values()].sort((a, b) => a.number - b.number).slice(-keptMax)
+    const byNumber = new Map([...stored, ...this.#events].map(event => [event.number, event]))
+    this.#events = [...byNumber.values()].sort((a, b) => a.number - b.number).slice(-retainedMax)
   }
 }
 
@@ -175,9 +163,9 @@ export class Events {
 class PeerReader {
   readonly #peer: PeerId
   readonly #parts: EventsParts
-  /** The number from which new events count. */
+  /** The number of the first event that has not been read. */
   #next = 0
-  /** Where an older version goes on. `undefined` for others. */
+  /** COMPAT(0.2.0): the cursor of a peer that only has `readOldEvents`. It goes with that endpoint. */
   #old: { readonly run: string; readonly after: number } | undefined
 
   constructor(peer: PeerId, parts: EventsParts) {
@@ -185,20 +173,20 @@ class PeerReader {
     this.#parts = parts
   }
 
-  /** None if the peer does not answer, or has a version without events. */
-  async newest(question: EventsQuestion, { signal }: Abortable): Promise<readonly ClusterEvent[]> {
+  /** Empty if the peer is unreachable, or has a version without events. */
+  async newest(query: EventsQuery, { signal }: Abortable): Promise<readonly ClusterEvent[]> {
     try {
-      return this.#named(await this.#ask(question, { signal }))
+      return this.#withPeer(await this.#ask(query, { signal }))
     } catch {
       signal?.throwIfAborted()
       return []
     }
   }
 
-  /** The events since the last call, or none after some seconds. */
-  async following({ signal }: Abortable): Promise<readonly ClusterEvent[]> {
+  /** Long-polls for the events since the last call. Empty after a few seconds without any. */
+  async poll({ signal }: Abortable): Promise<readonly ClusterEvent[]> {
     try {
-      return this.#named(await this.#ask({ from: this.#next, limit: toldMax, isWaiting: true }, { signal }))
+      return this.#withPeer(await this.#ask({ from: this.#next, limit: pageMax, isWaiting: true }, { signal }))
     } catch {
       signal?.throwIfAborted()
       await this.#parts.clock.sleep(answerMs, { signal })
@@ -206,28 +194,28 @@ class PeerReader {
     }
   }
 
-  async #ask(question: EventsQuestion, { signal }: Abortable): Promise<readonly OwnEvent[]> {
+  async #ask(query: EventsQuery, { signal }: Abortable): Promise<readonly OwnEvent[]> {
     const { rpc } = this.#parts
     if (this.#old === undefined) {
       try {
-        return await listEvents.call(rpc, this.#peer, question, { signal })
+        return await listEvents.call(rpc, this.#peer, query, { signal })
       } catch (error) {
         // An older version does not know the call.
         if (!isFault(error, 'not_ready')) throw error
       }
     }
-    const request = { run: '', after: 0, ...this.#old, isWaiting: question.isWaiting ?? false }
+    const request = { run: '', after: 0, ...this.#old, isWaiting: query.isWaiting ?? false }
     const { run, next, events } = await readOldEvents.call(rpc, this.#peer, request, { signal })
     this.#old = { run, after: next }
-    const { below = Number.POSITIVE_INFINITY } = question
+    const { below = Number.POSITIVE_INFINITY } = query
     let last = 0
     return events
       .map(event => ({ ...event, number: (last = Math.max(last + 1, Math.floor(event.timestamp))) }))
       .filter(({ number }) => number < below)
-      .slice(-question.limit)
+      .slice(-query.limit)
   }
 
-  #named(events: readonly OwnEvent[]): readonly ClusterEvent[] {
+  #withPeer(events: readonly OwnEvent[]): readonly ClusterEvent[] {
     const peer = this.#peer
     const peerName = this.#parts.members().find(({ id }) => id === peer)?.name ?? ''
     this.#next = Math.max(this.#next, (events.at(-1)?.number ?? -1) + 1)
@@ -235,13 +223,13 @@ class PeerReader {
   }
 }
 
-/** A place in the order of all events: the number of an event, and its peer. */
-interface Place {
+/** A position in the total order of events: by number, then by peer. */
+interface Cursor {
   readonly number: number
   readonly peer: string
 }
 
-function placeOf(text: string): Place {
+function parseCursor(text: string): Cursor {
   const [, number, peer = ''] = /^(\d{1,15})-(\w+)$/.exec(text) ?? []
   if (number !== undefined) return { number: Number(number), peer }
   const time = parseTime(text)
@@ -249,12 +237,12 @@ function placeOf(text: string): Place {
   return { number: Math.max(0, Math.ceil(time)), peer: '' }
 }
 
-/** Events of `peer` below this number come before `place`. */
-function belowOf({ number, peer: other }: Place, peer: PeerId): number {
+/** Events of `peer` below this number come before `cursor`. */
+function belowOf({ number, peer: other }: Cursor, peer: PeerId): number {
   return peer < other ? number + 1 : number
 }
 
-function byPlace(a: ClusterEvent, b: ClusterEvent): number {
-  const [one, other] = [placeOf(a.id ?? ''), placeOf(b.id ?? '')]
+function byCursor(a: ClusterEvent, b: ClusterEvent): number {
+  const [one, other] = [parseCursor(a.id ?? ''), parseCursor(b.id ?? '')]
   return one.number - other.number || (one.peer < other.peer ? -1 : 1)
 }

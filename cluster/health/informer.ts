@@ -1,11 +1,8 @@
-/**
- * What this peer reports of its Kubo: its identity, and its room for pins. It is asked at intervals, so that no call has to wait for Kubo.
- */
-
+/** Polls Kubo for its identity and free space, and caches them for this peer's report, so that no request has to wait for Kubo. */
 import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import type { KuboIdentity } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { KuboRoom } from '../tracker/fetch-monitor.ts'
@@ -17,112 +14,87 @@ export interface InformerParts {
   readonly clock: Clock
   readonly log: Log
   /** Called after every change. */
-  readonly onChange: () => void
+  readonly onChange?: () => void
 }
 
 const retryMs = 2_000
-/** Time between two questions to Kubo while its room is watched. */
+/** Polling interval while the tracker watches the free space. */
 const watchedMs = 5_000
 const reserveBytesMax = 1 << 30
 /** Reserve of a small Kubo, as a share of its limit. */
 const reserveShare = 0.01
 
-export class Informer implements AsyncDisposable {
+export class Informer {
+  readonly worker: Worker
   readonly #parts: InformerParts
-  readonly #intervalMs: number
-  readonly #tasks: Tasks
+  readonly #wakeup = new Wakeup()
   #identity: KuboIdentity = { id: null, addresses: [], error: 'Kubo was not asked yet' }
-  #room: KuboRoom | null = null
+  #space: KuboRoom | null = null
   #maxBytes: number | null = null
-  #lookedMs = Number.NEGATIVE_INFINITY
-  #looking: Promise<boolean> | undefined
+  #polledMs = Number.NEGATIVE_INFINITY
 
   constructor(parts: InformerParts, { intervalMs }: { intervalMs: number }) {
     this.#parts = parts
-    this.#intervalMs = intervalMs
-    this.#tasks = new Tasks(logFailures(parts.log))
+    this.worker = { name: 'informer', intervalMs, wakeup: this.#wakeup, work: signal => this.#poll(signal) }
   }
 
-  /** The identity at the last check. */
+  /** The identity as of the last poll. */
   get identity(): KuboIdentity {
     return this.#identity
   }
 
-  /** Bytes that Kubo may still take, without those that running pins need. 0 if it is full, `null` while it is unknown. */
+  /** Bytes that Kubo can still store, minus those reserved by running pins. 0 if it is full, `null` while unknown. */
   get freeBytes(): number | null {
-    if (this.#room === null) return null
-    const { limitBytes, diskBytes, reserveBytes } = this.#room
+    if (this.#space === null) return null
+    const { limitBytes, diskBytes, reserveBytes } = this.#space
     const free = Math.min(limitBytes, diskBytes ?? limitBytes) - this.#parts.reservedBytes()
     return free < reserveBytes ? 0 : free
   }
 
-  /** Bytes that Kubo may store in all. `null` while it is unknown. */
+  /** Kubo's storage limit in bytes. `null` while unknown. */
   get maxBytes(): number | null {
     return this.#maxBytes
   }
 
-  /** Free bytes on its disk, if the disk has less room than the limit allows; otherwise `null`. */
+  /** Free bytes on Kubo's disk, if that is less than the storage limit allows; otherwise `null`. */
   get scarceDiskBytes(): number | null {
-    const { limitBytes = 0, diskBytes = null } = this.#room ?? {}
+    const { limitBytes = 0, diskBytes = null } = this.#space ?? {}
     return diskBytes !== null && diskBytes < limitBytes ? diskBytes : null
   }
 
-  /** The room at the last check. Kubo is asked more often if this is called regularly. `null` while it is unknown. */
+  /** The free space as of the last poll, or `null` while unknown. Calling this regularly makes the polls more frequent. */
   watchRoom(): KuboRoom | null {
-    if (this.#parts.clock.monotonicMs() - this.#lookedMs >= watchedMs) this.#tasks.run('room', async stop => void (await this.#look(stop)))
-    return this.#room
+    if (this.#parts.clock.monotonicMs() - this.#polledMs >= watchedMs) this.#wakeup.wake()
+    return this.#space
   }
 
-  start(): void {
-    const { clock } = this.#parts
-    const watch = async (stop: AbortSignal) => {
-      for (;;) {
-        const isAnswered = await this.#look(stop)
-        await clock.sleep(isAnswered ? this.#intervalMs : retryMs, { signal: stop })
-      }
-    }
-    this.#tasks.supervise('informer', watch, clock)
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#tasks[Symbol.asyncDispose]()
-  }
-
-  /** @returns whether Kubo answered */
-  #look(stop: AbortSignal): Promise<boolean> {
-    this.#lookedMs = this.#parts.clock.monotonicMs()
-    this.#looking ??= this.#ask(stop).finally(() => {
-      this.#looking = undefined
-    })
-    return this.#looking
-  }
-
-  async #ask(stop: AbortSignal): Promise<boolean> {
-    const before = JSON.stringify([this.#identity, this.#room])
+  async #poll(signal: AbortSignal): Promise<number | undefined> {
+    this.#polledMs = this.#parts.clock.monotonicMs()
+    const before = JSON.stringify([this.#identity, this.#space])
     try {
-      this.#identity = await this.#parts.kubo.id({ signal: stop })
-      await this.#measure(stop)
+      this.#identity = await this.#parts.kubo.id({ signal })
+      await this.#measure(signal)
     } catch (error) {
-      stop.throwIfAborted()
+      signal.throwIfAborted()
       this.#identity = { ...this.#identity, error: messageOf(error) }
-      this.#room = null
+      this.#space = null
     }
-    if (JSON.stringify([this.#identity, this.#room]) !== before) this.#parts.onChange()
-    return this.#identity.error === ''
+    if (JSON.stringify([this.#identity, this.#space]) !== before) this.#parts.onChange?.()
+    return this.#identity.error === '' ? undefined : retryMs
   }
 
-  /** A large repository may take long to tell its size. Until then the last size counts. */
-  async #measure(stop: AbortSignal): Promise<void> {
+  /** A large repository may be slow to report its size. The last known size is used meanwhile. */
+  async #measure(signal: AbortSignal): Promise<void> {
     const { kubo, log } = this.#parts
     try {
-      const [{ repoBytes, maxBytes }, diskBytes] = await Promise.all([kubo.space({ signal: stop }), kubo.diskSpace({ signal: stop })])
+      const [{ repoBytes, maxBytes }, diskBytes] = await Promise.all([kubo.space({ signal }), kubo.diskSpace({ signal })])
       this.#maxBytes = maxBytes
       const reserveBytes = Math.min(reserveBytesMax, reserveShare * maxBytes)
-      this.#room = { limitBytes: Math.max(0, maxBytes - repoBytes), diskBytes, reserveBytes }
+      this.#space = { limitBytes: Math.max(0, maxBytes - repoBytes), diskBytes, reserveBytes }
     } catch (error) {
-      if (this.#room === null) throw error
-      stop.throwIfAborted()
-      log.info({ reason: messageOf(error) }, 'kubo does not say its free space: the last figure counts')
+      if (this.#space === null) throw error
+      signal.throwIfAborted()
+      log.info({ reason: messageOf(error) }, 'kubo did not report its free space: using the last value')
     }
   }
 }

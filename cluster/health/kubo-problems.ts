@@ -1,72 +1,55 @@
-/** Problems that lie in the Kubos: their versions, their settings, their connections to each other, and copies that they cannot read. */
+/** Detects problems in the Kubos: their versions, their settings, their connections to each other, and copies that they cannot read. */
 import { kuboShortcoming } from '../../src/kubo/versions.ts'
 import { isLoopback } from '../../src/text/address.ts'
 import type { PeerHealth, PeerId } from '../../src/types.ts'
-import { namesOf } from './names.ts'
-import { type Found, found } from './problem.ts'
-import type { Report } from './report.ts'
+import { namedPeersMax, namesOf } from './names.ts'
+import { type DetectedProblem, detected, ofPeer, type PeerCheck, type ReportOf } from './problem.ts'
 
 type Peers = readonly Pick<PeerHealth, 'id' | 'name' | 'kuboError'>[]
-type ReportOf = (peer: PeerId) => Report | undefined
 
-/** The most peers in one sentence. */
-const namedMax = 4
-
-/** Kubos that are too old, or do not send blocks to the others. */
-export function unfitKubos(answering: Peers, reportOf: ReportOf): Found[] {
-  return answering.flatMap(({ id, name }) => {
-    const setup = reportOf(id)?.kuboSetup
-    if (setup === undefined) return []
-    const problems: Found[] = []
-    const basis = { about: id, peers: [id] }
-    const lack = kuboShortcoming(setup.version)
-    if (lack)
-      problems.push(found('kubo-outdated', { ...basis, urgency: lack.isSupported ? 'later' : 'act' }, `${name}: ${lack.text}`, lack.advice))
-    if (setup.disabledBitswap && answering.length > 1) {
-      const what = `${name}: other peers cannot copy pins from its Kubo, because ${setup.disabledBitswap.join(' and ')} is false there`
-      problems.push(found('kubo-serves-no-blocks', { ...basis, urgency: 'act' }, what, 'Set it to true, and restart that Kubo'))
+/** Kubo is too old, or does not serve blocks to the others. */
+export function unfitKubo({ isAlone }: { readonly isAlone: boolean }): PeerCheck {
+  return ({ id, name }, { kuboSetup }) => {
+    const problems: DetectedProblem[] = []
+    const defect = kuboSetup && kuboShortcoming(kuboSetup.version)
+    if (defect)
+      problems.push(detected('kubo-outdated', ofPeer(id, defect.isSupported ? 'later' : 'act'), `${name}: ${defect.text}`, defect.advice))
+    if (kuboSetup?.disabledBitswap && !isAlone) {
+      const what = `${name}: other peers cannot copy pins from its Kubo, because ${kuboSetup.disabledBitswap.join(' and ')} is false there`
+      problems.push(detected('kubo-serves-no-blocks', ofPeer(id, 'act'), what, 'Set it to true, and restart that Kubo'))
     }
     return problems
-  })
+  }
 }
 
-/** Copies with blocks that Kubo has, but cannot read. It does not fetch such blocks again, so a person has to act. */
-export function unreadablePins(answering: Peers, reportOf: ReportOf): Found[] {
-  return answering.flatMap(({ id, name, kuboError }) => {
-    const count = kuboError === '' ? (reportOf(id)?.lost?.unreadable ?? 0) : 0
-    if (count === 0) return []
-    return [
-      found(
-        'pins-unreadable',
-        { about: id, peers: [id], urgency: 'act', figures: { pins: count } },
-        `${name}: its Kubo cannot read ${count} ${count === 1 ? 'pin' : 'pins'}, and does not fetch unreadable blocks again`,
-        '"flotilla status --filter error" says which and why',
-        'If a file that was added with --nocopy was moved or changed, put it back',
-        'Otherwise, if another peer has the pin, run "ipfs pin rm CID" and "ipfs repo gc" on that Kubo, which then gets a new copy'
-      )
-    ]
-  })
+/** Copies with blocks that Kubo has but cannot read. It does not fetch such blocks again, so the operator has to act. */
+export const unreadablePins: PeerCheck = ({ id, name, kuboError }, { lost }) => {
+  const count = lost?.unreadable ?? 0
+  if (kuboError !== '' || count === 0) return []
+  return detected(
+    'pins-unreadable',
+    ofPeer(id, 'act', { pins: count }),
+    `${name}: its Kubo cannot read ${count} ${count === 1 ? 'pin' : 'pins'}, and does not fetch unreadable blocks again`,
+    '"flotilla status --filter error" says which and why',
+    'If a file that was added with --nocopy was moved or changed, put it back',
+    'Otherwise, if another peer has the pin, run "ipfs pin rm CID" and "ipfs repo gc" on that Kubo, which then gets a new copy'
+  )
 }
 
-/** Kubos that do not tell their peer whether pins are whole. */
-export function failedChecks(answering: Peers, reportOf: ReportOf): Found[] {
-  return answering.flatMap(({ id, name }) => {
-    const error = reportOf(id)?.inspectionError
-    if (!error) return []
-    return [
-      found(
-        'pin-checks-refused',
-        { about: id, peers: [id], urgency: 'later' },
-        `${name}: whether its pins are whole cannot be checked: ${error.replace(/\.$/, '')}`,
-        'Allow /api/v0/dag/stat and /api/v0/block/stat to the secret of this peer (API.Authorizations), and let a proxy in front of Kubo wait for their answers',
-        'Until then, copies that move to this peer also stay where they were'
-      )
-    ]
-  })
+/** The calls to Kubo that verify whether a copy is complete keep failing. */
+export const refusedScrub: PeerCheck = ({ id, name }, { inspectionError: error }) => {
+  if (!error) return []
+  return detected(
+    'pin-checks-refused',
+    ofPeer(id, 'later'),
+    `${name}: whether its pins are whole cannot be checked: ${error.replace(/\.$/, '')}`,
+    'Allow /api/v0/dag/stat and /api/v0/block/stat to the secret of this peer (API.Authorizations), and let a proxy in front of Kubo wait for their answers',
+    'Until then, copies that move to this peer also stay where they were'
+  )
 }
 
-/** Kubos without a connection to each other. Both sides report it, but each pair is named once: by the Kubo that lacks most connections. */
-export function unconnectedKubos(answering: Peers, reportOf: ReportOf): Found[] {
+/** Kubos that are not connected to each other. Both sides report it, but each pair is named once, under the Kubo that lacks most connections. */
+export function unconnectedKubos(answering: Peers, reportOf: ReportOf): DetectedProblem[] {
   // Kubos that do not answer have their own problem.
   const present = new Map(answering.flatMap(peer => (peer.kuboError === '' ? [[peer.id, peer.name]] : [])))
   const named = new Set<string>()
@@ -77,15 +60,13 @@ export function unconnectedKubos(answering: Peers, reportOf: ReportOf): Found[] 
       const others = missed.filter(other => !named.has(`${other} ${id}`))
       for (const other of others) named.add(`${id} ${other}`)
       if (others.length === 0) return []
-      return [
-        found(
-          'kubos-not-connected',
-          { about: id, urgency: 'act', peers: [id, ...others] },
-          `${name}: its Kubo has no connection to the Kubo of ${listOf(others, present)}, so neither can fetch from the other`,
-          ...settingsAtFault([id, ...others], present, reportOf),
-          `One must reach the swarm port of the other (4001 unless Addresses.Swarm says otherwise); "kubos not connected" in the log of ${name} has the reason`
-        )
-      ]
+      return detected(
+        'kubos-not-connected',
+        { about: id, urgency: 'act', peers: [id, ...others] },
+        `${name}: its Kubo has no connection to the Kubo of ${listOf(others, present)}, so neither can fetch from the other`,
+        ...settingsAtFault([id, ...others], present, reportOf),
+        `One must reach the swarm port of the other (4001 unless Addresses.Swarm says otherwise); "kubos not connected" in the log of ${name} has the reason`
+      )
     })
 }
 
@@ -110,6 +91,6 @@ export function settingsAtFault(peers: readonly PeerId[], names: ReadonlyMap<str
 }
 
 function listOf(peers: readonly PeerId[], names: ReadonlyMap<string, string>): string {
-  const listed = peers.slice(0, namedMax).map(peer => names.get(peer))
-  return [...listed, ...(peers.length > namedMax ? [`${peers.length - namedMax} more`] : [])].join(', ')
+  const listed = peers.slice(0, namedPeersMax).map(peer => names.get(peer))
+  return [...listed, ...(peers.length > namedPeersMax ? [`${peers.length - namedPeersMax} more`] : [])].join(', ')
 }

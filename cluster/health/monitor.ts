@@ -1,12 +1,12 @@
 /**
- * The last report of each other peer, and when it came. Consensus decides who is a member. The last report of a silent peer is kept with
- * its age, because placement must not stop if reports are late.
+ * The last report of each other peer, with its age. Reports never expire, because placement must not stop when they are late; only
+ * consensus decides who is a member.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Report } from './report.ts'
 
-export interface Known {
+export interface LastReport {
   readonly report: Report
   /** Milliseconds since the report arrived. */
   readonly ageMs: number
@@ -14,24 +14,24 @@ export interface Known {
 
 export class Monitor {
   readonly #clock: Clock
-  readonly #heard = new Map<PeerId, { readonly report: Report; readonly atMs: number }>()
+  readonly #reports = new Map<PeerId, { readonly report: Report; readonly atMs: number }>()
 
   constructor({ clock }: { clock: Clock }) {
     this.#clock = clock
   }
 
-  hear(peer: PeerId, report: Report): void {
-    this.#heard.set(peer, { report, atMs: this.#clock.monotonicMs() })
+  receive(peer: PeerId, report: Report): void {
+    this.#reports.set(peer, { report, atMs: this.#clock.monotonicMs() })
   }
 
   /** The last report of `peer`, however old. */
-  of(peer: PeerId): Known | undefined {
-    const heard = this.#heard.get(peer)
-    return heard && { report: heard.report, ageMs: this.#clock.monotonicMs() - heard.atMs }
+  of(peer: PeerId): LastReport | undefined {
+    const last = this.#reports.get(peer)
+    return last && { report: last.report, ageMs: this.#clock.monotonicMs() - last.atMs }
   }
 
   /** Forgets peers that are no longer members. */
-  keep(members: ReadonlySet<PeerId>): void {
-    for (const peer of this.#heard.keys()) if (!members.has(peer)) this.#heard.delete(peer)
+  retain(members: ReadonlySet<PeerId>): void {
+    for (const peer of this.#reports.keys()) if (!members.has(peer)) this.#reports.delete(peer)
   }
 }

@@ -1,10 +1,12 @@
-/** Pins and peers by name, for sentences. */
+/** Formats lists of pins and peers for messages. */
 import type { PeerId } from '../../src/types.ts'
 
-/** Pins that a sentence names. */
+/** The most pins that a message names. */
 export const namedMax = 3
+/** The most peers, or pairs of peers, that a message names. */
+export const namedPeersMax = 4
 
-/** The first few pins by CID, then "..." if there are more. @param count of all, if `cids` has only the first ones */
+/** The first few CIDs, then "..." if there are more. @param count the total, if `cids` is truncated */
 export function namesOf(cids: readonly string[], count: number = cids.length): string {
   const named = cids.slice(0, namedMax)
   return `${named.join(', ')}${count > named.length ? ', ...' : ''}`

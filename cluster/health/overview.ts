@@ -2,11 +2,11 @@
 import type { Overview, PeerHealth, PeerId, Problem, Role, Status } from '../../src/types.ts'
 import type { ConsensusStatus } from '../consensus/consensus.ts'
 import { etcdNotes } from './etcd-problems.ts'
-import type { Found } from './problem.ts'
+import type { DetectedProblem } from './problem.ts'
 import { type Observed, problemsOf } from './problems.ts'
 
-/** @param dated says since when a problem lasts */
-export function overview(observed: Observed, dated?: (problem: Found) => Problem): Overview {
+/** @param dated adds the id and the start time to a problem */
+export function overview(observed: Observed, dated?: (problem: DetectedProblem) => Problem): Overview {
   const { self, status, isConnected, pins } = observed
   const consensus = status()
   const peers = peersOf(observed, consensus)
@@ -30,7 +30,7 @@ export function overview(observed: Observed, dated?: (problem: Found) => Problem
 }
 
 /** The problems of the overview as data. */
-export function problems(observed: Observed): readonly Found[] {
+export function problems(observed: Observed): readonly DetectedProblem[] {
   return problemsOf(observed, peersOf(observed, observed.status()))
 }
 

@@ -1,45 +1,54 @@
-/** One problem of the cluster as a peer finds it, before it is known since when it lasts. */
+/** A problem as a peer detects it. `episodes.ts` adds its id and start time. */
 import { createHash } from 'node:crypto'
-import { type Help, type Problem, type ProblemCode, problemCodes } from '../../src/types.ts'
+import { type Help, type PeerHealth, type PeerId, type Problem, type ProblemCode, problemCodes, type Urgency } from '../../src/types.ts'
+import type { Report } from './report.ts'
 
-export interface Found extends Omit<Problem, 'id' | 'since'> {
-  /** The peer or other thing that has the problem. Empty if the whole cluster has it. With the code, this identifies the problem. */
+export interface DetectedProblem extends Omit<Problem, 'id' | 'since'> {
+  /** The peer or other subject of the problem; empty for the whole cluster. Code and subject together identify the problem. */
   readonly about: string
-  /** The problem and what to do, as one text. Figures and reasons in it may change while the problem lasts. */
+  /** The description and the advice as one text. Figures and reasons in it may change while the problem lasts. */
   readonly sentences: string
 }
 
-interface Basis extends Pick<Found, 'urgency'> {
+export type ReportOf = (peer: PeerId) => Report | undefined
+
+/** Detects the problems of one peer from its last report. */
+export type PeerCheck = (peer: PeerHealth, report: Report) => DetectedProblem | readonly DetectedProblem[]
+
+interface Attributes extends Pick<DetectedProblem, 'urgency'> {
   readonly about?: string
-  readonly peers?: Found['peers']
-  readonly figures?: Found['figures']
+  readonly peers?: DetectedProblem['peers']
+  readonly figures?: DetectedProblem['figures']
 }
 
 /**
- * Writes a problem down.
- *
- * @param what is wrong, without a full stop
- * @param ways what helps, or what happens by itself, each without a full stop. One that begins with a capital is a sentence of its own
+ * @param what the description, without a full stop
+ * @param advice what to do, or what happens automatically, each without a full stop. An item that starts with a capital is its own sentence
  */
-export function found(
+export function detected(
   code: ProblemCode,
-  { about = '', peers = [], figures = {}, urgency }: Basis,
+  { about = '', peers = [], figures = {}, urgency }: Attributes,
   what: string,
-  ...ways: readonly string[]
-): Found {
+  ...advice: readonly string[]
+): DetectedProblem {
   let sentences = what
-  for (const [place, way] of ways.entries()) sentences += `${/^\p{Lu}/u.test(way) ? '. ' : place === 0 ? ': ' : ', '}${way}`
-  return { code, about, urgency, peers, figures, text: `${what}.`, help: ways.map(helpOf), sentences: `${sentences}.` }
+  for (const [index, remedy] of advice.entries()) sentences += `${/^\p{Lu}/u.test(remedy) ? '. ' : index === 0 ? ': ' : ', '}${remedy}`
+  return { code, about, urgency, peers, figures, text: `${what}.`, help: advice.map(helpOf), sentences: `${sentences}.` }
 }
 
-/** As {@link found}, for a text of several sentences that comes from elsewhere. The first one says what is wrong. */
-export function foundIn(code: ProblemCode, basis: Basis, text: string): Found {
-  const [what = '', ...ways] = text.replace(/\.$/, '').split(/\.\s+(?=\p{Lu})/u)
-  return { ...found(code, basis, what, ...ways), sentences: text }
+/** As {@link detected}, for a ready-made text of several sentences. The first one is the description. */
+export function detectedIn(code: ProblemCode, attributes: Attributes, text: string): DetectedProblem {
+  const [what = '', ...advice] = text.replace(/\.$/, '').split(/\.\s+(?=\p{Lu})/u)
+  return { ...detected(code, attributes, what, ...advice), sentences: text }
 }
 
-/** The same on all peers, and each time that the problem comes. */
-export function idOf({ code, about }: Pick<Found, 'code' | 'about'>): string {
+/** The attributes of a problem that concerns one peer. */
+export function ofPeer(id: PeerId, urgency: Urgency, figures: DetectedProblem['figures'] = {}): Attributes {
+  return { about: id, peers: [id], urgency, figures }
+}
+
+/** The same on all peers, and for every recurrence. */
+export function idOf({ code, about }: Pick<DetectedProblem, 'code' | 'about'>): string {
   return about === '' ? code : `${code}-${createHash('sha256').update(about).digest('hex').slice(0, 10)}`
 }
 
@@ -51,9 +60,9 @@ export function codeOf(id: string): ProblemCode | undefined {
 /** A hyphen and ten digits. */
 const idHashLength = 11
 
-function helpOf(way: string): Help {
-  const command = /"(flotilla [^"]+)"/.exec(way)?.[1]
-  return { text: `${upperFirst(way)}.`, ...(command !== undefined && { command }) }
+function helpOf(remedy: string): Help {
+  const command = /"(flotilla [^"]+)"/.exec(remedy)?.[1]
+  return { text: `${upperFirst(remedy)}.`, ...(command !== undefined && { command }) }
 }
 
 export function upperFirst(text: string): string {

@@ -8,49 +8,49 @@ import type { Rpc } from '../net/rpc.ts'
 import type { Monitor } from './monitor.ts'
 import { decodeReport, encodeReport, type Report } from './report.ts'
 
-export interface ReporterParts {
+export interface ReportSenderParts {
   readonly rpc: Pick<Rpc, 'self' | 'send' | 'receive' | 'onConnection'>
   /** Forgets peers that are no members. */
-  readonly monitor: Pick<Monitor, 'keep'>
+  readonly monitor: Pick<Monitor, 'retain'>
   readonly clock: Clock
   readonly log: Log
   readonly report: () => Report
-  readonly heard: (peer: PeerId, report: Report) => void
+  readonly onReport: (peer: PeerId, report: Report) => void
   readonly members: () => readonly PeerId[]
 }
 
 const channel = 'health'
 /** Changes within this time share a report. */
 const debounceMs = 500
-/** Longest time between two reports that say the same. */
-const sameMs = 6_000
-/** With more members than this, each peer reports less often, so that the reports it gets in a second do not grow with their number. */
+/** An unchanged report is repeated at least this often. */
+const unchangedMsMax = 6_000
+/** Above this many members, each peer reports less often, so that the rate of incoming reports stays constant. */
 const membersMax = 10
-const endLengthMax = 500
-const another = new Error('another report comes first')
+const errorLengthMax = 500
+const superseded = new Error('superseded by another report')
 
-export class Reporter implements Disposable {
-  readonly #parts: ReporterParts
+export class ReportSender implements Disposable {
+  readonly #parts: ReportSenderParts
   readonly #intervalMs: number
   readonly #subscriptions = new DisposableStack()
-  /** Sends the next report. */
+  /** Cancels the pending report. */
   #timer = new AbortController()
   #isDue = true
   #isStarted = false
-  #end: string | undefined
-  /** What the last report said, and when. */
-  #told = { content: '', atMs: 0 }
+  #fatalError: string | undefined
+  /** The content of the last report that was sent, and when. */
+  #lastSent = { content: '', atMs: 0 }
 
-  constructor(parts: ReporterParts, { intervalMs }: { intervalMs: number }) {
+  constructor(parts: ReportSenderParts, { intervalMs }: { intervalMs: number }) {
     this.#parts = parts
     this.#intervalMs = intervalMs
   }
 
   start(): void {
-    const { rpc, heard, log } = this.#parts
+    const { rpc, onReport, log } = this.#parts
     rpc.receive(channel, (from, payload) => {
       try {
-        heard(from, decodeReport(payload))
+        onReport(from, decodeReport(payload))
       } catch (error) {
         log.warn({ peer: from, reason: messageOf(error) }, 'report refused')
       }
@@ -58,23 +58,23 @@ export class Reporter implements Disposable {
     this.#subscriptions.use(rpc.onConnection((peer, isUp) => isUp && rpc.send(peer, channel, encodeReport(this.#report()))))
     this.#subscriptions.defer(() => this.#timer.abort())
     this.#isStarted = true
-    this.#tellAfter(debounceMs)
+    this.#sendAfter(debounceMs)
   }
 
   /** Something changed: send a report soon. */
-  touch(): void {
+  schedule(): void {
     if (this.#isDue || !this.#isStarted) return
     this.#isDue = true
-    this.#tellAfter(debounceMs)
+    this.#sendAfter(debounceMs)
   }
 
-  /** Tells the members why this peer stops: at once, because it may be gone before the next report. Never throws. */
-  sayWhy(end: string): void {
-    this.#end = end.slice(0, endLengthMax)
+  /** Reports at once why this peer is stopping, because it may be gone before the next report. Never throws. */
+  reportFatal(end: string): void {
+    this.#fatalError = end.slice(0, errorLengthMax)
     try {
-      this.#tell()
+      this.#send()
     } catch (error) {
-      this.#parts.log.warn({ reason: messageOf(error) }, 'the members do not hear why this peer stops')
+      this.#parts.log.warn({ reason: messageOf(error) }, 'the fatal error was not reported to the members')
     }
   }
 
@@ -82,40 +82,45 @@ export class Reporter implements Disposable {
     this.#subscriptions.dispose()
   }
 
-  #tellAfter(ms: number): void {
-    this.#timer.abort(another)
+  #sendAfter(ms: number): void {
+    this.#timer.abort(superseded)
     const timer = new AbortController()
     this.#timer = timer
-    const share = Math.max(1, this.#parts.members().length / membersMax)
-    this.#parts.clock.sleep(ms * share, { signal: timer.signal }).then(
-      () => timer === this.#timer && this.#tell(),
-      () => {} // another report comes first, or none any more
+    const factor = Math.max(1, this.#parts.members().length / membersMax)
+    this.#parts.clock.sleep(ms * factor, { signal: timer.signal }).then(
+      () => timer === this.#timer && this.#send(),
+      () => {} // superseded, or disposed
     )
   }
 
-  #tell(): void {
+  #send(): void {
     const { rpc, monitor, members, clock } = this.#parts
-    const wasAsked = this.#isDue
+    const wasScheduled = this.#isDue
     this.#isDue = false
-    this.#tellAfter(this.#intervalMs)
-    monitor.keep(new Set(members()))
+    this.#sendAfter(this.#intervalMs)
+    monitor.retain(new Set(members()))
     const report = this.#report()
     const content = contentOf(report)
     const atMs = clock.monotonicMs()
-    if (!wasAsked && this.#end === undefined && content === this.#told.content && atMs - this.#told.atMs < sameMs - this.#intervalMs / 2)
+    if (
+      !wasScheduled &&
+      this.#fatalError === undefined &&
+      content === this.#lastSent.content &&
+      atMs - this.#lastSent.atMs < unchangedMsMax - this.#intervalMs / 2
+    )
       return
-    this.#told = { content, atMs }
+    this.#lastSent = { content, atMs }
     const bytes = encodeReport(report)
     for (const peer of members()) if (peer !== rpc.self) rpc.send(peer, channel, bytes)
   }
 
   #report(): Report {
-    return { ...this.#parts.report(), ...(this.#end !== undefined && { end: this.#end }) }
+    return { ...this.#parts.report(), ...(this.#fatalError !== undefined && { end: this.#fatalError }) }
   }
 }
 
-/** The report without what changes by itself: the time, and ages. */
+/** The report without the fields that change with time alone. */
 function contentOf({ wallMs: _wallMs, inspectionAgeMs, recordsAgeMs, kuboGoneMs, away, shortage, ...rest }: Report): string {
   const ages = [inspectionAgeMs, recordsAgeMs, kuboGoneMs].map(age => typeof age === 'number')
-  return JSON.stringify([rest, ages, away?.map(([id, _ms, isHeard]) => [id, isHeard]), shortage && { ...shortage, ageMs: 0 }])
+  return JSON.stringify([rest, ages, away?.map(([id, _ms, hasReported]) => [id, hasReported]), shortage && { ...shortage, ageMs: 0 }])
 }

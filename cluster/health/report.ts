@@ -1,39 +1,39 @@
 /**
- * What a peer reports to the others, every few seconds and soon after a change. Optional fields are absent if there is nothing to say, and
- * in reports of older versions.
+ * The health report that a peer sends to the others, every few seconds and soon after a change. Optional fields are absent when they do not
+ * apply, and in reports of older versions. Field names are part of the wire format.
  */
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { parsePeerId } from '../../src/text/codec.ts'
-import { markRows } from './sent-notifications.ts'
+import { sentRows } from './sent-notifications.ts'
 
 const shape = z.object({
   name: z.string(),
   version: z.string(),
   ipfsId: z.string().nullable(),
   ipfsAddresses: z.array(z.string()),
-  /** Bytes that its Kubo may still take. `null` while it is unknown. */
+  /** Bytes that its Kubo can still store. `null` while unknown. */
   freeBytes: z.number().nullable(),
   /** Why its Kubo does not answer. Empty if it does. */
   kuboError: z.string(),
-  /** Why the Kubo behind its IPFS proxy does not answer, if it is another one. */
+  /** Why the Kubo behind its IPFS proxy is unreachable, if that is not the Kubo it pins in. */
   doorError: z.string().optional(),
   /** Why its gateway does not answer. */
   gatewayError: z.string().optional(),
-  /** The last error in its process that nobody has caught. Absent if there was none within an hour. */
+  /** The last uncaught error in its process, within the past hour. */
   strayError: z.string().optional(),
-  /** Why it stops. Only in the last report of a peer that cannot go on. */
+  /** The fatal error that stops it. Only in its last report. */
   end: z.string().optional(),
   /** Free bytes on the disk of its data folder, if the disk is nearly full. */
   scarceBytes: z.number().optional(),
-  /** Free bytes on the disk of its Kubo, if the disk has less room than `Datastore.StorageMax` allows. */
+  /** Free bytes on its Kubo's disk, if that is less than `Datastore.StorageMax` allows. */
   kuboDiskBytes: z.number().optional(),
   /** Bytes that its Kubo may store in all (`Datastore.StorageMax`). */
   maxBytes: z.number().optional(),
   /** Version and settings of its Kubo. Absent while that does not answer. */
   kuboSetup: z
     .object({
-      /** `null` if Kubo does not tell it. */
+      /** `null` if Kubo does not report it. */
       version: z.string().nullable(),
       /** Entries of `Swarm.AddrFilters`: their number, and the first few. */
       addressFilters: z.object({ count: z.number(), named: z.array(z.string()) }).optional(),
@@ -41,26 +41,26 @@ const shape = z.object({
       disabledBitswap: z.array(z.string()).optional()
     })
     .optional(),
-  /** Its Kubo refuses to show whether pins are whole. */
+  /** Why its Kubo refuses the calls that scrubbing needs. */
   inspectionError: z.string().optional(),
-  /** Wanted pins that its Kubo once had, and does not have whole now. Absent if there are none. */
+  /** Desired pins of which its Kubo once had a complete copy, and no longer has. Absent if there are none. */
   lost: z
     .object({
       count: z.number(),
       /** Those among them with blocks that its Kubo cannot read. */
       unreadable: z.number().optional(),
-      /** Those among them that no peer has whole: their number, and the first few. */
+      /** Those among them of which no peer has a complete copy: their number, and the first few. */
       nowhere: z.object({ count: z.number(), named: z.array(z.string()) }).optional()
     })
     .optional(),
   counts: z.object({ queued: z.number(), pinning: z.number(), failed: z.number(), unpinning: z.number(), pinned: z.number() }),
   /** Members whose Kubos have had no connection to its own Kubo for a while. */
   kubosMissed: z.array(z.string().transform(parsePeerId)).optional(),
-  /** Members whose Kubos are connected to its own Kubo only through the links of the peers. */
+  /** Members whose Kubos reach its own Kubo only through a tunnel between the peers. */
   kubosThroughPeers: z.array(z.string()).optional(),
-  /** Within this time the blocks of all its pins were checked or fetched. `null` until all were checked once. */
+  /** The blocks of all its pins were scrubbed or fetched within this time. `null` until the first scrub is complete. */
   inspectionAgeMs: z.number().nullable().optional(),
-  /** Milliseconds since it compared its rows with all pins of its Kubo. `null` until that happened once. */
+  /** Milliseconds since it reconciled its records with all pins in its Kubo. `null` until the first time. */
   recordsAgeMs: z.number().nullable().optional(),
   /** Its clock, in Unix milliseconds. */
   wallMs: z.number().optional(),
@@ -72,18 +72,16 @@ const shape = z.object({
   tags: z.record(z.string(), z.string()).optional(),
   /** Milliseconds since its Kubo stopped answering. Absent if it answers. */
   kuboGoneMs: z.number().optional(),
-  /**
-   * For each member that it cannot reach: the id, for how many milliseconds, and whether it has heard of the member since its own start.
-   */
+  /** For each member that it cannot reach: the id, for how many milliseconds, and whether it has had a report from it since starting. */
   away: z.array(z.tuple([z.string(), z.number(), z.boolean()])).optional(),
-  /** Members that it reaches only through another one, each with that one. */
+  /** Members that it reaches only through a relay, each with that relay. */
   relayed: z.array(z.tuple([z.string(), z.string()])).optional(),
-  /** From the leader only: how copies of members that are away are restored. */
+  /** From the leader only: the progress of repinning from absent members. */
   restoring: z
     .object({
-      /** Milliseconds that a member may be away. `null` if copies are not restored (`cluster.disable_repinning`). */
+      /** How long a member may be absent before its pins move. `null` if `cluster.disable_repinning` is set. */
       delayMs: z.number().nullable(),
-      /** Members that are away for longer. Their pins get copies on other members. */
+      /** Members that have been absent for longer. Their pins get new holders. */
       lost: z.array(z.string()),
       /** Pins that got new holders since a member was lost. */
       moved: z.number(),
@@ -93,7 +91,7 @@ const shape = z.object({
       stuck: z.object({ count: z.number(), named: z.array(z.string()) }).optional()
     })
     .optional(),
-  /** If the peers agree by etcd: what it finds at each endpoint (`EtcdMember`). A later version may know more faults. */
+  /** With etcd consensus: the probe result of each endpoint (`EtcdMember`). A later version may add kinds of faults. */
   etcdMembers: z
     .array(z.object({ endpoint: z.string(), version: z.string().optional(), fault: z.string().optional(), reason: z.string().optional() }))
     .optional(),
@@ -103,10 +101,10 @@ const shape = z.object({
   missing: z.array(z.string()).optional(),
   /** From the leader only: pins with fewer holders than their minimum. Their number, and the first few. */
   short: z.object({ count: z.number(), named: z.array(z.string()) }).optional(),
-  /** Problems that it knows, each with the time at which it began, in Unix milliseconds. */
+  /** The ids of the problems that it sees, each with its start time in Unix milliseconds. */
   problems: z.array(z.tuple([z.string(), z.number()])).optional(),
-  /** From peers that tell somebody of problems (`notices.ts`): what was told, and why the last notice did not arrive. */
-  notices: z.object({ told: markRows, error: z.string().optional(), failedAt: z.number().optional() }).optional(),
+  /** From peers that send notifications (`notices.ts`): what has been sent, and why the last delivery failed. */
+  notices: z.object({ told: sentRows, error: z.string().optional(), failedAt: z.number().optional() }).optional(),
   /** From the leader only: how many pins have too few copies. `null` while it is counting. */
   shortage: z
     .object({ ageMs: z.number(), pins: z.number(), short: z.number(), unreachable: z.number(), arriving: z.number() })

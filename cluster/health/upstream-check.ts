@@ -1,37 +1,33 @@
 /**
- * Checks whether the server behind a door answers: the Kubo behind the IPFS proxy, if it is not the one that this peer pins in, and Kubo's
- * gateway. Otherwise only clients would notice that it is gone.
+ * Probes a server that this peer proxies: the Kubo behind the IPFS proxy, if that is not the Kubo it pins in, or Kubo's gateway. Otherwise
+ * only clients would notice an outage.
  */
 
 import { messageOf } from '../../src/errors.ts'
-import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import type { Worker } from '../../src/runtime/worker.ts'
 
 export interface UpstreamCheckParts {
-  /** Name for the log, such as `kubo of the door`. */
+  /** Name for the log, such as `gateway of kubo`. */
   readonly name: string
   /** The setting that has its address. */
   readonly setting: string
   /** @throws Error if it does not answer */
   readonly ask: (options: Abortable) => Promise<unknown>
-  readonly clock: Clock
   readonly log: Log
-  /** Called if it stops answering, and if it answers again. */
+  /** Called when it goes down, and when it is back. */
   readonly onChange: () => void
 }
 
-/** Time between two checks. */
-const probeMs = 5_000
-
-export class UpstreamCheck implements AsyncDisposable {
+export class UpstreamCheck {
+  readonly worker: Worker
   readonly #parts: UpstreamCheckParts
-  readonly #tasks: Tasks
   #error = ''
 
   constructor(parts: UpstreamCheckParts) {
     this.#parts = parts
-    this.#tasks = new Tasks(logFailures(parts.log))
+    this.worker = { name: parts.name, intervalMs: 5_000, work: signal => this.#probe(signal) }
   }
 
   /** Why it does not answer. Empty if it does. */
@@ -39,34 +35,19 @@ export class UpstreamCheck implements AsyncDisposable {
     return this.#error
   }
 
-  start(): void {
-    const { name, clock } = this.#parts
-    const watch = async (stop: AbortSignal) => {
-      for (;;) {
-        await this.#look(stop)
-        await clock.sleep(probeMs, { signal: stop })
-      }
-    }
-    this.#tasks.supervise(name, watch, clock)
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#tasks[Symbol.asyncDispose]()
-  }
-
-  async #look(stop: AbortSignal): Promise<void> {
+  async #probe(signal: AbortSignal): Promise<void> {
     const { name, setting, ask, log, onChange } = this.#parts
-    const wasGone = this.#error !== ''
+    const wasDown = this.#error !== ''
     try {
-      await ask({ signal: stop })
+      await ask({ signal })
       this.#error = ''
     } catch (error) {
-      stop.throwIfAborted()
+      signal.throwIfAborted()
       this.#error = messageOf(error)
     }
-    const isGone = this.#error !== ''
-    if (isGone === wasGone) return
-    if (isGone) log.warn({ reason: this.#error, setting }, `${name} does not answer`)
+    const isDown = this.#error !== ''
+    if (isDown === wasDown) return
+    if (isDown) log.warn({ reason: this.#error, setting }, `${name} does not answer`)
     else log.info({}, `${name} answers again`)
     onChange()
   }

@@ -72,7 +72,7 @@ export function buildCopies({ self, clock }: Basis, { network, state, pinset, ag
       requireState
     }),
     following: new Following({ pinset, copies, clock, members: () => roster.peers, requireState }),
-    lost: new LostPins({ self, tracker, pinset, copies, isLost, members, onChange: () => later.parts.reporter.touch(), clock }),
+    lost: new LostPins({ self, tracker, pinset, copies, isLost, members, onChange: () => later.parts.reporter.schedule(), clock }),
     /** Answers calls from other members. */
     start() {
       copies.start()

@@ -4,7 +4,7 @@ import type { Newcomer } from '../consensus/members/member-codec.ts'
 import { Discovery } from '../discovery/discovery.ts'
 import { Neighbourhood } from '../discovery/neighbourhood.ts'
 import { Network } from '../net/network.ts'
-import { Meeting } from '../peers/founding.ts'
+import { FounderElection } from '../peers/founding.ts'
 import { beginning, refuseOtherCluster } from '../peers/joining.ts'
 import { allOf } from '../peers/secret-steps.ts'
 import type { Engine } from './consensus.ts'
@@ -51,17 +51,17 @@ export async function openNetwork(
       { intervalMs: secret === null ? 0 : settings.mdnsIntervalMs, announce: settings.network.announce }
     )
   )
-  const meeting = new Meeting(
+  const election = new FounderElection(
     { network, nearby, clock, log, onWait },
     {
       known: bootstrap.length > 0 ? bootstrap : peerAddresses,
-      isTold: bootstrap.length > 0 || invitedBy !== undefined,
+      isAskedToJoin: bootstrap.length > 0 || invitedBy !== undefined,
       invitedBy: bootstrap.length > 0 ? undefined : invitedBy?.addresses,
       // Peers that agree by etcd find their cluster there.
       hasCluster: knownCluster !== undefined || initPeerset.length > 0 || settings.etcd !== null
     }
   )
-  meeting.serve()
+  election.serve()
   await network.start()
   if (knownCluster !== undefined) {
     network.setClusterId(knownCluster)
@@ -79,7 +79,7 @@ export async function openNetwork(
     async enter({ type, consensus }, me, { signal }) {
       const begin = async () => {
         if (type === 'etcd') return consensus.start({ token: invitedBy?.token?.reveal(), onWait, signal })
-        const how = await beginning({ network, meeting, clock, log, onWait }, { ...settings.joining, self: me }, { signal })
+        const how = await beginning({ network, election, clock, log, onWait }, { ...settings.joining, self: me }, { signal })
         await consensus.start(how, { signal })
       }
       // A cluster can end before it has let this peer in, such as one whose only peer is removed with its volume.
@@ -87,12 +87,12 @@ export async function openNetwork(
         hasBegun = await begin().then(
           () => true,
           error => {
-            if (!meeting.isOver) throw error
+            if (!election.isOver) throw error
             return false
           }
         )
       }
-      meeting.settled()
+      election.settled()
       clusterId = consensus.status().clusterId
       network.setClusterId(clusterId)
       nearby.tell()

@@ -1,46 +1,25 @@
 /** Builds what this peer knows of the members, and what changes them: invitations, removals, duties and the secret. */
-import type { Signed } from '../../src/api.ts'
 import type { PeerId, PeerServices } from '../../src/types.ts'
 import { lastCopiesOf } from '../copies/last-copies.ts'
-import type { Absences } from '../health/absences.ts'
-import type { Monitor } from '../health/monitor.ts'
+import { Absences } from '../health/absences.ts'
 import type { Neighbours } from '../kubo/neighbours.ts'
-import type { Network } from '../net/network.ts'
 import { MachineDuties } from '../peers/duties.ts'
 import { Features } from '../peers/features.ts'
 import { Invitations } from '../peers/invitations.ts'
 import { Peers } from '../peers/peer-info.ts'
-import { Departure } from '../peers/removal.ts'
+import { PeerRemoval } from '../peers/removal.ts'
 import { Roster } from '../peers/roster.ts'
 import { Secrets } from '../peers/secret-rotation.ts'
-import type { Pinset } from '../state/pinset.ts'
-import type { ConsensusParts } from './consensus.ts'
-import type { Later } from './later.ts'
-import type { Basis } from './settings.ts'
-import type { IpfsParts } from './tracker.ts'
-
-interface Given {
-  readonly network: Network
-  readonly pinset: Pinset
-  readonly agreed: ConsensusParts
-  readonly ipfs: IpfsParts
-  readonly neighbours: Neighbours
-  readonly monitor: Monitor
-  readonly absences: Absences
-  readonly tell: (topic: string, text: string, options?: Pick<Signed, 'author'>) => void
-  readonly onLeft: () => void
-  readonly later: Later
-}
+import type { Core } from './core.ts'
 
 export type PeersParts = ReturnType<typeof buildPeers>
 
-export function buildPeers(
-  { self, clock, log, settings }: Basis,
-  { network, pinset, agreed, ipfs, neighbours, monitor, absences, tell, onLeft, later }: Given
-) {
+export function buildPeers(core: Core, { neighbours, onLeft }: { neighbours: Neighbours; onLeft: () => void }) {
+  const { self, clock, log, settings, network, pinset, agreed, ipfs, monitor, emit, later } = core
   const { consensus, removalTime, members, requireState } = agreed
   const { tracker, informer, verifier, missing } = ipfs
   const isConnected = (peer: PeerId) => network.isConnected(peer)
+  const absences = new Absences({ self, members, isConnected, monitor, kuboGoneMs: () => tracker.kuboGoneMs, clock })
   // The roster needs the duties and the removals, which need the roster.
   const roster: Roster = new Roster(
     {
@@ -51,7 +30,7 @@ export function buildPeers(
       isConnected,
       monitor,
       informer,
-      leavingHere: () => departure.leaving,
+      leavingHere: () => removal.leaving,
       absences,
       dutyOf: peer => duties.of(peer),
       clock
@@ -59,6 +38,8 @@ export function buildPeers(
     { ...settings.placement, lostAfterMs: settings.restoring.delayMs ?? Number.POSITIVE_INFINITY }
   )
   const agreedTimeMs = () => roster.agreedTimeMs()
+  /** The cluster time, or this peer's while that is unknown. In whole Unix milliseconds. */
+  const nowMs = () => Math.round(agreedTimeMs() ?? clock.wallMs())
   const features = new Features({
     self,
     members: () => consensus.members,
@@ -71,35 +52,35 @@ export function buildPeers(
       publications: () => pinset.publications.size > 0
     }
   })
-  const duties = new MachineDuties({ consensus, pinset, features, agreedTimeMs, tell, requireState })
+  const duties = new MachineDuties({ consensus, pinset, features, agreedTimeMs, emit, requireState })
   const invitations = new Invitations({
     self,
     consensus,
     pinset,
     features,
-    nowMs: () => Math.round(agreedTimeMs() ?? clock.wallMs()),
+    nowMs,
     // One member that requires invitations is enough, whichever peer leads.
     isInvitationNeeded: () => settings.invitesOnly || members().some(peer => monitor.of(peer)?.report.invitesOnly),
     requireState
   })
-  const departure = new Departure({
+  const removal = new PeerRemoval({
     self,
     consensus,
     pins: { relocate: (cids, options) => later.parts.pins.relocate(cids, options) },
     pinset,
     lastCopies: (peer, options) => {
       const gone = roster.leaving
-      // One that is away fetches nothing now.
+      // An unreachable peer is not fetching anything.
       const others = () => members().filter(id => id !== peer && !gone.has(id) && (options.copies !== 'minimum' || roster.isAlive(id)))
       return lastCopiesOf(peer, { pinset, verifier, others, wasWithout: (gone, cid) => missing.wasWithout(gone, cid) }, options)
     },
     isConnected,
-    onMarked: () => later.parts.reporter.touch(),
+    onLeavingChange: () => later.parts.reporter.schedule(),
     exclude: (peer, options) => invitations.exclude(peer, options),
     requireState,
-    tell,
+    emit,
     onLeft,
-    noteLeft: () => removalTime.left(),
+    saveLeaveTime: () => removalTime.left(),
     clock
   })
   let services: PeerServices = {}
@@ -107,7 +88,7 @@ export function buildPeers(
     rpc: network,
     status: () => consensus.status(),
     addresses: () => network.addresses,
-    // The tracker notices a missing Kubo sooner than `informer`, which asks only now and then.
+    // The tracker notices a missing Kubo sooner than `informer`, which only polls.
     kubo: () => (tracker.kuboError === '' ? informer.identity : { ...informer.identity, error: tracker.kuboError }),
     links: () => ({ peers: members().filter(id => id !== self && roster.isAlive(id)), kubos: neighbours.connected }),
     services: () => services,
@@ -119,10 +100,12 @@ export function buildPeers(
     roster,
     candidates: () => roster.candidates,
     agreedTimeMs,
+    nowMs,
+    absences,
     features,
     duties,
     invitations,
-    departure,
+    removal,
     peers,
     secrets,
     offer(open: PeerServices) {

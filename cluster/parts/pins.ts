@@ -1,24 +1,17 @@
 /** Builds what changes the pinset: calls of clients, imports, and what the leader does at intervals. */
-import type { Absences } from '../health/absences.ts'
 import { nameOf } from '../health/names.ts'
 import { Transfer } from '../pins/export-import.ts'
 import { ManyChanges } from '../pins/many-changes.ts'
 import { Pins } from '../pins/pins.ts'
-import type { Pinset } from '../state/pinset.ts'
 import { Restoring } from '../upkeep/repinning.ts'
 import { Upkeep } from '../upkeep/upkeep.ts'
-import type { ConsensusParts } from './consensus.ts'
 import type { CopiesParts } from './copies.ts'
+import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
-import type { Basis } from './settings.ts'
-import type { IpfsParts } from './tracker.ts'
 
 export type PinsParts = ReturnType<typeof buildPins>
 
-export function buildPins(
-  { self, clock, settings }: Basis,
-  { pinset, agreed, ipfs, peers }: { pinset: Pinset; agreed: ConsensusParts; ipfs: IpfsParts; peers: PeersParts }
-) {
+export function buildPins({ self, clock, settings, pinset, agreed, ipfs }: Core, peers: PeersParts) {
   const { consensus, requireState, isLeader } = agreed
   const { kubo, tracker, verifier } = ipfs
   const { candidates, agreedTimeMs, features } = peers
@@ -36,27 +29,10 @@ export function buildPins(
 
 export type UpkeepParts = ReturnType<typeof buildUpkeep>
 
-export function buildUpkeep(
-  { clock, log, settings }: Basis,
-  {
-    pinset,
-    agreed: { isLeader },
-    peers: { candidates, roster },
-    pins: { pins },
-    copies: { copies },
-    absences,
-    tell
-  }: {
-    pinset: Pinset
-    agreed: ConsensusParts
-    peers: PeersParts
-    pins: PinsParts
-    copies: CopiesParts
-    absences: Absences
-    tell: (topic: string, text: string) => void
-  }
-) {
-  const shared = { pinset, pins, candidates, isLeader, tell, clock, log }
+export function buildUpkeep(core: Core, { peers, pins, copies }: { peers: PeersParts; pins: Pins; copies: CopiesParts['copies'] }) {
+  const { clock, log, settings, pinset, agreed, emit } = core
+  const { candidates, roster, absences } = peers
+  const shared = { pinset, pins, candidates, isLeader: agreed.isLeader, tell: emit, clock, log }
   return {
     upkeep: new Upkeep(shared),
     restoring: new Restoring(

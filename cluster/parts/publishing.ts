@@ -1,11 +1,8 @@
 /** Builds what publishes pinsets, and what answers their followers. */
 import { randomBytes } from 'node:crypto'
-import type { Signed } from '../../src/api.ts'
-import { type Abortable, deadline, type Tasks } from '../../src/runtime/lifetime.ts'
+import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { placeOf } from '../../src/text/service-place.ts'
 import type { Cid } from '../../src/types.ts'
-import type { Monitor } from '../health/monitor.ts'
-import type { Network } from '../net/network.ts'
 import { ListKeeper } from '../published/list-keeper.ts'
 import { BuildProgress } from '../publishing/build-progress.ts'
 import { Catalogue } from '../publishing/catalogue.ts'
@@ -16,23 +13,8 @@ import { addressesForFollowers } from '../publishing/kubo-addresses.ts'
 import { ListMaker } from '../publishing/list-maker.ts'
 import { Publisher } from '../publishing/publisher.ts'
 import { Samples } from '../publishing/samples.ts'
-import type { Pinset } from '../state/pinset.ts'
-import type { Store } from '../state/store.ts'
-import type { ConsensusParts } from './consensus.ts'
+import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
-import type { Basis } from './settings.ts'
-import type { IpfsParts } from './tracker.ts'
-
-interface Given {
-  readonly store: Store
-  readonly network: Network
-  readonly pinset: Pinset
-  readonly monitor: Monitor
-  readonly agreed: ConsensusParts
-  readonly ipfs: IpfsParts
-  readonly peers: PeersParts
-  readonly tell: (topic: string, text: string, options?: Pick<Signed, 'author'>) => void
-}
 
 export type PublishingParts = ReturnType<typeof buildPublishing>
 
@@ -41,14 +23,12 @@ const peersMs = 3_000
 /** Followers ask after 75 seconds at most, or after a third of a round if that is shorter. */
 const settleMs = 80_000
 
-export function buildPublishing(
-  { self, clock, log, settings }: Basis,
-  { store, network, pinset, monitor, agreed, ipfs, peers, tell }: Given
-) {
+export function buildPublishing(core: Core, peers: PeersParts) {
+  const { self, clock, log, settings, store, network, pinset, monitor, agreed, ipfs, tasks, emit } = core
   const { consensus, members, isLeader, requireState } = agreed
   const { kubo, informer } = ipfs
   const pace = { ...defaults, ...settings.publishing }
-  const nowMs = () => Math.round(peers.agreedTimeMs() ?? clock.wallMs())
+  const { features, nowMs } = peers
   const monotonicMs = () => clock.monotonicMs()
   const block = (cid: Cid, options: { bytesMax: number } & Abortable) => kubo.blocks.get(cid, options)
   const followers = new Followers({ nowMs: () => clock.wallMs(), settleMs: Math.min(settleMs, pace.roundMs / 2) })
@@ -91,7 +71,7 @@ export function buildPublishing(
       ...{
         consensus,
         pinset,
-        features: peers.features,
+        features,
         blocks: kubo.blocks,
         catalogue,
         followers,
@@ -101,7 +81,7 @@ export function buildPublishing(
         nowMs,
         requireState
       },
-      ...{ making, tell, clock, log },
+      ...{ making, tell: emit, clock, log },
       maker: new ListMaker({ pinset, block, sizeOf, requireKubo: options => kubo.id(options), clock })
     },
     pace
@@ -128,7 +108,7 @@ export function buildPublishing(
       making.start()
       return publisher.start()
     },
-    run(tasks: Tasks) {
+    run() {
       tasks.supervise('published lists', stop => publisher.run(stop), clock)
       tasks.supervise('names of published lists', stop => publisher.announce(stop), clock)
       tasks.supervise('copies of published lists', stop => keeper.run(stop), clock)

@@ -1,29 +1,14 @@
 /** Builds what this peer knows of the Kubo repositories, and garbage collection on all peers. */
-import type { Tasks } from '../../src/runtime/lifetime.ts'
-import type { Network } from '../net/network.ts'
 import { holds } from '../placement/allocator.ts'
 import { CarefulCollection } from '../repositories/careful-collection.ts'
 import { GarbageRuns } from '../repositories/garbage-runs.ts'
 import { Repositories } from '../repositories/repositories.ts'
-import type { Pinset } from '../state/pinset.ts'
-import type { ConsensusParts } from './consensus.ts'
 import type { CopiesParts } from './copies.ts'
-import type { Basis } from './settings.ts'
-import type { IpfsParts } from './tracker.ts'
+import type { Core } from './core.ts'
 
-interface Given {
-  readonly network: Network
-  readonly pinset: Pinset
-  readonly agreed: ConsensusParts
-  readonly ipfs: IpfsParts
-  readonly copies: CopiesParts
-  readonly tasks: Tasks
-}
-
-export function buildRepositories(
-  { self, clock }: Basis,
-  { network, pinset, agreed: { consensus, members }, ipfs: { kubo, tracker, isLost }, copies: { statuses }, tasks }: Given
-): Repositories {
+export function buildRepositories({ self, clock, network, pinset, agreed, ipfs, tasks }: Core, { statuses }: CopiesParts): Repositories {
+  const { consensus, members } = agreed
+  const { kubo, tracker, isLost } = ipfs
   const collection = new CarefulCollection({
     kubo,
     tracker,

@@ -28,9 +28,9 @@ export interface PeerParts {
    * its answer first.
    */
   readonly onLeft: () => void
-  /** The last error that nobody has caught, for `health`. `null` if there was none lately. */
+  /** The last uncaught error, for `health`. `null` if there was none recently. */
   readonly strayError?: () => string | null
-  /** Tells somebody of problems. Without it, other members may. */
+  /** Where notifications of problems go. Without it, other members may send them. */
   readonly notify?: NoticeReceiver | undefined
   /** Called with the reason, in one sentence, while this peer waits for a cluster to join. */
   readonly onWait?: (reason: string) => void
@@ -45,15 +45,15 @@ export interface PeerSettings {
   readonly network: Omit<NetworkSettings, 'name' | 'bootstrap' | 'secret' | 'otherSecrets'>
   readonly secrets: SecretKeeper
   readonly joining: Omit<JoiningSettings, 'self'>
-  /** Time between two announcements on the networks of this machine. 0: this peer announces nothing there, and looks for no other peer. */
+  /** Time between two mDNS announcements. 0 turns off both announcing and discovery. */
   readonly mdnsIntervalMs: number
   readonly raft: DriverSettings
-  /** The peers agree by etcd. `null`: they agree among themselves. */
+  /** Consensus through etcd. `null`: the built-in Raft. */
   readonly etcd: EtcdSettings | null
   readonly kubo: KuboSettings
   /** Address of the Kubo behind the IPFS proxy. `null` if it is the one that this peer pins in. */
   readonly proxyKubo: KuboSettings['api'] | null
-  /** Multiaddress of the Kubo gateway that this peer passes on. `null` if there is none. */
+  /** Multiaddress of the Kubo gateway that this peer proxies. `null` if there is none. */
   readonly gateway: string | null
   readonly tracker: TrackerSettings
   readonly pins: PinsSettings
@@ -77,6 +77,6 @@ export interface Basis {
   readonly clock: Clock
   readonly log: Log
   readonly settings: PeerSettings
-  /** Closes parts in the reverse order in which they were put in, so a part is put in after all parts that it uses while it closes. */
+  /** Disposes in reverse order, so add a part after all parts that it uses while closing. */
   readonly opened: AsyncDisposableStack
 }

@@ -34,7 +34,7 @@ interface Given {
 export type IpfsParts = ReturnType<typeof buildIpfs>
 
 export function buildIpfs({ self, clock, log, settings, opened }: Basis, { store, network, pinset, kubo, monitor, tell, later }: Given) {
-  const onChange = () => later.parts.reporter.touch()
+  const onChange = () => later.parts.reporter.schedule()
   const holder = new DesiredPins({
     self,
     confirm: (peer, pin, options) => verifier.confirm(peer, pin, options),
@@ -70,17 +70,17 @@ export function buildIpfs({ self, clock, log, settings, opened }: Basis, { store
   subscriptions.use(holder.start(tracker))
   subscriptions.use(pinset.onChange(onChange))
   // The informer and the tracker need each other: one knows the room in Kubo, the other how much of it running pins will take.
-  const informer: Informer = opened.use(
-    new Informer({ kubo, reservedBytes: () => tracker.missingBytes, clock, log, onChange }, { intervalMs: settings.informerIntervalMs })
-  )
-  const kuboSetup = opened.use(new KuboSetup({ kubo, clock, log, onChange }, { intervalMs: settings.informerIntervalMs }))
-  const behindDoor = (name: string, setting: string, ask: (options: Abortable) => Promise<unknown>) =>
-    opened.use(new UpstreamCheck({ name, setting, ask, clock, log, onChange }))
+  const intervalMs = settings.informerIntervalMs
+  const informer: Informer = new Informer({ kubo, reservedBytes: () => tracker.missingBytes, clock, log, onChange }, { intervalMs })
+  const kuboSetup = new KuboSetup({ kubo, onChange }, { intervalMs })
+  const upstreamCheck = (name: string, setting: string, ask: (options: Abortable) => Promise<unknown>) =>
+    new UpstreamCheck({ name, setting, ask, log, onChange })
   const otherKubo = settings.proxyKubo === null ? undefined : opened.use(new Kubo({ ...settings.kubo, api: settings.proxyKubo }))
-  const proxyKubo = otherKubo && behindDoor('kubo of the ipfs proxy', 'api.ipfsproxy.node_multiaddress', options => otherKubo.id(options))
+  const proxyKubo =
+    otherKubo && upstreamCheck('kubo of the ipfs proxy', 'api.ipfsproxy.node_multiaddress', options => otherKubo.id(options))
   const shown = settings.gateway
   const gateway =
-    shown === null ? undefined : behindDoor('gateway of kubo', 'api.gateway.node_multiaddress', options => findGateway(shown, options))
+    shown === null ? undefined : upstreamCheck('gateway of kubo', 'api.gateway.node_multiaddress', options => findGateway(shown, options))
   const holdings = new Records(store)
   const isRecorded = async (cid: Cid) => (await holdings.get(cid))?.isPinned ?? false
   const verifier: CopyVerifier = new CopyVerifier({ rpc: network, pinset, tracker, kubo, kuboId: () => informer.identity.id, isRecorded })
@@ -102,12 +102,7 @@ export function buildIpfs({ self, clock, log, settings, opened }: Basis, { store
       const row = await holdings.get(cid)
       return row !== undefined && isLost(row)
     },
-    start() {
-      informer.start()
-      kuboSetup.start()
-      proxyKubo?.start()
-      gateway?.start()
-    }
+    workers: [informer, kuboSetup, proxyKubo, gateway].flatMap(part => part?.worker ?? [])
   }
 }
 

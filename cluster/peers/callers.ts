@@ -1,6 +1,6 @@
 /**
- * Decides what a caller may do. Every port asks here, with the token or the user of a call, and gets the cluster as this caller may see and
- * change it.
+ * Authorization. Every server passes the token or the user of a request here, and gets a `ClusterApi` that is restricted to that caller's
+ * rights.
  */
 import { createHash } from 'node:crypto'
 import type { Access, Caller, ClusterApi } from '../../src/api.ts'
@@ -15,15 +15,15 @@ export interface CallersParts extends Omit<OwnPinsParts, 'isUnder'> {
   readonly tokens: () => Tokens
   /** @throws ClusterError `not_ready` while this peer cannot know which tokens there are */
   readonly requireState: () => void
-  /** Called with the name of a token that somebody uses. */
+  /** Called with the name of a token each time it is used. */
   readonly onUse: (token: string) => void
 }
 
 interface Rule {
   readonly right: Right
-  /** Position of the options, which get the author of the call. */
-  readonly signedAt?: number
-  /** The list goes on for as long as the caller wants, so a token may end meanwhile. */
+  /** Index of the options argument, to which the caller is added as `author`. */
+  readonly optionsAt?: number
+  /** The result is an endless stream, so the token is checked again for each item. */
   readonly isEndless?: true
 }
 
@@ -50,30 +50,30 @@ const rules: Readonly<Record<keyof ClusterApi, Rule>> = {
   publications: { right: 'read' },
   outsideCopies: { right: 'read' },
   exportState: { right: 'read' },
-  pin: { right: 'pin', signedAt: 1 },
-  unpin: { right: 'pin', signedAt: 1 },
-  changePins: { right: 'pin', signedAt: 1 },
+  pin: { right: 'pin', optionsAt: 1 },
+  unpin: { right: 'pin', optionsAt: 1 },
+  changePins: { right: 'pin', optionsAt: 1 },
   recover: { right: 'pin' },
   recoverAll: { right: 'pin' },
   cancel: { right: 'pin' },
   plan: { right: 'administer' },
-  removePeer: { right: 'administer', signedAt: 1 },
-  leave: { right: 'administer', signedAt: 0 },
-  invite: { right: 'administer', signedAt: 0 },
+  removePeer: { right: 'administer', optionsAt: 1 },
+  leave: { right: 'administer', optionsAt: 0 },
+  invite: { right: 'administer', optionsAt: 0 },
   invitations: { right: 'administer' },
-  revokeInvitation: { right: 'administer', signedAt: 1 },
-  setDuty: { right: 'administer', signedAt: 2 },
-  addToken: { right: 'administer', signedAt: 1 },
+  revokeInvitation: { right: 'administer', optionsAt: 1 },
+  setDuty: { right: 'administer', optionsAt: 2 },
+  addToken: { right: 'administer', optionsAt: 1 },
   tokens: { right: 'administer' },
-  publish: { right: 'administer', signedAt: 1 },
-  unpublish: { right: 'administer', signedAt: 1 },
+  publish: { right: 'administer', optionsAt: 1 },
+  unpublish: { right: 'administer', optionsAt: 1 },
   answerFollower: { right: 'administer' },
-  removeToken: { right: 'administer', signedAt: 1 },
-  collectGarbage: { right: 'administer', signedAt: 0 },
-  importPins: { right: 'administer', signedAt: 1 },
+  removeToken: { right: 'administer', optionsAt: 1 },
+  collectGarbage: { right: 'administer', optionsAt: 0 },
+  importPins: { right: 'administer', optionsAt: 1 },
   secretStatus: { right: 'administer' },
-  replaceSecret: { right: 'administer', signedAt: 0 },
-  endOldSecret: { right: 'administer', signedAt: 0 }
+  replaceSecret: { right: 'administer', optionsAt: 0 },
+  endOldSecret: { right: 'administer', optionsAt: 0 }
 }
 
 export class Callers implements Access {
@@ -98,11 +98,16 @@ export class Callers implements Access {
       const present = this.#valid(hash)
       if (present instanceof ClusterError) throw present
     }
-    return { author, may, prefix, api: limited(api, { author, may, requireValid }) }
+    return { author, may, prefix, api: restricted(api, { author, may, requireValid }) }
   }
 
   user(author: Author): Caller {
-    return { author, may: 'administer', prefix: '', api: limited(this.#parts.api, { author, may: 'administer', requireValid: () => {} }) }
+    return {
+      author,
+      may: 'administer',
+      prefix: '',
+      api: restricted(this.#parts.api, { author, may: 'administer', requireValid: () => {} })
+    }
   }
 
   #valid(hash: string): AgreedToken | ClusterError {
@@ -123,40 +128,40 @@ export class Callers implements Access {
   }
 }
 
-interface Limits {
+interface Restrictions {
   readonly author: Author
   readonly may: Right
-  /** @throws ClusterError once the token has ended */
+  /** @throws ClusterError once the token has expired or was removed */
   readonly requireValid: () => void
 }
 
 /** `api` with the rules above. */
-function limited(api: ClusterApi, { author, may, requireValid }: Limits): ClusterApi {
+function restricted(api: ClusterApi, { author, may, requireValid }: Restrictions): ClusterApi {
   return new Proxy(api, {
     get(target, name) {
       const call: unknown = Reflect.get(target, name, target)
       const rule = Object.hasOwn(rules, name) ? rules[name as keyof ClusterApi] : undefined
       if (rule === undefined || typeof call !== 'function') return undefined
-      const { right, signedAt, isEndless } = rule
+      const { right, optionsAt, isEndless } = rule
       if (!allows(may, right)) return () => refuse({ author, may, right })
       return (...given: readonly unknown[]) => {
         const args = [...given]
-        if (signedAt !== undefined) args[signedAt] = { ...(args[signedAt] as object | undefined), author }
+        if (optionsAt !== undefined) args[optionsAt] = { ...(args[optionsAt] as object | undefined), author }
         const answer: unknown = Reflect.apply(call, target, args)
-        return isEndless ? until(answer as AsyncIterable<unknown>, requireValid) : answer // by the types of these calls
+        return isEndless ? whileValid(answer as AsyncIterable<unknown>, requireValid) : answer // by the types of these calls
       }
     }
   })
 }
 
-async function* until(items: AsyncIterable<unknown>, requireValid: () => void): AsyncGenerator<unknown, void, undefined> {
+async function* whileValid(items: AsyncIterable<unknown>, requireValid: () => void): AsyncGenerator<unknown, void, undefined> {
   for await (const item of items) {
     requireValid()
     yield item
   }
 }
 
-function refuse({ author, may, right }: Pick<Limits, 'author' | 'may'> & { readonly right: Right }): never {
+function refuse({ author, may, right }: Pick<Restrictions, 'author' | 'may'> & { readonly right: Right }): never {
   throw new ClusterError({ code: 'unauthorized', isKnown: true }, missingRight(author.name, may, right))
 }
 

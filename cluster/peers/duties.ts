@@ -1,11 +1,9 @@
-/**
- * What operators have set for a member: cordoned, drained, in maintenance, or none of these. All members agree on it, and placement follows
- * it.
- */
+/** The scheduling state that operators set for a member: cordoned, drained, in maintenance, or none. It is agreed, and placement obeys it. */
 import type { Signed } from '../../src/api.ts'
-import { ClusterError } from '../../src/errors.ts'
+import { ClusterError, invalid } from '../../src/errors.ts'
 import type { MachineDuty, PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
+import type { EmitEvent } from '../health/events.ts'
 import { nameOf } from '../health/names.ts'
 import { decodeResult, encodeOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -17,7 +15,7 @@ export interface MachineDutiesParts {
   readonly features: Pick<Features, 'require'>
   /** `null` while it is not known. */
   readonly agreedTimeMs: () => number | null
-  readonly tell: (topic: string, text: string, options: Pick<Signed, 'author'>) => void
+  readonly emit: EmitEvent
   /** @throws ClusterError `not_ready` */
   readonly requireState: () => void
 }
@@ -48,13 +46,13 @@ export class MachineDuties {
 
   /** @throws ClusterError `invalid`, `older_peers`, `no_leader` */
   async set(peer: PeerId, duty: MachineDuty, { forMs, author, signal }: { forMs?: number | undefined } & Signed = {}): Promise<void> {
-    const { consensus, pinset, features, agreedTimeMs, tell, requireState } = this.#parts
+    const { consensus, pinset, features, agreedTimeMs, emit, requireState } = this.#parts
     requireState()
     if (!consensus.members.some(({ id }) => id === peer))
-      invalid(`${peer} is not a member of this cluster: "flotilla peers ls" lists the members`)
+      throw invalid(`${peer} is not a member of this cluster: "flotilla peers ls" lists the members`)
     if (duty === 'maintenance' && !(forMs !== undefined && forMs > 0 && forMs <= maintenanceMsMax))
-      invalid('maintenance needs a time of up to 30 days, such as --for 2h')
-    if (duty !== 'maintenance' && forMs !== undefined) invalid(`only maintenance ends by itself: leave out the time`)
+      throw invalid('maintenance needs a time of up to 30 days, such as --for 2h')
+    if (duty !== 'maintenance' && forMs !== undefined) throw invalid(`only maintenance ends by itself: leave out the time`)
     if (duty === 'full' && !pinset.machines.has(peer)) return
     const nowMs = agreedTimeMs()
     if (duty === 'maintenance' && nowMs === null)
@@ -67,10 +65,6 @@ export class MachineDuties {
     const change = { peer, machine: duty === 'full' ? null : { duty, until } }
     const { result } = await consensus.propose(encodeOperation({ type: 'machine', change }), { signal })
     decodeResult(result)
-    tell('duty changed', `${nameOf(consensus.members, peer)} ${meanings[duty]}`, { author })
+    emit('duty changed', `${nameOf(consensus.members, peer)} ${meanings[duty]}`, { author })
   }
-}
-
-function invalid(message: string): never {
-  throw new ClusterError({ code: 'invalid' }, message)
 }

@@ -1,7 +1,7 @@
 /**
- * Decides whether a new kind of log entry may be used. Every member applies every entry, and a member that does not know an operation
- * stops. So each operation that an older release does not know belongs to a feature. Peers report which features they know, and no
- * operation of a feature is proposed before all members know it.
+ * Feature gates for rolling upgrades. Every member applies every log entry, and stops at an operation that it does not know. So each
+ * operation that an older release lacks belongs to a feature. Peers report the features they support, and no operation of a feature is
+ * proposed until all members support it.
  */
 import { ClusterError } from '../../src/errors.ts'
 import type { PeerId } from '../../src/types.ts'
@@ -17,7 +17,7 @@ export interface FeaturesParts {
   readonly members: () => readonly Pick<ClusterMember, 'id' | 'name'>[]
   /** The last report of a member since this peer started. `undefined` if there was none. */
   readonly reportOf: (peer: PeerId) => Pick<Report, 'version' | 'features'> | undefined
-  /** Whether the agreed state already contains something of a feature. If so, all members knew the feature when that was proposed. */
+  /** Whether the agreed state already uses a feature. If so, all members supported it when that was proposed. */
   readonly isInUse: Readonly<Record<Feature, () => boolean>>
 }
 
@@ -37,20 +37,22 @@ export class Features {
    */
   require(feature: Feature, what: string): void {
     const { self, members, reportOf, isInUse } = this.#parts
-    const isKnownToSilent = isInUse[feature]()
+    const isAssumed = isInUse[feature]()
     const older: string[] = []
-    const silent: string[] = []
+    const unreported: string[] = []
     for (const { id, name } of members()) {
       if (id === self) continue
       const report = reportOf(id)
       if (report === undefined) {
-        if (!isKnownToSilent) silent.push(name || id)
+        if (!isAssumed) unreported.push(name || id)
       } else if (!report.features?.includes(feature)) older.push(`${name || id} (${report.version})`)
     }
-    if (older.length + silent.length === 0) return
+    if (older.length + unreported.length === 0) return
     const causes = [
       ...(older.length > 0 ? [`upgrade ${older.toSorted().join(', ')}`] : []),
-      ...(silent.length > 0 ? [`start or remove ${silent.toSorted().join(', ')}, which did not answer since this peer started`] : [])
+      ...(unreported.length > 0
+        ? [`start or remove ${unreported.toSorted().join(', ')}, which did not answer since this peer started`]
+        : [])
     ]
     throw new ClusterError({ code: 'older_peers' }, `${what} once every member has a version that knows of it: ${causes.join('; ')}`)
   }

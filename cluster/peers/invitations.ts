@@ -1,6 +1,6 @@
 /**
- * Decides who may become a member. An invitation is for one peer and a limited time. A removed peer stays out until it is invited again.
- * The leader asks here whenever a peer wants to join. The log and the state contain only the hash of an invitation's token.
+ * Admission control. An invitation admits one peer, within a limited time. A removed peer stays out until it is invited again. The leader
+ * checks here whenever a peer wants to join. The log and the state contain only the hash of an invitation's token.
  */
 import { createHash, randomBytes } from 'node:crypto'
 import type { InviteOptions } from '../../src/api.ts'
@@ -30,7 +30,7 @@ export interface InvitationsParts {
 }
 
 const dayMs = 86_400_000
-const longestMs = 366 * dayMs
+const validityMsMax = 366 * dayMs
 const tokenBytes = 32
 /** Length of an invitation's id: the first hexadecimal digits of its hash. */
 const idDigits = 12
@@ -46,7 +46,7 @@ export class Invitations implements Admissions {
   async invite({ forMs = dayMs, peer, signal }: InviteOptions & Abortable = {}): Promise<MadeInvitation> {
     const { self, consensus, features, nowMs, requireState } = this.#parts
     requireState()
-    if (!(forMs >= 1_000 && forMs <= longestMs))
+    if (!(forMs >= 1_000 && forMs <= validityMsMax))
       throw new ClusterError({ code: 'invalid' }, 'an invitation is valid for at least a second and at most a year')
     if (peer !== undefined && consensus.members.some(({ id }) => id === peer))
       throw new ClusterError({ code: 'refused' }, `peer ${peer} is a member already`)
@@ -56,7 +56,7 @@ export class Invitations implements Admissions {
     const invitation = { hash: hashOf(token), at, expireAt: at + Math.round(forMs), by: self, peer: peer ?? null }
     if ((await this.#change({ verb: 'invite', ...invitation }, { signal })) === 'full')
       throw new ClusterError({ code: 'refused' }, 'too many invitations are open: "flotilla peers revoke" ends those that are not needed')
-    return { ...shown({ ...invitation, used: null }, at), token: new Secret<Uint8Array>(token) }
+    return { ...listed({ ...invitation, used: null }, at), token: new Secret<Uint8Array>(token) }
   }
 
   /** All invitations, the newest last. @throws ClusterError `not_ready`, `no_leader` */
@@ -65,7 +65,7 @@ export class Invitations implements Admissions {
     requireState()
     await consensus.readBarrier({ signal })
     const now = nowMs()
-    return [...pinset.admission.invitations.values()].map(invitation => shown(invitation, now))
+    return [...pinset.admission.invitations.values()].map(invitation => listed(invitation, now))
   }
 
   /** @throws ClusterError `refused` if no invitation has this id, or if it was used; `no_leader`, `not_ready` */
@@ -85,7 +85,7 @@ export class Invitations implements Admissions {
     )
   }
 
-  /** Has the members agree that `peer` stays out. Works with members of every version. @throws ClusterError as `propose` */
+  /** Commits that `peer` stays out. Works with members of every version. @throws ClusterError as `propose` */
   async exclude(peer: PeerId, { signal }: Abortable): Promise<void> {
     const { consensus, pinset, nowMs } = this.#parts
     const isMember = consensus.members.some(({ id }) => id === peer)
@@ -93,7 +93,7 @@ export class Invitations implements Admissions {
     await this.#propose({ type: 'note', note: removalNote(peer, nowMs()) }, { signal })
   }
 
-  // ---- what the leader asks ----
+  // ---- checks on the leader ----
 
   async admit(peer: PeerId, token: Uint8Array, { signal }: Abortable): Promise<void> {
     const hash = hashOf(token)
@@ -104,7 +104,7 @@ export class Invitations implements Admissions {
   objection(peer: PeerId, { isInvited }: { readonly isInvited: boolean }): string | undefined {
     if (this.#parts.pinset.admission.removed.has(peer)) return this.#removed(peer)
     if (isInvited || !this.#parts.isInvitationNeeded()) return undefined
-    return `this cluster lets in only peers with an invitation (flotilla.admission): ${wayIn()}`
+    return `this cluster lets in only peers with an invitation (flotilla.admission): ${joinAdvice()}`
   }
 
   #reason(denial: Denial, hash: string, peer: PeerId): string {
@@ -113,20 +113,20 @@ export class Invitations implements Admissions {
       case 'removed':
         return this.#removed(peer)
       case 'expired':
-        return `the invitation has expired${invitation ? ` on ${formatTime(invitation.expireAt)}` : ''}: ${wayIn()}`
+        return `the invitation has expired${invitation ? ` on ${formatTime(invitation.expireAt)}` : ''}: ${joinAdvice()}`
       case 'used':
-        return `the invitation was used by ${invitation?.used?.by ?? 'another peer'}, and each lets in one peer: ${wayIn()}`
+        return `the invitation was used by ${invitation?.used?.by ?? 'another peer'}, and each lets in one peer: ${joinAdvice()}`
       case 'for_another':
-        return `the invitation is for ${invitation?.peer ?? 'another peer'} alone, and this is ${peer}: ${wayIn()}`
+        return `the invitation is for ${invitation?.peer ?? 'another peer'} alone, and this is ${peer}: ${joinAdvice()}`
       case 'unknown':
       case 'full':
-        return `the invitation is no longer valid, or is from another cluster: ${wayIn()}`
+        return `the invitation is no longer valid, or is from another cluster: ${joinAdvice()}`
     }
   }
 
   #removed(peer: PeerId): string {
     const at = this.#parts.pinset.admission.removed.get(peer)?.at ?? 0
-    return `peer ${peer} was removed from the cluster on ${formatTime(at)}, and stays out until it is invited again: ${wayIn(` --peer ${peer}`)}`
+    return `peer ${peer} was removed from the cluster on ${formatTime(at)}, and stays out until it is invited again: ${joinAdvice(` --peer ${peer}`)}`
   }
 
   // ---- changes through the log ----
@@ -141,8 +141,8 @@ export class Invitations implements Admissions {
   }
 }
 
-/** Tells a peer that was refused how it can join. */
-function wayIn(options = ''): string {
+/** Advice for a peer that was refused. */
+function joinAdvice(options = ''): string {
   return `"flotilla peers add${options}" on a member prints an invitation for "flotilla init --join" here`
 }
 
@@ -154,7 +154,7 @@ function idOf(hash: string): string {
   return hash.slice(0, idDigits)
 }
 
-function shown({ hash, at, expireAt, by, peer, used }: Omit<AgreedInvitation, 'index'>, nowMs: number): ListedInvitation {
+function listed({ hash, at, expireAt, by, peer, used }: Omit<AgreedInvitation, 'index'>, nowMs: number): ListedInvitation {
   const state = used !== null ? 'used' : expireAt <= nowMs ? 'expired' : 'open'
   return { id: idOf(hash), state, createdAt: at, expireAt, madeBy: by, peer, usedBy: used?.by ?? null }
 }

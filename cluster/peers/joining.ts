@@ -1,4 +1,4 @@
-/** How a peer with an empty folder begins: it founds a cluster, or it joins one through any member that it can reach. */
+/** How a peer with an empty folder starts: it founds a cluster, or joins one through any reachable member. */
 
 import { createHash, randomBytes } from 'node:crypto'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
@@ -11,7 +11,7 @@ import type { Newcomer } from '../consensus/members/member-codec.ts'
 import type { Beginning } from '../consensus/raft-consensus.ts'
 import { clusterProbe } from '../net/endpoint.ts'
 import type { Network } from '../net/network.ts'
-import type { Meeting } from './founding.ts'
+import type { FounderElection } from './founding.ts'
 
 export interface JoiningSettings {
   readonly self: Newcomer
@@ -29,7 +29,7 @@ const retryMs = 500
 
 export interface JoiningParts {
   readonly network: Pick<Network, 'dialAny'>
-  readonly meeting: Pick<Meeting, 'decide' | 'members'>
+  readonly election: Pick<FounderElection, 'decide' | 'members'>
   readonly clock: Clock
   readonly log: Log
   /** Called with the reason, in one sentence, while this peer waits. */
@@ -58,14 +58,12 @@ export async function beginning(parts: JoiningParts, settings: JoiningSettings, 
     const contacts = (options: Abortable) => reach(parts, invitedBy.addresses, options)
     return { type: 'join', contacts, token: invitedBy.token?.reveal(), onRefused }
   }
-  if ((await parts.meeting.decide({ signal })) === 'join')
-    return { type: 'join', contacts: options => parts.meeting.members(options), onRefused }
+  if ((await parts.election.decide({ signal })) === 'join')
+    return { type: 'join', contacts: options => parts.election.members(options), onRefused }
   return { type: 'found', clusterId: randomBytes(16).toString('hex'), members: [self] }
 }
 
-/**
- * Dials the addresses one after the other, again and again, and yields each peer that answers. Stops at an error that waiting cannot solve.
- */
+/** Dials the addresses in an endless cycle, and yields each peer that answers. Throws on an error that waiting cannot solve. */
 async function* reach(
   { network, clock, log, onWait }: JoiningParts,
   addresses: readonly Multiaddr[],

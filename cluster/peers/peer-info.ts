@@ -1,4 +1,4 @@
-/** The ids, addresses and versions of all peers. Each peer describes itself, so the others are asked. */
+/** The ids, addresses and versions of all peers. Each peer describes itself, so a listing calls every member. */
 
 import { z } from 'zod'
 import { messageOf } from '../../src/errors.ts'

@@ -1,6 +1,6 @@
 /**
- * When this peer was removed, for people. Its log does not have the entry that removes it, so it asks the members, and keeps the answer: they
- * may be gone when somebody looks. A peer that leaves by itself notes the time. Whether it is removed is never decided by this.
+ * The time at which this peer was removed, for messages only. Its log lacks the entry that removes it, so it asks the members, and stores the
+ * answer because they may be gone when an operator looks. A peer that leaves voluntarily stores the time itself.
  */
 
 import { z } from 'zod'
@@ -28,7 +28,7 @@ export interface RemovalTimeParts {
 /** Open, because the caller is not a member any more. It learns only its own removal time. */
 const removalTime = endpoint('members/removal-time', { request: empty, response: z.number().nullable(), timeoutMs: 3_000, isOpen: true })
 const row = key('p/removal')
-const againMs = 5_000
+const retryMs = 5_000
 
 export class RemovalTime {
   readonly #parts: RemovalTimeParts
@@ -51,15 +51,15 @@ export class RemovalTime {
     if (value !== undefined) this.#atMs = numberOf('', value)
   }
 
-  /** Call it when this peer has left by itself. */
+  /** Call it when this peer has left voluntarily. */
   async left(): Promise<void> {
-    await this.#keep(this.#parts.clock.wallMs())
+    await this.#save(this.#parts.clock.wallMs())
   }
 
   /** Call it with each status: asks the members once this peer is removed, and forgets the time once it is a member again. */
-  follow({ removedAt, isReady, isInTouch, members }: ConsensusStatus): void {
+  onStatus({ removedAt, isReady, isInTouch, members }: ConsensusStatus): void {
     const { rpc, store, tasks } = this.#parts
-    // What a peer has may be old: it may still find itself a member there.
+    // Being ready is not enough: a stale state may still list this peer as a member.
     if (isReady && isInTouch && this.#atMs !== null) {
       this.#atMs = null
       tasks.run('removal time', () => store.write([{ type: 'delete', key: row }], { sync: false }))
@@ -76,14 +76,14 @@ export class RemovalTime {
     })
   }
 
-  /** Asks until somebody answers. An earlier version has no such call, and a peer that left by itself is not on the list of removed ones. */
+  /** Retries until a member answers. Older versions lack the call, and a peer that left voluntarily is not listed as removed. */
   async #ask(others: readonly PeerId[], stop: AbortSignal): Promise<void> {
     const { rpc, clock, log } = this.#parts
-    for (let isAnswered = false; !isAnswered; await clock.sleep(againMs, { signal: stop })) {
+    for (let isAnswered = false; !isAnswered; await clock.sleep(retryMs, { signal: stop })) {
       for (const peer of others) {
         try {
           const atMs = await removalTime.call(rpc, peer, null, { signal: stop })
-          if (atMs !== null) return await this.#keep(atMs)
+          if (atMs !== null) return await this.#save(atMs)
           isAnswered = true
         } catch (error) {
           stop.throwIfAborted()
@@ -93,7 +93,7 @@ export class RemovalTime {
     }
   }
 
-  async #keep(atMs: number): Promise<void> {
+  async #save(atMs: number): Promise<void> {
     this.#atMs = atMs
     await this.#parts.store.write([{ type: 'put', key: row, value: numberKey('', atMs) }], { sync: true })
   }

@@ -2,9 +2,9 @@
  * Removes a peer from the cluster: another one, this one, or the leader, even if it does not answer. Unless it is forced, this is refused
  * if it would cost the majority or the only copy of a pin.
  *
- * First the peer is marked as leaving, so that it gets no new pins. Then its pins go to others, which fetch what only it has. Once it holds
- * no pins, it loses its membership. If another peer has not heard of the mark and gives it a pin at the last moment, the leader finds that
- * pin (`upkeep.ts`).
+ * First the peer is marked as leaving, so that it gets no new pins. Then its pins are reallocated, and the new holders fetch what only it
+ * has. Once it holds no pins, it loses its membership. If a peer that has not seen the mark allocates a pin to it at the last moment, the
+ * leader repairs that pin (`upkeep.ts`).
  */
 
 import type { Signed } from '../../src/api.ts'
@@ -14,11 +14,12 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { LastCopies, LastCopiesOptions } from '../copies/last-copies.ts'
+import type { EmitEvent } from '../health/events.ts'
 import { nameOf, namesOf } from '../health/names.ts'
 import { PinSearch, type PinSearchParts } from '../pins/pin-search.ts'
 import type { Pins } from '../pins/pins.ts'
 
-export interface DepartureParts {
+export interface PeerRemovalParts {
   readonly self: PeerId
   readonly consensus: Pick<Consensus, 'status' | 'removeMember' | 'readBarrier' | 'objectionToRemoval'>
   readonly pins: Pick<Pins, 'relocate'>
@@ -26,37 +27,34 @@ export interface DepartureParts {
   /** The pins that would be lost with a peer. */
   readonly lastCopies: (peer: PeerId, options: LastCopiesOptions) => Promise<LastCopies>
   readonly isConnected: (peer: PeerId) => boolean
-  /** Has the members agree that a peer stays out until it is invited again. */
+  /** Commits that a peer stays out until it is invited again. */
   readonly exclude: (peer: PeerId, options: Abortable) => Promise<void>
-  /** Called if {@link Departure.leaving} has changed, so that the others hear of it soon. */
-  readonly onMarked: () => void
+  /** Called if {@link PeerRemoval.leaving} has changed, so that the next report is sent soon. */
+  readonly onLeavingChange: () => void
   /** @throws ClusterError `not_ready` */
   readonly requireState: () => void
-  readonly tell: (topic: string, text: string, options: Pick<Signed, 'author'>) => void
-  /** Keeps the time at which this peer has left. */
-  readonly noteLeft: () => Promise<void>
-  /** Called once this peer has left and may end. */
+  readonly emit: EmitEvent
+  /** Stores the time at which this peer has left. */
+  readonly saveLeaveTime: () => Promise<void>
+  /** Called once this peer has left and may stop. */
   readonly onLeft: () => void
   readonly clock: Pick<Clock, 'monotonicMs' | 'sleep'>
 }
 
-/**
- * If the other peers have fetched no pin for this time, they may need hours. The call then fails with the reason, and can be repeated
- * later.
- */
+/** If the other peers complete no pin in this time, they may need hours. The call then fails with the reason, and can be repeated. */
 const stalledMs = 15_000
 /** Time between two checks, which ask the Kubos for every pin. */
-const lookMs = 1_000
-/** For this long other Kubos read their copies before they count. To read all of them could take days. */
+const pollMs = 1_000
+/** For this long, other Kubos verify a copy by reading it before it counts. Reading all copies could take days. */
 const readingMs = 3_000
 
-export class Departure {
-  readonly #parts: DepartureParts
+export class PeerRemoval {
+  readonly #parts: PeerRemovalParts
   /** For each peer, the number of running calls that remove it. */
   readonly #leaving = new Map<PeerId, number>()
   #hasLeft = false
 
-  constructor(parts: DepartureParts) {
+  constructor(parts: PeerRemovalParts) {
     this.#parts = parts
   }
 
@@ -66,16 +64,16 @@ export class Departure {
   }
 
   /**
-   * Removes this peer from the cluster, and lets it end. If another peer has removed it already, it only ends.
+   * Removes this peer from the cluster, and lets it stop. If another peer has removed it already, it only stops.
    *
    * @throws ClusterError as {@link remove}. This peer then stays
    */
   async leave(options: { force?: boolean | undefined } & Signed = {}): Promise<void> {
-    const { self, consensus, noteLeft, onLeft } = this.#parts
+    const { self, consensus, saveLeaveTime, onLeft } = this.#parts
     // A removed peer does not receive the log entry that removes it, so it has to remember this itself.
     if (!this.#hasLeft && consensus.status().removedAt === null) {
-      await this.#takeOut(self, options)
-      await noteLeft()
+      await this.#remove(self, options)
+      await saveLeaveTime()
     }
     this.#hasLeft = true
     onLeft()
@@ -90,14 +88,14 @@ export class Departure {
   async remove(peer: PeerId, options: { force?: boolean | undefined } & Signed = {}): Promise<void> {
     const { exclude } = this.#parts
     // Exclude the peer before it is removed. Otherwise it could join again in between.
-    await this.#takeOut(peer, { ...options, beforeRemoval: () => exclude(peer, options) })
+    await this.#remove(peer, { ...options, beforeRemoval: () => exclude(peer, options) })
   }
 
-  async #takeOut(
+  async #remove(
     peer: PeerId,
     { force = false, beforeRemoval, author, signal }: { force?: boolean | undefined; beforeRemoval?: () => Promise<void> } & Signed
   ): Promise<void> {
-    const { consensus, requireState, tell } = this.#parts
+    const { consensus, requireState, emit } = this.#parts
     requireState()
     const name = nameOf(consensus.status().members, peer)
     if (!consensus.status().members.some(({ id }) => id === peer)) return beforeRemoval?.()
@@ -105,11 +103,11 @@ export class Departure {
     if (objection && !objection.isForceable) refuse(objection.reason)
     if (objection && !force) refuse(`${objection.reason}. If they are lost for good: ${byForce(peer)}`)
     using _marked = this.#mark(peer)
-    if (!force) await this.#handOn(peer, { signal })
+    if (!force) await this.#awaitCopies(peer, { signal })
     await this.#vacate(peer, { signal })
     await beforeRemoval?.()
     await consensus.removeMember(peer, { signal })
-    tell('member removed', `${name} was taken out of the cluster${force ? ', by force' : ', after its pins had gone to others'}`, {
+    emit('member removed', `${name} was taken out of the cluster${force ? ', by force' : ', after its pins had gone to others'}`, {
       author
     })
   }
@@ -119,51 +117,51 @@ export class Departure {
       const calls = (this.#leaving.get(peer) ?? 0) + by
       if (calls > 0) this.#leaving.set(peer, calls)
       else this.#leaving.delete(peer)
-      this.#parts.onMarked()
+      this.#parts.onLeavingChange()
     }
     change(1)
     return { [Symbol.dispose]: () => change(-1) }
   }
 
-  /** Gives the pins of `peer` to others, until it holds none. The last search includes everything that was committed before it began. */
+  /** Reallocates the pins of `peer`, until it holds none. The last search includes everything that was committed before it began. */
   async #vacate(peer: PeerId, { signal }: Abortable): Promise<void> {
     const { consensus, pins, pinset } = this.#parts
     using search = new PinSearch({ pinset, matches: ({ allocations }) => allocations.includes(peer) })
     for (let isFresh = false; ; ) {
       signal?.throwIfAborted()
-      const found = await search.next()
-      if (found === undefined) {
+      const cids = await search.next()
+      if (cids === undefined) {
         if (isFresh) return
         await consensus.readBarrier({ signal })
         isFresh = true
-      } else if (found.length > 0) {
-        await pins.relocate(found, { signal })
+      } else if (cids.length > 0) {
+        await pins.relocate(cids, { signal })
         isFresh = false
       }
     }
   }
 
-  /** Returns once other peers have all pins that only this peer had and, if it can still hand them on, as many copies as the pins ask for. */
-  async #handOn(peer: PeerId, { signal }: Abortable): Promise<void> {
+  /** Returns once other peers have all pins that only this peer had and, if it is still reachable, each pin's minimum of copies. */
+  async #awaitCopies(peer: PeerId, { signal }: Abortable): Promise<void> {
     const { self, isConnected, clock } = this.#parts
     const readUntilMs = clock.monotonicMs() + readingMs
-    await this.#waitForOthers(peer, { copies: 'one', readMs: () => Math.max(0, Math.ceil(readUntilMs - clock.monotonicMs())), signal })
-    if (peer === self || isConnected(peer)) await this.#waitForOthers(peer, { copies: 'minimum', signal })
+    await this.#awaitFetches(peer, { copies: 'one', readMs: () => Math.max(0, Math.ceil(readUntilMs - clock.monotonicMs())), signal })
+    if (peer === self || isConnected(peer)) await this.#awaitFetches(peer, { copies: 'minimum', signal })
   }
 
-  async #waitForOthers(peer: PeerId, options: LastCopiesOptions & { readonly copies: 'one' | 'minimum' }): Promise<void> {
+  async #awaitFetches(peer: PeerId, options: LastCopiesOptions & { readonly copies: 'one' | 'minimum' }): Promise<void> {
     const { lastCopies, clock } = this.#parts
     const { copies, signal } = options
     let last = await lastCopies(peer, options)
     if (last.count === 0) return
     if (!last.isKnown) refuseFor(peer, last, copies)
     await this.#vacate(peer, { signal })
-    for (let movedMs = clock.monotonicMs(); last.count > 0; ) {
-      await clock.sleep(lookMs, { signal })
+    for (let progressMs = clock.monotonicMs(); last.count > 0; ) {
+      await clock.sleep(pollMs, { signal })
       const next = await lastCopies(peer, options)
-      if (next.count < last.count) movedMs = clock.monotonicMs()
+      if (next.count < last.count) progressMs = clock.monotonicMs()
       last = next
-      if (last.count > 0 && (!last.isKnown || clock.monotonicMs() - movedMs >= stalledMs)) refuseFor(peer, last, copies)
+      if (last.count > 0 && (!last.isKnown || clock.monotonicMs() - progressMs >= stalledMs)) refuseFor(peer, last, copies)
     }
   }
 }

@@ -1,10 +1,9 @@
-/** What is known of each member: this peer from its own parts, the others from their last report. Consensus decides who is a member. */
+/** What is known of each member: live values for this peer, the last report for the others. Consensus decides who is a member. */
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { MachineDuty, PeerId } from '../../src/types.ts'
 import type { ClusterMember } from '../consensus/consensus.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import type { Absences } from '../health/absences.ts'
-import { timeOfMajority } from '../health/cluster-time.ts'
 import type { Informer } from '../health/informer.ts'
 import type { Monitor } from '../health/monitor.ts'
 import type { Report } from '../health/report.ts'
@@ -14,7 +13,7 @@ export interface RosterParts {
   readonly self: PeerId
   readonly name: string
   readonly members: () => readonly ClusterMember[]
-  /** The members whose clocks tell the time of the cluster. */
+  /** The members whose clocks determine the cluster time. */
   readonly timekeepers: () => readonly PeerId[]
   readonly isConnected: (peer: PeerId) => boolean
   readonly monitor: Pick<Monitor, 'of'>
@@ -31,12 +30,12 @@ export interface RosterSettings {
   readonly tags: Readonly<Record<string, string>>
   /** Names of the tags whose values copies are spread over, the widest first. */
   readonly spreadOver: readonly string[]
-  /** If a member has been away for longer, placement counts its copies as lost. */
+  /** If a member has been absent for longer, placement counts its copies as lost. */
   readonly lostAfterMs: number
 }
 
-/** Tags of a peer whose version reports none: those that each configuration of ipfs-cluster has. */
-const usualTags: Readonly<Record<string, string>> = { group: 'default' }
+/** Tags of a peer whose version reports none: the default of ipfs-cluster. */
+const defaultTags: Readonly<Record<string, string>> = { group: 'default' }
 
 /** The part of a report that is needed for each pin. The whole report would cost more. */
 type Summary = Pick<Report, 'name' | 'ipfsId' | 'ipfsAddresses' | 'freeBytes' | 'tags'>
@@ -85,7 +84,7 @@ export class Roster {
     const { spreadOver, lostAfterMs } = this.#settings
     return this.ids.map(id => {
       const summary = this.#summaryOf(id)
-      const tags = summary?.tags ?? usualTags
+      const tags = summary?.tags ?? defaultTags
       const duty = this.#parts.dutyOf(id)
       return {
         id,
@@ -101,10 +100,7 @@ export class Roster {
     })
   }
 
-  /**
-   * The members that are being removed, as living members report it. A peer that stopped while it was removing another one no longer
-   * counts.
-   */
+  /** The members that live peers report they are removing. A removal ends with the peer that was running it. */
   get leaving(): ReadonlySet<string> {
     const { self, monitor, leavingHere } = this.#parts
     const markedBy = (id: PeerId): readonly string[] =>
@@ -116,7 +112,7 @@ export class Roster {
     return peer === this.#parts.self || this.#parts.isConnected(peer)
   }
 
-  /** The time that most of the clocks have reached which count. `null` if it is unknown. */
+  /** The cluster time: the latest time that a majority of the timekeepers has reached. `null` if it is unknown. */
   agreedTimeMs(): number | null {
     return timeOfMajority(this.#parts.timekeepers().map(id => this.#timeAt(id)))
   }
@@ -130,8 +126,19 @@ export class Roster {
     const { self, clock, monitor } = this.#parts
     // This runs for each pin, so do not build a report of this peer for it.
     if (peer === self) return clock.wallMs()
-    // The last report of an absent peer may be from a clock that has been corrected since, and would then vote with the next wrong one.
+    // An absent peer's last report may come from a clock that has since been corrected, and could form a majority with the next wrong one.
     const last = this.isAlive(peer) ? monitor.of(peer) : undefined
     return last === undefined ? null : (last.report.wallMs ?? clock.wallMs() - last.ageMs) + last.ageMs
   }
+}
+
+/**
+ * The time that a majority agrees on, so that one wrong clock cannot expire pins for the whole cluster.
+ *
+ * @param clocks the clocks of all voters in Unix milliseconds, `null` if one is unknown
+ * @returns the latest time that a majority of them has reached, or `null` if fewer clocks than a majority are known
+ */
+export function timeOfMajority(clocks: readonly (number | null)[]): number | null {
+  const known = clocks.filter(time => time !== null).sort((a, b) => b - a)
+  return known[Math.floor(clocks.length / 2)] ?? null
 }

@@ -1,7 +1,7 @@
 /**
- * Replaces the secret of the network while the cluster runs. The steps are in `secret-steps.ts`. The peer that is asked makes the new
- * secret, and leads all members through the steps by calls. Each peer keeps its secrets in its own folder. An interrupted replacement is
- * finished by the next call, on any peer. No secret is in the log of entries or in a log file.
+ * Rotates the network secret while the cluster runs. The peer that gets the request generates the new secret, and coordinates all members
+ * through the steps of `secret-steps.ts`. Each peer stores its secrets in its own folder. The next request, on any peer, finishes an
+ * interrupted rotation. No secret is written to the consensus log or to a log file.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -12,15 +12,15 @@ import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId, PeerSecret, SecretStatus } from '../../src/types.ts'
 import type { ClusterMember, Consensus } from '../consensus/consensus.ts'
-import { bytes, empty, endpoint, tuple } from '../net/endpoint.ts'
+import { bytes, type Decoded, empty, endpoint, tuple } from '../net/endpoint.ts'
 import type { Network } from '../net/network.ts'
-import { after, allOf, isSame, type NetworkSecrets, type Step, stepNames, underWay } from './secret-steps.ts'
+import { after, allOf, isSame, type NetworkSecrets, pendingRotation, type Step, stepNames } from './secret-steps.ts'
 
 /** Reads and writes the secrets in the folder of this peer. */
 export interface SecretKeeper {
   /** `null` in a network without a secret. */
   readonly present: NetworkSecrets | null
-  /** Why this peer cannot keep a new secret, as the end of a sentence that begins with its name. Empty if it can. */
+  /** Why this peer cannot store a new secret, as the rest of a sentence that begins with its name. Empty if it can. */
   hindrance(): Promise<string>
   /** Returns once the secrets are on disk. @throws ClusterError */
   keep(secrets: NetworkSecrets): Promise<void>
@@ -35,38 +35,31 @@ export interface SecretsParts {
 }
 
 const secret = bytes.refine(value => value.length === 32)
-const standingEndpoint = endpoint('secret/standing', {
-  request: empty,
-  response: tuple({
-    secrets: tuple({ current: secret, next: secret.nullable(), previous: secret.nullable() }).nullable(),
-    hindrance: z.string()
-  }),
-  timeoutMs: null
+const secretState = tuple({
+  /** `null` in a network without a secret. */
+  secrets: tuple({ current: secret, next: secret.nullable(), previous: secret.nullable() }).nullable(),
+  hindrance: z.string()
 })
+type SecretState = Decoded<typeof secretState>
+const stateEndpoint = endpoint('secret/standing', { request: empty, response: secretState, timeoutMs: null })
 const stepEndpoint = endpoint('secret/step', {
   request: tuple({ name: z.enum(stepNames), from: secret, to: secret, isDecided: z.boolean() }),
   response: empty,
   timeoutMs: null
 })
 
-/** A peer that does not answer within this time is away. A restart takes less. */
-const patienceMs = 6_000
+/** A peer that does not answer within this time is down. A restart takes less. */
+const peerTimeoutMs = 6_000
 const retryMs = 200
 /** Time limit for {@link Secrets.status}. */
 const statusMs = 2_000
-/** If several calls replace the secret at the same time, this one starts again at most this often in all. */
+/** The most attempts if concurrent rotations conflict. */
 const attemptsMax = 5
-
-interface Standing {
-  /** `null` on a peer of a network without a secret. */
-  readonly secrets: NetworkSecrets | null
-  readonly hindrance: string
-}
 
 export class Secrets {
   readonly #parts: SecretsParts
   #changes: Promise<unknown> = Promise.resolve()
-  #isLeading = false
+  #isCoordinating = false
 
   constructor(parts: SecretsParts) {
     this.#parts = parts
@@ -74,8 +67,8 @@ export class Secrets {
 
   start(): void {
     const { network } = this.#parts
-    standingEndpoint.serve(network, () => this.#standing())
-    stepEndpoint.serve(network, step => this.#take(step).then(() => null))
+    stateEndpoint.serve(network, () => this.#state())
+    stepEndpoint.serve(network, step => this.#apply(step).then(() => null))
   }
 
   /** Whether this peer accepts two secrets. */
@@ -87,9 +80,9 @@ export class Secrets {
   /** Which secret each member knows. The secrets themselves are not shown. */
   async status({ signal }: Abortable = {}): Promise<SecretStatus> {
     const members = this.#parts.consensus.status().members
-    const answers = await Promise.allSettled(members.map(({ id }) => this.#ask(id, signal, statusMs)))
+    const answers = await Promise.allSettled(members.map(({ id }) => this.#stateOf(id, signal, statusMs)))
     const known = answers.flatMap(answer => (answer.status === 'fulfilled' ? (answer.value.secrets ?? []) : []))
-    const wanted = underWay(known)?.to ?? this.#parts.keeper.present?.current ?? null
+    const wanted = pendingRotation(known)?.to ?? this.#parts.keeper.present?.current ?? null
     const peers = answers.map((answer, at): PeerSecret => {
       const { id, name } = members[at] as ClusterMember // there is one answer for each member
       if (answer.status === 'rejected') return { id, name, knows: 'unknown', hindrance: problemOf(answer.reason) }
@@ -99,29 +92,29 @@ export class Secrets {
   }
 
   /**
-   * Replaces the secret. Afterwards only present members know it, even if an earlier call was interrupted and peers have been removed
+   * Rotates the secret. Afterwards only current members know it, even if an earlier rotation was interrupted and peers have been removed
    * since.
    *
-   * @param options.keepOld the old secret stays valid until {@link endOld} or the next replacement
+   * @param options.keepOld the old secret stays valid until {@link endOld} or the next rotation
    * @throws ClusterError `refused` if a member cannot take part, with its name; `no_leader`, `not_ready`. The old secret then stays valid
    */
   async replace({ keepOld = false, signal }: { keepOld?: boolean | undefined } & Abortable = {}): Promise<SecretStatus> {
-    return this.#lead(async () => {
+    return this.#coordinate(async () => {
       await this.#finish(signal)
-      await this.#spread({ to: randomBytes(32), isDecided: false }, { keepsOld: keepOld, signal })
+      await this.#rollOut({ to: randomBytes(32), isDecided: false }, { keepsOld: keepOld, signal })
     }, signal)
   }
 
-  /** Finishes a replacement that has not ended, so that the old secret is no longer valid. @throws ClusterError as {@link replace} */
+  /** Finishes a pending rotation, so that the old secret is no longer valid. @throws ClusterError as {@link replace} */
   async endOld({ signal }: Abortable = {}): Promise<SecretStatus> {
-    return this.#lead(() => this.#finish(signal), signal)
+    return this.#coordinate(() => this.#finish(signal), signal)
   }
 
-  // ---- leading all members through the steps ----
+  // ---- the coordinator ----
 
-  async #lead(work: () => Promise<void>, signal: AbortSignal | undefined): Promise<SecretStatus> {
-    if (this.#isLeading) throw new ClusterError({ code: 'conflict' }, 'another call is replacing the secret now: try again later')
-    this.#isLeading = true
+  async #coordinate(work: () => Promise<void>, signal: AbortSignal | undefined): Promise<SecretStatus> {
+    if (this.#isCoordinating) throw new ClusterError({ code: 'conflict' }, 'another call is replacing the secret now: try again later')
+    this.#isCoordinating = true
     try {
       for (let attempt = 1; ; attempt++) {
         try {
@@ -132,22 +125,22 @@ export class Secrets {
         }
       }
     } finally {
-      this.#isLeading = false
+      this.#isCoordinating = false
     }
   }
 
   async #finish(signal: AbortSignal | undefined): Promise<void> {
-    const standings = await this.#everybody(await this.#members(signal), async ({ id }) => {
-      const standing = await this.#ask(id, signal)
-      if (standing.hindrance !== '') throw new ClusterError({ code: 'refused' }, standing.hindrance)
-      return standing.secrets ?? []
+    const states = await this.#onAll(await this.#members(signal), async ({ id }) => {
+      const state = await this.#stateOf(id, signal)
+      if (state.hindrance !== '') throw new ClusterError({ code: 'refused' }, state.hindrance)
+      return state.secrets ?? []
     })
-    const begun = underWay(standings.flat())
-    if (begun !== undefined) await this.#spread(begun, { keepsOld: false, signal })
+    const begun = pendingRotation(states.flat())
+    if (begun !== undefined) await this.#rollOut(begun, { keepsOld: false, signal })
   }
 
-  /** Leads all members to the secret `to`, step by step. */
-  async #spread(
+  /** Takes all members through the steps to the secret `to`. */
+  async #rollOut(
     { to, isDecided }: Pick<Step, 'to' | 'isDecided'>,
     { keepsOld, signal }: { keepsOld: boolean; signal: AbortSignal | undefined }
   ): Promise<void> {
@@ -160,24 +153,24 @@ export class Secrets {
       for (;;) {
         const missing = (await this.#members(signal)).filter(({ id }) => !done.has(id))
         if (missing.length === 0) break
-        await this.#everybody(missing, async ({ id }) => {
+        await this.#onAll(missing, async ({ id }) => {
           const from = before.get(id) ?? (await this.#usedBy(id, signal))
           before.set(id, from)
           await this.#retried(options => stepEndpoint.call(network, id, { name, from, to, isDecided }, options), signal)
           done.add(id)
         })
       }
-      if (name === 'end') await this.#take({ name, from: to, to, isDecided })
+      if (name === 'end') await this.#apply({ name, from: to, to, isDecided })
     }
   }
 
   async #usedBy(peer: PeerId, signal: AbortSignal | undefined): Promise<Uint8Array> {
-    const { secrets } = await this.#ask(peer, signal)
+    const { secrets } = await this.#stateOf(peer, signal)
     if (secrets === null) throw new ClusterError({ code: 'refused' }, withoutSecret)
     return secrets.current
   }
 
-  /** The present members, as a majority knows them. */
+  /** The current members, by a linearizable read. */
   async #members(signal: AbortSignal | undefined): Promise<readonly ClusterMember[]> {
     const { consensus } = this.#parts
     await consensus.readBarrier({ signal })
@@ -185,7 +178,7 @@ export class Secrets {
   }
 
   /** Runs `work` for all members. @throws ClusterError `refused` with the problem of each member that failed */
-  async #everybody<T>(members: readonly ClusterMember[], work: (member: ClusterMember) => Promise<T>): Promise<readonly T[]> {
+  async #onAll<T>(members: readonly ClusterMember[], work: (member: ClusterMember) => Promise<T>): Promise<readonly T[]> {
     const outcomes = await Promise.allSettled(members.map(work))
     const failures = outcomes.flatMap((outcome, at) =>
       outcome.status === 'rejected' ? [{ member: members[at] as ClusterMember, reason: outcome.reason }] : []
@@ -199,12 +192,12 @@ export class Secrets {
     return outcomes.flatMap(outcome => (outcome.status === 'fulfilled' ? [outcome.value] : []))
   }
 
-  async #ask(peer: PeerId, signal: AbortSignal | undefined, waitMs = patienceMs): Promise<Standing> {
-    return this.#retried(options => standingEndpoint.call(this.#parts.network, peer, null, options), signal, waitMs)
+  async #stateOf(peer: PeerId, signal: AbortSignal | undefined, waitMs = peerTimeoutMs): Promise<SecretState> {
+    return this.#retried(options => stateEndpoint.call(this.#parts.network, peer, null, options), signal, waitMs)
   }
 
   /** Calls a peer repeatedly, because it may be starting, or may not know yet that this peer is a member. */
-  async #retried<T>(call: (options: Abortable) => Promise<T>, signal: AbortSignal | undefined, waitMs = patienceMs): Promise<T> {
+  async #retried<T>(call: (options: Abortable) => Promise<T>, signal: AbortSignal | undefined, waitMs = peerTimeoutMs): Promise<T> {
     const { clock } = this.#parts
     const endMs = clock.monotonicMs() + waitMs
     for (;;) {
@@ -221,17 +214,14 @@ export class Secrets {
 
   // ---- the secrets of this peer ----
 
-  async #standing(): Promise<Standing> {
+  async #state(): Promise<SecretState> {
     const { keeper } = this.#parts
     const hindrance = keeper.present === null ? withoutSecret : await keeper.hindrance()
     return { secrets: keeper.present, hindrance }
   }
 
-  /**
-   * Takes one step at a time. It returns once the secrets are on disk, so a peer that has confirmed a secret still knows it after a
-   * restart.
-   */
-  #take(step: Step): Promise<void> {
+  /** Applies steps one at a time. Returns once the secrets are on disk, so that an acknowledged secret survives a restart. */
+  #apply(step: Step): Promise<void> {
     const change = this.#changes.then(async () => {
       const { network, keeper, log } = this.#parts
       const { present } = keeper

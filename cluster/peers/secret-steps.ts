@@ -1,6 +1,6 @@
 /**
- * The secrets that one peer knows, and the steps that replace the secret of the network. All members take a step before the next one
- * begins. So any two members share a secret at any time, even if one of them stops, restarts, or gets the same step twice.
+ * The state machine of one peer's secrets during a rotation. All members complete a step before the next one begins. So any two members
+ * always share a secret, even if one of them stops, restarts, or gets the same step twice.
  *
  * ```
  * old  --accept-->  old, and the new one is accepted  --use-->  new, and the old one is accepted  --end-->  new
@@ -23,7 +23,7 @@ export const stepNames = ['accept', 'use', 'end'] as const
 
 export interface Step {
   readonly name: (typeof stepNames)[number]
-  /** The secret that the peer used before the replacement. If it uses another one now, the step is late and does nothing. */
+  /** The secret that the peer used before the rotation. If it uses another one now, the step is stale and is refused. */
   readonly from: Uint8Array
   readonly to: Uint8Array
   /** Some member already uses `to`, so all have to accept it. */
@@ -31,8 +31,8 @@ export interface Step {
 }
 
 /**
- * @returns the secrets after `step`; `present` itself if the step was taken before
- * @throws ClusterError `conflict` if another replacement is under way or has ended
+ * @returns the secrets after `step`; `present` itself if the step was applied before
+ * @throws ClusterError `conflict` if another rotation is in progress or has completed
  */
 export function after(present: NetworkSecrets, step: Step): NetworkSecrets {
   const { name, to } = step
@@ -45,15 +45,15 @@ export function after(present: NetworkSecrets, step: Step): NetworkSecrets {
 function accepting(present: NetworkSecrets, { from, to, isDecided }: Step): NetworkSecrets {
   const { current, next, previous } = present
   if (isSame(current, to) || isSame(next, to)) return present
-  // If two replacements start at the same time, the one with the greater secret wins. Without this rule, each could win on some peers.
+  // If two rotations start at the same time, the one with the greater secret wins. Without this rule, each could win on some peers.
   const isWeaker = !isDecided && next !== null && Buffer.compare(next, to) > 0
   if (previous !== null || !isSame(current, from) || isWeaker)
     throw new ClusterError({ code: 'conflict' }, 'another replacement of the secret is under way')
   return { current, next: to, previous }
 }
 
-/** The new secret of a replacement that has not ended. `undefined` if there is none. @param members the secrets that each member knows */
-export function underWay(members: readonly NetworkSecrets[]): Pick<Step, 'to' | 'isDecided'> | undefined {
+/** The new secret of a pending rotation, or `undefined` if there is none. @param members the secrets that each member knows */
+export function pendingRotation(members: readonly NetworkSecrets[]): Pick<Step, 'to' | 'isDecided'> | undefined {
   const used = members.find(({ previous }) => previous !== null)
   if (used !== undefined) return { to: used.current, isDecided: true }
   const strongest = members

@@ -1,6 +1,6 @@
 /**
- * Makes, lists and removes tokens. They are agreed, so that one command ends a token on all peers. The log and the state contain only the hash
- * of a token. When a token was last used is observed by each peer for itself.
+ * Creates, lists and removes tokens. They are agreed, so that one command revokes a token on all peers. The log and the state contain only a
+ * token's hash. Each peer tracks the last use of a token for itself.
  */
 
 import { createHash, randomBytes } from 'node:crypto'
@@ -13,6 +13,7 @@ import { Secret } from '../../src/secret.ts'
 import { type ListedToken, type MadeToken, type RemovedToken, requireTokenName, type TokenOptions, tokenStart } from '../../src/tokens.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
+import type { EmitEvent } from '../health/events.ts'
 import { endpoint } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { Quotas } from '../pins/quotas.ts'
@@ -33,22 +34,22 @@ export interface TokensParts {
   readonly nowMs: () => number
   /** @throws ClusterError `not_ready` */
   readonly requireState: () => void
-  readonly tell: (topic: string, text: string, options: Pick<Signed, 'author'>) => void
+  readonly emit: EmitEvent
 }
 
 const tokenBytes = 20
-/** All are in memory. */
+/** Bounded because all tokens are held in memory. */
 const tokensMax = 10_000
 const prefixMax = 100
-const longestMs = 100 * 366 * 86_400_000
-const lookMs = 10
+const validityMsMax = 100 * 366 * 86_400_000
+const pollMs = 10
 /** When a member last saw each token in use. It answers once it has applied the log up to the requested index. */
 const tokenUses = endpoint('token/uses', { request: z.int(), response: z.record(z.string(), z.number()), timeoutMs: 3_000 })
 
 export class Tokens {
   readonly #parts: TokensParts
   /** Unix milliseconds by name. */
-  readonly #used = new Map<string, number>()
+  readonly #lastUsed = new Map<string, number>()
 
   constructor(parts: TokensParts) {
     this.#parts = parts
@@ -58,18 +59,18 @@ export class Tokens {
   start(): void {
     const { rpc, consensus, clock, pinset } = this.#parts
     tokenUses.serve(rpc, async (index, { signal }) => {
-      while (consensus.status().applied < index) await clock.sleep(lookMs, { signal })
-      return Object.fromEntries([...this.#used].filter(([name]) => pinset.tokens.byName.has(name)))
+      while (consensus.status().applied < index) await clock.sleep(pollMs, { signal })
+      return Object.fromEntries([...this.#lastUsed].filter(([name]) => pinset.tokens.byName.has(name)))
     })
   }
 
   noteUse(name: string): void {
-    this.#used.set(name, this.#parts.clock.wallMs())
+    this.#lastUsed.set(name, this.#parts.clock.wallMs())
   }
 
   /** @throws ClusterError `older_peers`, `refused`, `invalid`, `no_leader`, `not_ready` */
   async add(name: string, { author, signal, ...options }: TokenOptions & Signed = {}): Promise<MadeToken> {
-    const { pinset, features, nowMs, requireState, tell } = this.#parts
+    const { pinset, features, nowMs, requireState, emit } = this.#parts
     requireState()
     const wanted = checked(name, options)
     features.require('tokens', 'a token can be made')
@@ -85,13 +86,13 @@ export class Tokens {
       createdAt,
       createdBy: (author?.name ?? '').slice(0, 200)
     }
-    this.#used.delete(name)
+    this.#lastUsed.delete(name)
     const { isDone, index } = await this.#change({ verb: 'add', token }, { signal })
     if (!isDone) throw refused(`there is a token ${name} already: "flotilla token rm ${name}" ends it, or choose another name`)
-    tell('token made', `the token ${name} was made: it may ${token.may}${token.prefix === '' ? '' : ` under ${token.prefix}`}`, { author })
+    emit('token made', `the token ${name} was made: it may ${token.may}${token.prefix === '' ? '' : ` under ${token.prefix}`}`, { author })
     // The caller may use it at another peer at once.
-    await this.#ask(index, { signal })
-    return { ...(await this.#shown(token)), token: new Secret(secret) }
+    await this.#usesOfOthers(index, { signal })
+    return { ...(await this.#listed(token)), token: new Secret(secret) }
   }
 
   /** @throws ClusterError `no_leader`, `not_ready` */
@@ -99,10 +100,10 @@ export class Tokens {
     const { consensus, pinset, requireState } = this.#parts
     requireState()
     await consensus.readBarrier({ signal })
-    for (const { used } of await this.#ask(0, { signal }))
-      for (const [name, ms] of Object.entries(used ?? {})) this.#used.set(name, Math.max(ms, this.#used.get(name) ?? 0))
+    for (const { used } of await this.#usesOfOthers(0, { signal }))
+      for (const [name, ms] of Object.entries(used ?? {})) this.#lastUsed.set(name, Math.max(ms, this.#lastUsed.get(name) ?? 0))
     const tokens = [...pinset.tokens.byName.values()].sort((one, other) => (one.name < other.name ? -1 : 1))
-    return Promise.all(tokens.map(token => this.#shown(token)))
+    return Promise.all(tokens.map(token => this.#listed(token)))
   }
 
   /** @throws ClusterError `refused` if there is none with this name; `no_leader`, `not_ready` */
@@ -110,13 +111,13 @@ export class Tokens {
     this.#parts.requireState()
     const { isDone, index } = await this.#change({ verb: 'remove', name }, { signal })
     if (!isDone) throw refused(`there is no token ${name}: "flotilla token ls" lists them`)
-    this.#parts.tell('token removed', `the token ${name} was removed`, { author })
-    const answers = await this.#ask(index, { signal })
+    this.#parts.emit('token removed', `the token ${name} was removed`, { author })
+    const answers = await this.#usesOfOthers(index, { signal })
     return { unconfirmed: answers.flatMap(({ peer, used }) => (used === undefined ? [peer] : [])) }
   }
 
-  /** Asks the other members once they have applied `index`. */
-  #ask(index: number, { signal }: Abortable) {
+  /** Fetches the other members' times of last use. Each answers once it has applied `index`. */
+  #usesOfOthers(index: number, { signal }: Abortable) {
     const { self, consensus, rpc } = this.#parts
     const others = consensus.members.filter(({ id }) => id !== self)
     return Promise.all(
@@ -132,11 +133,11 @@ export class Tokens {
     return { isDone: decodeResult(result).status === 'done', index }
   }
 
-  async #shown({ hash: _, ...token }: AgreedToken): Promise<ListedToken> {
+  async #listed({ hash: _, ...token }: AgreedToken): Promise<ListedToken> {
     const { quotas, nowMs } = this.#parts
     const use: Pick<ListedToken, 'pins' | 'bytes'> = token.prefix === '' ? { pins: null, bytes: null } : await quotas.use(token.prefix)
     const isExpired = token.expireAt !== null && token.expireAt <= nowMs()
-    return { ...token, ...use, isExpired, lastUsedAt: this.#used.get(token.name) ?? null }
+    return { ...token, ...use, isExpired, lastUsedAt: this.#lastUsed.get(token.name) ?? null }
   }
 }
 
@@ -152,7 +153,7 @@ function checked(
     throw invalid('a token with a prefix may read or pin: administering is about the whole cluster')
   if (prefix === '' && (pinsMax !== null || bytesMax !== null))
     throw invalid('limits need a prefix, because they count the pins whose names begin with it')
-  if (forMs !== undefined && !(forMs >= 1_000 && forMs <= longestMs))
+  if (forMs !== undefined && !(forMs >= 1_000 && forMs <= validityMsMax))
     throw invalid('a token is valid for at least a second and at most 100 years')
   for (const limit of [pinsMax, bytesMax])
     if (limit !== null && !(Number.isSafeInteger(limit) && limit >= 0)) throw invalid('a limit is a whole number')

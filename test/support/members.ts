@@ -6,7 +6,7 @@
 import type { Beginning } from '../../cluster/consensus/raft-consensus.ts'
 import { lastCopiesOf } from '../../cluster/copies/last-copies.ts'
 import { CopyVerifier } from '../../cluster/copies/verify.ts'
-import { Departure } from '../../cluster/peers/removal.ts'
+import { PeerRemoval } from '../../cluster/peers/removal.ts'
 import { Transfer } from '../../cluster/pins/export-import.ts'
 import { Pins } from '../../cluster/pins/pins.ts'
 import type { Candidate } from '../../cluster/placement/allocator.ts'
@@ -29,7 +29,7 @@ export interface Member {
   readonly kubo: Set<Cid>
   readonly pins: Pins
   readonly transfer: Transfer
-  readonly departure: Departure
+  readonly removal: PeerRemoval
   readonly upkeep: Upkeep
 }
 
@@ -98,7 +98,7 @@ export class Members implements AsyncDisposable {
         id: member,
         isAlive: member === id || rpc.isConnected(member),
         freeBytes: 1_000,
-        isLeaving: departure.leaving.includes(member)
+        isLeaving: removal.leaving.includes(member)
       }))
     const requireState = () => {}
     const pins = new Pins(
@@ -116,8 +116,8 @@ export class Members implements AsyncDisposable {
       },
       { replicationMin: 1, replicationMax: 1 }
     )
-    const departure: Departure = new Departure({
-      tell: () => {},
+    const removal: PeerRemoval = new PeerRemoval({
+      emit: () => {},
       self: id,
       consensus: {
         status: () => consensus.status(),
@@ -135,10 +135,10 @@ export class Members implements AsyncDisposable {
         return lastCopiesOf(member, { pinset, verifier, others, wasWithout: (_peer, cid) => this.without.has(cid) }, options)
       },
       isConnected: member => rpc.isConnected(member),
-      onMarked: () => {},
+      onLeavingChange: () => {},
       exclude: (member, options) => peer.invitations.exclude(member, options),
       requireState,
-      noteLeft: async () => {},
+      saveLeaveTime: async () => {},
       onLeft: () => {},
       // A fast clock, so that waiting for other members to fetch ends within 300 ms.
       clock: { ...clock, monotonicMs: () => 50 * clock.monotonicMs() }
@@ -154,6 +154,6 @@ export class Members implements AsyncDisposable {
     })
     if (hasUpkeep) this.#tasks.run('upkeep', stop => upkeep.run(stop))
     const transfer = new Transfer({ consensus, pinset, clock, candidates, requireState }, { min: 1, max: 1 })
-    return { id, peer, kubo, pins, transfer, departure, upkeep }
+    return { id, peer, kubo, pins, transfer, removal, upkeep }
   }
 }

@@ -40,7 +40,7 @@ export class MemoryTokens {
       clock: systemClock,
       nowMs: () => this.nowMs(),
       requireState: () => {},
-      tell: () => {}
+      emit: () => {}
     })
   }
 

@@ -219,7 +219,7 @@ export class PlacementWorld implements Disposable {
       }
     }
     const duties: MachineDuties = new MachineDuties({
-      tell: () => {},
+      emit: () => {},
       consensus,
       pinset,
       features: { require: () => {} },
@@ -422,7 +422,7 @@ export class PlacementWorld implements Disposable {
     for (;;) {
       const report = ownReport()
       for (const other of this.members)
-        if (other !== member && this.network.peer(member.id, other.id) !== undefined) other.life?.monitor.hear(member.id, report)
+        if (other !== member && this.network.peer(member.id, other.id) !== undefined) other.life?.monitor.receive(member.id, report)
       this.#watchBudget()
       await clock.sleep(reportMs)
     }

@@ -36,7 +36,7 @@ test('peers say the same of every index, however the entries came to them; one w
     basedOn: (await two.pinset.get(inline('agreed-7')))?.version ?? 0
   })
   ;(await two.pinset.apply([{ index: applied(two), data }])).committed()
-  for (const peer of [two, three]) compared.hear(peer.id, { applied: applied(peer), stateHash: peer.pinset.hash })
+  for (const peer of [two, three]) compared.compare(peer.id, { applied: applied(peer), stateHash: peer.pinset.hash })
   assert.deepEqual([compared.differs(two.id), compared.differs(three.id)], [applied(one), undefined])
 })
 
@@ -48,13 +48,13 @@ function agreement(hashes: Readonly<Record<number, string>>) {
 
 test('a peer that says another hash of the same index differs, until it says the right one; it is told once', () => {
   const { agreement: compared, errors } = agreement({ 8: '1:aa', 10: '1:bb' })
-  compared.hear(b, { applied: 8, stateHash: '1:aa' })
+  compared.compare(b, { applied: 8, stateHash: '1:aa' })
   assert.equal(compared.differs(b), undefined)
-  compared.hear(b, { applied: 10, stateHash: '1:cc' })
-  compared.hear(b, { applied: 10, stateHash: '1:cc' })
+  compared.compare(b, { applied: 10, stateHash: '1:cc' })
+  compared.compare(b, { applied: 10, stateHash: '1:cc' })
   assert.deepEqual([compared.differs(b), compared.differs(c)], [10, undefined])
   assert.deepEqual(errors, [{ peer: b, index: 10, own: '1:bb', other: '1:cc' }])
-  compared.hear(b, { applied: 10, stateHash: '1:bb' })
+  compared.compare(b, { applied: 10, stateHash: '1:bb' })
   assert.equal(compared.differs(b), undefined)
 })
 
@@ -66,7 +66,7 @@ test('what cannot be compared says nothing: ahead of this peer, too long ago, of
     [10, '2:cc'],
     [10, '']
   ] as const) {
-    compared.hear(b, { applied, stateHash })
+    compared.compare(b, { applied, stateHash })
     assert.equal(compared.differs(b), undefined)
   }
 })

@@ -36,9 +36,9 @@ test('what all peers tell comes in the order of time, and new events follow', as
   const peers = peersOf(network)
   const [a, b] = [peers.get(ids[0] as PeerId), peers.get(ids[1] as PeerId)]
   assert.ok(a && b)
-  a.tell('first', 'one')
+  a.emit('first', 'one')
   await new Promise(resolve => setTimeout(resolve, 5))
-  b.tell('second', 'two', { kind: 'alert_begins' })
+  b.emit('second', 'two', { kind: 'alert_begins' })
   // One that does not answer is left out.
   network.close(ids[2] as PeerId)
   assert.deepEqual(
@@ -54,8 +54,8 @@ test('what all peers tell comes in the order of time, and new events follow', as
     for await (const event of a.all({ follow: true, signal: end.signal })) seen.push(event)
   })()
   await until('the old ones', () => seen.length === 2)
-  b.tell('third', 'three')
-  a.tell('third', 'four')
+  b.emit('third', 'three')
+  a.emit('third', 'four')
   await until('the new ones', () => seen.length === 4)
   end.abort(new Error('enough'))
   await assert.rejects(following, /enough/)
@@ -65,9 +65,9 @@ test('what all peers tell comes in the order of time, and new events follow', as
 test('a peer has a bounded memory, and does not fill it with events that are alike', async () => {
   const [a] = peersOf(new MemoryNetwork()).values()
   assert.ok(a)
-  for (let number = 0; number < 500; number++) a.tell('pins failed', `pin ${number}`)
+  for (let number = 0; number < 500; number++) a.emit('pins failed', `pin ${number}`)
   assert.equal((await collect(a.all())).length, 20)
-  for (let number = 0; number < 5_000; number++) a.tell(`topic ${number}`, 'one of many')
+  for (let number = 0; number < 5_000; number++) a.emit(`topic ${number}`, 'one of many')
   const kept = (await collect(a.all())).length
   assert.ok(kept >= 1_000 && kept <= 2_000, `${kept} are kept`)
 })
@@ -77,7 +77,7 @@ test('a page of events goes back in time, without a gap, over all peers', async 
   assert.ok(a && b)
   // Many have the same time.
   for (let number = 0; number < 30; number++)
-    (number % 3 === 0 ? b : a).tell(`topic ${number}`, `${number}`, { author: { name: 'ann', address: '' } })
+    (number % 3 === 0 ? b : a).emit(`topic ${number}`, `${number}`, { author: { name: 'ann', address: '' } })
   const all = await collect(a.all())
   assert.equal(all.length, 30)
   assert.deepEqual(await collect(b.all()), all, 'whichever peer is asked')
@@ -102,13 +102,13 @@ test('events survive a restart and a damaged file, and a disk that takes nothing
   try {
     const problem = { id: 'no-leader', code: 'no-leader', since: 5 } as const
     const first = start()
-    first.events.tell('one', 'one', { kind: 'alert_begins', problem })
-    first.events.tell('two', 'two')
+    first.events.emit('one', 'one', { kind: 'alert_begins', problem })
+    first.events.emit('two', 'two')
     const told = await collect(first.events.all())
     await first.file[Symbol.asyncDispose]()
     await appendFile(join(folder, 'events.jsonl'), '{"number":1,"text":"cut o')
     const second = start()
-    second.events.tell('three', 'three')
+    second.events.emit('three', 'three')
     const after = await collect(second.events.all())
     assert.deepEqual(after.slice(0, 2), told)
     assert.deepEqual(
@@ -120,14 +120,14 @@ test('events survive a restart and a damaged file, and a disk that takes nothing
     assert.equal((await collect(start().events.all())).length, 3)
 
     const nowhere = start('/dev/null/nothing')
-    nowhere.events.tell('four', 'four')
+    nowhere.events.emit('four', 'four')
     await nowhere.file[Symbol.asyncDispose]()
     assert.equal((await collect(nowhere.events.all())).length, 1)
 
     const many = start()
-    for (let number = 0; number < 12_000; number++) many.events.tell(`topic ${number}`, 'one of many')
+    for (let number = 0; number < 12_000; number++) many.events.emit(`topic ${number}`, 'one of many')
     await many.file[Symbol.asyncDispose]()
-    many.events.tell('last', 'last')
+    many.events.emit('last', 'last')
     await many.file[Symbol.asyncDispose]()
     const lines = await Promise.all(
       ['events.jsonl', 'events.former.jsonl'].map(async name => (await readFile(join(folder, name), 'utf8')).split('\n').length - 1)
@@ -140,7 +140,7 @@ test('events survive a restart and a damaged file, and a disk that takes nothing
 
 /** As db92149 writes and reads these calls. */
 const earlier = {
-  question: z.tuple([z.string().max(64), z.int().nonnegative(), z.boolean()]),
+  query: z.tuple([z.string().max(64), z.int().nonnegative(), z.boolean()]),
   page: z.tuple([
     z.string(),
     z.int().nonnegative(),
@@ -153,12 +153,12 @@ test('peers of the first version and of this one read the events of each other',
   const peers = peersOf(network)
   const [a] = peers.values()
   assert.ok(a)
-  a.tell('new', 'of the new peer', { author: { name: 'ann', address: '' } })
+  a.emit('new', 'of the new peer', { author: { name: 'ann', address: '' } })
   const old = network.open(ids[1] as PeerId)
   old.setMembers(ids.map(id => ({ id })))
   const told = [[1_000, 'alert_begins', 'of the old peer']]
   old.handle('events/read', async (_from, payload) => {
-    const [run, after, isWaiting] = earlier.question.parse(decode(payload))
+    const [run, after, isWaiting] = earlier.query.parse(decode(payload))
     for (let tries = 0; isWaiting && told.length <= after && tries < 50; tries++) await new Promise(resolve => setTimeout(resolve, 5))
     return encode(['its run', told.length, told.slice(run === 'its run' ? after : 0)])
   })
@@ -184,7 +184,7 @@ test('peers of the first version and of this one read the events of each other',
     events.map(([, kind, text]) => [kind, text]),
     [['decision', 'of the new peer']]
   )
-  a.tell('newer', 'another')
+  a.emit('newer', 'another')
   assert.deepEqual(
     (await asked(run, next))[2].map(([, , text]) => text),
     ['another']

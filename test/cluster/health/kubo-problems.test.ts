@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { unconnectedKubos, unfitKubos } from '../../../cluster/health/kubo-problems.ts'
+import { unconnectedKubos, unfitKubo } from '../../../cluster/health/kubo-problems.ts'
 import type { Report } from '../../../cluster/health/report.ts'
-import type { PeerId } from '../../../src/types.ts'
+import type { PeerHealth, PeerId } from '../../../src/types.ts'
 
 const [a, b] = ['a', 'b'] as [PeerId, PeerId]
 const peers = [a, b].map(id => ({ id, name: `peer-${id}`, kuboError: '' }))
@@ -10,8 +10,11 @@ const reports = (of: Record<string, Partial<Report>>) => (peer: PeerId) =>
   ({ ipfsAddresses: ['/ip4/10.0.0.1/tcp/4001'], ...of[peer] }) as Report
 
 test('an old Kubo is named with what it lacks, and one that is not supported is urgent; a peer of 0.2.0 reports no version', () => {
-  const problemsOf = (version: string | null) =>
-    unfitKubos(peers, reports({ a: { kuboSetup: { version } } })).map(({ urgency, text }) => `${urgency} ${text}`)
+  const problemsOf = (version?: string | null) => {
+    const report = reports({ a: version === undefined ? {} : { kuboSetup: { version } } })(a)
+    return [unfitKubo({ isAlone: false })(peers[0] as PeerHealth, report)].flat().map(({ urgency, text }) => `${urgency} ${text}`)
+  }
+  assert.deepEqual(problemsOf(), [])
   assert.deepEqual(problemsOf('0.38.0'), [])
   assert.match(problemsOf('0.37.0').join(), /^later peer-a: Kubo 0.37.0 cannot look up the name of a single pin/)
   assert.match(problemsOf('0.25.0').join(), /^act peer-a: Kubo 0.25.0 is not supported/)

@@ -1,15 +1,18 @@
 /** Three peers with a receiver, whose reports reach each other, and a clock that the test moves. */
 import assert from 'node:assert/strict'
-import { mkdir, mkdtemp, rm } from 'node:fs/promises'
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { Notices, type NoticesWord } from '../../../cluster/health/notices.ts'
-import { Told } from '../../../cluster/health/sent-notifications.ts'
+import { Episodes, type Membership } from '../../../cluster/health/episodes.ts'
+import { Notices } from '../../../cluster/health/notices.ts'
+import type { DetectedProblem } from '../../../cluster/health/problem.ts'
+import type { Report } from '../../../cluster/health/report.ts'
+import { SentNotifications } from '../../../cluster/health/sent-notifications.ts'
 import { type Notice, NoticeRefusedError } from '../../../src/notice.ts'
-import { systemClock } from '../../../src/runtime/clock.ts'
 import { openLog } from '../../../src/runtime/log.ts'
-import type { PeerId, Problem, ProblemCode } from '../../../src/types.ts'
+import type { PeerId, ProblemCode } from '../../../src/types.ts'
+import { ManualClock } from '../../support/manual-clock.ts'
 
 const log = openLog({ level: 'silent', name: 'test' })
 const [a, b, c] = ['a', 'b', 'c'] as readonly string[] as readonly [PeerId, PeerId, PeerId]
@@ -17,16 +20,16 @@ const [a, b, c] = ['a', 'b', 'c'] as readonly string[] as readonly [PeerId, Peer
 class World implements AsyncDisposable {
   readonly sent: Notice[] = []
   /** Why a peer cannot reach the receiver. */
-  readonly hindered = new Map<PeerId, string>()
+  readonly failures = new Map<PeerId, string>()
   readonly down = new Set<PeerId>()
   leader: PeerId | null = a
-  problems: Problem[] = []
+  problems: DetectedProblem[] = []
   refuses: (notice: Notice) => boolean = () => false
   needsRepeats = false
   readonly folder: string
-  #nowMs = 0
-  readonly #peers = new Map<PeerId, { readonly notices: Notices; readonly told: Told }>()
-  readonly #reports = new Map<PeerId, NoticesWord>()
+  readonly #clock = new ManualClock()
+  readonly #peers = new Map<PeerId, { readonly notices: Notices; readonly episodes: Episodes; readonly sent: SentNotifications }>()
+  readonly #reports = new Map<PeerId, Report['notices']>()
 
   private constructor(folder: string) {
     this.folder = folder
@@ -42,51 +45,53 @@ class World implements AsyncDisposable {
   async start(self: PeerId): Promise<void> {
     const folder = join(this.folder, self)
     await mkdir(folder, { recursive: true })
-    const told = new Told({ folder, log })
-    await told.read()
-    const notices = new Notices({
-      self,
-      name: `peer-${self}`,
-      clusterId: () => 'cluster',
-      problems: () => this.problems,
+    const sent = new SentNotifications({ folder, log })
+    await sent.read()
+    const clock = this.#clock
+    const membership: Membership = {
       leader: () => this.leader,
-      members: () =>
+      others: () =>
         [a, b, c]
           .filter(id => id !== self)
-          .map(id => ({ id, name: `peer-${id}`, isConnected: !this.down.has(id), notices: this.#reports.get(id) })),
+          .map(id => ({ id, name: `peer-${id}`, isConnected: !this.down.has(id), report: { notices: this.#reports.get(id) } }))
+    }
+    const episodes = new Episodes({ ...membership, detect: () => this.problems, clock })
+    const notices = new Notices({
+      ...{ self, name: `peer-${self}`, clusterId: () => 'cluster', episodes, ...membership },
       receiver: {
         needsRepeats: this.needsRepeats,
         send: async notice => {
-          const error = this.hindered.get(self)
+          const error = this.failures.get(self)
           if (error !== undefined) throw new Error(error)
           if (this.refuses(notice)) throw new NoticeRefusedError('answers with status 400')
           this.sent.push(notice)
         }
       },
-      told,
-      touch: () => this.#reports.set(self, notices.word),
-      clock: { ...systemClock, monotonicMs: () => this.#nowMs, wallMs: () => 1_700_000_000_000 + this.#nowMs }
+      sent,
+      scheduleReport: () => this.#reports.set(self, notices.reportSection),
+      clock
     })
-    this.#peers.set(self, { notices, told })
-    this.#reports.set(self, notices.word)
+    this.#peers.set(self, { notices, episodes, sent })
+    this.#reports.set(self, notices.reportSection)
   }
 
   async pass({ seconds }: { readonly seconds: number }): Promise<void> {
-    for (const end = this.#nowMs + seconds * 1_000; this.#nowMs < end; ) {
-      this.#nowMs += 5_000
+    for (let passed = 0; passed < seconds; passed += 5) {
+      this.#clock.jump(5_000)
       // At the same time, so that none knows yet what another one sends.
-      const looks = [...this.#peers].map(async ([id, { notices, told }]) => {
+      const checks = [...this.#peers].map(async ([id, { notices, episodes, sent }]) => {
         if (this.down.has(id)) return
-        await notices.look()
-        await told.write()
-        this.#reports.set(id, notices.word)
+        episodes.check()
+        await notices.deliver()
+        await sent.write()
+        this.#reports.set(id, notices.reportSection)
       })
-      await Promise.all(looks)
+      await Promise.all(checks)
     }
   }
 
   /** What the receiver has got, such as `kubo-full begins (peer-a)`. */
-  get told(): readonly string[] {
+  get received(): readonly string[] {
     return this.sent.flatMap(({ peerName, problems }) => problems.map(({ code, status }) => `${code} ${status} (${peerName})`))
   }
 
@@ -95,33 +100,33 @@ class World implements AsyncDisposable {
   }
 }
 
-const problem = (code: ProblemCode, ...peers: readonly PeerId[]): Problem => ({
-  id: code,
+const problem = (code: ProblemCode, ...peers: readonly PeerId[]): DetectedProblem => ({
+  about: '',
+  sentences: `${code}.`,
   code,
   urgency: 'act',
-  since: 1_700_000_000_000,
   peers,
   figures: {},
   text: `${code}.`,
   help: []
 })
 
-test('the beginning and the end of a problem are told once for the cluster, by the leader', async () => {
+test('the beginning and the end of a problem are sent once for the cluster, by the leader', async () => {
   await using world = await World.open(a, b, c)
   world.problems = [problem('kubo-full', b)]
   await world.pass({ seconds: 25 })
-  assert.deepEqual(world.told, [], 'it may be over soon')
+  assert.deepEqual(world.received, [], 'it may be over soon')
   await world.pass({ seconds: 600 })
-  assert.deepEqual(world.told, ['kubo-full begins (peer-a)'])
+  assert.deepEqual(world.received, ['kubo-full begins (peer-a)'])
   world.problems = []
   await world.pass({ seconds: 600 })
-  assert.deepEqual(world.told, ['kubo-full begins (peer-a)', 'kubo-full ends (peer-a)'])
+  assert.deepEqual(world.received, ['kubo-full begins (peer-a)', 'kubo-full ends (peer-a)'])
   const [begins, ends] = world.sent.flatMap(({ problems }) => problems)
-  assert.deepEqual([begins?.peers, begins?.since, begins?.until], [['peer-b'], 1_700_000_000_000, undefined])
+  assert.deepEqual([begins?.peers, begins?.since, begins?.until], [['peer-b'], 1_700_000_005_000, undefined])
   assert.equal(ends?.until, 1_700_000_630_000)
 })
 
-test('another peer goes on if the leader is lost, and tells nothing again', async () => {
+test('another peer goes on if the leader is lost, and repeats nothing', async () => {
   await using world = await World.open(a, b, c)
   world.problems = [problem('kubo-full', b)]
   await world.pass({ seconds: 60 })
@@ -131,20 +136,20 @@ test('another peer goes on if the leader is lost, and tells nothing again', asyn
   await world.pass({ seconds: 60 })
   world.problems = [problem('peer-unreachable', a)]
   await world.pass({ seconds: 120 })
-  assert.deepEqual(world.told, ['kubo-full begins (peer-a)', 'peer-unreachable begins (peer-c)', 'kubo-full ends (peer-c)'])
+  assert.deepEqual(world.received, ['kubo-full begins (peer-a)', 'peer-unreachable begins (peer-c)', 'kubo-full ends (peer-c)'])
 })
 
-test('while the receiver is away nothing is lost, and afterwards each problem is told once', async () => {
+test('while the receiver is away nothing is lost, and afterwards each problem is sent once', async () => {
   await using world = await World.open(a, b, c)
-  for (const peer of [a, b, c]) world.hindered.set(peer, 'answers with status 502')
+  for (const peer of [a, b, c]) world.failures.set(peer, 'answers with status 502')
   world.problems = [problem('kubo-full', b), problem('no-secret')]
   await world.pass({ seconds: 1_800 })
   world.problems = [problem('no-secret')]
   await world.pass({ seconds: 1_800 })
-  world.hindered.clear()
+  world.failures.clear()
   await world.pass({ seconds: 900 })
   assert.deepEqual(
-    world.told.map(text => text.replace(/ \(.*/, '')),
+    world.received.map(text => text.replace(/ \(.*/, '')),
     ['no-secret begins', 'kubo-full ends']
   )
   const [first, ...others] = world.sent
@@ -157,13 +162,13 @@ test('while the receiver is away nothing is lost, and afterwards each problem is
 
 test('a peer that does not reach the receiver leaves it to the others', async () => {
   await using world = await World.open(a, b, c)
-  world.hindered.set(a, 'cannot be reached (ECONNREFUSED)')
+  world.failures.set(a, 'cannot be reached (ECONNREFUSED)')
   world.problems = [problem('kubo-full', b)]
   await world.pass({ seconds: 600 })
-  assert.deepEqual(world.told, ['kubo-full begins (peer-b)'])
+  assert.deepEqual(world.received, ['kubo-full begins (peer-b)'])
 })
 
-test('a problem that comes and goes is told ever more rarely', async () => {
+test('a problem that comes and goes is sent ever more rarely', async () => {
   await using world = await World.open(a)
   for (let hour = 0; hour < 6; hour++)
     for (let round = 0; round < 12; round++) {
@@ -172,12 +177,12 @@ test('a problem that comes and goes is told ever more rarely', async () => {
       world.problems = []
       await world.pass({ seconds: 150 })
     }
-  assert.ok(world.told.length > 2 && world.told.length <= 8, `${world.told.length} messages for 72 rounds`)
+  assert.ok(world.received.length > 2 && world.received.length <= 8, `${world.received.length} messages for 72 rounds`)
 })
 
 test('many problems at once share a few messages', async () => {
   await using world = await World.open(a, b, c)
-  world.problems = Array.from({ length: 25 }, (_, at) => ({ ...problem('kubo-full', b), id: `kubo-full-${at}` }))
+  world.problems = Array.from({ length: 25 }, (_, at) => ({ ...problem('kubo-full', b), about: `${at}` }))
   await world.pass({ seconds: 300 })
   assert.deepEqual(
     world.sent.map(({ problems }) => problems.length),
@@ -185,7 +190,7 @@ test('many problems at once share a few messages', async () => {
   )
 })
 
-test('nothing is over only because nobody can see it', async () => {
+test('a problem does not end only because no peer can see it', async () => {
   await using world = await World.open(a, b, c)
   world.problems = [problem('kubo-unreachable', b), problem('too-few-peers-for-pins')]
   await world.pass({ seconds: 60 })
@@ -196,22 +201,31 @@ test('nothing is over only because nobody can see it', async () => {
   world.leader = null
   world.problems = []
   await world.pass({ seconds: 300 })
-  assert.deepEqual(world.told, ['kubo-unreachable begins (peer-a)', 'too-few-peers-for-pins begins (peer-a)'])
+  assert.deepEqual(world.received, ['kubo-unreachable begins (peer-a)', 'too-few-peers-for-pins begins (peer-a)'])
   world.leader = a
   world.down.clear()
   await world.pass({ seconds: 300 })
-  assert.deepEqual(world.told.slice(2), ['kubo-unreachable ends (peer-a)', 'too-few-peers-for-pins ends (peer-a)'])
+  assert.deepEqual(world.received.slice(2), ['kubo-unreachable ends (peer-a)', 'too-few-peers-for-pins ends (peer-a)'])
 })
 
-test('after a restart of all peers nothing is told again, and what has ended meanwhile is', async () => {
+test('after a restart of all peers nothing is sent again, and what has ended meanwhile is', async () => {
   await using world = await World.open(a)
   world.problems = [problem('kubo-full', a), problem('no-secret')]
   await world.pass({ seconds: 60 })
   world.problems = [problem('no-secret')]
   await world.start(a)
   await world.pass({ seconds: 300 })
-  assert.deepEqual(world.told.slice(2), ['kubo-full ends (peer-a)'])
+  assert.deepEqual(world.received.slice(2), ['kubo-full ends (peer-a)'])
   assert.equal(world.sent.at(-1)?.problems[0]?.text, 'A Kubo is full.')
+})
+
+test('the file of sent notifications that version 0.2.0 wrote is still read', async () => {
+  await using world = await World.open(a)
+  await writeFile(join(world.folder, a, 'notices.json'), '[["no-secret",1699999990000,1699999900000,false,1]]')
+  await world.start(a)
+  world.problems = [problem('no-secret')]
+  await world.pass({ seconds: 300 })
+  assert.deepEqual(world.received, [])
 })
 
 test('a peer that was removed sends nothing', async () => {
@@ -240,39 +254,39 @@ async function withAlertmanager(...peers: readonly PeerId[]) {
   world.needsRepeats = true
   for (const peer of peers) await world.start(peer)
   /** What it gets in this time, each once. */
-  const hears = async (seconds: number) => {
+  const receives = async (seconds: number) => {
     world.sent.length = 0
     await world.pass({ seconds })
     return [...new Set(world.sent.flatMap(({ problems }) => problems.map(({ urgency, status }) => `${urgency} ${status}`)))].sort()
   }
-  return { world, hears, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+  return { world, receives, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
 }
 
-test('an Alertmanager hears of an open problem every minute, also from the next sender, and of its end for five minutes', async () => {
+test('an Alertmanager is sent an open problem every minute, also by the next sender, and its end for five minutes', async () => {
   await using opened = await withAlertmanager(a, b, c)
-  const { world, hears } = opened
+  const { world, receives } = opened
   world.problems = [problem('kubo-full', b)]
   await world.pass({ seconds: 600 })
-  assert.deepEqual(await hears(60), ['act begins'])
+  assert.deepEqual(await receives(60), ['act begins'])
   assert.equal(world.sent.length, 1)
   world.down.add(a)
   world.leader = c
-  assert.deepEqual(await hears(65), ['act begins'])
+  assert.deepEqual(await receives(65), ['act begins'])
   world.problems = []
   await world.pass({ seconds: 70 })
-  for (let minute = 0; minute < 5; minute++) assert.deepEqual(await hears(60), ['act ends'])
+  for (let minute = 0; minute < 5; minute++) assert.deepEqual(await receives(60), ['act ends'])
   await world.pass({ seconds: 60 })
-  assert.deepEqual(await hears(600), [])
+  assert.deepEqual(await receives(600), [])
 })
 
 test('there an alert ends if its severity changes, and under each severity if that is not known after a restart', async () => {
   await using opened = await withAlertmanager(a)
-  const { world, hears } = opened
+  const { world, receives } = opened
   world.problems = [{ ...problem('peer-unreachable', b), urgency: 'mending' }]
-  assert.deepEqual(await hears(120), ['mending begins'])
+  assert.deepEqual(await receives(120), ['mending begins'])
   world.problems = [problem('peer-unreachable', b)]
-  assert.deepEqual(await hears(15), ['act begins', 'mending ends'])
+  assert.deepEqual(await receives(15), ['act begins', 'mending ends'])
   world.problems = []
   await world.start(a)
-  assert.deepEqual(await hears(120), ['act ends', 'later ends', 'mending ends', 'undefined ends'])
+  assert.deepEqual(await receives(120), ['act ends', 'later ends', 'mending ends', 'undefined ends'])
 })

@@ -71,7 +71,7 @@ function observed({
     outage: () => new Reach({ self: a, isConnected }, () => members).outage(),
     known: id => ({ report: reports[id] ?? report(), ageMs }),
     pins: () => count,
-    whyNot: () => 'this peer is catching up: 3 of 12 changes are here',
+    whyNotReady: () => 'this peer is catching up: 3 of 12 changes are here',
     wayToPins,
     differs: id => differing[id],
     isOpen,

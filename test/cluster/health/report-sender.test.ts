@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Report } from '../../../cluster/health/report.ts'
-import { Reporter } from '../../../cluster/health/report-sender.ts'
+import { ReportSender } from '../../../cluster/health/report-sender.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { silent } from '../../support/network.ts'
@@ -27,7 +27,7 @@ test('a report that says nothing new is sent every six seconds, and news with th
   let pinned = 1
   const report = () =>
     ({ name: 'a', version: '1', counts: { pinned }, wallMs: nowMs, recordsAgeMs: nowMs, shortage: { ageMs: nowMs } }) as unknown as Report
-  using reporter = new Reporter(
+  using reporter = new ReportSender(
     {
       rpc: {
         self: peerId(1),
@@ -38,11 +38,11 @@ test('a report that says nothing new is sent every six seconds, and news with th
         receive: () => {},
         onConnection: () => ({ [Symbol.dispose]: () => {} })
       },
-      monitor: { keep: () => {} },
+      monitor: { retain: () => {} },
       clock: clock as Clock,
       log: silent,
       report,
-      heard: () => {},
+      onReport: () => {},
       members: () => [peerId(1), ...others] as PeerId[]
     },
     { intervalMs: 2_000 }
@@ -60,6 +60,6 @@ test('a report that says nothing new is sent every six seconds, and news with th
   assert.deepEqual([await next(), await next(), await next(), await next(), await next()], [2, 0, 0, 2, 0])
   pinned++
   assert.deepEqual([await next(), await next()], [2, 0])
-  reporter.touch()
+  reporter.schedule()
   assert.equal(await next(), 2)
 })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encode } from 'cborg'
 import type { CallHandler } from '../../../cluster/net/rpc.ts'
-import { Meeting, type MeetingParts, type MeetingSettings } from '../../../cluster/peers/founding.ts'
+import { FounderElection, type FounderElectionParts, type FounderElectionSettings } from '../../../cluster/peers/founding.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Multiaddr, PeerId } from '../../../src/types.ts'
@@ -17,7 +17,7 @@ const name = '/dns4/peers/tcp/9096' as Multiaddr
 const signal = new AbortController().signal
 const pairOf = (one: PeerId, other: PeerId) => [one, other].toSorted().join()
 
-interface Special extends Partial<MeetingSettings> {
+interface Special extends Partial<FounderElectionSettings> {
   /** Peers that this one hears on its network now. A fraction is one more peer on the machine. */
   readonly hears?: () => readonly number[]
 }
@@ -43,9 +43,9 @@ class World {
     this.#carry = carry
   }
 
-  peer(number: number, known: readonly (number | Multiaddr)[], { hears, ...settings }: Special = {}): Meeting {
+  peer(number: number, known: readonly (number | Multiaddr)[], { hears, ...settings }: Special = {}): FounderElection {
     const self = idOf(number)
-    const network: MeetingParts['network'] = {
+    const network: FounderElectionParts['network'] = {
       self,
       addresses: [addressOf(number), '/ip4/127.0.0.1/tcp/9096/p2p/'.concat(self) as Multiaddr],
       behind: async address => {
@@ -87,7 +87,7 @@ class World {
         signal?.throwIfAborted()
       }
     } as Partial<Clock> as Clock
-    const nearby: MeetingParts['nearby'] = {
+    const nearby: FounderElectionParts['nearby'] = {
       isOn: hears !== undefined,
       ask() {},
       get heard() {
@@ -98,18 +98,18 @@ class World {
         }))
       }
     }
-    const log = { warn: (fields: { reason: string }) => void this.warnings.push(fields) } as unknown as MeetingParts['log']
+    const log = { warn: (fields: { reason: string }) => void this.warnings.push(fields) } as unknown as FounderElectionParts['log']
     const onWait = (reason: string) => void this.waits.set(self, reason)
     const addresses = known.map(one => (typeof one === 'number' ? addressOf(one) : one))
-    const meeting = new Meeting(
+    const election = new FounderElection(
       { network, nearby, clock, log, onWait },
-      { known: addresses, isTold: false, hasCluster: false, ...settings }
+      { known: addresses, isAskedToJoin: false, hasCluster: false, ...settings }
     )
-    meeting.serve()
-    return meeting
+    election.serve()
+    return election
   }
 
-  member(number: number, clusterId = 'c'): Meeting {
+  member(number: number, clusterId = 'c'): FounderElection {
     this.clusters.set(idOf(number), clusterId)
     return this.peer(number, [], { hasCluster: true })
   }
@@ -122,13 +122,13 @@ const someOf = (most: number) =>
 async function founders(
   scheduler: fc.Scheduler,
   numbers: readonly number[],
-  peerOf: (number: number, at: number) => Meeting
+  peerOf: (number: number, at: number) => FounderElection
 ): Promise<readonly number[]> {
   const outcomes = numbers.map(async (number, at) => {
     await scheduler.schedule(Promise.resolve(), `p${number} starts`)
-    const meeting = peerOf(number, at)
-    if ((await meeting.decide()) === 'found') return [number]
-    for await (const _ of meeting.members()) break
+    const election = peerOf(number, at)
+    if ((await election.decide()) === 'found') return [number]
+    for await (const _ of election.members()) break
     return []
   })
   return (await scheduler.waitFor(Promise.all(outcomes))).flat()
@@ -177,7 +177,7 @@ test('peers behind one name form one cluster, also if they are told to join thro
         const world = new World(what => scheduler.schedule(Promise.resolve(), what))
         for (const number of numbers)
           void scheduler.schedule(Promise.resolve(), `the name leads to p${number}`).then(() => world.named.add(number))
-        const found = await founders(scheduler, numbers, number => world.peer(number, [name], { isTold: told[number] === true }))
+        const found = await founders(scheduler, numbers, number => world.peer(number, [name], { isAskedToJoin: told[number] === true }))
         assert.equal(found.length, 1, `founders: ${found}`)
       }
     ),
@@ -217,7 +217,7 @@ test('a peer joins members of earlier versions, also if they count it as one of 
       const handlers = world.handlers.get(idOf(2)) ?? new Map()
       for (const method of [...handlers.keys()]) if (!known.includes(method)) handlers.delete(method)
       if (isCounted) world.counted.add(idOf(1))
-      const peer = world.peer(1, [2], { isTold: true })
+      const peer = world.peer(1, [2], { isAskedToJoin: true })
       assert.equal(await peer.decide(), 'join')
       for await (const member of peer.members()) {
         assert.equal(member, 'p2')
@@ -229,7 +229,7 @@ test('a peer joins members of earlier versions, also if they count it as one of 
 
 test('one that was told whom to join founds nothing, and lets the other one found', async () => {
   const world = new World(() => new Promise(setImmediate))
-  const joined = world.peer(1, [2], { isTold: true }).decide()
+  const joined = world.peer(1, [2], { isAskedToJoin: true }).decide()
   assert.equal(await world.peer(2, [1]).decide(), 'found')
   assert.equal(await joined, 'join')
 })
@@ -237,7 +237,7 @@ test('one that was told whom to join founds nothing, and lets the other one foun
 test('one that was told to join itself, and nobody else, has been given the wrong address, and founds nothing', async () => {
   const stop = new AbortController()
   const world = new World(() => new Promise(setImmediate))
-  const waiting = world.peer(1, [bareAddressOf(1)], { isTold: true }).decide({ signal: stop.signal })
+  const waiting = world.peer(1, [bareAddressOf(1)], { isAskedToJoin: true }).decide({ signal: stop.signal })
   for (let turn = 0; turn < 100; turn++) await new Promise(setImmediate)
   assert.match(world.waits.get(idOf(1)) ?? '', /that of this peer itself/)
   stop.abort(new Error('told to stop'))

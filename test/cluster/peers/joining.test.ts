@@ -8,8 +8,8 @@ import type { PeerId } from '../../../src/types.ts'
 import { newcomer, peerId } from '../../support/newcomer.ts'
 
 const nobody = () => Promise.reject(new Error('nobody is asked'))
-const meeting = { decide: nobody, members: () => assert.fail('nobody is asked') }
-const parts = { network: { dialAny: nobody }, meeting, clock: systemClock, log: openLog({ level: 'silent', name: 'test' }), onWait() {} }
+const election = { decide: nobody, members: () => assert.fail('nobody is asked') }
+const parts = { network: { dialAny: nobody }, election, clock: systemClock, log: openLog({ level: 'silent', name: 'test' }), onWait() {} }
 
 function begin(self: number, initPeerset: readonly PeerId[]) {
   return beginning(parts, { self: newcomer(self), bootstrap: [], initPeerset, peerAddresses: [] })

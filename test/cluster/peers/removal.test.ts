@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Reach } from '../../../cluster/consensus/members/reach.ts'
-import { Departure } from '../../../cluster/peers/removal.ts'
+import { PeerRemoval } from '../../../cluster/peers/removal.ts'
 import { isFault } from '../../../src/errors.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
 import type { PeerId } from '../../../src/types.ts'
@@ -16,19 +16,19 @@ const refused = (words: RegExp) => (error: unknown) => isFault(error, 'refused')
 test('the only peer whose Kubo has a pin stays, whatever the records of others claim, and the refusal says how to go on', async () => {
   await using members = await Members.open()
   const [first, second, third] = members.all.map(({ id }) => id) as [PeerId, PeerId, PeerId]
-  const { departure, pins } = members.get(1)
+  const { removal, pins } = members.get(1)
   await pins.pin(cid, { replicationMin: -1, replicationMax: -1 })
   members.get(3).kubo.add(cid)
   await assert.rejects(
-    departure.remove(third),
+    removal.remove(third),
     refused(/only copy of 1 pin \(bafk.*flotilla status bafk.*peers rm --force .*DELETE \/peers\/.*force=true/)
   )
   assert.equal(members.get(1).peer.consensus.members.length, 3)
-  assert.deepEqual(departure.leaving, [], 'one that stays gets pins again')
+  assert.deepEqual(removal.leaving, [], 'one that stays gets pins again')
   members.get(2).kubo.add(cid)
-  await departure.remove(third)
-  await assert.rejects(departure.remove(second), refused(/only copy/))
-  await departure.remove(second, { force: true })
+  await removal.remove(third)
+  await assert.rejects(removal.remove(second), refused(/only copy/))
+  await removal.remove(second, { force: true })
   assert.deepEqual(
     members.get(1).peer.consensus.members.map(({ id }) => id),
     [first]
@@ -40,9 +40,9 @@ test('a copy that nobody else has yet counts, also if others are to hold the pin
   const third = members.get(3)
   await members.get(1).pins.pin(cid, { userAllocations: [members.get(1).id] })
   third.kubo.add(cid)
-  await assert.rejects(members.get(1).departure.remove(third.id), refused(/only copy/))
+  await assert.rejects(members.get(1).removal.remove(third.id), refused(/only copy/))
   members.get(1).kubo.add(cid)
-  await members.get(1).departure.remove(third.id)
+  await members.get(1).removal.remove(third.id)
 })
 
 test('a peer hands on what only it has before it goes', async () => {
@@ -51,7 +51,7 @@ test('a peer hands on what only it has before it goes', async () => {
   assert.ok(first && third)
   await first.pins.pin(cid, { userAllocations: [third.id] })
   third.kubo.add(cid)
-  const removal = first.departure.remove(third.id)
+  const removal = first.removal.remove(third.id)
   await until('it belongs to another one', async () => !(await members.holdersOf(cid))?.includes(third.id))
   assert.equal(first.peer.consensus.members.length, 3)
   for (const { id, kubo } of members.all) if ((await members.holdersOf(cid))?.includes(id)) kubo.add(cid)
@@ -65,10 +65,10 @@ test('a peer goes when others have as many copies as the pin asks for, and by fo
   assert.ok(first && second && third)
   await first.pins.pin(cid, { replicationMin: 2, replicationMax: 2, userAllocations: [first.id, third.id] })
   for (const { kubo } of [first, third]) kubo.add(cid)
-  await assert.rejects(first.departure.remove(third.id), refused(/without it 1 pin \(bafk.*\) would have too few copies.*--force/))
+  await assert.rejects(first.removal.remove(third.id), refused(/without it 1 pin \(bafk.*\) would have too few copies.*--force/))
   assert.ok((await members.holdersOf(cid))?.includes(second.id))
   second.kubo.add(cid)
-  await first.departure.remove(third.id)
+  await first.removal.remove(third.id)
   assert.equal(first.peer.consensus.members.length, 2)
 })
 
@@ -79,7 +79,7 @@ test('a pin that a peer is given in the moment in which it is removed belongs to
   const give = (at: number) => members.get(2).pins.pin(given[at]!, { userAllocations: [third.id] })
   await give(0)
   members.beforeRemoval = () => Promise.all([give(1), give(2)])
-  const removal = members.get(1).departure.remove(third.id)
+  const removal = members.get(1).removal.remove(third.id)
   await give(3)
   await removal
   for (const one of given) {
@@ -93,12 +93,12 @@ test('a pin that a peer is given in the moment in which it is removed belongs to
 test('a pin that nobody has does not keep a dead peer, and belongs to a living member afterwards; one that it may have does', async () => {
   await using members = await Members.open()
   const { id, peer } = members.get(3)
-  const { departure, pins } = members.get(1)
+  const { removal, pins } = members.get(1)
   await pins.pin(cid, { userAllocations: [id] })
   await peer.kill()
-  await assert.rejects(departure.remove(id), refused(/does not answer, and may have the only copy of 1 pin.*If it is lost for good/))
+  await assert.rejects(removal.remove(id), refused(/does not answer, and may have the only copy of 1 pin.*If it is lost for good/))
   members.without.add(cid)
-  await departure.remove(id)
+  await removal.remove(id)
   const holders = await members.holdersOf(cid)
   assert.equal(holders?.length, 1)
   assert.ok(!holders.includes(id))
@@ -110,8 +110,8 @@ function voters({ connected, all = ['a', 'b', 'c'] }: { connected: readonly stri
   const nothing = { [Symbol.dispose]: () => {} }
   const members = all.map(id => ({ id: id as PeerId, isVoter: true, name: id, addresses: [] }))
   const reach = new Reach({ self: 'a' as PeerId, isConnected: peer => connected.includes(peer) }, () => members)
-  const departure = new Departure({
-    tell: () => {},
+  const removal = new PeerRemoval({
+    emit: () => {},
     self: 'a' as PeerId,
     consensus: {
       status: () => ({ removedAt: null, members }) as never,
@@ -124,32 +124,32 @@ function voters({ connected, all = ['a', 'b', 'c'] }: { connected: readonly stri
     lastCopies: async () => ({ count: 0, named: [], isKnown: true }),
     isConnected: peer => connected.includes(peer),
     exclude: async id => void done.push(`excluded ${id}`),
-    onMarked: () => done.push(departure.leaving.length > 0 ? 'marked' : 'unmarked'),
+    onLeavingChange: () => done.push(removal.leaving.length > 0 ? 'marked' : 'unmarked'),
     requireState: () => {},
-    noteLeft: async () => {},
+    saveLeaveTime: async () => {},
     onLeft: () => done.push('left'),
     clock: systemClock
   })
-  return { departure, done }
+  return { removal, done }
 }
 
 const [a, b, c] = ['a', 'b', 'c'] as unknown as readonly [PeerId, PeerId, PeerId]
 
 test('a peer is marked, and kept out, before it is removed; whoever is no member is kept out, and that is no mistake', async () => {
-  const { departure, done } = voters({ connected: ['b', 'c'] })
-  await departure.remove('d' as PeerId)
+  const { removal, done } = voters({ connected: ['b', 'c'] })
+  await removal.remove('d' as PeerId)
   assert.deepEqual(done.splice(0), ['excluded d'])
-  await departure.remove(c)
+  await removal.remove(c)
   assert.deepEqual(done.splice(0), ['marked', 'excluded c', 'removed c', 'unmarked'])
-  await departure.leave()
+  await removal.leave()
   assert.deepEqual(done, ['marked', 'removed a', 'unmarked', 'left'], 'whoever leaves by itself may come back')
 })
 
 test('without a majority among those who are left it takes force, unless it is the peer that is missing', async () => {
-  const { departure, done } = voters({ connected: ['c'] })
-  await assert.rejects(departure.remove(c), refused(/only 1 of the 2 voters that would be left can be reached, 2 are needed.*--force c/))
-  await departure.remove(b)
-  await departure.remove(c, { force: true })
+  const { removal, done } = voters({ connected: ['c'] })
+  await assert.rejects(removal.remove(c), refused(/only 1 of the 2 voters that would be left can be reached, 2 are needed.*--force c/))
+  await removal.remove(b)
+  await removal.remove(c, { force: true })
   assert.deepEqual(
     done.filter(step => step.startsWith('removed')),
     ['removed b', 'removed c']
@@ -157,16 +157,16 @@ test('without a majority among those who are left it takes force, unless it is t
 })
 
 test('the last peer with a vote stays, also by force', async () => {
-  const { departure } = voters({ connected: [], all: ['a'] })
-  await assert.rejects(departure.remove(a, { force: true }), refused(/last peer with a vote/))
+  const { removal } = voters({ connected: [], all: ['a'] })
+  await assert.rejects(removal.remove(a, { force: true }), refused(/last peer with a vote/))
 })
 
 test('a peer that leaves is removed and then ends; asked again it only ends, and where it is refused it does neither', async () => {
-  const { departure, done } = voters({ connected: ['b', 'c'] })
-  await departure.leave()
-  await departure.leave()
+  const { removal, done } = voters({ connected: ['b', 'c'] })
+  await removal.leave()
+  await removal.leave()
   assert.deepEqual(done, ['marked', 'removed a', 'unmarked', 'left', 'left'])
   const last = voters({ connected: [], all: ['a'] })
-  await assert.rejects(last.departure.leave({ force: true }), refused(/last peer with a vote/))
+  await assert.rejects(last.removal.leave({ force: true }), refused(/last peer with a vote/))
   assert.deepEqual(last.done, [])
 })

@@ -32,7 +32,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       publications: () => false
     }
   })
-  const parts = { self, consensus, pinset, features, quotas, rpc, clock: systemClock, nowMs, requireState: () => {}, tell: () => {} }
+  const parts = { self, consensus, pinset, features, quotas, rpc, clock: systemClock, nowMs, requireState: () => {}, emit: () => {} }
   const tokens = new Tokens(parts)
   tokens.start()
   const pins = new Pins(

@@ -1,19 +1,17 @@
-/** Pairs of members that do not reach each other, as problems. Members report whom they reach only through another one, and whom not at all. */
+/** Finds pairs of members that cannot reach each other. Each member reports which others it reaches only through a relay, or not at all. */
 import type { PeerHealth, PeerId, ProblemCode, Urgency } from '../../src/types.ts'
 import { settingsAtFault } from './kubo-problems.ts'
-import { type Found, found } from './problem.ts'
-import type { Report } from './report.ts'
+import { namedPeersMax } from './names.ts'
+import { type DetectedProblem, detected, type ReportOf } from './problem.ts'
 
-/** A link that is lost for a shorter time may just be made again. */
+/** A link that has been down for less than this may just be reconnecting. */
 const missedMs = 10_000
-/** The most pairs in one sentence. */
-const namedMax = 4
 
-const wayOnForKubos = 'one must reach the swarm port of the other (4001 unless Addresses.Swarm says otherwise)'
-const wayOn = 'let one of them take connections from the other (cluster.listen_multiaddress, port 9096 by default)'
+const adviceForKubos = 'one must reach the swarm port of the other (4001 unless Addresses.Swarm says otherwise)'
+const adviceForPeers = 'let one of them take connections from the other (cluster.listen_multiaddress, port 9096 by default)'
 
-export function gaps(peers: readonly PeerHealth[], reportOf: (peer: PeerId) => Report | undefined): Found[] {
-  // A peer that this one does not reach is a problem of its own, and its last report may be old.
+export function connectivityProblems(peers: readonly PeerHealth[], reportOf: ReportOf): DetectedProblem[] {
+  // A peer that this one cannot reach is a separate problem, and its last report may be stale.
   const present = new Map(peers.flatMap(({ id, name, role }) => (role === 'unreachable' ? [] : [[id as string, name]])))
   const missed = new Pairs(present)
   const relayed = new Pairs(present)
@@ -25,19 +23,19 @@ export function gaps(peers: readonly PeerHealth[], reportOf: (peer: PeerId) => R
     for (const other of report?.kubosThroughPeers ?? []) kubos.add(id, other)
   }
   return [
-    ...missed.tell(
+    ...missed.problems(
       'peers-not-connected',
-      { urgency: 'act', way: wayOn },
+      { urgency: 'act', remedy: adviceForPeers },
       names => `${names} do not reach each other, and no other peer reaches both, so pins can be late or fail there`
     ),
-    ...relayed.tell(
+    ...relayed.problems(
       'peers-relayed',
-      { urgency: 'later', way: wayOn },
+      { urgency: 'later', remedy: adviceForPeers },
       (names, through) => `${names} do not reach each other directly, and are connected through ${through}`
     ),
-    ...kubos.tell(
+    ...kubos.problems(
       'kubos-relayed',
-      { urgency: 'later', way: wayOnForKubos, causes: ids => settingsAtFault(ids, present, reportOf) },
+      { urgency: 'later', remedy: adviceForKubos, causes: ids => settingsAtFault(ids, present, reportOf) },
       names => `The Kubos of ${names} are connected only through their peers, which is slower`
     )
   ]
@@ -45,12 +43,12 @@ export function gaps(peers: readonly PeerHealth[], reportOf: (peer: PeerId) => R
 
 interface Advice {
   readonly urgency: Urgency
-  readonly way: string
+  readonly remedy: string
   /** Sentences about settings of these peers that may be the cause. */
   readonly causes?: (peers: readonly PeerId[]) => readonly string[]
 }
 
-/** Pairs of present peers. Both ends may report a pair. */
+/** Unordered pairs of reachable peers. Both ends may report the same pair. */
 class Pairs {
   readonly #present: ReadonlyMap<string, string>
   readonly #known = new Map<string, { readonly ids: readonly PeerId[]; readonly names: string; readonly through: Set<string> }>()
@@ -59,7 +57,7 @@ class Pairs {
     this.#present = present
   }
 
-  /** @param through the name of the member between them, if there is one. Each end may have chosen another one */
+  /** @param through the name of the relay, if there is one. The two ends may use different relays */
   add(one: string, other: string, through?: string): void {
     const names = [this.#present.get(one), this.#present.get(other)]
     if (names.includes(undefined)) return
@@ -69,15 +67,25 @@ class Pairs {
     if (through !== undefined) pair.through.add(through)
   }
 
-  /** @returns a problem for all pairs that have the same members between them */
-  tell(code: ProblemCode, { urgency, way, causes }: Advice, describe: (names: string, through: string) => string): Found[] {
+  /** @returns one problem for each group of pairs with the same relays */
+  problems(
+    code: ProblemCode,
+    { urgency, remedy, causes }: Advice,
+    describe: (names: string, through: string) => string
+  ): DetectedProblem[] {
     const groups = Map.groupBy(this.#known.values(), ({ through }) => [...through].sort().join(' and '))
     return [...groups].map(([through, pairs]) => {
       const names = pairs.map(({ names }) => names).sort()
-      const more = names.length - namedMax
+      const more = names.length - namedPeersMax
       const rest = more > 0 ? [more === 1 ? '1 more pair' : `${more} more pairs`] : []
-      const basis = { about: through, urgency, peers: [...new Set(pairs.flatMap(({ ids }) => ids))], figures: { pairs: pairs.length } }
-      return found(code, basis, describe([...names.slice(0, namedMax), ...rest].join(', '), through), way, ...(causes?.(basis.peers) ?? []))
+      const attributes = { about: through, urgency, peers: [...new Set(pairs.flatMap(({ ids }) => ids))], figures: { pairs: pairs.length } }
+      return detected(
+        code,
+        attributes,
+        describe([...names.slice(0, namedPeersMax), ...rest].join(', '), through),
+        remedy,
+        ...(causes?.(attributes.peers) ?? [])
+      )
     })
   }
 }

@@ -1,16 +1,16 @@
 /**
- * What a receiver that keeps no state, as Alertmanager, is sent again: open problems, and for five minutes those that have ended. It tells alerts
- * apart by their labels, the severity among them, so a problem whose urgency changes ends under the old one.
+ * Periodic resends for a stateless receiver such as Alertmanager: open problems, and ended ones for five minutes. Alertmanager identifies an
+ * alert by its labels, including the severity, so when a problem's urgency changes, the alert with the old urgency has to be resolved.
  *
  * @see https://prometheus.io/docs/alerting/latest/alerts_api/
  */
 import type { NoticedProblem } from '../../src/notice.ts'
 
-const repeatMs = 60_000
+const resendMs = 60_000
 const endedMs = 5 * 60_000
 const endedMax = 500
 
-export class Repeats {
+export class Resends {
   /** By problem and urgency, the oldest first. */
   readonly #ended = new Map<string, { readonly problem: NoticedProblem; readonly ms: number }>()
   #nextMs = 0
@@ -29,9 +29,9 @@ export class Repeats {
     return nowMs < this.#nextMs ? [] : [...open, ...this.#ended.values().map(({ problem }) => problem)]
   }
 
-  /** Call it when the receiver has got what was due, or if another peer sends. Until then no end is forgotten. */
+  /** Call it after a successful resend, or when another peer is the sender. No ended problem is forgotten before that. */
   settle(nowMs: number): void {
-    this.#nextMs = nowMs + repeatMs
+    this.#nextMs = nowMs + resendMs
     for (const [key, { ms }] of this.#ended) if (nowMs - ms >= endedMs) this.#ended.delete(key)
   }
 }

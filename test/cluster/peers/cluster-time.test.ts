@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { timeOfMajority } from '../../../cluster/health/cluster-time.ts'
+import { timeOfMajority } from '../../../cluster/peers/roster.ts'
 
 test('a time is reached when a majority of the voters has reached it', () => {
   assert.equal(timeOfMajority([100]), 100)

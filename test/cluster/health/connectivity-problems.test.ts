@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { gaps } from '../../../cluster/health/gaps.ts'
+import { connectivityProblems } from '../../../cluster/health/connectivity-problems.ts'
 import type { Report } from '../../../cluster/health/report.ts'
 import type { PeerHealth, PeerId } from '../../../src/types.ts'
 
 const peer = (name: string, role: PeerHealth['role'] = 'follower') => ({ id: `id-${name}`, name, role }) as PeerHealth
 const all = ['ann', 'bob', 'carl', 'server'].map(name => peer(name))
 const told = (reports: Record<string, Partial<Report>>, peers = all) =>
-  gaps(peers, (id: PeerId) => reports[id] as Report | undefined).map(({ sentences }) => sentences)
+  connectivityProblems(peers, (id: PeerId) => reports[id] as Report | undefined).map(({ sentences }) => sentences)
 
 test('a pair is named once, though both ends report it, with the peer between them', () => {
   const [sentence, ...more] = told({ 'id-ann': { relayed: [['id-bob', 'id-server']] }, 'id-bob': { relayed: [['id-ann', 'id-server']] } })
