@@ -1,17 +1,14 @@
 /**
- * `npm test`: types, lint, rules of the house, units, and the main job on real Kubos. `npm run test:all`: everything; with `--rest` only what
- * `npm test` leaves out.
+ * `npm test`: types, lint, import rules, unit tests, and a smoke test on real Kubos. `npm run test:all`: all tests. With glob patterns as
+ * arguments: only those files. `--build` first builds the optional programs, whose tests are otherwise skipped unless they are cached.
  */
 import { spawnSync } from 'node:child_process'
-import { globSync } from 'node:fs'
-import { availableParallelism } from 'node:os'
+import { globSync, readFileSync } from 'node:fs'
 import { matchesGlob, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { ensureKubo } from '../cli/up/kubo-binary.ts'
-import { messageOf } from '../src/errors.ts'
-import { type Check, runChecks } from './support/checks.ts'
+import { type Check, root, runChecks, testFile } from './support/checks.ts'
 
-const root = resolve(import.meta.dirname, '..')
 if (Number.parseInt(process.versions.node, 10) < 24) {
   console.error(
     `The tests need Node 24 or newer, and this is ${process.versions.node}: run them by "npm test" after "npm ci", which brings Node 24.`
@@ -19,21 +16,19 @@ if (Number.parseInt(process.versions.node, 10) < 24) {
   process.exit(1)
 }
 
-const { values: wanted } = parseArgs({
-  options: {
-    all: { type: 'boolean', default: false },
-    rest: { type: 'boolean', default: false },
-    again: { type: 'boolean', default: false }
-  }
+const { values: flags, positionals: patterns } = parseArgs({
+  options: { all: { type: 'boolean', default: false }, build: { type: 'boolean', default: false } },
+  allowPositionals: true
 })
 
 /** An unchanged `ipfs` program pins through any peer, all Kubos get copies, and killing all peers loses nothing. */
-const mainJob = 'test/e2e/replication.test.ts'
-/** `npm test` leaves these out, like all others on real Kubos. */
-const long = [
+const smokeTest = 'test/e2e/replication.test.ts'
+/** `npm test` leaves these out. */
+const slow = [
+  'test/e2e/**',
   // Each command is a process.
   'test/cli/**',
-  'test/docs/{client,https,import,operations}.test.ts',
+  'test/docs/{backup-unit,client,https,import,operations}.test.ts',
   'test/docker-entrypoint.test.ts',
   'test/package.test.ts',
   // Every route in every way, and every page by clicks.
@@ -41,59 +36,64 @@ const long = [
   'test/proxy/dashboard/{clicks,reverse-proxy}.test.ts',
   // Real etcds that are killed, cut off, restored and filled.
   'test/cluster/consensus/{etcd/**,promises.test.ts}',
-  // Random runs by the hundred.
+  // Simulations. `npm test` runs a few seeds in their place.
   'test/{sim,sim-copies}/**',
   'test/cluster/upkeep/repinning.test.ts'
 ]
-/** Stands for them. */
-const fewSeeds = '1..20'
-const testMs = 180_000
-const allMs = 4_200_000
-
-/** These take longest, and start first, so that none of them runs alone at the end. */
-const longest = [
-  'test/e2e/{garbage,chaos,copies,gaps,five-kubos,finding,kill,status,snapshot,placement,monitoring}.test.ts',
-  'test/cli/commands/secret.test.ts',
-  'test/cli/{invitations,leaving,joining}.test.ts',
-  'test/cli/state/state.test.ts',
-  'test/cluster/upkeep/repinning.test.ts'
+/** The order of starts. Tests that mostly wait come first: those that only compute fill the processors at the end. */
+const order = [
+  smokeTest,
+  'test/e2e/{chaos,copies,discovery,five-kubos,kubo-setups,monitoring,partial-connectivity,status}.test.ts',
+  'test/cluster/consensus/etcd/**',
+  'test/e2e/**',
+  'test/{cli,docs}/**',
+  'test/{sim,sim-copies}/**',
+  'test/cluster/{net,consensus,peers,upkeep}/**',
+  'test/proxy/**',
+  'test/**'
 ]
 
-const bin = (name: string) => resolve(root, 'node_modules', '.bin', name)
-const files = globSync('test/**/*.test.ts', { cwd: root }).sort()
-const matches = (file: string, patterns: readonly string[]) => patterns.some(pattern => matchesGlob(file, pattern))
-const isQuick = (file: string) => file === mainJob || !matches(file, [...long, 'test/e2e/**'])
-const needsKubo = (file: string) => file.startsWith('test/e2e/')
-/** Those on real Kubos never have all places, so they come first, and the others run beside them. */
-const placeOf = (file: string) => (file === mainJob ? 0 : (needsKubo(file) ? 1 : 3) + (matches(file, longest) ? 0 : 1))
-
-const began = performance.now()
-// The daemons and commands of the tests start in half the time if they need not run from the sources, as they do if this fails.
-spawnSync(process.execPath, ['cli/bundle.js'], { cwd: root, stdio: 'inherit' })
-const kubo = await ensureKubo({ say: line => console.log(line) }).catch(error => {
-  console.error(`The tests on real Kubos cannot run: ${messageOf(error)}`)
-  return undefined
-})
-const testOf = (file: string): Check => ({
-  name: file,
+const programs = [
+  { name: 'rocksdb', usedBy: /\brocksDbFolder\b/, skipped: 'the store is tested on LevelDB only' },
+  { name: 'ipfs-cluster', usedBy: /\bwithoutIpfsCluster\b/, skipped: 'nothing is compared with ipfs-cluster' }
+]
+const builds: Check[] = programs.map(({ name, skipped }) => ({
+  name: `build of ${name}`,
   command: process.execPath,
-  words: ['--import', './test/support/compile-cache.ts', `--test-timeout=${testMs}`, '--test-reporter=spec', file],
-  ...(kubo !== undefined && needsKubo(file) && { isHeavy: true, variables: { KUBO_BIN: kubo } })
+  args: ['test/support/optional-programs.ts', name],
+  skippedOnFailure: skipped
+}))
+
+const bin = (name: string) => resolve(root, 'node_modules', '.bin', name)
+const staticChecks: Check[] = [
+  { name: 'types', command: bin('tsc'), args: ['--noEmit'] },
+  { name: 'types of the dashboard', command: bin('tsc'), args: ['-p', 'proxy/dashboard/page'] },
+  { name: 'lint', command: bin('biome'), args: ['check', '.'] }
+]
+const fewSeeds: Check = { name: 'simulation, seeds 1..20', command: process.execPath, args: ['test/sim/main.ts', '--seeds', '1..20'] }
+
+const matches = (file: string, globs: readonly string[]) => globs.some(glob => matchesGlob(file, glob))
+const isWanted = (file: string) => (patterns.length > 0 ? matches(file, patterns) : flags.all || file === smokeTest || !matches(file, slow))
+const rankOf = (file: string) => order.findIndex(glob => matchesGlob(file, glob))
+const files = globSync('test/**/*.test.ts', { cwd: root })
+  .filter(isWanted)
+  .map(file => ({ file, rank: rankOf(file) }))
+  .sort((one, other) => one.rank - other.rank || one.file.localeCompare(other.file))
+  .map(({ file }) => file)
+if (files.length === 0) throw new Error(`no test file matches ${patterns.join(' ')}`)
+
+// Daemons and commands start in half the time from the bundle. If this fails, they run from the sources.
+spawnSync(process.execPath, ['cli/bundle.js'], { cwd: root, stdio: 'inherit' })
+const kubo = await ensureKubo({ say: line => console.log(line) })
+const tests = files.map(file => {
+  const source = readFileSync(resolve(root, file), 'utf8')
+  const after = programs.filter(({ usedBy }) => usedBy.test(source)).map(({ name }) => `build of ${name}`)
+  return { ...testFile(file, file.startsWith('test/e2e/') ? { KUBO_BIN: kubo } : {}), after }
 })
-const checks: Check[] = files
-  .filter(file => (wanted.rest ? !isQuick(file) : wanted.all || isQuick(file)))
-  .filter(file => kubo !== undefined || !needsKubo(file))
-  .sort((one, other) => placeOf(one) - placeOf(other))
-  .map(testOf)
-if (!wanted.rest)
-  checks.unshift(
-    { name: 'types', command: bin('tsc'), words: ['--noEmit'] },
-    { name: 'types of the dashboard', command: bin('tsc'), words: ['-p', 'proxy/dashboard/page'] },
-    { name: 'lint', command: bin('biome'), words: ['check', '.'] },
-    { name: `simulation, seeds ${fewSeeds}`, command: process.execPath, words: ['test/sim/main.ts', '--seeds', fewSeeds] }
-  )
-// They wait for a third of the time, so more of them run than there are cores.
-const places = Math.ceil(1.5 * availableParallelism())
-const hasPassed = (await runChecks(checks, { folder: root, again: wanted.again, endMs: began + allMs, places })) && kubo !== undefined
-console.log(`\n${hasPassed ? 'All passed' : 'Something failed'} in ${((performance.now() - began) / 1_000).toFixed(0)} s`)
+
+const others = patterns.length > 0 ? [] : flags.all ? staticChecks : [...staticChecks, fewSeeds]
+const hasPassed = await runChecks([...(flags.build ? builds : []), ...others, ...tests], {
+  limitMs: 4_200_000,
+  untested: flags.all ? ['the Docker image is not built, and no container is started: the tests use no container engine'] : []
+})
 process.exit(hasPassed ? 0 : 1)

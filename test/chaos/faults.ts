@@ -180,7 +180,7 @@ export async function churned(world: World): Promise<InjectedFault> {
     // The newcomer itself goes through all members there have ever been.
     const [witness] = rest as [ChaosPeer]
     const known = () => world.client(witness).voters(deadline(1_000))
-    await until(`${victim.name} has a vote`, async () => (await known().catch(() => 0)) === voters, voteMs)
+    await until(`${victim.name} has a vote`, async () => (await known().catch(() => 0)) === voters, voteMs * world.timeoutFactor)
   }
   return injectedFault(`${victim.name} ${how}${isInterrupted ? `, ${leader.name} is killed` : ''}`, heal, {
     goOn: isInterrupted ? [] : rest
@@ -208,7 +208,7 @@ export async function transferInterrupted(world: World): Promise<InjectedFault> 
   const from = receiver.logBytes
   if (isDead) receiver.start()
   else await bridge.heal()
-  await until(`the state comes in at ${receiver.name}`, () => receiver.logged('state is coming in', from), transferMs)
+  await until(`the state comes in at ${receiver.name}`, () => receiver.logged('state is coming in', from), transferMs * world.timeoutFactor)
   await sleep(random.between(0, 1_000))
   const sender = await world.leader()
   const others = othersThan([receiver], world)

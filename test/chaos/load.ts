@@ -13,7 +13,7 @@ const keysOpen = 5
 /** Then another one takes its place: the checker's work grows fast with the length of one history. */
 const callsOfKey = 60
 /** As long as an ordinary client waits; an answer later than that is no answer. */
-const patienceMs = 10_000
+const callTimeoutMs = 10_000
 
 export type Asked = 'pin' | 'unpin' | 'get'
 
@@ -73,7 +73,7 @@ export class Load {
 
   #once(peer: string, client: Client, random: Random): Promise<Answer> {
     const cid = this.#key(random)
-    const signal = deadline(patienceMs)
+    const signal = deadline(callTimeoutMs)
     switch (random.pick(['pin', 'pin', 'pin', 'unpin', 'get', 'get'] as const)) {
       case 'pin':
         return this.pin(peer, client, cid, signal)

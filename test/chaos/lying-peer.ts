@@ -41,7 +41,7 @@ export async function lied(world: World): Promise<InjectedFault> {
     await invitedAgain(liar, rest, world)
     liar.start()
     const known = () => world.client(leader).voters(deadline(1_000))
-    await until(`${liar.name} has a vote`, async () => (await known().catch(() => 0)) === rest.length + 1, voteMs)
+    await until(`${liar.name} has a vote`, async () => (await known().catch(() => 0)) === rest.length + 1, voteMs * world.timeoutFactor)
   }
   return injectedFault(`${liar.name} lies`, heal, { goOn: rest })
 }

@@ -17,7 +17,7 @@ import { type Nemesis, nemeses } from './nemeses.ts'
 import { whyNoChaos } from './requirements.ts'
 import { type RoundEnd, type RoundResult, runRound } from './round.ts'
 
-const usage = `npm run chaos -- [--engine raft|etcd] [--nemesis NAME[,NAME...]] [--seconds N] [--seed S] [--mutation NAME] [--patience X] [--keep FOLDER]
+const usage = `npm run chaos -- [--engine raft|etcd] [--nemesis NAME[,NAME...]] [--seconds N] [--seed S] [--mutation NAME] [--untimed] [--keep FOLDER]
 
   --engine    by which the peers agree: raft if not given; etcd has three members here
   --nemesis   default: all that fit the engine, one after the other, a round each
@@ -27,7 +27,7 @@ ${Object.entries(nemeses)
   --seconds   how long a round does fault, 15 if not given; its end takes longer
   --seed      what is done to whom, and when, and what clients ask for; drawn if not given
   --mutation  builds the daemons with a planted bug (test/chaos/mutations.ts has their names): this must fail
-  --patience  limits of time are so many times as long, for a machine that does other things; 1 if not given
+  --untimed   for a busy machine: promised durations are not checked, and a peer has four times as long before it counts as hung
   --keep      where the logs and the history of a failed round are put; a new folder for temporary files if not given
 
 Needs Linux, root, and the programs ip, nsenter, unshare, mount; else it says so and ends.`
@@ -40,7 +40,7 @@ const options = {
   seconds: { type: 'string', default: '15' },
   seed: { type: 'string' },
   mutation: { type: 'string' },
-  patience: { type: 'string', default: '1' },
+  untimed: { type: 'boolean', default: false },
   keep: { type: 'string' },
   help: { type: 'boolean', default: false },
   inside: { type: 'boolean', default: false }
@@ -58,7 +58,6 @@ async function main(): Promise<number> {
   if (mutation !== undefined && !mutations.some(({ name }) => name === mutation)) throw new UsageError(`there is no mutation ${mutation}`)
   const numbers = {
     seconds: positive('--seconds', values.seconds),
-    patience: positive('--patience', values.patience),
     seed: values.seed === undefined ? Math.floor(Math.random() * 1_000_000) : positive('--seed', values.seed)
   }
   const reason = whyNoChaos() ?? (engine === 'etcd' && withoutEtcd ? withoutEtcd : undefined)
@@ -66,7 +65,7 @@ async function main(): Promise<number> {
     say(`SKIPPED: ${reason}`)
     return print(JSON.stringify({ skipped: reason }))
   }
-  if (values.inside) return rounds(names, { ...numbers, engine, mutation, keep: values.keep })
+  if (values.inside) return rounds(names, { ...numbers, isTimed: !values.untimed, engine, mutation, keep: values.keep })
   // Before the networks are closed: it may have to be fetched.
   if (names.some(name => nemesisOf(name).kubos)) process.env.KUBO_BIN = await ensureKubo({ say })
   return enclosed(numbers.seed)
@@ -86,20 +85,20 @@ function enclosed(seed: number): Promise<number> {
 
 interface Settings {
   readonly seconds: number
-  readonly patience: number
+  readonly isTimed: boolean
   readonly seed: number
   readonly engine: Engine
   readonly mutation: string | undefined
   readonly keep: string | undefined
 }
 
-async function rounds(names: readonly string[], { seconds, patience, seed, engine, mutation, keep }: Settings): Promise<number> {
+async function rounds(names: readonly string[], { seconds, isTimed, seed, engine, mutation, keep }: Settings): Promise<number> {
   const peers = Math.max(...names.map(nemesisOf).map(({ founders, spare = 0 }) => founders + spare))
   const bridge = await Bridge.open(peers + (engine === 'etcd' ? members : 0))
   const results: RoundResult[] = []
   for (const [at, name] of names.entries()) {
     const dir = await mkdtemp(join(tmpdir(), 'flotilla-chaos-'))
-    const settings = { nemesis: name, seed: seed + at, seconds, dir, build: { mutation }, engine, patience, say }
+    const settings = { nemesis: name, seed: seed + at, seconds, dir, build: { mutation }, engine, isTimed, say }
     try {
       const end = await runRound(bridge, nemesisOf(name), settings)
       const { result } = end

@@ -1,4 +1,4 @@
-/** One round: a new cluster under load, one kind of fault again and again, and then the reckoning. */
+/** One round: a new cluster under load, one kind of fault again and again, and then the checks. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { messageOf } from '../../src/errors.ts'
 import { deadline } from '../../src/runtime/lifetime.ts'
@@ -20,8 +20,8 @@ export interface RoundSettings {
   readonly dir: string
   readonly build: Build
   readonly engine: Engine
-  /** Limits of time are so many times as long: for a machine that does other things. */
-  readonly patience: number
+  /** Whether promised durations are checked. */
+  readonly isTimed: boolean
   readonly say: (line: string) => void
 }
 
@@ -54,8 +54,7 @@ export interface RoundResult {
 const hangMs = 15_000
 /** A peer that reaches nobody says so within this time. */
 const aloneLimitMs = 2_000
-const agreeMs = 15_000
-/** Between a fault and the first look at who goes on. */
+/** Between a fault and the first check of who goes on. */
 const settleMs = 300
 
 export interface RoundEnd {
@@ -185,13 +184,13 @@ class Round {
       const { name } = peers[at] as ChaosPeer
       longest = Math.max(longest, ms ?? this.#hangMs)
       if (ms === null) this.#violations.push(`${name} hangs: nothing for ${this.#hangMs / 1_000} s ${when}`)
-      else if (ms > limitMs * this.#settings.patience) this.#late.push(`${name}: ${Math.round(ms)} ms ${when}, promised ${limitMs}`)
+      else if (this.#settings.isTimed && ms > limitMs) this.#late.push(`${name}: ${Math.round(ms)} ms ${when}, promised ${limitMs}`)
     }
     return longest
   }
 
   get #hangMs(): number {
-    return hangMs * this.#settings.patience
+    return hangMs * this.#world.timeoutFactor
   }
 
   /** Everything is whole again: what was acknowledged must be there, on all peers alike. */
@@ -226,7 +225,7 @@ class Round {
     const { load, running } = this.#world
     const keys = new Set(load.operations.map(({ key }) => key))
     // Those that hang will not.
-    const end = performance.now() + (this.#violations.length === 0 ? agreeMs : 1_000)
+    const end = performance.now() + (this.#violations.length === 0 ? this.#hangMs : 1_000)
     for (;;) {
       const lists = await Promise.all(
         running.map(peer => this.#readAll(peer, keys, deadline(Math.max(1_000, Math.ceil(end - performance.now())))))

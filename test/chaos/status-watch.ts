@@ -67,8 +67,8 @@ const violationsMax = 10
 
 export interface WatchSettings {
   readonly random: Random
-  /** Limits of time are so many times as long. */
-  readonly patience: number
+  /** Multiplies the lags that are allowed. */
+  readonly timeoutFactor: number
   /** Nobody asks for a single pin before the end, which would make a peer look into its Kubo. */
   readonly isQuiet: boolean
 }
@@ -77,7 +77,7 @@ export class StatusWatch implements AsyncDisposable {
   readonly documents: Cid[] = []
   readonly #sites: readonly WatchedClient[]
   readonly #random: Random
-  readonly #patience: number
+  readonly #timeoutFactor: number
   readonly #isQuiet: boolean
   readonly #stop = new AbortController()
   readonly #running: Promise<void>[] = []
@@ -88,10 +88,10 @@ export class StatusWatch implements AsyncDisposable {
   /** How long lists and `health` lagged, in milliseconds. */
   readonly longest: Record<keyof typeof lags, number> = { silent: 0, emptied: 0, unpinnedManually: 0, back: 0 }
 
-  constructor(peers: readonly WatchedPeer[], { random, patience, isQuiet }: WatchSettings) {
+  constructor(peers: readonly WatchedPeer[], { random, timeoutFactor, isQuiet }: WatchSettings) {
     this.#sites = peers.map(peer => ({ ...peer, client: new FlotillaClient({ address: peer.rest }) }))
     this.#random = random
-    this.#patience = patience
+    this.#timeoutFactor = timeoutFactor
     this.#isQuiet = isQuiet
   }
 
@@ -119,7 +119,7 @@ export class StatusWatch implements AsyncDisposable {
   async verify(used: ReadonlySet<Cid>): Promise<readonly string[]> {
     const agreed = new Set<Cid>()
     for await (const { cid } of (this.#sites[0] as WatchedClient).client.allocations()) agreed.add(cid)
-    const flaws = this.hasFailed ? [] : await this.#settled(agreed, settleMs * this.#patience, used.difference(agreed))
+    const flaws = this.hasFailed ? [] : await this.#settled(agreed, settleMs * this.#timeoutFactor, used.difference(agreed))
     await this.#end()
     for (const flaw of flaws) this.#violate(`${flaw}, ${settleMs / 1_000} s after the end of all fault`)
     if (this.hasFailed) return this.#violations
@@ -216,7 +216,7 @@ export class StatusWatch implements AsyncDisposable {
     else {
       const lagMs = askedMs - known.sinceMs
       this.longest[behind] = Math.max(this.longest[behind], Math.round(lagMs))
-      if (known.isReported || lagMs <= lags[behind] * this.#patience) return
+      if (known.isReported || lagMs <= lags[behind] * this.#timeoutFactor) return
       known.isReported = true
       this.#violate(`${wrong}, for ${Math.round(lagMs / 1_000)} s`)
     }

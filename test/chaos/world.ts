@@ -30,8 +30,8 @@ export interface WorldSettings {
   readonly stock: number
   /** A Kubo for each founder, and content that is nowhere else. */
   readonly kubos: Nemesis['kubos']
-  /** Limits of time are so many times as long. */
-  readonly patience: number
+  /** Whether promised durations are checked. */
+  readonly isTimed: boolean
 }
 
 const workersPerPeer = 3
@@ -44,6 +44,8 @@ export class World implements AsyncDisposable {
   readonly bridge: Bridge
   readonly random: Random
   readonly load: Load
+  /** Multiplies the timeouts after which something counts as hung. */
+  readonly timeoutFactor: number
   readonly disks: readonly Disk[]
   /** All folders; the first ones found the cluster. */
   readonly peers: readonly ChaosPeer[]
@@ -60,6 +62,7 @@ export class World implements AsyncDisposable {
     this.bridge = bridge
     this.random = new Random(settings.seed)
     this.load = new Load(`${settings.seed}`, this.random.fork())
+    this.timeoutFactor = settings.isTimed ? 1 : 4
     this.peers = peers
     this.disks = disks
     this.deaths = deaths
@@ -89,11 +92,11 @@ export class World implements AsyncDisposable {
     }
   }
 
-  async #begin(founders: readonly ChaosPeer[], { stock, kubos, patience }: WorldSettings): Promise<void> {
+  async #begin(founders: readonly ChaosPeer[], { stock, kubos }: WorldSettings): Promise<void> {
     for (const peer of founders) peer.start()
     const waits = await this.resumed(founders, { sinceMs: performance.now(), limitMs: readyMs })
     if (waits.includes(null)) throw new Error(`the cluster is not ready within ${readyMs / 1_000} s`)
-    this.load.hasLinearizableReads = await this.client(founders[0] as ChaosPeer).knowsConsistency(this.load.freshKey(), deadline(5_000))
+    this.load.hasLinearizableReads = await this.client(founders[0] as ChaosPeer).knowsConsistency(this.load.freshKey(), deadline(readyMs))
     if (stock > 0) await this.client(founders[0] as ChaosPeer).stock(stock, deadline(stockMs))
     // Calls find out what happened to a Kubo: peers must notice it without them as well.
     const isQuiet = kubos === 'watched' && this.random.chance(0.5)
@@ -103,7 +106,7 @@ export class World implements AsyncDisposable {
         const { id, name, proxy, url: rest } = founders[kubo.number] as ChaosPeer
         return { id, name, proxy, rest, kubo }
       })
-      this.watch = new StatusWatch(peers, { random: this.random.fork(), patience, isQuiet })
+      this.watch = new StatusWatch(peers, { random: this.random.fork(), timeoutFactor: this.timeoutFactor, isQuiet })
       return this.watch.start()
     }
     const [first, ...others] = this.kubos.map(({ number, url }) => {
@@ -129,9 +132,9 @@ export class World implements AsyncDisposable {
     return this.peers.filter(({ isRunning }) => isRunning)
   }
 
-  /** The one that most peers follow. @throws Error where there is none for ten seconds */
+  /** The leader that most peers report. @throws Error if there is none */
   leader(): Promise<ChaosPeer> {
-    return until('somebody leads', async () => {
+    return until('a peer leads', async () => {
       const awake = this.running.filter(({ isFrozen }) => !isFrozen)
       const answers = await Promise.all(
         awake.map(peer =>

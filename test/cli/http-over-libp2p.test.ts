@@ -1,4 +1,5 @@
 /** The REST API on the port of the peers, as ipfs-cluster has it: the real `ipfs-cluster-ctl` with `--secret`, and daemons without Kubo. */
+
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
@@ -6,12 +7,12 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { inline } from '../support/cids.ts'
 import type { Outcome } from '../support/command.ts'
-import { anchors, missingAnchors } from '../support/go-cluster.ts'
 import type { TestHost } from '../support/host.ts'
 import { TestHosts } from '../support/hosts.ts'
+import { ipfsClusterFolder, withoutIpfsCluster } from '../support/optional-programs.ts'
 
-const skip = missingAnchors('ipfs-cluster-ctl')
-const program = join(anchors, 'ipfs-cluster-ctl')
+const skip = withoutIpfsCluster
+const program = join(ipfsClusterFolder, 'ipfs-cluster-ctl')
 
 async function secretOf(host: TestHost): Promise<string> {
   return JSON.parse(await readFile(join(host.folder, 'service.json'), 'utf8')).cluster.secret

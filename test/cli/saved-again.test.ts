@@ -165,8 +165,8 @@ const samples: Readonly<Record<string, Sample>> = {
 }
 
 for (const [name, { text, read, alsoRead = {}, alsoRefused = {} }] of Object.entries(samples)) {
-  suite(name, async () => {
-    const expected = await read(text)
+  const expected = await read(text)
+  suite(name, () => {
     for (const [how, save] of Object.entries({ ...saved, ...alsoRead })) {
       test(`${how} is read alike`, async () => assert.deepEqual(await read(save(text)), expected))
     }

@@ -33,7 +33,7 @@ async function copyOf(daemon: TestDaemon, cid: Cid): Promise<PeerStatus | undefi
 const untilPinned = (daemon: TestDaemon, cid: Cid) =>
   until(`${cid} is pinned`, async () => (await copyOf(daemon, cid))?.status === 'pinned', 30_000)
 
-test('time in which Kubo waits for a garbage collection, or collects, counts for no pin and no unpin', { timeout: 120_000 }, async () => {
+test('time in which Kubo waits for a garbage collection, or collects, counts for no pin and no unpin', async () => {
   await using kubo = await TestKubo.start()
   const variables = { CLUSTER_IPFSHTTP_PINTIMEOUT: '3s', CLUSTER_IPFSHTTP_UNPINTIMEOUT: '3s' }
   await using daemon = await TestDaemon.start(kubo.address, {}, { variables })
@@ -51,16 +51,15 @@ test('time in which Kubo waits for a garbage collection, or collects, counts for
       () => {}
     )
   const waits = call(`pin/add?arg=${lacking}`)
-  await until('the fetch has begun', async () => (await kubo.running()).includes('pin/add'))
-  // Kubo shows a call shortly before that call keeps collections waiting.
-  await sleep(500)
+  await until('the fetch has begun', async () => JSON.parse((await kubo.call('bitswap/wantlist')).text).Keys?.length > 0)
   const collects = call('repo/gc')
   await until('the collection waits', async () => (await kubo.running()).includes('repo/gc'))
+  // Kubo lists a call just before that call queues for the lock, and reports nothing of the lock.
   await sleep(500)
   await client.pin(here)
   await client.unpin(old)
   const proxy = fetch(`http://127.0.0.1:${daemon.port}/api/v0/pin/add?arg=${through}`, { method: 'POST' })
-  await until('the status says why', async () => /collects garbage, or is about to/.test((await copyOf(daemon, here))?.error ?? ''), 10_000)
+  await until('the status says why', async () => /collects garbage, or is about to/.test((await copyOf(daemon, here))?.error ?? ''))
   // More than twice the limits.
   await sleep(8_000)
   for (const [cid, status] of [
@@ -76,7 +75,7 @@ test('time in which Kubo waits for a garbage collection, or collects, counts for
   await until('the old one is gone', async () => (await copyOf(daemon, old))?.status === 'unpinned')
 })
 
-test('a pin whose content does not come ends also if a garbage collection waits for it', { timeout: 120_000 }, async () => {
+test('a pin whose content does not come ends also if a garbage collection waits for it', async () => {
   await using kubo = await TestKubo.start()
   await using daemon = await TestDaemon.start(kubo.address, {}, { variables: { CLUSTER_IPFSHTTP_PINTIMEOUT: '3s' } })
   await using client = daemon.client()
@@ -88,7 +87,7 @@ test('a pin whose content does not come ends also if a garbage collection waits 
   assert.equal((await collection).status, 200)
 })
 
-test('pins without any byte are whole, also when they are checked', { timeout: 60_000 }, async () => {
+test('pins without any byte are whole, also when they are checked', async () => {
   await using kubo = await TestKubo.start()
   await using daemon = await TestDaemon.start(kubo.address)
   await using client = daemon.client()
@@ -121,7 +120,7 @@ async function limited(paths: readonly string[], opened: AsyncDisposableStack) {
   return { kubo, daemon: opened.use(await TestDaemon.start(kubo.address, {}, { variables })) }
 }
 
-test('a secret for the documented paths is enough for everything that a peer does', { timeout: 60_000 }, async () => {
+test('a secret for the documented paths is enough for everything that a peer does', async () => {
   await using opened = new AsyncDisposableStack()
   const { kubo, daemon } = await limited(documentedPaths(), opened)
   await using client = daemon.client()
@@ -141,9 +140,7 @@ test('a secret for the documented paths is enough for everything that a peer doe
   assert.doesNotMatch(daemon.log, /denied/i)
 })
 
-test('a Kubo that does not let its peer check for missing blocks has no damaged pins, and health names it', {
-  timeout: 60_000
-}, async () => {
+test('a Kubo that does not let its peer check for missing blocks has no damaged pins, and health names it', async () => {
   await using opened = new AsyncDisposableStack()
   const { kubo, daemon } = await limited(
     documentedPaths().filter(path => !/dag|block/.test(path)),

@@ -1,4 +1,7 @@
-/** Process chaos, a short one: real daemons in networks of their own; and the same on daemons with bugs on purpose, which it must find. */
+/**
+ * A short chaos run with fixed seeds, in which each nemesis strikes once or twice; and two on daemons with planted bugs, which it must find.
+ * `npm run test:long` runs all nemeses for longer, and checks the promised durations.
+ */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -20,7 +23,7 @@ interface Summary {
 }
 
 async function chaos(words: readonly string[]): Promise<{ code: number; summary: Summary; output: string }> {
-  const settled = await run(process.execPath, [program, ...words], { maxBuffer: 64 << 20 }).then(
+  const settled = await run(process.execPath, [program, '--untimed', ...words], { maxBuffer: 64 << 20 }).then(
     ({ stdout }) => ({ code: 0, stdout }),
     (error: { code: number; stdout: string; stderr: string }) => {
       // 1 is a failed round; anything else is a harness that failed.
@@ -38,8 +41,7 @@ describe('process chaos', { skip: whyNoChaos() ?? false }, () => {
     ['a one-way cut, a frozen leader, a failing disk and clocks that jump', ['one-way', 'freeze-leader', 'failing-disk', 'clock']]
   ] as const) {
     test(`${title} under load: what clients saw can be explained`, async () => {
-      const { summary, output } = await chaos(['--nemesis', nemeses.join(','), '--seconds', '4', '--seed', '1'])
-      // How long anything takes is for a quiet machine to say.
+      const { summary, output } = await chaos(['--nemesis', nemeses.join(','), '--seconds', '1', '--seed', '1'])
       assert.deepEqual([summary.violations, summary.undecided], [0, 0], output)
       assert.equal(summary.rounds, nemeses.length)
       assert.ok(summary.acknowledged > 100, output)
@@ -60,7 +62,7 @@ describe('process chaos', { skip: whyNoChaos() ?? false }, () => {
   ] as const) {
     test(`a daemon that ${mutation.replaceAll('-', ' ')} is detected`, { skip: engine === 'etcd' && withoutEtcd }, async () => {
       const outputs: string[] = []
-      // What real processes do within some seconds is not the seed's alone: on a busy machine the moment may pass.
+      // A seed fixes the faults, not how real processes interleave, so the search for the bug has up to four rounds.
       for (const seed of ['5', '6', '7', '8']) {
         const keep = await mkdtemp(join(tmpdir(), 'flotilla-found-out-'))
         const words = ['--engine', engine, '--mutation', mutation, '--nemesis', nemesis, '--seconds', '6', '--seed', seed, '--keep', keep]

@@ -1,16 +1,18 @@
 /** The steps of docs/coming-from-ipfs-cluster.md, as they stand, on three machines with pins in ipfs-cluster: there and back. */
+
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { delimiter, join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { DaemonProcess } from '../support/daemon-process.ts'
-import { anchors, type Machine, Machines, missingAnchors, type RunningCluster, stopAll } from '../support/go-cluster.ts'
+import { type Machine, Machines, type RunningCluster, stopAll } from '../support/go-cluster.ts'
+import { ipfsClusterFolder, withoutIpfsCluster } from '../support/optional-programs.ts'
 import { until } from '../support/until.ts'
 import { content, pinned } from './ipfs-cluster-ctl-calls.ts'
 
 const root = resolve(import.meta.dirname, '../..')
-const skip = missingAnchors('ipfs-cluster-service', 'ipfs-cluster-ctl')
+const skip = withoutIpfsCluster
 
 interface Step {
   readonly line: number
@@ -36,8 +38,8 @@ async function stepsOf(path: string): Promise<readonly Step[]> {
 async function shellOf({ home, rest }: Machine): Promise<Readonly<Record<string, string>>> {
   const programs = {
     flotilla: `exec "${process.execPath}" "${join(root, 'cli/bin.js')}" "$@"`,
-    'ipfs-cluster-ctl': `exec "${join(anchors, 'ipfs-cluster-ctl')}" --host ${rest} "$@"`,
-    'ipfs-cluster-service': `exec "${join(anchors, 'ipfs-cluster-service')}" --config "${home}/.ipfs-cluster" "$@"`
+    'ipfs-cluster-ctl': `exec "${join(ipfsClusterFolder, 'ipfs-cluster-ctl')}" --host ${rest} "$@"`,
+    'ipfs-cluster-service': `exec "${join(ipfsClusterFolder, 'ipfs-cluster-service')}" --config "${home}/.ipfs-cluster" "$@"`
   }
   await mkdir(join(home, 'bin'))
   for (const [name, line] of Object.entries(programs)) await writeFile(join(home, 'bin', name), `#!/bin/sh\n${line}\n`, { mode: 0o755 })

@@ -1,11 +1,14 @@
 /** Copies that are lost with a peer come back on others, and peers are emptied: real daemons in front of Kubos that fetch nothing. */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { DaemonWorld, pins } from '../support/daemon-world.ts'
 import { until } from '../support/until.ts'
 
 const kubos = ['kubo-0', 'kubo-1', 'kubo-2', 'kubo-3']
 const variables = { CLUSTER_FLOTILLA_REPINDELAY: '6s', CLUSTER_FLOTILLA_REPINPINSATONCE: '4' }
+/** To see that nothing moves. A busy machine cannot make such a wait fail. */
+const twiceTheDelayMs = 12_000
 
 /** How many Kubos of peers that run have each pin: the least of all. `gone` runs no more. */
 function leastCopies(world: DaemonWorld, cids: Iterable<string>, gone?: number): number {
@@ -16,7 +19,7 @@ function leastCopies(world: DaemonWorld, cids: Iterable<string>, gone?: number):
 describe('copies', () => {
   test('a peer that is killed loses its pins to others after the delay; when it is back, surplus copies go, and no pin is under-replicated', async () => {
     // Long enough for a restart on a busy machine.
-    await using world = await DaemonWorld.open({ kubos, variables: { ...variables, CLUSTER_FLOTILLA_REPINDELAY: '12s' } })
+    await using world = await DaemonWorld.open({ kubos, variables: { ...variables, CLUSTER_FLOTILLA_REPINDELAY: '20s' } })
     const before = await world.placements(0)
     const lost = await world.idOf(3)
     const cids = before.map(line => line.split(' ')[0] ?? '')
@@ -33,7 +36,7 @@ describe('copies', () => {
     assert.deepEqual(await world.placements(0), before)
 
     await world.kill(3)
-    await until('others have its pins', async () => leastCopies(world, cids, 3) === 2, 40_000)
+    await until('others have its pins', async () => leastCopies(world, cids, 3) === 2, 60_000)
     assert.ok((await world.placements(0)).every(line => !line.includes(lost)))
     assert.match(await health(), /peer-3 does not answer.*to other peers now: \d+ so far/)
 
@@ -58,10 +61,10 @@ describe('copies', () => {
     const cids = (await world.placements(0)).map(line => line.split(' ')[0] ?? '')
     const before = await world.placements(0)
     world.kubos[2]?.faults.set('repo/stat', { type: 'hang' })
-    await new Promise(resolve => setTimeout(resolve, 12_000))
+    await sleep(twiceTheDelayMs)
     assert.deepEqual(await world.placements(0), before)
     await world.kubos[3]?.stop()
-    await until('others have its pins', () => leastCopies(world, cids, 3) === 2, 40_000)
+    await until('others have its pins', () => leastCopies(world, cids, 3) === 2, 60_000)
   })
 
   test('if ipfs-cluster has switched it off, health says so', async () => {
@@ -82,7 +85,7 @@ describe('copies', () => {
     const before = await world.placements(0)
     await client.setDuty(away, 'maintenance', { forMs: 3_600_000 })
     await world.kill(3)
-    await new Promise(resolve => setTimeout(resolve, 12_000))
+    await sleep(twiceTheDelayMs)
     assert.deepEqual(await world.placements(0), before)
     await client.setDuty(away, 'full')
     await until('it is missed', async () => (await world.placements(0)).every(line => !line.includes(away)), 40_000)

@@ -70,7 +70,7 @@ clusterApiSuite(
   'a daemon with Raft',
   emptied(() => ({}))
 )
-if (!withoutEtcd) clusterApiSuite('a daemon with etcd', emptied(byEtcd))
+clusterApiSuite('a daemon with etcd', emptied(byEtcd), { skip: withoutEtcd })
 
 test('pins move from Raft to etcd and back by export and import', { skip: withoutEtcd }, async () => {
   await using raft = await open({})

@@ -1,4 +1,5 @@
 /** What becomes of copies on five real Kubos when Kubos, peers and disks fail, and what a status says meanwhile. */
+
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { CID } from 'multiformats/cid'
@@ -6,6 +7,7 @@ import { sha256 } from 'multiformats/hashes/sha2'
 import { cidOf } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
+import { timed } from '../support/long-run.ts'
 import { until } from '../support/until.ts'
 
 const count = 20
@@ -69,16 +71,15 @@ describe('five Kubos', { timeout: 900_000 }, () => {
     assert.ok([...agreed.values()].every(({ length }) => length === 2))
   })
 
-  test('a Kubo is frozen: statuses come all the same, new pins go to others, and all is well when it goes on', {
+  test('a Kubo is frozen: a status still arrives, and its copies stay when it resumes', {
     timeout: 300_000
   }, async () => {
     const before = await holdersOf()
     world.kubo(2).freeze()
     const frozen = cids[before.findIndex(holders => holders.includes(2))]
     assert.ok(frozen)
-    const beganMs = performance.now()
-    const copy = await world.copy(0, frozen, 'peer-2')
-    assert.ok(performance.now() - beganMs < 15_000)
+    // The answer arrives while Kubo is still frozen.
+    const copy = await timed('a status', 15_000, () => world.copy(0, frozen, 'peer-2'))
     assert.equal(copy?.status, 'cluster_error')
     // Short enough for its pins to stay.
     world.kubo(2).thaw()
@@ -86,7 +87,7 @@ describe('five Kubos', { timeout: 900_000 }, () => {
     assert.deepEqual(await holdersOf(), before)
   })
 
-  test('a pin that nobody has says so, and ends in Kubo within a second when it is cancelled', { timeout: 300_000 }, async () => {
+  test('a pin that nobody has says so, and ends in Kubo when it is cancelled', { timeout: 300_000 }, async () => {
     const { client } = world.peer(0)
     const cid = await nobodyHas()
     const { allocations } = await client.pin(cid)
@@ -108,7 +109,7 @@ describe('five Kubos', { timeout: 900_000 }, () => {
     await until('Kubo fetches it', isFetched)
     const { peers } = await client.cancel(cid)
     assert.ok([...peers.values()].filter(({ status }) => status === 'pin_error').every(({ error }) => /^it was cancelled/.test(error)))
-    await until('Kubo has ended it', async () => !(await isFetched()), 1_000)
+    await timed('ending the fetch', 1_000, () => until('Kubo has ended it', async () => !(await isFetched())))
     await client.unpin(cid)
   })
 

@@ -1,11 +1,13 @@
 /** Every command of `ipfs-cluster-ctl` with its usual flags, in an order that makes sense: played to any cluster, it gives the answers. */
+
 import { execFile } from 'node:child_process'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { JsonDocuments } from '../../src/pin-files/json-documents.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 import { linesOf, normaliser } from '../support/answers.ts'
-import { anchors, type Machine, type RunningCluster } from '../support/go-cluster.ts'
+import type { Machine, RunningCluster } from '../support/go-cluster.ts'
+import { ipfsClusterFolder } from '../support/optional-programs.ts'
 import { until } from '../support/until.ts'
 
 interface Outcome {
@@ -61,8 +63,11 @@ export class Ctl {
   run(words: readonly string[], machine = 0): Promise<Outcome> {
     const host = words.includes('--host') ? [] : ['--host', String(this.#cluster.machines[machine]?.rest)]
     return new Promise(resolve =>
-      execFile(join(anchors, 'ipfs-cluster-ctl'), [...host, ...words], { timeout: 60_000, cwd: this.#folder }, (error, stdout, stderr) =>
-        resolve({ exitCode: error === null ? 0 : Number(error.code ?? -1), stdout, stderr })
+      execFile(
+        join(ipfsClusterFolder, 'ipfs-cluster-ctl'),
+        [...host, ...words],
+        { timeout: 60_000, cwd: this.#folder },
+        (error, stdout, stderr) => resolve({ exitCode: error === null ? 0 : Number(error.code ?? -1), stdout, stderr })
       )
     )
   }

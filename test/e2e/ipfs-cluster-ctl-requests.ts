@@ -1,14 +1,14 @@
 /** Requests to the REST API as clients of ipfs-cluster send them, with what its programs never ask for: played to any cluster, it gives the answers. */
 import { type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 import { linesOf, normaliser } from '../support/answers.ts'
-import type { RunningCluster } from '../support/go-cluster.ts'
+import type { Machine, RunningCluster } from '../support/go-cluster.ts'
+import { until } from '../support/until.ts'
 import { content, lost, pinned } from './ipfs-cluster-ctl-calls.ts'
 
 /** Headers that clients look at. */
-const telling = /^(content-type|location|allow|vary|trailer|www-authenticate|access-control-.*|x-(?!flotilla|request-id).*)$/
+const relevantHeaders = /^(content-type|location|allow|vary|trailer|www-authenticate|access-control-.*|x-(?!flotilla|request-id).*)$/
 
 interface Special {
   readonly headers?: Readonly<Record<string, string>>
@@ -33,7 +33,7 @@ export async function playRequests(cluster: RunningCluster): Promise<ReadonlyMap
     const received = await text(answer)
     const shown = Object.entries(answer.headersDistinct)
       // An answer without a body has no trailer that could be announced.
-      .filter(([name]) => telling.test(name) && !(name === 'trailer' && answer.statusCode === 204))
+      .filter(([name]) => relevantHeaders.test(name) && !(name === 'trailer' && answer.statusCode === 204))
       .flatMap(([name, values = []]) => values.map(value => `${name}: ${value}`))
     const trailers = Object.entries(answer.trailers)
       .filter(([name]) => !name.startsWith('x-flotilla'))
@@ -87,8 +87,8 @@ export async function playRequests(cluster: RunningCluster): Promise<ReadonlyMap
   ]) {
     await ask(`POST /pins/${a}?${option}`)
   }
-  // The other peers of ipfs-cluster hear of a change later, and until then the pin looks pinned there.
-  await sleep(2_000)
+  // The other peers of ipfs-cluster apply a change later, and until then the pin looks pinned there.
+  await until('all peers have the same pin', async () => new Set(await Promise.all(machines.map(machine => pinAt(machine, a)))).size === 1)
   await pinned(first, [a, b])
   await ask(`GET /pins?cids=${a},${b}`)
   await ask('GET /pins?cids=x')
@@ -159,4 +159,10 @@ function documents(body: string): readonly string[] {
   } catch {
     return lines
   }
+}
+
+/** The JSON of a pin as one peer has it. Peers without a password ignore the login. */
+async function pinAt({ rest }: Machine, cid: string): Promise<string> {
+  const headers = { authorization: `Basic ${btoa('ann:hunter2')}` }
+  return (await fetch(`${urlOf(socketAddressOf(rest))}/allocations/${cid}`, { headers })).text()
 }

@@ -2,6 +2,7 @@
  * What clients of ipfs-cluster see is what they saw: the same calls are made to a cluster of ipfs-cluster 1.1.6 and to one of flotilla that has taken over its
  * machines, and the answers are compared. Differences that are meant are in `ipfs-cluster-ctl-differences.ts`.
  */
+
 import assert from 'node:assert/strict'
 import { createReadStream } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
@@ -11,13 +12,14 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { compare } from '../support/answers.ts'
 import { npmPackages } from '../support/client-programs.ts'
-import { Machines, missingAnchors, type RunningCluster } from '../support/go-cluster.ts'
+import { Machines, type RunningCluster } from '../support/go-cluster.ts'
+import { withoutIpfsCluster } from '../support/optional-programs.ts'
 import { makeFiles, playCtl } from './ipfs-cluster-ctl-calls.ts'
 import { packages, playClients } from './ipfs-cluster-ctl-clients.ts'
 import { differences } from './ipfs-cluster-ctl-differences.ts'
 import { playRequests } from './ipfs-cluster-ctl-requests.ts'
 
-const skip = missingAnchors('ipfs-cluster-service', 'ipfs-cluster-ctl')
+const skip = withoutIpfsCluster
 
 test('clients of ipfs-cluster get the same answers', { skip, timeout: 900_000 }, async t => {
   await using machines = await Machines.open('crdt', [{}, { CLUSTER_RESTAPI_BASICAUTHCREDENTIALS: 'ann:hunter2' }])

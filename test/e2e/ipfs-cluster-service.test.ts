@@ -1,12 +1,9 @@
-/**
- * The files of ipfs-cluster 1.1.6 and ours, with the real program on the other side. It is looked for in the folder `ANCHORS`, as by the benches; `go build`
- * makes it from github.com/ipfs-cluster/ipfs-cluster/cmd/ipfs-cluster-service.
- */
+/** The files of ipfs-cluster 1.1.6 and ours, with the real program on the other side. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { createWriteStream, existsSync } from 'node:fs'
+import { createWriteStream } from 'node:fs'
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
-import { homedir, tmpdir } from 'node:os'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
@@ -16,10 +13,11 @@ import { exportBytes } from '../../src/pin-files/lines.ts'
 import type { Pin } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
 import { bin } from '../support/command.ts'
+import { ipfsClusterFolder, withoutIpfsCluster } from '../support/optional-programs.ts'
 import { examplePin } from '../support/pins.ts'
 
-const program = join(process.env.ANCHORS ?? join(homedir(), '.cache/flotilla-anchors'), 'ipfs-cluster-service')
-const skip = existsSync(program) ? false : `there is no ${program}: the variable ANCHORS names the folder of ipfs-cluster-service`
+const program = join(ipfsClusterFolder, 'ipfs-cluster-service')
+const skip = withoutIpfsCluster
 
 test('ipfs-cluster loads the service.json that init writes', { skip }, async () => {
   await using folder = await temporaryFolder()

@@ -1,14 +1,16 @@
 /** kill -9, on real processes under load. */
+
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { Cid } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
-import { LocalCluster } from '../support/local-cluster.ts'
+import { isRunning, LocalCluster } from '../support/local-cluster.ts'
+import { checkDuration } from '../support/long-run.ts'
 import { until } from '../support/until.ts'
 
 describe('processes that are killed', () => {
   for (const victim of ['leader', 'follower'] as const) {
-    test(`the ${victim} is killed while a client pins through another peer: no error, a gap under three seconds, nothing lost`, async () => {
+    test(`the ${victim} is killed while a client pins through another peer: no error, nothing lost`, async () => {
       await using cluster = await LocalCluster.start()
       const leader = await cluster.leader()
       const killed = victim === 'leader' ? leader : [0, 1, 2].find(number => number !== leader)!
@@ -17,21 +19,15 @@ describe('processes that are killed', () => {
       const answered: Cid[] = []
       let longestMs = 0
       let last = performance.now()
-      const end = last + 6_000
-      let isKilled = false
-      while (performance.now() < end) {
-        if (!isKilled && answered.length >= 50) {
-          await cluster.kill(killed)
-          isKilled = true
-        }
+      while (answered.length < 200) {
+        if (answered.length === 50) await cluster.kill(killed)
         const cid = inline(`kill ${victim} ${answered.length}`)
         await client.pin(cid)
         answered.push(cid)
         longestMs = Math.max(longestMs, performance.now() - last)
         last = performance.now()
       }
-      assert.ok(isKilled)
-      assert.ok(longestMs < 3_000, `the longest gap was ${longestMs} ms`)
+      checkDuration('the longest gap', { tookMs: longestMs, limitMs: 3_000 })
       cluster.restart(killed)
       for (const number of [0, 1, 2]) {
         await until(
@@ -46,14 +42,16 @@ describe('processes that are killed', () => {
     })
   }
 
-  test('Ctrl-C stops everything within five seconds, and the next start comes back with all pins', async () => {
+  test('Ctrl-C stops all peers, and the next start comes back with all pins', async () => {
     const first = await LocalCluster.start()
     const cid = inline('still there')
     {
       await using client = first.client(0)
       await client.pin(cid)
     }
-    assert.ok((await first.stop()) < 5_000)
+    const pids = await Promise.all([0, 1, 2].map(number => first.pidOf(number)))
+    checkDuration('stopping', { tookMs: await first.stop(), limitMs: 5_000 })
+    assert.deepEqual(pids.filter(isRunning), [])
     await using again = await LocalCluster.start({ dir: first.dir, basePort: first.basePort })
     for (const number of [0, 1, 2]) assert.ok((await again.agreed(number)).has(cid))
   })

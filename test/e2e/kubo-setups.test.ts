@@ -7,14 +7,14 @@ import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { parseAllDocuments } from 'yaml'
-import { ensureKubo } from '../../cli/up/kubo-binary.ts'
 import type { FlotillaClient } from '../../src/client.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import { DaemonProcess } from '../support/daemon-process.ts'
+import { kuboProgram } from '../support/kubo.ts'
 import { type Machine, Machines, whyNoMachines } from '../support/machines.ts'
 import { until } from '../support/until.ts'
 
-const options = { skip: whyNoMachines() ?? false, timeout: 170_000 }
+const options = { skip: whyNoMachines() ?? false, timeout: 300_000 }
 type Shell = (command: string) => Promise<string>
 type Three<T> = [T, T, T]
 
@@ -25,7 +25,7 @@ const ip = (machine: Machine, words: string) => execFileSync('ip', ['-n', machin
 async function startKubo(machine: Machine, script: string, stack: AsyncDisposableStack): Promise<Shell> {
   const bin = `${machine.folder}-bin`
   mkdirSync(bin)
-  symlinkSync(await ensureKubo({ say: line => console.log(line) }), join(bin, 'ipfs'))
+  symlinkSync(await kuboProgram(), join(bin, 'ipfs'))
   const env = { ...process.env, PATH: `${bin}:${process.env.PATH}`, IPFS_PATH: `${machine.folder}-kubo` }
   const shell = ['netns', 'exec', machine.namespace, 'sh', '-ec']
   const daemon = new DaemonProcess(['ip', ...shell, script], { env })

@@ -1,14 +1,16 @@
 /** What is agreed and held after random calls through all APIs, with kills and garbage collections in between, is what docs/reference/pins.md says. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../sim/random.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
+import { runsFactor, testSeed } from '../support/long-run.ts'
 import { PinLifecycle } from '../support/pin-lifecycle.ts'
 
-const seeds = process.env.SEEDS?.split(',').map(Number) ?? [1]
+const firstSeed = testSeed()
 const steps = 100
 
-for (const seed of seeds) {
+for (let seed = firstSeed; seed < firstSeed + runsFactor; seed++) {
   test(`${steps} random calls, seed ${seed}: pins, blocks and the pins that people made are what the tables say`, {
     timeout: 300_000
   }, async () => {

@@ -11,7 +11,7 @@ import { TestKubo } from '../support/kubo.ts'
 test('Kubo takes a list with its name, and refuses an older one', async () => {
   // Without routing, Kubo takes every name and finds none.
   await using daemon = await TestKubo.start({ configure: config => void (config.Routing = { Type: 'dhtserver' }) })
-  await using kubo = new Kubo({ api: daemon.address, requestTimeoutMs: 5_000, pinTimeoutMs: 5_000, unpinTimeoutMs: 5_000 })
+  await using kubo = new Kubo({ api: daemon.address, requestTimeoutMs: 30_000, pinTimeoutMs: 30_000, unpinTimeoutMs: 30_000 })
   const { blocks } = kubo
   const shard = encodeShard([{ cid: testCid('nobody has this'), size: 1, name: 'lost' }])
   const shards = [{ link: linkOf(shard), pins: 1, bytes: 1 }]

@@ -2,6 +2,7 @@
  * schemathesis makes requests from `GET /openapi.json`, and finds no failure of the peer and no answer that is not described. It comes from PyPI, once, and is
  * kept in the cache. The requests are the same each time; `FUZZING_SECONDS=300` adds random ones for this time.
  */
+
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -13,9 +14,10 @@ import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 import { pythonWith } from '../support/client-programs.ts'
 import { TestDaemon } from '../support/daemon.ts'
 import { TestKubo } from '../support/kubo.ts'
+import { givenSeed } from '../support/long-run.ts'
 
 const version = '4.32.5'
-const seed = 7
+const seed = givenSeed ?? 7
 const fuzzingSeconds = Number(process.env.FUZZING_SECONDS ?? 0)
 
 const left = [

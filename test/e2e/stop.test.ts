@@ -1,14 +1,16 @@
 /** SIGTERM, on real processes under load. */
+
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { isFault } from '../../src/errors.ts'
 import type { Cid } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
-import { LocalCluster } from '../support/local-cluster.ts'
+import { isRunning, LocalCluster } from '../support/local-cluster.ts'
+import { checkDuration } from '../support/long-run.ts'
 import { until } from '../support/until.ts'
 
 describe('processes that get SIGTERM', () => {
-  test('the leader is told to stop while a client pins through another peer: it hands over, one election, no error, nothing lost', async t => {
+  test('the leader gets SIGTERM while a client pins through another peer: it hands over, one election, no error, nothing lost', async () => {
     await using cluster = await LocalCluster.start()
     const leader = await cluster.leader()
     const [through = 0, other = 0] = [0, 1, 2].filter(number => number !== leader)
@@ -16,6 +18,7 @@ describe('processes that get SIGTERM', () => {
     await using witness = cluster.client(other)
     const termOf = async () => (await witness.overview()).term
     const term = await termOf()
+    const pid = await cluster.pidOf(leader)
     const answered: Cid[] = []
     let longestMs = 0
     let last = performance.now()
@@ -27,10 +30,11 @@ describe('processes that get SIGTERM', () => {
       longestMs = Math.max(longestMs, performance.now() - last)
       last = performance.now()
     }
-    t.diagnostic(`the longest gap was ${longestMs.toFixed(0)} ms`)
-    // One election, that of the successor. Had anybody missed the leader first, there would have been candidates, and a gap of an election timeout.
+    // The successor is elected at once. Without the transfer there would be a gap of an election timeout.
     assert.equal(await until('the next term', async () => (await termOf()) > term && termOf()), term + 1)
-    assert.ok(longestMs < 1_000, `the longest gap was ${longestMs} ms`)
+    assert.match(await cluster.log(leader), /handing leadership over/)
+    checkDuration('the longest gap', { tookMs: longestMs, limitMs: 1_000 })
+    await until('its process ends', () => !isRunning(pid))
     cluster.restart(leader)
     await until(
       `the one that stopped has all ${answered.length} pins`,

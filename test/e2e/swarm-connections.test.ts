@@ -1,4 +1,5 @@
 /** Kubos that nothing else brings together: no DHT, no mDNS, no bootstrap nodes. */
+
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
@@ -6,6 +7,7 @@ import { parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { Daemons } from '../support/daemons.ts'
 import { TestKubo } from '../support/kubo.ts'
+import { timed } from '../support/long-run.ts'
 import { until } from '../support/until.ts'
 
 /** Content that no other Kubo has yet. */
@@ -16,7 +18,7 @@ async function add(kubo: TestKubo): Promise<Cid> {
   return parseCid((JSON.parse(text) as { Hash: string }).Hash)
 }
 
-test('all copies arrive, and Kubos that lost each other are connected again within seconds', async () => {
+test('all copies arrive, and Kubos that lost each other are connected again', async () => {
   await using stack = new AsyncDisposableStack()
   const kubos = [stack.use(await TestKubo.start()), stack.use(await TestKubo.start())] as const
   const [first, second] = kubos
@@ -30,7 +32,7 @@ test('all copies arrive, and Kubos that lost each other are connected again with
     const cids = await Promise.all(Array.from({ length: 20 }, () => add(first)))
     await Promise.all(cids.map(cid => client.pin(cid)))
     const has = async (cid: Cid) => (await second.call(`pin/ls?arg=${cid}&type=recursive`)).status === 200
-    await until('all copies', async () => (await Promise.all(cids.map(has))).every(Boolean), 20_000)
+    await until('all copies', async () => (await Promise.all(cids.map(has))).every(Boolean))
   }
   const isConnected = async () => (await second.call('swarm/peers')).text.includes(first.id)
   await arrive()
@@ -38,10 +40,10 @@ test('all copies arrive, and Kubos that lost each other are connected again with
 
   await second.call(`swarm/disconnect?arg=/p2p/${first.id}`)
   assert.equal(await isConnected(), false)
-  await until('they are connected again', isConnected, 15_000)
+  await timed('reconnecting', 15_000, () => until('they are connected again', isConnected))
 
   await second.kill()
   await second.run()
-  await until('the new process is connected', isConnected, 15_000)
+  await timed('connecting the new process', 15_000, () => until('the new process is connected', isConnected))
   await arrive()
 })

@@ -112,8 +112,7 @@ test('while a member runs version 0.1.0, no token is made, and the refusal names
 }, async () => {
   await using earlier = await checkout(releases['0.1.0'])
   await using cluster = await LocalCluster.start({ peers: 2, program: earlier.program })
-  await cluster.kill(0, 'SIGTERM')
-  await new Promise(resolve => setTimeout(resolve, 1_000))
+  await cluster.terminate(0)
   cluster.restart(0)
   await using client = cluster.client(0)
   await until(

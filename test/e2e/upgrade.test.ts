@@ -1,4 +1,5 @@
 /** A cluster of the released version becomes one of this version, peer by peer, while clients pin and unpin. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -9,6 +10,7 @@ import { parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
+import { checkDuration } from '../support/long-run.ts'
 import { checkout, isKnown, released, releases } from '../support/releases.ts'
 import { until } from '../support/until.ts'
 
@@ -33,7 +35,7 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
         const old = inline(`upgrade ${count - 20}`)
         if (count % 5 === 0 && wanted.delete(old)) await client.unpin(old)
       } catch (error) {
-        // The peer was told to stop in this moment, or leads no more: asked again, the next one does it.
+        // The peer is stopping, or has just lost leadership. The call is repeated.
         if (!(['peer_unreachable', 'no_leader', 'outcome_unknown', 'not_ready'] as const).some(code => isFault(error, code))) throw error
         count--
       }
@@ -60,8 +62,7 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
   await ofSite(0, client => client.pin(owned, { name: 'site/index' }))
   for (const number of [0, 1, 2]) {
     down = number
-    await cluster.kill(number, 'SIGTERM')
-    await sleep(500)
+    await cluster.terminate(number)
     cluster.restart(number)
     await using client = cluster.client(number)
     const isBack = async () => (await client.overview()).votersReached === 3 && (await client.allocation(files[0] as Cid)) !== undefined
@@ -77,10 +78,10 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
     for (const cid of files.slice(0, 3))
       await client.pin(cid, { name: `step ${number}`, replicationMin: 1 + (number % 2), replicationMax: 2 })
   }
+  await Promise.race([load, until('the load has made 50 pins', () => wanted.size > 50)])
   hasEnded = true
   await load
-  assert.ok(wanted.size > 50, `only ${wanted.size} pins were made`)
-  assert.ok(longestMs < 15_000, `a call took ${longestMs} ms`)
+  checkDuration('the longest call', { tookMs: longestMs, limitMs: 15_000 })
   for (const cid of files) wanted.add(cid)
   for (const number of [0, 1, 2]) {
     await using client = cluster.client(number)

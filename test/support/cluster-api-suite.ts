@@ -20,8 +20,8 @@ interface Subject extends AsyncDisposable {
 /** A CID that is never pinned. */
 const unpinned = parseCid('bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy')
 
-export function clusterApiSuite(name: string, open: () => Promise<Subject>): void {
-  suite(`${name} keeps the promises of ClusterApi`, () => {
+export function clusterApiSuite(name: string, open: () => Promise<Subject>, { skip = false }: { skip?: string | false } = {}): void {
+  suite(`${name} keeps the promises of ClusterApi`, { skip }, () => {
     test('the peer that answers describes itself as a member', async () => {
       await using subject = await open()
       const info = await subject.api.id()

@@ -1,9 +1,16 @@
-/** fast-check with one seed for all properties that name none, so that a failure can be repeated. `TEST_SEED` chooses another one. */
-import fc from 'fast-check'
+/** fast-check with a printed seed, so that a failure can be repeated. The long run changes the seed and the number of runs. */
+import * as fc from 'fast-check'
+import { givenSeed, runsFactor, testSeed } from './long-run.ts'
 
-const seed = Number(process.env.TEST_SEED ?? 1)
-if (!Number.isSafeInteger(seed)) throw new Error(`TEST_SEED is "${process.env.TEST_SEED}": expected a whole number`)
-fc.configureGlobal({ seed })
-console.log(`Property tests use seed ${seed}, unless they name their own`)
+fc.configureGlobal({ seed: testSeed() })
 
-export { default } from 'fast-check'
+export * from 'fast-check'
+export * as default from './fast-check.ts'
+
+/** Replaces the `assert` of the line above. The cast restores its overloads for synchronous and asynchronous properties. */
+export const assert = (<T>(property: fc.IRawProperty<T>, { numRuns = 100, ...parameters }: fc.Parameters<T> = {}) =>
+  fc.assert(property, {
+    ...parameters,
+    numRuns: numRuns * runsFactor,
+    ...(givenSeed !== undefined && { seed: givenSeed })
+  })) as typeof fc.assert

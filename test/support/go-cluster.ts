@@ -1,6 +1,5 @@
 /**
- * Three machines that run ipfs-cluster 1.1.6 and then flotilla, with the same ports, names, identities, configuration and Kubos. The folder
- * `ANCHORS` has the programs of ipfs-cluster; `go build` makes them from github.com/ipfs-cluster/ipfs-cluster/cmd.
+ * Three machines that run ipfs-cluster 1.1.6 and then flotilla, with the same ports, names, identities, configuration and Kubos.
  */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -11,20 +10,11 @@ import { promisify } from 'node:util'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 import { DaemonProcess, ownDaemon } from './daemon-process.ts'
 import { type KuboConfig, TestKubo } from './kubo.ts'
+import { ipfsClusterFolder } from './optional-programs.ts'
 import { freeBase } from './ports.ts'
 import { until } from './until.ts'
 
 const run = promisify(execFile)
-
-/** Folder with the programs of ipfs-cluster. */
-export const anchors = process.env.ANCHORS ?? ''
-
-/** The reason why tests cannot use these programs; `false` if they can. */
-export function missingAnchors(...programs: readonly string[]): string | false {
-  if (anchors === '') return 'the variable ANCHORS does not name a folder with ipfs-cluster-service and ipfs-cluster-ctl'
-  const missing = programs.filter(program => !existsSync(join(anchors, program)))
-  return missing.length > 0 && `there is no ${missing.join(' and no ')} in ${anchors}`
-}
 
 export interface Machine {
   readonly name: string
@@ -42,7 +32,7 @@ export interface RunningCluster extends AsyncDisposable {
   readonly machines: readonly Machine[]
 }
 
-/** Less than any disk has: ipfs-cluster does not look at the disk when it tells the free space. */
+/** Less than any disk has: ipfs-cluster does not look at the disk when it reports the free space. */
 const limited = (config: KuboConfig) => Object.assign(config.Datastore ?? {}, { StorageMax: '5GB' })
 
 export class Machines implements AsyncDisposable {
@@ -87,7 +77,9 @@ export class Machines implements AsyncDisposable {
             CLUSTER_MONITORPINGINTERVAL: '2s',
             ...special[number]
           }
-          await run(join(anchors, 'ipfs-cluster-service'), ['init', '--consensus', consensus], { env: { ...process.env, ...variables } })
+          await run(join(ipfsClusterFolder, 'ipfs-cluster-service'), ['init', '--consensus', consensus], {
+            env: { ...process.env, ...variables }
+          })
           const { id } = JSON.parse(await readFile(join(own, 'identity.json'), 'utf8')) as { id: string }
           return { name: `peer-${number}`, id, rest: at(0), listen: at(2), home, kubo }
         })
@@ -124,7 +116,7 @@ export class Machines implements AsyncDisposable {
       const isNew = !['raft', 'pebble'].some(data => existsSync(join(home, '.ipfs-cluster', data)))
       const words = ['daemon', ...(number > 0 && isNew ? ['--bootstrap', String(addresses[0])] : [])]
       const env = { ...process.env, IPFS_CLUSTER_PATH: join(home, '.ipfs-cluster'), CLUSTER_PEERADDRESSES: addresses.join(',') }
-      const daemon = new DaemonProcess([join(anchors, 'ipfs-cluster-service'), ...words], { env })
+      const daemon = new DaemonProcess([join(ipfsClusterFolder, 'ipfs-cluster-service'), ...words], { env })
       daemons.push(daemon)
       if (isNew) await daemon.says('** IPFS Cluster is READY **')
     }

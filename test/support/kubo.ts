@@ -23,6 +23,14 @@ export interface KuboOptions {
   readonly authorization?: string | undefined
 }
 
+let program: Promise<string> | undefined
+
+/** The path of Kubo. It is looked up once, because each lookup starts the program. */
+export function kuboProgram(): Promise<string> {
+  program ??= ensureKubo({ say: line => console.log(line) })
+  return program
+}
+
 export class TestKubo implements AsyncDisposable {
   readonly folder: string
   readonly rpc: number
@@ -60,7 +68,7 @@ export class TestKubo implements AsyncDisposable {
 
   /** Makes a repository without starting the daemon. */
   static async prepare({ like, configure, authorization, within = tmpdir() }: KuboOptions = {}): Promise<TestKubo> {
-    const binary = await ensureKubo({ say: line => console.log(line) })
+    const binary = await kuboProgram()
     const folder = await mkdtemp(join(within, 'flotilla-kubo-'))
     if (like) await cp(like.folder, folder, { recursive: true, filter: path => !path.endsWith('repo.lock') && !path.endsWith('/api') })
     const kubo = new TestKubo(folder, { binary, authorization }, await freePorts())

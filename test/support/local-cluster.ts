@@ -5,11 +5,11 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { ensureKubo } from '../../cli/up/kubo-binary.ts'
 import { FlotillaClient } from '../../src/client.ts'
 import { bin } from './command.ts'
 import { type Command, DaemonProcess, ownDaemon } from './daemon-process.ts'
 import { killOnExit } from './kill-on-exit.ts'
+import { kuboProgram } from './kubo.ts'
 import { freeBase } from './ports.ts'
 import { until } from './until.ts'
 
@@ -64,7 +64,7 @@ export class LocalCluster implements AsyncDisposable {
     const folder = dir ?? (await mkdtemp(join(tmpdir(), 'flotilla-e2e-')))
     const port = basePort ?? (await freeBase(peers))
     const words = ['up', '--json', '--peers', String(peers), '--dir', folder, '--base-port', String(port)]
-    if (!choosesNode) words.push('--ipfs', await ensureKubo({ say: line => console.log(line) }))
+    if (!choosesNode) words.push('--ipfs', await kuboProgram())
     const up = killOnExit(spawn(process.execPath, [program, ...words], { stdio: ['ignore', 'pipe', 'pipe'] }))
     let output = ''
     let complaint = ''
@@ -120,6 +120,18 @@ export class LocalCluster implements AsyncDisposable {
     process.kill(await this.pidOf(number), signal)
   }
 
+  /** Sends SIGTERM to a peer, and waits until its process has ended. */
+  async terminate(number: number): Promise<void> {
+    const pid = await this.pidOf(number)
+    process.kill(pid, 'SIGTERM')
+    await until(`peer ${number} ends`, () => !isRunning(pid))
+  }
+
+  /** The log of a peer as `up` has started it. */
+  log(number: number): Promise<string> {
+    return readFile(join(this.peer(number).dir, 'log'), 'utf8')
+  }
+
   /** The current process of a peer, which may have been restarted. */
   async pidOf(number: number): Promise<number> {
     const [pid = ''] = (await readFile(join(this.peer(number).dir, 'pid'), 'utf8')).split(' ')
@@ -162,5 +174,13 @@ export class LocalCluster implements AsyncDisposable {
     await this.stop()
     await Promise.all(this.#restarted.map(daemon => daemon.stop()))
     await rm(this.dir, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 })
+  }
+}
+
+export function isRunning(pid: number): boolean {
+  try {
+    return process.kill(pid, 0)
+  } catch {
+    return false
   }
 }

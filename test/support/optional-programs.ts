@@ -15,7 +15,7 @@ const cache = join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'flo
 const rocksDbVersion = manifest.peerDependencies.rocksdb
 const ipfsClusterVersion = '1.1.6'
 
-export const optionalPrograms = {
+const optionalPrograms = {
   rocksdb: { folder: join(cache, 'rocksdb', rocksDbVersion), build: buildRocksDb },
   'ipfs-cluster': { folder: join(cache, 'ipfs-cluster', ipfsClusterVersion), build: buildIpfsCluster }
 }
@@ -24,6 +24,10 @@ export const optionalPrograms = {
 export const rocksDbFolder = process.env.FLOTILLA_ROCKSDB ?? join(optionalPrograms.rocksdb.folder, 'node_modules/rocksdb')
 /** The folder with `ipfs-cluster-service` and `ipfs-cluster-ctl`. It may not exist. */
 export const ipfsClusterFolder = process.env.ANCHORS || optionalPrograms['ipfs-cluster'].folder
+/** The reason to skip the tests that need ipfs-cluster; `false` if it is there. */
+export const withoutIpfsCluster =
+  !['service', 'ctl'].every(name => existsSync(join(ipfsClusterFolder, `ipfs-cluster-${name}`))) &&
+  `ipfs-cluster is not in ${ipfsClusterFolder}: "npm run test:all -- --build" builds it`
 
 /**
  * From source, as in the Dockerfile, because the prebuilt binary aborts on Node 22 and later. Unlike there, it is compiled unoptimised and as

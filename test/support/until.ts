@@ -1,8 +1,11 @@
 /** Waits for a condition, not for a fixed time. */
 import { setTimeout as sleep } from 'node:timers/promises'
 
-/** @throws Error with `what` if the condition is not true within `timeoutMs` */
-export async function until<T>(what: string, condition: () => T | Promise<T>, timeoutMs = 10_000): Promise<NonNullable<T>> {
+/**
+ * @param timeoutMs only ends a test that hangs: it must be generous enough for a busy machine
+ * @throws Error with `what` if the condition is not true by then
+ */
+export async function until<T>(what: string, condition: () => T | Promise<T>, timeoutMs = 30_000): Promise<NonNullable<T>> {
   const end = performance.now() + timeoutMs
   for (;;) {
     const began = performance.now()
@@ -10,7 +13,7 @@ export async function until<T>(what: string, condition: () => T | Promise<T>, ti
     if (value) return value as NonNullable<T>
     const now = performance.now()
     if (now > end) throw new Error(`${what}: did not happen within ${timeoutMs} ms`)
-    // A question that takes long is asked less often: otherwise those who wait take the processor from what they wait for.
+    // An expensive condition is polled less often, so that polling leaves the processor to what it waits for.
     await sleep(Math.min(Math.max(leastMs, 3 * (now - began)), mostMs))
   }
 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { chmod, chown, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
-import { homedir, tmpdir } from 'node:os'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, test } from 'node:test'
 import { key, numberKey, prefixRange } from '../../../cluster/state/keys.ts'
@@ -11,6 +11,7 @@ import { openStore } from '../../../cluster/state/open-store.ts'
 import { canLoad, findRocksDb } from '../../../cluster/state/rocksdb.ts'
 import type { Engine } from '../../../cluster/state/store.ts'
 import { isFault } from '../../../src/errors.ts'
+import { rocksDbFolder } from '../../support/optional-programs.ts'
 import { bytes, everything, put, rows, text } from '../../support/store.ts'
 import { until } from '../../support/until.ts'
 
@@ -37,16 +38,14 @@ async function bytesOf(folder: string): Promise<number> {
   return (await Promise.all(sizes)).reduce((sum, size) => sum + size, 0)
 }
 
-/** RocksDB is installed by whoever wants it: in this checkout, or where FLOTILLA_ROCKSDB says. */
-const rocksFolder = process.env.FLOTILLA_ROCKSDB ?? join(homedir(), '.cache/flotilla-rocksdb/node_modules/rocksdb')
-const rocksPath = findRocksDb(rocksFolder) ?? findRocksDb()
-const rocksdb = rocksPath !== undefined && (await canLoad(rocksPath)) ? rocksFolder : undefined
+const rocksPath = findRocksDb(rocksDbFolder) ?? findRocksDb()
+const rocksdb = rocksPath !== undefined && (await canLoad(rocksPath)) ? rocksDbFolder : undefined
 
 const engines: readonly { engine: Engine; skip: string | false }[] = [
   { engine: 'leveldb', skip: false },
   {
     engine: 'rocksdb',
-    skip: rocksdb === undefined ? 'the npm package rocksdb is not installed, or its binding does not load on this Node.js' : false
+    skip: rocksdb === undefined ? 'RocksDB is not built: "npm run test:all -- --build" builds it' : false
   }
 ]
 
@@ -56,8 +55,8 @@ for (const { engine, skip } of engines) {
     test(`store on ${engine}`, { skip }, () => {})
     continue
   }
-  describe(`store on ${engine}`, async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'flotilla-store-'))
+  const folder = await mkdtemp(join(tmpdir(), 'flotilla-store-'))
+  describe(`store on ${engine}`, () => {
     after(() => rm(folder, { recursive: true, force: true }))
     let opened = 0
     const open = (name = String(opened++)) => openStore(join(folder, name), { engine, rocksdb })

@@ -20,12 +20,12 @@ describe('the comparer', () => {
   })
   after(() => owned.disposeAsync())
 
-  async function fieldsThat(title: string, changes: RelayChanges): Promise<readonly string[]> {
+  async function fieldsThat(title: string, changes: RelayChanges, limitMs?: number): Promise<readonly string[]> {
     await using relay = new Relay()
     const port = await relay.open(twin.rpc, changes)
     const one = allCases(content).find(one => one.title === title) as Case
     assert.ok(one, `there is a case ${title}`)
-    const found = await ask(one, { where: kubo.rpc, kubo }, { where: port, kubo: twin }, 3_000)
+    const found = await ask(one, { where: kubo.rpc, kubo }, { where: port, kubo: twin }, limitMs)
     return found.map(({ field }) => field)
   }
   const replacing = (from: string | RegExp, to: string) => (bytes: Buffer) =>
@@ -66,7 +66,9 @@ describe('the comparer', () => {
   ]
   for (const [what, title, field, changes] of breaks) {
     test(`notices ${what}`, async () => {
-      assert.ok((await fieldsThat(title, changes)).includes(field))
+      // These two wait for bytes that never come.
+      const limitMs = field === 'end' || field === 'answers' ? 3_000 : undefined
+      assert.ok((await fieldsThat(title, changes, limitMs)).includes(field))
     })
   }
 })

@@ -1,9 +1,11 @@
 /** The proxy of a peer without a quorum, and of one whose leader is killed in the middle of a pin. */
+
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { testCid } from '../../support/cids.ts'
 import { exchange, multipart, multipartType, request } from '../../support/http-bytes.ts'
 import { LocalCluster } from '../../support/local-cluster.ts'
+import { timed } from '../../support/long-run.ts'
 import { until } from '../../support/until.ts'
 
 const portOf = (address: string) => Number(/\/tcp\/(\d+)/.exec(address)?.[1])
@@ -15,7 +17,7 @@ describe('a cluster that fails behind its proxies', () => {
   })
   after(() => cluster?.[Symbol.asyncDispose]())
 
-  const ask = (number: number, bytes: Buffer, limitMs = 15_000) =>
+  const ask = (number: number, bytes: Buffer, limitMs = 30_000) =>
     exchange(portOf(cluster.peer(number).door), { steps: [bytes], isLeft: true }, limitMs)
 
   test('the leader is killed during pin add --progress: the call goes on, and ends when the content is there', async () => {
@@ -49,7 +51,7 @@ describe('a cluster that fails behind its proxies', () => {
     await until('all three are back', async () => (await back.overview().catch(() => undefined))?.votersReached === 3, 30_000)
   })
 
-  test('without a quorum what is passed goes on, and what pins is answered in time in the shape of an error', async () => {
+  test('without a quorum what is passed goes on, and what pins is answered in the shape of an error', async () => {
     const left = await cluster.leader()
     for (const number of [0, 1, 2].filter(number => number !== left)) await cluster.kill(number)
     await using client = cluster.client(left)
@@ -70,7 +72,7 @@ describe('a cluster that fails behind its proxies', () => {
       request('POST /api/v0/add?timeout=2s', { headers: [multipartType], body: multipart({ content: 'pinned' }) })
     ]
     // Long before the cluster itself would give up.
-    const recordings = await Promise.all(calls.map(call => ask(left, call, 6_000)))
+    const recordings = await timed('calls with a timeout of 2 s', 6_000, () => Promise.all(calls.map(call => ask(left, call))))
     for (const [number, { answers, end }] of recordings.entries()) {
       const title = String(calls[number]).split('\r\n')[0]
       assert.notEqual(end, 'silent', `${title} is answered`)

@@ -1,10 +1,12 @@
 /** Kubo killed, frozen and started again in the middle of each kind of call. A broken answer never looks finished; afterwards all is as before. */
+
 import assert from 'node:assert/strict'
 import { after, before, beforeEach, describe, test } from 'node:test'
 import { testCid } from '../../support/cids.ts'
 import { TestDaemon } from '../../support/daemon.ts'
 import { type Exchange, exchange, multipart, multipartType, type Recording, request } from '../../support/http-bytes.ts'
 import { TestKubo } from '../../support/kubo.ts'
+import { timed } from '../../support/long-run.ts'
 import { until } from '../../support/until.ts'
 import { type Content, fill } from './case.ts'
 
@@ -49,7 +51,7 @@ describe('a Kubo that fails', () => {
   })
   after(() => owned.disposeAsync())
   beforeEach(async () => {
-    await until('the proxy answers', async () => isOk(await ask(request('POST /api/v0/version'))), 20_000)
+    await until('the proxy answers', async () => isOk(await ask(request('POST /api/v0/version'))))
   })
 
   const ask = (...steps: Exchange['steps']) => exchange(daemon.port, { steps }, 20_000)
@@ -62,7 +64,7 @@ describe('a Kubo that fails', () => {
   }
   /** In an object, as a promise that is returned would be waited for. */
   async function begun(kind: Kind): Promise<{ readonly answer: Promise<Recording> }> {
-    const answer = exchange(daemon.port, { steps: kind.steps(content, uploadOf()), isLeft: true }, 10_000)
+    const answer = exchange(daemon.port, { steps: kind.steps(content, uploadOf()), isLeft: true }, 30_000)
     await until(`${kind.name} is on its way`, async () => (await kubo.running()).includes(kind.command))
     return { answer }
   }
@@ -95,8 +97,8 @@ describe('a Kubo that fails', () => {
 
   for (const kind of kinds.filter(({ command }) => command === 'pin/add')) {
     test(`killed during ${kind.name}: the call ends with its timeout at the latest, as an error, and nothing stays pinned`, async () => {
-      const limited = kind.steps(content, uploadOf()).map(step => Buffer.from(String(step).replace(' HTTP/1.1', '&timeout=2s HTTP/1.1')))
-      const answer = exchange(daemon.port, { steps: limited, isLeft: true }, 15_000)
+      const limited = kind.steps(content, uploadOf()).map(step => Buffer.from(String(step).replace(' HTTP/1.1', '&timeout=5s HTTP/1.1')))
+      const answer = exchange(daemon.port, { steps: limited, isLeft: true }, 30_000)
       await until('it is being fetched', async () => (await kubo.running()).includes(kind.command))
       await whileDead(async () => {
         const recording = await answer
@@ -114,7 +116,8 @@ describe('a Kubo that fails', () => {
   for (const kind of kinds.filter(({ name }) => /passed upload|pinned upload|pinned block/.test(name))) {
     test(`frozen during ${kind.name}: the call waits, and is whole when Kubo goes on`, async () => {
       const upload = uploadOf()
-      const bytes = Buffer.concat(kind.steps(content, upload).map(step => step as Buffer))
+      const steps = Buffer.concat(kind.steps(content, upload).map(step => step as Buffer))
+      const bytes = Buffer.from(steps.toString('latin1').replace('timeout=3s', 'timeout=1m'), 'latin1')
       const rest = upload.subarray(upload.length - 50_000)
       const frozen = Promise.withResolvers<void>()
       const answer = exchange(daemon.port, { steps: [bytes, { when: frozen.promise }, rest], isLeft: true }, 30_000)
@@ -134,7 +137,7 @@ describe('a Kubo that fails', () => {
     })
   }
 
-  test('frozen: calls that have a timeout are answered in time, in the shape of an error', async () => {
+  test('frozen: calls that have a timeout are answered while Kubo is frozen, in the shape of an error', async () => {
     const calls = [
       request(`POST /api/v0/pin/add?arg=${testCid(3)}&timeout=1s`),
       request(`POST /api/v0/pin/rm?arg=${testCid(3)}&timeout=1s`),
@@ -142,7 +145,8 @@ describe('a Kubo that fails', () => {
     ]
     kubo.freeze()
     try {
-      for (const { answers } of await Promise.all(calls.map(call => exchange(daemon.port, { steps: [call], isLeft: true }, 4_000)))) {
+      const askAll = () => Promise.all(calls.map(call => exchange(daemon.port, { steps: [call], isLeft: true })))
+      for (const { answers } of await timed('calls with a timeout of 1 s', 4_000, askAll)) {
         assert.match(answers[0]?.statusLine ?? 'nothing', /^HTTP\/1.1 5\d\d /)
         assert.equal((JSON.parse(String(answers[0]?.body)) as { Type: string }).Type, 'error')
       }

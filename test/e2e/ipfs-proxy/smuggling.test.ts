@@ -11,15 +11,11 @@ import { until } from '../../support/until.ts'
 import { listings, streams } from './odd-requests.ts'
 import { startTwins, type Twins } from './twins.ts'
 
-/** Each run is some streams at once. The README says how to have more. */
-const numRuns = Number(process.env.DOOR_FUZZ_RUNS ?? 250)
-/** The same requests every time, so that what fails is what was changed; other seeds are for whoever looks for more. */
-const seed = Number(process.env.DOOR_FUZZ_SEED ?? 1)
+/** Each run sends up to `atOnce` streams. */
+const numRuns = 250
 const atOnce = 8
 /** A side that says nothing for so long waits for more. */
 const quietMs = 250
-/** The two agree by then, or they never do. */
-const agreedMs = 5_000
 
 /** Behind everything else: an answer to it shows where the stream was understood to its end. */
 const sentinel = 'OPTIONS /api/v0/version HTTP/1.1\r\nHost: sentinel\r\nConnection: close\r\n\r\n'
@@ -44,7 +40,7 @@ describe('the proxy reads requests as Kubo reads them', () => {
     const bytes = Buffer.from(text + sentinel, 'latin1')
     using kubo = new Reading(twins.plain.rpc, bytes, cuts)
     using proxy = new Reading(twins.daemon.port, bytes, cuts)
-    await until('both come to the same', () => kubo.isQuiet && proxy.isQuiet && kubo.outcome === proxy.outcome, agreedMs).catch(() => {
+    await until('both come to the same', () => kubo.isQuiet && proxy.isQuiet && kubo.outcome === proxy.outcome).catch(() => {
       assert.equal(proxy.outcome, kubo.outcome, JSON.stringify(text))
     })
     assert.ok(!proxy.said.includes(marker), `a list of the cluster's came from Kubo: ${JSON.stringify(text)}`)
@@ -54,7 +50,7 @@ describe('the proxy reads requests as Kubo reads them', () => {
     const property = fc.asyncProperty(fc.array(some, { minLength: 1, maxLength: atOnce, size: 'max' }), async streams => {
       await Promise.all(streams.map(compare))
     })
-    await fc.assert(property, { numRuns, seed, endOnFailure: true })
+    await fc.assert(property, { numRuns, endOnFailure: true })
   }
 
   test('the marker pin is listed by Kubo, and not by the cluster', async () => {

@@ -1,0 +1,46 @@
+/**
+ * What differs between the merge gate and `npm run test:long`. The gate uses a fixed seed and asserts no elapsed time. The long run sets
+ * `TEST_SEED`, `TEST_RUNS_FACTOR` and `TEST_TIMED`, and so can you, to repeat one of its files.
+ */
+import assert from 'node:assert/strict'
+import { Random } from '../sim/random.ts'
+
+/** The seed that was asked for. It overrides those that tests name. */
+export const givenSeed = wholeNumberIn('TEST_SEED')
+/** Multiplies the number of inputs of each random test. */
+export const runsFactor = wholeNumberIn('TEST_RUNS_FACTOR') ?? 1
+
+/** The seed for a random test. It is printed, so that a failure can be repeated. */
+export function testSeed(): number {
+  const seed = givenSeed ?? 1
+  console.log(`Random input is drawn with TEST_SEED=${seed}`)
+  return seed
+}
+
+/** A replacement for `Math.random` that starts from {@link testSeed}. */
+export function seededRandom(): () => number {
+  const random = new Random(testSeed())
+  return () => random.next() / 2 ** 32
+}
+
+/** Asserts a duration that the docs promise, but only in the long run, which has the machine to itself. The gate prints it. */
+export function checkDuration(what: string, { tookMs, limitMs }: { readonly tookMs: number; readonly limitMs: number }): void {
+  const message = `${what} took ${Math.round(tookMs)} ms; the long run allows ${limitMs} ms`
+  if (process.env.TEST_TIMED === '1') assert.ok(tookMs < limitMs, message)
+  else console.log(message)
+}
+
+/** Runs `work`, and gives its duration to {@link checkDuration}. */
+export async function timed<T>(what: string, limitMs: number, work: () => Promise<T>): Promise<T> {
+  const beganMs = performance.now()
+  const result = await work()
+  checkDuration(what, { tookMs: performance.now() - beganMs, limitMs })
+  return result
+}
+
+function wholeNumberIn(variable: string): number | undefined {
+  const text = process.env[variable]
+  if (!text) return undefined
+  if (!/^\d{1,9}$/.test(text)) throw new Error(`${variable} is "${text}": expected a whole number`)
+  return Number(text)
+}
