@@ -4,10 +4,10 @@
  */
 
 import { invalid } from './errors.ts'
-import { listField, objectOf, textField } from './json/fields.ts'
+import { objectOf } from './json/fields.ts'
+import { multiaddr, textField, textList } from './json/values.ts'
 import { Secret } from './secret.ts'
 import { isLoopback } from './text/address.ts'
-import { parseMultiaddr } from './text/codec.ts'
 import type { Multiaddr, PeerInfo } from './types.ts'
 
 export interface Invitation {
@@ -55,7 +55,7 @@ export function parseInvitation(text: string): Invitation {
   try {
     const from = objectOf(JSON.parse(document), 'invitation')
     const secret = Buffer.from(textField(from, 'secret'), 'hex')
-    const addresses = listField(from, 'addresses', parseMultiaddr)
+    const addresses = textList(multiaddr).read(from.addresses, 'addresses')
     const clusterId = textField(from, 'cluster')
     if (clusterId === '' || addresses.length === 0 || (secret.length !== 0 && secret.length !== 32)) throw new Error('a part is missing')
     const token = head === heads.withToken ? parseToken(textField(from, 'token')) : null

@@ -1,6 +1,6 @@
 /** `flotilla ipfs gc`: runs garbage collection in the Kubos. */
 
-import { collectedToJson } from '../../src/json/repositories.ts'
+import { collectedJson } from '../../src/json/repositories.ts'
 import type { PeerId } from '../../src/types.ts'
 import { command, group } from '../command.ts'
 import { connect } from '../connection.ts'
@@ -26,7 +26,7 @@ const collectCommand = command({
       if (!options.json) line.show('the Kubos look for blocks that are not pinned')
       for await (const collected of client.collectGarbage({ which: local ? 'local' : 'all' })) {
         const { peer, cid, error } = collected
-        if (options.json) printJson(collectedToJson(collected))
+        if (options.json) printJson(collectedJson.write(collected))
         if (error !== '') errors.push([peer, error])
         if (cid === null) continue
         removed.set(peer, (removed.get(peer) ?? 0) + 1)

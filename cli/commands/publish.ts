@@ -1,7 +1,7 @@
 /** `flotilla publish`: publishes pins, so that anybody can hold copies. */
 
 import { invalid } from '../../src/errors.ts'
-import { publicationToJson } from '../../src/json/publications.ts'
+import { publicationJson } from '../../src/json/publications.ts'
 import { linkIn, type Publication, publisherAddress, requirePublicationName } from '../../src/publications.ts'
 import { withPositional } from '../arguments.ts'
 import { command } from '../command.ts'
@@ -16,7 +16,7 @@ const listCommand = command({
     await using client = connect(options)
     const publications = await client.publications()
     for (const publication of publications) {
-      if (options.json) printJson(publicationToJson(publication))
+      if (options.json) printJson(publicationJson.write(publication))
       else printLines(described(publication))
     }
   }
@@ -111,7 +111,7 @@ export const publishCommand = command({
       hasNames: names ?? before?.hasNames,
       ...(addresses.length > 0 && { addresses })
     })
-    if (options.json) return printJson(publicationToJson(made))
+    if (options.json) return printJson(publicationJson.write(made))
     printLine(`flotilla follow ${made.link} --space 200GB`)
     const isLocal = linkIn(made.link)?.addresses.every(url => /^(localhost|127\.[\d.]+|\[::1\])$/.test(new URL(url).hostname))
     noteLine('Followers run this command, with the space that they want to give. "flotilla publish ls" shows what followers hold.')

@@ -1,6 +1,6 @@
 /** `flotilla secret`: replaces the secret of the network while the cluster runs, and shows the progress. */
 
-import { secretStatusToJson } from '../../src/json/secret.ts'
+import { secretStatusJson } from '../../src/json/secret.ts'
 import type { PeerSecret, SecretStatus } from '../../src/types.ts'
 import { command, group } from '../command.ts'
 import { connect } from '../connection.ts'
@@ -21,7 +21,7 @@ const statusCommand = command({
   async handler(options) {
     await using client = connect(options)
     const status = await client.secretStatus()
-    if (options.json) printJson(secretStatusToJson(status))
+    if (options.json) printJson(secretStatusJson.write(status))
     else if (status.isReplacing) {
       printLines(
         tableOf(
@@ -55,7 +55,7 @@ const replaceCommand = command({
   async handler({ 'keep-old': keepOld, ...options }) {
     await using client = connect(options)
     const status = await client.replaceSecret({ keepOld })
-    if (options.json) return printJson(secretStatusToJson(status))
+    if (options.json) return printJson(secretStatusJson.write(status))
     const where = `${counted(status.peers.length, 'peer')} ${status.peers.length === 1 ? 'has' : 'have'} a new secret, in cluster.secret of service.json`
     printLine(keepOld ? `${where}; the old one is valid until "flotilla secret end-old"` : where)
   }
@@ -67,7 +67,7 @@ const endOldCommand = command({
   async handler(options) {
     await using client = connect(options)
     const status = await client.endOldSecret()
-    if (options.json) printJson(secretStatusToJson(status))
+    if (options.json) printJson(secretStatusJson.write(status))
     else printLine('the old secret is no longer valid')
   }
 })

@@ -1,7 +1,7 @@
 /** `flotilla token`: makes, lists and removes tokens with limited rights. */
 
 import { invalid } from '../../src/errors.ts'
-import { madeTokenToJson, removedTokenToJson, tokenToJson } from '../../src/json/tokens.ts'
+import { newTokenJson, removedTokenJson, tokenJson } from '../../src/json/tokens.ts'
 import { type ListedToken, type Right, requireTokenName, rights } from '../../src/tokens.ts'
 import { command, group } from '../command.ts'
 import { connect } from '../connection.ts'
@@ -39,7 +39,7 @@ const addCommand = command({
       ...(pinsMax !== undefined && { pinsMax }),
       ...(size !== undefined && { bytesMax: parseSize('--max-bytes', size) })
     })
-    if (options.json) printJson(madeTokenToJson(made))
+    if (options.json) printJson(newTokenJson.write(made))
     else printLine(made.token.reveal())
     noteLine('Ports without passwords go on answering callers without a token, who may do everything there: see flotilla.require_token.')
   }
@@ -51,7 +51,7 @@ const listCommand = command({
   async handler(options) {
     await using client = connect(options)
     const tokens = await client.tokens()
-    if (options.json) for (const token of tokens) printJson(tokenToJson(token))
+    if (options.json) for (const token of tokens) printJson(tokenJson.write(token))
     else if (tokens.length > 0)
       printLines(tableOf(['NAME', 'MAY', 'PREFIX', 'PINS', 'BYTES', 'MADE', 'BY', 'UNTIL', 'LAST USED'], tokens.map(rowOf)))
   }
@@ -83,7 +83,7 @@ const removeCommand = command({
   async handler({ name, ...options }) {
     await using client = connect(options)
     const removed = await client.removeToken(name)
-    if (options.json) return printJson(removedTokenToJson(removed))
+    if (options.json) return printJson(removedTokenJson.write(removed))
     const { unconfirmed } = removed
     if (unconfirmed.length > 0)
       noteLine(`${unconfirmed.join(', ')} did not confirm it, and may accept the token until the others are reached again.`)

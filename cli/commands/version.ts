@@ -1,6 +1,6 @@
 /** `flotilla version`: the version of the answering peer. `--version` prints that of the program itself. */
 
-import { versionToJson } from '../../src/json/peers.ts'
+import { versionJson } from '../../src/json/peers.ts'
 import { command } from '../command.ts'
 import { connect } from '../connection.ts'
 import { noteLine, printJson, printLine } from '../output.ts'
@@ -10,7 +10,7 @@ export const versionCommand = command({
   async handler(options) {
     await using client = connect(options)
     const version = await client.version()
-    if (options.json) return printJson(versionToJson(version))
+    if (options.json) return printJson(versionJson.write(version))
     printLine(version)
     const { name } = await client.id()
     if (name.endsWith(withoutKubo))

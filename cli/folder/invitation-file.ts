@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { ClusterError, cannotStart, invalid, messageOf } from '../../src/errors.ts'
 import { type Invitation, looksLikeInvitation, parseInvitation, parseToken } from '../../src/invitation.ts'
-import { listField, objectOf, parsedField, textField } from '../../src/json/fields.ts'
-import { parseMultiaddr } from '../../src/text/codec.ts'
+import { objectOf } from '../../src/json/fields.ts'
+import { multiaddr, nullable, parsed, text, textList } from '../../src/json/values.ts'
 import { contentOf, decodeText, isEmptyIn, textIn, type Variables } from '../config/environment.ts'
 import { readText } from '../config/file.ts'
 import { noteLine } from '../output.ts'
@@ -80,9 +80,9 @@ export async function joinTargetOf(folder: string): Promise<JoinTarget | undefin
   try {
     const from = objectOf(JSON.parse(await readText(file)), 'invitation')
     return {
-      clusterId: textField(from, 'cluster_id'),
-      addresses: listField(from, 'addresses', parseMultiaddr),
-      token: parsedField(from, 'token', parseToken)
+      clusterId: text.read(from.cluster_id, 'cluster_id'),
+      addresses: textList(multiaddr).read(from.addresses, 'addresses'),
+      token: nullable(parsed(parseToken)).read(from.token, 'token')
     }
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined

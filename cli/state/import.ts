@@ -4,7 +4,7 @@
  */
 
 import { ClusterError, invalid } from '../../src/errors.ts'
-import { importProgressToJson } from '../../src/json/import.ts'
+import { importProgressJson } from '../../src/json/import.ts'
 import { withoutLogin } from '../../src/secret.ts'
 import type { ImportOptions, ImportProgress } from '../../src/types.ts'
 import { command } from '../command.ts'
@@ -160,7 +160,7 @@ async function showProgress(
     const way = 'imported pins stay; solve the problem and run it again'
     throw new ClusterError(error.fault, `${error.message} (after at least ${counted(last.pins, 'pin')}: ${way})`, { cause: error })
   }
-  if (json) return printJson(importProgressToJson({ ...last, ...(notes.unknownFields && { unknownFields: notes.unknownFields }) }))
+  if (json) return printJson(importProgressJson.write({ ...last, ...(notes.unknownFields && { unknownFields: notes.unknownFields }) }))
   const would = dryRun ? ' (dry run: nothing was changed)' : ''
   printLine(
     `${counted(last.pins, 'pin')}: ${last.added} added, ${last.replaced} replaced, ${last.unchanged} as they were${leftOut(last)}${would}`

@@ -1,11 +1,12 @@
 /** Options of `POST /add`: the command for Kubo, and the options of the pin. Names and defaults are those of ipfs-cluster. */
+
 import { z } from 'zod'
 import { invalid } from '../../src/errors.ts'
+import { addedFileJson } from '../../src/json/add.ts'
 import type { Query } from '../../src/json/options.ts'
-import { addedJson } from '../../src/json/schemas/content.ts'
-import { type Described, made } from '../../src/json/schemas/made.ts'
 import { parseBoolean } from '../../src/text/codec.ts'
 import type { PinOptions } from '../../src/types.ts'
+import { lazy, type OutputOf } from './lazy-schema.ts'
 import { option, parsed, text } from './options/kinds.ts'
 import { pinOptions, pinOptionsOf } from './options/pin-options.ts'
 import { readOptions } from './options/read-options.ts'
@@ -25,7 +26,7 @@ export interface AddOptions {
 /** Kubo refuses longer pin names. The cluster accepts them. */
 const kuboNameBytesMax = 255
 
-const addOptions = made(() =>
+const addOptions = lazy(() =>
   pinOptions().extend({
     'wrap-with-directory': goBoolean().meta({
       description: '`true`: a folder around everything becomes the only pin',
@@ -65,7 +66,7 @@ export const uploadRoute: RouteDescription = {
     description: 'the files',
     schema: () => z.object({ file: z.string().meta({ contentMediaType: 'application/octet-stream' }) })
   },
-  answers: addedJson,
+  answers: addedFileJson,
   isStream: true,
   headers: { 'X-Chunked-Output': 'marks a stream' },
   errors: { 404: 'the pin in `pin-update` does not exist', 409: 'fewer peers than `replication-min` can take the pin' }
@@ -95,7 +96,7 @@ export function readAddOptions(query: Query): AddOptions {
  * Sets every option that changes a CID, because Kubo's defaults depend on its `Import` settings. A Kubo ignores options that it does not know,
  * and one that lacks the limits of links has these values built in.
  */
-function unixfsOptions(given: Described<typeof addOptions>): Record<string, string> {
+function unixfsOptions(given: OutputOf<typeof addOptions>): Record<string, string> {
   const { hash = 'sha2-256', nocopy: isNotCopied = false } = given
   const isDefaultHash = hash === 'sha2-256'
   const version = given['cid-version'] ?? (isDefaultHash ? '0' : '1')

@@ -2,12 +2,13 @@
  * Sends the change feed: as server-sent events if the client asks for them, otherwise as JSON lines. Each change and each page is encoded
  * once, and shared by all clients.
  */
+
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Reader } from '../../src/api.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import type { Change, FeedPage } from '../../src/feed.ts'
-import { changeToJson, endToJson, placeToJson } from '../../src/json/feed.ts'
+import { changeToJson, cursorLineJson, endLineJson } from '../../src/json/feed.ts'
 import { breakOff } from '../http/closing.ts'
 import { begin } from '../http/reply.ts'
 
@@ -65,7 +66,8 @@ export async function sendFeed(
   } catch (error) {
     reason = messageOf(error)
   }
-  if (!response.destroyed) response.end(method === 'HEAD' ? undefined : format.line(JSON.stringify(endToJson(reason))))
+  if (!response.destroyed)
+    response.end(method === 'HEAD' ? undefined : format.line(JSON.stringify(endLineJson.write({ kind: 'end', reason }))))
   await iterator.return?.()
 }
 
@@ -75,7 +77,7 @@ export function wantsEvents({ headers }: Pick<FastifyRequest, 'headers'>): boole
 
 /** Reports to an `EventSource` why there is no feed now. After any status but 200 it would never reconnect. */
 export function sendEnd(reply: FastifyReply, reason: string): void {
-  begin(reply, 200, headersOf(events)).end(`${events.preamble}${events.line(JSON.stringify(endToJson(reason)))}`)
+  begin(reply, 200, headersOf(events)).end(`${events.preamble}${events.line(JSON.stringify(endLineJson.write({ kind: 'end', reason })))}`)
 }
 
 function headersOf({ type }: Format): OutgoingHttpHeaders {
@@ -87,7 +89,7 @@ function bytesOf(page: FeedPage, { line, encodedPages }: Format): Buffer {
   let bytes = encodedPages.get(page)
   if (bytes === undefined) {
     const changes = page.items.map(change => line(textOf(change)))
-    bytes = Buffer.from(`${changes.join('')}${line(JSON.stringify(placeToJson(page)), page.place)}`)
+    bytes = Buffer.from(`${changes.join('')}${line(JSON.stringify(cursorLineJson.write({ kind: 'place', ...page })), page.place)}`)
     encodedPages.set(page, bytes)
   }
   return bytes

@@ -1,7 +1,8 @@
 /** The connections between peers and between their Kubos, for `GET /health/graph` of ipfs-cluster. */
+
 import type { ClusterApi } from '../../src/api.ts'
 import type { Json } from '../../src/json/fields.ts'
-import { graphToJson } from '../../src/json/monitoring.ts'
+import { graphJson } from '../../src/json/monitoring.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { PeerInfo } from '../../src/types.ts'
 
@@ -24,7 +25,7 @@ export async function graphOf(api: Pick<ClusterApi, 'id' | 'peers'>, { signal }:
   const kuboLinks = new Links(kubos.map(({ id }) => id))
   for (const { id, links = [] } of kubos) for (const other of links) kuboLinks.add(id, other)
 
-  return graphToJson({
+  return graphJson.write({
     answeredBy: self,
     names: Object.fromEntries(members.map(({ id, name }) => [id, name])),
     peerLinks: peerLinks.byNode(),

@@ -2,9 +2,10 @@
  * Metrics and alerts as ipfs-cluster defines them: a metric is a value that a peer reports, with an expiry. Here all values of a peer
  * arrive in one report, so an unreachable peer causes one alert, for its metric `ping`.
  */
+
 import type { ClusterApi } from '../../src/api.ts'
 import type { Json } from '../../src/json/fields.ts'
-import { alertToJson, type Metric, metricToJson } from '../../src/json/monitoring.ts'
+import { alertJson, type Metric, metricJson } from '../../src/json/monitoring.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { PeerHealth, PeerId, PeerInfo } from '../../src/types.ts'
 
@@ -59,7 +60,7 @@ export async function metricsOf(
     .toSorted((a, b) => (a.id < b.id ? -1 : 1))
     .flatMap(peer => {
       const reported = sampler(peer, infos.get(peer.id))
-      return reported === null ? [] : [metricToJson(metricOf(name, { peer, nowMs, ...reported }))]
+      return reported === null ? [] : [metricJson.write(metricOf(name, { peer, nowMs, ...reported }))]
     })
 }
 
@@ -72,7 +73,7 @@ export async function alertsOf(api: Pick<ClusterApi, 'overview'>, { signal }: Ab
     .toSorted((a, b) => a.silentMs - b.silentMs)
     .map(peer => {
       const metric = metricOf('ping', { peer, nowMs, value: pingValue(peer), weight: 0 })
-      return alertToJson({ ...metric, triggeredAt: metric.expireAt })
+      return alertJson.write({ ...metric, triggeredAt: metric.expireAt })
     })
 }
 

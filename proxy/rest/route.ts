@@ -2,7 +2,7 @@
 import type { FastifyReply } from 'fastify'
 import type { z } from 'zod'
 import type { ClusterApi } from '../../src/api.ts'
-import type { Json } from '../../src/json/fields.ts'
+import type { Described, Json } from '../../src/json/fields.ts'
 import type { CallerRights, Right } from '../../src/tokens.ts'
 import type { Method, RouteCall } from '../http/paths.ts'
 
@@ -37,7 +37,7 @@ export interface RouteDescription<Query extends z.ZodObject = z.ZodObject> {
    */
   readonly query?: Schema<Query>
   /** The JSON document of the response, or of each line of a stream. Without it the response is 204. */
-  readonly answers?: Schema<z.ZodType>
+  readonly answers?: Schema<z.ZodType> | Described
   readonly isStream?: boolean
   /** The stream goes on until the client leaves, so it cannot be one list. A client can ask for it as server-sent events. */
   readonly isEndless?: boolean
@@ -58,7 +58,7 @@ export interface RequestBody {
   /** Such as `application/json`. */
   readonly type: string
   readonly description: string
-  readonly schema: Schema<z.ZodType>
+  readonly schema: Schema<z.ZodType> | Described
 }
 
 /** Infers the type of `options` from the route's `query` schema. */

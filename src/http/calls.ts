@@ -13,6 +13,7 @@ import {
   trailerLineHeader,
   trailersOfLine
 } from '../json/fault.ts'
+import type { Codec } from '../json/fields.ts'
 import { linesOf } from '../pin-files/lines.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
 import { requireEscapedLogin, socketAddressOf, urlOf } from '../text/address.ts'
@@ -51,6 +52,8 @@ export type Call = Abortable & {
   /** Whether this item is always the last one, so that a stream which ends with it is whole even if its trailers are lost. */
   readonly isLast?: (item: never) => boolean
 }
+
+type Decoder<T> = Pick<Codec<T>, 'read'>
 
 interface FormCall {
   readonly path: string
@@ -168,34 +171,38 @@ export class HttpCalls implements AsyncDisposable {
   /** A body can be sent only once, so a peer that serves is found before. */
   async #findServer({ signal }: Abortable): Promise<void> {
     if (this.#servers.length === 1) return
-    const reply = await this.request('/version', { signal })
-    await reply.body.dump()
+    await this.perform('/version', { signal })
+  }
+
+  /** A call whose response body is not needed. */
+  async perform(path: string, call: Call): Promise<void> {
+    await (await this.request(path, call)).body.dump()
   }
 
   /** A call whose answer is one JSON document. */
-  async document<T>(path: string, call: Call, read: (value: unknown) => T): Promise<T> {
+  async document<T>(path: string, call: Call, codec: Decoder<T>): Promise<T> {
     const reply = await this.request(path, call)
     try {
-      return parsed(await reply.body.text(), reply.server, read)
+      return parsed(await reply.body.text(), reply.server, codec)
     } catch (error) {
       throw explained(error, reply.server, call)
     }
   }
 
   /** A call whose answer is a stream of JSON lines. */
-  async *lines<T>(path: string, call: Call, read: (value: unknown) => T): AsyncGenerator<T, void, undefined> {
-    yield* this.linesOf(await this.request(path, call), call, read)
+  async *lines<T>(path: string, call: Call, codec: Decoder<T>): AsyncGenerator<T, void, undefined> {
+    yield* this.linesOf(await this.request(path, call), call, codec)
   }
 
   /** The lines of an answer that {@link request} returned. Throws if it is not whole. */
-  async *linesOf<T>(reply: Reply, call: Call, read: (value: unknown) => T): AsyncGenerator<T, void, undefined> {
+  async *linesOf<T>(reply: Reply, call: Call, codec: Decoder<T>): AsyncGenerator<T, void, undefined> {
     let trailers: Trailers | undefined
     let last: T | undefined
     try {
       for await (const line of linesOf(reply.body)) {
         trailers = trailersOfLine(line)
         if (trailers !== undefined) continue
-        last = parsed(line, reply.server, read)
+        last = parsed(line, reply.server, codec)
         yield last
       }
     } catch (error) {
@@ -222,7 +229,7 @@ export class HttpCalls implements AsyncDisposable {
     path: string,
     bytes: AsyncIterable<Uint8Array>,
     call: Omit<Call, 'method' | 'body'>,
-    read: (value: unknown) => T
+    codec: Decoder<T>
   ): AsyncGenerator<T, void, undefined> {
     let failure: { readonly error: unknown } | undefined
     const body = (async function* () {
@@ -234,7 +241,7 @@ export class HttpCalls implements AsyncDisposable {
       }
     })()
     try {
-      yield* this.lines(path, { ...call, method: 'POST', body }, read)
+      yield* this.lines(path, { ...call, method: 'POST', body }, codec)
     } catch (error) {
       // The source of the bytes failed, and this broke the connection: report the cause.
       throw failure === undefined ? error : failure.error
@@ -242,7 +249,7 @@ export class HttpCalls implements AsyncDisposable {
   }
 
   /** Sends a form, and yields the lines of the answer. */
-  async *upload<T>(form: FormData, { path, call, onProgress }: FormCall, read: (value: unknown) => T): AsyncGenerator<T, void, undefined> {
+  async *upload<T>(form: FormData, { path, call, onProgress }: FormCall, codec: Decoder<T>): AsyncGenerator<T, void, undefined> {
     await this.#findServer(call)
     const server = this.#servers[this.#first] as Server // below the length
     const posted: Call = { ...call, method: 'POST' }
@@ -253,7 +260,7 @@ export class HttpCalls implements AsyncDisposable {
     } catch (error) {
       throw explained(error, server, posted)
     }
-    yield* this.linesOf(await this.#checked(reply, server, posted), posted, read)
+    yield* this.linesOf(await this.#checked(reply, server, posted), posted, codec)
   }
 }
 
@@ -372,9 +379,11 @@ async function servesApi(server: Server, { signal }: Call): Promise<boolean> {
   }
 }
 
-function parsed<T>(text: string, { shown }: Server, read: (value: unknown) => T): T {
+function parsed<T>(text: string, { shown }: Server, codec: Decoder<T>): T {
   try {
-    return read(jsonOf(text))
+    const json = jsonOf(text)
+    if (json === undefined) throw invalid('the answer is not JSON')
+    return codec.read(json, 'answer')
   } catch (error) {
     const message = `${shown} does not answer as a cluster peer does: ${messageOf(error)}`
     throw new ClusterError({ code: 'peer_unreachable', peer: null }, message, { cause: error })

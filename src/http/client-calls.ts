@@ -2,6 +2,7 @@
  * The calls of the typed client: `ClusterApi` over the REST API of a flotilla peer or, for the calls that it has, of ipfs-cluster. It throws
  * the fault that the peer threw. It runs in Node.js (`client.ts`) and in browsers (`browser.ts`).
  */
+
 import type {
   ClusterApi,
   CollectOptions,
@@ -15,33 +16,26 @@ import type {
 } from '../api.ts'
 import { ClusterError, invalid } from '../errors.ts'
 import type { Change, FeedOptions, FeedPage } from '../feed.ts'
-import { type AddedFile, type AddOptions, addedFileFromJson, writeAddOptions } from '../json/add.ts'
-import { changeToJson, outcomeFromJson } from '../json/changes.ts'
+import { type AddedFile, type AddOptions, addedFileJson, writeAddOptions } from '../json/add.ts'
+import { outcomeJson, requestedChangeToJson } from '../json/changes.ts'
 import { indexHeader } from '../json/fault.ts'
 import { pagesFromJson, writeFeedOptions } from '../json/feed.ts'
-import { importProgressFromJson } from '../json/import.ts'
-import { invitationFromJson, madeInvitationFromJson, writeInviteOptions } from '../json/invitations.ts'
-import {
-  type Alert,
-  alertFromJson,
-  type ConnectionGraph,
-  eventFromJson,
-  graphFromJson,
-  type Metric,
-  metricFromJson
-} from '../json/monitoring.ts'
-import { writeImportOptions, writePinFilter, writePinOptions } from '../json/options.ts'
-import { overviewFromJson } from '../json/overview.ts'
-import { peerInfoFromJson, versionFromJson } from '../json/peers.ts'
-import { isFiltered, pinsPageFromJson, writePinQuery } from '../json/pin-query.ts'
-import { pinFromJson, pinStatusFromJson, progressFromJson } from '../json/pins.ts'
-import { placementFromJson, planFromJson } from '../json/placement.ts'
-import { activityFromJson } from '../json/problems.ts'
-import { outsideCopiesFromJson, publicationFromJson, writePublishOptions } from '../json/publications.ts'
-import { collectedFromJson, repositorySizeFromJson } from '../json/repositories.ts'
-import { secretStatusFromJson } from '../json/secret.ts'
-import { shortageFromJson } from '../json/shortage.ts'
-import { callerFromJson, madeTokenFromJson, removedTokenFromJson, tokenFromJson, writeTokenOptions } from '../json/tokens.ts'
+import { importProgressJson } from '../json/import.ts'
+import { invitationJson, newInvitationJson } from '../json/invitations.ts'
+import { type Alert, alertJson, type ConnectionGraph, eventJson, graphJson, type Metric, metricJson } from '../json/monitoring.ts'
+import { durationText, queryOf, writeImportOptions, writePinFilter, writePinOptions } from '../json/options.ts'
+import { overviewJson } from '../json/overview.ts'
+import { peerInfoJson, versionJson } from '../json/peers.ts'
+import { pinsPageJson, writePinQuery } from '../json/pin-query.ts'
+import { pinJson, pinProgressJson, pinStatusJson } from '../json/pins.ts'
+import { placementJson, planJson } from '../json/placement.ts'
+import { activityJson } from '../json/problems.ts'
+import { outsideCopiesJson, publicationJson } from '../json/publications.ts'
+import { collectedJson, repositorySizeJson } from '../json/repositories.ts'
+import { secretStatusJson } from '../json/secret.ts'
+import { shortageJson } from '../json/shortage.ts'
+import { callerJson, newTokenJson, removedTokenJson, tokenJson } from '../json/tokens.ts'
+import { list, texts } from '../json/values.ts'
 import { exportBytes } from '../pin-files/lines.ts'
 import { type PinPage, pagesOf } from '../pin-page.ts'
 import type { CopiesOutside, Publication, PublishOptions } from '../publications.ts'
@@ -102,92 +96,82 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
   }
 
   async id(options: Abortable = {}): Promise<PeerInfo> {
-    return this.#calls.document('/id', options, peerInfoFromJson)
+    return this.#calls.document('/id', options, peerInfoJson)
   }
 
   async version(options: Abortable = {}): Promise<string> {
-    return this.#calls.document('/version', options, versionFromJson)
+    return this.#calls.document('/version', options, versionJson)
   }
 
   peers(options: Abortable = {}): AsyncIterable<PeerInfo> {
-    return this.#calls.lines('/peers', options, peerInfoFromJson)
+    return this.#calls.lines('/peers', options, peerInfoJson)
   }
 
   async removePeer(peer: PeerId, { force, signal }: { force?: boolean | undefined } & Abortable = {}): Promise<void> {
-    const query = queryOf({ force: force ? 'true' : undefined })
-    const reply = await this.#calls.request(`/peers/${peer}`, { method: 'DELETE', query, isLong: true, signal })
-    await reply.body.dump()
+    await this.#calls.perform(`/peers/${peer}`, { method: 'DELETE', query: queryOf({ force }), isLong: true, signal })
   }
 
   async setDuty(peer: PeerId, duty: MachineDuty, { forMs, signal }: { forMs?: number | undefined } & Abortable = {}): Promise<void> {
-    const query = queryOf({ duty, 'for-ms': forMs?.toString() })
-    const reply = await this.#calls.request(`/peers/${peer}/duty`, { method: 'POST', query, signal })
-    await reply.body.dump()
+    const query = queryOf({ duty, 'for-ms': forMs })
+    await this.#calls.perform(`/peers/${peer}/duty`, { method: 'POST', query, signal })
   }
 
   async plan({ drained, signal }: { drained?: PeerId | undefined } & Abortable = {}): Promise<readonly PlannedPeer[]> {
-    return this.#calls.document('/peers/plan', { query: queryOf({ drained }), isLong: true, signal }, planFromJson)
+    return this.#calls.document('/peers/plan', { query: queryOf({ drained }), isLong: true, signal }, planJson)
   }
 
   async leave({ force, signal }: { force?: boolean | undefined } & Abortable = {}): Promise<void> {
-    const query = queryOf({ force: force ? 'true' : undefined })
-    const reply = await this.#calls.request('/peers/self', { method: 'DELETE', query, isLong: true, signal })
-    await reply.body.dump()
+    await this.#calls.perform('/peers/self', { method: 'DELETE', query: queryOf({ force }), isLong: true, signal })
   }
 
-  async invite({ signal, ...options }: InviteOptions & Abortable = {}): Promise<MadeInvitation> {
-    return this.#calls.document(
-      '/invitations',
-      { method: 'POST', query: writeInviteOptions(options), isRecent: true, signal },
-      madeInvitationFromJson
-    )
+  async invite({ forMs, peer, withLine, signal }: InviteOptions & Abortable = {}): Promise<MadeInvitation> {
+    const query = queryOf({ for: durationText(forMs), peer, line: withLine })
+    return this.#calls.document('/invitations', { method: 'POST', query, isRecent: true, signal }, newInvitationJson)
   }
 
   async invitations(options: Abortable = {}): Promise<readonly ListedInvitation[]> {
-    return this.#calls.document('/invitations', { ...options, isRecent: true }, listOf(invitationFromJson))
+    return this.#calls.document('/invitations', { ...options, isRecent: true }, list(invitationJson))
   }
 
   async revokeInvitation(id: string, { signal }: Abortable = {}): Promise<void> {
-    const reply = await this.#calls.request(`/invitations/${encodeURIComponent(id)}`, { method: 'DELETE', isRecent: true, signal })
-    await reply.body.dump()
+    await this.#calls.perform(`/invitations/${encodeURIComponent(id)}`, { method: 'DELETE', isRecent: true, signal })
   }
 
-  async addToken(name: string, { signal, ...options }: TokenOptions & Abortable = {}): Promise<MadeToken> {
-    const query = writeTokenOptions(options)
-    query.set('name', name)
-    return this.#calls.document('/tokens', { method: 'POST', query, isRecent: true, signal }, madeTokenFromJson)
+  async addToken(name: string, { may, prefix, forMs, pinsMax, bytesMax, signal }: TokenOptions & Abortable = {}): Promise<MadeToken> {
+    const query = queryOf({ may, prefix, for: durationText(forMs), 'max-pins': pinsMax, 'max-bytes': bytesMax, name })
+    return this.#calls.document('/tokens', { method: 'POST', query, isRecent: true, signal }, newTokenJson)
   }
 
   /** Who this client is for the cluster, and what it may do. */
   async caller(options: Abortable = {}): Promise<CallerRights> {
-    return this.#calls.document('/caller', { ...options, isRecent: true }, callerFromJson)
+    return this.#calls.document('/caller', { ...options, isRecent: true }, callerJson)
   }
 
   async tokens(options: Abortable = {}): Promise<readonly ListedToken[]> {
-    return this.#calls.document('/tokens', { ...options, isRecent: true }, listOf(tokenFromJson))
+    return this.#calls.document('/tokens', { ...options, isRecent: true }, list(tokenJson))
   }
 
   async removeToken(name: string, { signal }: Abortable = {}): Promise<RemovedToken> {
     const call: Call = { method: 'DELETE', isRecent: true, signal }
-    return this.#calls.document(`/tokens/${encodeURIComponent(name)}`, call, removedTokenFromJson)
+    return this.#calls.document(`/tokens/${encodeURIComponent(name)}`, call, removedTokenJson)
   }
 
-  async publish(name: string, { signal, ...options }: PublishOptions & Abortable = {}): Promise<Publication> {
-    const call: Call = { method: 'POST', query: writePublishOptions(options), isRecent: true, signal }
-    return this.#calls.document(`/publications/${encodeURIComponent(name)}`, call, publicationFromJson)
+  async publish(name: string, { prefix, metadata, hasNames, addresses, signal }: PublishOptions & Abortable = {}): Promise<Publication> {
+    const query = queryOf({ prefix, metadata: metadata && JSON.stringify(metadata), names: hasNames, addresses })
+    const call: Call = { method: 'POST', query, isRecent: true, signal }
+    return this.#calls.document(`/publications/${encodeURIComponent(name)}`, call, publicationJson)
   }
 
   async publications(options: Abortable = {}): Promise<readonly Publication[]> {
-    return this.#calls.document('/publications', { ...options, isRecent: true }, listOf(publicationFromJson))
+    return this.#calls.document('/publications', { ...options, isRecent: true }, list(publicationJson))
   }
 
   async unpublish(name: string, { signal }: Abortable = {}): Promise<void> {
-    const reply = await this.#calls.request(`/publications/${encodeURIComponent(name)}`, { method: 'DELETE', isRecent: true, signal })
-    await reply.body.dump()
+    await this.#calls.perform(`/publications/${encodeURIComponent(name)}`, { method: 'DELETE', isRecent: true, signal })
   }
 
   async outsideCopies(cid: Cid, options: Abortable = {}): Promise<CopiesOutside | null> {
-    return this.#calls.document(`/publications/copies/${cid}`, { ...options, isRecent: true }, outsideCopiesFromJson)
+    return this.#calls.document(`/publications/copies/${cid}`, { ...options, isRecent: true }, outsideCopiesJson)
   }
 
   answerFollower(): ReturnType<ClusterApi['answerFollower']> {
@@ -202,13 +186,13 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
         'existing, isUploaded, isQuiet, version, timestamp and replaces are for programs in the process of a peer: leave them out'
       )
     const call: Call = { method: 'POST', query: writePinOptions(options), isRepeatable: true, signal }
-    return this.#calls.document(`/pins${pathOf(target)}`, call, pinFromJson)
+    return this.#calls.document(`/pins${pathOf(target)}`, call, pinJson)
   }
 
   async unpin(target: Cid | IpfsPath, { version, signal }: { version?: number | undefined } & Abortable = {}): Promise<Pin> {
     const cid = isPath(target) ? {} : { cid: target }
-    const query = queryOf({ version: version?.toString() })
-    return this.#calls.document(`/pins${pathOf(target)}`, { method: 'DELETE', query, signal, ...cid }, pinFromJson)
+    const query = queryOf({ version })
+    return this.#calls.document(`/pins${pathOf(target)}`, { method: 'DELETE', query, signal, ...cid }, pinJson)
   }
 
   changePins(
@@ -216,17 +200,17 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     { key, signal }: { key?: string | undefined } & Abortable = {}
   ): AsyncIterable<ChangeOutcome> {
     const headers = key === undefined ? {} : { 'idempotency-key': key }
-    return this.#calls.send('/pins/changes', bytesOfChanges(changes), { headers, isRecent: true, isLong: true, signal }, outcomeFromJson)
+    return this.#calls.send('/pins/changes', bytesOfChanges(changes), { headers, isRecent: true, isLong: true, signal }, outcomeJson)
   }
 
   async allocation(cid: Cid, { consistency, signal }: ReadOptions = {}): Promise<Pin> {
-    return this.#calls.document(`/allocations/${cid}`, { query: queryOf({ consistency }), signal, cid }, pinFromJson)
+    return this.#calls.document(`/allocations/${cid}`, { query: queryOf({ consistency }), signal, cid }, pinJson)
   }
 
   allocations({ consistency, signal, ...filter }: PinFilter & ReadOptions = {}): AsyncIterable<Pin> {
     const query = writePinFilter(filter)
     if (consistency) query.set('consistency', consistency)
-    return this.#calls.lines('/allocations', { query, signal }, pinFromJson)
+    return this.#calls.lines('/allocations', { query, signal }, pinJson)
   }
 
   pinPages(options: ReadOptions = {}): AsyncIterable<PinPage> {
@@ -234,14 +218,15 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
   }
 
   async findPins({ signal, ...query }: PinQuery & Abortable = {}): Promise<PinsPage> {
-    const read = (value: unknown) => (isFiltered(value, query) ? pinsPageFromJson(value) : undefined)
-    const page = await this.#calls.document('/pins/page', { query: writePinQuery(query), isRecent: true, signal }, read)
-    if (page !== undefined) return page
+    const call = { query: writePinQuery(query), isRecent: true, signal }
+    const { shortage, cid, ...page } = await this.#calls.document('/pins/page', call, pinsPageJson)
+    // COMPAT(0.2.0): such a peer ignores these two filters. This check and their echo in the page go after the next release.
+    if ((!query.shortage || shortage === query.shortage) && (!query.cid || cid === query.cid)) return page
     throw new ClusterError({ code: 'older_peers' }, 'the peer has a version that cannot choose pins by shortage or by CID: upgrade it')
   }
 
   async explain(cid: Cid, { signal }: Abortable = {}): Promise<PinPlacement> {
-    return this.#calls.document(`/pins/${cid}/placement`, { signal, cid }, placementFromJson)
+    return this.#calls.document(`/pins/${cid}/placement`, { signal, cid }, placementJson)
   }
 
   requested(): ReturnType<ClusterApi['requested']> {
@@ -249,63 +234,51 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
   }
 
   async status(cid: Cid, { local, consistency, signal }: { local?: boolean | undefined } & ReadOptions = {}): Promise<PinStatus> {
-    return this.#calls.document(
-      `/pins/${cid}`,
-      { query: queryOf({ local: local ? 'true' : undefined, consistency }), signal },
-      pinStatusFromJson
-    )
+    return this.#calls.document(`/pins/${cid}`, { query: queryOf({ local, consistency }), signal }, pinStatusJson)
   }
 
   async *statuses({ filter, cids, local, consistency, signal }: StatusesOptions = {}): AsyncIterable<PinStatus> {
-    const common = { local: local ? 'true' : undefined, consistency }
+    const common = { local, consistency }
     if (cids === undefined) {
-      yield* this.#calls.lines('/pins', { query: queryOf({ ...common, filter: filter?.join(',') }), signal }, pinStatusFromJson)
+      yield* this.#calls.lines('/pins', { query: queryOf({ ...common, filter }), signal }, pinStatusJson)
       return
     }
     for (let at = 0; at < cids.length; at += cidsMax) {
       const some = cids.slice(at, at + cidsMax).join(',')
-      yield* this.#calls.lines('/pins', { query: queryOf({ ...common, cids: some }), signal }, pinStatusFromJson)
+      yield* this.#calls.lines('/pins', { query: queryOf({ ...common, cids: some }), signal }, pinStatusJson)
     }
   }
 
   async recover(cid: Cid, { local, signal }: { local?: boolean | undefined } & Abortable = {}): Promise<PinStatus> {
-    const call: Call = { method: 'POST', query: queryOf({ local: local ? 'true' : undefined }), isRepeatable: true, signal }
-    return this.#calls.document(`/pins/${cid}/recover`, call, pinStatusFromJson)
+    const call: Call = { method: 'POST', query: queryOf({ local }), isRepeatable: true, signal }
+    return this.#calls.document(`/pins/${cid}/recover`, call, pinStatusJson)
   }
 
   async cancel(cid: Cid, { local, signal }: { local?: boolean | undefined } & Abortable = {}): Promise<PinStatus> {
-    const call: Call = { method: 'DELETE', query: queryOf({ local: local ? 'true' : undefined }), isRepeatable: true, signal }
-    return this.#calls.document(`/pins/${cid}/operation`, call, pinStatusFromJson)
+    const call: Call = { method: 'DELETE', query: queryOf({ local }), isRepeatable: true, signal }
+    return this.#calls.document(`/pins/${cid}/operation`, call, pinStatusJson)
   }
 
   recoverAll({ local, signal }: { local?: boolean | undefined } & Abortable = {}): AsyncIterable<PinStatus> {
-    return this.#calls.lines(
-      '/pins/recover',
-      { method: 'POST', query: queryOf({ local: local ? 'true' : undefined }), signal },
-      pinStatusFromJson
-    )
+    return this.#calls.lines('/pins/recover', { method: 'POST', query: queryOf({ local }), signal }, pinStatusJson)
   }
 
   follow(cid: Cid, { until, signal }: FollowOptions = {}): AsyncIterable<PinProgress> {
     return this.#calls.lines(
       `/pins/${cid}/progress`,
       { query: queryOf({ until }), isRecent: true, isLast: isDone, signal, cid },
-      progressFromJson
+      pinProgressJson
     )
   }
 
   events({ follow, limit, before, signal }: EventsOptions = {}): AsyncIterable<ClusterEvent> {
-    return this.#calls.lines(
-      '/events',
-      { query: queryOf({ follow: follow ? 'true' : undefined, limit: limit?.toString(), before }), signal },
-      eventFromJson
-    )
+    return this.#calls.lines('/events', { query: queryOf({ follow, limit, before }), signal }, eventJson)
   }
 
   /** The feed of one peer, until its connection ends. {@link changes} goes on by itself. */
   feed({ signal, ...options }: FeedOptions = {}): AsyncIterable<FeedPage> {
     const call = { query: writeFeedOptions(options), isRecent: true, isLast: () => true, signal }
-    return pagesFromJson(this.#calls.lines('/changes', call, value => value))
+    return pagesFromJson(this.#calls.lines('/changes', call, { read: line => line }))
   }
 
   /**
@@ -317,18 +290,18 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
   }
 
   repositories({ which, sizeOnly, limitMs, signal }: RepositoriesOptions = {}): ReturnType<ClusterApi['repositories']> {
-    const query = queryOf({ which, 'size-only': sizeOnly ? 'true' : undefined, 'limit-ms': limitMs?.toString() })
-    return this.#calls.lines('/ipfs/repositories', { query, signal }, repositorySizeFromJson)
+    const query = queryOf({ which, 'size-only': sizeOnly, 'limit-ms': limitMs })
+    return this.#calls.lines('/ipfs/repositories', { query, signal }, repositorySizeJson)
   }
 
   collectGarbage({ which, signal }: CollectOptions = {}): ReturnType<ClusterApi['collectGarbage']> {
-    return this.#calls.lines('/ipfs/garbage', { method: 'POST', query: queryOf({ which }), signal }, collectedFromJson)
+    return this.#calls.lines('/ipfs/garbage', { method: 'POST', query: queryOf({ which }), signal }, collectedJson)
   }
 
   async exportState({ consistency, signal }: ReadOptions = {}): Promise<StateExport> {
     const call = { query: queryOf({ consistency }), signal }
     const reply = await this.#calls.request('/state/export', call)
-    return { index: Number(reply.headers[indexHeader] ?? 0), pins: this.#calls.linesOf(reply, call, pinFromJson) }
+    return { index: Number(reply.headers[indexHeader] ?? 0), pins: this.#calls.linesOf(reply, call, pinJson) }
   }
 
   importPins(pins: AsyncIterable<Pin>, options: ImportOptions & Abortable = {}): AsyncIterable<ImportProgress> {
@@ -339,7 +312,7 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
   importBytes(bytes: AsyncIterable<Uint8Array>, { signal, ...options }: ImportOptions & Abortable = {}): AsyncIterable<ImportProgress> {
     // A separate route, because a peer of an earlier version would ignore an option and import the pins.
     const path = options.isTrial ? '/state/import/trial' : '/state/import'
-    return this.#calls.send(path, bytes, { query: writeImportOptions(options), isLast: isDone, signal }, importProgressFromJson)
+    return this.#calls.send(path, bytes, { query: writeImportOptions(options), isLast: isDone, signal }, importProgressJson)
   }
 
   /**
@@ -351,7 +324,7 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
    */
   add(form: AsyncIterable<Uint8Array>, { type, signal, ...options }: AddOptions & { readonly type: string } & Abortable) {
     const call = { query: writeAddOptions(options), type, isLong: true, mayPause: true, isLast: isRoot(options), signal }
-    return this.#calls.send<AddedFile>('/add', form, call, addedFileFromJson)
+    return this.#calls.send<AddedFile>('/add', form, call, addedFileJson)
   }
 
   /**
@@ -369,51 +342,51 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     }
     const call = { query: writeAddOptions(options), isLast: isRoot(options), signal }
     const added: AddedFile[] = []
-    for await (const file of this.#calls.upload(form, { path: '/add', call, onProgress }, addedFileFromJson)) added.push(file)
+    for await (const file of this.#calls.upload(form, { path: '/add', call, onProgress }, addedFileJson)) added.push(file)
     return added
   }
 
   /** Names for {@link metrics}. */
   async metricNames(options: Abortable = {}): Promise<readonly string[]> {
-    return this.#calls.document('/monitor/metrics', options, listOf(String))
+    return this.#calls.document('/monitor/metrics', options, texts)
   }
 
   /** The values of one metric from all members; empty if no member has it. */
   async metrics(name: string, options: Abortable = {}): Promise<readonly Metric[]> {
-    return this.#calls.document(`/monitor/metrics/${encodeURIComponent(name)}`, options, listOf(metricFromJson))
+    return this.#calls.document(`/monitor/metrics/${encodeURIComponent(name)}`, options, list(metricJson))
   }
 
   async alerts(options: Abortable = {}): Promise<readonly Alert[]> {
-    return this.#calls.document('/health/alerts', options, listOf(alertFromJson))
+    return this.#calls.document('/health/alerts', options, list(alertJson))
   }
 
   async graph(options: Abortable = {}): Promise<ConnectionGraph> {
-    return this.#calls.document('/health/graph', options, graphFromJson)
+    return this.#calls.document('/health/graph', options, graphJson)
   }
 
   async secretStatus(options: Abortable = {}): Promise<SecretStatus> {
-    return this.#calls.document('/secret/status', options, secretStatusFromJson)
+    return this.#calls.document('/secret/status', options, secretStatusJson)
   }
 
   async replaceSecret({ keepOld, signal }: { keepOld?: boolean | undefined } & Abortable = {}): Promise<SecretStatus> {
-    const query = queryOf({ 'keep-old': keepOld ? 'true' : undefined })
-    return this.#calls.document('/secret/replace', { method: 'POST', query, signal }, secretStatusFromJson)
+    const query = queryOf({ 'keep-old': keepOld })
+    return this.#calls.document('/secret/replace', { method: 'POST', query, signal }, secretStatusJson)
   }
 
   async endOldSecret({ signal }: Abortable = {}): Promise<SecretStatus> {
-    return this.#calls.document('/secret/end-old', { method: 'POST', signal }, secretStatusFromJson)
+    return this.#calls.document('/secret/end-old', { method: 'POST', signal }, secretStatusJson)
   }
 
   async shortage(options: Abortable = {}): Promise<Shortage | null> {
-    return this.#calls.document('/health/pins', options, shortageFromJson)
+    return this.#calls.document('/health/pins', options, shortageJson)
   }
 
   async activity(options: Abortable = {}): Promise<readonly ActivitySlot[]> {
-    return this.#calls.document('/health/activity', options, activityFromJson)
+    return this.#calls.document('/health/activity', options, activityJson)
   }
 
   async overview(options: Abortable = {}): Promise<Overview> {
-    return this.#calls.document('/health/overview', options, overviewFromJson)
+    return this.#calls.document('/health/overview', options, overviewJson)
   }
 
   /** Closes the connections. Running calls fail. */
@@ -423,16 +396,12 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
 }
 
 async function* bytesOfChanges(changes: AsyncIterable<WishedChange>): AsyncGenerator<Uint8Array, void, undefined> {
-  for await (const change of changes) yield utf8Bytes(`${JSON.stringify(changeToJson(change))}\n`)
+  for await (const change of changes) yield utf8Bytes(`${JSON.stringify(requestedChangeToJson(change))}\n`)
 }
 
 /** `/<cid>`, or the path with every segment escaped. */
 function pathOf(target: Cid | IpfsPath): string {
   return isPath(target) ? target.split('/').map(encodeURIComponent).join('/') : `/${target}`
-}
-
-function queryOf(entries: Readonly<Record<string, string | undefined>>): URLSearchParams {
-  return new URLSearchParams(Object.entries(entries).filter((entry): entry is [string, string] => Boolean(entry[1])))
 }
 
 /** ipfs-cluster sends trailers only if an upload has failed, and then no root. */
@@ -447,12 +416,4 @@ function placeOf(file: File): string {
 
 function isDone({ done }: { readonly done: boolean }): boolean {
   return done
-}
-
-/** Go writes `null` for an empty list. */
-function listOf<T>(read: (value: unknown) => T): (value: unknown) => readonly T[] {
-  return value => {
-    if (value !== null && !Array.isArray(value)) throw invalid('the answer is not a list')
-    return (value ?? []).map((item: unknown) => read(item))
-  }
 }

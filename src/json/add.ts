@@ -1,11 +1,11 @@
-/** The query options of `POST /add`, and the lines of its answer. */
-import { parseCid, parsePeerId } from '../text/codec.ts'
+/** The query options of `POST /add`, and the lines of its response. */
 import type { Cid, PeerId, PinOptions } from '../types.ts'
-import { type Json, listField, nullableNumberField, objectOf, parsedField, textField } from './fields.ts'
-import { writePinOptions } from './options.ts'
+import { computed, field, object, omitEmpty, omitNull, optional } from './fields.ts'
+import { queryOf, writePinOptions } from './options.ts'
+import { cid, count, nullable, peerId, text, textList } from './values.ts'
 
 export interface AddOptions extends Omit<PinOptions, 'mode' | 'pinUpdate'> {
-  /** Puts one folder around all files, and pins only this folder. */
+  /** Wraps all files in one folder, and pins only that folder. */
   readonly isWrapped?: boolean | undefined
   /** Default: 0. */
   readonly cidVersion?: 0 | 1 | undefined
@@ -13,35 +13,26 @@ export interface AddOptions extends Omit<PinOptions, 'mode' | 'pinUpdate'> {
 
 /** A file or a folder of an upload. */
 export interface AddedFile {
-  /** Path in the upload; empty for the folder around all files. */
+  /** Path in the upload; empty for the wrapping folder. */
   readonly name: string
-  /** `null` while the upload of the file is running. */
+  /** `null` while the file is being uploaded. */
   readonly cid: Cid | null
-  /** Size with everything inside, in bytes. */
+  /** Cumulative size in bytes. */
   readonly size: number | null
-  /** For a pinned item: the peers that hold it; empty means every peer. */
+  /** For a pinned item: its holders; empty means every peer. */
   readonly allocations: readonly PeerId[]
 }
 
+export const addedFileJson = object<AddedFile, 'bytes'>({
+  name: field('name', text),
+  cid: field('cid', nullable(cid)),
+  // Only the progress lines of `proxy/rest/add.ts` have it.
+  bytes: computed(optional('bytes', count), () => undefined),
+  size: omitNull('size', count),
+  allocations: omitEmpty('allocations', textList(peerId))
+})
+
 export function writeAddOptions({ isWrapped, cidVersion, ...pin }: AddOptions): URLSearchParams {
-  const query = writePinOptions(pin)
-  query.set('stream-channels', 'true')
-  if (isWrapped) query.set('wrap-with-directory', 'true')
-  if (cidVersion !== undefined) query.set('cid-version', String(cidVersion))
-  return query
-}
-
-export function addedFileToJson({ name, cid, size, allocations }: AddedFile): Json {
-  return { name, cid, ...(size !== null && { size }), ...(allocations.length > 0 && { allocations }) }
-}
-
-/** @throws ClusterError `invalid` */
-export function addedFileFromJson(value: unknown): AddedFile {
-  const from = objectOf(value, 'file')
-  return {
-    name: textField(from, 'name'),
-    cid: parsedField(from, 'cid', parseCid),
-    size: nullableNumberField(from, 'size'),
-    allocations: listField(from, 'allocations', parsePeerId)
-  }
+  const own = queryOf({ 'stream-channels': true, 'wrap-with-directory': isWrapped, 'cid-version': cidVersion })
+  return new URLSearchParams([...writePinOptions(pin), ...own])
 }

@@ -1,36 +1,71 @@
-/** Many changes of pins as lines of JSON, and their outcomes. */
+/** The lines of `POST /pins/changes`, a batch of pins and unpins, and their outcomes. */
 import { invalid, messageOf } from '../errors.ts'
-import { parseCid, parseDuration, parseMultiaddr, parsePeerId } from '../text/codec.ts'
-import { formatTime } from '../text/time.ts'
+import { parseDuration } from '../text/codec.ts'
 import { typedCid } from '../text/typed-cid.ts'
 import type { ChangeOutcome, PinOptions, WishedChange } from '../types.ts'
+import { type Codec, describedObject, field, type Json, object, objectOf, optional } from './fields.ts'
 import {
-  flagField,
-  instantOf,
-  type Json,
-  lastingTextField,
-  listField,
-  objectOf,
-  parsedField,
-  requiredField,
-  textField,
-  textsField,
-  wholeField
-} from './fields.ts'
+  choice,
+  cid,
+  flag,
+  integer,
+  multiaddr,
+  nullable,
+  parsed,
+  peerId,
+  storedText,
+  text,
+  textList,
+  textMap,
+  timeOrNever
+} from './values.ts'
 
-const optionNames = [
-  'name',
-  'metadata',
-  'mode',
-  'replication_factor_min',
-  'replication_factor_max',
-  'expire_at',
-  'expire_in',
-  'user_allocations',
-  'origins'
-]
+const duration: Codec<number | null> = {
+  ...nullable(parsed(parseDuration)),
+  write: ms => `${Math.round(Number(ms))}ms`,
+  schema: text.schema
+}
 
-/** Never throws: a line that cannot be read is a change that says why. */
+const optionsJson = object<Omit<PinOptions, 'pinUpdate' | 'expireInMs'> & { readonly expireInMs?: number | null }>({
+  name: optional('name', storedText),
+  mode: optional('mode', choice(['recursive', 'direct'], 'recursive')),
+  metadata: optional('metadata', textMap),
+  replicationMin: optional('replication_factor_min', integer),
+  replicationMax: optional('replication_factor_max', integer),
+  expireAt: optional('expire_at', timeOrNever),
+  expireInMs: optional('expire_in', duration),
+  userAllocations: optional('user_allocations', textList(peerId)),
+  origins: optional('origins', textList(multiaddr))
+})
+const { name, metadata, ...otherOptions } = optionsJson.fields
+const optionFields = [name, metadata, ...Object.values(otherOptions)]
+const optionNames = optionFields.map(({ name }) => name)
+
+export const requestedChangeJson = describedObject([optional('pin', cid), optional('unpin', cid), ...optionFields])
+
+const resultJson = object<Omit<ChangeOutcome, 'cid' | 'change'>>({
+  isDone: field('done', flag),
+  isRepeated: field('repeated', flag),
+  fault: field('fault', nullable(text)),
+  error: field('error', text)
+})
+
+/** The name of the field with the CID is the kind of the change. */
+export const outcomeJson: Codec<ChangeOutcome, Json> = {
+  ...describedObject([optional('pin', nullable(cid)), optional('unpin', nullable(cid)), ...Object.values(resultJson.fields)]),
+  read(json, name) {
+    const from = objectOf(json, name)
+    const change = from.unpin === undefined ? 'pin' : 'unpin'
+    return { cid: nullable(cid).read(from[change], change), change, ...resultJson.read(from, name) }
+  },
+  write: ({ cid, change, isDone, isRepeated, fault, error }) => ({ [change]: cid, done: isDone, repeated: isRepeated, fault, error })
+}
+
+export function requestedChangeToJson({ cid, options }: WishedChange): Json {
+  return options === null ? { unpin: cid } : { pin: cid, ...optionsJson.write(options) }
+}
+
+/** Never throws: a line that cannot be read becomes a change with an error. */
 export function changeOfLine(line: string): WishedChange {
   try {
     return changeOf(objectOf(JSON.parse(line), 'line'))
@@ -48,70 +83,35 @@ export function changeOfDocument(value: unknown): WishedChange {
   }
 }
 
-/** @param text from which the outcome takes what was asked for */
+/** @param text the input, which shows whether a pin or an unpin was meant */
 export function unreadableChange(text: string, error: string): WishedChange {
   return { cid: null, options: /"unpin"\s*:/.test(text) ? null : {}, error }
 }
 
 function changeOf(from: Json): WishedChange {
   if ((from.pin === undefined) === (from.unpin === undefined)) throw invalid('a change has one of the fields "pin" and "unpin", with a CID')
-  const isPin = from.pin !== undefined
-  const strange = Object.keys(from).find(key => !(isPin ? ['pin', ...optionNames] : ['unpin']).includes(key))
-  if (strange !== undefined) throw invalid(`the field "${strange}" is not one of ${isPin ? optionNames.join(', ') : 'a removal'}`)
-  return { cid: requiredField(from, isPin ? 'pin' : 'unpin', typedCid), options: isPin ? optionsOf(from) : null }
+  const kind = from.pin === undefined ? 'unpin' : 'pin'
+  const unknown = Object.keys(from).find(key => key !== kind && !(kind === 'pin' && optionNames.includes(key)))
+  if (unknown !== undefined) throw invalid(`the field "${unknown}" is not one of ${kind === 'pin' ? optionNames.join(', ') : 'a removal'}`)
+  return { cid: parsed(typedCid).read(from[kind], kind), options: kind === 'pin' ? optionsOf(from) : null }
 }
 
+/** Leaves out empty options, so that the defaults apply. */
 function optionsOf(from: Json): PinOptions {
-  const mode = textField(from, 'mode')
-  if (mode !== '' && mode !== 'recursive' && mode !== 'direct') throw invalid('the field "mode" is not recursive or direct')
-  const [name, metadata] = [lastingTextField(from, 'name'), textsField(from, 'metadata')]
-  const [min, max] = [wholeField(from, 'replication_factor_min'), wholeField(from, 'replication_factor_max')]
-  const [expireAt, expireInMs] = [parsedField(from, 'expire_at', instantOf), parsedField(from, 'expire_in', parseDuration)]
-  const [peers, origins] = [listField(from, 'user_allocations', parsePeerId), listField(from, 'origins', parseMultiaddr)]
+  if (!['', 'recursive', 'direct'].includes(text.read(from.mode, 'mode'))) throw invalid('the field "mode" is not recursive or direct')
+  const { name, mode, metadata, replicationMin, replicationMax, expireAt, expireInMs, userAllocations, origins } = optionsJson.read(
+    from,
+    'change'
+  )
   return {
-    ...(name !== '' && { name }),
+    ...(name && { name }),
     ...(mode === 'direct' && { mode }),
-    ...(Object.keys(metadata).length > 0 && { metadata }),
-    ...(min !== 0 && { replicationMin: min }),
-    ...(max !== 0 && { replicationMax: max }),
-    ...(expireAt !== null && { expireAt }),
-    ...(expireInMs !== null && { expireInMs }),
-    ...(peers.length > 0 && { userAllocations: peers }),
-    ...(origins.length > 0 && { origins })
-  }
-}
-
-export function changeToJson({ cid, options }: WishedChange): Json {
-  if (options === null) return { unpin: cid }
-  const { name, mode, metadata, replicationMin, replicationMax, expireAt, expireInMs, userAllocations, origins } = options
-  return {
-    pin: cid,
-    name,
-    mode,
-    metadata,
-    replication_factor_min: replicationMin,
-    replication_factor_max: replicationMax,
-    expire_at: expireAt == null ? undefined : formatTime(expireAt),
-    expire_in: expireInMs === undefined ? undefined : `${Math.round(expireInMs)}ms`,
-    user_allocations: userAllocations,
-    origins
-  }
-}
-
-export function outcomeToJson({ cid, change, isDone, isRepeated, fault, error }: ChangeOutcome): Json {
-  return { [change]: cid, done: isDone, repeated: isRepeated, fault, error }
-}
-
-/** @throws ClusterError `invalid` */
-export function outcomeFromJson(value: unknown): ChangeOutcome {
-  const from = objectOf(value, 'outcome')
-  const change = from.unpin === undefined ? 'pin' : 'unpin'
-  return {
-    cid: parsedField(from, change, parseCid),
-    change,
-    isDone: flagField(from, 'done'),
-    isRepeated: flagField(from, 'repeated'),
-    fault: textField(from, 'fault') || null,
-    error: textField(from, 'error')
+    ...(metadata && Object.keys(metadata).length > 0 && { metadata }),
+    ...(replicationMin && { replicationMin }),
+    ...(replicationMax && { replicationMax }),
+    ...(expireAt != null && { expireAt }),
+    ...(expireInMs != null && { expireInMs }),
+    ...(userAllocations?.length && { userAllocations }),
+    ...(origins?.length && { origins })
   }
 }

@@ -1,105 +1,113 @@
-/** The feed of changes: its lines as JSON, and its options as a query string. Pins, copies and peers look as in the answers of other calls. */
-import type { Change, FeedOptions, FeedPage, MissingNews } from '../feed.ts'
-import { parseCid, parsePeerId } from '../text/codec.ts'
-import type { Overview, PeerHealth } from '../types.ts'
-import { type Json, listField, objectOf, parsedField, requiredField, textField } from './fields.ts'
-import { eventFromJson, eventToJson } from './monitoring.ts'
-import { overviewFromJson, peerHealthToJson } from './overview.ts'
-import { peerStatusFromJson, peerStatusToJson, pinFromJson, pinToJson } from './pins.ts'
+/** The lines of the change feed, and its options as a query string. Pins, copies and peers have the same JSON as in other responses. */
+import type { z } from 'zod'
+import type {
+  Change,
+  CopyItem,
+  EventItem,
+  FeedOptions,
+  FeedPage,
+  MissingNews,
+  PeersItem,
+  PinItem,
+  ProblemsItem,
+  ResetItem
+} from '../feed.ts'
+import { type Codec, type Described, type Field, field, type Json, object, objectOf, optional } from './fields.ts'
+import { eventJson } from './monitoring.ts'
+import { queryOf } from './options.ts'
+import { peerHealthJson } from './overview.ts'
+import { peerStatusJson, pinJson } from './pins.ts'
+import { choice, cid, list, nullable, peerId, text, texts } from './values.ts'
 
-export function changeToJson(change: Change): Json {
-  const { kind } = change
-  switch (kind) {
-    case 'pin': {
-      const { cid, name, formerNames, pin } = change
-      return { kind, cid, name, ...(formerNames && { former_names: formerNames }), pin: pin && pinToJson(pin) }
-    }
-    case 'copy':
-      return { kind, cid: change.cid, name: change.name, peer: change.peer, copy: peerStatusToJson(change.copy) }
-    case 'peers':
-      return { kind, peers: change.peers.map(peerHealthToJson) }
-    case 'problems':
-      return { kind, problems: change.problems }
-    case 'event':
-      return { kind, event: eventToJson(change.event) }
-    case 'reset':
-      return { kind, lists: change.lists, peer: change.peer, reason: change.reason }
-  }
+const listNames = ['pins', 'copies'] as const
+const knownLists: Codec<ResetItem['lists']> = {
+  ...list(choice(listNames, 'pins')),
+  read: (json, name) => listNames.filter(list => texts.read(json, name).includes(list))
+}
+
+export const changeJsonByKind = {
+  pin: object<PinItem>({
+    kind: kind('pin'),
+    cid: field('cid', cid),
+    name: field('name', text),
+    formerNames: optional('former_names', texts),
+    pin: field('pin', nullable(pinJson))
+  }),
+  copy: object<CopyItem>({
+    kind: kind('copy'),
+    cid: field('cid', cid),
+    name: field('name', text),
+    peer: field('peer', peerId),
+    copy: field('copy', peerStatusJson)
+  }),
+  peers: object<PeersItem>({
+    kind: kind('peers'),
+    peers: field('peers', list(peerHealthJson))
+  }),
+  problems: object<ProblemsItem>({
+    kind: kind('problems'),
+    problems: field('problems', { ...texts, schema: ({ z }) => z.array(z.unknown()) })
+  }),
+  event: object<EventItem>({ kind: kind('event'), event: field('event', eventJson) }),
+  reset: object<ResetItem>({
+    kind: kind('reset'),
+    lists: field('lists', knownLists),
+    peer: field('peer', nullable(peerId)),
+    reason: field('reason', text)
+  })
+} satisfies Record<Change['kind'], unknown>
+
+export const missingJson: Codec<MissingNews> = {
+  ...object<MissingNews>({
+    kind: field('kind', choice(['pin', 'copy'], 'copy')),
+    peer: field('peer', peerId),
+    peerName: field('peername', text),
+    reason: field('reason', text)
+  }),
+  // On the wire, `peername` comes last.
+  write: ({ peerName, ...missing }) => ({ ...missing, peername: peerName })
 }
 
 /** The last line of a page. */
-export function placeToJson({ place, missing }: Omit<FeedPage, 'items'>): Json {
-  return { kind: 'place', place, missing: missing.map(({ peerName, ...one }) => ({ ...one, peername: peerName })) }
-}
+export const cursorLineJson = object<{ readonly kind: 'place' } & Omit<FeedPage, 'items'>>({
+  kind: kind('place'),
+  place: field('place', text),
+  missing: field('missing', list(missingJson))
+})
 
 /** The last line of a feed that the peer ends. */
-export function endToJson(reason: string): Json {
-  return { kind: 'end', reason }
+export const endLineJson = object<{ readonly kind: 'end'; readonly reason: string }>({ kind: kind('end'), reason: field('reason', text) })
+
+export const feedLineJson: Described = {
+  schema(tools) {
+    const lines = [...Object.values(changeJsonByKind), cursorLineJson, endLineJson].map(({ schema }) => schema(tools))
+    const union = tools.z.discriminatedUnion('kind', lines as [z.ZodObject]) // each is the schema of an object
+    return union.meta({ id: 'Change', description: 'Something that has changed, or a sign of the feed.' })
+  }
 }
 
-/** Puts the lines of a feed together as pages. Lines that only newer peers know are left out. @throws ClusterError `invalid` */
+export function changeToJson(change: Change): Json {
+  return changeJsonByKind[change.kind].write(change as never) // the codec was chosen by the kind
+}
+
+/** Groups the lines of a feed into pages. Kinds that only newer peers know are skipped. @throws ClusterError `invalid` */
 export async function* pagesFromJson(lines: AsyncIterable<unknown>): AsyncGenerator<FeedPage, void, undefined> {
   let items: Change[] = []
   for await (const line of lines) {
-    const from = objectOf(line, 'change')
-    if (from.kind === 'place') {
-      const missing = Array.isArray(from.missing) ? from.missing.map(missingFromJson) : []
-      yield { items, place: textField(from, 'place'), missing }
+    const { kind } = objectOf(line, 'change')
+    if (kind === 'place') {
+      const { place, missing } = cursorLineJson.read(line, 'change')
+      yield { items, place, missing }
       items = []
-    } else {
-      const change = changeFromJson(from)
-      if (change) items.push(change)
-    }
+    } else if (Object.hasOwn(changeJsonByKind, String(kind))) items.push(changeJsonByKind[kind as Change['kind']].read(line, 'change'))
   }
 }
 
-function changeFromJson(from: Json): Change | undefined {
-  const named = () => ({ cid: requiredField(from, 'cid', parseCid), name: textField(from, 'name') })
-  switch (from.kind) {
-    case 'pin': {
-      const formerNames = listField(from, 'former_names', name => name)
-      const pin = from.pin == null ? null : pinFromJson(from.pin)
-      return { kind: from.kind, ...named(), ...(formerNames.length > 0 && { formerNames }), pin }
-    }
-    case 'copy':
-      return { kind: from.kind, ...named(), peer: requiredField(from, 'peer', parsePeerId), copy: peerStatusFromJson(from.copy) }
-    case 'peers':
-      return { kind: from.kind, peers: partOfOverview(from).peers }
-    case 'problems':
-      return { kind: from.kind, problems: partOfOverview(from).problems }
-    case 'event':
-      return { kind: from.kind, event: eventFromJson(from.event) }
-    case 'reset': {
-      const lists = (['pins', 'copies'] as const).filter(list => listField(from, 'lists', name => name).includes(list))
-      return { kind: from.kind, lists, peer: parsedField(from, 'peer', parsePeerId), reason: textField(from, 'reason') }
-    }
-    default:
-      return undefined
-  }
-}
-
-/** Reads `peers` and `problems` as the overview has them. */
-function partOfOverview({ peers, problems }: Json): { readonly peers: readonly PeerHealth[]; readonly problems: Overview['problems'] } {
-  // An overview needs the peer that answers. It is not used here.
-  return overviewFromJson({ answered_by: '12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN', peers, problems })
-}
-
-function missingFromJson(value: unknown): MissingNews {
-  const from = objectOf(value, 'missing')
-  return {
-    kind: from.kind === 'pin' ? 'pin' : 'copy',
-    peer: requiredField(from, 'peer', parsePeerId),
-    peerName: textField(from, 'peername'),
-    reason: textField(from, 'reason')
-  }
-}
-
-/** The options as a query string. `proxy/rest/routes/feed.ts` reads it. */
+/** `proxy/rest/routes/feed.ts` reads it. */
 export function writeFeedOptions({ kinds, cids, search, since }: Omit<FeedOptions, 'signal'>): URLSearchParams {
-  const query = new URLSearchParams()
-  if (kinds) query.set('kinds', kinds.join(','))
-  if (cids) query.set('cids', cids.join(','))
-  if (search) query.set('search', search)
-  if (since) query.set('since', since)
-  return query
+  return queryOf({ kinds, cids, search, since })
+}
+
+function kind<const Kind extends string>(value: Kind): Field<Kind> {
+  return { name: 'kind', read: () => value, write: () => value, schema: ({ z }) => z.literal(value) }
 }

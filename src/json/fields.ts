@@ -1,128 +1,129 @@
 /**
- * Reads fields of JSON from outside. A missing field and `null` are the empty value, because Go programs write either. A wrong type is an
- * error with the name of the field.
+ * JSON objects as tables of fields. One table gives the reader, the writer and the schema of a type, and the compiler checks that it covers
+ * every property. The rows are in wire order. `values.ts` has the codecs of the values.
  */
-import { type ClusterError, invalid, messageOf } from '../errors.ts'
-import { formatTime, parseTime } from '../text/time.ts'
+import type { z } from 'zod'
+import { type ClusterError, invalid } from '../errors.ts'
 
 export type Json = Readonly<Record<string, unknown>>
 
-/** @throws ClusterError `invalid` if `value` is not a JSON object */
-export function objectOf(value: unknown, what: string): Json {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw wrong(what, 'an object')
-  return value as Json
+/** Passed in by `schemas.ts`, so that the client does not load zod. */
+export interface SchemaTools {
+  readonly z: typeof z
+  readonly object: (rows: readonly Row[]) => z.ZodType
 }
 
-export function textField(from: Json, key: string): string {
-  const value = from[key] ?? ''
-  if (typeof value !== 'string') throw wrong(key, 'text')
-  return value
+export interface Described {
+  readonly schema: (tools: SchemaTools) => z.ZodType
+  /** The fields of an object. */
+  readonly rows?: readonly Row[]
 }
 
-export function numberField(from: Json, key: string, absent = 0): number {
-  const value = from[key] ?? absent
-  if (typeof value !== 'number') throw wrong(key, 'a number')
-  return value
+export interface Row extends Described {
+  /** The name of the field on the wire. */
+  readonly name: string
 }
 
-/** As {@link numberField}, for counters: no fractions, and no numbers above 2^53, which JSON cannot represent exactly. */
-export function wholeField(from: Json, key: string, absent = 0): number {
-  const value = numberField(from, key, absent)
-  if (!Number.isSafeInteger(value)) throw wrong(key, 'a whole number')
-  return value
+/** Converts between a value and its JSON. */
+export interface Codec<T, Wire = unknown> extends Described {
+  /**
+   * Validates untrusted JSON. Except for objects, a missing value and `null` read as the empty value, because Go programs write either.
+   * @param name of the field, for error messages
+   * @throws ClusterError `invalid`
+   */
+  readonly read: (json: unknown, name: string) => T
+  readonly write: (value: T) => Wire
 }
 
-export function nullableNumberField(from: Json, key: string): number | null {
-  return from[key] === undefined || from[key] === null ? null : numberField(from, key)
+/** If `read` or `write` returns `undefined`, the property or the field is left out. */
+export type Field<T> = Row & Codec<T>
+
+/** A field that is written, but has no property and is not read. */
+interface Computed<Owner> extends Row {
+  readonly compute: (owner: Owner) => unknown
 }
 
-export function flagField(from: Json, key: string): boolean {
-  const value = from[key] ?? false
-  if (typeof value !== 'boolean') throw wrong(key, 'true or false')
-  return value
-}
+type Table<T, Extra extends string> = { readonly [Property in keyof T]-?: Field<T[Property]> } & Readonly<Record<Extra, Computed<T>>>
 
-/** One value of a closed set. `otherwise` if it is missing or unknown, because newer peers may have more values. */
-export function choiceField<T extends string>(from: Json, key: string, choices: readonly T[], otherwise: T): T {
-  const value = textField(from, key)
-  return choices.find(choice => choice === value) ?? otherwise
-}
-
-/** A field that `parse` converts. A missing, `null` or empty field is `null`. */
-export function parsedField<T>(from: Json, key: string, parse: (text: string) => T): T | null {
-  const text = textField(from, key)
-  return text === '' ? null : parsed(key, text, parse)
-}
-
-/** As {@link parsedField}, for mandatory fields. */
-export function requiredField<T>(from: Json, key: string, parse: (text: string) => T): T {
-  const value = parsedField(from, key, parse)
-  if (value === null) throw invalid(`the field "${key}" is missing`)
-  return value
-}
-
-export function listField<T>(from: Json, key: string, parse: (text: string) => T): readonly T[] {
-  const values = from[key] ?? []
-  if (!Array.isArray(values)) throw wrong(key, 'a list')
-  return values.map(value => {
-    if (typeof value !== 'string') throw wrong(key, 'a list of texts')
-    return parsed(key, value, parse)
-  })
-}
-
-/** As {@link textField}, for text that is stored. */
-export function lastingTextField(from: Json, key: string): string {
-  return lastingText(textField(from, key), key)
-}
-
-/** Refuses half a surrogate pair, which JSON can contain and UTF-8 cannot. */
-function lastingText(text: string, key: string): string {
-  if (!text.isWellFormed()) throw wrong(key, 'text that UTF-8 can write: it has half of a surrogate pair')
-  return withoutMark(text)
-}
-
-/** Removes a byte-order mark at the beginning. It comes from the file from which the text was copied. */
-export function withoutMark(text: string): string {
-  return text.charCodeAt(0) === 0xfeff ? text.replace(/^\ufeff+/, '') : text
-}
-
-/** An object whose values are all texts. */
-export function textsField(from: Json, key: string): Readonly<Record<string, string>> {
-  const entries = Object.entries(objectOf(from[key] ?? {}, key))
-  if (entries.some(([, value]) => typeof value !== 'string')) throw wrong(key, 'a map of texts')
-  const texts = entries as [string, string][]
-  const lasting = texts.length === 0 ? texts : texts.map(([name, value]) => [lastingText(name, key), lastingText(value, key)])
-  // `fromEntries` defines fields; an assignment would lose a field with the name "__proto__".
-  return Object.fromEntries(lasting)
-}
-
-/** A time that is always known. 0 is written as Go's zero time. */
-export function instant(ms: number): string {
-  return formatTime(ms === 0 ? null : ms)
-}
-
-/** RFC 3339, also with a blank before the hour and without a colon in the offset, as Python, databases and `date` write times. */
-export function instantOf(text: string): number | null {
-  const exact = parseTime(text)
-  if (exact !== undefined) return exact
-  const ms = parseTime(text.replace(' ', 'T').replace(/([+-]\d\d)(\d\d)$/, '$1:$2'))
-  if (ms === undefined) throw invalid(`"${text}" is not a time like 2026-05-11T10:17:41Z`)
-  return ms
-}
-
-/** Text from Kubo that is only displayed, so it is not checked. */
-export function asItIs(text: string): string {
-  return text
-}
-
-function parsed<T>(key: string, text: string, parse: (text: string) => T): T {
-  try {
-    return parse(text)
-  } catch (error) {
-    throw invalid(`the field "${key}": ${messageOf(error)}`, error)
+/**
+ * The codec of an object. Unknown fields are ignored, because newer peers add some.
+ * @param fields by property; the keys of {@link computed} fields are named in `Extra`
+ */
+export function object<T, Extra extends string = never>(fields: Table<T, Extra>): Codec<T, Json> & { fields: typeof fields } {
+  // The type of `fields` has paired each row with its property.
+  const rows = Object.entries(fields as Readonly<Record<string, Field<unknown> | Computed<T>>>)
+  return {
+    fields,
+    ...describedObject(Object.values(fields)),
+    read(json, name) {
+      const from = objectOf(json, name)
+      const value: Record<string, unknown> = {}
+      for (const [property, row] of rows) {
+        const read = 'read' in row ? row.read(from[row.name], row.name) : undefined
+        if (read !== undefined) value[property] = read
+      }
+      return value as T
+    },
+    write(value) {
+      const json: Record<string, unknown> = {}
+      for (const [property, row] of rows) {
+        const written = 'compute' in row ? row.compute(value) : row.write(value[property as keyof T])
+        if (written !== undefined) json[row.name] = written
+      }
+      return json
+    }
   }
 }
 
-function wrong(key: string, expected: string): ClusterError {
-  return invalid(`the field "${key}" is not ${expected}`)
+/** Only the schema of an object, for one that is read and written by hand. */
+export function describedObject(rows: readonly Row[]): Described {
+  return { rows, schema: tools => tools.object(rows) }
+}
+
+/** A field that is always written. */
+export function field<T>(name: string, { read, write, schema }: Codec<T>): Field<T> {
+  return { name, read, write, schema }
+}
+
+/** A field that is present only if its property is. */
+export function optional<T>(name: string, codec: Codec<T>) {
+  return {
+    name,
+    read: (json: unknown) => (json == null ? undefined : codec.read(json, name)),
+    write: (value: T | null | undefined) => (value == null ? undefined : codec.write(value)),
+    schema: (tools: SchemaTools) => codec.schema(tools).optional()
+  }
+}
+
+/** A field that is left out if its property is `null` or empty text, like Go's `omitempty`. */
+export function omitNull<T>(name: string, codec: Codec<T>): Field<T | null> {
+  const { read, write, schema } = optional(name, codec)
+  return { name, schema, read: json => (json === '' ? null : (read(json) ?? null)), write: value => write(value === '' ? null : value) }
+}
+
+/** A list that is left out if it is empty. */
+export function omitEmpty<T>(name: string, codec: Codec<readonly T[]>): Field<readonly T[]> {
+  return { ...optional(name, codec), read: codec.read, write: items => (items.length === 0 ? undefined : codec.write(items)) }
+}
+
+export function computed<Owner, T>({ name, write, schema }: Field<T>, compute: (owner: Owner) => NoInfer<T>): Computed<Owner> {
+  return { name, schema, compute: owner => write(compute(owner)) }
+}
+
+/** A codec for `T` that uses the JSON of another type. */
+export function converted<T, Inner, Wire>(
+  { read, write, ...described }: Codec<Inner, Wire>,
+  convert: { readonly read: (inner: Inner) => T; readonly write: (value: T) => NoInfer<Inner> }
+): Codec<T, Wire> {
+  return { ...described, read: (json, name) => convert.read(read(json, name)), write: value => write(convert.write(value)) }
+}
+
+/** @throws ClusterError `invalid` if `json` is not an object */
+export function objectOf(json: unknown, name: string): Json {
+  if (typeof json !== 'object' || json === null || Array.isArray(json)) throw wrongType(name, 'an object')
+  return json as Json
+}
+
+export function wrongType(name: string, expected: string): ClusterError {
+  return invalid(`the field "${name}" is not ${expected}`)
 }

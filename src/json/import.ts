@@ -1,44 +1,16 @@
 /** The progress of an import as JSON. ipfs-cluster does not have it. */
-import { parseCid } from '../text/codec.ts'
 import type { ImportProgress } from '../types.ts'
-import { asItIs, flagField, listField, numberField, objectOf } from './fields.ts'
-import type { importProgressJson } from './schemas/content.ts'
-import type { Described } from './schemas/made.ts'
+import { field, object, optional } from './fields.ts'
+import { cid, count, flag, textList, texts } from './values.ts'
 
-/** A line of the answer to `POST /state/import`. */
-export function importProgressToJson({
-  pins,
-  added,
-  replaced,
-  unchanged,
-  expired,
-  expiredFirst,
-  unknownFields,
-  done
-}: ImportProgress): Described<typeof importProgressJson> {
-  return {
-    pins,
-    added,
-    replaced,
-    unchanged,
-    ...(expired && { expired, expired_first: expiredFirst }),
-    ...(unknownFields && { unknown_fields: unknownFields }),
-    done
-  }
-}
-
-/** @throws ClusterError `invalid` */
-export function importProgressFromJson(value: unknown): ImportProgress {
-  const from = objectOf(value, 'progress')
-  const expired = numberField(from, 'expired')
-  const unknownFields = listField(from, 'unknown_fields', asItIs)
-  return {
-    pins: numberField(from, 'pins'),
-    added: numberField(from, 'added'),
-    replaced: numberField(from, 'replaced'),
-    unchanged: numberField(from, 'unchanged'),
-    ...(expired > 0 && { expired, expiredFirst: listField(from, 'expired_first', parseCid) }),
-    ...(unknownFields.length > 0 && { unknownFields }),
-    done: flagField(from, 'done')
-  }
-}
+/** A line of the response to `POST /state/import`. */
+export const importProgressJson = object<ImportProgress>({
+  pins: field('pins', count),
+  added: field('added', count),
+  replaced: field('replaced', count),
+  unchanged: field('unchanged', count),
+  expired: optional('expired', count),
+  expiredFirst: optional('expired_first', textList(cid)),
+  unknownFields: optional('unknown_fields', texts),
+  done: field('done', flag)
+})

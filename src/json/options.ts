@@ -1,6 +1,4 @@
-/**
- * Options and filters as the query string of ipfs-cluster. The schemas in `proxy/rest/options` read them. What the command line also reads is here.
- */
+/** Options and filters as the query string of ipfs-cluster. `proxy/rest/options` reads them, with the parsers here that the CLI shares. */
 import type { Consistency } from '../api.ts'
 import { invalid } from '../errors.ts'
 import { formatTime, lastMs } from '../text/time.ts'
@@ -11,39 +9,50 @@ import { pinTypes } from './pins.ts'
 /** A parsed query string. Repeated keys have a list of values. */
 export type Query = Readonly<Record<string, string | readonly string[] | undefined>>
 
-const metadataPrefix = 'meta-'
+/** A query string. Lists are joined by commas. Options that are missing, `false` or empty are left out, which means the same to a peer. */
+export function queryOf(
+  options: Readonly<Record<string, string | number | boolean | readonly string[] | null | undefined>>
+): URLSearchParams {
+  const query = new URLSearchParams()
+  for (const [key, value] of Object.entries(options)) if (value != null && value !== false && `${value}` !== '') query.set(key, `${value}`)
+  return query
+}
+
+export function timeText(ms: number | null | undefined): string | undefined {
+  return ms == null ? undefined : formatTime(ms)
+}
+
+export function durationText(ms: number | undefined): string | undefined {
+  return ms === undefined ? undefined : `${Math.round(ms)}ms`
+}
 
 /**
- * The options of a pin, without empty ones. Port 9094 reads them by `proxy/rest/options/pin-options.ts`.
+ * The options of a pin, as `proxy/rest/options/pin-options.ts` reads them.
  * @throws ClusterError `invalid` for metadata with an empty key, which the query string cannot express
  */
 export function writePinOptions(options: PinOptions): URLSearchParams {
-  const query = new URLSearchParams()
-  if (options.replicationMin) query.set('replication-min', String(options.replicationMin))
-  if (options.replicationMax) query.set('replication-max', String(options.replicationMax))
-  if (options.name) query.set('name', options.name)
-  if (options.mode) query.set('mode', options.mode)
-  if (options.userAllocations?.length) query.set('user-allocations', options.userAllocations.join(','))
-  if (options.expireAt && !(options.expireAt <= lastMs))
-    throw invalid('expire-at is after the year 9999: leave it out for a pin that stays')
-  if (options.expireAt !== undefined && options.expireAt !== null) query.set('expire-at', formatTime(options.expireAt))
-  else if (options.expireInMs !== undefined) query.set('expire-in', `${Math.round(options.expireInMs)}ms`)
-  if (options.pinUpdate) query.set('pin-update', options.pinUpdate)
-  if (options.origins?.length) query.set('origins', options.origins.join(','))
-  for (const [key, value] of Object.entries(options.metadata ?? {})) {
+  const { replicationMin, replicationMax, name, mode, userAllocations, expireAt, expireInMs, pinUpdate, origins, metadata } = options
+  if (expireAt && !(expireAt <= lastMs)) throw invalid('expire-at is after the year 9999: leave it out for a pin that stays')
+  const query = queryOf({
+    'replication-min': replicationMin || undefined,
+    'replication-max': replicationMax || undefined,
+    name,
+    mode,
+    'user-allocations': userAllocations,
+    'expire-at': timeText(expireAt),
+    'expire-in': expireAt == null && durationText(expireInMs),
+    'pin-update': pinUpdate,
+    origins
+  })
+  for (const [key, value] of Object.entries(metadata ?? {})) {
     if (key === '') throw invalid('a metadata entry needs a key')
-    query.set(`${metadataPrefix}${key}`, value)
+    query.set(`meta-${key}`, value)
   }
   return query
 }
 
-/** The options of an import. */
 export function writeImportOptions({ existing, replicationMin, replicationMax }: ImportOptions): URLSearchParams {
-  const query = new URLSearchParams()
-  if (existing) query.set('existing', existing)
-  if (replicationMin) query.set('replication-min', String(replicationMin))
-  if (replicationMax) query.set('replication-max', String(replicationMax))
-  return query
+  return queryOf({ existing, 'replication-min': replicationMin || undefined, 'replication-max': replicationMax || undefined })
 }
 
 /**
@@ -83,20 +92,7 @@ function namesIn(text: string): readonly string[] {
 
 /** The filter of lists of pins. Only the key `filter` exists in ipfs-cluster. */
 export function writePinFilter({ types, name, namePrefix, after, before, order, limit }: PinFilter): URLSearchParams {
-  const query = new URLSearchParams()
-  if (types !== undefined) query.set('filter', types.join(','))
-  if (name) query.set('name', name)
-  if (namePrefix) query.set('name-prefix', namePrefix)
-  if (after !== undefined) query.set('after', formatTime(after))
-  if (before !== undefined) query.set('before', formatTime(before))
-  if (order) query.set('order', order)
-  if (limit !== undefined) query.set('limit', String(limit))
-  return query
-}
-
-/** Only the exact text `true` is true. */
-export function readLocal(query: Query): boolean {
-  return first(query, 'local') === 'true'
+  return queryOf({ filter: types, name, 'name-prefix': namePrefix, after: timeText(after), before: timeText(before), order, limit })
 }
 
 /** @param header the value of `X-Flotilla-Consistency`, used if the query has none @throws ClusterError `invalid` */

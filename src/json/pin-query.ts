@@ -1,66 +1,34 @@
-/** A page of pins as JSON, and what is asked for as a query string. */
-
-import { formatTime } from '../text/time.ts'
+/** A page of pins as JSON, and its query as a query string. */
 import type { PinQuery, PinsPage, ShownPin } from '../types.ts'
-import { flagField, type Json, nullableNumberField, objectOf, textField, wholeField } from './fields.ts'
-import { copiesFromJson, peerStatusToJson, pinFromJson, pinToJson } from './pins.ts'
+import { type Codec, describedObject, field, object, optional } from './fields.ts'
+import { queryOf, timeText } from './options.ts'
+import { copiesJson, pinFields, pinFromJson, pinToJson } from './pins.ts'
+import { count, flag, integer, list, nullable, number, text } from './values.ts'
 
-export function writePinQuery({
-  search,
-  metadata,
-  peer,
-  status,
-  after,
-  before,
-  order,
-  limit,
-  cursor,
-  shortage,
-  cid
-}: PinQuery): URLSearchParams {
-  const query = new URLSearchParams()
-  if (search) query.set('search', search)
-  for (const [key, value] of Object.entries(metadata ?? {})) query.set(`meta-${key}`, value)
-  if (peer) query.set('peer', peer)
-  if (status !== undefined) query.set('status', status.join(','))
-  if (shortage) query.set('shortage', shortage)
-  if (cid) query.set('cid', cid)
-  if (after !== undefined) query.set('after', formatTime(after))
-  if (before !== undefined) query.set('before', formatTime(before))
-  if (order) query.set('order', order)
-  if (limit !== undefined) query.set('limit', String(limit))
-  if (cursor) query.set('cursor', cursor)
-  return query
+const observedJson = object<Pick<ShownPin, 'size' | 'copies'>>({
+  size: field('size', nullable({ ...number, schema: ({ z }) => z.number().min(0) })),
+  copies: field('peer_map', copiesJson)
+})
+
+export const pinWithCopiesJson: Codec<ShownPin> = {
+  ...describedObject([...pinFields, ...Object.values(observedJson.fields)]),
+  read: (json, name) => ({ ...pinFromJson(json), ...observedJson.read(json, name) }),
+  write: pin => ({ ...pinToJson(pin), ...observedJson.write(pin) })
 }
 
-/** Repeats the filters that earlier versions ignore, so that a client can tell their answers from a filtered one. */
-export function pinsPageToJson({ pins, total, isTotalExact, next }: PinsPage, { shortage, cid }: PinQuery = {}): Json {
-  return { pins: pins.map(shownPinToJson), total, total_is_exact: isTotalExact, next, ...(shortage && { shortage }), ...(cid && { cid }) }
-}
+/** Echoes the filters that 0.2.0 ignores, so that a client can distinguish its unfiltered page from a filtered one. */
+export const pinsPageJson = object<PinsPage & { readonly shortage?: string | undefined; readonly cid?: string | undefined }>({
+  pins: field('pins', list(pinWithCopiesJson)),
+  total: field('total', { ...integer, schema: count.schema }),
+  isTotalExact: field('total_is_exact', flag),
+  next: field('next', nullable(text)),
+  shortage: optional('shortage', text),
+  cid: optional('cid', text)
+})
 
-function shownPinToJson(pin: ShownPin): Json {
-  const copies = Object.fromEntries([...pin.copies].map(([peer, one]) => [peer, peerStatusToJson(one)]))
-  return { ...pinToJson(pin), size: pin.size, peer_map: copies }
-}
-
-/** Whether the peer has applied all filters of the query. */
-export function isFiltered(value: unknown, { shortage, cid }: PinQuery): boolean {
-  const from = objectOf(value, 'page of pins')
-  return (!shortage || from.shortage === shortage) && (!cid || from.cid === cid)
-}
-
-/** @throws ClusterError `invalid` */
-export function pinsPageFromJson(value: unknown): PinsPage {
-  const from = objectOf(value, 'page of pins')
-  return {
-    pins: Array.isArray(from.pins) ? from.pins.map(shownPinFromJson) : [],
-    total: wholeField(from, 'total'),
-    isTotalExact: flagField(from, 'total_is_exact'),
-    next: textField(from, 'next') || null
-  }
-}
-
-function shownPinFromJson(value: unknown): ShownPin {
-  const from = objectOf(value, 'pin')
-  return { ...pinFromJson(value), size: nullableNumberField(from, 'size'), copies: copiesFromJson(from.peer_map) }
+export function writePinQuery(query: PinQuery): URLSearchParams {
+  const { search, metadata, peer, status, shortage, cid, after, before, order, limit, cursor } = query
+  const rest = queryOf({ peer, status, shortage, cid, after: timeText(after), before: timeText(before), order, limit, cursor })
+  const entries = Object.entries(metadata ?? {}).map(([key, value]): [string, string] => [`meta-${key}`, value])
+  return new URLSearchParams([...queryOf({ search }), ...entries, ...rest])
 }

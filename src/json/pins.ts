@@ -1,45 +1,150 @@
 /**
- * Pins, their statuses and their progress as JSON of the REST API and of exports, with the names and the order of ipfs-cluster 1.1.6. Its Go
- * client can read what is written here, and answers of its Go servers can be read. Fields that only flotilla has come last, and are left out
- * if they are empty: `version` of a pin, `progress` of a status.
+ * Pins, their statuses and their progress as JSON of the REST API and of exports, with the field names and order of ipfs-cluster 1.1.6. Its
+ * Go client can read what is written here, and responses of its servers can be read. Fields that only flotilla has come last, and are left
+ * out if they are empty. So is an empty peer id, which Go clients refuse.
  *
- * An empty peer id is left out, because Go clients refuse an object with "" as a peer id.
+ * Lists and imports handle millions of items, so the writers of pins and statuses and the reader of pins are object literals instead of
+ * loops over a table. `test/src/json/wire.test.ts` checks them against the tables.
  * @see https://ipfscluster.io/documentation/reference/api/
  */
 import { invalid } from '../errors.ts'
 import { authorOf, signed } from '../pin-requests.ts'
-import { parseCid, parseMultiaddr, parsePeerId } from '../text/codec.ts'
+import { parsePeerId } from '../text/codec.ts'
 import { formatTime } from '../text/time.ts'
-import type { CopyProgress, FetchProgress, PeerStatus, Pin, PinMode, PinProgress, PinStatus, PinType } from '../types.ts'
-import { statuses } from '../types.ts'
 import {
-  asItIs,
-  choiceField,
-  flagField,
-  instant,
-  instantOf,
-  type Json,
-  lastingTextField,
-  listField,
-  nullableNumberField,
-  numberField,
-  objectOf,
-  parsedField,
-  requiredField,
-  textField,
-  textsField,
-  wholeField
-} from './fields.ts'
-import type { Described } from './schemas/made.ts'
-import type { copyJson, fetchProgressJson, pinJson, pinProgressJson, pinStatusJson } from './schemas/pins.ts'
+  type CopyProgress,
+  type FetchProgress,
+  type PeerStatus,
+  type Pin,
+  type PinProgress,
+  type PinStatus,
+  type PinType,
+  statuses
+} from '../types.ts'
+import { type Codec, converted, describedObject, field, type Json, object, objectOf, omitEmpty, omitNull, optional } from './fields.ts'
+import {
+  choice,
+  cid,
+  count,
+  flag,
+  integer,
+  list,
+  multiaddr,
+  nullable,
+  peerId,
+  record,
+  storedText,
+  text,
+  textList,
+  textMap,
+  texts,
+  timeOrNever,
+  timeOrZero
+} from './values.ts'
 
 export const pinTypes = ['pin', 'meta-pin', 'clusterdag-pin', 'shard-pin'] as const satisfies readonly PinType[]
 
-const pinModes = ['recursive', 'direct'] as const satisfies readonly PinMode[]
+const pinType = choice(pinTypes, 'pin')
+const pinMode = choice(['recursive', 'direct'], 'recursive')
+const status = choice(statuses, 'undefined')
+const nullableCid = nullable(cid)
+const peerIds = textList(peerId)
+const multiaddrs = textList(multiaddr)
+const metadata: typeof textMap = { ...textMap, schema: nullable(textMap).schema }
 
-type PinJson = Described<typeof pinJson>
+export const pinFields = [
+  field('replication_factor_min', integer),
+  field('replication_factor_max', integer),
+  field('name', text),
+  field('mode', pinMode),
+  field('shard_size', count),
+  field('user_allocations', nullable(peerIds)),
+  field('expire_at', timeOrNever),
+  field('metadata', metadata),
+  field('pin_update', nullableCid),
+  field('origins', multiaddrs),
+  field('cid', cid),
+  field('type', pinType),
+  field('allocations', peerIds),
+  field('max_depth', integer),
+  field('reference', nullableCid),
+  field('timestamp', timeOrZero),
+  optional('version', integer),
+  optional('created_by', text)
+]
 
-export function pinToJson(pin: Pin): PinJson {
+export const pinJson: Codec<Pin, Json> = {
+  ...describedObject(pinFields),
+  read: pinFromJson,
+  write: pinToJson
+}
+
+export const fetchProgressJson = object<FetchProgress>({
+  nodes: field('nodes', count),
+  bytes: field('bytes', nullable(count)),
+  size: optional('size', count),
+  lastBlock: optional('last_block', timeOrZero),
+  providers: optional('providers', count)
+})
+
+export const peerStatusJson = {
+  ...object<PeerStatus>({
+    peerName: field('peername', text),
+    ipfsId: omitNull('ipfs_peer_id', text),
+    ipfsAddresses: omitEmpty('ipfs_peer_addresses', texts),
+    status: field('status', status),
+    timestamp: field('timestamp', timeOrZero),
+    error: field('error', text),
+    attemptCount: field('attempt_count', count),
+    priorityPin: field('priority_pin', flag),
+    nextAttempt: optional('next_attempt', timeOrZero),
+    progress: omitNull('progress', fetchProgressJson)
+  }),
+  write: peerStatusToJson
+}
+
+/** The statuses by peer. The reader sorts them by peer id. */
+export const copiesJson = converted(record(peerStatusJson), {
+  read(byId): PinStatus['peers'] {
+    const copies = Object.entries(byId).map(([id, copy]) => [parsePeerId(id), copy] as const)
+    return new Map(copies.sort(([a], [b]) => (a < b ? -1 : 1)))
+  },
+  write: copies => Object.fromEntries(copies)
+})
+
+/** `GlobalPinInfo` of ipfs-cluster. */
+export const pinStatusJson = {
+  ...object<PinStatus>({
+    cid: field('cid', cid),
+    name: field('name', text),
+    allocations: field('allocations', peerIds),
+    origins: field('origins', multiaddrs),
+    created: field('created', timeOrZero),
+    metadata: field('metadata', metadata),
+    peers: field('peer_map', copiesJson)
+  }),
+  write: pinStatusToJson
+}
+
+const copyProgressJson = object<CopyProgress>({
+  peer: field('peer', peerId),
+  peerName: field('peername', text),
+  status: field('status', status),
+  error: field('error', text),
+  progress: omitNull('progress', fetchProgressJson)
+})
+
+/** A line of `GET /pins/{cid}/progress`, which ipfs-cluster does not have. */
+export const pinProgressJson = object<PinProgress>({
+  nodes: field('nodes', count),
+  bytes: field('bytes', nullable(count)),
+  pinned: field('pinned', count),
+  wanted: field('wanted', count),
+  done: field('done', flag),
+  copies: optional('copies', list(copyProgressJson))
+})
+
+export function pinToJson(pin: Pin) {
   const author = authorOf(pin)
   return {
     replication_factor_min: pin.replicationMin,
@@ -50,7 +155,7 @@ export function pinToJson(pin: Pin): PinJson {
     // Preferred peers are used once, when the holders are chosen, and are not stored.
     user_allocations: null,
     expire_at: formatTime(pin.expireAt),
-    metadata: filled(signed(pin.metadata, '')),
+    metadata: sortedOrNull(signed(pin.metadata, '')),
     pin_update: pin.pinUpdate,
     origins: pin.origins,
     cid: pin.cid,
@@ -58,7 +163,7 @@ export function pinToJson(pin: Pin): PinJson {
     allocations: pin.allocations,
     max_depth: pin.maxDepth,
     reference: pin.reference,
-    timestamp: instant(pin.timestamp),
+    timestamp: timeOrZero.write(pin.timestamp),
     ...(pin.version !== 0 && { version: pin.version }),
     ...(author !== '' && { created_by: author })
   }
@@ -66,37 +171,63 @@ export function pinToJson(pin: Pin): PinJson {
 
 /**
  * Accepts exports with missing fields: the default type is a plain pin, and the default depth follows from the mode. If mode and depth
- * contradict each other, the depth counts, because ipfs-cluster answers a new direct pin with "direct" and -1 and pins it recursively.
+ * contradict each other, the depth wins, because ipfs-cluster answers a new direct pin with "direct" and -1 and pins it recursively.
  * @throws ClusterError `invalid`
  */
 export function pinFromJson(value: unknown): Pin {
   const from = objectOf(value, 'pin')
-  const author = textField(from, 'created_by')
-  const asked = choiceField(from, 'mode', pinModes, 'recursive')
-  const maxDepth = wholeField(from, 'max_depth', asked === 'direct' ? 0 : -1)
+  const author = text.read(from.created_by, 'created_by')
+  const defaultDepth = pinMode.read(from.mode, 'mode') === 'direct' ? 0 : -1
+  const maxDepth = integer.read(from.max_depth ?? defaultDepth, 'max_depth')
   if (maxDepth === 0 && from.mode === 'recursive') throw invalid('the field "mode" is recursive, but "max_depth" is 0, which is direct')
-  const mode = maxDepth === 0 ? 'direct' : 'recursive'
-  const replicationMin = wholeField(from, 'replication_factor_min')
-  const replicationMax = wholeField(from, 'replication_factor_max')
+  const replicationMin = integer.read(from.replication_factor_min, 'replication_factor_min')
+  const replicationMax = integer.read(from.replication_factor_max, 'replication_factor_max')
   if ((replicationMin === 0) !== (replicationMax === 0)) requireFactors(from)
   return {
-    cid: requiredField(from, 'cid', parseCid),
-    type: choiceField(from, 'type', pinTypes, 'pin'),
-    name: lastingTextField(from, 'name'),
-    mode,
+    cid: cid.read(from.cid, 'cid'),
+    type: pinType.read(from.type, 'type'),
+    name: storedText.read(from.name, 'name'),
+    mode: maxDepth === 0 ? 'direct' : 'recursive',
     replicationMin,
     replicationMax,
-    allocations: listField(from, 'allocations', parsePeerId),
-    expireAt: parsedField(from, 'expire_at', instantOf),
-    metadata: textsField(from, 'metadata'),
-    pinUpdate: parsedField(from, 'pin_update', parseCid),
-    origins: listField(from, 'origins', parseMultiaddr),
+    allocations: peerIds.read(from.allocations, 'allocations'),
+    expireAt: timeOrNever.read(from.expire_at, 'expire_at'),
+    metadata: textMap.read(from.metadata, 'metadata'),
+    pinUpdate: nullableCid.read(from.pin_update, 'pin_update'),
+    origins: multiaddrs.read(from.origins, 'origins'),
     maxDepth,
-    reference: parsedField(from, 'reference', parseCid),
-    shardSize: wholeField(from, 'shard_size'),
-    timestamp: parsedField(from, 'timestamp', instantOf) ?? 0,
-    version: wholeField(from, 'version'),
+    reference: nullableCid.read(from.reference, 'reference'),
+    shardSize: integer.read(from.shard_size, 'shard_size'),
+    timestamp: timeOrZero.read(from.timestamp, 'timestamp'),
+    version: integer.read(from.version, 'version'),
     ...(author !== '' && { createdBy: author })
+  }
+}
+
+export function pinStatusToJson(status: PinStatus): Json {
+  return {
+    cid: status.cid,
+    name: status.name,
+    allocations: status.allocations,
+    origins: status.origins,
+    created: timeOrZero.write(status.created),
+    metadata: sortedOrNull(signed(status.metadata, '')),
+    peer_map: Object.fromEntries([...status.peers].map(([peer, one]) => [peer, peerStatusToJson(one)]))
+  }
+}
+
+export function peerStatusToJson(one: PeerStatus): Json {
+  return {
+    peername: one.peerName,
+    ...(one.ipfsId && { ipfs_peer_id: one.ipfsId }),
+    ...(one.ipfsAddresses.length > 0 && { ipfs_peer_addresses: one.ipfsAddresses }),
+    status: one.status,
+    timestamp: timeOrZero.write(one.timestamp),
+    error: one.error,
+    attempt_count: one.attemptCount,
+    priority_pin: one.priorityPin,
+    ...(one.nextAttempt !== undefined && { next_attempt: timeOrZero.write(one.nextAttempt) }),
+    ...(one.progress && { progress: fetchProgressJson.write(one.progress) })
   }
 }
 
@@ -108,137 +239,8 @@ function requireFactors(from: Json): void {
   }
 }
 
-/** `GlobalPinInfo` of ipfs-cluster. */
-export function pinStatusToJson(status: PinStatus): Described<typeof pinStatusJson> {
-  return {
-    cid: status.cid,
-    name: status.name,
-    allocations: status.allocations,
-    origins: status.origins,
-    created: instant(status.created),
-    metadata: filled(signed(status.metadata, '')),
-    peer_map: Object.fromEntries([...status.peers].map(([peer, one]) => [peer, peerStatusToJson(one)]))
-  }
-}
-
-/** @throws ClusterError `invalid` */
-export function pinStatusFromJson(value: unknown): PinStatus {
-  const from = objectOf(value, 'pin status')
-  return {
-    cid: requiredField(from, 'cid', parseCid),
-    name: textField(from, 'name'),
-    allocations: listField(from, 'allocations', parsePeerId),
-    origins: listField(from, 'origins', parseMultiaddr),
-    created: parsedField(from, 'created', instantOf) ?? 0,
-    metadata: textsField(from, 'metadata'),
-    peers: copiesFromJson(from.peer_map)
-  }
-}
-
-/** The statuses by peer, sorted. @throws ClusterError `invalid` */
-export function copiesFromJson(value: unknown): PinStatus['peers'] {
-  const copies = Object.entries(objectOf(value ?? {}, 'peer_map')).map(([id, one]) => [parsePeerId(id), peerStatusFromJson(one)] as const)
-  return new Map(copies.sort(([a], [b]) => (a < b ? -1 : 1)))
-}
-
-export function peerStatusToJson(one: PeerStatus): Described<typeof copyJson> {
-  return {
-    peername: one.peerName,
-    ...(one.ipfsId && { ipfs_peer_id: one.ipfsId }),
-    ...(one.ipfsAddresses.length > 0 && { ipfs_peer_addresses: one.ipfsAddresses }),
-    status: one.status,
-    timestamp: instant(one.timestamp),
-    error: one.error,
-    attempt_count: one.attemptCount,
-    priority_pin: one.priorityPin,
-    ...(one.nextAttempt !== undefined && { next_attempt: instant(one.nextAttempt) }),
-    ...(one.progress && { progress: fetchProgressToJson(one.progress) })
-  }
-}
-
-/** @throws ClusterError `invalid` */
-export function peerStatusFromJson(value: unknown): PeerStatus {
-  const from = objectOf(value, 'peer_map')
-  const nextAttempt = parsedField(from, 'next_attempt', instantOf)
-  return {
-    peerName: textField(from, 'peername'),
-    ipfsId: parsedField(from, 'ipfs_peer_id', asItIs),
-    ipfsAddresses: listField(from, 'ipfs_peer_addresses', asItIs),
-    status: choiceField(from, 'status', statuses, 'undefined'),
-    timestamp: parsedField(from, 'timestamp', instantOf) ?? 0,
-    error: textField(from, 'error'),
-    attemptCount: numberField(from, 'attempt_count'),
-    priorityPin: flagField(from, 'priority_pin'),
-    progress: from.progress === undefined || from.progress === null ? null : fetchProgressFromJson(from.progress),
-    ...(nextAttempt !== null && { nextAttempt })
-  }
-}
-
-function fetchProgressToJson({ nodes, bytes, size, lastBlock, providers }: FetchProgress): Described<typeof fetchProgressJson> {
-  return {
-    nodes,
-    bytes,
-    ...(size !== undefined && { size }),
-    ...(lastBlock !== undefined && { last_block: instant(lastBlock) }),
-    ...(providers !== undefined && { providers })
-  }
-}
-
-function fetchProgressFromJson(value: unknown): FetchProgress {
-  const from = objectOf(value, 'progress')
-  const [size, providers] = [nullableNumberField(from, 'size'), nullableNumberField(from, 'providers')]
-  const lastBlock = parsedField(from, 'last_block', instantOf)
-  return {
-    nodes: numberField(from, 'nodes'),
-    bytes: nullableNumberField(from, 'bytes'),
-    ...(size !== null && { size }),
-    ...(lastBlock !== null && { lastBlock }),
-    ...(providers !== null && { providers })
-  }
-}
-
-/** A line of `GET /pins/{cid}/progress`, which ipfs-cluster does not have. */
-export function progressToJson(progress: PinProgress): Described<typeof pinProgressJson> {
-  return {
-    nodes: progress.nodes,
-    bytes: progress.bytes,
-    pinned: progress.pinned,
-    wanted: progress.wanted,
-    done: progress.done,
-    ...(progress.copies && { copies: progress.copies.map(copyProgressToJson) })
-  }
-}
-
-function copyProgressToJson({ peer, peerName, status, error, progress }: CopyProgress) {
-  return { peer, peername: peerName, status, error, ...(progress && { progress: fetchProgressToJson(progress) }) }
-}
-
-function copyProgressFromJson(value: unknown): CopyProgress {
-  const from = objectOf(value, 'copies')
-  return {
-    peer: requiredField(from, 'peer', parsePeerId),
-    peerName: textField(from, 'peername'),
-    status: choiceField(from, 'status', statuses, 'undefined'),
-    error: textField(from, 'error'),
-    progress: from.progress === undefined || from.progress === null ? null : fetchProgressFromJson(from.progress)
-  }
-}
-
-/** @throws ClusterError `invalid` */
-export function progressFromJson(value: unknown): PinProgress {
-  const from = objectOf(value, 'progress')
-  return {
-    nodes: numberField(from, 'nodes'),
-    bytes: nullableNumberField(from, 'bytes'),
-    pinned: numberField(from, 'pinned'),
-    wanted: numberField(from, 'wanted'),
-    done: flagField(from, 'done'),
-    ...(Array.isArray(from.copies) && { copies: from.copies.map(copyProgressFromJson) })
-  }
-}
-
 /** Metadata sorted by key; `null` if it is empty, as ipfs-cluster answers for stored pins. */
-function filled(map: Readonly<Record<string, string>>): Readonly<Record<string, string>> | null {
+function sortedOrNull(map: Readonly<Record<string, string>>): Readonly<Record<string, string>> | null {
   let last: string | undefined
   for (const key in map) {
     if (last !== undefined && key < last) return Object.fromEntries(Object.entries(map).sort(([a], [b]) => (a < b ? -1 : 1)))

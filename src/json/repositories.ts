@@ -1,34 +1,35 @@
-/** Sizes of the Kubo repositories, and results of garbage collection, as JSON. ipfs-cluster does not have them. */
-import { parseCid, parsePeerId } from '../text/codec.ts'
+/** Sizes of the Kubo repositories, and results of garbage collection, as JSON. */
 import type { Collected, RepositorySize } from '../types.ts'
-import { objectOf, parsedField, requiredField, textField } from './fields.ts'
-import type { collectedJson, repositorySizeJson } from './schemas/health.ts'
-import type { Described } from './schemas/made.ts'
+import { type Described, field, object } from './fields.ts'
+import { cid, nullable, parsed, peerId, text } from './values.ts'
 
-/** A line of `GET /ipfs/repositories`. Sizes are texts, because they can be as large as 2^64 - 1. */
-export function repositorySizeToJson({ peer, repoBytes, maxBytes, objects, error }: RepositorySize): Described<typeof repositorySizeJson> {
-  return { peer, repo_bytes: String(repoBytes), max_bytes: String(maxBytes), objects: String(objects), error }
-}
+/** Decimal text, because sizes can be as large as 2^64 - 1. */
+const size = parsed(BigInt, ({ z }) => z.string().regex(/^\d+$/))
 
-/** @throws ClusterError `invalid` */
-export function repositorySizeFromJson(value: unknown): RepositorySize {
-  const from = objectOf(value, 'repository')
-  return {
-    peer: requiredField(from, 'peer', parsePeerId),
-    repoBytes: requiredField(from, 'repo_bytes', BigInt),
-    maxBytes: requiredField(from, 'max_bytes', BigInt),
-    objects: requiredField(from, 'objects', BigInt),
-    error: textField(from, 'error')
-  }
-}
+/** A line of `GET /ipfs/repositories`. */
+export const repositorySizeJson = object<RepositorySize>({
+  peer: field('peer', peerId),
+  repoBytes: field('repo_bytes', size),
+  maxBytes: field('max_bytes', size),
+  objects: field('objects', size),
+  error: field('error', text)
+})
 
 /** A line of `POST /ipfs/garbage`. */
-export function collectedToJson({ peer, cid, error }: Collected): Described<typeof collectedJson> {
-  return { peer, cid, error }
-}
+export const collectedJson = object<Collected>({
+  peer: field('peer', peerId),
+  cid: field('cid', nullable(cid)),
+  error: field('error', text)
+})
 
-/** @throws ClusterError `invalid` */
-export function collectedFromJson(value: unknown): Collected {
-  const from = objectOf(value, 'garbage')
-  return { peer: requiredField(from, 'peer', parsePeerId), cid: parsedField(from, 'cid', parseCid), error: textField(from, 'error') }
+/** `POST /ipfs/gc` of ipfs-cluster, which `proxy/rest/garbage.ts` streams. */
+export const collectionJson: Described = {
+  schema(tools) {
+    const { z } = tools
+    const keys = z.array(z.object({ key: cid.schema(tools).nullable(), error: z.string().optional() }))
+    const peer = z.object({ peer: peerId.schema(tools), peername: z.string(), keys, error: z.string().optional() })
+    return z
+      .object({ peer_map: z.record(z.string(), peer) })
+      .meta({ id: 'Collection', description: 'The blocks that each peer has removed.' })
+  }
 }

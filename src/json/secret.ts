@@ -1,30 +1,17 @@
-/** The progress of a replacement of the network secret as JSON of the REST API. The secret itself is not in it. */
-
-import { invalid } from '../errors.ts'
-import { parsePeerId } from '../text/codec.ts'
+/** The progress of a rotation of the network secret as JSON of the REST API, and secrets that a response must reveal. */
+import { Secret } from '../secret.ts'
 import { type PeerSecret, type SecretStatus, secretsKnown } from '../types.ts'
-import { choiceField, flagField, objectOf, requiredField, textField } from './fields.ts'
-import type { Described } from './schemas/made.ts'
-import type { secretStatusJson } from './schemas/peers.ts'
+import { type Codec, field, object } from './fields.ts'
+import { choice, flag, list, parsed, peerId, text } from './values.ts'
 
-export function secretStatusToJson({ isReplacing, peers }: SecretStatus): Described<typeof secretStatusJson> {
-  return { replacing: isReplacing, peers }
-}
+/** Writes the secret in plain text. */
+export const secretText: Codec<Secret<string>> = { ...parsed(text => new Secret(text)), write: secret => secret.reveal() }
 
-/** @throws ClusterError `invalid` */
-export function secretStatusFromJson(value: unknown): SecretStatus {
-  const from = objectOf(value, 'state of the secret')
-  const peers = from.peers ?? []
-  if (!Array.isArray(peers)) throw invalid('the field "peers" is not a list')
-  return { isReplacing: flagField(from, 'replacing'), peers: peers.map(peerSecretFromJson) }
-}
+export const peerSecretJson = object<PeerSecret>({
+  id: field('id', peerId),
+  name: field('name', text),
+  knows: field('knows', choice(secretsKnown, 'unknown')),
+  hindrance: field('hindrance', text)
+})
 
-function peerSecretFromJson(value: unknown): PeerSecret {
-  const from = objectOf(value, 'peer')
-  return {
-    id: requiredField(from, 'id', parsePeerId),
-    name: textField(from, 'name'),
-    knows: choiceField(from, 'knows', secretsKnown, 'unknown'),
-    hindrance: textField(from, 'hindrance')
-  }
-}
+export const secretStatusJson = object<SecretStatus>({ isReplacing: field('replacing', flag), peers: field('peers', list(peerSecretJson)) })

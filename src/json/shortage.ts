@@ -1,29 +1,25 @@
 /**
- * The count of copies as JSON, and what a reader may conclude from it. The absence of a problem proves nothing: figures may be hidden,
- * missing or older than the last pins.
+ * The count of under-replicated pins as JSON, and what may be concluded from it. The absence of a problem proves nothing: the counts may be
+ * hidden, missing or older than the latest pins.
  */
 import type { Overview, Shortage } from '../types.ts'
-import { type Json, nullableNumberField, numberField, objectOf } from './fields.ts'
+import { converted, field, object } from './fields.ts'
+import { count, nullable } from './values.ts'
 
-/** `GET /health/pins`. All fields are `null` while the pins are being counted. */
-export function shortageToJson(shortage: Shortage | null): Json {
-  const { ageMs = null, pins = null, short = null, unreachable = null, arriving = null } = shortage ?? {}
-  return { age_ms: ageMs, pins, short, unreachable, arriving }
-}
+const countsJson = object<Record<keyof Shortage, number | null>>({
+  ageMs: field('age_ms', nullable(count)),
+  pins: field('pins', nullable(count)),
+  short: field('short', nullable(count)),
+  unreachable: field('unreachable', nullable(count)),
+  arriving: field('arriving', nullable(count))
+})
 
-/** @throws ClusterError `invalid` */
-export function shortageFromJson(value: unknown): Shortage | null {
-  const from = objectOf(value, 'shortage')
-  const ageMs = nullableNumberField(from, 'age_ms')
-  if (ageMs === null) return null
-  return {
-    ageMs,
-    pins: numberField(from, 'pins'),
-    short: numberField(from, 'short'),
-    unreachable: numberField(from, 'unreachable'),
-    arriving: numberField(from, 'arriving')
-  }
-}
+/** `GET /health/pins`. */
+export const shortageJson = converted(countsJson, {
+  read: ({ ageMs, pins, short, unreachable, arriving }): Shortage | null =>
+    ageMs === null ? null : { ageMs, pins: pins ?? 0, short: short ?? 0, unreachable: unreachable ?? 0, arriving: arriving ?? 0 },
+  write: shortage => shortage ?? { ageMs: null, pins: null, short: null, unreachable: null, arriving: null }
+})
 
 type Totals = Pick<Overview, 'pins' | 'copies'>
 

@@ -1,13 +1,13 @@
 /**
  * The status of a pin as a line of JSON, written fast for lists of a hundred thousand pins. The part of a line that depends only on the
- * peer is written once.
+ * peer is serialized once.
  */
 import type { PeerStatus, PinStatus, Status } from '../types.ts'
-import { instant } from './fields.ts'
 import { peerStatusToJson, pinStatusToJson } from './pins.ts'
+import { timeOrZero } from './values.ts'
 
 /** The text before and after the time, for a copy with no other details than its status. */
-interface Quiet {
+interface Template {
   readonly peerName: string
   readonly ipfsId: string | null
   readonly before: string
@@ -15,15 +15,15 @@ interface Quiet {
 }
 
 /** Cached texts by status. The key is the list of addresses of the peer's Kubo, which all lines of a list share. */
-const quiet = new WeakMap<readonly string[], Map<Status, Quiet>>()
-const nobody: PinStatus['peers'] = new Map()
-/** An arbitrary time, whose text marks the place of the time in the line. */
-const markMs = Date.UTC(1999, 11, 31, 23, 59, 58, 999)
+const templates = new WeakMap<readonly string[], Map<Status, Template>>()
+const noPeers: PinStatus['peers'] = new Map()
+/** An arbitrary time, whose text is found in the line to split it. */
+const placeholderMs = Date.UTC(1999, 11, 31, 23, 59, 58, 999)
 
 /** The same text as `JSON.stringify(pinStatusToJson(status))`. */
 export function pinStatusLine(status: PinStatus): string {
   const { cid, name, allocations, origins, created, metadata, peers } = status
-  let text = JSON.stringify(pinStatusToJson({ cid, name, allocations, origins, created, metadata, peers: nobody })).slice(0, -2)
+  let text = JSON.stringify(pinStatusToJson({ cid, name, allocations, origins, created, metadata, peers: noPeers })).slice(0, -2)
   let comma = ''
   for (const [peer, copy] of peers) {
     text += `${comma}"${peer}":${copyText(copy)}`
@@ -36,13 +36,15 @@ function copyText(copy: PeerStatus): string {
   const { peerName, ipfsId, ipfsAddresses, status, error, attemptCount, priorityPin, nextAttempt, progress, timestamp } = copy
   if (error !== '' || attemptCount !== 0 || priorityPin || nextAttempt !== undefined || progress)
     return JSON.stringify(peerStatusToJson(copy))
-  let byStatus = quiet.get(ipfsAddresses)
-  if (byStatus === undefined) quiet.set(ipfsAddresses, (byStatus = new Map()))
+  let byStatus = templates.get(ipfsAddresses)
+  if (byStatus === undefined) templates.set(ipfsAddresses, (byStatus = new Map()))
   let known = byStatus.get(status)
   if (known === undefined || known.peerName !== peerName || known.ipfsId !== ipfsId) {
-    const [before = '', after = ''] = JSON.stringify(peerStatusToJson({ ...copy, timestamp: markMs })).split(instant(markMs))
+    const [before = '', after = ''] = JSON.stringify(peerStatusToJson({ ...copy, timestamp: placeholderMs })).split(
+      timeOrZero.write(placeholderMs)
+    )
     known = { peerName, ipfsId, before, after }
     byStatus.set(status, known)
   }
-  return `${known.before}${instant(timestamp)}${known.after}`
+  return `${known.before}${timeOrZero.write(timestamp)}${known.after}`
 }

@@ -5,8 +5,9 @@
  */
 import { ClusterError, invalid, messageOf } from '../errors.ts'
 import { fromHeaderText, streamErrorTrailer } from '../json/fault.ts'
-import { type Json, objectOf, textField } from '../json/fields.ts'
-import { pinFromJson, type pinToJson, pinTypes } from '../json/pins.ts'
+import { type Json, objectOf } from '../json/fields.ts'
+import { pinFields, pinFromJson, pinTypes } from '../json/pins.ts'
+import { textField } from '../json/values.ts'
 import { tryCid } from '../text/codec.ts'
 import { typedCid, typedTarget } from '../text/typed-cid.ts'
 import type { Cid, IpfsPath, Pin } from '../types.ts'
@@ -282,29 +283,9 @@ function ofToday({ recursive, ...from }: Json, notes: PinFileNotes): Json {
   }
 }
 
-/** The compiler keeps this list equal to the schema of a pin. */
-const pinFields = Object.keys({
-  replication_factor_min: true,
-  replication_factor_max: true,
-  name: true,
-  mode: true,
-  shard_size: true,
-  user_allocations: true,
-  expire_at: true,
-  metadata: true,
-  pin_update: true,
-  origins: true,
-  cid: true,
-  type: true,
-  allocations: true,
-  max_depth: true,
-  reference: true,
-  timestamp: true,
-  version: true,
-  created_by: true
-} satisfies Record<keyof ReturnType<typeof pinToJson>, true>)
+const pinFieldNames = pinFields.map(({ name }) => name)
 /** A pin in a page also has what was observed of its copies. */
-const knownFields = new Set([...pinFields, 'size', 'peer_map'])
+const knownFields = new Set([...pinFieldNames, 'size', 'peer_map'])
 const unknownFieldsMax = 20
 const fieldLengthMax = 100
 
@@ -317,7 +298,7 @@ function pinOf(from: Json, notes: PinFileNotes): Pin {
   for (const field in from) {
     if (knownFields.has(field)) continue
     // A misspelt option would be lost. A field of a later version must not block a restore.
-    if (!isByProgram && !notes.takesOnlyPins) throw new Error(`the field "${field}" is not known: a pin has ${pinFields.join(', ')}`)
+    if (!isByProgram && !notes.takesOnlyPins) throw new Error(`the field "${field}" is not known: a pin has ${pinFieldNames.join(', ')}`)
     noteUnknown(field.slice(0, fieldLengthMax), notes)
   }
   requireKnownChoices(from)

@@ -3,7 +3,7 @@
  * explanations are written by hand, and stay.
  */
 import type { z } from 'zod'
-import { type JsonSchema, jsonSchemasOf } from '../../proxy/rest/openapi/json-schemas.ts'
+import { bodySchemaOf, type JsonSchema, jsonSchemasOf } from '../../proxy/rest/openapi/json-schemas.ts'
 import { shownPath } from '../../proxy/rest/openapi/operation.ts'
 import { errorStatuses } from '../../proxy/rest/openapi/statuses.ts'
 import type { OptionNotes } from '../../proxy/rest/options/kinds.ts'
@@ -41,7 +41,7 @@ function printed(section: string, printedTables: PrintedTables): string {
   const isSame = /^The same for /m.test(section)
   const options = isSame ? '' : optionTable(route, printedTables)
   // Fields are explained beside an example.
-  const fields = route.answers && section.includes('```json') ? fieldTable(schemaOf(route.answers), printedTables) : ''
+  const fields = route.answers && section.includes('```json') ? fieldTable(bodySchemaOf(route.answers), printedTables) : ''
   const withTables = withPart(withPart(section, 'option', options, 'before example'), 'field', fields, 'end')
   return withErrors(withTables, isSame ? {} : (route.errors ?? {}))
 }

@@ -1,7 +1,9 @@
 /** Pins as JSON with a value in every field of the schema, so that a test of a round trip also covers fields that are added later. */
+
 import { z } from 'zod'
 import type { Json } from '../../src/json/fields.ts'
-import { pinJson } from '../../src/json/schemas/pins.ts'
+import { pinJson } from '../../src/json/pins.ts'
+import { schemaFor } from '../../src/json/schemas.ts'
 import { tryCid, tryPeerId } from '../../src/text/codec.ts'
 import type { PeerId } from '../../src/types.ts'
 import { testCid } from './cids.ts'
@@ -13,7 +15,7 @@ export const transientFields = ['version', 'user_allocations']
 
 /** @param holder the only member of the cluster that gets the pins */
 export function schemaPins(holder: PeerId): readonly Json[] {
-  const { properties = {} } = z.toJSONSchema(z.object(pinJson().shape))
+  const { properties = {} } = z.toJSONSchema(z.object((schemaFor(pinJson) as z.ZodObject).shape))
   // Enough for each value of each enum.
   return Array.from({ length: 8 }, (_, number) => {
     const fields = Object.entries(properties).map(([name, schema], at) => [name, sampleOf(schema as Schema, { number, at, holder })])

@@ -1,6 +1,6 @@
 /** `flotilla add`: sends files and folders to the Kubo of the answering peer, and pins them in the cluster. */
 
-import { addedFileToJson } from '../../../src/json/add.ts'
+import { addedFileJson } from '../../../src/json/add.ts'
 import type { Cid } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
@@ -64,7 +64,7 @@ export const addCommand = command({
         if (file.cid === null) continue
         if (wrapWithDirectory ? file.name === '' : !file.name.includes('/')) pinned.push(file.cid)
         line.clear()
-        if (options.json) printJson(addedFileToJson(file))
+        if (options.json) printJson(addedFileJson.write(file))
         if (isQuiet) continue
         printLine(file.name === '' || file.name === file.cid ? file.cid : `${file.cid}  ${file.name}`)
       }

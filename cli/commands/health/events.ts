@@ -1,6 +1,6 @@
 /** `flotilla events`: the latest decisions and observations of the peers, with their reasons. */
 
-import { eventToJson } from '../../../src/json/monitoring.ts'
+import { eventJson } from '../../../src/json/monitoring.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import type { ClusterEvent } from '../../../src/types.ts'
 import { command } from '../../command.ts'
@@ -22,7 +22,7 @@ export const eventsCommand = command({
     const before = options.before === undefined ? undefined : cursorOf(options.before)
     await using client = connect(options)
     for await (const event of client.events({ follow: options.follow, limit: options.limit, before })) {
-      if (options.json) printJson(eventToJson(event))
+      if (options.json) printJson(eventJson.write(event))
       else printLine(describe(event))
     }
   }

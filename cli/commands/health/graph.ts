@@ -1,6 +1,6 @@
 /** `flotilla health graph`: the connections of peers and Kubos as a graph for Graphviz. */
 
-import { type ConnectionGraph, graphToJson } from '../../../src/json/monitoring.ts'
+import { type ConnectionGraph, graphJson } from '../../../src/json/monitoring.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { printJson, printLines, visible } from '../../output.ts'
@@ -12,7 +12,7 @@ export const graphCommand = command({
   async handler(options) {
     await using client = connect(options)
     const graph = await client.graph()
-    if (options.json) printJson(graphToJson(graph))
+    if (options.json) printJson(graphJson.write(graph))
     else printLines(drawingOf(graph))
   }
 })

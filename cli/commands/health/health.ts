@@ -3,7 +3,7 @@
 import { get, type IncomingMessage } from 'node:http'
 import { get as getSecurely } from 'node:https'
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
-import { problemToJson } from '../../../src/json/problems.ts'
+import { problemJson } from '../../../src/json/problems.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
 import type { Multiaddr, Problem } from '../../../src/types.ts'
 import { command } from '../../command.ts'
@@ -47,7 +47,7 @@ export const healthCommand = command({
       printJson({
         healthy: visible?.length === 0 ? null : problems.length === 0,
         problems,
-        ...(problemDetails.length > 0 && { details: problemDetails.map(problemToJson) }),
+        ...(problemDetails.length > 0 && { details: problemDetails.map(problemJson.write) }),
         ...(notes.length > 0 && { notes })
       })
     else for (const [at, problem] of problems.entries()) printLine(`${problem}${ageOf(problemDetails[at])}`)

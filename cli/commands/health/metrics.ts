@@ -2,7 +2,7 @@
 
 import type { FlotillaClient } from '../../../src/client.ts'
 import { invalid } from '../../../src/errors.ts'
-import { alertToJson, type Metric, metricToJson } from '../../../src/json/monitoring.ts'
+import { alertJson, type Metric, metricJson } from '../../../src/json/monitoring.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
@@ -25,7 +25,7 @@ export const metricsCommand = command({
     }
     const metrics = await client.metrics(name)
     if (metrics.length === 0) await mustBeKnown(client, name)
-    if (options.json) for (const metric of metrics) printJson(metricToJson(metric))
+    if (options.json) for (const metric of metrics) printJson(metricJson.write(metric))
     else if (metrics.length > 0) {
       const nameOf = await peerNames(client)
       const rows = metrics.map(metric => [nameOf(metric.peer), roughly(Math.max(0, metric.expireAt - Date.now())), shownValue(metric)])
@@ -40,7 +40,7 @@ export const alertsCommand = command({
   async handler(options) {
     await using client = connect(options)
     const alerts = await client.alerts()
-    if (options.json) for (const alert of alerts) printJson(alertToJson(alert))
+    if (options.json) for (const alert of alerts) printJson(alertJson.write(alert))
     else if (alerts.length > 0) {
       const nameOf = await peerNames(client)
       for (const { peer, name, expireAt } of alerts) printLine(`${nameOf(peer)}  ${name} has expired at ${momentOf(expireAt)}`)

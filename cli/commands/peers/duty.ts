@@ -1,6 +1,6 @@
 /** `flotilla peers cordon|drain|maintenance|uncordon <peer>`: sets the duty of a member. */
 
-import { planToJson } from '../../../src/json/placement.ts'
+import { planJson } from '../../../src/json/placement.ts'
 import type { MachineDuty, PlannedPeer } from '../../../src/types.ts'
 import { type Command, command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
@@ -69,7 +69,7 @@ export const planCommand = command({
     await using client = connect(options)
     const drained = drain === undefined ? undefined : await memberNamed(client, drain)
     const peers = await client.plan({ drained })
-    if (options.json) printJson(planToJson(peers))
+    if (options.json) printJson(planJson.write(peers))
     else {
       const rows = peers.map(({ peer, peerName, gains, losses }) => [peerName || peer, gains, losses])
       printLines([...tableOf(['PEER', 'GETS', 'GIVES'], rows), ...peers.flatMap(stayingLines)])

@@ -1,6 +1,6 @@
 /** `flotilla id`: describes the answering peer. */
 
-import { peerInfoToJson } from '../../../src/json/peers.ts'
+import { peerInfoJson } from '../../../src/json/peers.ts'
 import type { PeerInfo } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
@@ -10,7 +10,7 @@ export const idCommand = command({
   async handler(options) {
     await using client = connect(options)
     const info = await client.id()
-    if (options.json) printJson(peerInfoToJson(info))
+    if (options.json) printJson(peerInfoJson.write(info))
     else printLines(describePeer(info))
   }
 })

@@ -4,8 +4,8 @@ import type { InviteOptions } from '../../../src/api.ts'
 import type { FlotillaClient } from '../../../src/client.ts'
 import { isFault } from '../../../src/errors.ts'
 import { formatInvitation, reachable } from '../../../src/invitation.ts'
-import { invitationToJson } from '../../../src/json/invitations.ts'
-import { peerInfoToJson } from '../../../src/json/peers.ts'
+import { invitationJson } from '../../../src/json/invitations.ts'
+import { peerInfoJson } from '../../../src/json/peers.ts'
 import { parsePeerId } from '../../../src/text/codec.ts'
 import type { ListedInvitation, MadeInvitation } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'
@@ -23,7 +23,7 @@ const listCommand = command({
   async handler(options) {
     await using client = connect(options)
     for await (const info of client.peers()) {
-      if (options.json) printJson(peerInfoToJson(info))
+      if (options.json) printJson(peerInfoJson.write(info))
       else printLines(describePeer(info))
     }
   }
@@ -72,7 +72,7 @@ const addCommand = command({
     const [info, { clusterId }] = [await client.id(), await client.overview()]
     const { secret } = config.cluster
     const invitation = formatInvitation({ clusterId, secret, addresses: reachable(info), token: made?.token ?? null })
-    if (options.json) printJson({ invitation, ...(made && invitationToJson(made)) })
+    if (options.json) printJson({ invitation, ...(made && invitationJson.write(made)) })
     else printLine(invitation)
   }
 })
@@ -102,7 +102,7 @@ const invitationsCommand = command({
   async handler(options) {
     await using client = connect(options)
     const invitations = await client.invitations()
-    if (options.json) for (const invitation of invitations) printJson(invitationToJson(invitation))
+    if (options.json) for (const invitation of invitations) printJson(invitationJson.write(invitation))
     else if (invitations.length > 0) printLines(tableOf(['ID', 'STATE', 'UNTIL', 'FOR', 'USED BY'], invitations.map(rowOf)))
   }
 })

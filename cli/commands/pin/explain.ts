@@ -1,6 +1,6 @@
 /** `flotilla pin explain <cids..>`: why a pin is on its peers, and why not on the others. */
 
-import { placementToJson } from '../../../src/json/placement.ts'
+import { placementJson } from '../../../src/json/placement.ts'
 import { cidsInFile } from '../../../src/pin-files/pin-files.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { PinPlacement } from '../../../src/types.ts'
@@ -32,7 +32,7 @@ export const pinExplainCommand = command({
         return placement
       },
       show: (placement, position) =>
-        options.json ? printJson(placementToJson(placement)) : printLines([...(position === 0 ? [] : ['']), ...describe(placement)]),
+        options.json ? printJson(placementJson.write(placement)) : printLines([...(position === 0 ? [] : ['']), ...describe(placement)]),
       json: options.json
     })
   }

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { FlotillaClient } from '../../../src/client.ts'
 import { ClusterError, invalid } from '../../../src/errors.ts'
 import { statusFilter } from '../../../src/json/options.ts'
-import { overviewToJson } from '../../../src/json/overview.ts'
+import { overviewJson } from '../../../src/json/overview.ts'
 import { pinStatusToJson } from '../../../src/json/pins.ts'
 import { hasAllCopies } from '../../../src/json/shortage.ts'
 import { recordsAgeMs } from '../../../src/records-age.ts'
@@ -100,7 +100,7 @@ async function show(client: FlotillaClient, { cid, filter, shortage, ...options 
     const overview = await client.overview()
     const visible = await restrictedProblems(client, overview)
     if (visible !== undefined) return showRestricted({ ...overview, problems: visible }, options)
-    if (options.json) printJson(overviewToJson(overview))
+    if (options.json) printJson(overviewJson.write(overview))
     else printLines([...describeOverview(overview, await shortageOf(client)), ...(await outsideCopies(client)).flatMap(line => ['', line])])
     return
   }
@@ -115,7 +115,7 @@ function showRestricted(overview: Overview, { json }: CommonOptions): void {
   const { peers, pins, problems, notes = [] } = overview
   if (json) {
     const { problemDetails: _none, ...known } = overview
-    printJson(overviewToJson({ ...known, notes: [...notes, restrictedNote] }))
+    printJson(overviewJson.write({ ...known, notes: [...notes, restrictedNote] }))
     return
   }
   const rows = peers.toSorted(byName).map(peer => peerRow(peer).slice(0, 2))

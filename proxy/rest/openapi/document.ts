@@ -1,7 +1,7 @@
 /** The whole REST API as OpenAPI 3.1, made from its routes. */
 import { z } from 'zod'
 import { type RouteDescription, schemaOf } from '../route.ts'
-import { jsonSchemasOf } from './json-schemas.ts'
+import { bodySchemaOf, jsonSchemasOf } from './json-schemas.ts'
 import { commonErrors, operationOf, shownPath, tagOf } from './operation.ts'
 
 const introduction = `Pins that are kept in several IPFS nodes. The reference with examples is \`docs/reference/rest-api.md\`.
@@ -20,8 +20,8 @@ export function openApiOf(
   const schemas: Record<string, z.ZodType> = { error: errorSchema }
   for (const [at, { query, answers, body }] of routes.entries()) {
     if (query) schemas[`${at} query`] = schemaOf(query)
-    if (answers) schemas[`${at} answer`] = schemaOf(answers)
-    if (body) schemas[`${at} body`] = schemaOf(body.schema)
+    if (answers) schemas[`${at} answer`] = bodySchemaOf(answers)
+    if (body) schemas[`${at} body`] = bodySchemaOf(body.schema)
   }
   const { byKey, components } = jsonSchemasOf(schemas)
   const paths: Record<string, Record<string, object>> = {}

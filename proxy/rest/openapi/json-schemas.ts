@@ -1,6 +1,9 @@
 /** Converts zod schemas to JSON Schema. Named schemas become components, to which the others refer. */
 import { z } from 'zod'
+import type { Described } from '../../../src/json/fields.ts'
+import { schemaFor } from '../../../src/json/schemas.ts'
 import type { OptionNotes } from '../options/kinds.ts'
+import { type Schema, schemaOf } from '../route.ts'
 
 export type JsonSchema = z.core.JSONSchema.BaseSchema
 
@@ -16,6 +19,11 @@ const notes: Readonly<Record<keyof Omit<OptionNotes, 'description'>, true>> = {
   prefix: true,
   isGeneral: true,
   isOurs: true
+}
+
+/** The schema of a request or response body, which a route gives as a codec or as a zod schema. */
+export function bodySchemaOf(body: Schema<z.ZodType> | Described): z.ZodType {
+  return 'schema' in body ? schemaFor(body) : schemaOf(body)
 }
 
 /** Converts all schemas together, so that each component appears once. @param schemas the result has the same keys */

@@ -2,10 +2,10 @@
 import { z } from 'zod'
 import { invalid } from '../../../src/errors.ts'
 import { pinTypeFilter, statusFilter } from '../../../src/json/options.ts'
-import { type Described, made } from '../../../src/json/schemas/made.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import { parseTime } from '../../../src/text/time.ts'
 import type { PinFilter } from '../../../src/types.ts'
+import { lazy, type OutputOf } from '../lazy-schema.ts'
 import { count, flag, list, oneOf, option, parsed, text } from './kinds.ts'
 
 /** Only describes the option: `../../http/paths.ts` reads it for every `GET`. */
@@ -17,9 +17,9 @@ const consistency = () =>
     isOurs: true
   })
 
-export const consistencyOptions = made(() => z.object({ consistency: consistency() }))
+export const consistencyOptions = lazy(() => z.object({ consistency: consistency() }))
 
-export const pinFilter = made(() =>
+export const pinFilter = lazy(() =>
   z.object({
     filter: option(pinTypeFilter).meta({
       description: 'types, with commas between them: `pin`, `meta-pin`, `clusterdag-pin`, `shard-pin`, `all`',
@@ -39,12 +39,12 @@ export const pinFilter = made(() =>
   })
 )
 
-export function pinFilterOf(asked: Described<typeof pinFilter>): PinFilter {
+export function pinFilterOf(asked: OutputOf<typeof pinFilter>): PinFilter {
   const { filter: types, name, after, before, order, limit } = asked
   return { types, name, namePrefix: asked['name-prefix'], after, before, order, limit }
 }
 
-export const statusOptions = made(() =>
+export const statusOptions = lazy(() =>
   z.object({
     filter: option(statusFilter).meta({
       description:
@@ -58,9 +58,9 @@ export const statusOptions = made(() =>
   })
 )
 
-export const localOptions = made(() => z.object({ local: local() }))
+export const localOptions = lazy(() => z.object({ local: local() }))
 
-export const localReadOptions = made(() => z.object({ local: local(), consistency: consistency() }))
+export const localReadOptions = lazy(() => z.object({ local: local(), consistency: consistency() }))
 
 function local() {
   return flag().meta({ description: '`true`: asks only the peer that answers' })

@@ -1,12 +1,12 @@
 /** The options of an import. */
 import { z } from 'zod'
 import { invalid } from '../../../src/errors.ts'
-import { type Described, made } from '../../../src/json/schemas/made.ts'
 import type { ImportOptions } from '../../../src/types.ts'
+import { lazy, type OutputOf } from '../lazy-schema.ts'
 import { oneOf } from './kinds.ts'
 import { copies } from './pin-options.ts'
 
-export const importOptions = made(() =>
+export const importOptions = lazy(() =>
   z.object({
     existing: oneOf(['replace', 'replace-all', 'keep']).meta({
       description: 'what happens to existing pins: `replace`; `replace-all`, so that pins may also end earlier than now; `keep`',
@@ -18,7 +18,7 @@ export const importOptions = made(() =>
 )
 
 /** @throws ClusterError `invalid` */
-export function importOptionsOf(asked: Described<typeof importOptions>): ImportOptions {
+export function importOptionsOf(asked: OutputOf<typeof importOptions>): ImportOptions {
   const { existing, 'replication-min': replicationMin, 'replication-max': replicationMax } = asked
   if ((replicationMin === undefined) !== (replicationMax === undefined))
     throw invalid('replication-min and replication-max of an import go together: give both or none')

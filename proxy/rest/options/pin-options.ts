@@ -1,19 +1,19 @@
 /** The options of a pin, with the names of ipfs-cluster. An empty or zero value means the default of the configuration. */
 import { z } from 'zod'
 import { invalid } from '../../../src/errors.ts'
-import { withoutMark } from '../../../src/json/fields.ts'
 import type { Query } from '../../../src/json/options.ts'
-import { type Described, made } from '../../../src/json/schemas/made.ts'
+import { withoutBom } from '../../../src/json/values.ts'
 import { parseCid, parseDuration, parseMultiaddr, tryPeerId } from '../../../src/text/codec.ts'
 import { parseTime } from '../../../src/text/time.ts'
 import type { Multiaddr, PeerId, PinOptions } from '../../../src/types.ts'
+import { lazy, type OutputOf } from '../lazy-schema.ts'
 import { commaList, list, option, parsed, text } from './kinds.ts'
 import { readOptions } from './read-options.ts'
 
 const configuredDefault = "the configuration's"
 
 /** The options under their names in the query. {@link pinOptionsOf} converts them to `PinOptions`. */
-export const pinOptions = made(() =>
+export const pinOptions = lazy(() =>
   z.object({
     name: text().meta({ description: 'text', absent: 'no name' }),
     replication: copies().meta({ description: 'number of copies: sets both of the next two', absent: configuredDefault }),
@@ -69,12 +69,12 @@ export function readPinOptions(query: Query): PinOptions {
   return pinOptionsOf(readOptions(pinOptions(), query))
 }
 
-export function pinOptionsOf(asked: Described<typeof pinOptions>): PinOptions {
+export function pinOptionsOf(asked: OutputOf<typeof pinOptions>): PinOptions {
   const { name, mode, replication, metadata, origins } = asked
   const [replicationMin, replicationMax] = [replication ?? asked['replication-min'], replication ?? asked['replication-max']]
   const [expireAt, expireInMs, userAllocations] = [asked['expire-at'], asked['expire-in'], asked['user-allocations']]
   return {
-    ...(name && withoutMark(name) !== '' && { name: withoutMark(name) }),
+    ...(name && withoutBom(name) !== '' && { name: withoutBom(name) }),
     ...(mode && { mode }),
     ...(replicationMin !== undefined && { replicationMin }),
     ...(replicationMax !== undefined && { replicationMax }),

@@ -1,13 +1,13 @@
 /** The options of `GET /pins/page`. */
 import { z } from 'zod'
 import { statusFilter } from '../../../src/json/options.ts'
-import { made } from '../../../src/json/schemas/made.ts'
 import { parsePeerId } from '../../../src/text/codec.ts'
 import { pageLimitMax, pinOrders, shortageFilters } from '../../../src/types.ts'
+import { lazy } from '../lazy-schema.ts'
 import { parseTimestamp } from './filters.ts'
 import { count, oneOf, option, parsed, text } from './kinds.ts'
 
-export const pinQuery = made(() =>
+export const pinQuery = lazy(() =>
   z.object({
     search: text().meta({ description: 'a part of the name; case is ignored', examples: ['holiday'] }),
     metadata: z

@@ -4,8 +4,8 @@
  */
 import type { z } from 'zod'
 import { invalid } from '../../../src/errors.ts'
-import { withoutMark } from '../../../src/json/fields.ts'
 import { first, type Query } from '../../../src/json/options.ts'
+import { withoutBom } from '../../../src/json/values.ts'
 import type { OptionNotes } from './kinds.ts'
 
 /** @throws ClusterError `invalid` with one sentence that names the option, and what was expected */
@@ -50,7 +50,7 @@ function prefixedEntries(query: Query, { name, prefix }: { readonly name: string
   // `fromEntries` defines fields; an assignment would lose a field with the name "__proto__".
   return keys.length === 0
     ? undefined
-    : Object.fromEntries(keys.map(key => [withoutMark(key.slice(prefix.length)), withoutMark(first(query, key))]))
+    : Object.fromEntries(keys.map(key => [withoutBom(key.slice(prefix.length)), withoutBom(first(query, key))]))
 }
 
 function issueMessage(issue: z.core.$ZodIssue | undefined): string {

@@ -1,8 +1,8 @@
 /** `POST /pins/changes`: bulk pins and unpins. */
+
 import type { ClusterApi } from '../../../src/api.ts'
 import { ClusterError, invalid } from '../../../src/errors.ts'
-import { outcomeToJson, unreadableChange } from '../../../src/json/changes.ts'
-import { changeOutcomeJson, wishedChangeJson } from '../../../src/json/schemas/changes.ts'
+import { outcomeJson, requestedChangeJson, unreadableChange } from '../../../src/json/changes.ts'
 import { changesInFile } from '../../../src/pin-files/change-files.ts'
 import type { ChangeOutcome, WishedChange } from '../../../src/types.ts'
 import { sendLines } from '../../http/reply.ts'
@@ -17,8 +17,8 @@ export const bulkChangeRoutes: readonly RestRoute[] = [
     path: '/pins/changes',
     right: 'pin',
     summary: 'pins and unpins many CIDs',
-    body: { type: 'application/json', description: 'a change on each line', schema: wishedChangeJson },
-    answers: changeOutcomeJson,
+    body: { type: 'application/json', description: 'a change on each line', schema: requestedChangeJson },
+    answers: outcomeJson,
     isStream: true,
     errors: { 409: 'the `Idempotency-Key` belongs to a call with other changes' },
     answer: async ({ api, body, signal }, reply) => {
@@ -26,7 +26,7 @@ export const bulkChangeRoutes: readonly RestRoute[] = [
       if (key !== undefined && (typeof key !== 'string' || key === '' || key.length > keyLengthMax))
         throw invalid(`Idempotency-Key invalid: expected a text of at most ${keyLengthMax} characters`)
       using bytes = new ReadAhead(body, reply.raw)
-      await sendLines(reply, outcomesOf(changesInFile(bytes), { api, key, signal }), outcomeToJson)
+      await sendLines(reply, outcomesOf(changesInFile(bytes), { api, key, signal }), outcomeJson.write)
     }
   })
 ]

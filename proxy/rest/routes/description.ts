@@ -1,6 +1,6 @@
 /** `GET /openapi.json`, from which programs generate clients and tests. */
 import { z } from 'zod'
-import { made } from '../../../src/json/schemas/made.ts'
+import { lazy } from '../lazy-schema.ts'
 import { type RestRoute, type RouteDescription, route } from '../route.ts'
 
 /** Describes `POST /token`, which `../../http/api-server.ts` serves on every port with users. */
@@ -10,7 +10,7 @@ export const tokenRoute: RouteDescription = {
   right: 'read',
   id: 'token',
   summary: 'makes a token for the user of the call',
-  answers: made(() => z.object({ token: z.string() }))
+  answers: lazy(() => z.object({ token: z.string() }))
 }
 
 /** @param all a function, because this route is itself one of the described routes */
@@ -21,7 +21,7 @@ export function descriptionRoute(all: () => readonly RouteDescription[]): RestRo
     right: 'read',
     id: 'openapi',
     summary: 'describes this API as OpenAPI 3.1',
-    answers: made(() => z.looseObject({ openapi: z.string() })),
+    answers: lazy(() => z.looseObject({ openapi: z.string() })),
     answer: async ({ api, signal }) => {
       const version = await api.version({ signal })
       // Loaded on demand: most peers never get this request.

@@ -1,13 +1,14 @@
 /** `GET /changes`: the change feed. */
+
 import { z } from 'zod'
 import { invalid } from '../../../src/errors.ts'
 import { type ChangeKind, changeKinds } from '../../../src/feed.ts'
+import { feedLineJson } from '../../../src/json/feed.ts'
 import { first } from '../../../src/json/options.ts'
-import { changeJson } from '../../../src/json/schemas/feed.ts'
-import { made } from '../../../src/json/schemas/made.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import { stoppingName } from '../../http/reply.ts'
 import { sendFeed } from '../feed-response.ts'
+import { lazy } from '../lazy-schema.ts'
 import { list, text } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
@@ -20,7 +21,7 @@ function kindOf(name: string): ChangeKind {
   return kind
 }
 
-const feedOptions = made(() =>
+const feedOptions = lazy(() =>
   z.object({
     since: text().meta({
       description:
@@ -40,7 +41,7 @@ export const feedRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'streams changes, until the client leaves',
     query: feedOptions,
-    answers: changeJson,
+    answers: feedLineJson,
     id: 'changes',
     isStream: true,
     isEndless: true,

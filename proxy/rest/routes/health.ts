@@ -1,30 +1,22 @@
 /** Routes for the health of the cluster and its Kubos: problems, events, metrics, disks. Some exist only for clients of ipfs-cluster. */
+
 import { z } from 'zod'
-import { eventToJson } from '../../../src/json/monitoring.ts'
-import { overviewToJson } from '../../../src/json/overview.ts'
-import { activityToJson } from '../../../src/json/problems.ts'
-import { collectedToJson, repositorySizeToJson } from '../../../src/json/repositories.ts'
-import {
-  alertsJson,
-  collectedJson,
-  collectionJson,
-  eventJson,
-  graphJson,
-  metricsJson,
-  overviewJson,
-  repositorySizeJson
-} from '../../../src/json/schemas/health.ts'
-import { made } from '../../../src/json/schemas/made.ts'
-import { shortageToJson } from '../../../src/json/shortage.ts'
+import { alertJson, eventJson, graphJson, metricJson } from '../../../src/json/monitoring.ts'
+import { overviewJson } from '../../../src/json/overview.ts'
+import { activityJson } from '../../../src/json/problems.ts'
+import { collectedJson, collectionJson, repositorySizeJson } from '../../../src/json/repositories.ts'
+import { shortageJson } from '../../../src/json/shortage.ts'
+import { list } from '../../../src/json/values.ts'
 import { sendLines } from '../../http/reply.ts'
 import { collectToDocument } from '../garbage.ts'
 import { graphOf } from '../graph.ts'
+import { lazy } from '../lazy-schema.ts'
 import { alertsOf, metricNames, metricsOf } from '../monitoring.ts'
 import { localOptions } from '../options/filters.ts'
 import { count, flag, oneOf, text } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
-const eventOptions = made(() =>
+const eventOptions = lazy(() =>
   z.object({
     limit: count().meta({ description: 'only the newest ones', absent: 'about a thousand of each peer' }),
     before: text().meta({ description: 'only events before the one with this `id`, or before a time: for the next page' }),
@@ -37,34 +29,13 @@ const which = () =>
     description: 'the peers that are asked: `all`, `local` for the one that answers, or `others`',
     absent: '`all`'
   })
-const whichOptions = made(() => z.object({ which: which() }))
-const repositoryOptions = made(() =>
+const whichOptions = lazy(() => z.object({ which: which() }))
+const repositoryOptions = lazy(() =>
   z.object({
     which: which(),
     'size-only': flag().meta({ description: '`true`: does not count objects' }),
     'limit-ms': count().meta({ description: 'the longest time for one Kubo', absent: 'a minute' })
   })
-)
-
-const shortageJson = made(() => {
-  const count = z.int().nonnegative().nullable()
-  return z.object({
-    age_ms: count.meta({ description: 'milliseconds since these pins were counted; all fields are `null` while they are being counted' }),
-    pins: count.meta({ description: 'all pins' }),
-    short: count.meta({ description: 'pins with fewer copies than asked for' }),
-    unreachable: count.meta({ description: 'of these: pins that had a copy, or may have one, and none can be reached' }),
-    arriving: count.meta({ description: 'of these: new pins that no peer has had yet' })
-  })
-})
-
-const activityJson = made(() =>
-  z.array(
-    z.object({
-      time: z.string().meta({ description: 'when the ten minutes begin' }),
-      pins: z.int().meta({ description: 'pins that were added' }),
-      copies: z.int().meta({ description: 'copies that have become complete' })
-    })
-  )
 )
 
 export const healthRoutes: readonly RestRoute[] = [
@@ -81,14 +52,14 @@ export const healthRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'shows the state of the whole cluster',
     answers: overviewJson,
-    answer: async ({ api, signal }) => overviewToJson(await api.overview({ signal }))
+    answer: async ({ api, signal }) => overviewJson.write(await api.overview({ signal }))
   }),
   route({
     method: 'GET',
     path: '/health/alerts',
     right: 'read',
     summary: 'lists members that do not answer',
-    answers: alertsJson,
+    answers: list(alertJson),
     answer: ({ api, signal }) => alertsOf(api, { signal })
   }),
   route({
@@ -121,7 +92,7 @@ export const healthRoutes: readonly RestRoute[] = [
     path: '/monitor/metrics/:name',
     right: 'read',
     summary: 'shows a metric of each member',
-    answers: metricsJson,
+    answers: list(metricJson),
     answer: ({ api, params, signal }) => metricsOf(api, params.name ?? '', { signal })
   }),
   route({
@@ -132,7 +103,7 @@ export const healthRoutes: readonly RestRoute[] = [
     query: eventOptions,
     answers: eventJson,
     isStream: true,
-    answer: ({ api, options, signal }, reply) => sendLines(reply, api.events({ ...options, signal }), eventToJson)
+    answer: ({ api, options, signal }, reply) => sendLines(reply, api.events({ ...options, signal }), eventJson.write)
   }),
   route({
     method: 'GET',
@@ -144,7 +115,7 @@ export const healthRoutes: readonly RestRoute[] = [
     isStream: true,
     answer: ({ api, options, signal }, reply) => {
       const { which, 'size-only': sizeOnly, 'limit-ms': limitMs } = options
-      return sendLines(reply, api.repositories({ which, sizeOnly, limitMs, signal }), repositorySizeToJson)
+      return sendLines(reply, api.repositories({ which, sizeOnly, limitMs, signal }), repositorySizeJson.write)
     }
   }),
   route({
@@ -155,7 +126,7 @@ export const healthRoutes: readonly RestRoute[] = [
     query: whichOptions,
     answers: collectedJson,
     isStream: true,
-    answer: ({ api, options, signal }, reply) => sendLines(reply, api.collectGarbage({ which: options.which, signal }), collectedToJson)
+    answer: ({ api, options, signal }, reply) => sendLines(reply, api.collectGarbage({ which: options.which, signal }), collectedJson.write)
   }),
   route({
     method: 'POST',
@@ -172,7 +143,7 @@ export const healthRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'counts the pins that have too few copies now',
     answers: shortageJson,
-    answer: async ({ api, signal }) => shortageToJson(await api.shortage({ signal }))
+    answer: async ({ api, signal }) => shortageJson.write(await api.shortage({ signal }))
   }),
   route({
     method: 'GET',
@@ -180,6 +151,6 @@ export const healthRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'counts new pins and copies of the last day',
     answers: activityJson,
-    answer: async ({ api, signal }) => activityToJson(await api.activity({ signal }))
+    answer: async ({ api, signal }) => activityJson.write(await api.activity({ signal }))
   })
 ]

@@ -1,30 +1,30 @@
 /** Routes for membership: members, invitations, duties, and the network secret. */
+
 import { z } from 'zod'
-import { invitationToJson, madeInvitationToJson } from '../../../src/json/invitations.ts'
-import { peerInfoToJson, versionToJson } from '../../../src/json/peers.ts'
-import { planToJson } from '../../../src/json/placement.ts'
-import { made } from '../../../src/json/schemas/made.ts'
-import { invitationJson, madeInvitationJson, peerInfoJson, secretStatusJson, versionJson } from '../../../src/json/schemas/peers.ts'
-import { planJson } from '../../../src/json/schemas/placement.ts'
-import { peerId } from '../../../src/json/schemas/texts.ts'
-import { secretStatusToJson } from '../../../src/json/secret.ts'
+import { describedObject, field } from '../../../src/json/fields.ts'
+import { invitationJson, newInvitationJson } from '../../../src/json/invitations.ts'
+import { peerInfoJson, versionJson } from '../../../src/json/peers.ts'
+import { planJson } from '../../../src/json/placement.ts'
+import { secretStatusJson } from '../../../src/json/secret.ts'
+import { list, peerId } from '../../../src/json/values.ts'
 import { parseDuration, parsePeerId } from '../../../src/text/codec.ts'
 import { machineDuties } from '../../../src/types.ts'
 import { sendLines } from '../../http/reply.ts'
+import { lazy } from '../lazy-schema.ts'
 import { count, flag, parsed } from '../options/kinds.ts'
 import { memberNamedIn } from '../peer-adding.ts'
 import { type RestRoute, route } from '../route.ts'
 
-const removalOptions = made(() =>
+const removalOptions = lazy(() =>
   z.object({ force: flag().meta({ description: '`true`: also if the majority or the last copy of a pin is lost' }) })
 )
 const removalErrors = { 409: 'the majority or the last copy of a pin would be lost' } as const
 
-const planOptions = made(() =>
+const planOptions = lazy(() =>
   z.object({ drained: parsed(parsePeerId).meta({ description: 'the id of a peer: as if it were drained', absent: 'as things are' }) })
 )
 
-const dutyOptions = made(() =>
+const dutyOptions = lazy(() =>
   z.object({
     duty: z.enum(machineDuties).meta({
       description:
@@ -34,7 +34,7 @@ const dutyOptions = made(() =>
   })
 )
 
-const inviteOptions = made(() =>
+const inviteOptions = lazy(() =>
   z.object({
     for: parsed(parseDuration).meta({ description: 'the time for which it is valid, such as `48h`', absent: 'a day', examples: ['48h'] }),
     peer: parsed(parsePeerId).meta({
@@ -47,7 +47,7 @@ const inviteOptions = made(() =>
   })
 )
 
-const replaceOptions = made(() => z.object({ 'keep-old': flag().meta({ description: '`true`: the old secret stays valid' }) }))
+const replaceOptions = lazy(() => z.object({ 'keep-old': flag().meta({ description: '`true`: the old secret stays valid' }) }))
 
 export const peerRoutes: readonly RestRoute[] = [
   route({
@@ -56,7 +56,7 @@ export const peerRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'shows the peer that answers',
     answers: peerInfoJson,
-    answer: async ({ api, signal }) => peerInfoToJson(await api.id({ signal }))
+    answer: async ({ api, signal }) => peerInfoJson.write(await api.id({ signal }))
   }),
   route({
     method: 'GET',
@@ -64,7 +64,7 @@ export const peerRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'shows the version of the peer that answers',
     answers: versionJson,
-    answer: async ({ api, signal }) => versionToJson(await api.version({ signal }))
+    answer: async ({ api, signal }) => versionJson.write(await api.version({ signal }))
   }),
   route({
     method: 'GET',
@@ -73,17 +73,17 @@ export const peerRoutes: readonly RestRoute[] = [
     summary: 'lists the members',
     answers: peerInfoJson,
     isStream: true,
-    answer: ({ api, signal, reader }, reply) => sendLines(reply, api.peers({ signal, reader }), peerInfoToJson)
+    answer: ({ api, signal, reader }, reply) => sendLines(reply, api.peers({ signal, reader }), peerInfoJson.write)
   }),
   route({
     method: 'POST',
     path: '/peers',
     right: 'administer',
     summary: 'shows a member, or how to join',
-    body: { type: 'application/json', description: 'the id of the peer', schema: () => z.object({ peer_id: peerId() }) },
+    body: { type: 'application/json', description: 'the id of the peer', schema: describedObject([field('peer_id', peerId)]) },
     answers: peerInfoJson,
     errors: { 409: 'the peer is no member; the message says how it joins' },
-    answer: async ({ api, body, signal }) => peerInfoToJson(await memberNamedIn(body, api, { signal }))
+    answer: async ({ api, body, signal }) => peerInfoJson.write(await memberNamedIn(body, api, { signal }))
   }),
   route({
     method: 'DELETE',
@@ -110,7 +110,7 @@ export const peerRoutes: readonly RestRoute[] = [
     summary: 'counts the pins that are about to move',
     query: planOptions,
     answers: planJson,
-    answer: async ({ api, options, signal }) => planToJson(await api.plan({ drained: options.drained, signal }))
+    answer: async ({ api, options, signal }) => planJson.write(await api.plan({ drained: options.drained, signal }))
   }),
   route({
     method: 'POST',
@@ -127,8 +127,8 @@ export const peerRoutes: readonly RestRoute[] = [
     path: '/invitations',
     right: 'administer',
     summary: 'lists the invitations',
-    answers: () => z.array(invitationJson()),
-    answer: async ({ api, signal }) => (await api.invitations({ signal })).map(invitationToJson)
+    answers: list(invitationJson),
+    answer: async ({ api, signal }) => (await api.invitations({ signal })).map(invitationJson.write)
   }),
   route({
     method: 'POST',
@@ -136,10 +136,10 @@ export const peerRoutes: readonly RestRoute[] = [
     right: 'administer',
     summary: 'makes an invitation for one more peer',
     query: inviteOptions,
-    answers: madeInvitationJson,
+    answers: newInvitationJson,
     errors: { 409: 'a member runs a version without invitations' },
     answer: async ({ api, options, signal }) =>
-      madeInvitationToJson(await api.invite({ forMs: options.for, peer: options.peer, withLine: options.line, signal }))
+      newInvitationJson.write(await api.invite({ forMs: options.for, peer: options.peer, withLine: options.line, signal }))
   }),
   route({
     method: 'DELETE',
@@ -155,7 +155,7 @@ export const peerRoutes: readonly RestRoute[] = [
     right: 'administer',
     summary: 'shows how far the replacement of the network secret is',
     answers: secretStatusJson,
-    answer: async ({ api, signal }) => secretStatusToJson(await api.secretStatus({ signal }))
+    answer: async ({ api, signal }) => secretStatusJson.write(await api.secretStatus({ signal }))
   }),
   route({
     method: 'POST',
@@ -165,7 +165,7 @@ export const peerRoutes: readonly RestRoute[] = [
     query: replaceOptions,
     answers: secretStatusJson,
     errors: { 409: 'a member cannot take part; the old secret stays valid' },
-    answer: async ({ api, options, signal }) => secretStatusToJson(await api.replaceSecret({ keepOld: options['keep-old'], signal }))
+    answer: async ({ api, options, signal }) => secretStatusJson.write(await api.replaceSecret({ keepOld: options['keep-old'], signal }))
   }),
   route({
     method: 'POST',
@@ -174,6 +174,6 @@ export const peerRoutes: readonly RestRoute[] = [
     summary: 'ends the old network secret',
     answers: secretStatusJson,
     errors: { 409: 'a member still needs the old secret' },
-    answer: async ({ api, signal }) => secretStatusToJson(await api.endOldSecret({ signal }))
+    answer: async ({ api, signal }) => secretStatusJson.write(await api.endOldSecret({ signal }))
   })
 ]

@@ -1,18 +1,16 @@
 /** Routes for pins and their copies. */
+
 import { z } from 'zod'
 import { invalid, isFault } from '../../../src/errors.ts'
 import { recordsAgeHeader } from '../../../src/json/fault.ts'
-import { pinsPageToJson } from '../../../src/json/pin-query.ts'
-import { pinStatusToJson, pinToJson, progressToJson } from '../../../src/json/pins.ts'
-import { placementToJson } from '../../../src/json/placement.ts'
-import { made } from '../../../src/json/schemas/made.ts'
-import { pinsPageJson } from '../../../src/json/schemas/pin-query.ts'
-import { pinJson, pinProgressJson, pinStatusJson } from '../../../src/json/schemas/pins.ts'
-import { placementJson } from '../../../src/json/schemas/placement.ts'
+import { pinsPageJson } from '../../../src/json/pin-query.ts'
+import { pinJson, pinProgressJson, pinStatusJson, pinStatusToJson, pinToJson } from '../../../src/json/pins.ts'
+import { placementJson } from '../../../src/json/placement.ts'
 import { pinStatusLine } from '../../../src/json/status-line.ts'
 import { recordsAgeMs } from '../../../src/records-age.ts'
 import { parseCid, parseTarget } from '../../../src/text/codec.ts'
 import { sendLines, sendTexts } from '../../http/reply.ts'
+import { lazy } from '../lazy-schema.ts'
 import { consistencyOptions, localOptions, localReadOptions, pinFilter, pinFilterOf, statusOptions } from '../options/filters.ts'
 import { count, oneOf } from '../options/kinds.ts'
 import { pinOptions, pinOptionsOf } from '../options/pin-options.ts'
@@ -26,7 +24,7 @@ async function pin(target: string, { api, options: asked, signal }: RestCall<Ret
   return options.userAllocations ? { ...pin, user_allocations: options.userAllocations } : pin
 }
 
-const unpinOptions = made(() =>
+const unpinOptions = lazy(() =>
   z.object({ version: count().meta({ description: 'removes the pin only if it has not changed since this version', isOurs: true }) })
 )
 
@@ -41,7 +39,7 @@ function rethrowUnresolved(target: string, error: unknown): never {
   throw target.startsWith('/') && isFault(error, 'kubo_error') ? invalid(`${target} leads to no content: ${error.message}`, error) : error
 }
 
-const progressOptions = made(() =>
+const progressOptions = lazy(() =>
   z.object({
     until: oneOf(['min', 'all']).meta({
       description: '`all`: until all holders have their copies',
@@ -199,7 +197,7 @@ export const pinRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'explains which peers hold a pin',
     answers: placementJson,
-    answer: async ({ api, params, signal }) => placementToJson(await api.explain(cidOf(params), { signal }))
+    answer: async ({ api, params, signal }) => placementJson.write(await api.explain(cidOf(params), { signal }))
   }),
   route({
     method: 'GET',
@@ -212,7 +210,7 @@ export const pinRoutes: readonly RestRoute[] = [
     isStream: true,
     errors: { ...notPinned, 409: 'fewer members than the minimum are holders' },
     answer: ({ api, params, options, signal }, reply) =>
-      sendLines(reply, api.follow(cidOf(params), { until: options.until ?? 'min', signal }), progressToJson)
+      sendLines(reply, api.follow(cidOf(params), { until: options.until ?? 'min', signal }), pinProgressJson.write)
   }),
   route({
     method: 'GET',
@@ -221,6 +219,7 @@ export const pinRoutes: readonly RestRoute[] = [
     summary: 'shows a page of the pins, with search, total, sizes and the status of each copy',
     query: pinQuery,
     answers: pinsPageJson,
-    answer: async ({ api, options, signal, reader }) => pinsPageToJson(await api.findPins({ ...options, signal, reader }), options)
+    answer: async ({ api, options, signal, reader }) =>
+      pinsPageJson.write({ ...(await api.findPins({ ...options, signal, reader })), shortage: options.shortage, cid: options.cid })
   })
 ]

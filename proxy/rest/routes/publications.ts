@@ -1,13 +1,14 @@
 /** Routes for published pinsets. */
+
 import { z } from 'zod'
-import { metadataIn, outsideCopiesToJson, publicationToJson } from '../../../src/json/publications.ts'
-import { made } from '../../../src/json/schemas/made.ts'
-import { outsideCopiesJson, publicationJson } from '../../../src/json/schemas/publications.ts'
+import { metadataIn, outsideCopiesJson, publicationJson } from '../../../src/json/publications.ts'
+import { list as listOf } from '../../../src/json/values.ts'
 import { parseCid } from '../../../src/text/codec.ts'
+import { lazy } from '../lazy-schema.ts'
 import { flag, list, parsed, text } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
-const publishOptions = made(() =>
+const publishOptions = lazy(() =>
   z.object({
     prefix: text().meta({ description: 'publishes only pins whose names begin with it', absent: 'all pins' }),
     metadata: parsed(metadataIn).meta({
@@ -29,8 +30,8 @@ export const publicationRoutes: readonly RestRoute[] = [
     right: 'read',
     id: 'publications',
     summary: 'lists the published pinsets, and what their followers hold',
-    answers: made(() => z.array(publicationJson())),
-    answer: async ({ api, signal }) => (await api.publications({ signal })).map(publicationToJson)
+    answers: listOf(publicationJson),
+    answer: async ({ api, signal }) => (await api.publications({ signal })).map(publicationJson.write)
   }),
   route({
     method: 'POST',
@@ -43,7 +44,7 @@ export const publicationRoutes: readonly RestRoute[] = [
     errors: { 409: 'no peer has a port for followers, or a member has a version without published pinsets' },
     answer: async ({ api, params, options, signal }) => {
       const { prefix, metadata, names: hasNames, addresses } = options
-      return publicationToJson(await api.publish(params.name ?? '', { prefix, metadata, hasNames, addresses, signal }))
+      return publicationJson.write(await api.publish(params.name ?? '', { prefix, metadata, hasNames, addresses, signal }))
     }
   }),
   route({
@@ -62,6 +63,6 @@ export const publicationRoutes: readonly RestRoute[] = [
     id: 'outside_copies',
     summary: 'shows how many followers hold a pin',
     answers: outsideCopiesJson,
-    answer: async ({ api, params, signal }) => outsideCopiesToJson(await api.outsideCopies(parseCid(params.cid ?? ''), { signal }))
+    answer: async ({ api, params, signal }) => outsideCopiesJson.write(await api.outsideCopies(parseCid(params.cid ?? ''), { signal }))
   })
 ]

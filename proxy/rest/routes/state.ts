@@ -1,10 +1,9 @@
 /** Routes that export and import the whole pinset. */
+
 import { z } from 'zod'
 import { indexHeader } from '../../../src/json/fault.ts'
-import { importProgressToJson } from '../../../src/json/import.ts'
-import { pinToJson } from '../../../src/json/pins.ts'
-import { importProgressJson } from '../../../src/json/schemas/content.ts'
-import { pinJson } from '../../../src/json/schemas/pins.ts'
+import { importProgressJson } from '../../../src/json/import.ts'
+import { pinJson, pinToJson } from '../../../src/json/pins.ts'
 import { pinsOfExport } from '../../../src/pin-files/pin-files.ts'
 import { sendLines } from '../../http/reply.ts'
 import { consistencyOptions } from '../options/filters.ts'
@@ -43,7 +42,7 @@ export const stateRoutes: readonly RestRoute[] = [
       answer: ({ api, options, body, signal }, reply) => {
         const { pins, notes } = pinsOfExport(body)
         return sendLines(reply, api.importPins(pins, { ...importOptionsOf(options), isTrial, signal }), progress =>
-          importProgressToJson({ ...progress, ...(notes.unknownFields && { unknownFields: notes.unknownFields }) })
+          importProgressJson.write({ ...progress, ...(notes.unknownFields && { unknownFields: notes.unknownFields }) })
         )
       }
     })

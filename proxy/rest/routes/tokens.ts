@@ -1,14 +1,15 @@
 /** Routes for tokens with limited rights. */
+
 import { z } from 'zod'
-import { made } from '../../../src/json/schemas/made.ts'
-import { callerJson, madeTokenJson, removedTokenJson, tokenJson } from '../../../src/json/schemas/tokens.ts'
-import { callerToJson, madeTokenToJson, removedTokenToJson, tokenToJson } from '../../../src/json/tokens.ts'
+import { callerJson, newTokenJson, removedTokenJson, tokenJson } from '../../../src/json/tokens.ts'
+import { list } from '../../../src/json/values.ts'
 import { parseDuration } from '../../../src/text/codec.ts'
 import { rights } from '../../../src/tokens.ts'
+import { lazy } from '../lazy-schema.ts'
 import { count, oneOf, parsed, text } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
-const tokenOptions = made(() =>
+const tokenOptions = lazy(() =>
   z.object({
     name: text().meta({ description: 'name of the token: up to 64 letters, digits, `.`, `@`, `-` and `_`' }),
     may: oneOf(rights).meta({ description: 'what the token allows', absent: '`pin`' }),
@@ -27,7 +28,7 @@ export const tokenRoutes: readonly RestRoute[] = [
     id: 'caller',
     summary: 'shows the caller and its rights',
     answers: callerJson,
-    answer: async ({ caller }) => callerToJson(caller)
+    answer: async ({ caller }) => callerJson.write(caller)
   }),
   route({
     method: 'GET',
@@ -35,8 +36,8 @@ export const tokenRoutes: readonly RestRoute[] = [
     right: 'administer',
     id: 'tokens',
     summary: 'lists the tokens, without their secrets',
-    answers: made(() => z.array(tokenJson())),
-    answer: async ({ api, signal }) => (await api.tokens({ signal })).map(tokenToJson)
+    answers: list(tokenJson),
+    answer: async ({ api, signal }) => (await api.tokens({ signal })).map(tokenJson.write)
   }),
   route({
     method: 'POST',
@@ -45,11 +46,11 @@ export const tokenRoutes: readonly RestRoute[] = [
     id: 'add_token',
     summary: 'makes a token',
     query: tokenOptions,
-    answers: madeTokenJson,
+    answers: newTokenJson,
     errors: { 409: 'there is a token with this name, or a member has a version without tokens' },
     answer: async ({ api, options, signal }) => {
       const { name = '', may, prefix, for: forMs, 'max-pins': pinsMax, 'max-bytes': bytesMax } = options
-      return madeTokenToJson(await api.addToken(name, { may, prefix, forMs, pinsMax, bytesMax, signal }))
+      return newTokenJson.write(await api.addToken(name, { may, prefix, forMs, pinsMax, bytesMax, signal }))
     }
   }),
   route({
@@ -60,6 +61,6 @@ export const tokenRoutes: readonly RestRoute[] = [
     summary: 'revokes a token on all peers',
     answers: removedTokenJson,
     errors: { 409: 'there is no such token' },
-    answer: async ({ api, params, signal }) => removedTokenToJson(await api.removeToken(params.name ?? '', { signal }))
+    answer: async ({ api, params, signal }) => removedTokenJson.write(await api.removeToken(params.name ?? '', { signal }))
   })
 ]

@@ -1,10 +1,11 @@
 /** What a drain would move and leave, as the plan counts it and as the explanation of a pin says it. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Candidate } from '../../../cluster/placement/allocator.ts'
 import { explained } from '../../../cluster/placement/explanation.ts'
 import { planned } from '../../../cluster/placement/plan.ts'
-import { planFromJson, planToJson } from '../../../src/json/placement.ts'
+import { planJson } from '../../../src/json/placement.ts'
 import type { Pin } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { memoryPeers } from '../../support/memory-cluster.ts'
@@ -30,7 +31,7 @@ function candidatesWith(third: Partial<Candidate> = {}): readonly Candidate[] {
 
 async function plan(candidates: readonly Candidate[]) {
   const pinset = { list: () => streamOf([onTwo, onThree, elsewhere, everywhere]) }
-  const peers = planFromJson(planToJson(await planned({ pinset, candidates, nameOf: String, isOn: true })))
+  const peers = planJson.read(planJson.write(await planned({ pinset, candidates, nameOf: String, isOn: true })), 'answer')
   return peers.map(({ gains, losses, staying }) => [gains, losses, staying])
 }
 

@@ -1,8 +1,9 @@
 /** `GET /openapi.json` is true: requests that are made from it get answers that it describes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { bodySchemaOf } from '../../../proxy/rest/openapi/json-schemas.ts'
 import { shownPath } from '../../../proxy/rest/openapi/operation.ts'
-import { type RouteDescription, schemaOf } from '../../../proxy/rest/route.ts'
+import type { RouteDescription } from '../../../proxy/rest/route.ts'
 import { described } from '../../../proxy/rest/routes.ts'
 import { testCid } from '../../support/cids.ts'
 import fc from '../../support/fast-check.ts'
@@ -84,7 +85,7 @@ function requestTo(path: string, { parameters }: Operation): fc.Arbitrary<string
 /** Fields that the schema does not have are lost when it reads the document. */
 function assertDescribed(document: unknown, { answers }: RouteDescription, request: string): void {
   assert.ok(answers, request)
-  assert.deepEqual(schemaOf(answers).parse(document), document, request)
+  assert.deepEqual(bodySchemaOf(answers).parse(document), document, request)
 }
 
 test(`every answer is described (seed ${seed})`, async () => {

@@ -1,13 +1,24 @@
 /** JSON as ipfs-cluster 1.1.6 writes and reads it. The samples have its shapes: nulls, zero times, absent fields. */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { isFault } from '../../../src/errors.ts'
 import { errorFromJson, faultFromHeader, faultToHeader, fromHeaderText, toHeaderText } from '../../../src/json/fault.ts'
-import { overviewFromJson, overviewToJson } from '../../../src/json/overview.ts'
-import { peerInfoFromJson, peerInfoToJson } from '../../../src/json/peers.ts'
-import { pinFromJson, pinStatusFromJson, pinStatusToJson, pinToJson, pinTypes } from '../../../src/json/pins.ts'
+import { object } from '../../../src/json/fields.ts'
+import { overviewJson } from '../../../src/json/overview.ts'
+import { peerInfoJson } from '../../../src/json/peers.ts'
+import {
+  peerStatusJson,
+  peerStatusToJson,
+  pinFields,
+  pinFromJson,
+  pinStatusJson,
+  pinStatusToJson,
+  pinToJson,
+  pinTypes
+} from '../../../src/json/pins.ts'
 import { pinStatusLine } from '../../../src/json/status-line.ts'
-import type { Pin, PinStatus } from '../../../src/types.ts'
+import type { PeerStatus, Pin, PinStatus } from '../../../src/types.ts'
 import { statuses } from '../../../src/types.ts'
 import fc from '../../support/fast-check.ts'
 import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
@@ -60,7 +71,15 @@ suite('a pin', () => {
     assert.deepEqual(keys, [...Object.keys(goPin), 'version'])
   })
 
-  test('takes its mode from its depth, as Go does, but is not read as direct against its word', () => {
+  test('is written with the fields of its schema, in their order', () => {
+    const written = Object.keys(pinToJson({ ...pinFromJson(goPin), version: 7, createdBy: 'ann' }))
+    assert.deepEqual(
+      written,
+      pinFields.map(({ name }) => name)
+    )
+  })
+
+  test('takes its mode from its depth, as Go does, but is not read as direct against its explicit mode', () => {
     assert.equal(pinFromJson({ ...goPin, mode: 'direct' }).mode, 'recursive')
     const { mode: _mode, ...old } = goPin
     assert.equal(pinFromJson({ ...old, max_depth: 0 }).mode, 'direct')
@@ -127,7 +146,7 @@ suite('a status', () => {
   }
 
   test('written by Go reads with its peers in order', () => {
-    const status = pinStatusFromJson(goStatus)
+    const status = pinStatusJson.read(goStatus, 'answer')
     assert.deepEqual([...status.peers.keys()], [peerA, peerB].sort())
     assert.deepEqual(status.peers.get(peerA), {
       peerName: 'a',
@@ -143,23 +162,38 @@ suite('a status', () => {
   })
 
   test('never carries an empty peer id, which Go refuses', () => {
-    const text = JSON.stringify(pinStatusToJson(pinStatusFromJson(goStatus)))
+    const text = JSON.stringify(pinStatusToJson(pinStatusJson.read(goStatus, 'answer')))
     assert.equal(text.match(/ipfs_peer_id/g)?.length, 1)
     assert.doesNotMatch(text, /ipfs_peer_id":""|progress/)
   })
 
   test('that this version does not know is undefined', () => {
     const odd = { ...goStatus, peer_map: { [peerA]: { status: 'levitating' } } }
-    assert.equal(pinStatusFromJson(odd).peers.get(peerA)?.status, 'undefined')
+    assert.equal(pinStatusJson.read(odd, 'answer').peers.get(peerA)?.status, 'undefined')
   })
 
   test('survives the wire, whatever it holds', () => {
-    fc.assert(fc.property(pinStatuses(), status => assert.deepEqual(pinStatusFromJson(overTheWire(pinStatusToJson(status))), status)))
+    fc.assert(
+      fc.property(pinStatuses(), status => assert.deepEqual(pinStatusJson.read(overTheWire(pinStatusToJson(status)), 'answer'), status))
+    )
   })
 
-  test('a line of a list is the same text, also of peers that changed their name or have something to tell', () => {
+  test('its fast writers give the same text as its tables', () => {
+    const [statusTable, copyTable] = [object<PinStatus>(pinStatusJson.fields), object<PeerStatus>(peerStatusJson.fields)]
+    fc.assert(
+      fc.property(pinStatuses(), status => {
+        // Only the fast writer sorts metadata.
+        const plain = { ...status, metadata: { a: 'b' } }
+        assert.equal(JSON.stringify(pinStatusToJson(plain)), JSON.stringify(statusTable.write(plain)))
+        for (const copy of status.peers.values())
+          assert.equal(JSON.stringify(peerStatusToJson(copy)), JSON.stringify(copyTable.write(copy)))
+      })
+    )
+  })
+
+  test('a line of a list is the same text, also of peers that changed their name or have details to report', () => {
     fc.assert(fc.property(pinStatuses(), status => assert.equal(pinStatusLine(status), JSON.stringify(pinStatusToJson(status)))))
-    const [peer, copy] = [...pinStatusFromJson(goStatus).peers][0] ?? assert.fail()
+    const [peer, copy] = [...pinStatusJson.read(goStatus, 'answer').peers][0] ?? assert.fail()
     for (const change of [
       {},
       { peerName: 'a "new" name' },
@@ -169,7 +203,7 @@ suite('a status', () => {
       { attemptCount: 2 },
       { status: 'remote' }
     ] as const) {
-      const status = { ...pinStatusFromJson(goStatus), peers: new Map([[peer, { ...copy, ...change }]]) }
+      const status = { ...pinStatusJson.read(goStatus, 'answer'), peers: new Map([[peer, { ...copy, ...change }]]) }
       assert.equal(pinStatusLine(status), JSON.stringify(pinStatusToJson(status)))
     }
   })
@@ -189,10 +223,10 @@ suite('a peer', () => {
       ipfs: { addresses: null, error: '' },
       peername: ''
     }
-    const info = peerInfoFromJson(unreached)
+    const info = peerInfoJson.read(unreached, 'answer')
     assert.deepEqual([info.id, info.error, info.addresses, info.ipfs.id], [peerA, 'dial backoff', [], null])
-    assert.deepEqual(Object.keys(peerInfoToJson(info)), Object.keys(unreached))
-    assert.deepEqual(Object.keys(peerInfoToJson(info).ipfs as object), ['addresses', 'error'])
+    assert.deepEqual(Object.keys(peerInfoJson.write(info)), Object.keys(unreached))
+    assert.deepEqual(Object.keys(peerInfoJson.write(info).ipfs as object), ['addresses', 'error'])
   })
 
   test('and the overview survive the wire', async () => {
@@ -200,8 +234,8 @@ suite('a peer', () => {
     cluster.problems = ['peer-2 is silent']
     const info = await cluster.id()
     const overview = await cluster.overview()
-    assert.deepEqual(peerInfoFromJson(overTheWire(peerInfoToJson(info))), info)
-    assert.deepEqual(overviewFromJson(overTheWire(overviewToJson(overview))), overview)
+    assert.deepEqual(peerInfoJson.read(overTheWire(peerInfoJson.write(info)), 'answer'), info)
+    assert.deepEqual(overviewJson.read(overTheWire(overviewJson.write(overview)), 'answer'), overview)
   })
 })
 

@@ -1,0 +1,304 @@
+/**
+ * Builds zod schemas from the codecs of this folder, and adds the descriptions of the OpenAPI document and the reference. The client must
+ * not import this file: zod would slow the start of every command, and the texts would enlarge the browser bundle.
+ */
+import assert from 'node:assert/strict'
+import { z } from 'zod'
+import { addedFileJson } from './add.ts'
+import { outcomeJson, requestedChangeJson } from './changes.ts'
+import { changeJsonByKind, cursorLineJson, missingJson } from './feed.ts'
+import type { Described, Row, SchemaTools } from './fields.ts'
+import { importProgressJson } from './import.ts'
+import { invitationJson, newInvitationJson } from './invitations.ts'
+import { alertJson, eventJson, graphJson, metricJson } from './monitoring.ts'
+import { overviewJson, peerHealthJson } from './overview.ts'
+import { kuboJson, peerInfoJson, versionJson } from './peers.ts'
+import { pinsPageJson, pinWithCopiesJson } from './pin-query.ts'
+import { fetchProgressJson, peerStatusJson, pinJson, pinProgressJson, pinStatusJson } from './pins.ts'
+import { placementJson, planJson, plannedPeerJson, stayingJson } from './placement.ts'
+import { activitySlotJson, problemJson } from './problems.ts'
+import { followerCopiesJson, outsideCopiesJson, publicationJson } from './publications.ts'
+import { collectedJson, repositorySizeJson } from './repositories.ts'
+import { peerSecretJson, secretStatusJson } from './secret.ts'
+import { shortageJson } from './shortage.ts'
+import { callerJson, newTokenJson, removedTokenJson, tokenJson } from './tokens.ts'
+
+/** With an `id`, a schema becomes a component of the OpenAPI document. `isOurs` marks a field that ipfs-cluster lacks. */
+type Meta = { readonly id?: string; readonly description?: string; readonly isOurs?: true }
+
+/** By row for a field, so that a table which reuses a row inherits its description. By all rows for an object. */
+const metas = new Map<Row | readonly Row[], Meta>()
+/** zod refuses two schemas with the same `id`, so each is built once. */
+const built = new Map<readonly Row[], z.ZodType>()
+
+const tools: SchemaTools = {
+  z,
+  object(rows) {
+    const shape = Object.fromEntries(rows.map(row => [row.name, withMeta(row.schema(tools), metas.get(row))]))
+    const schema = built.get(rows) ?? withMeta(z.object(shape), metas.get(rows))
+    built.set(rows, schema)
+    return schema
+  }
+}
+
+export function schemaFor({ schema }: Described): z.ZodType {
+  return schema(tools)
+}
+
+function withMeta(schema: z.ZodType, meta: Meta | undefined): z.ZodType {
+  return meta === undefined ? schema : schema.meta(meta)
+}
+
+function component({ rows = [] }: Described, id: string, description?: string): void {
+  metas.set(rows, { id, ...(description && { description }) })
+}
+
+/** @param fields descriptions by the names on the wire */
+function describeFields({ rows = [] }: Described, fields: Readonly<Record<string, string | Meta>>): void {
+  for (const [name, meta] of Object.entries(fields)) {
+    const row = rows.find(row => row.name === name) ?? assert.fail(`no field "${name}" to describe`)
+    metas.set(row, typeof meta === 'string' ? { description: meta } : meta)
+  }
+}
+
+function ours(description: string): Meta {
+  return { description, isOurs: true }
+}
+
+component(pinJson, 'Pin', 'A pin, as the peers have agreed on it.')
+describeFields(pinJson, {
+  replication_factor_min: 'number of copies below which the cluster chooses new holders; -1 is every peer',
+  replication_factor_max: 'number of copies at first; -1 is every peer',
+  user_allocations: 'the preferred peers, only in the answer to the call that named them',
+  expire_at: 'the end of the pin; the time in year 1 means never',
+  pin_update: 'the pin whose options were taken over',
+  origins: 'addresses of nodes that have the content',
+  type: '`pin`; the others only come from imports',
+  allocations: 'the holders; without any, every peer is one',
+  max_depth: '-1 is recursive, 0 is direct',
+  timestamp: 'the time of the request',
+  version: ours('grows with every change'),
+  created_by: ours('the user or the token that made the pin, or last changed it')
+})
+component(fetchProgressJson, 'FetchProgress', 'What a Kubo has fetched of a pin.')
+describeFields(fetchProgressJson, {
+  nodes: 'number of fetched blocks',
+  bytes: '`null` if Kubo does not report it',
+  size: 'bytes of the whole content, if that is known',
+  last_block: 'when the last block arrived',
+  providers: 'number of nodes that have the content; they are searched if no block arrives'
+})
+component(peerStatusJson, 'Copy', 'The status of a pin on one peer.')
+describeFields(peerStatusJson, {
+  ipfs_peer_id: 'the id of the Kubo',
+  error: 'the reason of a failure',
+  attempt_count: 'the number of attempts',
+  next_attempt: ours('the time of the next attempt, after a failure'),
+  progress: ours('what was fetched, while the Kubo fetches')
+})
+component(pinStatusJson, 'PinStatus', 'The status of a pin on each peer.')
+describeFields(pinStatusJson, { peer_map: 'the status on each peer, by its id' })
+component(pinProgressJson, 'PinProgress', 'How far a pin is, over all its holders.')
+describeFields(pinProgressJson, {
+  nodes: 'number of fetched blocks, over all holders',
+  pinned: 'copies that stand',
+  wanted: 'copies for which the call waits',
+  copies: 'status and progress of each holder'
+})
+describeFields(pinWithCopiesJson, {
+  size: 'bytes, as the root of the content states them; `null` if no holder knows',
+  peer_map: 'the status of each copy, by the id of its peer'
+})
+component(pinsPageJson, 'PinsPage', 'A part of the pins that match, as a table shows them.')
+describeFields(pinsPageJson, {
+  total: 'number of all pins that match, on all pages',
+  total_is_exact: '`false`: there are at least `total`',
+  next: 'the `cursor` of the next page; `null` behind the last one',
+  shortage: 'the option of this name; a peer of version 0.2.0 ignores it, and leaves it out',
+  cid: 'the option of this name, likewise'
+})
+component(requestedChangeJson, 'WishedChange', 'One of many changes.')
+describeFields(requestedChangeJson, {
+  expire_in: 'time after which the pin ends, such as `48h30m`',
+  pin: 'the CID to pin; each line has this or `unpin`',
+  unpin: 'the CID whose pin is removed'
+})
+component(outcomeJson, 'ChangeOutcome', 'What became of one of many changes.')
+describeFields(outcomeJson, {
+  repeated: 'an earlier call with the same key has made the change',
+  fault: 'the kind of the error',
+  error: 'why the change was not made',
+  pin: '`null` if the line could not be read'
+})
+component(addedFileJson, 'Added', 'A file or a folder of an upload.')
+describeFields(addedFileJson, {
+  name: 'path in the upload; empty for the folder around all files',
+  cid: '`null` while the file arrives',
+  bytes: 'bytes that have arrived',
+  size: 'bytes with everything inside',
+  allocations: 'the holders of a pin; missing if every peer is one'
+})
+component(importProgressJson, 'ImportProgress')
+describeFields(importProgressJson, {
+  pins: 'pins that are agreed so far: the sum of the next three',
+  expired: 'pins that were left out, because they have ended',
+  expired_first: 'the first three of them',
+  unknown_fields: 'fields of the pins that this version does not know, and has left out'
+})
+component(placementJson, 'Placement', 'Why a pin is on its peers, or where it would go.')
+describeFields(placementJson, { problem: 'why the CID could not be pinned now' })
+describeFields(stayingJson, {
+  stuck: 'pins that no other peer can take',
+  named: 'the first few of them',
+  everywhere: 'pins that are on every peer, and so stay on this one'
+})
+describeFields(plannedPeerJson, {
+  gains: 'pins that the peer will get from others',
+  losses: 'pins that it will give to others',
+  staying: 'only for a peer that is drained: the pins that stay on it'
+})
+component(planJson, 'Plan', 'How many pins are about to move.')
+describeFields(changeJsonByKind.pin, { former_names: 'other names that the pin had lately', pin: '`null`: the pin was removed' })
+describeFields(changeJsonByKind.peers, { peers: 'all members, as in `GET /health/overview`' })
+describeFields(changeJsonByKind.problems, { problems: 'all present problems, as in `GET /health/overview`' })
+describeFields(changeJsonByKind.reset, { lists: 'read these again', peer: 'only the copies on this peer' })
+component(missingJson, 'MissingNews')
+describeFields(cursorLineJson, { place: 'the feed goes on from here with `since`', missing: 'what the feed cannot tell at present' })
+describeFields(kuboJson, { id: 'missing while the Kubo does not answer' })
+component(peerInfoJson, 'Peer', 'A member and its Kubo.')
+describeFields(peerInfoJson, {
+  cluster_peers: 'the members that this peer knows',
+  error: 'why the peer does not answer',
+  ipfs: 'its Kubo',
+  links: ours('the peers and the Kubos to which they are connected'),
+  services: ours('the addresses on which the open ports for clients listen')
+})
+component(versionJson, 'Version')
+component(invitationJson, 'Invitation')
+describeFields(invitationJson, {
+  id: 'not secret, and of no use to join',
+  peer: 'the only peer that may use it; empty: any',
+  used_by: 'the peer that has used it'
+})
+component(newInvitationJson, 'MadeInvitation')
+describeFields(newInvitationJson, {
+  token: 'the secret of the invitation, which no other answer has',
+  line: 'the text for `flotilla init --join`, if asked for: treat it as a password'
+})
+describeFields(peerSecretJson, {
+  knows: '`new`, `new_and_old`, `old_and_new`, `old`, `none` or `unknown`; of two, the peer uses the first',
+  hindrance: 'why the peer cannot get a new secret'
+})
+component(secretStatusJson, 'SecretStatus', 'How far the replacement of the network secret is. The secrets are never in it.')
+describeFields(secretStatusJson, { replacing: 'whether an old secret is still valid' })
+component(tokenJson, 'Token', 'A token, without its secret.')
+describeFields(tokenJson, {
+  may: 'what the holder may do; each right includes those before it',
+  prefix: 'the beginning of the names of his pins; empty: all pins',
+  created_by: 'the user or the token that made it',
+  expire_at: 'empty: it does not expire',
+  pins: 'pins under the prefix',
+  bytes: 'bytes of these pins, as far as they are known',
+  last_used: 'about when, as far as the peers that answer know; empty: not since they started'
+})
+component(newTokenJson, 'MadeToken', 'A new token.')
+describeFields(newTokenJson, { token: 'the secret, which no other answer has' })
+component(removedTokenJson, 'RemovedToken', 'What became of a token that was removed.')
+describeFields(removedTokenJson, { unconfirmed: 'members that did not confirm it, and may accept the token until they reach the others' })
+component(callerJson, 'Caller', 'What the caller may do.')
+describeFields(callerJson, {
+  name: 'the user, or the name of the token; empty if the port needs neither',
+  prefix: 'the beginning of the names of his pins; empty: all pins'
+})
+describeFields(followerCopiesJson, {
+  followers: 'followers that reported in the last three days',
+  proven: 'those who have lately shown random blocks of their pins: only their copies count',
+  silent: 'others who had shown blocks, but have not reported for an hour: their copies do not count',
+  failed: 'those who could not',
+  space: 'bytes that they all give, as they say',
+  least: 'copies of the pin with the fewest',
+  alone: 'pins of which no follower has a copy',
+  alone_named: 'the first few of these',
+  reported: 'when the latest report came; empty: none came since the answering peer started',
+  settling: 'whether the answering peer has just started, so that more followers may report within two minutes'
+})
+component(publicationJson, 'Publication', 'A published pinset.')
+describeFields(publicationJson, {
+  link: 'what a follower types: `flotilla follow LINK`',
+  prefix: 'the beginning of the names of its pins; empty: all pins',
+  metadata: 'metadata that its pins have',
+  names: 'whether the list has the names of the pins',
+  created_by: 'the user or the token that published it',
+  published: 'when the present list was signed; empty: there is none yet',
+  pins: 'pins in the present list',
+  waiting: 'pins that are left out until their sizes are known',
+  error: 'why the list cannot be renewed now; empty: it can',
+  progress: 'how many of all pins are done, while a list is made from all of them',
+  copies: 'copies that followers hold, as far as the answering peer knows'
+})
+component(outsideCopiesJson, 'OutsideCopies', 'Copies of a pin that followers hold.')
+describeFields(outsideCopiesJson, {
+  listed: 'whether the pin is in a published list',
+  copies: 'followers who hold it, and have lately shown random blocks of their pins',
+  reported: 'when the latest report of a follower came; empty: none came since the answering peer started'
+})
+component(peerHealthJson, 'PeerHealth')
+describeFields(peerHealthJson, {
+  lag_entries: 'agreed changes that the peer has not applied yet',
+  state_hash: 'the same on all peers with the same `applied_index`',
+  kubo_error: 'why its Kubo does not answer',
+  inspection_age_ms: 'within this time, the blocks of all its pins were checked',
+  records_age_ms: 'time since its records were compared with its Kubo',
+  silent_ms: 'time since its last message'
+})
+component(overviewJson, 'Overview', 'The state of the whole cluster.')
+describeFields(overviewJson, {
+  pins: 'number of agreed pins',
+  copies: 'number of copies in each status',
+  problems: 'what is wrong, in sentences, the worst first; empty if nothing is',
+  problem_details: 'the same problems as data, in the same order',
+  notes: 'what is worth knowing but no problem, in sentences'
+})
+component(problemJson, 'Problem', 'One thing that is wrong.')
+describeFields(problemJson, {
+  id: 'the same on all peers, and each time that the problem comes',
+  code: 'the kind of the problem, which never changes',
+  urgency: '`act`: a person has to act; `mending`: the cluster mends it by itself; `later`: it can wait',
+  peers: 'the peers that have it; empty if it concerns the whole cluster',
+  text: 'what is wrong',
+  help: 'what helps, or what happens by itself, with the command if there is one'
+})
+describeFields(activitySlotJson, {
+  time: 'when the ten minutes begin',
+  pins: 'pins that were added',
+  copies: 'copies that have become complete'
+})
+describeFields(shortageJson, {
+  age_ms: 'milliseconds since these pins were counted; all fields are `null` while they are being counted',
+  pins: 'all pins',
+  short: 'pins with fewer copies than asked for',
+  unreachable: 'of these: pins that had a copy, or may have one, and none can be reached',
+  arriving: 'of these: new pins that no peer has had yet'
+})
+component(metricJson, 'Metric')
+describeFields(metricJson, {
+  value: 'a number or a JSON document, depending on the name',
+  expire: 'nanoseconds since 1970',
+  received_at: 'nanoseconds since 1970'
+})
+component(alertJson, 'Alert')
+component(graphJson, 'Graph', 'Which peers and which of their Kubos are connected.')
+describeFields(graphJson, { cluster_id: 'the peer that answers' })
+component(eventJson, 'Event', 'What a peer has decided or noticed.')
+describeFields(eventJson, {
+  kind: '`decision`, or `alert_begins` and `alert_ends` for a problem',
+  id: 'the same whichever peer is asked',
+  author: 'who asked for the change'
+})
+component(repositorySizeJson, 'RepositorySize', 'The size of a Kubo repository. Numbers are text, because they can be very large.')
+describeFields(repositorySizeJson, {
+  max_bytes: '2^64 - 1 is no limit',
+  objects: '0 if they were not counted',
+  error: 'why the sizes are missing'
+})
+component(collectedJson, 'Collected', 'A block that was removed, or without a `cid` an error.')
