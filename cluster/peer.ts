@@ -120,7 +120,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
       log.info({ role, leader, term: tenure, isReady }, 'consensus changed')
       if (role === 'leader' && ledTenure !== tenure) emit('leader changed', `${settings.name} leads in term ${tenure}`)
       if (role === 'leader') ledTenure = tenure
-      ipfs.holder.follow(status)
+      ipfs.desired.onStatus(status)
       removalTime.onStatus(status)
       reporter.schedule()
     })
@@ -134,7 +134,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
     reporter.reportFatal(stopReasonOf(error, settings.dataFolder))
   }
   await kubos.start()
-  ipfs.holder.follow(consensus.status())
+  ipfs.desired.onStatus(consensus.status())
   // Wait until this peer has caught up, so that the first calls usually succeed. If it takes longer, calls fail with `not_ready`.
   await consensus.caughtUp({ withinMs: catchUpMs, signal })
   const addRequests = () => tasks.supervise('missing requests', stop => addMissingRequests({ store, state, pinset }, stop), clock)

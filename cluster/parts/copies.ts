@@ -37,7 +37,7 @@ export type CopiesParts = ReturnType<typeof buildCopies>
 
 export function buildCopies({ self, clock }: Basis, { network, state, pinset, agreed, ipfs, peers: { roster }, later }: Given) {
   const { consensus, members, requireState } = agreed
-  const { tracker, holdings, holder, verifier, isLost } = ipfs
+  const { tracker, holdings, desired, verifier, isLost } = ipfs
   const shared = { rpc: network, pinset, tracker }
   const copies = new Copies({ ...shared, clock })
   const unsettled = new Unsettled({ rpc: network, tracker, applied: () => consensus.status().applied })
@@ -45,8 +45,8 @@ export function buildCopies({ self, clock }: Basis, { network, state, pinset, ag
     ...shared,
     holdings,
     copies,
-    wanted: options => holder.wanted(options),
-    wish: cid => holder.wish(cid),
+    wanted: options => desired.wanted(options),
+    wish: cid => desired.wish(cid),
     applied: () => consensus.status().applied
   })
   const statuses = new PinStatuses({ self, pinset, copies, unsettled, clock, members: () => roster.peers, requireState })

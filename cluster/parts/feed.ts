@@ -22,9 +22,9 @@ interface Given {
 
 export function buildFeed(
   { self, clock, opened }: Basis,
-  { network: rpc, pinset, agreed: { consensus, requireState }, ipfs: { tracker, holder }, peers: { roster }, events, overview }: Given
+  { network: rpc, pinset, agreed: { consensus, requireState }, ipfs: { tracker, desired }, peers: { roster }, events, overview }: Given
 ): Feed {
-  const recorder = opened.use(new CopyRecorder({ rpc, tracker, wish: cid => holder.wish(cid), clock }))
+  const recorder = opened.use(new CopyRecorder({ rpc, tracker, wish: cid => desired.wish(cid), clock }))
   recorder.start()
   const clusterId = () => consensus.status().clusterId
   return opened.use(

@@ -1,7 +1,7 @@
 /** Builds what this peer knows of the Kubo repositories, and garbage collection on all peers. */
 import { holds } from '../placement/allocator.ts'
-import { CarefulCollection } from '../repositories/careful-collection.ts'
-import { GarbageRuns } from '../repositories/garbage-runs.ts'
+import { GarbageCollector } from '../repositories/garbage-collector.ts'
+import { GcSessions } from '../repositories/gc-sessions.ts'
 import { Repositories } from '../repositories/repositories.ts'
 import type { CopiesParts } from './copies.ts'
 import type { Core } from './core.ts'
@@ -9,7 +9,7 @@ import type { Core } from './core.ts'
 export function buildRepositories({ self, clock, network, pinset, agreed, ipfs, tasks }: Core, { statuses }: CopiesParts): Repositories {
   const { consensus, members } = agreed
   const { kubo, tracker, isLost } = ipfs
-  const collection = new CarefulCollection({
+  const collection = new GarbageCollector({
     kubo,
     tracker,
     pinset,
@@ -18,6 +18,6 @@ export function buildRepositories({ self, clock, network, pinset, agreed, ipfs, 
     isOurs: pin => holds(self, pin),
     readBarrier: options => consensus.readBarrier(options)
   })
-  const runs = new GarbageRuns({ collection, clock, tasks })
+  const runs = new GcSessions({ collection, clock, tasks })
   return new Repositories({ rpc: network, kubo, collection, runs, members })
 }

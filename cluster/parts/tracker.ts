@@ -3,7 +3,6 @@ import { findGateway } from '../../src/kubo/gateway.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { kuboPlace } from '../../src/text/address.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
-import { DesiredPins } from '../copies/holder.ts'
 import { MissingPins } from '../copies/missing-pins.ts'
 import { CopyVerifier } from '../copies/verify.ts'
 import { Informer } from '../health/informer.ts'
@@ -14,8 +13,10 @@ import { Kubo } from '../kubo/kubo.ts'
 import { Neighbours } from '../kubo/neighbours.ts'
 import { SwarmTunnels, swarmProtocol } from '../kubo/swarm-tunnels.ts'
 import type { Network } from '../net/network.ts'
+import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Store } from '../state/store.ts'
+import { DesiredPins } from '../tracker/desired.ts'
 import { isLost, Records } from '../tracker/records.ts'
 import { KuboTracker } from '../tracker/tracker.ts'
 import type { Later } from './later.ts'
@@ -35,8 +36,8 @@ export type IpfsParts = ReturnType<typeof buildIpfs>
 
 export function buildIpfs({ self, clock, log, settings, opened }: Basis, { store, network, pinset, kubo, monitor, tell, later }: Given) {
   const onChange = () => later.parts.reporter.schedule()
-  const holder = new DesiredPins({
-    self,
+  const desired = new DesiredPins({
+    isHolder: pin => holds(self, pin),
     confirm: (peer, pin, options) => verifier.confirm(peer, pin, options),
     pinset,
     readBarrier: options => later.parts.consensus.readBarrier(options),
@@ -48,9 +49,9 @@ export function buildIpfs({ self, clock, log, settings, opened }: Basis, { store
       {
         kubo,
         store,
-        wanted: options => holder.wanted(options),
-        wish: cid => holder.wish(cid),
-        isSpare: (cid, options) => holder.isSpare(cid, options),
+        wanted: options => desired.wanted(options),
+        wish: cid => desired.wish(cid),
+        isSpare: (cid, options) => desired.isSpare(cid, options),
         room: () => informer.watchRoom(),
         async onNoRoom(cid, bytes) {
           const isTaken = await later.parts.pins.giveAway(cid, { bytes })
@@ -67,7 +68,7 @@ export function buildIpfs({ self, clock, log, settings, opened }: Basis, { store
     )
   )
   const subscriptions = opened.use(new DisposableStack())
-  subscriptions.use(holder.start(tracker))
+  subscriptions.use(desired.start(tracker))
   subscriptions.use(pinset.onChange(onChange))
   // The informer and the tracker need each other: one knows the room in Kubo, the other how much of it running pins will take.
   const intervalMs = settings.informerIntervalMs
@@ -87,7 +88,7 @@ export function buildIpfs({ self, clock, log, settings, opened }: Basis, { store
   return {
     kubo,
     holdings,
-    holder,
+    desired,
     tracker,
     /** Listeners of this peer, which end before the tracker does. */
     subscriptions,

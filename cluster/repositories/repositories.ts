@@ -8,20 +8,19 @@ import { z } from 'zod'
 import type { CollectOptions, RepositoriesOptions, Which } from '../../src/api.ts'
 import { messageOf } from '../../src/errors.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
-import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
+import { type Abortable, deadline, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Collected, PeerId, RepositorySize } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import { type Caller, converted, endpoint, tuple } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
-import type { CarefulCollection } from './careful-collection.ts'
-import { type GarbageRuns, garbageEndpoint } from './garbage-runs.ts'
-import { SharedCalls } from './shared-calls.ts'
+import type { GarbageCollector } from './garbage-collector.ts'
+import { type GcSessions, garbageEndpoint } from './gc-sessions.ts'
 
 export interface RepositoriesParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly kubo: Pick<Kubo, 'size'>
-  readonly collection: Pick<CarefulCollection, 'collect'>
-  readonly runs: GarbageRuns
+  readonly collection: Pick<GarbageCollector, 'collect'>
+  readonly runs: GcSessions
   readonly members: () => readonly PeerId[]
   readonly clock?: Pick<Clock, 'monotonicMs'>
 }
@@ -38,10 +37,10 @@ const sizeMsMax = 2 ** 31 - 1
  */
 const restFactor = 9
 /** The last result is returned only if Kubo still has to rest for longer than this. So a small repository always gets a new count. */
-const owedMsMax = 2_000
-const wholeRestMsMax = 300_000
-/** The longest rest after a count that was cut off. Kubo may only have hung for a moment, and the last result would soon be out of date. */
-const brokenOffRestMsMax = 30_000
+const restLeftMsMin = 2_000
+const completedRestMsMax = 300_000
+/** The longest rest after a count that was aborted. Kubo may only have hung for a moment, and the last result would soon be out of date. */
+const abortedRestMsMax = 30_000
 /** A call about a running garbage collection is answered after this time, even if nothing was removed. */
 const waitMs = 2_000
 
@@ -56,8 +55,8 @@ const sizeEndpoint = endpoint('repo/size', {
 
 export class Repositories {
   readonly #parts: RepositoriesParts
-  /** Counts that are running. Calls for the same peer share one, because Kubo reads the names of all its objects for it. */
-  readonly #sizes = new SharedCalls<Size>()
+  /** Counts that are running. Each is expensive, because Kubo lists all its objects for it. */
+  readonly #sizes = new Map<string, { readonly result: Promise<Size>; readonly abort: AbortController; callers: number }>()
   /** The last result of this peer's Kubo. The key says whether it is the size only. */
   readonly #last = new Map<boolean, Size>()
   #restsUntilMs = 0
@@ -75,7 +74,7 @@ export class Repositories {
 
   /** Yields one item for each peer, in the order in which they answer. */
   sizes({ which, sizeOnly = false, limitMs = sizeMs, signal }: RepositoriesOptions = {}): AsyncIterable<RepositorySize> {
-    const nothing = { repoBytes: 0n, maxBytes: 0n, objects: 0n }
+    const zero = { repoBytes: 0n, maxBytes: 0n, objects: 0n }
     const size = (peer: PeerId, limit: AbortSignal) => this.#size(peer, { isSizeOnly: sizeOnly, signal: limit })
     return merged(this.#peers(which), async function* (peer): AsyncGenerator<RepositorySize, void, undefined> {
       const limit = deadline(Math.min(limitMs, sizeMsMax), signal)
@@ -83,17 +82,17 @@ export class Repositories {
         yield { peer, ...(await size(peer, limit)), error: '' }
       } catch (error) {
         signal?.throwIfAborted()
-        yield { peer, ...nothing, error: messageOf(error) }
+        yield { peer, ...zero, error: messageOf(error) }
       }
     })
   }
 
-  /** Yields each block when it is removed. If a peer cannot go on, its last item says why. */
+  /** Yields each block when it is removed. If a peer fails, its last item says why. */
   collect({ which, signal }: CollectOptions = {}): AsyncIterable<Collected> {
     const { rpc, collection } = this.#parts
     return merged(this.#peers(which), async function* (peer): AsyncGenerator<Collected, void, undefined> {
       try {
-        const items = peer === rpc.self ? collection.collect({ signal }) : collectThere(rpc, peer, { signal })
+        const items = peer === rpc.self ? collection.collect({ signal }) : collectRemotely(rpc, peer, { signal })
         for await (const item of items) yield { peer, ...item }
       } catch (error) {
         signal?.throwIfAborted()
@@ -102,23 +101,39 @@ export class Repositories {
     })
   }
 
-  #size(peer: PeerId, { isSizeOnly, signal }: { readonly isSizeOnly: boolean; readonly signal: AbortSignal }) {
+  /** Concurrent callers share one count, which is aborted once none of them waits. */
+  async #size(peer: PeerId, { isSizeOnly, signal }: { readonly isSizeOnly: boolean; readonly signal: AbortSignal }): Promise<Size> {
     const { rpc } = this.#parts
-    const ask = async (running: AbortSignal) =>
-      peer === rpc.self ? this.#ownSize({ isSizeOnly, signal: running }) : sizeEndpoint.call(rpc, peer, isSizeOnly, { signal: running })
-    return this.#sizes.ask(`${peer} ${isSizeOnly}`, ask, signal)
+    const key = `${peer} ${isSizeOnly}`
+    let count = this.#sizes.get(key)
+    if (count === undefined) {
+      const abort = new AbortController()
+      const options = { signal: abort.signal }
+      const result = peer === rpc.self ? this.#ownSize({ isSizeOnly, ...options }) : sizeEndpoint.call(rpc, peer, isSizeOnly, options)
+      count = { result, abort, callers: 0 }
+      this.#sizes.set(key, count)
+    }
+    count.callers++
+    try {
+      return await unlessAborted(count.result, signal)
+    } finally {
+      if (--count.callers === 0) {
+        this.#sizes.delete(key)
+        count.abort.abort(new Error('no caller is left'))
+      }
+    }
   }
 
   async #ownSize({ isSizeOnly, signal }: { readonly isSizeOnly: boolean; readonly signal: AbortSignal }): Promise<Size> {
     const { kubo, clock = systemClock } = this.#parts
     const startMs = clock.monotonicMs()
     const last = this.#last.get(isSizeOnly)
-    if (last !== undefined && this.#restsUntilMs - startMs > owedMsMax) return last
-    let restMsMax = brokenOffRestMsMax
+    if (last !== undefined && this.#restsUntilMs - startMs > restLeftMsMin) return last
+    let restMsMax = abortedRestMsMax
     try {
       const size = await kubo.size({ isSizeOnly, signal })
       this.#last.set(isSizeOnly, size)
-      restMsMax = wholeRestMsMax
+      restMsMax = completedRestMsMax
       return size
     } finally {
       const endMs = clock.monotonicMs()
@@ -133,7 +148,11 @@ export class Repositories {
 }
 
 /** Calls the peer repeatedly, each time for what was removed since the last call. The peer stops the collection if no more calls come. */
-async function* collectThere(rpc: Caller, peer: PeerId, { signal }: Abortable): AsyncGenerator<Omit<Collected, 'peer'>, void, undefined> {
+async function* collectRemotely(
+  rpc: Caller,
+  peer: PeerId,
+  { signal }: Abortable
+): AsyncGenerator<Omit<Collected, 'peer'>, void, undefined> {
   const run = randomBytes(8).toString('hex')
   for (let isFirst = true; ; isFirst = false) {
     const { items, isOver } = await garbageEndpoint.call(rpc, peer, { run, isFirst, waitMs }, { signal })

@@ -2,7 +2,7 @@
  * Chooses new holders for pins of members that are lost or drained, and more holders if there is room for more copies. The leader does this
  * for all. A member that is away keeps its pins for a while, because most members come back. If it does, this stops.
  *
- * The new holders fetch the content by themselves. A former holder removes its copy only after that (`holder.ts`), so no pin loses a copy.
+ * The new holders fetch the content by themselves. A former holder removes its copy only after that (`desired.ts`), so no pin loses a copy.
  * The number of pins under way is limited, and a pin counts until its new holders have it. So a slow Kubo slows this down.
  */
 

@@ -68,7 +68,7 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['how long a reader of', seconds(constantOf('proxy/rest/feed-response.ts', 'standMs'))],
   ['items of a list that needs no place', `${constantOf('cluster/pins/list-limits.ts', 'shortMax')}`],
   ['changes that wait', `${constantOf('cluster/consensus/proposals/proposals.ts', 'windowMax')}`],
-  ['garbage collections', `${constantOf('cluster/repositories/garbage-runs.ts', 'runsMax')}`],
+  ['garbage collections', `${constantOf('cluster/repositories/gc-sessions.ts', 'runsMax')}`],
   ['refusals of wrong passwords', `${constantOf('proxy/http/refused-secrets.ts', 'waitingMax')}`],
   [
     'requests by HTTP over libp2p',

@@ -8,7 +8,7 @@ export const mutations: readonly Mutation[] = [
   // ---- bugs that flotilla once had ----
   {
     name: 'drops-a-copy-when-others-are-chosen',
-    file: 'copies/holder',
+    file: 'tracker/desired',
     line: 'new Set(kubos.filter(id => id !== null)).size',
     wrong: 'Number.POSITIVE_INFINITY'
   },
@@ -46,13 +46,13 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'unpins-by-an-old-state',
-    file: 'copies/holder',
+    file: 'tracker/desired',
     line: 'await readBarrier({ signal })',
     wrong: 'null'
   },
   {
     name: 'counts-two-peers-on-one-kubo-twice',
-    file: 'copies/holder',
+    file: 'tracker/desired',
     line: 'own === null || isShared',
     wrong: 'own === null'
   },
@@ -76,7 +76,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'collects-what-a-pin-waits-for',
-    file: 'repositories/careful-collection',
+    file: 'repositories/garbage-collector',
     line: "[...peers.values()].some(({ status }) => status === 'pinned')",
     wrong: 'true'
   },
@@ -131,13 +131,13 @@ export const mutations: readonly Mutation[] = [
   // ---- others ----
   {
     name: 'takes-one-copy-for-the-minimum',
-    file: 'copies/holder',
+    file: 'tracker/desired',
     line: 'Math.max(1, pin.replicationMin)',
     wrong: '1'
   },
   {
     name: 'counts-a-holder-that-says-no',
-    file: 'copies/holder',
+    file: 'tracker/desired',
     line: 'this.#parts.confirm(peer, pin, options)',
     wrong: 'this.#parts.confirm(peer, pin, options).then(id => id ?? peer)'
   },

@@ -5,7 +5,6 @@
  */
 
 import { Copies } from '../../cluster/copies/copies.ts'
-import { DesiredPins } from '../../cluster/copies/holder.ts'
 import { CopyVerifier } from '../../cluster/copies/verify.ts'
 import { Absences } from '../../cluster/health/absences.ts'
 import { Monitor } from '../../cluster/health/monitor.ts'
@@ -14,10 +13,12 @@ import { MachineDuties } from '../../cluster/peers/duties.ts'
 import { Roster } from '../../cluster/peers/roster.ts'
 import { Pins } from '../../cluster/pins/pins.ts'
 import type { Candidate } from '../../cluster/placement/allocator.ts'
+import { holds } from '../../cluster/placement/allocator.ts'
 import { encodeOperation } from '../../cluster/state/operations.ts'
 import { Pinset } from '../../cluster/state/pinset.ts'
 import { recordOf } from '../../cluster/state/record.ts'
 import { Spaces } from '../../cluster/state/spaces.ts'
+import { DesiredPins } from '../../cluster/tracker/desired.ts'
 import { Records } from '../../cluster/tracker/records.ts'
 import { KuboTracker } from '../../cluster/tracker/tracker.ts'
 import { Restoring, type RestoringSettings } from '../../cluster/upkeep/repinning.ts'
@@ -243,8 +244,8 @@ export class PlacementWorld implements Disposable {
       { tags: {}, spreadOver: [], lostAfterMs: delayMs ?? Number.POSITIVE_INFINITY }
     )
     const candidates = (): readonly Candidate[] => roster.candidates
-    const holder = new DesiredPins({
-      self: id,
+    const desired = new DesiredPins({
+      isHolder: pin => holds(id, pin),
       confirm: (...args) => verifier.confirm(...args),
       pinset,
       readBarrier,
@@ -254,15 +255,15 @@ export class PlacementWorld implements Disposable {
       {
         kubo,
         store,
-        wanted: options => holder.wanted(options),
-        wish: cid => holder.wish(cid),
-        isSpare: (cid, options) => holder.isSpare(cid, options),
+        wanted: options => desired.wanted(options),
+        wish: cid => desired.wish(cid),
+        isSpare: (cid, options) => desired.isSpare(cid, options),
         clock,
         log
       },
       { concurrentPins: 10, recoverIntervalMs: 720_000, priorityMaxAgeMs: 86_400_000, priorityMaxRetries: 5 }
     )
-    holder.start(tracker)
+    desired.start(tracker)
     const holdings = new Records(store)
     const isRecorded = async (cid: Cid) => (await holdings.get(cid))?.isPinned ?? false
     const verifier: CopyVerifier = new CopyVerifier({ rpc, pinset, tracker, kubo, kuboId: () => kubo.identity, isRecorded })
@@ -294,7 +295,7 @@ export class PlacementWorld implements Disposable {
     const run = (work: Promise<void>) => void work.catch(error => life.isOver || this.violations.push(`${id}: ${error}`))
     run(this.#apply(member, life, { state, store, clock }))
     run(this.#report(member, { ownReport, clock }))
-    run(this.#lead(member, { holder, clock }))
+    run(this.#lead(member, { desired, clock }))
     run(upkeep.run(stop.signal))
     run(restoring.run(stop.signal))
   }
@@ -428,9 +429,9 @@ export class PlacementWorld implements Disposable {
     }
   }
 
-  async #lead(member: Member, { holder, clock }: { holder: DesiredPins; clock: Clock }): Promise<void> {
+  async #lead(member: Member, { desired, clock }: { desired: DesiredPins; clock: Clock }): Promise<void> {
     while (!this.#reachesMajority(member)) await clock.sleep(500)
-    holder.follow({ isInTouch: this.leader !== undefined, removedAt: null })
+    desired.onStatus({ isInTouch: this.leader !== undefined, removedAt: null })
   }
 
   /** Checks the number of simultaneous fetches for new holders. Fetches without progress do not count. */

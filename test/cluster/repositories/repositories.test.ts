@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { GarbageRuns } from '../../../cluster/repositories/garbage-runs.ts'
+import { GcSessions } from '../../../cluster/repositories/gc-sessions.ts'
 import { Repositories } from '../../../cluster/repositories/repositories.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import { type Clock, systemClock } from '../../../src/runtime/clock.ts'
@@ -52,7 +52,7 @@ function cluster(
     rpc.setMembers(ids.map(id => ({ id, addresses: [] })))
     const collection = { collect }
     const kubo = { size: size ?? (async () => ({ repoBytes: BigInt(index + 1), maxBytes: noLimit, objects: 2n })) }
-    const runs = new GarbageRuns({ collection, clock: systemClock, tasks })
+    const runs = new GcSessions({ collection, clock: systemClock, tasks })
     const repositories = new Repositories({ rpc, kubo, collection, runs, clock, members: () => ids.slice(0, kubos.length) })
     repositories.start()
     return repositories
@@ -162,7 +162,7 @@ test('a peer that fails, or is gone, ends with the reason and stops nobody', asy
 test('what nobody takes holds the collection back', async () => {
   const { state, collect } = collector(5_000)
   await using tasks = new Tasks(() => {})
-  const runs = new GarbageRuns({ collection: { collect }, clock: systemClock, tasks })
+  const runs = new GcSessions({ collection: { collect }, clock: systemClock, tasks })
   const { signal } = new AbortController()
   const first = await runs.answer({ run: 'a', isFirst: true, waitMs: 1_000 }, signal)
   await until('it stands still', () => state.given >= 1_000)
@@ -190,7 +190,7 @@ test('a collection that nobody asks for any more is given up', async () => {
       return { [Symbol.dispose]: () => {} }
     }
   }
-  const runs = new GarbageRuns({ collection: { collect }, clock, tasks })
+  const runs = new GcSessions({ collection: { collect }, clock, tasks })
   const { signal } = new AbortController()
   await runs.answer({ run: 'a', isFirst: true, waitMs: 1_000 }, signal)
   nowMs = 19_000
@@ -205,7 +205,7 @@ test('a collection that nobody asks for any more is given up', async () => {
 test('four collections at a time', async () => {
   const { collect } = collector(0, forever)
   await using tasks = new Tasks(() => {})
-  const runs = new GarbageRuns({ collection: { collect }, clock: systemClock, tasks })
+  const runs = new GcSessions({ collection: { collect }, clock: systemClock, tasks })
   const { signal } = new AbortController()
   for (const run of ['a', 'b', 'c', 'd']) await runs.answer({ run, isFirst: true, waitMs: 0 }, signal)
   await assert.rejects(runs.answer({ run: 'e', isFirst: true, waitMs: 0 }, signal), error => isFault(error, 'overloaded'))

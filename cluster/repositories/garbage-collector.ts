@@ -1,7 +1,7 @@
 /**
  * Garbage collections of this peer's Kubo that the cluster starts. They take no content for which a pin still waits: its only copy may lie
  * here without a pin, because the pin belongs to another peer that has not fetched it yet. So before Kubo begins, such content is pinned.
- * Like every copy that others are to hold, it goes once they have it (`holder.ts`).
+ * Like every copy that others are to hold, it goes once they have it (`desired.ts`).
  */
 import { ClusterError } from '../../src/errors.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
@@ -12,7 +12,7 @@ import { isUnreadable } from '../kubo/kubo-pin.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 
-export interface CarefulCollectionParts {
+export interface GarbageCollectorParts {
   readonly kubo: Pick<Kubo, 'collect' | 'missing' | 'hasPin'>
   readonly tracker: Pick<Tracker, 'keep' | 'recover' | 'onChange' | 'hasPin'>
   readonly pinset: Pick<Pinset, 'get' | 'onChange'>
@@ -25,17 +25,17 @@ export interface CarefulCollectionParts {
   readonly readBarrier: (options: Abortable) => Promise<void>
 }
 
-/** Pins that are looked at in Kubo at the same time. */
-const looksMax = 8
+/** Pins that are checked in Kubo at the same time. */
+const checksMax = 8
 /** Passes over the pins that have changed since the last one. While pins change all the time there would be no last one. */
 const passesMax = 3
 /** Time limit for a pin whose blocks are all here. Kubo may be busy with others. */
 const pinMs = 60_000
 
-export class CarefulCollection {
-  readonly #parts: CarefulCollectionParts
+export class GarbageCollector {
+  readonly #parts: GarbageCollectorParts
 
-  constructor(parts: CarefulCollectionParts) {
+  constructor(parts: GarbageCollectorParts) {
     this.#parts = parts
   }
 
@@ -55,7 +55,7 @@ export class CarefulCollection {
     })
     await this.#keepAll(statuses.many({ signal }), signal)
     // A pin that changes during the last pass is as safe as one that changes while Kubo collects. If it was agreed before the call, the walk
-    // has seen it, and no Kubo lets go of a copy before the new holders have theirs. If it is new, its content has a pin in Kubo if it was
+    // has seen it, and no Kubo removes a copy before the new holders have theirs. If it is new, its content has a pin in Kubo if it was
     // uploaded. Content that lay here without a pin could be collected at any time until now.
     for (let pass = 0; pass < passesMax && changed.size > 0; pass++) {
       const cids = [...changed]
@@ -67,19 +67,19 @@ export class CarefulCollection {
   }
 
   async #keepAll(pins: AsyncIterable<PinStatus>, signal: AbortSignal | undefined): Promise<void> {
-    const looks = new Set<Promise<void>>()
+    const checks = new Set<Promise<void>>()
     try {
       for await (const { cid, peers } of pins) {
         if ([...peers.values()].some(({ status }) => status === 'pinned')) continue
-        // A failed look stays in the set, so that `race` or `all` throws its error, also if it fails during the wait for the next pin.
-        const look = this.#keep(cid, { signal }).then(() => void looks.delete(look))
-        look.catch(() => {})
-        looks.add(look)
-        if (looks.size >= looksMax) await Promise.race(looks)
+        // A failed check stays in the set, so that `race` or `all` throws its error, also if it fails during the wait for the next pin.
+        const check = this.#keep(cid, { signal }).then(() => void checks.delete(check))
+        check.catch(() => {})
+        checks.add(check)
+        if (checks.size >= checksMax) await Promise.race(checks)
       }
-      await Promise.all(looks)
+      await Promise.all(checks)
     } finally {
-      await Promise.allSettled(looks)
+      await Promise.allSettled(checks)
     }
   }
 
@@ -108,7 +108,7 @@ export class CarefulCollection {
     await (isOurs(pin) ? this.#untilPinned(pin, limit) : tracker.keep(pin, limit))
   }
 
-  /** Waits for the tracker, which starts a pin at once if somebody waits for it. */
+  /** Waits for the tracker, which prioritises a pin that has a waiter. */
   async #untilPinned(pin: Pin, { signal }: Abortable): Promise<void> {
     const { tracker } = this.#parts
     let changed = Promise.withResolvers<void>()

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decode, encode } from 'cborg'
-import { DesiredPins } from '../../../cluster/copies/holder.ts'
 import { serveOlderPeers } from '../../../cluster/copies/legacy.ts'
 import { CopyVerifier } from '../../../cluster/copies/verify.ts'
+import { holds } from '../../../cluster/placement/allocator.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
+import { DesiredPins } from '../../../cluster/tracker/desired.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
@@ -26,8 +27,8 @@ class Member {
   kuboId: string | null
   barrier: () => Promise<void> = async () => {}
   readonly reportedKubos = new Map<PeerId, string | null>()
-  readonly told: string[] = []
-  readonly holder: DesiredPins
+  readonly trackerCalls: string[] = []
+  readonly desired: DesiredPins
   #listeners = new Set<(changes: readonly PinChange[]) => void>()
 
   constructor(id: PeerId, network: MemoryNetwork) {
@@ -44,8 +45,8 @@ class Member {
       onExpected: () => ({ [Symbol.dispose]: () => {} }),
       onReplaced: () => ({ [Symbol.dispose]: () => {} })
     }
-    this.holder = new DesiredPins({
-      self: id,
+    this.desired = new DesiredPins({
+      isHolder: pin => holds(id, pin),
       confirm: (...args) => verifier.confirm(...args),
       pinset,
       readBarrier: () => this.barrier(),
@@ -54,11 +55,11 @@ class Member {
     })
     const tracker = {
       isUnchecked: (): boolean => false,
-      start: () => void this.told.push('start'),
-      [Symbol.asyncDispose]: async () => void this.told.push('stop'),
+      start: () => void this.trackerCalls.push('start'),
+      [Symbol.asyncDispose]: async () => void this.trackerCalls.push('stop'),
       expect: () => {},
-      want: ({ version }: { version: number }) => void this.told.push(`want ${version}`),
-      release: (_cid: Cid, index: number) => void this.told.push(`release ${index}`),
+      want: ({ version }: { version: number }) => void this.trackerCalls.push(`want ${version}`),
+      release: (_cid: Cid, index: number) => void this.trackerCalls.push(`release ${index}`),
       recover: async () => 0,
       hasPin: async () => this.hasPin,
       verify: async () => {
@@ -66,7 +67,7 @@ class Member {
         return this.hasPin && this.isReadable
       }
     }
-    this.holder.start(tracker)
+    this.desired.start(tracker)
     const verifier: CopyVerifier = new CopyVerifier({
       rpc,
       pinset,
@@ -106,7 +107,7 @@ function three(): readonly [Member, Member, Member] {
   return [new Member(a, network), new Member(b, network), new Member(c, network)]
 }
 
-const isSpare = (member: Member) => member.holder.isSpare(cid, {})
+const isSpare = (member: Member) => member.desired.isSpare(cid, {})
 
 test('a copy is spare when nobody wants the pin, or when as many holders as its minimum have found it in their Kubo', async () => {
   const members = three()
@@ -153,32 +154,32 @@ test('a peer that cannot find out what is agreed now lets nothing go', async () 
   assert.equal(await isSpare(first), false)
   const stop = new AbortController()
   stop.abort(new Error('stopped'))
-  await assert.rejects(first.holder.isSpare(cid, { signal: stop.signal }), /stopped/)
+  await assert.rejects(first.desired.isSpare(cid, { signal: stop.signal }), /stopped/)
 })
 
 test('the tracker hears what this peer is to hold, and of the rest only what it held', async () => {
   const [first] = three()
-  first.holder.follow({ isInTouch: true, removedAt: null })
+  first.desired.onStatus({ isInTouch: true, removedAt: null })
   first.apply(on([b]), 1)
   first.apply(on([a, b]), 2)
   first.apply(on([c]), 3)
   first.apply(undefined, 4)
-  assert.deepEqual(first.told, ['start', 'want 2', 'release 3'])
+  assert.deepEqual(first.trackerCalls, ['start', 'want 2', 'release 3'])
 })
 
 test('a peer that was removed while it was away touches nothing: its tracker starts when it hears what is agreed, and stops when it is removed', async () => {
   const [first] = three()
-  first.holder.follow({ isInTouch: false, removedAt: null })
+  first.desired.onStatus({ isInTouch: false, removedAt: null })
   first.apply(on([a]), 1)
-  assert.deepEqual(first.told, [])
-  first.holder.follow({ isInTouch: true, removedAt: null })
-  first.holder.follow({ isInTouch: false, removedAt: null })
+  assert.deepEqual(first.trackerCalls, [])
+  first.desired.onStatus({ isInTouch: true, removedAt: null })
+  first.desired.onStatus({ isInTouch: false, removedAt: null })
   first.apply(on([a]), 2)
-  assert.deepEqual(first.told, ['start', 'want 2'], 'one that has begun goes on')
-  first.holder.follow({ isInTouch: false, removedAt: 3 })
+  assert.deepEqual(first.trackerCalls, ['start', 'want 2'], 'one that has begun goes on')
+  first.desired.onStatus({ isInTouch: false, removedAt: 3 })
   first.apply(on([a]), 4)
-  first.holder.follow({ isInTouch: true, removedAt: null })
-  assert.deepEqual(first.told, ['start', 'want 2', 'stop'])
+  first.desired.onStatus({ isInTouch: true, removedAt: null })
+  assert.deepEqual(first.trackerCalls, ['start', 'want 2', 'stop'])
 })
 
 test('a pin that was replaced stays in Kubo until its successor is there, or is not wanted here', async () => {

@@ -1,19 +1,18 @@
 /**
- * Decides which pins this peer should hold, and which copies its Kubo may remove. A copy is removed only if nobody wants the pin any more,
+ * Decides which pins this peer should hold, and which copies its Kubo may remove. A copy is removed only if its pin no longer exists,
  * or if enough other holders have it: as many as the minimum have had their Kubo read all its blocks.
  */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import type { ConsensusStatus } from '../consensus/consensus.ts'
-import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { Tracker, Wanted } from '../tracker/tracker-api.ts'
-import type { CopyVerifier } from './verify.ts'
+import type { Tracker, Wanted } from './tracker-api.ts'
 
-export interface HolderParts {
-  readonly self: PeerId
-  readonly confirm: CopyVerifier['confirm']
+export interface DesiredPinsParts {
+  /** Whether this peer is a holder of the pin. */
+  readonly isHolder: (pin: Pin) => boolean
+  /** Has another holder ask its Kubo for the copy. @returns the peer id of that Kubo; `null` unless the copy is confirmed */
+  readonly confirm: (peer: PeerId, pin: Pin, options: { readsBlocks: boolean } & Abortable) => Promise<string | null>
   readonly pinset: Pick<Pinset, 'get' | 'list' | 'onChange' | 'onExpected' | 'onReplaced'>
   /** Resolves once this peer has applied everything that was committed before the call. */
   readonly readBarrier: (options: Abortable) => Promise<void>
@@ -23,34 +22,34 @@ export interface HolderParts {
   readonly kuboOf?: (peer: PeerId) => string | null | undefined
 }
 
-type ServedTracker = Pick<Tracker, 'start' | 'want' | 'expect' | 'release' | 'recover' | 'hasPin'> & AsyncDisposable
+type DrivenTracker = Pick<Tracker, 'start' | 'want' | 'expect' | 'release' | 'recover' | 'hasPin'> & AsyncDisposable
 
 /** Number of recent updates (`pin/update`) that are remembered. */
 const successorsMax = 1_000
 
 export class DesiredPins {
-  readonly #parts: HolderParts
+  readonly #parts: DesiredPinsParts
   /** For each CID that an update replaced, the new CID. */
   readonly #successors = new Recent<Cid, Cid>(successorsMax)
-  #tracker: ServedTracker | undefined
-  #isServing = false
+  #tracker: DrivenTracker | undefined
+  #isStarted = false
 
-  constructor(parts: HolderParts) {
+  constructor(parts: DesiredPinsParts) {
     this.#parts = parts
   }
 
   /** The pins that this peer should hold, in the order of CID bytes, after `after`. */
   async *wanted(options: { after?: Cid | undefined }): AsyncIterable<Wanted> {
-    for await (const pin of this.#parts.pinset.list(options)) if (this.#isOurs(pin)) yield pin
+    for await (const pin of this.#parts.pinset.list(options)) if (this.#parts.isHolder(pin)) yield pin
   }
 
   async wish(cid: Cid): Promise<Wanted | undefined> {
     const pin = await this.#parts.pinset.get(cid)
-    return pin && this.#isOurs(pin) ? pin : undefined
+    return pin && this.#parts.isHolder(pin) ? pin : undefined
   }
 
-  /** Once {@link follow} has started `tracker`, passes every change of the pinset to it. */
-  start(tracker: ServedTracker): Disposable {
+  /** Once {@link onStatus} has started `tracker`, passes every change of the pinset to it. */
+  start(tracker: DrivenTracker): Disposable {
     const { pinset } = this.#parts
     this.#tracker = tracker
     const subscriptions = new DisposableStack()
@@ -58,31 +57,31 @@ export class DesiredPins {
       pinset.onChange(changes => {
         for (const { cid, before, after } of changes)
           if (after?.pinUpdate && before === undefined) this.#successors.set(after.pinUpdate, cid)
-        if (!this.#isServing) return
+        if (!this.#isStarted) return
         for (const { cid, before, after, index } of changes) {
-          if (after && this.#isOurs(after)) tracker.want(after)
-          else if (before && this.#isOurs(before)) tracker.release(cid, index)
+          if (after && this.#parts.isHolder(after)) tracker.want(after)
+          else if (before && this.#parts.isHolder(before)) tracker.release(cid, index)
         }
       })
     )
-    subscriptions.use(pinset.onExpected(pin => this.#isServing && this.#isOurs(pin) && tracker.expect(pin.cid)))
-    subscriptions.use(pinset.onReplaced(() => this.#isServing && void tracker.recover({ hasMissedChanges: true })))
+    subscriptions.use(pinset.onExpected(pin => this.#isStarted && this.#parts.isHolder(pin) && tracker.expect(pin.cid)))
+    subscriptions.use(pinset.onReplaced(() => this.#isStarted && void tracker.recover({ hasMissedChanges: true })))
     return subscriptions
   }
 
   /**
-   * Starts the tracker once this peer hears of what is agreed, and stops it for good if this peer is removed. Before that Kubo is left alone: a peer that
-   * was removed while it was down still finds itself among the members in its own folder. The tracker finds at its start what has changed
-   * until then.
+   * Call it with each status of consensus. The tracker starts once this peer is in contact with the cluster, and stops for good if the peer
+   * is removed. It must not start earlier: a peer that was removed while it was down is still a member in its own stored state. The first
+   * sweep finds what has changed until then.
    */
-  follow({ isInTouch, removedAt }: Pick<ConsensusStatus, 'isInTouch' | 'removedAt'>): void {
+  onStatus({ isInTouch, removedAt }: { readonly isInTouch: boolean; readonly removedAt: number | null }): void {
     if (removedAt !== null) {
       const tracker = this.#tracker
-      this.#isServing = false
+      this.#isStarted = false
       this.#tracker = undefined
       void tracker?.[Symbol.asyncDispose]()
-    } else if (isInTouch && !this.#isServing && this.#tracker) {
-      this.#isServing = true
+    } else if (isInTouch && !this.#isStarted && this.#tracker) {
+      this.#isStarted = true
       this.#tracker.start()
     }
   }
@@ -91,12 +90,12 @@ export class DesiredPins {
   async isSpare(cid: Cid, { signal }: Abortable): Promise<boolean> {
     const { pinset, readBarrier } = this.#parts
     try {
-      // The state of this peer may be old, if it has just started or is cut off.
+      // The state of this peer may be old, if it has just started or is partitioned.
       await readBarrier({ signal })
       const pin = await pinset.get(cid)
-      if (pin === undefined) return !(await this.#isNeeded(cid, { signal }))
+      if (pin === undefined) return !(await this.#awaitsSuccessor(cid, { signal }))
       if (pin.type === 'meta-pin') return true
-      if (this.#isOurs(pin)) return false
+      if (this.#parts.isHolder(pin)) return false
       // This is repeated until the slowest holder has fetched the pin. The others must not read all its blocks each time.
       if (pin.allocations.length > 1 && !(await this.#areEnough(pin, { readsBlocks: false, signal }))) return false
       if (!(await this.#areEnough(pin, { readsBlocks: true, signal }))) return false
@@ -122,15 +121,11 @@ export class DesiredPins {
    * Whether an unwanted pin is still needed because another pin has replaced it, and this Kubo has not fetched that one yet. The blocks
    * that both share may exist only here. This is not remembered after a restart.
    */
-  async #isNeeded(cid: Cid, { signal }: Abortable): Promise<boolean> {
+  async #awaitsSuccessor(cid: Cid, { signal }: Abortable): Promise<boolean> {
     const successor = this.#successors.get(cid)
     const pin = successor && (await this.#parts.pinset.get(successor))
-    if (pin && this.#isOurs(pin) && !(await this.#tracker?.hasPin(pin, { signal }))) return true
+    if (pin && this.#parts.isHolder(pin) && !(await this.#tracker?.hasPin(pin, { signal }))) return true
     this.#successors.delete(cid)
     return false
-  }
-
-  #isOurs(pin: Pin): boolean {
-    return holds(this.#parts.self, pin)
   }
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { CarefulCollection } from '../../../cluster/repositories/careful-collection.ts'
+import { GarbageCollector } from '../../../cluster/repositories/garbage-collector.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import { isFault } from '../../../src/errors.ts'
 import type { Cid, Pin, PinStatus } from '../../../src/types.ts'
@@ -30,7 +30,7 @@ function world({ whole, parts = [], lost = [], refusal, isBusy = false }: WorldO
   let isFirst = true
   const statusOf = (cid: Cid) =>
     ({ cid, peers: new Map([['other', { status: cid === there ? 'pinned' : 'pin_queued' }]]) }) as unknown as PinStatus
-  const collection = new CarefulCollection({
+  const collection = new GarbageCollector({
     kubo: {
       hasPin: async () => false,
       missing: async ({ cid, mode }) => {
