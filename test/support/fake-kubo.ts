@@ -2,7 +2,7 @@
  * An HTTP server with the calls of Kubo's RPC that the cluster uses. It keeps pins in memory, fetches nothing, and fails if a test asks for
  * it.
  */
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import { createServer, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import { Kubo, type KuboSettings } from '../../cluster/kubo/kubo.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
@@ -69,6 +69,8 @@ export class FakeKubo implements AsyncDisposable {
   onListed: (() => Promise<void> | void) | undefined
   /** Called before the answer to `dag/stat`. */
   onWalked: (() => Promise<void> | void) | undefined
+  /** Time between two lines of a fault. */
+  protected readonly lineIntervalMs: number = 5
   #server: Server | undefined
   #sockets = new Set<Socket>()
   #port = 0
@@ -93,7 +95,7 @@ export class FakeKubo implements AsyncDisposable {
 
   /** Listens, on the same port as before if there was one. */
   async start(): Promise<void> {
-    const server = createServer((request, response) => void this.#answer(request, response))
+    const server = createServer((request, response) => void this.answer(request.url ?? '', response))
     server.on('connection', socket => {
       this.#sockets.add(socket)
       socket.on('close', () => this.#sockets.delete(socket))
@@ -129,8 +131,8 @@ export class FakeKubo implements AsyncDisposable {
     await this.stop()
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const url = new URL(request.url ?? '', 'http://kubo')
+  protected async answer(path: string, response: ServerResponse): Promise<void> {
+    const url = new URL(path, 'http://kubo')
     const command = url.pathname.replace('/api/v0/', '')
     const argument = url.searchParams.get('arg') ?? ''
     const name = argument === '' ? command : `${command} ${argument}`
@@ -171,7 +173,7 @@ export class FakeKubo implements AsyncDisposable {
       case 'stuck':
         while (!isGone()) {
           line(response, fault.nodes === undefined ? {} : { Progress: fault.nodes })
-          await pause()
+          await this.#pause()
         }
         return true
       case 'slow': {
@@ -181,13 +183,13 @@ export class FakeKubo implements AsyncDisposable {
         })
         for (let nodes = 1; !isOver && !isGone(); nodes++) {
           line(response, { Progress: nodes, Bytes: nodes * 100 })
-          await Promise.race([pause(), end])
+          await Promise.race([this.#pause(), end])
         }
         return false
       }
       case 'close':
         line(response, this.#first(command))
-        await pause()
+        await this.#pause()
         response.destroy()
         return true
       case 'error':
@@ -203,6 +205,10 @@ export class FakeKubo implements AsyncDisposable {
         response.end(fault.text)
         return true
     }
+  }
+
+  #pause(): Promise<void> {
+    return new Promise(resolve => setTimeout(resolve, this.lineIntervalMs))
   }
 
   #addressOf(id: string): string {
@@ -335,9 +341,4 @@ function refuse(
 ): void {
   response.writeHead(status, { 'content-type': isText ? 'text/plain; charset=utf-8' : 'application/json' })
   response.end(isText ? `${message}\n` : `${JSON.stringify({ Message: message, Code: 0, Type: 'error' })}\n`)
-}
-
-/** Waits for the time between two lines. */
-function pause(): Promise<void> {
-  return new Promise(resolve => setTimeout(resolve, 5))
 }

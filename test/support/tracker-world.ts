@@ -1,10 +1,6 @@
-/** The tracker of one peer with a real store, a fake Kubo, wanted pins in memory, and a fast clock. */
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+/** The tracker of one peer on virtual time, with the real Kubo client, a fake Kubo, and the store and the wanted pins in memory. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Kubo, KuboSettings } from '../../cluster/kubo/kubo.ts'
-import { openStore } from '../../cluster/state/open-store.ts'
 import type { Store } from '../../cluster/state/store.ts'
 import { Records } from '../../cluster/tracker/records.ts'
 import { KuboTracker, type TrackerParts, type TrackerSettings } from '../../cluster/tracker/tracker.ts'
@@ -13,8 +9,9 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import { type Log, openLog } from '../../src/runtime/log.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
-import { FakeKubo } from './fake-kubo.ts'
-import { until } from './until.ts'
+import { MemoryDisk } from './memory-store.ts'
+import { VirtualKubo } from './virtual-kubo.ts'
+import { VirtualTime } from './virtual-time.ts'
 
 /** A clock on which a second lasts 5 ms, so that tests do not wait for long intervals. */
 export function fastClock(factor = 200): Clock {
@@ -38,17 +35,31 @@ export function fastClock(factor = 200): Clock {
 export interface WorldOptions extends Pick<TrackerParts, 'room' | 'onNoRoom' | 'onIdle'> {
   readonly kubo?: Partial<KuboSettings>
   readonly tracker?: Partial<TrackerSettings>
-  /**
-   * Speed of the clock. At the default, 200, a shared call to Kubo is given up after 5 ms, so tests that count calls need a slower clock.
-   */
-  readonly pace?: number
+}
+
+/**
+ * Waits for a condition while a {@link TrackerWorld} is open.
+ *
+ * @param limitMs in virtual time. The default is too short for a sweep, so that none hides a failure of what is tested
+ */
+export async function until<T>(what: string, condition: () => T | Promise<T>, limitMs = 30_000): Promise<NonNullable<T>> {
+  const startedMs = performance.now()
+  for (;;) {
+    const value = await condition()
+    if (value) return value
+    const waitedMs = performance.now() - startedMs
+    if (waitedMs > limitMs) throw new Error(`${what}: did not happen within ${limitMs} ms of virtual time`)
+    await new Promise(resolve => setTimeout(resolve, 1 + waitedMs / 100))
+  }
 }
 
 const daysMs = 86_400_000
 
 export class TrackerWorld implements AsyncDisposable {
-  readonly fake: FakeKubo
-  readonly store: Store
+  readonly fake = new VirtualKubo()
+  readonly #time = new VirtualTime(({ path }, handler) => this.fake.dispatch(path, handler))
+  readonly clock = this.#time.clock
+  readonly store: Store = new MemoryDisk().open({ isOver: false })
   readonly wishes = new Map<Cid, Wanted>()
   readonly log: Log = openLog({ level: 'silent', name: 'test' })
   /** Pins that other peers should hold and do not have yet. */
@@ -58,43 +69,38 @@ export class TrackerWorld implements AsyncDisposable {
   /** Called before each wanted pin of a list. */
   onWished: (() => Promise<void> | void) | undefined
   tracker: KuboTracker
-  readonly #folder: string
   readonly #options: WorldOptions
   #client: Kubo
   #version = 0
   /** CIDs in the order of their bytes; `undefined` after a change, until the next list. */
   #names: readonly (readonly [Cid, Uint8Array])[] | undefined
 
-  private constructor(folder: string, fake: FakeKubo, store: Store, options: WorldOptions) {
-    this.#folder = folder
-    this.fake = fake
-    this.store = store
+  private constructor(options: WorldOptions) {
     this.#options = options
-    this.#client = fake.client(options.kubo)
+    this.#client = this.#connect()
     this.tracker = this.#make()
   }
 
+  /** One world can be open at a time. */
   static async open(options: WorldOptions = {}): Promise<TrackerWorld> {
-    const folder = await mkdtemp(join(tmpdir(), 'flotilla-tracker-'))
-    const store = await openStore(folder, { engine: 'leveldb' })
-    return new TrackerWorld(folder, await FakeKubo.start(), store, options)
+    return new TrackerWorld(options)
   }
 
-  /** Adds a wanted pin, and tells the tracker, as the log does. */
+  /** Adds a wanted pin, and notifies the tracker, as the log does. */
   want(cid: Cid, options: Partial<Wanted> = {}): Wanted {
     const pin = this.agree(cid, options)
     this.tracker.want(pin)
     return pin
   }
 
-  /** Adds a wanted pin without telling the tracker, as if the peer was down. */
+  /** Adds a wanted pin without notifying the tracker, as if the peer was down. */
   agree(cid: Cid, options: Partial<Wanted> = {}): Wanted {
     const pin: Wanted = {
       cid,
       mode: 'recursive',
       name: '',
       origins: [],
-      timestamp: Date.now(),
+      timestamp: this.clock.wallMs(),
       version: ++this.#version,
       ...options
     }
@@ -118,11 +124,15 @@ export class TrackerWorld implements AsyncDisposable {
     return this.tracker.status(cid, this.wishes.get(cid) ?? null)
   }
 
-  async untilStatus(cid: Cid, status: LocalStatus['status']): Promise<LocalStatus> {
-    return until(`${cid} to become ${status}`, async () => {
-      const now = await this.status(cid)
-      return now.status === status ? now : undefined
-    })
+  async untilStatus(cid: Cid, status: LocalStatus['status'], limitMs?: number): Promise<LocalStatus> {
+    return until(
+      `${cid} to become ${status}`,
+      async () => {
+        const now = await this.status(cid)
+        return now.status === status ? now : undefined
+      },
+      limitMs
+    )
   }
 
   /** Waits until nothing is queued, running or failed. */
@@ -147,7 +157,7 @@ export class TrackerWorld implements AsyncDisposable {
     await this.tracker[Symbol.asyncDispose]()
     await this.#client[Symbol.asyncDispose]()
     await before()
-    this.#client = this.fake.client(this.#options.kubo)
+    this.#client = this.#connect()
     this.tracker = this.#make()
     this.tracker.start()
   }
@@ -155,13 +165,15 @@ export class TrackerWorld implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.tracker[Symbol.asyncDispose]()
     await this.#client[Symbol.asyncDispose]()
-    await this.fake[Symbol.asyncDispose]()
-    await this.store[Symbol.asyncDispose]()
-    await rm(this.#folder, { recursive: true, force: true })
+    this.#time[Symbol.dispose]()
+  }
+
+  #connect(): Kubo {
+    return this.fake.client({ requestTimeoutMs: 60_000, pinTimeoutMs: 600_000, unpinTimeoutMs: 600_000, ...this.#options.kubo })
   }
 
   #make(): KuboTracker {
-    // Only comparisons list Kubo's pins, so that tests can count them.
+    // Only sweeps list Kubo's pins, so that tests can count them.
     const settings = {
       concurrentPins: 4,
       recoverIntervalMs: 300_000,
@@ -179,7 +191,7 @@ export class TrackerWorld implements AsyncDisposable {
           await this.onSpared?.()
           return !this.wishes.has(cid) && !this.missingElsewhere.has(cid)
         },
-        clock: fastClock(this.#options.pace),
+        clock: this.clock,
         log: this.log,
         ...(this.#options.room && { room: this.#options.room }),
         ...(this.#options.onNoRoom && { onNoRoom: this.#options.onNoRoom }),

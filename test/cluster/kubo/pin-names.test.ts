@@ -5,8 +5,7 @@ import { PinNames } from '../../../cluster/kubo/pin-names.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { FakeKubo } from '../../support/fake-kubo.ts'
-import { TrackerWorld } from '../../support/tracker-world.ts'
-import { until } from '../../support/until.ts'
+import { TrackerWorld, until } from '../../support/tracker-world.ts'
 
 const [one, two, three] = ['one', 'two', 'three'].map(inline) as [Cid, Cid, Cid]
 

@@ -2,8 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
-import { TrackerWorld } from '../../support/tracker-world.ts'
-import { until } from '../../support/until.ts'
+import { TrackerWorld, until } from '../../support/tracker-world.ts'
 
 const cid = inline('content nobody has')
 const reason = 'merkledag: not found'
@@ -17,7 +16,7 @@ async function triedAgain(): Promise<TrackerWorld> {
   world.want(cid)
   const failed = await world.untilStatus(cid, 'pin_error')
   assert.deepEqual([failed.error, failed.attemptCount], [reason, 1])
-  assert.ok((failed.nextAttempt ?? 0) > Date.now())
+  assert.ok((failed.nextAttempt ?? 0) > world.clock.wallMs())
   world.fake.faults.set(`pin/add ${cid}`, { type: 'stuck' })
   await until('another attempt', () => world.fake.running === 1)
   return world
@@ -38,6 +37,8 @@ test('a failed pin stays failed while it is tried again, and is pinned when that
     ['pin_error']
   )
   world.fake.faults.clear()
+  // Only a stalled attempt is restarted.
+  await world.clock.sleep(10_000)
   await world.tracker.recover({ cid })
   const pinned = await world.untilStatus(cid, 'pinned')
   assert.deepEqual([pinned.error, pinned.attemptCount, pinned.nextAttempt], ['', 0, undefined])
@@ -116,8 +117,8 @@ test('a cancelled pin ends in Kubo at once, is not tried again by itself, and be
     assert.deepEqual([status, nextAttempt], ['pin_error', undefined])
     assert.match(error, /cancelled.*flotilla pin recover/)
     const calls = world.fake.count('pin/add')
-    // Ten minutes by the clock of the tracker: a failed pin would have been tried again.
-    await new Promise(resolve => setTimeout(resolve, 3_000))
+    // A failed pin would have been retried by then.
+    await world.clock.sleep(600_000)
     assert.equal(world.fake.count('pin/add'), calls)
     await begin()
   }
@@ -146,7 +147,7 @@ test('one that waits is cancelled before it begins, and a copy that is there sta
 })
 
 test('a restart does not begin a cancelled pin anew, unless somebody has asked for it meanwhile', async () => {
-  await using world = await TrackerWorld.open({ pace: 20 })
+  await using world = await TrackerWorld.open()
   world.tracker.start()
   const again = inline('asked for again')
   world.fake.faults.set('pin/add', { type: 'stuck' })

@@ -8,14 +8,13 @@ import { Queue } from '../../../cluster/tracker/queue.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
-import { TrackerWorld } from '../../support/tracker-world.ts'
-import { until } from '../../support/until.ts'
+import { TrackerWorld, until } from '../../support/tracker-world.ts'
 
 const cid = inline('large')
 const plenty: KuboRoom = { limitBytes: 1e12, diskBytes: 1e12, reserveBytes: 1_000 }
 
 test('a pin that takes time says how large it is, and when its last block came', async () => {
-  await using world = await TrackerWorld.open({ pace: 20 })
+  await using world = await TrackerWorld.open()
   world.fake.sizes.set(cid, 5_000_000)
   world.fake.faults.set('pin/add', { type: 'slow', until: new Promise(() => {}) })
   world.want(cid)
@@ -24,13 +23,13 @@ test('a pin that takes time says how large it is, and when its last block came',
     return status.progress?.size === undefined ? undefined : status
   })
   assert.equal(progress?.size, 5_000_000)
-  assert.ok(Date.now() - (progress?.lastBlock ?? 0) < 5_000)
+  assert.ok(world.clock.wallMs() - (progress?.lastBlock ?? 0) < 5_000)
   assert.equal(error, '')
   assert.ok(world.tracker.missingBytes > 4_000_000)
 })
 
 test('a pin for which no block comes says how many nodes have it', async () => {
-  await using world = await TrackerWorld.open({ pace: 20 })
+  await using world = await TrackerWorld.open()
   world.fake.faults.set('pin/add', { type: 'stuck' })
   world.fake.providers.set(cid, 2)
   const nobody = inline('nobody has it')
@@ -45,7 +44,6 @@ test('a pin that is larger than the room left goes to another peer, or on if onl
   const offered: (readonly [Cid, number])[] = []
   let isTaken = true
   await using world = await TrackerWorld.open({
-    pace: 20,
     room: () => ({ ...plenty, limitBytes: 1_000_000 }),
     onNoRoom: async (one, bytes) => {
       offered.push([one, bytes])
@@ -70,7 +68,7 @@ test('a pin that is larger than the room left goes to another peer, or on if onl
 
 test('nothing is fetched to a full disk, and what is there already is pinned', async () => {
   let diskBytes = 2_000_000
-  await using world = await TrackerWorld.open({ pace: 20, room: () => ({ ...plenty, diskBytes }) })
+  await using world = await TrackerWorld.open({ room: () => ({ ...plenty, diskBytes }) })
   world.tracker.start()
   world.fake.sizes.set(cid, 5_000_000)
   world.fake.lost.set(cid, inline('most of it'))
@@ -96,7 +94,7 @@ test('nothing is fetched to a full disk, and what is there already is pinned', a
 })
 
 test('a pin that is larger than the free disk is made if its blocks are there, however long Kubo walks them', async () => {
-  await using world = await TrackerWorld.open({ pace: 20, room: () => ({ ...plenty, diskBytes: 2_000_000 }) })
+  await using world = await TrackerWorld.open({ room: () => ({ ...plenty, diskBytes: 2_000_000 }) })
   world.tracker.start()
   world.fake.sizes.set(cid, 5_000_000)
   const enough = Promise.withResolvers<void>()
@@ -110,7 +108,7 @@ test('a pin that is larger than the free disk is made if its blocks are there, h
 
 test('pins can be removed from a Kubo whose disk is full, however many it refuses', async () => {
   let diskBytes = 1e12
-  await using world = await TrackerWorld.open({ pace: 20, tracker: { windowMax: 40 }, room: () => ({ ...plenty, diskBytes }) })
+  await using world = await TrackerWorld.open({ tracker: { windowMax: 40 }, room: () => ({ ...plenty, diskBytes }) })
   world.tracker.start()
   const held = Array.from({ length: 30 }, (_, number) => inline(`held ${number}`))
   for (const one of held) world.want(one)

@@ -4,8 +4,7 @@ import { test } from 'node:test'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import type { FakeKubo } from '../../support/fake-kubo.ts'
-import { TrackerWorld, type WorldOptions } from '../../support/tracker-world.ts'
-import { until } from '../../support/until.ts'
+import { TrackerWorld, until, type WorldOptions } from '../../support/tracker-world.ts'
 
 const many = (count: number): Cid[] => Array.from({ length: count }, (_, index) => inline(`removed ${index}`))
 const cid = inline('removed 0')
@@ -27,7 +26,7 @@ const confirmed = ({ tracker, wishes }: TrackerWorld, cid: Cid) => {
 }
 
 test('a pin that Kubo has lost is not shown as pinned to somebody who asks for it, and comes back at once', async () => {
-  await using world = await pinned(1, { pace: 1 })
+  await using world = await pinned(1)
   assert.equal((await confirmed(world, cid)).status, 'pinned')
   world.fake.pins.delete(cid)
   assert.notEqual((await confirmed(world, cid)).status, 'pinned')
@@ -36,7 +35,7 @@ test('a pin that Kubo has lost is not shown as pinned to somebody who asks for i
 })
 
 test('a copy on a Kubo that hangs is not pinned, and is again when Kubo goes on', async () => {
-  await using world = await pinned(1, { pace: 20 })
+  await using world = await pinned(1)
   for (const command of ['id', `pin/ls ${cid}`]) world.fake.faults.set(command, { type: 'hang' })
   const { status, error } = await confirmed(world, cid)
   assert.equal(status, 'cluster_error')
@@ -54,19 +53,19 @@ test('a Kubo that stops answering is noticed though nobody asks for anything', a
 })
 
 test('a pin that was removed by hand comes back', async () => {
-  await using world = await pinned(300, { pace: 20 })
+  await using world = await pinned(300)
   world.fake.pins.delete(cid)
-  await until('the pin', () => world.fake.pins.has(cid))
+  await until('the pin', () => world.fake.pins.has(cid), 60_000)
 })
 
 test('an emptied repository is filled again', async () => {
-  await using world = await pinned(300, { pace: 20 })
+  await using world = await pinned(300)
   world.fake.pins.clear()
   await until('all pins', () => world.fake.pins.size === 300)
 })
 
 test('another Kubo is compared at once', async () => {
-  await using world = await pinned(1, { pace: 20 })
+  await using world = await pinned(1)
   // Only a comparison writes rows that are as they were.
   const generation = async () => (await world.holdings().get(cid))?.generation
   const before = await generation()

@@ -3,13 +3,10 @@ import { test } from 'node:test'
 import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
-import { TrackerWorld, type WorldOptions } from '../../support/tracker-world.ts'
-import { until } from '../../support/until.ts'
+import { TrackerWorld, until, type WorldOptions } from '../../support/tracker-world.ts'
 
 const [one, two, three] = ['one', 'two', 'three'].map(inline) as [Cid, Cid, Cid]
 const block = inline('a block')
-/** A day of the clock lasts 50 ms. */
-const pace = 1_728_000
 
 async function opened(options?: WorldOptions): Promise<TrackerWorld> {
   const world = await TrackerWorld.open(options)
@@ -20,9 +17,9 @@ async function opened(options?: WorldOptions): Promise<TrackerWorld> {
 }
 
 test('a block that Kubo has lost is found by itself and fetched again, and the pin is never asked for again', async () => {
-  await using world = await opened({ pace })
+  await using world = await opened()
   world.fake.lost.set(two, block)
-  await until('the block to be back', () => world.fake.lost.size === 0)
+  await until('the block to be back', () => world.fake.lost.size === 0, 25 * 3_600_000)
   await world.untilStatus(two, 'pinned')
   assert.equal(world.fake.count('pin/add'), 3)
   assert.equal(world.fake.count('pin/rm'), 0)
@@ -90,7 +87,7 @@ test('told to inspect, it looks at all pins at once, though the last round has j
   world.fake.lost.set(one, block)
   world.fake.lost.set(three, block)
   const looks = world.fake.count('dag/stat')
-  await new Promise(resolve => setTimeout(resolve, 50))
+  await world.clock.sleep(10_000)
   assert.equal(world.fake.count('dag/stat'), looks)
   world.tracker.inspect()
   await until('the blocks to be back', () => world.fake.lost.size === 0)

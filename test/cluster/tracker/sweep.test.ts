@@ -3,8 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
-import { TrackerWorld } from '../../support/tracker-world.ts'
-import { until } from '../../support/until.ts'
+import { TrackerWorld, until } from '../../support/tracker-world.ts'
 
 const many = (count: number, name = 'pin'): Cid[] => Array.from({ length: count }, (_, index) => inline(`${name} ${index}`))
 const lists = (world: TrackerWorld) => world.fake.lists
@@ -178,7 +177,7 @@ test('a list that breaks off concludes nothing', async () => {
     assert.equal(world.tracker.counts().pinned, 10)
   }
   world.fake.faults.clear()
-  await until('a whole comparison', () => lists(world) > before + 5)
+  await until('a whole comparison', () => lists(world) > before + 5, 600_000)
   for (const one of cids) await world.untilStatus(one, 'pinned')
   assert.equal(world.fake.pinned.length, 10)
   assert.equal(world.fake.count('pin/rm'), 0)

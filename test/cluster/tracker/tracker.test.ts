@@ -4,8 +4,7 @@ import type { CopyRecord } from '../../../cluster/tracker/records.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import type { Cid, Multiaddr } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
-import { TrackerWorld } from '../../support/tracker-world.ts'
-import { until } from '../../support/until.ts'
+import { TrackerWorld, until } from '../../support/tracker-world.ts'
 
 const cid = inline('tracker')
 const many = (count: number, name = 'pin'): Cid[] => Array.from({ length: count }, (_, index) => inline(`${name} ${index}`))
@@ -44,7 +43,7 @@ test('progress is told to whoever listens, and to nobody afterwards', async () =
 })
 
 test('a fetch that makes progress goes on when the pin changes, and the newest version is met by it', async () => {
-  await using world = await TrackerWorld.open({ pace: 1 })
+  await using world = await TrackerWorld.open()
   const enough = Promise.withResolvers<void>()
   world.fake.faults.set(`pin/add ${cid}`, { type: 'slow', until: enough.promise })
   const old = world.want(cid, { name: 'old' })
@@ -63,8 +62,7 @@ test('a fetch that stands still begins anew when the pin is asked for again', as
   world.fake.faults.set(`pin/add ${cid}`, { type: 'stuck' })
   world.want(cid)
   await until('Kubo to pin', () => world.fake.running === 1)
-  // Ten seconds of the fast clock.
-  await new Promise(resolve => setTimeout(resolve, 100))
+  await world.clock.sleep(10_000)
   world.fake.faults.clear()
   world.want(cid)
   await world.untilStatus(cid, 'pinned')
@@ -94,7 +92,7 @@ test('a copy that others are to hold stays until they have it, and goes by itsel
   world.missingElsewhere.add(cid)
   world.release(cid)
   await world.untilStatus(cid, 'unpin_queued')
-  await new Promise(resolve => setTimeout(resolve, 200))
+  await world.clock.sleep(20_000)
   assert.ok(world.fake.pins.has(cid))
   world.missingElsewhere.clear()
   await until('the copy to go', () => !world.fake.pins.has(cid))
@@ -128,14 +126,14 @@ test('a copy that must stay for now is still ours when a comparison with Kubo en
   await world.tracker.recover()
   await walked.promise
   world.onWished = undefined
-  await new Promise(resolve => setTimeout(resolve, 50))
+  await world.clock.sleep(10_000)
   assert.ok(world.fake.pins.has(cid))
   world.missingElsewhere.clear()
   await until('the copy to go', () => !world.fake.pins.has(cid))
 })
 
 test('unpinning while it pins ends the fetch and leaves nothing, also when Kubo finishes the pin all the same', async () => {
-  await using world = await TrackerWorld.open({ tracker: { recoverIntervalMs: 20_000 }, pace: 20 })
+  await using world = await TrackerWorld.open({ tracker: { recoverIntervalMs: 20_000 } })
   world.tracker.start()
   world.fake.faults.set('pin/add', { type: 'stuck' })
   world.want(cid)
@@ -152,7 +150,7 @@ test('unpinning while it pins ends the fetch and leaves nothing, also when Kubo 
   await until('its row', async () => !(await world.holdings().get(cid))?.isOurs)
   world.fake.pins.set(cid, { mode: 'recursive', name: 'by hand' })
   const seen = world.fake.lists
-  await until('two more comparisons', () => world.fake.lists > seen + 4)
+  await until('two more comparisons', () => world.fake.lists > seen + 4, 100_000)
   assert.ok(world.fake.pins.has(cid))
 })
 
@@ -187,7 +185,7 @@ test('asked to recover, it does not wait for its time', async () => {
 })
 
 test('while Kubo is gone pins wait without an attempt counted, and go on when it is back', async () => {
-  await using world = await TrackerWorld.open({ pace: 20 })
+  await using world = await TrackerWorld.open()
   world.tracker.start()
   await world.idle()
   await world.fake.stop()
@@ -208,7 +206,7 @@ test('while Kubo is gone pins wait without an attempt counted, and go on when it
 })
 
 test('while a proxy answers for a Kubo that is gone, pins wait and none fails', async () => {
-  await using world = await TrackerWorld.open({ pace: 20 })
+  await using world = await TrackerWorld.open()
   world.tracker.start()
   await world.idle()
   const commands = ['pin/add', 'pin/ls', 'pin/rm', 'id']
@@ -237,7 +235,7 @@ test('a pin under which Kubo breaks off again and again counts as failed, and th
 })
 
 test('what Kubo lost is pinned again when it comes back', async () => {
-  await using world = await TrackerWorld.open({ pace: 1 })
+  await using world = await TrackerWorld.open()
   world.tracker.start()
   const cids = many(30)
   for (const one of cids) world.want(one)
@@ -287,7 +285,7 @@ test('an upload leaves Kubo also if the cluster knows it by another name, as wit
 })
 
 test('recover finds a lost block also while the pin is being renewed', async () => {
-  await using world = await TrackerWorld.open({ pace: 1 })
+  await using world = await TrackerWorld.open()
   world.tracker.start()
   await until('the first round of checks', () => world.tracker.inspectionAgeMs !== null)
   const cid = inline('renewed')
@@ -394,7 +392,7 @@ test('when the last pin is done, others can be told of it', async () => {
 
 test('a direct pin that becomes recursive stays ours, also if the peer is stopped before Kubo answers', async () => {
   for (const isStopped of [false, true]) {
-    await using world = await TrackerWorld.open({ pace: 20 })
+    await using world = await TrackerWorld.open()
     world.tracker.start()
     world.want(cid, { name: 'ours', mode: 'direct' })
     await world.untilStatus(cid, 'pinned')
@@ -458,7 +456,7 @@ test("an upload's pin is the cluster's: it goes with the wish, or at once where 
 })
 
 test('after a restart what is wanted and what is there are compared: missing ones are pinned, surplus ones go', async () => {
-  await using world = await TrackerWorld.open({ pace: 20 })
+  await using world = await TrackerWorld.open()
   world.tracker.start()
   const cids = many(20)
   for (const one of cids) world.want(one)
@@ -537,7 +535,7 @@ test('origins are dialled first, all at once; those that do not answer are no ob
 })
 
 test('no more pins run at once than configured, and unpins do not wait for them', async () => {
-  await using world = await TrackerWorld.open({ tracker: { concurrentPins: 3 }, pace: 1 })
+  await using world = await TrackerWorld.open({ tracker: { concurrentPins: 3 } })
   const old = inline('old')
   world.want(old)
   await world.untilStatus(old, 'pinned')
@@ -554,7 +552,7 @@ test('no more pins run at once than configured, and unpins do not wait for them'
 })
 
 test('what was let go of a moment ago is pinned again at once, however many pins wait for content', async () => {
-  await using world = await TrackerWorld.open({ tracker: { concurrentPins: 3 }, pace: 1 })
+  await using world = await TrackerWorld.open({ tracker: { concurrentPins: 3 } })
   world.want(cid)
   await world.untilStatus(cid, 'pinned')
   world.fake.faults.set('pin/add', { type: 'slow', until: new Promise(() => {}) })
@@ -593,14 +591,14 @@ test('the dead do not block the living: pins without a provider give their place
 })
 
 test('pins for which no block comes hold up nobody, however many there are', async () => {
-  await using world = await TrackerWorld.open({ tracker: { concurrentPins: 2, stalledMax: 10 }, pace: 20 })
+  await using world = await TrackerWorld.open({ tracker: { concurrentPins: 2, stalledMax: 10 } })
   world.tracker.start()
   const dead = many(40, 'dead')
   for (const one of dead) world.fake.faults.set(`pin/add ${one}`, { type: 'stuck' })
   for (const one of dead) world.want(one)
   world.want(cid)
   // More than have places: those that stood for long leave theirs.
-  await world.untilStatus(cid, 'pinned')
+  await world.untilStatus(cid, 'pinned', 60_000)
   const left = await until('one that had its turn', async () => {
     for (const one of dead) {
       const status = await world.status(one)
@@ -609,12 +607,12 @@ test('pins for which no block comes hold up nobody, however many there are', asy
     return undefined
   })
   assert.match(left.error, /^no block arrived for \d+ s, and other pins wait: no reachable node/)
-  assert.ok((left.nextAttempt ?? 0) > Date.now() - 60_000)
+  assert.ok((left.nextAttempt ?? 0) > world.clock.wallMs() - 60_000)
   await until('no more to run than have places', () => world.fake.running <= 12)
 })
 
 test('large pins hold up no small ones, and each of them ends', async () => {
-  await using world = await TrackerWorld.open({ tracker: { concurrentPins: 1 }, pace: 100 })
+  await using world = await TrackerWorld.open({ tracker: { concurrentPins: 1 } })
   world.tracker.start()
   const enough = Promise.withResolvers<void>()
   const large = many(3, 'large')
@@ -632,7 +630,7 @@ test('large pins hold up no small ones, and each of them ends', async () => {
 })
 
 test('a stop while much is under way waits for it, and twice is once', async () => {
-  const world = await TrackerWorld.open({ pace: 1 })
+  const world = await TrackerWorld.open()
   world.tracker.start()
   world.fake.faults.set('pin/add', { type: 'stuck' })
   for (const one of many(50)) world.want(one)
@@ -658,13 +656,13 @@ test('a store that takes nothing any more fails no pin, and no promise is left t
   // The test runner reports rejections that nobody handles.
   for (const cid of cids) world.want(cid)
   await until('all were tried', () => refused >= cids.length)
-  await new Promise(resolve => setImmediate(resolve))
+  await world.clock.sleep(1_000)
   assert.equal(world.tracker.counts().failed, 0)
   world.store.write = write
 })
 
 test('time in the queue does not count as time without a block, so pins that have waited behind a large one do not fail', async () => {
-  await using world = await TrackerWorld.open({ pace: 3, tracker: { concurrentPins: 1, stalledMax: 1 } })
+  await using world = await TrackerWorld.open({ tracker: { concurrentPins: 1, stalledMax: 1 } })
   const enough = Promise.withResolvers<void>()
   world.fake.faults.set(`pin/add ${cid}`, { type: 'slow', until: enough.promise })
   const waiting = many(20)

@@ -3,14 +3,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inline } from '../../support/cids.ts'
 import type { Fault } from '../../support/fake-kubo.ts'
-import { TrackerWorld } from '../../support/tracker-world.ts'
-import { until } from '../../support/until.ts'
+import { TrackerWorld, until } from '../../support/tracker-world.ts'
 
 const cid = inline('one')
 const pin = { cid, mode: 'recursive' } as const
 
 async function pinned(): Promise<TrackerWorld> {
-  const world = await TrackerWorld.open({ pace: 1 })
+  const world = await TrackerWorld.open()
   world.tracker.start()
   await until('the first round of checks', () => world.tracker.inspectionAgeMs !== null)
   world.want(cid)
