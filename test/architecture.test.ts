@@ -67,10 +67,22 @@ test('each room imports only what lies below it, and other rooms only through th
   assert.deepEqual(wrong, [])
 })
 
+const impure = /\b(Date|Math\.random|setTimeout|setInterval|setImmediate|queueMicrotask|process|async|await|Promise|performance|console)\b/
+const code = (text: string) => text.replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '').replace(/'[^'\n]*'|`[^`]*`/g, "''")
+
+test("the tracker's state machine is pure, imports only types, and only the scheduler steps it", () => {
+  const machine = modules.find(({ path }) => path === 'cluster/tracker/operation.ts')
+  assert.ok(machine)
+  assert.doesNotMatch(code(machine.text), impure)
+  assert.doesNotMatch(machine.text, /^import (?!type )/m)
+  const writers = modules.filter(({ imports, text }) => imports.includes(machine.path) && /\btransition\b/.test(code(text)))
+  assert.deepEqual(
+    writers.map(({ path }) => path),
+    ['cluster/tracker/scheduler.ts']
+  )
+})
+
 test('the raft core is pure: no package, no clock, no randomness, no timer, no promise', () => {
-  const impure =
-    /\b(Date|Math\.random|setTimeout|setInterval|setImmediate|queueMicrotask|process|async|await|Promise|performance|console)\b/
-  const code = (text: string) => text.replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '').replace(/'[^'\n]*'|`[^`]*`/g, "''")
   const core = modules.filter(({ path }) => path.startsWith('cluster/raft/'))
   assert.ok(core.length > 0)
   const wrong = core.flatMap(({ path, text, imports }) => [
