@@ -121,7 +121,11 @@ function checkRandomEvents(random: Random): void {
     nowMs += random.pick([0, 1, 11_000])
     const requests = [want(version, random.pick(['direct', 'recursive'] as const)), release(version), cancel, recover, retry] as const
     const reports = [calling, progress, succeeded, failed, interrupted, preempted] as const
-    const event: OperationEvent = random.chance(0.3) ? random.pick(requests) : attempt ? random.pick(reports) : start
+    const event: OperationEvent = random.chance(0.3)
+      ? random.pick<OperationEvent>(requests)
+      : attempt
+        ? random.pick<OperationEvent>(reports)
+        : start
     const before = operation
     const copy = structuredClone(before)
     operation = transition(cid, before, event, contextAt(nowMs))
