@@ -31,12 +31,13 @@ export interface CaseOptions {
   /** Of the amounts of work. */
   readonly scale: number
   readonly goFolder: string
+  readonly commit: string | undefined
 }
 
 /** What one turn of a proxy comes to; `null` where it has no part in the case. */
 type Measure = (proxy: BenchedProxy) => Promise<number | null>
 
-export async function proxyFigures({ isWanted, rounds, scale, goFolder }: CaseOptions): Promise<readonly Figure[]> {
+export async function proxyFigures({ isWanted, rounds, scale, goFolder, commit }: CaseOptions): Promise<readonly Figure[]> {
   const amounts = {
     calls: Math.ceil(10_000 * scale),
     latencies: Math.ceil(1_000 * scale),
@@ -49,7 +50,7 @@ export async function proxyFigures({ isWanted, rounds, scale, goFolder }: CaseOp
   const form = new FormData()
   form.append('file', new Blob([Buffer.alloc(amounts.bytes, 'some content of some length')]))
   const cat = `cat?arg=${JSON.parse((await kubo.call('add?quieter=true', form)).text).Hash}`
-  await using opened = await openProxies({ kubo, pinned: isWanted('lists') ? amounts.lines : 0, goFolder })
+  await using opened = await openProxies({ kubo, pinned: isWanted('lists') ? amounts.lines : 0, goFolder, commit })
   const { proxies } = opened
   const turns = new Turns(proxies, rounds)
   const figures: Figure[] = []
@@ -112,7 +113,7 @@ export async function proxyFigures({ isWanted, rounds, scale, goFolder }: CaseOp
   }
   if (isWanted('lines')) {
     await using server = await lineServer()
-    await using others = await openProxies({ kubo: server, pinned: 0, goFolder })
+    await using others = await openProxies({ kubo: server, pinned: 0, goFolder, commit })
     const passed = cost(port => download(port, `log/tail?lines=${amounts.lines}`), 1)
     const what = `${amounts.lines} lines as of pin/ls, passed on (a stand-in sends them): ms of CPU`
     figures.push(await new Turns(others.proxies, rounds).take(what, passed, { bars: [{ of: 'Go' }, { of: 'nginx' }] }))
@@ -129,7 +130,7 @@ export async function proxyFigures({ isWanted, rounds, scale, goFolder }: CaseOp
     }
     const bars = [{ of: null, most: 12 }]
     // Those that have worked already hold memory that they can use again.
-    await using fresh = await openProxies({ kubo, pinned: 0, goFolder })
+    await using fresh = await openProxies({ kubo, pinned: 0, goFolder, commit })
     for (const { port } of fresh.proxies) await version(port)
     figures.push(
       await new Turns(fresh.proxies, rounds).take(`${amounts.streams} idle streams: KiB each`, held, { turns: 1, digits: 1, bars })

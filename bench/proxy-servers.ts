@@ -15,11 +15,10 @@ import { inline } from '../test/support/cids.ts'
 import { TestDaemon } from '../test/support/daemon.ts'
 import { FakeKubo } from '../test/support/fake-kubo.ts'
 import { killOnExit } from '../test/support/kill-on-exit.ts'
-import { installPackage } from '../test/support/package.ts'
 import { freePorts } from '../test/support/ports.ts'
 import { until } from '../test/support/until.ts'
 import { memoryMiB } from './processes.ts'
-import { pins } from './systems.ts'
+import { packageOf, pins } from './systems.ts'
 
 const run = promisify(execFile)
 
@@ -27,7 +26,7 @@ const run = promisify(execFile)
 const proxyCore = 0
 
 export interface BenchedProxy extends AsyncDisposable {
-  readonly name: 'flotilla' | 'nginx' | 'Go' | 'direct'
+  readonly name: 'flotilla' | 'nginx' | 'earlier' | 'Go' | 'direct'
   readonly port: number
   /** `null` where there is no process between the client and Kubo. */
   readonly pid: number | null
@@ -49,14 +48,17 @@ export interface ProxyOptions {
   readonly pinned: number
   /** Has the binary `ipfs-cluster-service`, or there is no Go. */
   readonly goFolder: string
+  /** An earlier commit to compare with. */
+  readonly commit: string | undefined
 }
 
-export async function openProxies({ kubo, pinned, goFolder }: ProxyOptions): Promise<Proxies> {
+export async function openProxies({ kubo, pinned, goFolder, commit }: ProxyOptions): Promise<Proxies> {
   await using opened = new AsyncDisposableStack()
   if (cpus().length < 2) console.log('There is one core only: proxies, Kubo and load share it, and the figures are worth little')
   const proxies: BenchedProxy[] = [{ name: 'direct', port: kubo.rpc, pid: null, [Symbol.asyncDispose]: async () => {} }]
   const own = opened.use(await flotilla(kubo, pinned))
   proxies.push(own)
+  if (commit !== undefined) proxies.push(opened.use(await flotilla(kubo, pinned, commit)))
   const others = [
     ['nginx', existsSync('/usr/sbin/nginx'), () => nginx(kubo)],
     ['the Go proxy', existsSync(join(goFolder, goService)), () => goProxy(kubo, join(goFolder, goService), pinned)]
@@ -98,9 +100,9 @@ function pinTo(cores: string | number, pids: readonly number[]): void {
 }
 
 /** The pins of the cluster are kept by a Kubo in memory, so that they are there in seconds; what the proxy passes on goes to the real one. */
-async function flotilla(kubo: Backend, pinned: number): Promise<BenchedProxy> {
+async function flotilla(kubo: Backend, pinned: number, commit?: string): Promise<BenchedProxy> {
   await using opened = new AsyncDisposableStack()
-  const { program } = opened.use(await installPackage())
+  const { program } = opened.use(await packageOf(commit))
   const keeper = opened.use(await FakeKubo.start())
   const anyPort = [parseMultiaddr('/ip4/127.0.0.1/tcp/0')]
   const daemon = opened.use(
@@ -132,7 +134,12 @@ async function flotilla(kubo: Backend, pinned: number): Promise<BenchedProxy> {
     await until('all are pinned', () => keeper.pins.size >= pinned, 120_000)
   }
   const owned = opened.move()
-  return { name: 'flotilla', port: daemon.port, pid: daemon.pid, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+  return {
+    name: commit === undefined ? 'flotilla' : 'earlier',
+    port: daemon.port,
+    pid: daemon.pid,
+    [Symbol.asyncDispose]: () => owned.disposeAsync()
+  }
 }
 
 /** As Debian builds it, one process, with nothing switched on that the others do not do either. */

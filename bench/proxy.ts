@@ -1,4 +1,6 @@
 /**
+ * `npm run bench:proxy [-- COMMIT]`, with an earlier commit as one more proxy. `bench:versions` compares the rate of pins with that commit.
+ *
  * What the IPFS proxy costs: processor time (from /proc, the proxy alone on a core) of small calls, downloads, uploads and lists, added latency, memory;
  * beside nginx, the Go ipfs-cluster proxy and Kubo without a proxy, in front of one real Kubo in one run. Everybody does the same work in turns, round
  * after round; a ratio is the median of the rounds' ratios. Then `pin/add` through the proxy of three peers, beside one Kubo alone.
@@ -17,20 +19,21 @@ import { pinFigures } from './proxy-pins.ts'
 const wanted = (process.env.CASES?.split(',') ?? [...caseNames, 'pins']) as readonly (CaseName | 'pins')[]
 const rounds = Number(process.env.ROUNDS ?? 5)
 const goFolder = process.env.ANCHORS ?? join(homedir(), '.cache/flotilla-anchors')
+const [commit] = process.argv.slice(2)
 
 process.env.KUBO_BIN = await ensureKubo({ say: line => console.log(line) })
 const figures: Figure[] = []
 if (wanted.some(name => name !== 'pins')) {
   const isWanted = (name: CaseName) => wanted.includes(name)
-  figures.push(...(await proxyFigures({ isWanted, rounds, scale: Number(process.env.SCALE ?? 1), goFolder })))
+  figures.push(...(await proxyFigures({ isWanted, rounds, scale: Number(process.env.SCALE ?? 1), goFolder, commit })))
 }
 if (wanted.includes('pins')) figures.push(...(await pinFigures({ rounds: Math.min(rounds, 3), seconds: Number(process.env.SECONDS ?? 5) })))
 
-const proxies = ['flotilla', 'nginx', 'Go', 'direct']
+const proxies = ['flotilla', ...(commit === undefined ? [] : ['earlier']), 'nginx', 'Go', 'direct']
 const table = new Table({ head: ['', ...proxies, 'ratio', 'bar', ''], style: { head: [], border: [] } })
 for (const { what, values, digits, bars } of figures) {
   const cells = proxies.map(name => (values[name] ? median(values[name]).toFixed(digits) : '-'))
-  const verdicts = bars.map(bar => verdictOf(bar, values))
+  const verdicts = [...bars, ...(values.earlier ? [{ of: 'earlier' }] : [])].map(bar => verdictOf(bar, values))
   const column = (of: 'ratio' | 'bar' | 'holds') => verdicts.map(verdict => verdict[of]).join('\n')
   table.push([what, ...cells, column('ratio'), column('bar'), column('holds')])
 }

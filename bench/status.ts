@@ -1,5 +1,5 @@
 /**
- * `npm run bench:status`: how long an administrator waits for statuses, beside Go ipfs-cluster on the same machine: three peers each, with so many pins in
+ * `npm run bench:status [-- COMMIT]`: latency of statuses, beside Go ipfs-cluster and an earlier commit on the same machine: three peers each, with many pins in
  * all three Kubos and some that fail. Then one peer of flotilla is frozen, and the list is asked for again.
  *
  * Environment: KUBO_BIN; ANCHORS, a folder with ipfs-cluster-service; SCRIPTS, one with kubos and gocluster, without which Go is left out; PINS (default
@@ -97,7 +97,9 @@ await using opened = new AsyncDisposableStack()
 const own = opened.use(await flotilla())
 const go = opened.use(goCluster(anchors))
 if (go === undefined) console.log('Go ipfs-cluster is left out: its binary (ANCHORS) or the scripts that start it (SCRIPTS) are not there')
-const systems = go === undefined ? [own] : [own, go]
+const [commit] = process.argv.slice(2)
+const earlier = commit === undefined ? undefined : opened.use(await flotilla(commit))
+const systems = [own, earlier, go].filter(system => system !== undefined)
 const results = new Map<string, Readonly<Record<string, number>>>()
 for (const system of systems) await fill(system)
 for (const system of systems) results.set(system.name, await measured(system))

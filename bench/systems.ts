@@ -11,10 +11,11 @@ import { promisify } from 'node:util'
 import { killPidOnExit } from '../test/support/kill-on-exit.ts'
 import { LocalCluster } from '../test/support/local-cluster.ts'
 import { installPackage } from '../test/support/package.ts'
+import { checkout } from '../test/support/releases.ts'
 
 const run = promisify(execFile)
 
-export interface LoadWish {
+export interface LoadOptions {
   readonly clients: number
   /** Where a pin is asked for, with `{cid}` in it. Default: the REST API, on all peers. */
   readonly path?: string
@@ -36,13 +37,13 @@ export interface System extends AsyncDisposable {
   readonly rest: string
   /** What it pins on. */
   readonly kubos: readonly number[]
-  load(wish: LoadWish): Promise<Load>
+  load(options: LoadOptions): Promise<Load>
 }
 
 let loads = 0
 
 /** Every load pins CIDs of its own. A failed pin is reported, and does not count. */
-export async function pins(name: string, url: string, { clients, path, seconds, count }: LoadWish): Promise<Load> {
+export async function pins(name: string, url: string, { clients, path, seconds, count }: LoadOptions): Promise<Load> {
   const words = ['--url', url, '--clients', String(clients), '--tag', `${name}-${process.pid}-${loads++}`]
   if (path !== undefined) words.push('--path', path)
   if (seconds !== undefined) words.push('--seconds', String(seconds))
@@ -53,19 +54,29 @@ export async function pins(name: string, url: string, { clients, path, seconds, 
   return { perSecond, done: pinned }
 }
 
-export async function flotilla(): Promise<System> {
+/** The installed package of this checkout, or of an earlier commit. */
+export async function packageOf(commit?: string): Promise<AsyncDisposable & { readonly program: string }> {
+  if (commit === undefined) return installPackage()
   await using opened = new AsyncDisposableStack()
-  const { program } = opened.use(await installPackage())
+  const { folder } = opened.use(await checkout(commit, { withTools: true }))
+  const { program } = opened.use(await installPackage(folder))
+  const owned = opened.move()
+  return { program, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+}
+
+export async function flotilla(commit?: string): Promise<System> {
+  await using opened = new AsyncDisposableStack()
+  const { program } = opened.use(await packageOf(commit))
   const cluster = opened.use(await LocalCluster.start({ program }))
   const pids = cluster.peers.map(({ pid }) => pid)
   const kubos = cluster.peers.map(({ kuboDir }) => pidIn(join(kuboDir, 'pid')))
   const owned = opened.move()
   return {
-    name: 'flotilla',
+    name: commit ?? 'flotilla',
     pids,
     rest: cluster.peer(0).rest,
     kubos,
-    load: async wish => pins('flotilla', cluster.peer(await cluster.leader()).rest, wish),
+    load: async options => pins('flotilla', cluster.peer(await cluster.leader()).rest, options),
     [Symbol.asyncDispose]: () => owned.disposeAsync()
   }
 }
@@ -95,7 +106,7 @@ export function goCluster({ binaries, scripts, kubo }: Anchors): System | undefi
     pids,
     kubos,
     rest: goRest,
-    load: wish => pins('go', goRest, wish),
+    load: options => pins('go', goRest, options),
     [Symbol.asyncDispose]: ending([...pids, ...kubos], dir)
   }
 }
@@ -142,10 +153,10 @@ export function pidIn(file: string): number {
 
 /** What ends processes that scripts have started, and removes their folder. They end with this process, too. */
 function ending(pids: readonly number[], dir: string): () => Promise<void> {
-  const wards = pids.map(killPidOnExit)
+  const guards = pids.map(killPidOnExit)
   return async () => {
     for (const pid of pids) process.kill(pid, 'SIGKILL')
-    for (const ward of wards) ward[Symbol.dispose]()
+    for (const guard of guards) guard[Symbol.dispose]()
     rmSync(dir, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 })
   }
 }

@@ -2,26 +2,23 @@
  * `npm run bench:versions -- COMMIT`: pins a second of this checkout beside those of an earlier commit, through REST and through the IPFS proxy. Both clusters
  * are up at the same time, three peers each, and take turns, round after round; the ratio is the median of the rounds' ratios.
  *
- * Environment: KUBO_BIN; WAYS (default rest,door); CLIENTS (default 1,16,64); SECONDS a turn (default 5); ROUNDS (default 5).
+ * Environment: KUBO_BIN; WAYS (default rest,proxy); CLIENTS (default 1,16,64); SECONDS a turn (default 5); ROUNDS (default 5).
  */
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import Table from 'cli-table3'
 import { ensureKubo } from '../cli/up/kubo-binary.ts'
 import { LocalCluster } from '../test/support/local-cluster.ts'
-import { installPackage } from '../test/support/package.ts'
-import { checkout } from '../test/support/releases.ts'
 import { median, settled } from './processes.ts'
-import { pidIn, pins } from './systems.ts'
+import { packageOf, pidIn, pins } from './systems.ts'
 
-const root = resolve(import.meta.dirname, '..')
 const seconds = Number(process.env.SECONDS ?? 5)
 const rounds = Number(process.env.ROUNDS ?? 5)
 const columns = (process.env.CLIENTS ?? '1,16,64').split(',').map(Number)
 const warmSeconds = 20
 const settleMs = 30_000
-const paths = { rest: '/pins/{cid}?replication-min=-1&replication-max=-1', door: '/api/v0/pin/add?arg={cid}' }
+const paths = { rest: '/pins/{cid}?replication-min=-1&replication-max=-1', proxy: '/api/v0/pin/add?arg={cid}' }
 type Way = keyof typeof paths
-const ways = (process.env.WAYS ?? 'rest,door').split(',') as Way[]
+const ways = (process.env.WAYS ?? 'rest,proxy').split(',') as Way[]
 
 const [commit] = process.argv.slice(2)
 if (commit === undefined) {
@@ -31,10 +28,9 @@ if (commit === undefined) {
 
 process.env.KUBO_BIN = await ensureKubo({ say: line => console.log(line) })
 await using opened = new AsyncDisposableStack()
-const earlier = opened.use(await checkout(commit, { withTools: true }))
 const clusters: LocalCluster[] = []
-for (const folder of [root, earlier.folder]) {
-  const { program } = opened.use(await installPackage(folder))
+for (const version of [undefined, commit]) {
+  const { program } = opened.use(await packageOf(version))
   clusters.push(opened.use(await LocalCluster.start({ program })))
 }
 const everybody = clusters.flatMap(({ peers }) => peers.flatMap(({ pid, kuboDir }) => [pid, pidIn(join(kuboDir, 'pid'))]))
