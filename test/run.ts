@@ -3,7 +3,7 @@
  * arguments: only those files. `--build` first builds the optional programs, whose tests are otherwise skipped unless they are cached.
  */
 import { spawnSync } from 'node:child_process'
-import { globSync, readFileSync } from 'node:fs'
+import { chmodSync, globSync, mkdtempSync, readFileSync, statfsSync } from 'node:fs'
 import { matchesGlob, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { ensureKubo } from '../cli/up/kubo-binary.ts'
@@ -91,6 +91,27 @@ const tests = files.map(file => {
   return { ...testFile(file, file.startsWith('test/e2e/') ? { KUBO_BIN: kubo } : {}), after }
 })
 
+/**
+ * Moves the temporary files of all tests into memory, if there is enough. Stores and Kubos sync every write, which on a disk costs a sixth of
+ * the CPU time and causes stalls. No test loses by that: a killed process cannot tell whether its writes have reached a disk.
+ */
+function useMemoryForTemporaryFiles(): void {
+  if (process.platform !== 'linux' || process.env.TMPDIR) return
+  // Some tests run programs from their folders.
+  const mount = readFileSync('/proc/mounts', 'utf8')
+    .match(/^\S+ \/dev\/shm tmpfs .*/gm)
+    ?.at(-1)
+  if (mount === undefined || mount.includes('noexec')) return
+  const { bavail, bsize } = statfsSync('/dev/shm')
+  if (Math.min(bavail * bsize, process.availableMemory()) < 12 * 2 ** 30) return
+  const folder = mkdtempSync('/dev/shm/tests-')
+  // As /tmp: some tests switch to another user.
+  chmodSync(folder, 0o1777)
+  process.env.TMPDIR = folder
+  process.once('exit', () => spawnSync('rm', ['-rf', '--one-file-system', folder]))
+}
+
+useMemoryForTemporaryFiles()
 const others = patterns.length > 0 ? [] : flags.all ? staticChecks : [...staticChecks, fewSeeds]
 const hasPassed = await runChecks([...(flags.build ? builds : []), ...others, ...tests], {
   limitMs: 4_200_000,

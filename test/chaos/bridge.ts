@@ -1,7 +1,7 @@
 /**
- * A network of its own for each peer: a namespace, a pair of virtual cables, and one bridge in between, where the clients are.
+ * A network of its own for each peer: a namespace, a veth pair, and one bridge in between, where the clients are.
  *
- * A cut sends what one peer has for another to a card that nobody has: nothing is refused, nothing comes back, as on a line that is cut. Each
+ * A cut sends one peer's packets for another to an unused MAC address: they are dropped silently, as on a broken line. Each
  * direction is cut apart. It needs no packet filter, which a kernel may lack.
  */
 import { execFile } from 'node:child_process'
@@ -55,7 +55,7 @@ export class Bridge {
     await this.#set([[from, to]], true)
   }
 
-  /** Both directions of what `isCut` says. */
+  /** Cuts each direction for which `isCut` is true. */
   async cutWhere(isCut: (from: number, to: number) => boolean): Promise<void> {
     await this.#set(
       this.#pairs().filter(([from, to]) => isCut(from, to)),
@@ -111,7 +111,7 @@ function cardOf(peer: number): string {
   return `02:00:00:00:07:${(peer + 1).toString(16).padStart(2, '0')}`
 }
 
-/** Several words to `ip` by one process, in the namespace of a peer or in that of the clients. */
+/** Runs several `ip` commands in one process, in the namespace of a peer or in that of the clients. */
 async function batch(lines: readonly string[], peer?: number): Promise<void> {
   const child = run('ip', [...(peer === undefined ? [] : ['-n', namespaceOf(peer)]), '-batch', '-'])
   child.child.stdin?.end(`${lines.join('\n')}\n`)

@@ -1,4 +1,4 @@
-/** What one client of one peer asks over REST, and what its answers mean: it happened, it did not, or nobody knows. */
+/** A REST client of one peer. Each call has one of three outcomes: done, refused or unknown. */
 import { Readable } from 'node:stream'
 import { Agent } from 'undici'
 import { faultFromHeader, faultHeader } from '../../src/json/fault.ts'
@@ -63,12 +63,12 @@ export class Client implements AsyncDisposable {
     return new Map(pins.map(line => pinOf(line)))
   }
 
-  /** The id of the peer that this one follows. @throws Error where it does not answer */
+  /** The id of the leader, as this peer knows it. @throws Error where it does not answer */
   async leader(signal: AbortSignal): Promise<string | null> {
     return (await this.#overview(signal)).leader || null
   }
 
-  /** How many there are, as this peer has it. @throws Error where it does not answer */
+  /** The number of voters, as this peer knows it. @throws Error where it does not answer */
   async voters(signal: AbortSignal): Promise<number> {
     return (await this.#overview(signal)).voters ?? 0
   }
@@ -90,7 +90,7 @@ export class Client implements AsyncDisposable {
     }
   }
 
-  /** For a peer that was removed: what its folder needs to come back. @returns `undefined` while nobody can say so */
+  /** For a peer that was removed: what its folder needs to come back. @returns `undefined` if the call fails */
   async invite(peer: string, signal: AbortSignal): Promise<{ readonly cluster_id: string; readonly token: string } | undefined> {
     const ask = async (method: 'GET' | 'POST', path: string) => {
       const { statusCode, body } = await this.#agent.request({ origin: this.#url, path, method, signal })
@@ -105,7 +105,7 @@ export class Client implements AsyncDisposable {
     }
   }
 
-  /** Whether a read can be asked to be linearizable: a peer that looks at the parameter refuses a value that makes no sense. */
+  /** Whether a read can be asked to be linearizable: a peer that knows the parameter refuses an invalid value. */
   async knowsConsistency(cid: Cid, signal: AbortSignal): Promise<boolean> {
     const path = `/allocations/${cid}?consistency=nonsense`
     const { statusCode, body } = await this.#agent.request({ origin: this.#url, path, method: 'GET', signal })
@@ -126,10 +126,10 @@ export class Client implements AsyncDisposable {
       if (code === 'not_pinned') return { type: 'absent' }
       return { type: refusals.has(code) ? 'refused' : 'unknown', code }
     } catch (error) {
-      // A time that is over has a number for a code.
+      // The code of a timeout is a number.
       const code = (error as NodeJS.ErrnoException).code
       const shown = typeof code === 'string' ? code : 'no answer in time'
-      // Nobody took the connection, so nobody read the request.
+      // The connection was refused, so the request had no effect.
       const isUnread = code === 'ECONNREFUSED' || code === 'UND_ERR_CONNECT_TIMEOUT'
       return { type: isUnread ? 'refused' : 'unknown', code: shown }
     }

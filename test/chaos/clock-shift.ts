@@ -9,9 +9,9 @@ const Right = Date
 let shiftMs = 0
 
 class Shifted extends Right {
-  constructor(...words: readonly unknown[]) {
+  constructor(...args: readonly unknown[]) {
     // Whatever Date takes is passed on; only "now" is another one.
-    super(...((words.length === 0 ? [Right.now() + shiftMs] : words) as [number]))
+    super(...((args.length === 0 ? [Right.now() + shiftMs] : args) as [number]))
   }
 
   static override now(): number {

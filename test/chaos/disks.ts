@@ -1,4 +1,4 @@
-/** A disk of its own for a peer: one that can be filled up, one that fails, one that stands still. Mounts of this process, gone with it. */
+/** A peer's own disk, which can fill up, fail or stall. The mounts are private to this process, and end with it. */
 import { execFile } from 'node:child_process'
 import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -24,7 +24,7 @@ export class Disk {
     const disk = new Disk(folder, kind)
     if (kind === 'small') await run('mount', ['-t', 'tmpfs', '-o', 'size=64m', 'small', disk.#data])
     if (kind === 'failing') {
-      // The disk under the file system is a sparse file: where there is no room for its blocks, writes fail as on a broken disk.
+      // The disk under the file system is a sparse file: if there is no space for its blocks, writes fail as on a broken disk.
       await run('mkdir', ['-p', disk.#below])
       await run('mount', ['-t', 'tmpfs', '-o', 'size=128m', 'below', disk.#below])
       await run('truncate', ['-s', '256m', disk.#image])
@@ -34,7 +34,7 @@ export class Disk {
     return disk
   }
 
-  /** No room is left: on the disk of the peer, or under it, so that what the peer was promised room for cannot be written either. */
+  /** Fills the peer's disk, or the one under its sparse file, so that even writes to reserved blocks fail. */
   async fill(): Promise<void> {
     const file = await open(this.#filler, 'w')
     try {
@@ -62,10 +62,10 @@ export class Disk {
     this.#isStalled = false
   }
 
-  /** As after a repair: what reached the disk is there, the rest is not. Nobody may have a file open. */
+  /** As after a repair: what reached the disk is there, the rest is not. No file may be open. */
   async replace(): Promise<void> {
     await run('umount', [this.#data])
-    // Ends with 1 where something was mended.
+    // Exits with 1 if it has repaired something.
     await run('e2fsck', ['-p', this.#image]).catch(error => {
       if ((error as { code?: unknown }).code !== 1) throw error
     })

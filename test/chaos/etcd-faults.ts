@@ -1,4 +1,4 @@
-/** What can be done to the etcd of a cluster, and to the way there. */
+/** Faults of etcd, and of the connections to it. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ChaosEtcd } from './etcd.ts'
 import { between, cut, type InjectedFault, injectedFault, killed, some } from './faults.ts'
@@ -42,7 +42,7 @@ export async function etcdInterrupted(world: World): Promise<InjectedFault> {
   })
 }
 
-/** A peer is killed or cut off, and etcd has forgotten that time when it comes back. */
+/** A peer is killed or cut off, and etcd has compacted the revisions that it missed when it comes back. */
 export async function etcdCompacted(world: World): Promise<InjectedFault> {
   const [victim] = some(world, 1) as [ChaosPeer]
   const { what, heal, goOn } = await (world.random.chance(0.5) ? killed(world, [victim]) : cut(world, victim.name, between([victim]), {}))

@@ -56,8 +56,8 @@ export class ChaosEtcd {
     }
     await mkdir(folder, { recursive: true })
     const log = openSync(join(folder, 'log'), 'a')
-    const words = [`--net=/run/netns/${namespaceOf(number)}`, 'etcd', ...Object.entries(options).flat()]
-    this.#children.set(number, spawn('nsenter', words, { stdio: ['ignore', log, log] }))
+    const args = [`--net=/run/netns/${namespaceOf(number)}`, 'etcd', ...Object.entries(options).flat()]
+    this.#children.set(number, spawn('nsenter', args, { stdio: ['ignore', log, log] }))
     closeSync(log)
   }
 
@@ -86,7 +86,7 @@ export class ChaosEtcd {
     return number
   }
 
-  /** Forgets everything that was changed before. */
+  /** Compacts all revisions up to the current one. */
   async compact(): Promise<void> {
     const answers = await Promise.all(this.numbers.map(number => this.#status(number)))
     await this.#ctl(this.endpoints, 'compact', String(Math.max(...answers.map(answer => answer?.revision ?? 0))))
@@ -102,9 +102,9 @@ export class ChaosEtcd {
     }
   }
 
-  async #ctl(endpoints: readonly string[], ...words: string[]): Promise<string> {
+  async #ctl(endpoints: readonly string[], ...args: string[]): Promise<string> {
     const env = { ...process.env, ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: endpoints.join(), ETCDCTL_COMMAND_TIMEOUT: '1s' }
-    return (await run('etcdctl', words, { env })).stdout
+    return (await run('etcdctl', args, { env })).stdout
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

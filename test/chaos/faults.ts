@@ -1,4 +1,4 @@
-/** What can be done to peers of a cluster, and how it is undone. */
+/** The faults that a nemesis can inject into peers, and how each is healed. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { deadline } from '../../src/runtime/lifetime.ts'
 import { until } from '../support/until.ts'
@@ -7,13 +7,13 @@ import type { ChaosPeer } from './peer.ts'
 import type { World } from './world.ts'
 
 export interface InjectedFault {
-  /** For people: to whom it is done. */
+  /** The affected peers, for the log. */
   readonly what: string
   /** Peers whose clients must be able to go on writing meanwhile. */
   readonly goOn: readonly ChaosPeer[]
-  /** Peers that reach nobody: their clients must be told so. */
+  /** Isolated peers: their clients must get an error. */
   readonly alone: readonly ChaosPeer[]
-  /** Where something had to be prepared, when it really began. */
+  /** When the fault began, if it needed preparation. */
   readonly beganMs?: number
   /** Afterwards all peers run and reach each other. @throws Error where the cluster does not do its part */
   heal(): Promise<void>
@@ -28,7 +28,7 @@ const transferMs = 20_000
 
 type IsCut = (from: number, to: number) => boolean
 
-/** Of which nobody is promised anything, but for those that are named. */
+/** Nothing is expected of the peers during the fault, except of those in `goOn` and `alone`. */
 export function injectedFault(
   what: string,
   heal: () => Promise<void>,
@@ -118,7 +118,7 @@ export async function laggingCandidate(world: World): Promise<InjectedFault> {
     await Promise.all([leader.kill(), other.kill()])
     await world.bridge.heal()
     other.start()
-    // The candidate has all the time it needs to be elected, if anybody votes for it.
+    // The candidate has all the time it needs to be elected, if any peer votes for it.
     await sleep(world.random.between(1_500, 3_000))
     leader.start()
   }
@@ -170,7 +170,7 @@ export async function churned(world: World): Promise<InjectedFault> {
   }
   const heal = async () => {
     await going
-    // The answer may be lost, and who left in vain is still a member.
+    // The answer may be lost, and a peer whose leave failed is still a member.
     if (!(await remove())) throw new Error(`nobody removes ${victim.name}`)
     await victim.kill()
     await world.bridge.heal()
@@ -187,7 +187,7 @@ export async function churned(world: World): Promise<InjectedFault> {
   })
 }
 
-/** Whoever was removed stays out else. */
+/** A removed peer needs an invitation to join again. */
 export async function invitedAgain(peer: ChaosPeer, members: readonly ChaosPeer[], world: World): Promise<void> {
   const invite = () => world.client(world.random.any(members) ?? peer).invite(peer.id, deadline(removeMs))
   await peer.joinInvited(await until(`${peer.name} is invited again`, invite, 3 * removeMs), members)
@@ -242,7 +242,7 @@ export async function diskFault(
   const victim = world.random.chance(leaderShare) ? leader : (world.random.any(othersThan([leader], world)) ?? leader)
   const disk = world.disks[victim.number] as Disk
   await strike(disk)
-  const what = `${victim.name}, which ${victim === leader ? 'leads' : 'follows'}`
+  const what = `${victim.name}, which ${victim === leader ? 'leads' : 'does not lead'}`
   return injectedFault(what, () => heal(disk, victim), { goOn: othersThan([victim], world) })
 }
 
@@ -253,7 +253,7 @@ export async function clocksJump(world: World): Promise<InjectedFault> {
     const distanceMs = random.pick([5_000, 60_000, 3_600_000, 86_400_000, 31_536_000_000])
     await peer.shiftClock(random.chance(0.5) ? distanceMs : -distanceMs)
   }
-  // They stay wrong: nobody depends on them.
+  // They stay wrong: nothing depends on them.
   return injectedFault(names(victims), async () => {}, { goOn: world.running })
 }
 

@@ -1,4 +1,4 @@
-/** What clients asked for and were told, as they saw it: by one clock, the harness's own. */
+/** The history of the calls of clients and their results, timed by the harness's clock. */
 
 import type { Cid } from '../../src/types.ts'
 
@@ -11,7 +11,7 @@ interface Call {
   readonly peer: string
   /** Milliseconds. */
   readonly calledAt: number
-  /** `Infinity` where nobody knows: no answer, or "unknown" for an answer. It may have happened at any time since, and may still happen. */
+  /** `Infinity` if the outcome is unknown: no answer, or "unknown" for an answer. It may have happened at any time since, and may still happen. */
   readonly returnedAt: number
 }
 

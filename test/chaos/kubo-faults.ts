@@ -1,11 +1,11 @@
-/** What can be done to the Kubos of a cluster whose peers are left alone. */
+/** Faults of Kubos, whose peers keep running. */
 import { type InjectedFault, injectedFault } from './faults.ts'
 import type { ChaosKubo } from './kubo.ts'
 import type { World } from './world.ts'
 
 type Blow = 'killed' | 'frozen' | 'emptied' | 'another' | 'unpinnedManually'
 
-/** One or two Kubos are killed, frozen, emptied, replaced by new ones or robbed of some pins. */
+/** One or two Kubos are killed, frozen, emptied, replaced by new ones, or lose some pins to a manual unpin. */
 export async function kubosStruck(world: World): Promise<InjectedFault> {
   const { random } = world
   const [first, second] = shuffled(world)

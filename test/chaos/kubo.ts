@@ -16,7 +16,7 @@ const answerMs = 2_000
 
 /** What a Kubo has at one moment, seen from outside. */
 export interface KuboSnapshot {
-  /** The same in two looks: nothing was done to it in between. `null`: something is being done to it now. */
+  /** Equal in two snapshots if no fault was injected in between. `null` while one is being injected. */
   readonly epoch: number | null
   /** Its process has ended, or stands still. */
   readonly isSilent: boolean
@@ -106,7 +106,7 @@ export class ChaosKubo {
     })
   }
 
-  /** Removes pins by hand, as somebody with access to this Kubo may do. @returns how many of them it had */
+  /** Removes pins by hand, as a user with access to this Kubo may do. @returns how many of them it had */
   async rob(cids: readonly Cid[]): Promise<number> {
     let count = 0
     await this.#change(async () => {
@@ -123,7 +123,7 @@ export class ChaosKubo {
 
   /** @param cid looks for this pin only */
   async snapshot(cid?: Cid): Promise<KuboSnapshot> {
-    // Of a Kubo that is changed while it is asked nothing is known.
+    // A snapshot says nothing if a fault was injected meanwhile.
     const epoch = this.#changes === 0 ? this.#epoch : null
     const isSilent = this.#child === undefined || this.#isFrozen
     const pins = isSilent ? null : await this.#pins(cid).catch(() => null)

@@ -1,4 +1,4 @@
-/** Clients of all peers, who pin, unpin and look at a few CIDs all the time, and write down what they saw. */
+/** Clients of all peers, which pin, unpin and read a few CIDs all the time, and record the history. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { deadline } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
@@ -8,9 +8,9 @@ import type { Answer, Client } from './client.ts'
 import type { Operation } from './history.ts'
 import type { LocalRead } from './local-reads.ts'
 
-/** CIDs in use at once: few, so that clients meet. */
+/** CIDs in use at once: few, so that calls conflict. */
 const keysOpen = 5
-/** Then another one takes its place: the checker's work grows fast with the length of one history. */
+/** Then another CID replaces it: the checker's work grows fast with the length of one history. */
 const callsOfKey = 60
 /** As long as an ordinary client waits; an answer later than that is no answer. */
 const callTimeoutMs = 10_000
@@ -20,7 +20,7 @@ export type Asked = 'pin' | 'unpin' | 'get'
 export class Load {
   readonly operations: Operation[] = []
   readonly localReads: LocalRead[] = []
-  /** Names of pins that somebody said would not be. */
+  /** Names of pins that a peer has refused for certain. */
   readonly denied = new Set<string>()
   readonly refused = new Map<string, number>()
   readonly unknown = new Map<string, number>()
@@ -129,7 +129,7 @@ export class Load {
       return answer
     }
     if (pin === null) {
-      // What is not pinned is refused after a look at the peer's own state: that is a local read.
+      // What is not pinned is refused after a check of the peer's own state: that is a local read.
       this.localReads.push({ ...span, pin })
       return answer
     }

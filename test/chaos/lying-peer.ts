@@ -1,4 +1,4 @@
-/** A machine that was removed, and still has the identity and the secret, goes on talking: it tells the members that they were removed, and who is new, and asks to be let in. */
+/** A machine that was removed, and still has the identity and the secret, sends forged member lists to the members, and asks to join. */
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { encode } from 'cborg'
@@ -22,7 +22,7 @@ const removeMs = 10_000
 /** From the start of a newcomer to its vote. */
 const voteMs = 20_000
 const againMs = 100
-/** Behind everything that a round agrees on. */
+/** Higher than any log index of a round. */
 const farIndex = 1_000_000_000
 
 export async function lied(world: World): Promise<InjectedFault> {
@@ -46,7 +46,7 @@ export async function lied(world: World): Promise<InjectedFault> {
   return injectedFault(`${liar.name} lies`, heal, { goOn: rest })
 }
 
-/** With the identity of `liar`, from the network of the clients. `end` returns how many lies were listened to, and whether somebody let it in. */
+/** With the identity of `liar`, from the network of the clients. `end` returns how many lies were listened to, and whether a member let it join. */
 async function talking(
   liar: ChaosPeer,
   listeners: readonly ChaosPeer[]

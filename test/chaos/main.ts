@@ -73,9 +73,9 @@ async function main(): Promise<number> {
 
 /** Again, in a network, with mounts and with processes of its own: whatever happens to this process, nothing of it is left. */
 function enclosed(seed: number): Promise<number> {
-  const words = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
+  const args = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
   const again = [process.execPath, import.meta.filename, ...process.argv.slice(2), '--seed', String(seed), '--inside']
-  const child = spawn('unshare', [...words, ...again], { stdio: 'inherit' })
+  const child = spawn('unshare', [...args, ...again], { stdio: 'inherit' })
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(name, () => child.kill('SIGKILL'))
   return new Promise((resolve, reject) => {
     child.once('error', reject)

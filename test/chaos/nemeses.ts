@@ -16,7 +16,7 @@ export interface Nemesis {
   /** Peers that join later. */
   readonly spare?: number
   readonly disk?: DiskKind
-  /** Entries that a log keeps; who lacks more of them needs the state. Default: those of a new peer. */
+  /** Entries that a log keeps; a peer that lacks more needs a snapshot. Default: those of a new peer. */
   readonly trailingLogs?: number
   /** Pins that are there before the first strike, large ones. */
   readonly stock?: number
@@ -36,7 +36,7 @@ export interface Nemesis {
   strike(world: World): Promise<faults.InjectedFault>
 }
 
-/** Links and processes that stood still: everybody writes within two seconds, and those that are left elect a leader after 1.5 s of silence. */
+/** Links and processes that stood still: all peers write within two seconds, and those that are left elect a leader after 1.5 s of silence. */
 const still = { founders: 3, holdMs: [2_500, 6_000], healedMs: 2_000, goOnMs: 5_000 } as const
 /** Processes that are started again take a second for themselves, more where several start at once. */
 const restarted = { founders: 3, holdMs: [1_000, 4_000], healedMs: 10_000, goOnMs: 3_000 } as const
@@ -107,7 +107,7 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
   },
   'one-way': {
     ...still,
-    about: 'the leader is heard and hears nobody, or the other way round',
+    about: 'the leader can send but not receive, or the other way round',
     async strike(world) {
       const leader = await world.leader()
       const isInbound = world.random.chance(0.5)
@@ -155,7 +155,7 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
   },
   'full-disk': {
     ...restarted,
-    about: 'the disk of one peer is full: it steps aside, and comes back by itself once there is room',
+    about: 'the disk of one peer is full: it steps aside, and comes back by itself once there is free space',
     goOnMs: still.goOnMs,
     disk: 'small',
     strike: world => faults.diskFault(world, fill, disk => disk.free())
@@ -202,7 +202,7 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
   transfer: {
     ...restarted,
     engine: 'raft',
-    about: 'a peer that is too far behind for the log is killed, frozen or cut off while the state comes in, or whoever sends it is',
+    about: 'a peer that is too far behind for the log is killed, frozen or cut off while the state comes in, or its sender is',
     goOnMs: still.goOnMs,
     holdMs: [200, 2_500],
     trailingLogs: 50,
@@ -219,7 +219,8 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
   },
   kubos: {
     ...restarted,
-    about: 'Kubos are killed, frozen, emptied, replaced and robbed of pins; what status and health say is compared with what they have',
+    about:
+      'Kubos are killed, frozen, emptied, replaced, and pins are removed in them manually; what status and health say is compared with what they have',
     kubos: 'watched',
     holdMs: [200, 15_000],
     strike: kubosStruck
@@ -247,7 +248,7 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
   },
   'kill-etcd': {
     ...withEtcd,
-    about: 'kill -9 of all of etcd; clients of the peers are told so',
+    about: 'kill -9 of all of etcd; clients of the peers get an error',
     holdMs: [1_000, 6_000],
     strike: etcdKilled
   },
@@ -260,7 +261,7 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
   },
   'compact-etcd': {
     ...withEtcd,
-    about: 'etcd forgets its history while a peer is killed or cut off',
+    about: 'etcd is compacted while a peer is killed or cut off',
     strike: etcdCompacted
   }
 }

@@ -80,7 +80,7 @@ export class ChaosPeer {
     return join(this.folder, 'log')
   }
 
-  /** Members to join through; a member does not look at them. */
+  /** Members to join through; a member ignores them. */
   joinThrough(members: readonly ChaosPeer[]): void {
     this.#bootstrap = members.map(({ number }) => peerAddress(number))
     this.#joins = true
@@ -102,10 +102,10 @@ export class ChaosPeer {
       preload('clock-shift.ts', `file=${encodeURIComponent(this.#shiftFile)}`),
       ...(this.#build.mutation === undefined ? [] : [preload('faulty-build.ts', `mutation=${this.#build.mutation}`)])
     ]
-    const words = [process.execPath, ...flags, ...imports, bin, 'daemon']
+    const args = [process.execPath, ...flags, ...imports, bin, 'daemon']
     const bootstrap = this.#bootstrap.length > 0 ? ['--bootstrap', this.#bootstrap.join()] : []
     const joins = this.#joins ? { CLUSTER_RAFT_INITPEERSET: '' } : {}
-    const child = spawn('nsenter', [`--net=/run/netns/${this.name}`, ...words, ...bootstrap], {
+    const child = spawn('nsenter', [`--net=/run/netns/${this.name}`, ...args, ...bootstrap], {
       env: { ...process.env, ...joins, FLOTILLA_PATH: this.folder },
       stdio: ['ignore', log, log]
     })
@@ -114,7 +114,7 @@ export class ChaosPeer {
     this.#isFrozen = false
     this.#ended = new Promise(resolve => {
       child.once('exit', (code, signal) => {
-        // Whoever killed it has taken it away before.
+        // `kill`, `stop` and `leave` clear `#child` first.
         if (this.#child === child) {
           this.#child = undefined
           this.#onDeath({ peer: this.number, how: signal ?? `exit code ${code}` })
@@ -139,12 +139,12 @@ export class ChaosPeer {
     clearTimeout(force)
   }
 
-  /** Its process ends as its own answer to `tell`, or by force. */
-  async leave(tell: () => Promise<boolean>): Promise<void> {
+  /** Waits for the process to end after `request` has asked it to leave. Kills it if it does not. */
+  async leave(request: () => Promise<boolean>): Promise<void> {
     const child = this.#child
     this.#child = undefined
     const force = setTimeout(() => child?.kill('SIGKILL'), leaveMs)
-    if (!(await tell())) child?.kill('SIGKILL')
+    if (!(await request())) child?.kill('SIGKILL')
     await this.#ended
     clearTimeout(force)
   }
@@ -176,14 +176,14 @@ export class ChaosPeer {
     appendFileSync(this.logFile, `${JSON.stringify({ chaos: text, time: Date.now() })}\n`)
   }
 
-  /** What it has logged so far, in bytes: where {@link logged} begins to look. */
+  /** What it has logged so far, in bytes: where {@link logged} begins to search. */
   get logBytes(): number {
     return statSync(this.logFile).size
   }
 
-  /** Whether it has logged `words` behind the first `from` bytes. */
-  logged(words: string, from: number): boolean {
-    return readFileSync(this.logFile).includes(words, from)
+  /** Whether it has logged `text` after the first `from` bytes. */
+  logged(text: string, from: number): boolean {
+    return readFileSync(this.logFile).includes(text, from)
   }
 
   get #shiftFile(): string {

@@ -52,7 +52,7 @@ export interface RoundResult {
 
 /** No write: after this time, which is longer than a peer lets a client wait, something hangs for good. */
 const hangMs = 15_000
-/** A peer that reaches nobody says so within this time. */
+/** An isolated peer returns an error within this time. */
 const aloneLimitMs = 2_000
 /** Between a fault and the first check of who goes on. */
 const settleMs = 300

@@ -1,6 +1,6 @@
 /**
- * Compares what every peer says of the copies with what their Kubos have, while somebody kills, freezes, empties and robs these. Each Kubo is looked at
- * before and after the peers are asked; an answer counts as wrong only if it contradicts both looks, and nothing was done to the Kubo in between.
+ * Compares what every peer says of the copies with what their Kubos have, while these are killed, frozen, emptied or lose pins. Each Kubo is read
+ * before and after the peers are asked; an answer counts as wrong only if it contradicts both snapshots, and nothing was done to the Kubo in between.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { FlotillaClient } from '../../src/client.ts'
@@ -35,16 +35,16 @@ interface Wrong {
 }
 
 interface Judged {
-  /** What is wrong, in words; empty if nothing is. */
+  /** What is wrong; empty if nothing is. */
   readonly wrong: string
-  /** Behind what it may lag. */
+  /** The kind of change that the answer may lag behind. */
   readonly behind: keyof typeof lags
   /** Of the Kubo. */
   readonly epoch: number | null
   readonly askedMs: number
 }
 
-/** Pins that exist nowhere else. Every second one is asked for by itself: that makes a peer look into its Kubo, and others must be found without it. */
+/** Pins that exist nowhere else. Every second one is asked for by itself: that makes a peer check its Kubo, and others must be found without it. */
 const documentsMax = 24
 const documentBytes = 20 << 10
 const askMs = 20_000
@@ -52,11 +52,11 @@ const readyMs = 60_000
 
 /** How long lists and `health` may lag behind a Kubo, in milliseconds. */
 const lags = {
-  /** It is asked every five seconds, and has five for its answer; peers tell each other every two. */
+  /** It is asked every five seconds, and has five for its answer; peers report every two. */
   silent: 15_000,
   /** It has a new identity or an emptied repository. */
   emptied: 15_000,
-  /** Somebody removed a pin in it. */
+  /** A pin was removed in it manually. */
   unpinnedManually: 60_000,
   /** It has the pin again. */
   back: 15_000
@@ -69,7 +69,7 @@ export interface WatchSettings {
   readonly random: Random
   /** Multiplies the lags that are allowed. */
   readonly timeoutFactor: number
-  /** Nobody asks for a single pin before the end, which would make a peer look into its Kubo. */
+  /** Nobody asks for a single pin before the end, which would make a peer check its Kubo. */
   readonly isQuiet: boolean
 }
 
@@ -114,7 +114,7 @@ export class StatusWatch implements AsyncDisposable {
    * Once all Kubos run again.
    *
    * @param used every CID that was pinned at any time: those that are not agreed any more must be gone
-   * @returns what was wrong since the start, and what is missing at the end, in words
+   * @returns what was wrong since the start, and what is missing at the end
    */
   async verify(used: ReadonlySet<Cid>): Promise<readonly string[]> {
     const agreed = new Set<Cid>()
@@ -222,7 +222,7 @@ export class StatusWatch implements AsyncDisposable {
     }
   }
 
-  /** Waits until every Kubo has every pin, all lists say so, and nothing is wrong. @returns what is not so within the time, in words */
+  /** Waits until every Kubo has every pin, all lists say so, and nothing is wrong. @returns what is not so within the time */
   async #settled(agreed: ReadonlySet<Cid>, limitMs: number, ended: ReadonlySet<Cid> = new Set()): Promise<readonly string[]> {
     const end = performance.now() + limitMs
     for (;;) {
