@@ -38,7 +38,7 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
   const { consensus, requireState, requireFresh } = agreed
   const { roster, candidates, absences, duties, invitations, removal, peers, secrets } = parts.peers
   const { pins, changes, transfer } = parts.pins
-  const { statuses, following, recovery, cancelling, table } = parts.copies
+  const { statuses, wait, recovery, table } = parts.copies
   const { tokens } = parts.tokens
   const { publisher } = publishing
   /** Looks up names quickly, for answers that name many peers. */
@@ -131,14 +131,14 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
         await requireFresh(options)
         return statuses.many(options)
       }),
-    follow: (cid, options) => following.follow(cid, options),
+    follow: wait,
     async recover(cid, options) {
       requireState()
       return recovery.one(cid, options)
     },
     async cancel(cid, options) {
       requireState()
-      return cancelling.cancel(cid, options)
+      return recovery.cancel(cid, options)
     },
     recoverAll: options => recovery.all(options),
     events: options => events.all(options),

@@ -93,7 +93,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const tokens = buildTokens(core, peers)
   const repositories = buildRepositories(core, copies)
   const publishing = buildPublishing(core, peers)
-  const upkeep = buildUpkeep(core, { peers, pins: pins.pins, copies: copies.copies })
+  const upkeep = buildUpkeep(core, { peers, pins: pins.pins, view: copies.view })
   const health = buildHealth(core, { entrance, neighbours, peers, copies, upkeep, strayError, notify })
   const { reporter, notices } = health
   const feed = buildFeed(basis, { network, pinset, agreed, ipfs, peers, events, overview: health.overview })
@@ -147,7 +147,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   tasks.supervise('short pins', stop => health.shortPins.run(stop), clock)
   tasks.supervise('old idempotency keys', stop => pins.changes.forget(stop), clock)
   tasks.supervise('upkeep', stop => upkeep.upkeep.run(stop), clock)
-  tasks.supervise('copies', stop => upkeep.restoring.run(stop), clock)
+  tasks.supervise('copies', stop => upkeep.repinner.run(stop), clock)
   publishing.run()
   tasks.spawn(clock, health.disk.worker, health.episodes.worker)
   if (notices) tasks.supervise('notices', stop => notices.run(stop), clock)

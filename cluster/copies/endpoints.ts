@@ -1,8 +1,9 @@
 /** The calls between peers about copies. Those that only peers of the last release make or answer are in `legacy.ts`. */
 import { z } from 'zod'
-import { type PinMode, statuses } from '../../src/types.ts'
-import { binaryCid, bytes, converted, endpoint, tuple, typed } from '../net/endpoint.ts'
+import { type PinMode, shortageFilters, statuses } from '../../src/types.ts'
+import { binaryCid, bytes, converted, type Decoded, empty, endpoint, tuple, typed } from '../net/endpoint.ts'
 import type { LocalStatus } from '../tracker/tracker-api.ts'
+import { plainCopy } from './copy.ts'
 
 export const localStatus = typed<LocalStatus>(
   z.object({
@@ -23,6 +24,108 @@ export const localStatus = typed<LocalStatus>(
     nextAttempt: z.number().optional()
   })
 )
+
+/** Sends a pinned copy as its timestamp alone. */
+export const compactStatus = converted(z.union([z.number(), localStatus]), {
+  decode: (sent): LocalStatus => (typeof sent === 'number' ? plainCopy('pinned', sent) : sent),
+  encode: status => (status.status === 'pinned' ? status.timestamp : status)
+})
+
+/**
+ * The status of one pin at `version` or later, confirmed by Kubo. With `waitMs` it is a long poll instead, which returns as soon as the
+ * status differs from the fingerprint `known`.
+ */
+export const copyStatus = endpoint('pins/copy', {
+  request: tuple({
+    cid: binaryCid,
+    /** 0 for a CID that is not pinned. */
+    version: z.number(),
+    known: z.string(),
+    waitMs: z.number().min(0).max(10_000),
+    ignoresProgress: z.boolean()
+  }),
+  response: z.union([z.literal('not_applied'), localStatus]),
+  timeoutMs: ({ waitMs }) => waitMs + 5_000
+})
+
+/** The most pins in one {@link ExceptionsQuery}. */
+export const queryPinsMax = 1_000
+export const versionedPins = z.array(tuple({ cid: binaryCid, version: z.number() })).max(queryPinsMax)
+
+const exceptionsQuery = z.object({
+  /** Checks the records of just these pins, which the peer should hold. Without it, the peer lists the operations that it has in memory. */
+  pins: versionedPins.optional(),
+  /** Lists only operations with one of these statuses. */
+  statuses: z.array(z.string()).optional(),
+  /** `lack` fills in that field. `size` does too, and also lists those of `pins` that are simply pinned. */
+  detail: z.enum(['lack', 'size']).optional()
+})
+
+const exception = tuple({
+  cid: binaryCid,
+  status: compactStatus,
+  /**
+   * Set if the peer should hold the pin and has no record of an intact copy: `lost` if its Kubo once had one. The status cannot say this,
+   * because an operation may only be renaming a pin.
+   */
+  lack: z.enum(['missing', 'lost']).nullable(),
+  /** In bytes. */
+  size: z.number().nullable()
+})
+
+const exceptions = tuple({
+  /** Log index up to which the peer has applied. It does not know newer pins. */
+  applied: z.number(),
+  /** Why the peer's Kubo does not answer. Empty if it does. */
+  kuboError: z.string(),
+  /** Whether no exception is left out. If one is, ask by `pins`: that answer is always complete. */
+  isComplete: z.boolean(),
+  entries: z.array(exception)
+})
+
+export type ExceptionsQuery = Decoded<typeof exceptionsQuery>
+export type Exception = Decoded<typeof exception>
+export type Exceptions = Decoded<typeof exceptions>
+
+/** The exceptions of a peer: every copy that is not simply pinned. Kubo is not asked for them. */
+export const listExceptions = endpoint('copies/exceptions', { request: exceptionsQuery, response: exceptions, timeoutMs: 5_000 })
+
+/** The longest wait of {@link copyChanges}. */
+export const changesWaitMs = 10_000
+
+/** Positions are microseconds on the peer's clock, made unique. */
+const changes = tuple({
+  /** No change after this position is missing. If it is above `after`, the peer has dropped some. */
+  from: z.number(),
+  /** Everything up to this position is in this response or an earlier one. */
+  at: z.number(),
+  hasMore: z.boolean(),
+  /** The current status of each changed copy, with the position of its last change. */
+  copies: z.array(tuple({ cid: binaryCid, at: z.number(), status: localStatus }))
+})
+
+export type Changes = Decoded<typeof changes>
+
+/** The copies that have changed after the position `after`, or 0 for all that the peer remembers. With `isWaiting` it is a long poll. */
+export const copyChanges = endpoint('feed/copies', {
+  request: tuple({ after: z.number(), isWaiting: z.boolean() }),
+  response: changes,
+  timeoutMs: ({ isWaiting }) => (isWaiting ? changesWaitMs : 0) + 5_000
+})
+
+/** One page of the pins that the leader has counted as `kind`. */
+export const listShortage = endpoint('copies/shortage', {
+  request: tuple({ kind: z.enum(shortageFilters), after: binaryCid.nullable() }),
+  response: tuple({ cids: z.array(binaryCid), next: binaryCid.nullable(), total: z.number().nullable() }),
+  timeoutMs: 10_000
+})
+
+/** How long a caller waits for the scrub of one pin. That of a large pin continues afterwards. */
+export const recoverWaitMs = 60_000
+
+/** Recovers one pin, or all for `null`. */
+export const recoverCopy = endpoint('pins/recover', { request: binaryCid.nullable(), response: empty, timeoutMs: recoverWaitMs + 5_000 })
+export const cancelFetch = endpoint('pins/cancel', { request: binaryCid, response: empty, timeoutMs: 5_000 })
 
 /** `unsure`: Kubo has the pin, but it is damaged, cannot be checked, or has an operation. Or Kubo does not answer, and had the pin before. */
 export type Finding = (typeof findingCodes)[number]

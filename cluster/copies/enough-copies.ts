@@ -2,7 +2,8 @@
 import type { WaitLevel } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { PeerId, Pin, PinProgress } from '../../src/types.ts'
-import type { Copy } from './copies.ts'
+import { holds } from '../placement/allocator.ts'
+import type { Copy } from './copy.ts'
 
 /** A member, with what is known of it. */
 export interface KnownPeer {
@@ -14,26 +15,30 @@ export interface KnownPeer {
 }
 
 /**
- * Counts the copies of a pin. A pin on every peer needs a copy on each living peer, and at least one: a peer that is down gets its copy
+ * Counts the copies of a pin. A pin on every peer needs a copy on each reachable peer, and at least one: a peer that is down gets its copy
  * when it is back.
  *
  * @throws ClusterError `pin_failed` if too few peers are left that could still pin it
  */
-export function judge(pin: Pin, holders: readonly KnownPeer[], copies: ReadonlyMap<PeerId, Copy>, waitFor: WaitLevel): PinProgress {
+export function progressOf(pin: Pin, holders: readonly KnownPeer[], copies: ReadonlyMap<PeerId, Copy>, waitFor: WaitLevel): PinProgress {
   const isEverywhere = pin.allocations.length === 0
-  const living = holders.filter(({ id, isAlive }) => isAlive && copies.get(id)?.status !== 'cluster_error')
-  const least = isEverywhere ? copiesAt(living) : waitFor === 'all' ? Math.max(pin.replicationMin, copiesAt(holders)) : pin.replicationMin
-  const wanted = Math.max(1, least)
-  // Count only the present holders. `copies` may also have former ones.
+  const reachable = holders.filter(({ id, isAlive }) => isAlive && copies.get(id)?.status !== 'cluster_error')
+  const required = isEverywhere
+    ? countKubos(reachable)
+    : waitFor === 'all'
+      ? Math.max(pin.replicationMin, countKubos(holders))
+      : pin.replicationMin
+  const wanted = Math.max(1, required)
+  // Count only the current holders. `copies` may also have former ones.
   const held = holders.flatMap(peer => {
     const copy = copies.get(peer.id)
     return copy ? [{ peer, copy }] : []
   })
-  const pinned = copiesAt(held.filter(({ copy }) => copy.status === 'pinned').map(({ peer }) => peer))
+  const pinned = countKubos(held.filter(({ copy }) => copy.status === 'pinned').map(({ peer }) => peer))
   const failed = held.filter(({ copy }) => copy.status === 'pin_error')
   if (failed.length > 0 && pinned < wanted) {
     const isFailed = new Set(failed.map(({ peer }) => peer.id))
-    const left = copiesAt(living.filter(({ id }) => !isFailed.has(id)))
+    const left = countKubos(reachable.filter(({ id }) => !isFailed.has(id)))
     if (left < wanted) throw new ClusterError({ code: 'pin_failed', peers: [...isFailed] }, failed[0]?.copy.error ?? 'pin failed')
   }
   const fetched = held.flatMap(({ copy: { progress } }) => (progress ? [progress] : []))
@@ -48,7 +53,7 @@ export function judge(pin: Pin, holders: readonly KnownPeer[], copies: ReadonlyM
   }
 }
 
-function copiesAt(peers: readonly KnownPeer[]): number {
+function countKubos(peers: readonly KnownPeer[]): number {
   return new Set(peers.map(({ id, ipfsId }) => ipfsId ?? id)).size
 }
 
@@ -57,13 +62,14 @@ export function kubosOf(members: readonly KnownPeer[]): ReadonlyMap<PeerId, stri
 }
 
 /** The error for a pin that has fewer holders than its minimum. */
-export function tooFew({ cid, replicationMin }: Pin, holders: readonly KnownPeer[]): ClusterError {
-  const wanted = Math.max(1, replicationMin)
-  const available = copiesAt(holders)
+export function tooFewHolders(pin: Pin, members: readonly KnownPeer[]): ClusterError {
+  const holders = members.filter(({ id }) => holds(id, pin))
+  const wanted = Math.max(1, pin.replicationMin)
+  const available = countKubos(holders)
   const who = available === 0 ? 'no member holds it' : `only ${available} ${available === 1 ? 'member holds' : 'members hold'} it`
-  const twins = available < holders.length ? ', because members with the same Kubo count as one' : ''
+  const sharing = available < holders.length ? ', because members with the same Kubo count as one' : ''
   return new ClusterError(
     { code: 'not_enough_peers', wanted, available },
-    `${cid} should have ${wanted} ${wanted === 1 ? 'copy' : 'copies'}, but ${who}${twins}: it gets more when other members can take it`
+    `${pin.cid} should have ${wanted} ${wanted === 1 ? 'copy' : 'copies'}, but ${who}${sharing}: it gets more when other members can take it`
   )
 }

@@ -7,6 +7,7 @@ import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { namedMax } from '../health/names.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
+import { batches } from './cid-pages.ts'
 import { findMax } from './endpoints.ts'
 import type { CopyVerifier } from './verify.ts'
 
@@ -38,9 +39,12 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
   const named: Cid[] = []
   let count = 0
   let isKnown = true
-  const check = async (pins: readonly Pin[]) => {
+  for await (const batch of batches(parts.pinset.list(), findMax)) {
+    options.signal?.throwIfAborted()
+    // A meta-pin only refers to other pins and has no content.
+    const pins = batch.filter(({ type }) => type !== 'meta-pin')
     const atRisk = await withTooFewCopies(pins, parts, options)
-    if (atRisk.length === 0) return
+    if (atRisk.length === 0) continue
     const findings = await parts.verifier.find(peer, atRisk, { signal: options.signal })
     isKnown &&= findings !== undefined
     // The peer need not be a holder: it may still have a copy that the new holders have not fetched yet.
@@ -48,17 +52,6 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
     count += last.length
     named.push(...last.slice(0, namedMax - named.length).map(({ cid }) => cid))
   }
-  let batch: Pin[] = []
-  for await (const pin of parts.pinset.list()) {
-    options.signal?.throwIfAborted()
-    // A meta-pin only refers to other pins and has no content.
-    if (pin.type === 'meta-pin') continue
-    batch.push(pin)
-    if (batch.length < findMax) continue
-    await check(batch)
-    batch = []
-  }
-  await check(batch)
   return { count, named, isKnown }
 }
 

@@ -1,129 +1,112 @@
 /**
- * Finds pins that no peer has whole any more. Usually that happens if Kubos were replaced or emptied one after the other, each before the
- * last one was full again. Only pins that this peer's Kubo once had are looked at, so new pins that are still being fetched do not count.
+ * Finds pins of which no peer has an intact copy any more. That usually happens when Kubos are replaced or emptied one after the other, each
+ * before the previous one is refilled. Only pins that this peer's Kubo once had are checked, so new pins that are being fetched do not count.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
-import type { Cid, PeerId } from '../../src/types.ts'
+import { runWorker } from '../../src/runtime/worker.ts'
+import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { namedMax } from '../health/names.ts'
 import type { Report } from '../health/report.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
-import type { Copies } from './copies.ts'
+import { queryPinsMax } from './endpoints.ts'
+import type { CopiesView } from './view.ts'
 
 export interface LostPinsParts {
   readonly self: PeerId
   readonly tracker: Pick<Tracker, 'operations' | 'counts'>
   readonly pinset: Pick<Pinset, 'get'>
-  readonly copies: Pick<Copies, 'ofMany'>
-  /** Whether this peer's Kubo once had the pin, and does not have it whole now. */
+  readonly view: Pick<CopiesView, 'read'>
+  /** Whether this peer's Kubo once had the pin, and has no intact copy now. */
   readonly isLost: (cid: Cid) => Promise<boolean>
   readonly members: () => readonly PeerId[]
-  /** Called if the result changes. */
+  /** Called when the first pin is lost, here or everywhere, and when the last one is back. */
   readonly onChange: () => void
   readonly clock: Clock
 }
 
-/** Time between two checks. */
-const lookMs = 1_000
-/** After a check the peer rests this many times as long as the check took. */
-const restFactor = 9
-/** Pins that are checked at a time, half of them known to be lost. So with 10,000 lost pins each is checked every 20 seconds. */
-const checkedMax = 1_000
-/** More are not counted. */
+/** More are not counted. Each check takes 500 of them, so with this many each is checked every 20 seconds. */
 const countedMax = 10_000
 
 export class LostPins {
   readonly #parts: LostPinsParts
-  /** Lost pins that no other peer had whole when it was last asked. */
-  readonly #nowhere = new Set<Cid>()
-  /** Operations to skip, because they were checked lately. */
-  #skipped = 0
+  /**
+   * The pins that are lost everywhere, and whether this peer is the first by id of those that have lost the pin. Only the first counts it
+   * in `share`, so that the shares of all peers add up to the total.
+   */
+  readonly #nowhere = new Map<Cid, boolean>()
+  /** Operations to skip, because they were checked recently. */
+  #offset = 0
 
   constructor(parts: LostPinsParts) {
     this.#parts = parts
   }
 
-  /** What this peer reports. `undefined` if its Kubo has lost nothing. */
-  get word(): Report['lost'] {
+  /** `undefined` if this peer's Kubo has lost nothing. */
+  get reportSection(): Report['lost'] {
     const { lost: count, unreadable } = this.#parts.tracker.counts()
     if (count === 0) return undefined
     const named = [...this.#nowhere.keys().take(namedMax)]
-    return { count, ...(unreadable && { unreadable }), ...(named.length > 0 && { nowhere: { count: this.#nowhere.size, named } }) }
+    const share = this.#nowhere.values().reduce((sum, isFirst) => sum + Number(isFirst), 0)
+    return { count, ...(unreadable && { unreadable }), ...(named.length > 0 && { nowhere: { count: this.#nowhere.size, share, named } }) }
   }
 
   async run(stop: AbortSignal): Promise<void> {
     const { tracker, clock, onChange } = this.#parts
-    let told = 0
-    for (;;) {
-      const beganMs = clock.monotonicMs()
+    let reported = 0
+    const work = async () => {
       const { lost } = tracker.counts()
       if (lost === 0) this.#nowhere.clear()
-      else await this.#look(stop)
-      // The first and the last lost pin are told at once, and the count with the next report.
+      else await this.#check(stop)
       const state = (lost > 0 ? 1 : 0) + (this.#nowhere.size > 0 ? 2 : 0)
-      if (state !== told) onChange()
-      told = state
-      await clock.sleep(Math.max(lookMs, restFactor * (clock.monotonicMs() - beganMs)), { signal: stop })
+      if (state !== reported) onChange()
+      reported = state
     }
+    await runWorker({ intervalMs: 1_000, dutyCycle: 0.1, work }, { clock, signal: stop })
   }
 
-  async #look(signal: AbortSignal): Promise<void> {
-    const { isLost, pinset } = this.#parts
-    const asked = new Map(this.#others().map((peer): [PeerId, Cid[]] => [peer, []]))
-    const checked = new Set<Cid>()
-    for (const cid of this.#chosen()) {
+  async #check(signal: AbortSignal): Promise<void> {
+    const { self, isLost, pinset, view, members } = this.#parts
+    const pins: Pin[] = []
+    for (const cid of this.#nextBatch()) {
       const pin = (await isLost(cid)) ? await pinset.get(cid) : undefined
-      if (pin === undefined) {
-        this.#nowhere.delete(cid)
-        continue
-      }
-      checked.add(cid)
-      // A peer that is no holder any more may still have its copy, but it is about to remove it.
-      for (const [peer, cids] of asked) if (holds(peer, pin)) cids.push(cid)
+      if (pin === undefined) this.#nowhere.delete(cid)
+      else pins.push(pin)
     }
-    await Promise.all(
-      [...asked].map(async ([peer, cids]) => {
-        if (cids.length === 0) return
-        for (const cid of await this.#wholeOn(peer, cids, signal)) {
-          checked.delete(cid)
-          this.#nowhere.delete(cid)
-        }
-      })
-    )
-    for (const cid of checked) if (this.#nowhere.size < countedMax) this.#nowhere.add(cid)
+    // A former holder may still have its copy, but is about to remove it.
+    const reads = members().flatMap(peer => {
+      const held = peer === self ? [] : pins.filter(pin => holds(peer, pin))
+      return held.length === 0 ? [] : [view.read(peer, { pins: held, detail: 'lack' }, { signal })]
+    })
+    const peers = await Promise.all(reads)
+    for (const pin of pins) {
+      const holders = peers.filter(({ peer }) => holds(peer, pin))
+      // An unknown copy does not count: the content cannot be fetched from a peer that does not answer.
+      if (holders.some(copies => copies.statusOf(pin).status === 'pinned')) this.#nowhere.delete(pin.cid)
+      else if (this.#nowhere.size < countedMax || this.#nowhere.has(pin.cid))
+        this.#nowhere.set(pin.cid, !holders.some(({ peer, exceptions }) => peer < self && exceptions.get(pin.cid)?.lack === 'lost'))
+    }
   }
 
-  /** The pins to check now: those that are known to be lost, and some others that this peer still has to get. */
-  #chosen(): ReadonlySet<Cid> {
-    const chosen = new Set(this.#nowhere.keys().take(checkedMax / 2))
-    // Put them last, so that the next check takes others.
-    for (const cid of chosen) if (this.#nowhere.delete(cid)) this.#nowhere.add(cid)
-    let seen = 0
+  /** Half of a batch are pins that are known to be lost everywhere. The others are among those that this peer still has to fetch. */
+  #nextBatch(): ReadonlySet<Cid> {
+    const batch = new Set<Cid>()
+    for (const [cid, isFirst] of [...this.#nowhere.entries().take(queryPinsMax / 2)]) {
+      batch.add(cid)
+      // Move it to the end, so that the next batch takes others.
+      this.#nowhere.delete(cid)
+      this.#nowhere.set(cid, isFirst)
+    }
+    let position = 0
     for (const [cid, { status }] of this.#parts.tracker.operations()) {
-      if (seen++ < this.#skipped) continue
-      if (status === 'pinning' || status === 'pin_queued' || status === 'pin_error') chosen.add(cid)
-      if (chosen.size < checkedMax) continue
-      this.#skipped = seen
-      return chosen
+      if (position++ < this.#offset) continue
+      if (status === 'pinning' || status === 'pin_queued' || status === 'pin_error') batch.add(cid)
+      if (batch.size < queryPinsMax) continue
+      this.#offset = position
+      return batch
     }
-    this.#skipped = 0
-    return chosen
-  }
-
-  #others(): readonly PeerId[] {
-    const { self, members } = this.#parts
-    return members().filter(peer => peer !== self)
-  }
-
-  async #wholeOn(peer: PeerId, cids: readonly Cid[], signal: AbortSignal): Promise<readonly Cid[]> {
-    try {
-      const copies = await this.#parts.copies.ofMany(peer, cids, { signal })
-      return cids.filter((_, at) => copies[at]?.status === 'pinned')
-    } catch {
-      signal.throwIfAborted()
-      // Nobody can get the content from a peer that does not answer.
-      return []
-    }
+    this.#offset = 0
+    return batch
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Knows which pins a peer lacks. Each peer reports the pins that its Kubo does not have. Once it is gone, the others know from its last
- * report that these cannot be lost with it. Of every other pin it may have a copy.
+ * Each peer names in its report the pins that its Kubo does not have. Once it is gone, the view cannot ask it any more, but the others know
+ * from its last report that these pins cannot be lost with it. Of every other pin it may have a copy.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Recent } from '../../src/runtime/recent.ts'
@@ -12,21 +12,21 @@ import type { Tracker } from '../tracker/tracker-api.ts'
 export interface MissingPinsParts {
   readonly tracker: Pick<Tracker, 'operations'>
   readonly pinset: Pick<Pinset, 'onChange'>
-  /** Whether this peer's Kubo had the pin when it was last compared. */
+  /** Whether the tracker's record says that Kubo has the pin. */
   readonly isRecorded: (cid: Cid) => Promise<boolean>
   /** The last report of another peer. */
   readonly known: (peer: PeerId) => LastReport | undefined
   readonly clock: Clock
 }
 
-const lookMs = 3_000
+const intervalMs = 3_000
 /** Pins in a report. Those that no peer has are the oldest, and come first. */
-const toldMax = 100
+const reportedMax = 100
 /** Operations that are checked for a report. Many may be for pins that Kubo already has. */
-const lookedMax = 1_000
+const checkedMax = 1_000
 const addedMax = 10_000
-/** A living peer reports every few seconds. If a pin was added later than this after the last report, the peer has not applied it. */
-const silentMs = 15_000
+/** A running peer reports every few seconds. If a pin was added later than this after the last report, the peer has not applied it. */
+const reportGapMs = 15_000
 
 export class MissingPins {
   readonly #parts: MissingPinsParts
@@ -52,9 +52,9 @@ export class MissingPins {
     for (let last: readonly Cid[] = []; ; ) {
       // Report a pin only if it was missing at two checks. Most new pins are fetched before that.
       const before = new Set(last)
-      last = await this.#look()
+      last = await this.#check()
       this.#own = last.filter(cid => before.has(cid))
-      await clock.sleep(lookMs, { signal: stop })
+      await clock.sleep(intervalMs, { signal: stop })
     }
   }
 
@@ -62,17 +62,17 @@ export class MissingPins {
   wasWithout(peer: PeerId, cid: Cid): boolean {
     const last = this.#parts.known(peer)
     if (last === undefined) return false
-    const heardMs = this.#parts.clock.monotonicMs() - last.ageMs
-    return last.report.missing?.includes(cid) === true || (this.#added.get(cid) ?? 0) > heardMs + silentMs
+    const reportedMs = this.#parts.clock.monotonicMs() - last.ageMs
+    return last.report.missing?.includes(cid) === true || (this.#added.get(cid) ?? 0) > reportedMs + reportGapMs
   }
 
-  async #look(): Promise<readonly Cid[]> {
+  async #check(): Promise<readonly Cid[]> {
     const missing: Cid[] = []
-    let looked = 0
+    let checked = 0
     for (const [cid, { status }] of this.#parts.tracker.operations()) {
       if (status !== 'pinning' && status !== 'pin_queued' && status !== 'pin_error') continue
       if (!(await this.#parts.isRecorded(cid))) missing.push(cid)
-      if (++looked === lookedMax || missing.length === toldMax) break
+      if (++checked === checkedMax || missing.length === reportedMax) break
     }
     return missing
   }

@@ -1,7 +1,7 @@
-/** Pages of the pins, as a table shows them: what was agreed, and how each copy is. */
+/** Serves a table of pins page by page, with the size of each pin and the status of each copy. */
 import type { ListOptions } from '../../src/api.ts'
 import { invalid } from '../../src/errors.ts'
-import { type Abortable, Limit, unlessAborted } from '../../src/runtime/lifetime.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { type CidPattern, matchesCid, tryCidPattern } from '../../src/text/cid-pattern.ts'
 import { cidBytes, tryCid } from '../../src/text/codec.ts'
 import {
@@ -20,19 +20,17 @@ import { compare, isEmpty, meets, type PageOptions, type PinFinder } from '../st
 import { isNamePlace, placeOf } from '../state/pin-rows.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Criteria } from '../state/search-run.ts'
-import type { CidPage } from './cid-search.ts'
-import type { Copy } from './copies.ts'
+import { type CidPage, pinsOf } from './cid-pages.ts'
+import { operationStatuses } from './copy.ts'
 import type { KnownPeer } from './enough-copies.ts'
-import type { ShortPins } from './shortage.ts'
-import type { CopiesOnPeer, ShownCopies } from './shown-copies.ts'
-import type { Unsettled } from './unsettled.ts'
+import type { ShortageCounter } from './shortage.ts'
+import { type CopiesView, exceptionalCids } from './view.ts'
 
 export interface PinTableParts {
   readonly finder: Pick<PinFinder, 'page'>
   readonly pinset: Pick<Pinset, 'get'>
-  readonly shown: Pick<ShownCopies, 'on'>
-  readonly unsettled: Pick<Unsettled, 'of'>
-  readonly shortPins: Pick<ShortPins, 'list'>
+  readonly view: Pick<CopiesView, 'readQuickly'>
+  readonly shortPins: Pick<ShortageCounter, 'list'>
   readonly cidsLike: (pattern: CidPattern, after: Cid | null) => Promise<CidPage>
   /** All members, sorted by id. */
   readonly members: () => readonly KnownPeer[]
@@ -42,18 +40,8 @@ export interface PinTableParts {
 
 /** Pins on a page. */
 const limitDefault = 50
-/** Time for a page of copies in a state that many have. It ends with the pins that were found until then. */
-const lookMs = 300
-const answerMs = 1_000
-/** States of copies that wait, run or have failed. The peers can name all of them. */
-const unsettled: ReadonlySet<Status> = new Set([
-  'pin_error',
-  'unpin_error',
-  'pinning',
-  'unpinning',
-  'pin_queued',
-  'unpin_queued'
-] as const satisfies readonly Status[])
+/** Time limit of a filtered scan. The page then ends with the pins found so far. */
+const scanMs = 300
 
 /** Where a page begins, and how many pins the pages before it had. */
 interface Cursor {
@@ -61,13 +49,13 @@ interface Cursor {
   readonly seen: number
 }
 
-interface Found {
+interface Matches {
   readonly pins: readonly ShownPin[]
   readonly next: Uint8Array | null
   /** `null` if it is not known. */
   readonly total: number | null
   /** Pins that are known to match, if the total is not. */
-  readonly least?: number
+  readonly atLeast?: number
 }
 
 export class PinTable {
@@ -88,20 +76,20 @@ export class PinTable {
       ...(before !== undefined && { before })
     }
     if (query.shortage !== undefined || query.cid !== undefined) return this.#inCidOrder(query, criteria, { signal })
-    const { seen, ...wished } = wishedPage(query)
-    const options = { ...wished, signal }
-    const found = status === undefined ? await this.#page(criteria, options) : await this.#inState(new Set(status), criteria, options)
-    const { pins, next, total, least = 0 } = found
+    const { seen, ...requested } = wishedPage(query)
+    const options = { ...requested, signal }
+    const found = status === undefined ? await this.#page(criteria, options) : await this.#withStatus(new Set(status), criteria, options)
+    const { pins, next, total, atLeast = 0 } = found
     const shown = seen + pins.length
     return {
       pins,
-      total: total ?? Math.max(least, shown),
+      total: total ?? Math.max(atLeast, shown),
       isTotalExact: total !== null,
       next: next && cursorOf({ place: next, seen: shown })
     }
   }
 
-  /** A page of the pins that a count of copies names, or that a search for CIDs does. */
+  /** A page of the pins that have too few copies, or whose CIDs match a pattern. */
   async #inCidOrder(query: PinQuery, criteria: Criteria, options: Abortable): Promise<PinsPage> {
     const { pinset, shortPins, cidsLike } = this.#parts
     const { shortage, status, order, cursor, ...rest } = query
@@ -112,7 +100,7 @@ export class PinTable {
     const wanted = status && new Set(status)
     let { after, seen } = cidCursorIn(cursor)
     const pins: ShownPin[] = []
-    const endMs = performance.now() + lookMs
+    const endMs = performance.now() + scanMs
     let counted: number | null = null
     do {
       options.signal?.throwIfAborted()
@@ -136,39 +124,38 @@ export class PinTable {
     return { pins, total: total ?? seen, isTotalExact: total !== null, next: after && `${after}.${seen}` }
   }
 
-  async #page(criteria: Criteria, options: PageOptions): Promise<Found> {
+  async #page(criteria: Criteria, options: PageOptions): Promise<Matches> {
     const { pins, ...rest } = await this.#parts.finder.page(criteria, options)
     return { ...rest, pins: await this.#withCopies(pins, options) }
   }
 
-  /** One question to each holder. */
+  /** Makes one call to each holder. */
   async #withCopies(pins: readonly Pin[], { signal }: Abortable): Promise<readonly ShownPin[]> {
-    if (pins.length === 0) return []
-    const members = this.#parts.members()
-    const columns = await Promise.all(
-      members.map(async member => {
-        const held = pins.filter(pin => holds(member.id, pin))
-        const answer: CopiesOnPeer | undefined = held.length === 0 ? undefined : await this.#parts.shown.on(member, held, { signal })
-        return new Map(held.map(({ cid }, at) => [cid, { copy: answer?.copies[at], size: answer?.sizes[at] ?? null }]))
-      })
-    )
+    const reads = this.#parts.members().flatMap(member => {
+      const held = pins.filter(pin => holds(member.id, pin))
+      const read = async () =>
+        [member.name, await this.#parts.view.readQuickly(member, { pins: held, detail: 'size' }, { signal })] as const
+      return held.length === 0 ? [] : [read()]
+    })
+    const holders = await Promise.all(reads)
     return pins.map(pin => {
       const copies = new Map<PeerId, PeerStatus>()
       let size: number | null = null
-      for (const [at, member] of members.entries()) {
-        const known = columns[at]?.get(pin.cid)
-        if (known?.copy) copies.set(member.id, statusOf(member, known.copy))
-        size ??= known?.size ?? null
+      for (const [peerName, onPeer] of holders) {
+        if (!holds(onPeer.peer, pin)) continue
+        // Without the addresses of the Kubo, which would be the longest part of a page.
+        copies.set(onPeer.peer, { peerName, ipfsId: null, ipfsAddresses: [], ...onPeer.statusOf(pin) })
+        size ??= onPeer.exceptions.get(pin.cid)?.size ?? null
       }
       return { ...pin, size, copies }
     })
   }
 
-  async #inState(wanted: ReadonlySet<Status>, criteria: Criteria, options: PageOptions): Promise<Found> {
-    const few = wanted.isSubsetOf(unsettled) ? await this.#unsettled(wanted, criteria, options) : undefined
+  async #withStatus(wanted: ReadonlySet<Status>, criteria: Criteria, options: PageOptions): Promise<Matches> {
+    const few = wanted.isSubsetOf(operationStatuses) ? await this.#exceptions(wanted, criteria, options) : undefined
     if (few !== undefined) return few
-    // Many copies are in this state, or no peer can name them all.
-    const endMs = performance.now() + lookMs
+    // The status is a common one, or a peer has too many exceptions to list, so scan.
+    const endMs = performance.now() + scanMs
     const found: ShownPin[] = []
     for (let { place } = options; ; ) {
       const { pins, next } = await this.#page(criteria, { ...options, limit: pageLimitMax, place })
@@ -182,17 +169,16 @@ export class PinTable {
     }
   }
 
-  /** `undefined` if a peer has more such copies than it can name. */
-  async #unsettled(wanted: ReadonlySet<Status>, criteria: Criteria, options: PageOptions): Promise<Found | undefined> {
-    const { pinset } = this.#parts
+  /** `undefined` if a peer has more such copies than it can list. */
+  async #exceptions(wanted: ReadonlySet<Status>, criteria: Criteria, options: PageOptions): Promise<Matches | undefined> {
+    const { pinset, view } = this.#parts
     const { isByName, isReverse, place, limit, signal } = options
     const asked = this.#parts.members().filter(({ id }) => criteria.peer === undefined || criteria.peer === id)
-    const answers = await Promise.all(asked.map(member => this.#operationsOn(member, wanted, { signal })))
-    if (answers.some(answer => answer !== null && !answer.isWhole)) return undefined
-    const cids = new Set(answers.flatMap(answer => answer?.operations.map(([cid]) => cid) ?? []))
-    const pins = (await Promise.all([...cids].map(cid => pinset.get(cid)))).flatMap(pin => {
-      return pin && meets(pin, criteria) ? [{ pin, place: placeOf(pin, cidBytes(pin.cid), isByName) }] : []
-    })
+    const peers = await Promise.all(asked.map(member => view.readQuickly(member, { statuses: [...wanted] }, { signal })))
+    if (peers.some(({ isKnown, isComplete }) => isKnown && !isComplete)) return undefined
+    const pins = (await Array.fromAsync(pinsOf(pinset, exceptionalCids(peers))))
+      .filter(pin => meets(pin, criteria))
+      .map(pin => ({ pin, place: placeOf(pin, cidBytes(pin.cid), isByName) }))
     const sorted = pins.sort((one, other) => compare(one.place, other.place, isReverse))
     const rest = sorted.filter(one => place === null || compare(one.place, place, isReverse) > 0)
     const page = rest.slice(0, limit)
@@ -202,33 +188,16 @@ export class PinTable {
         options
       ),
       next: rest.length > limit ? (page.at(-1)?.place ?? null) : null,
-      total: answers.includes(null) ? null : pins.length,
-      least: pins.length
-    }
-  }
-
-  /** `null` if the peer does not answer. */
-  async #operationsOn({ id, isAlive }: KnownPeer, wanted: ReadonlySet<Status>, { signal }: Abortable) {
-    if (!isAlive) return null
-    using limit = new Limit([signal], { ms: answerMs })
-    try {
-      return await unlessAborted(this.#parts.unsettled.of(id, wanted, limit), limit.signal)
-    } catch {
-      signal?.throwIfAborted()
-      return null
+      total: peers.every(({ isKnown }) => isKnown) ? pins.length : null,
+      atLeast: pins.length
     }
   }
 }
 
-/** Whether a copy, or the one on `peer`, is in a wanted state. */
+/** Whether a copy, or the one on `peer`, has a wanted status. */
 export function isIn({ copies }: ShownPin, wanted: ReadonlySet<Status>, { peer }: Pick<PinQuery, 'peer'>): boolean {
   for (const [id, { status }] of copies) if (wanted.has(status) && (peer === undefined || peer === id)) return true
   return false
-}
-
-/** Without the addresses of the Kubo, which would be the longest part of a page. */
-function statusOf({ name }: KnownPeer, copy: Copy): PeerStatus {
-  return { peerName: name, ipfsId: null, ipfsAddresses: [], ...copy }
 }
 
 /** Without `cid`, a pattern that all CIDs match. @throws ClusterError `invalid` */

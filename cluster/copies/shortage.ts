@@ -1,41 +1,35 @@
 /**
  * Counts the pins that have fewer copies than asked for at this moment, and those of which no copy can be reached. A copy counts if its peer
- * and its Kubo answer, and if the records of the peer have been compared with that Kubo since it came back.
+ * and its Kubo answer, and if the peer has reconciled its records with that Kubo since it came back.
  *
- * The leader counts for all. A peer without a leader that counts does it itself. While everybody has everything this costs nothing, and while
- * a few pins are missing, only these are looked up. Otherwise all pins are read, at a slow pace.
- *
- * The count keeps the first CIDs of each kind, so that a few pins among millions are listed without a search. A list that is longer goes on
- * by reading the pins behind them.
+ * The leader counts for all; a peer counts itself only if no leader does. While every peer has all its pins this costs nothing, and while a
+ * few are missing only those are looked up. Otherwise the whole pinset is scanned, slowly.
  */
-import { decode, encode } from 'cborg'
-import { z } from 'zod'
 import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
-import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
-import { type Cid, type PeerId, type Pin, type Shortage, type ShortageFilter, type ShortageKind, shortageFilters } from '../../src/types.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Cid, PeerId, Pin, Shortage, ShortageFilter, ShortageKind } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { CidPage } from './cid-search.ts'
-import type { Lacking } from './lacking.ts'
-import { bytes, type LackingPage, type LackingPin } from './messages.ts'
+import { batches, type CidPage, PinTally, pinsOf, type Scan, scanPage, sortedAfter } from './cid-pages.ts'
+import { listShortage, queryPinsMax } from './endpoints.ts'
+import { type CopiesView, exceptionalCids, type PeerCopies, type Snapshot } from './view.ts'
 
 /** A member, as far as its copies are concerned. */
 export interface CopyHolder {
   readonly id: PeerId
-  /** The id of its Kubo, if it is known; else its own. Members that share a Kubo have one copy. */
+  /** The id of its Kubo if that is known, otherwise its own. Members that share a Kubo have one copy. */
   readonly kubo: string
-  /** Its copies cannot be reached, or nobody knows what its Kubo has. */
+  /** It or its Kubo does not answer, or its records have not been reconciled with that Kubo. */
   readonly isSilent: boolean
-  /** Pins wait or run there, have failed or are lost, by its last report. */
+  /** By its last report, it has pins that are queued, running, failed or lost. */
   readonly isBusy: boolean
 }
 
-export interface ShortPinsParts {
-  readonly rpc: Pick<Rpc, 'call' | 'handle'>
+export interface ShortageCounterParts {
+  readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly pinset: Pick<Pinset, 'get' | 'list' | 'count'>
-  readonly lacking: Pick<Lacking, 'of'>
+  readonly view: Pick<CopiesView, 'snapshot'>
   readonly members: () => readonly CopyHolder[]
   /** Whether `peer`, which is silent, cannot have a copy. */
   readonly wasWithout: (peer: PeerId, cid: Cid) => boolean
@@ -43,331 +37,170 @@ export interface ShortPinsParts {
   readonly isAnyUnplaced: () => boolean
   /** Lists the pins for which this peer has found no holders. `undefined` if it does not lead. */
   readonly listUnplaced: (kind: Exclude<ShortageFilter, ShortageKind>, after: Cid | null) => Promise<CidPage> | undefined
-  /** What the leader has counted: `null` while it is counting, `undefined` if there is none, or if it counts nothing. */
+  /** What the leader has counted: `null` while it is counting, `undefined` if there is no leader that counts. */
   readonly ofLeader: () => Shortage | null | undefined
   readonly leader: () => PeerId | null
   readonly clock: Clock
 }
 
-const lookMs = 1_000
-/** Reading pins takes at most this share of one processor. */
-const share = 0.25
-/** After a count, this peer rests this many times as long as the count took. */
+const intervalMs = 1_000
+/** A scan takes at most this share of one processor. */
+const scanDutyCycle = 0.25
+/** Pins that a scan reads between two pauses, which takes some milliseconds. */
+const sliceMax = 200
+/** After a count, this peer rests this many times as long as the count took, unless the members change. */
 const restFactor = 2
-/** Pins between two pauses, which take some milliseconds. */
-const turnMax = 200
-/** A peer that has not answered counts as silent for this time. */
-const muteMs = 10_000
-/** CIDs of each kind that a count keeps. */
-const keptMaxDefault = 10_000
-/** CIDs in one part of a list, and pins that are read for one. */
-const listedMax = 1_000
-const readMax = 10_000
-const answerMs = 10_000
-
-const method = 'pins/short'
-const question = z.tuple([z.enum(shortageFilters), bytes.nullable()])
-const answer = z.tuple([z.array(bytes), bytes.nullable(), z.number().nullable()])
 
 interface Count {
-  /** The members as they were. If one of them comes or goes, the figures are wrong from one moment to the next. */
-  readonly basis: string
+  /** The members at the start. The count is invalid as soon as one of them comes or goes. */
+  readonly membersKey: string
   readonly atMs: number
-  readonly figures: Omit<Shortage, 'ageMs'>
-  /** The first pins of each kind, in the order of CID bytes. */
-  readonly kept: Readonly<Record<ShortageKind, readonly Cid[]>>
+  readonly pins: number
+  readonly tallies: Readonly<Record<ShortageKind, PinTally>>
 }
 
-export class ShortPins {
-  readonly #parts: ShortPinsParts
-  #count: Count | null = null
-  readonly #muteUntilMs = new Map<PeerId, number>()
+export class ShortageCounter {
+  readonly #parts: ShortageCounterParts
+  readonly #keptMax: number | undefined
+  #last: Count | null = null
 
-  readonly #keptMax: number
-
-  constructor(parts: ShortPinsParts, { keptMax = keptMaxDefault } = {}) {
+  /** @param settings.keptMax CIDs of each kind that are listed without a scan. For tests */
+  constructor(parts: ShortageCounterParts, { keptMax }: { readonly keptMax?: number } = {}) {
     this.#parts = parts
     this.#keptMax = keptMax
   }
 
-  /** Answers calls from other members. */
   start(): void {
-    this.#parts.rpc.handle(method, async (_from, payload, { signal }) => {
-      const [kind, after] = question.parse(decode(payload))
-      const { cids, next, total } = await this.#ownList(kind, after && cidFromBytes(after), { signal })
-      return encode([cids.map(cidBytes), next && cidBytes(next), total])
-    })
+    listShortage.serve(this.#parts.rpc, ({ kind, after }, options) => this.#listHere(kind, after, options))
   }
 
   /** What this peer has counted, for its report. `null` while that is unknown. */
   get own(): Shortage | null {
-    const { clock } = this.#parts
     const count = this.#validCount()
-    return count && { ...count.figures, ageMs: Math.round(clock.monotonicMs() - count.atMs) }
+    if (count === null) return null
+    const { short, unreachable, arriving } = count.tallies
+    const ageMs = Math.round(this.#parts.clock.monotonicMs() - count.atMs)
+    return { pins: count.pins, short: short.count, unreachable: unreachable.count, arriving: arriving.count, ageMs }
   }
 
   /** The figures of the cluster. `null` while they are being counted. */
   get current(): Shortage | null {
-    const told = this.#parts.ofLeader()
-    return told === undefined ? this.own : told
+    const reported = this.#parts.ofLeader()
+    return reported === undefined ? this.own : reported
   }
 
   /**
-   * A part of the pins that {@link current}, or a problem, counts as `kind`, from behind `after`.
+   * One page of the pins that {@link current}, or a problem, counts as `kind`.
    *
-   * @throws ClusterError `not_ready` if a peer has just stopped answering, or if only the leader has the list and does not give it
+   * @throws ClusterError `not_ready` if only the leader has the list, and does not answer
    */
   async list(kind: ShortageFilter, after: Cid | null, { signal }: Abortable = {}): Promise<CidPage> {
     const { rpc, ofLeader } = this.#parts
     const leader = ofLeader() === undefined ? null : this.#parts.leader()
-    if (leader === null) return this.#ownList(kind, after, { signal })
-    try {
-      const reply = await rpc.call(leader, method, encode([kind, after && cidBytes(after)]), { signal: deadline(answerMs, signal) })
-      const [cids, next, total] = answer.parse(decode(reply))
-      return { cids: cids.map(cidFromBytes), next: next && cidFromBytes(next), total }
-    } catch {
-      signal?.throwIfAborted()
-      // The leader is gone, or has a version that does not know the call.
-      return this.#ownList(kind, after, { signal })
-    }
+    const fallback = () => this.#listHere(kind, after, { signal })
+    return leader === null ? fallback() : listShortage.callOr(rpc, leader, { kind, after }, { signal, fallback })
   }
 
   async run(stop: AbortSignal): Promise<void> {
     const { clock, ofLeader } = this.#parts
-    let restUntilMs = 0
-    for (; ; await clock.sleep(lookMs, { signal: stop })) {
-      if (ofLeader() !== undefined) {
-        this.#count = null
-        continue
+    for (let restUntilMs = 0; ; await clock.sleep(intervalMs, { signal: stop })) {
+      const startMs = clock.monotonicMs()
+      if (ofLeader() !== undefined) this.#last = null
+      else if (this.#validCount() === null || startMs >= restUntilMs) {
+        this.#last = await this.#count({ signal: stop })
+        restUntilMs = startMs + (1 + restFactor) * (clock.monotonicMs() - startMs)
       }
-      const members = this.#members()
-      const basis = basisOf(members)
-      const beganMs = clock.monotonicMs()
-      if (basis === this.#count?.basis && beganMs < restUntilMs) continue
-      const counted = await this.#look(members, { signal: stop })
-      if (counted === null) continue
-      this.#count = { basis, atMs: beganMs, ...counted }
-      const endedMs = clock.monotonicMs()
-      restUntilMs = endedMs + restFactor * (endedMs - beganMs)
     }
-  }
-
-  #members(): readonly CopyHolder[] {
-    const nowMs = this.#parts.clock.monotonicMs()
-    return this.#parts.members().map(member => ((this.#muteUntilMs.get(member.id) ?? 0) > nowMs ? { ...member, isSilent: true } : member))
   }
 
   #validCount(): Count | null {
-    return this.#count?.basis === basisOf(this.#members()) ? this.#count : null
+    return this.#last?.membersKey === keyOf(this.#parts.members()) ? this.#last : null
   }
 
-  async #ownList(kind: ShortageFilter, after: Cid | null, options: Abortable): Promise<CidPage> {
+  async #listHere(kind: ShortageFilter, after: Cid | null, options: Abortable): Promise<CidPage> {
+    const { pinset, listUnplaced } = this.#parts
     if (kind === 'stuck' || kind === 'unplaced') {
-      const page = this.#parts.listUnplaced(kind, after)
+      const page = listUnplaced(kind, after)
       if (page !== undefined) return page
       throw new ClusterError({ code: 'not_ready' }, 'only the leader lists these pins, from version 0.3.0 on: try again, or upgrade it')
     }
-    const count = this.#validCount()
-    if (count === null) return { ...(await this.#search(kind, after, options)), total: null }
-    const [kept, total] = [count.kept[kind], count.figures[kind]]
-    const first = after && cidBytes(after)
-    const from = first === null ? 0 : kept.findIndex(cid => Buffer.compare(cidBytes(cid), first) > 0)
-    const cids = from === -1 ? [] : kept.slice(from, from + listedMax)
-    if (cids.length === 0 && kept.length < total) return { ...(await this.#search(kind, after, options)), total }
-    return { cids, next: from + cids.length === total ? null : (cids.at(-1) ?? null), total }
+    const members = this.#parts.members()
+    let snapshot: Snapshot | undefined
+    const select: Scan['select'] = async pins => {
+      snapshot ??= await this.#snapshot(members, options)
+      const classify = this.#classifier(members, await snapshot.about(pins))
+      return pins.filter(pin => (kind === 'short' ? classify(pin) !== null : classify(pin) === kind))
+    }
+    return this.#validCount()?.tallies[kind].page(after, { pinset, select }) ?? scanPage(after, { pinset, select })
   }
 
-  /** Judges the next pins as a count would. */
-  async #search(kind: ShortageKind, after: Cid | null, options: Abortable): Promise<Omit<CidPage, 'total'>> {
-    try {
-      const judge = await this.#judge(this.#members(), after, options)
-      const cids: Cid[] = []
-      let read = 0
-      for await (const pin of this.#parts.pinset.list({ after: after ?? undefined })) {
-        const flaw = await judge.flawOf(pin)
-        if (flaw === kind || (flaw !== null && kind === 'short')) cids.push(pin.cid)
-        if (++read === readMax || cids.length === listedMax) return { cids, next: pin.cid }
-      }
-      return { cids, next: null }
-    } catch (error) {
-      if (error instanceof Silence) throw new ClusterError({ code: 'not_ready' }, `${error.message}: try again`, { cause: error })
-      throw error
-    }
-  }
-
-  /** @returns `null` if a peer did not answer: it counts as silent from now on */
-  async #look(members: readonly CopyHolder[], { signal }: Abortable): Promise<Pick<Count, 'figures' | 'kept'> | null> {
-    const { pinset, isAnyUnplaced } = this.#parts
-    const figures = { pins: pinset.count, short: 0, unreachable: 0, arriving: 0 }
-    const kept: Record<ShortageKind, Cid[]> = { short: [], unreachable: [], arriving: [] }
-    const isAnySilent = members.some(({ isSilent }) => isSilent)
-    if (!isAnySilent && !isAnyUnplaced() && !members.some(({ isBusy }) => isBusy)) return { figures, kept }
-    const note = (kind: ShortageKind, cid: Cid) => {
-      if (++figures[kind] <= this.#keptMax) kept[kind].push(cid)
-    }
-    try {
-      const judge = await this.#judge(members, null, { signal })
-      const isSmall = !isAnySilent && !isAnyUnplaced() && [...judge.lists.values()].every(({ isWhole }) => isWhole)
-      for await (const pin of isSmall ? this.#named(judge.lists) : this.#all({ signal })) {
-        const flaw = await judge.flawOf(pin)
-        if (flaw === null) continue
-        note('short', pin.cid)
-        if (flaw !== 'short') note(flaw, pin.cid)
-      }
-      return { figures, kept }
-    } catch (error) {
-      if (error instanceof Silence) return null
-      throw error
-    }
-  }
-
-  /** For the pins behind `first`. It throws {@link Silence}, too, if a peer does not answer. */
-  async #judge(members: readonly CopyHolder[], first: Cid | null, { signal }: Abortable): Promise<Judge> {
-    const { lacking, wasWithout, clock } = this.#parts
-    const ask = async (peer: PeerId, after: Cid | null) => {
-      try {
-        return await lacking.of(peer, after, { signal })
-      } catch (error) {
-        signal?.throwIfAborted()
-        this.#muteUntilMs.set(peer, clock.monotonicMs() + muteMs)
-        throw new Silence(peer, error)
+  /** @returns `null` if the members have changed meanwhile */
+  async #count(options: Abortable): Promise<Count | null> {
+    const { pinset, isAnyUnplaced, clock } = this.#parts
+    const members = this.#parts.members()
+    const tally = () => new PinTally({ keptMax: this.#keptMax, isSorted: true })
+    const tallies = { short: tally(), unreachable: tally(), arriving: tally() }
+    const count = { membersKey: keyOf(members), atMs: clock.monotonicMs(), pins: pinset.count, tallies }
+    const needsScan = members.some(({ isSilent }) => isSilent) || isAnyUnplaced()
+    if (!needsScan && !members.some(({ isBusy }) => isBusy)) return count
+    const snapshot = await this.#snapshot(members, options)
+    const areAllListed = !needsScan && snapshot.peers.every(({ isComplete, error }) => isComplete && error === '')
+    const pins = areAllListed ? pinsOf(pinset, sortedAfter(exceptionalCids(snapshot.peers), null)) : this.#scan(options)
+    for await (const batch of batches(pins, queryPinsMax)) {
+      if (keyOf(this.#parts.members()) !== count.membersKey) return null
+      const classify = this.#classifier(members, await snapshot.about(batch))
+      for (const pin of batch) {
+        const kind = classify(pin)
+        if (kind !== null) tallies.short.add(pin.cid)
+        if (kind !== null && kind !== 'short') tallies[kind].add(pin.cid)
       }
     }
-    const lists = members
-      .filter(({ isSilent }) => !isSilent)
-      .map(async ({ id }) => [id, new SortedPins(await ask(id, first), after => ask(id, after))] as const)
-    return new Judge({ members, lists: new Map(await Promise.all(lists)), wasWithout })
+    return count
   }
 
-  /** The pins that some peer lacks, in the order of CID bytes. */
-  async *#named(lists: ReadonlyMap<PeerId, SortedPins>): AsyncIterable<Pin> {
-    const cids = new Set([...lists.values()].flatMap(({ cids }) => cids))
-    const sorted = [...cids].map(cid => ({ cid, name: cidBytes(cid) })).sort((a, b) => Buffer.compare(a.name, b.name))
-    for (const { cid } of sorted) {
-      const pin = await this.#parts.pinset.get(cid)
-      if (pin !== undefined) yield pin
-    }
+  #snapshot(members: readonly CopyHolder[], options: Abortable): Promise<Snapshot> {
+    const ids = members.flatMap(({ id, isSilent }) => (isSilent ? [] : [id]))
+    return this.#parts.view.snapshot(ids, { detail: 'lack' }, options)
   }
 
-  async *#all({ signal }: Abortable): AsyncIterable<Pin> {
+  async *#scan({ signal }: Abortable): AsyncIterable<Pin> {
     const { pinset, clock } = this.#parts
     let read = 0
-    let beganMs = clock.monotonicMs()
+    let startMs = clock.monotonicMs()
     for await (const pin of pinset.list()) {
       yield pin
-      if (++read % turnMax !== 0) continue
-      await clock.sleep((clock.monotonicMs() - beganMs) * (1 / share - 1), { signal })
-      beganMs = clock.monotonicMs()
+      if (++read % sliceMax !== 0) continue
+      await clock.sleep((clock.monotonicMs() - startMs) * (1 / scanDutyCycle - 1), { signal })
+      startMs = clock.monotonicMs()
     }
   }
-}
 
-class Silence extends Error {
-  constructor(peer: PeerId, cause: unknown) {
-    super(`${peer} does not say which pins it lacks`, { cause })
-  }
-}
-
-/** The pins that one peer lacks, read page by page while the caller goes through all pins. */
-class SortedPins {
-  readonly #more: (after: Cid) => Promise<LackingPage>
-  #pins: readonly (LackingPin & { readonly name: Uint8Array })[] = []
-  #at = 0
-  #end: { readonly cid: Cid; readonly name: Uint8Array } | null = null
-  /** Log index up to which the peer has applied. It cannot have newer pins. */
-  applied = 0
-
-  constructor(first: LackingPage, more: (after: Cid) => Promise<LackingPage>) {
-    this.#more = more
-    this.#take(first)
-  }
-
-  get isWhole(): boolean {
-    return this.#end === null
-  }
-
-  get cids(): readonly Cid[] {
-    return this.#pins.map(({ cid }) => cid)
-  }
-
-  /** Whether the present page tells if the peer lacks the pin `name`. */
-  covers(name: Uint8Array): boolean {
-    return this.#end === null || Buffer.compare(name, this.#end.name) <= 0
-  }
-
-  async goOn(name: Uint8Array): Promise<void> {
-    while (this.#end !== null && !this.covers(name)) this.#take(await this.#more(this.#end.cid))
-  }
-
-  /** Call it in the order of CID bytes. */
-  find(name: Uint8Array): LackingPin | undefined {
-    for (; this.#at < this.#pins.length; this.#at++) {
-      const pin = this.#pins[this.#at]
-      const order = pin === undefined ? 1 : Buffer.compare(pin.name, name)
-      if (order >= 0) return order === 0 ? pin : undefined
-    }
-    return undefined
-  }
-
-  #take({ pins, next, applied }: LackingPage): void {
-    this.#pins = pins.map(pin => ({ ...pin, name: cidBytes(pin.cid) }))
-    this.#at = 0
-    this.#end = next && { cid: next, name: cidBytes(next) }
-    this.applied = applied
-  }
-}
-
-interface JudgeParts extends Pick<ShortPinsParts, 'wasWithout'> {
-  readonly members: readonly CopyHolder[]
-  readonly lists: ReadonlyMap<PeerId, SortedPins>
-}
-
-class Judge {
-  readonly #parts: JudgeParts
-  readonly #byId: ReadonlyMap<PeerId, CopyHolder>
-  readonly #everybody: readonly PeerId[]
-
-  constructor(parts: JudgeParts) {
-    this.#parts = parts
-    this.#byId = new Map(parts.members.map(member => [member.id, member]))
-    this.#everybody = [...this.#byId.keys()]
-  }
-
-  get lists(): JudgeParts['lists'] {
-    return this.#parts.lists
-  }
-
-  /**
-   * `arriving`: no holder has had the pin yet. `unreachable`: no copy can be reached. `short`: some can. `null`: there are enough.
-   * Call it in the order of CID bytes.
-   */
-  async flawOf({ cid, type, allocations, replicationMin, version }: Pin): Promise<ShortageKind | null> {
-    // A meta-pin only refers to other pins and has no content.
-    if (type === 'meta-pin') return null
-    const { lists, wasWithout } = this.#parts
-    const name = cidBytes(cid)
-    for (const list of lists.values()) if (!list.covers(name)) await list.goOn(name)
-    const asked: string[] = []
-    const copies: string[] = []
-    let wasHeld = false
-    for (const id of allocations.length === 0 ? this.#everybody : allocations) {
-      const member = this.#byId.get(id)
-      const kubo = member?.kubo ?? id
-      if (!asked.includes(kubo)) asked.push(kubo)
-      const list = lists.get(id)
-      if (list === undefined) {
-        wasHeld ||= member !== undefined && !wasWithout(id, cid)
-        continue
+  /** `arriving`: no holder has had the pin yet. `unreachable`: no copy can be reached. `short`: some can. `null`: there are enough. */
+  #classifier(members: readonly CopyHolder[], peers: readonly PeerCopies[]): (pin: Pin) => ShortageKind | null {
+    const kubos = new Map(members.map(({ id, kubo }) => [id, kubo]))
+    const everyPeer = [...kubos.keys()]
+    const byPeer = new Map(peers.map(copies => [copies.peer, copies]))
+    return pin => {
+      const { cid, type, allocations, replicationMin } = pin
+      // A meta-pin only refers to other pins and has no content.
+      if (type === 'meta-pin') return null
+      const expected: string[] = []
+      const intact: string[] = []
+      let wasHeld = false
+      for (const id of allocations.length === 0 ? everyPeer : allocations) {
+        const kubo = kubos.get(id) ?? id
+        if (!expected.includes(kubo)) expected.push(kubo)
+        const copies = byPeer.get(id)
+        const lack = copies ? copies.lackOf(pin) : 'unknown'
+        if (lack === null && !intact.includes(kubo)) intact.push(kubo)
+        wasHeld ||= lack === 'lost' || (lack === 'unknown' && kubos.has(id) && !this.#parts.wasWithout(id, cid))
       }
-      const lacked = list.find(name)
-      if (lacked !== undefined) wasHeld ||= lacked.wasHeld
-      else if (version <= list.applied && !copies.includes(kubo)) copies.push(kubo)
+      if (intact.length >= Math.max(allocations.length === 0 ? 1 : replicationMin, expected.length)) return null
+      return intact.length > 0 ? 'short' : wasHeld ? 'unreachable' : 'arriving'
     }
-    if (copies.length >= Math.max(allocations.length === 0 ? 1 : replicationMin, asked.length)) return null
-    return copies.length > 0 ? 'short' : wasHeld ? 'unreachable' : 'arriving'
   }
 }
 
-function basisOf(members: readonly CopyHolder[]): string {
+function keyOf(members: readonly CopyHolder[]): string {
   return members.map(({ id, kubo, isSilent }) => `${id} ${kubo} ${isSilent}`).join()
 }

@@ -1,26 +1,20 @@
-/** Follows the copies on one member while somebody reads the feed of this peer. */
+/** Long-polls one member for the changes of its copies, while the feed of this peer has readers. */
 import { isFault, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
-import type { Rpc } from '../net/rpc.ts'
+import { ChangeLog } from '../copies/change-log.ts'
+import type { Changes } from '../copies/endpoints.ts'
+import type { CopiesView } from '../copies/view.ts'
 import type { LocalStatus } from '../tracker/tracker-api.ts'
-import type { CopyRecorder } from './copy-recorder.ts'
-import { type CopiesPage, type CopiesQuestion, copiesMethod, decodeCopies, encodeCopiesQuestion } from './messages.ts'
-import { Trail } from './trail.ts'
 
 export interface CopyTailParts {
-  readonly rpc: Pick<Rpc, 'self' | 'call'>
-  readonly recorder: Pick<CopyRecorder, 'page'>
-  readonly onNews: () => void
+  readonly view: Pick<CopiesView, 'changes'>
+  readonly onChange: () => void
   readonly clock: Clock
 }
 
 const copiesMax = 8_192
-const answerMs = 5_000
-/** The longest time for which the other peer waits for a change. */
-const waitMs = 10_000
-/** Pause between two calls. The progress of a copy is told no more often than this. */
+/** Pause between two calls, and so the shortest interval at which the progress of a copy is reported. */
 const paceMs = 300
 const retryMs = 2_000
 
@@ -28,29 +22,29 @@ export class CopyTail {
   readonly peer: PeerId
   readonly #parts: CopyTailParts
   readonly #end = new AbortController()
-  readonly #asked = Promise.withResolvers<void>()
-  #trail: Trail<Cid, LocalStatus> | undefined
-  #isWhole = false
-  #silence = 'it was not asked yet'
+  readonly #loaded = Promise.withResolvers<void>()
+  #log: ChangeLog<Cid, LocalStatus> | undefined
+  #isLoaded = false
+  #error = 'it was not asked yet'
 
   constructor(peer: PeerId, parts: CopyTailParts) {
     this.peer = peer
     this.#parts = parts
   }
 
-  /** What the member has told. `undefined` until it has told everything that it remembers. */
-  get trail(): Trail<Cid, LocalStatus> | undefined {
-    return this.#isWhole ? this.#trail : undefined
+  /** `undefined` until the member has sent all the changes that it remembers. */
+  get log(): ChangeLog<Cid, LocalStatus> | undefined {
+    return this.#isLoaded ? this.#log : undefined
   }
 
-  /** Why the member tells nothing at present. Empty if it does. */
-  get silence(): string {
-    return this.#silence
+  /** Why the member sends no changes. Empty if it does. */
+  get error(): string {
+    return this.#error
   }
 
-  /** Resolves once the member has told everything that it remembers, or does not answer. */
-  get asked(): Promise<void> {
-    return this.#asked.promise
+  /** Resolves once {@link log} is there, or the member has failed to answer. */
+  get loaded(): Promise<void> {
+    return this.#loaded.promise
   }
 
   /** Ends {@link run}. */
@@ -59,49 +53,43 @@ export class CopyTail {
   }
 
   async run(stop: AbortSignal): Promise<void> {
-    const { clock, onNews } = this.#parts
+    const { view, clock, onChange } = this.#parts
     const signal = AbortSignal.any([stop, this.#end.signal])
     let hasMore = true
     while (!signal.aborted) {
       try {
-        const page = await this.#ask({ after: this.#trail?.last ?? 0, isWaiting: !hasMore && this.#silence === '' }, { signal })
-        const wasSilent = this.#silence !== ''
-        this.#take(page)
+        const request = { after: this.#log?.last ?? 0, isWaiting: !hasMore && this.#error === '' }
+        const page = await view.changes(this.peer, request, { signal })
+        const hadFailed = this.#error !== ''
+        this.#apply(page)
         hasMore = page.hasMore
         if (!hasMore) {
-          this.#isWhole = true
-          this.#asked.resolve()
+          this.#isLoaded = true
+          this.#loaded.resolve()
         }
-        if (page.copies.length > 0 || wasSilent) onNews()
+        if (page.copies.length > 0 || hadFailed) onChange()
         if (!hasMore) await clock.sleep(paceMs, { signal })
       } catch (error) {
         if (signal.aborted) return
-        this.#silence = reasonOf(error)
-        this.#asked.resolve()
+        this.#error = reasonOf(error)
+        this.#loaded.resolve()
         await clock.sleep(retryMs, { signal }).catch(() => {})
       }
     }
   }
 
-  async #ask(question: CopiesQuestion, { signal }: Abortable): Promise<CopiesPage> {
-    const { rpc, recorder } = this.#parts
-    if (this.peer === rpc.self) return recorder.page(question, { signal })
-    const limitMs = question.isWaiting ? answerMs + waitMs : answerMs
-    return decodeCopies(await rpc.call(this.peer, copiesMethod, encodeCopiesQuestion(question), { signal: deadline(limitMs, signal) }))
-  }
-
-  #take({ from, at, copies }: CopiesPage): void {
-    const after = this.#trail?.last ?? 0
-    // The member has started again since, or has forgotten some changes.
-    if (this.#trail === undefined || from > after || at < after) this.#trail = new Trail({ from, max: copiesMax })
-    for (const copy of copies) this.#trail.add(copy.at, copy.cid, copy.status)
-    this.#trail.reach(at)
-    this.#silence = ''
+  #apply({ from, at, copies }: Changes): void {
+    const after = this.#log?.last ?? 0
+    // The member has restarted since the last call, or has dropped some changes.
+    if (this.#log === undefined || from > after || at < after) this.#log = new ChangeLog({ from, max: copiesMax })
+    for (const copy of copies) this.#log.add(copy.at, copy.cid, copy.status)
+    this.#log.advanceTo(at)
+    this.#error = ''
   }
 }
 
 function reasonOf(error: unknown): string {
   // The answer of a peer that does not know the call.
-  if (isFault(error, 'not_ready')) return 'it is still starting, or has a version that does not tell changes of copies'
+  if (isFault(error, 'not_ready')) return 'it is still starting, or has a version that does not report changes of copies'
   return `it does not answer: ${messageOf(error)}`
 }

@@ -1,26 +1,26 @@
 /**
- * How far a reader is. The log index of the pins is the same on every peer, and copies and events are numbered by the peer that has them, so
- * any peer can go on where another one has stopped.
+ * A reader's position in the feed. The log index of the pins is the same on every peer, and copies and events are numbered by the peer that
+ * has them, so a reader can resume on any peer.
  */
 import type { PeerId } from '../../src/types.ts'
 
-export interface Place {
+export interface Cursor {
   /** Log index of the last change of a pin. */
   readonly pins: number
   /** Position of the last change of a copy on each peer. */
   readonly copies: ReadonlyMap<PeerId, number>
   /** Position of the last event of each peer. */
   readonly events: ReadonlyMap<PeerId, number>
-  /** Numbers of the latest lists of peers and problems. They mean something only on this peer, and are not part of the text. */
+  /** Versions of the lists of peers and problems. They are local to this peer, and not part of the text form. */
   readonly lists: { readonly peers: number; readonly problems: number }
 }
 
-/** Characters of ids. Those at the end differ most. */
+/** Characters that are kept of each id. Peer ids share a prefix, so their ends are used. */
 const clusterLength = 8
 const peerLength = 8
 
-/** Has only characters that need no escape in a URL. */
-export function textOf({ pins, copies, events }: Place, { clusterId }: { readonly clusterId: string }): string {
+/** The text form, which needs no escaping in a URL. */
+export function formatCursor({ pins, copies, events }: Cursor, { clusterId }: { readonly clusterId: string }): string {
   const peers = [...new Set([...copies.keys(), ...events.keys()])].map(peer =>
     [peer.slice(-peerLength), (copies.get(peer) ?? 0).toString(36), (events.get(peer) ?? 0).toString(36)].join('.')
   )
@@ -28,20 +28,19 @@ export function textOf({ pins, copies, events }: Place, { clusterId }: { readonl
 }
 
 /**
- * @param text from {@link textOf}, or the plain log index of an export
+ * @param text from {@link formatCursor}, or the plain log index of an export
  * @returns `undefined` if it is neither, or comes from another cluster
  */
-export function placeOf(
+export function parseCursor(
   text: string,
   { clusterId, members }: { readonly clusterId: string; readonly members: readonly PeerId[] }
-): Omit<Place, 'lists'> | undefined {
-  const nobody = { copies: new Map<PeerId, number>(), events: new Map<PeerId, number>() }
-  if (/^\d{1,15}$/.test(text)) return { pins: Number(text), ...nobody }
+): Omit<Cursor, 'lists'> | undefined {
+  const [copies, events] = [new Map<PeerId, number>(), new Map<PeerId, number>()]
+  if (/^\d{1,15}$/.test(text)) return { pins: Number(text), copies, events }
   const [head = '', ...rest] = text.split('_')
   const [cluster, index = ''] = head.split('.')
   if (cluster !== clusterId.slice(0, clusterLength) || !isNumber(index)) return undefined
   const byEnd = new Map(members.map(peer => [peer.slice(-peerLength), peer]))
-  const { copies, events } = nobody
   for (const part of rest) {
     const [end = '', copy = '', event = ''] = part.split('.')
     const peer = byEnd.get(end)

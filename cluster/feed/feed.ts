@@ -1,66 +1,66 @@
-/** The feed of changes for readers: it begins to watch the cluster with the first one, ends with the last one, and gives each what he asked for. */
+/** The feed of changes. It runs a broadcaster from the first reader until the last one leaves, and applies each reader's filter. */
 import type { Change, FeedFilter, FeedOptions, FeedPage, ResetItem } from '../../src/feed.ts'
 import { unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { placeOf, textOf } from './cursor.ts'
-import type { MadePage } from './page-maker.ts'
-import { pinTrail } from './pin-trail.ts'
+import { Broadcaster, type BroadcasterParts } from './broadcaster.ts'
+import { formatCursor, parseCursor } from './cursor.ts'
+import type { Page } from './page-builder.ts'
+import { recordPinChanges } from './pin-log.ts'
 import { UnreadCopies } from './unread-copies.ts'
-import { Watch, type WatchParts } from './watch.ts'
 
-export interface FeedParts extends Omit<WatchParts, 'pins' | 'pinset'> {
+export interface FeedParts extends Omit<BroadcasterParts, 'pins' | 'pinset'> {
   readonly pinset: Pick<Pinset, 'get' | 'index' | 'onChange' | 'onReplaced'>
   readonly clusterId: () => string
   /** @throws ClusterError `not_ready` */
   readonly requireState: () => void
 }
 
-/** A reader whose filter leaves nothing over gets an empty page after this time, as a sign of life. */
-const lifeMs = 4_000
+/** A reader whose filter matches nothing gets an empty page after this time, as a heartbeat. */
+const heartbeatMs = 4_000
 
 export class Feed implements AsyncDisposable {
-  readonly #parts: WatchParts & FeedParts
+  readonly #parts: BroadcasterParts & FeedParts
   readonly #opened = new DisposableStack()
-  /** Pages as readers get them. */
-  readonly #shown = new WeakMap<MadePage, FeedPage>()
-  /** What is left of pages, by filter. */
+  /** Each page in its public form, shared by all readers. */
+  readonly #published = new WeakMap<Page, FeedPage>()
+  /** The filtered forms of each page, by filter. */
   readonly #filtered = new WeakMap<FeedPage, Map<string, FeedPage>>()
-  #watch: Watch | undefined
+  #broadcaster: Broadcaster | undefined
   #ending: Promise<void> = Promise.resolve()
 
   constructor(parts: FeedParts) {
-    const pins = pinTrail(parts.pinset, { opened: this.#opened, onNews: () => this.#watch?.wake() })
+    const pins = recordPinChanges(parts.pinset, { opened: this.#opened, onChange: () => this.#broadcaster?.wake() })
     this.#parts = { ...parts, pins }
   }
 
   async *pages({ since, signal, ...filter }: FeedOptions = {}): AsyncGenerator<FeedPage, void, undefined> {
     const { requireState, members, clock } = this.#parts
     requireState()
-    if (this.#watch === undefined || this.#watch.hasEnded) this.#watch = new Watch(this.#parts)
-    const watch = this.#watch
-    watch.readers++
+    if (this.#broadcaster === undefined || this.#broadcaster.hasEnded) this.#broadcaster = new Broadcaster(this.#parts)
+    const broadcaster = this.#broadcaster
+    broadcaster.readers++
     try {
-      await unlessLeft(watch.ready, signal)
-      const known = since === undefined ? undefined : placeOf(since, { ...this.#cluster, members: members().map(({ id }) => id) })
-      let page = watch.enter(known)
-      if (known === undefined) page = { ...page, items: [beginning(since), ...page.items] }
+      await unlessAborted(broadcaster.ready, signal)
+      const known = since === undefined ? undefined : parseCursor(since, { ...this.#cluster, members: members().map(({ id }) => id) })
+      let page = broadcaster.enter(known)
+      if (known === undefined) page = { ...page, items: [initialReset(since), ...page.items] }
       const unread = new UnreadCopies(clock)
-      page = unread.in(page)
-      let toldMs = Number.NEGATIVE_INFINITY
+      page = unread.addResets(page)
+      let sentMs = Number.NEGATIVE_INFINITY
       for (;;) {
-        const shown = this.#filter(this.#show(page), filter)
-        if (shown.items.length > 0 || clock.monotonicMs() - toldMs >= lifeMs) {
-          yield shown
-          toldMs = clock.monotonicMs()
+        const published = this.#filter(this.#publish(page), filter)
+        if (published.items.length > 0 || clock.monotonicMs() - sentMs >= heartbeatMs) {
+          yield published
+          sentMs = clock.monotonicMs()
         }
-        page = unread.in(await unlessLeft(watch.after(page.place), signal))
+        page = unread.addResets(await unlessAborted(broadcaster.after(page.cursor), signal))
         requireState()
       }
     } finally {
-      if (--watch.readers === 0) {
-        if (this.#watch === watch) this.#watch = undefined
-        this.#ending = Promise.all([this.#ending, watch[Symbol.asyncDispose]()]).then(() => {})
+      if (--broadcaster.readers === 0) {
+        if (this.#broadcaster === broadcaster) this.#broadcaster = undefined
+        this.#ending = Promise.all([this.#ending, broadcaster[Symbol.asyncDispose]()]).then(() => {})
       }
     }
   }
@@ -69,12 +69,12 @@ export class Feed implements AsyncDisposable {
     return { clusterId: this.#parts.clusterId() }
   }
 
-  #show(page: MadePage): FeedPage {
-    const known = this.#shown.get(page)
+  #publish(page: Page): FeedPage {
+    const known = this.#published.get(page)
     if (known) return known
-    const shown = { items: page.items, place: textOf(page.place, this.#cluster), missing: page.missing }
-    this.#shown.set(page, shown)
-    return shown
+    const published = { items: page.items, place: formatCursor(page.cursor, this.#cluster), missing: page.missing }
+    this.#published.set(page, published)
+    return published
   }
 
   #filter(page: FeedPage, filter: FeedFilter): FeedPage {
@@ -89,16 +89,12 @@ export class Feed implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#opened[Symbol.dispose]()
-    await Promise.all([this.#ending, this.#watch?.[Symbol.asyncDispose]()])
+    await Promise.all([this.#ending, this.#broadcaster?.[Symbol.asyncDispose]()])
   }
 }
 
-function unlessLeft<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  return signal ? unlessAborted(work, signal) : work
-}
-
-function beginning(since: string | undefined): ResetItem {
-  const reason = since === undefined ? 'the feed begins here' : 'the place where this reader was means nothing here'
+function initialReset(since: string | undefined): ResetItem {
+  const reason = since === undefined ? 'the feed begins here' : 'the cursor of this reader is not valid here'
   return { kind: 'reset', lists: ['pins', 'copies'], peer: null, reason }
 }
 

@@ -121,7 +121,9 @@ function pinsNowhere(peers: Peers, reportOf: ReportOf): DetectedProblem[] {
   const present = peers.filter(({ id, role }) => role !== 'unreachable' && reportOf(id)?.lost?.nowhere !== undefined)
   const reported = present.flatMap(({ id }) => reportOf(id)?.lost?.nowhere ?? [])
   const named = [...new Set(reported.flatMap(({ named }) => named))]
-  const count = Math.max(named.length, ...reported.map(({ count }) => count))
+  // Several holders may count one pin, but it is in the share of only one. Peers of 0.2.0 report no share.
+  const shares = reported.reduce((sum, { share = 0 }) => sum + share, 0)
+  const count = Math.max(shares, named.length, ...reported.map(({ count }) => count))
   if (named.length === 0) return []
   const silent = peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '').map(({ name }) => name)
   const where = silent.length === 0 ? 'no peer' : `no peer that answers (${silent.join(', ')} may have ${count === 1 ? 'it' : 'them'})`

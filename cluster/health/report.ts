@@ -49,8 +49,8 @@ const shape = z.object({
       count: z.number(),
       /** Those among them with blocks that its Kubo cannot read. */
       unreadable: z.number().optional(),
-      /** Those among them of which no peer has a complete copy: their number, and the first few. */
-      nowhere: z.object({ count: z.number(), named: z.array(z.string()) }).optional()
+      /** Those among them of which no peer has a complete copy: their number, how many of those no peer with a lower id has lost too, and the first few. */
+      nowhere: z.object({ count: z.number(), share: z.number().optional(), named: z.array(z.string()) }).optional()
     })
     .optional(),
   counts: z.object({ queued: z.number(), pinning: z.number(), failed: z.number(), unpinning: z.number(), pinned: z.number() }),

@@ -1,16 +1,15 @@
-/** Builds what this peer knows of copies on all peers, and what repairs or cancels them. */
-import { Cancelling } from '../copies/cancelling.ts'
+/** Builds the view of the copies on all peers, its readers, and the calls that serve it. */
+import type { FollowOptions } from '../../src/api.ts'
+import type { Cid } from '../../src/types.ts'
 import { cidsLike } from '../copies/cid-search.ts'
-import { Copies } from '../copies/copies.ts'
-import { Lacking } from '../copies/lacking.ts'
 import { serveOlderPeers } from '../copies/legacy.ts'
+import { serveLocalCopies } from '../copies/local-copies.ts'
 import { LostPins } from '../copies/lost-pins.ts'
 import { PinTable } from '../copies/pin-table.ts'
 import { Recovery } from '../copies/recovery.ts'
-import { ShownCopies } from '../copies/shown-copies.ts'
 import { PinStatuses } from '../copies/status.ts'
-import { Unsettled } from '../copies/unsettled.ts'
-import { Following } from '../copies/wait.ts'
+import { CopiesView } from '../copies/view.ts'
+import { waitForCopies } from '../copies/wait.ts'
 import { Sizes } from '../kubo/sizes.ts'
 import type { Network } from '../net/network.ts'
 import { PinFinder } from '../state/pin-finder.ts'
@@ -35,55 +34,34 @@ interface Given {
 
 export type CopiesParts = ReturnType<typeof buildCopies>
 
-export function buildCopies({ self, clock }: Basis, { network, state, pinset, agreed, ipfs, peers: { roster }, later }: Given) {
+export function buildCopies({ self, clock }: Basis, { network: rpc, state, pinset, agreed, ipfs, peers: { roster }, later }: Given) {
   const { consensus, members, requireState } = agreed
-  const { tracker, holdings, desired, verifier, isLost } = ipfs
-  const shared = { rpc: network, pinset, tracker }
-  const copies = new Copies({ ...shared, clock })
-  const unsettled = new Unsettled({ rpc: network, tracker, applied: () => consensus.status().applied })
-  const lacking = new Lacking({
-    ...shared,
-    holdings,
-    copies,
-    wanted: options => desired.wanted(options),
-    wish: cid => desired.wish(cid),
-    applied: () => consensus.status().applied
-  })
-  const statuses = new PinStatuses({ self, pinset, copies, unsettled, clock, members: () => roster.peers, requireState })
-  const recovery = new Recovery({ ...shared, statuses, members })
+  const { tracker, holdings: records, verifier, isLost } = ipfs
+  const view = new CopiesView({ rpc, clock })
+  const reader = { self, pinset, view, clock, members: () => roster.peers, requireState }
+  const statuses = new PinStatuses(reader)
+  const recovery = new Recovery({ rpc, pinset, tracker, statuses, members })
   const index = new SearchIndex({ pinset })
-  const finder = new PinFinder({ state, pinset, index })
-  const shown = new ShownCopies({ ...shared, copies, sizes: new Sizes(ipfs), clock })
-  const cancelling = new Cancelling({ ...shared, statuses, members })
   return {
-    copies,
-    lacking,
+    view,
     statuses,
     recovery,
-    cancelling,
     table: new PinTable({
-      finder,
-      pinset,
-      shown,
-      unsettled,
+      ...reader,
+      finder: new PinFinder({ state, pinset, index }),
       shortPins: { list: (...args) => later.parts.shortPins.list(...args) },
-      cidsLike: (pattern, after) => cidsLike(state, pattern, after),
-      members: () => roster.peers,
-      requireState
+      cidsLike: (pattern, after) => cidsLike(state, pattern, after)
     }),
-    following: new Following({ pinset, copies, clock, members: () => roster.peers, requireState }),
-    lost: new LostPins({ self, tracker, pinset, copies, isLost, members, onChange: () => later.parts.reporter.schedule(), clock }),
-    /** Answers calls from other members. */
+    wait: (cid: Cid, options?: FollowOptions) => waitForCopies(reader, cid, options),
+    lost: new LostPins({ ...reader, tracker, isLost, members, onChange: () => later.parts.reporter.schedule() }),
+    /** Begins to answer calls. */
     start() {
-      copies.start()
-      lacking.start()
-      shown.start()
-      ipfs.subscriptions.use(index.start())
-      unsettled.start()
+      serveLocalCopies({ rpc, pinset, tracker, records, sizes: new Sizes(ipfs), applied: () => consensus.status().applied, clock })
+      // COMPAT(0.2.0): remove this line after the next release.
+      serveOlderPeers(rpc, { pinset, tracker })
       verifier.start()
-      serveOlderPeers(network)
       recovery.start()
-      cancelling.start()
+      ipfs.subscriptions.use(index.start())
     }
   }
 }

@@ -1,6 +1,7 @@
 /** Builds the feed of changes. */
 import type { Overview } from '../../src/types.ts'
-import { CopyRecorder } from '../feed/copy-recorder.ts'
+import { ChangeRecorder } from '../copies/change-recorder.ts'
+import { CopiesView } from '../copies/view.ts'
 import { Feed } from '../feed/feed.ts'
 import type { Events } from '../health/events.ts'
 import type { Network } from '../net/network.ts'
@@ -24,10 +25,8 @@ export function buildFeed(
   { self, clock, opened }: Basis,
   { network: rpc, pinset, agreed: { consensus, requireState }, ipfs: { tracker, desired }, peers: { roster }, events, overview }: Given
 ): Feed {
-  const recorder = opened.use(new CopyRecorder({ rpc, tracker, wish: cid => desired.wish(cid), clock }))
-  recorder.start()
+  opened.use(new ChangeRecorder({ rpc, tracker, wish: cid => desired.wish(cid), clock })).start()
+  const view = new CopiesView({ rpc, clock })
   const clusterId = () => consensus.status().clusterId
-  return opened.use(
-    new Feed({ self, rpc, recorder, pinset, events, members: () => roster.peers, overview, clusterId, requireState, clock })
-  )
+  return opened.use(new Feed({ self, view, pinset, events, members: () => roster.peers, overview, clusterId, requireState, clock }))
 }

@@ -3,7 +3,7 @@ import { statfs } from 'node:fs/promises'
 import type { NoticeReceiver } from '../../src/notice.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
-import { type CopyHolder, ShortPins } from '../copies/shortage.ts'
+import { type CopyHolder, ShortageCounter } from '../copies/shortage.ts'
 import { Agreement } from '../health/agreement.ts'
 import { DiskSpace } from '../health/disk-space.ts'
 import { Episodes, emitAlerts, type Membership } from '../health/episodes.ts'
@@ -24,7 +24,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
   const { consensus, members, whyNot, isLeader } = core.agreed
   const { tracker, informer, missing } = core.ipfs
   const { roster, absences, duties, secrets } = sources.peers
-  const { lost, lacking } = sources.copies
+  const { lost, view } = sources.copies
   const { upkeep, entrance, notify } = sources
   const status = () => consensus.status()
   const agreement = new Agreement({ applied: () => status().applied, hashAt: index => pinset.hashAt(index), log })
@@ -32,17 +32,17 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
     const { bsize, blocks, bavail } = await statfs(settings.dataFolder)
     return { freeBytes: bavail * bsize, bytes: blocks * bsize }
   })
-  const shortPins = new ShortPins({
+  const shortPins = new ShortageCounter({
     rpc: network,
     leader: () => status().leader,
     pinset,
-    lacking,
+    view,
     members: () => {
       const own = {
         kuboError: tracker.kuboError || informer.identity.error,
         recordsAgeMs: tracker.recordsAgeMs,
         counts: tracker.counts(),
-        lost: lost.word
+        lost: lost.reportSection
       }
       return roster.peers.map(peer => copyHolder(peer, peer.id === self ? own : monitor.of(peer.id)?.report))
     },
@@ -50,7 +50,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
     isAnyUnplaced: () => upkeep.upkeep.short.count > 0,
     listUnplaced(kind, after) {
       if (!isLeader()) return undefined
-      return kind === 'stuck' ? upkeep.restoring.listStuck(after) : upkeep.upkeep.listShort(after)
+      return kind === 'stuck' ? upkeep.repinner.listStuck(after) : upkeep.upkeep.listShort(after)
     },
     ofLeader() {
       const { leader } = status()

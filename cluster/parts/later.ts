@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import type { Consensus } from '../consensus/consensus.ts'
-import type { ShortPins } from '../copies/shortage.ts'
+import type { ShortageCounter } from '../copies/shortage.ts'
 import type { ReportSender } from '../health/report-sender.ts'
 import type { Invitations } from '../peers/invitations.ts'
 import type { Roster } from '../peers/roster.ts'
@@ -22,7 +22,7 @@ export interface LaterParts {
   /** Many parts schedule a report, and the report has a section of each. */
   readonly reporter: Pick<ReportSender, 'schedule'>
   /** Pages of pins list its results, and it reads the reports. */
-  readonly shortPins: Pick<ShortPins, 'list'>
+  readonly shortPins: Pick<ShortageCounter, 'list'>
 }
 
 export class Later {

@@ -1,5 +1,5 @@
 /** Builds the report that this peer sends to the others. Fields that do not apply are left out. */
-import type { ShortPins } from '../copies/shortage.ts'
+import type { ShortageCounter } from '../copies/shortage.ts'
 import type { DiskSpace } from '../health/disk-space.ts'
 import type { Episodes } from '../health/episodes.ts'
 import type { Notices } from '../health/notices.ts'
@@ -22,8 +22,8 @@ export interface ReportSources {
 
 export function ownReport(
   { settings: { version, invitesOnly }, clock, pinset, network, agreed, ipfs }: Core,
-  { neighbours, peers: { roster, absences, removal }, copies: { lost }, upkeep: { upkeep, restoring }, strayError }: ReportSources,
-  { disk, episodes, notices, shortPins }: { disk: DiskSpace; episodes: Episodes; notices: Notices | undefined; shortPins: ShortPins }
+  { neighbours, peers: { roster, absences, removal }, copies: { lost }, upkeep: { upkeep, repinner }, strayError }: ReportSources,
+  { disk, episodes, notices, shortPins }: { disk: DiskSpace; episodes: Episodes; notices: Notices | undefined; shortPins: ShortageCounter }
 ): Report {
   const { tracker, informer, kuboSetup, proxyKubo, gateway, missing } = ipfs
   const etcdMembers = agreed.consensus.etcdMembers?.()
@@ -31,7 +31,7 @@ export function ownReport(
   const stray = strayError()
   const { kuboGoneMs } = tracker
   const counted = agreed.isLeader() ? shortPins.own : undefined
-  const { word } = restoring
+  const restoring = repinner.reportSection
   const { pinning, queued, failed, unpinning, pinned } = tracker.counts()
   return {
     ...roster.ownSummary,
@@ -43,7 +43,7 @@ export function ownReport(
     ...(kuboGoneMs !== null && { kuboGoneMs }),
     away: absences.own,
     ...(network.relayed.length > 0 && { relayed: network.relayed.map(([peer, relay]) => [peer, relay]) }),
-    ...(word && { restoring: word }),
+    ...(restoring && { restoring }),
     ...(stray !== null && { strayError: stray }),
     ...(kuboSetup.reportSection && { kuboSetup: kuboSetup.reportSection }),
     ...(proxyKubo?.error && { doorError: proxyKubo.error }),
@@ -55,7 +55,7 @@ export function ownReport(
     ...(notices && { notices: notices.reportSection }),
     ...(counted !== undefined && { shortage: counted }),
     counts: { pinning, queued, failed, unpinning, pinned },
-    ...(lost.word && { lost: lost.word }),
+    ...(lost.reportSection && { lost: lost.reportSection }),
     ...(tracker.inspectionError && { inspectionError: tracker.inspectionError }),
     inspectionAgeMs: tracker.inspectionAgeMs,
     recordsAgeMs: tracker.recordsAgeMs,

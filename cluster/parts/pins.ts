@@ -3,7 +3,7 @@ import { nameOf } from '../health/names.ts'
 import { Transfer } from '../pins/export-import.ts'
 import { ManyChanges } from '../pins/many-changes.ts'
 import { Pins } from '../pins/pins.ts'
-import { Restoring } from '../upkeep/repinning.ts'
+import { Repinner } from '../upkeep/repinning.ts'
 import { Upkeep } from '../upkeep/upkeep.ts'
 import type { CopiesParts } from './copies.ts'
 import type { Core } from './core.ts'
@@ -29,14 +29,14 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs }: Core,
 
 export type UpkeepParts = ReturnType<typeof buildUpkeep>
 
-export function buildUpkeep(core: Core, { peers, pins, copies }: { peers: PeersParts; pins: Pins; copies: CopiesParts['copies'] }) {
+export function buildUpkeep(core: Core, { peers, pins, view }: { peers: PeersParts; pins: Pins; view: CopiesParts['view'] }) {
   const { clock, log, settings, pinset, agreed, emit } = core
   const { candidates, roster, absences } = peers
   const shared = { pinset, pins, candidates, isLeader: agreed.isLeader, tell: emit, clock, log }
   return {
     upkeep: new Upkeep(shared),
-    restoring: new Restoring(
-      { ...shared, copies, awayMs: peer => absences.of(peer), nameOf: peer => nameOf(roster.peers, peer) },
+    repinner: new Repinner(
+      { ...shared, view, awayMs: peer => absences.of(peer), nameOf: peer => nameOf(roster.peers, peer) },
       settings.restoring
     )
   }

@@ -16,7 +16,7 @@ import type { DeskSettings } from '../publishing/follower-endpoint.ts'
 import type { PublisherSettings } from '../publishing/publisher.ts'
 import type { StoreSettings } from '../state/open-store.ts'
 import type { TrackerSettings } from '../tracker/tracker.ts'
-import type { RestoringSettings } from '../upkeep/repinning.ts'
+import type { RepinnerSettings } from '../upkeep/repinning.ts'
 
 export interface PeerParts {
   readonly clock: Clock
@@ -62,7 +62,7 @@ export interface PeerSettings {
   /** New members need an invitation in addition to the secret. */
   readonly invitesOnly: boolean
   readonly placement: Pick<RosterSettings, 'tags' | 'spreadOver'>
-  readonly restoring: RestoringSettings
+  readonly restoring: RepinnerSettings
   /** For tests: by default followers decide every ten minutes. */
   readonly publishing?: Partial<PublisherSettings & DeskSettings> | undefined
   readonly informerIntervalMs: number

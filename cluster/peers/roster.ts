@@ -95,7 +95,7 @@ export class Roster {
         isCordoned: duty !== 'full',
         isDraining: duty === 'drained',
         isLost: duty !== 'maintenance' && this.#parts.absences.of(id) > lostAfterMs,
-        places: spreadOver.map(name => tags[name] ?? null)
+        location: spreadOver.map(name => tags[name] ?? null)
       }
     })
   }

@@ -1,13 +1,13 @@
 /**
  * Chooses the peers that hold a pin, in proportion to their free space. The same input always gives the same result.
  *
- * Each peer gets a lot for each CID: a hash of both, weighted by free space (weighted rendezvous hashing, D. G. Thaler and C. V.
- * Ravishankar, "A Name-Based Mapping Scheme for Rendezvous", 1996). The highest lots win. So a peer with twice the space gets twice as many
+ * Each peer gets a score for each CID: a hash of both, weighted by free space (weighted rendezvous hashing, D. G. Thaler and C. V.
+ * Ravishankar, "A Name-Based Mapping Scheme for Rendezvous", 1996). The highest scores win. So a peer with twice the space gets twice as many
  * pins, and every peer that allocates a pin chooses the same holders, if they roughly agree about free space. Choosing the peer with the
  * most space instead would send every pin to that peer until it reports its space again, while the other Kubos wait.
  *
  * If peers have tags such as region and zone, each further copy goes to the region with the fewest copies of the pin, and there to the zone
- * with the fewest. The lots decide among equals.
+ * with the fewest. The scores decide among equals.
  *
  * Two differences to ipfs-cluster's balanced allocator are on purpose. A holder keeps its pins if its disk is full, because moving copies
  * away from a healthy peer takes time and gains nothing. And new replication factors take effect at once, also if they are higher.
@@ -28,24 +28,24 @@ export interface Candidate {
   readonly isLeaving?: boolean
   /** It keeps its pins and gets no new ones. */
   readonly isCordoned?: boolean
-  /** Its pins go to other peers as far as these have room, and it gets no new ones. */
+  /** Its pins go to other peers as far as these have free space, and it gets no new ones. */
   readonly isDraining?: boolean
   /** It has been away for too long, so its copies no longer count. */
   readonly isLost?: boolean
   /**
    * Its values of the tags that copies are spread over, such as region and zone, the widest first. `null` for a tag that it does not have:
-   * then it shares that place with no other peer.
+   * then it is in a failure domain of its own.
    */
-  readonly places?: readonly (string | null)[]
+  readonly location?: readonly (string | null)[]
 }
 
 export interface Placement {
   readonly cid: Cid
   readonly replicationMin: number
   readonly replicationMax: number
-  /** The present holders. Empty for a new pin, and for a pin on every peer. */
+  /** The current holders. Empty for a new pin, and for a pin on every peer. */
   readonly current: readonly PeerId[]
-  /** The replication factors are those for which the present holders were chosen. */
+  /** The replication factors are those for which the current holders were chosen. */
   readonly isUnchanged: boolean
   /** Peers to choose first, in this order. */
   readonly preferred: readonly PeerId[]
@@ -59,25 +59,25 @@ export interface Placement {
 export function allocate(placement: Placement): PeerId[] {
   const { replicationMin: min, replicationMax: max } = placement
   if (min === -1) return []
-  const byId = stayingOf(placement.candidates)
-  const living = placement.current.filter(id => isSound(byId.get(id)) && byId.get(id)?.isAlive)
-  // Keep the present holders, except those that are no longer members.
-  if (placement.isUnchanged && distinct(living, byId).length >= min) return placement.current.filter(id => byId.has(id))
+  const byId = remainingById(placement.candidates)
+  const running = placement.current.filter(id => isEligible(byId.get(id)) && byId.get(id)?.isAlive)
+  // Keep the current holders, except those that are no longer members.
+  if (placement.isUnchanged && distinct(running, byId).length >= min) return placement.current.filter(id => byId.has(id))
   const order = ranking(placement, byId)
-  const free = [...byId.values()].filter(hasRoom).map(({ id }) => id)
-  const others = free.filter(id => !living.includes(id)).toSorted(order)
-  const chosen = spread([living.toSorted(order), ...inTurns(others, placement)], { count: max, byId })
+  const free = [...byId.values()].filter(hasSpace).map(({ id }) => id)
+  const others = free.filter(id => !running.includes(id)).toSorted(order)
+  const chosen = spread([running.toSorted(order), ...preferenceGroups(others, placement)], { count: max, byId })
   if (chosen.length < min) {
     throw new ClusterError(
       { code: 'not_enough_peers', wanted: min, available: chosen.length },
-      `not enough peers to allocate CID. Needed at least: ${min}. Wanted at most: ${max}. Available candidates: ${chosen.length}. ${excuses(placement)}`
+      `not enough peers to allocate CID. Needed at least: ${min}. Wanted at most: ${max}. Available candidates: ${chosen.length}. ${exclusions(placement)}`
     )
   }
   return chosen.toSorted()
 }
 
 /**
- * Moves a pin to the peers that somebody wants to hold it, as far as these have room. They take free places first, then those of other holders.
+ * Moves a pin to the `wanted` peers, as far as these have free space. They are added up to the maximum, and then replace other holders.
  *
  * @param holders as from {@link allocate}
  * @returns the holders, sorted
@@ -87,12 +87,12 @@ export function moveTo(
   holders: readonly PeerId[],
   { replicationMax, candidates }: Pick<Placement, 'replicationMax' | 'candidates'>
 ): readonly PeerId[] {
-  const byId = stayingOf(candidates)
-  const able = wanted.filter(id => holders.includes(id) || hasRoom(byId.get(id)))
-  // Copies that are there now stay before those of peers that are away.
-  const isThere = (id: PeerId) => isSound(byId.get(id)) && byId.get(id)?.isAlive === true
-  const others = holders.filter(id => !able.includes(id)).toSorted((a, b) => Number(isThere(b)) - Number(isThere(a)))
-  return distinct([...new Set([...able, ...others])], byId)
+  const byId = remainingById(candidates)
+  const available = wanted.filter(id => holders.includes(id) || hasSpace(byId.get(id)))
+  // Holders that are reachable are kept in preference to those that are down.
+  const isReachable = (id: PeerId) => isEligible(byId.get(id)) && byId.get(id)?.isAlive === true
+  const others = holders.filter(id => !available.includes(id)).toSorted((a, b) => Number(isReachable(b)) - Number(isReachable(a)))
+  return distinct([...new Set([...available, ...others])], byId)
     .slice(0, Math.max(holders.length, replicationMax))
     .toSorted()
 }
@@ -101,8 +101,8 @@ export function moveTo(
  * Chooses new holders for an existing pin after members joined, left or failed.
  *
  * Members keep their pins, even if they are down for a moment. A lost member keeps its pins as long as there are enough holders without it.
- * Places of former members, and of members that are leaving or drained, go to living members. The number of holders stays the same, but is
- * at least the minimum.
+ * Former members, and members that are leaving or drained, are replaced by running ones. The number of holders stays the same, but is at
+ * least the minimum.
  *
  * @param options.isFilling the pin gets as many holders as its maximum allows
  * @returns the holders, sorted, or `current` itself if nothing changes. Fewer than the minimum if no more peers can take the pin, and none
@@ -112,19 +112,19 @@ export function relocate(placement: Omit<Placement, 'isUnchanged'>, { isFilling 
   const { current, replicationMin, replicationMax, candidates } = placement
   // The pin is on every peer.
   if (current.length === 0) return current
-  const byId = stayingOf(candidates)
-  const least = Math.max(1, replicationMin)
-  const most = replicationMax === -1 ? current.length : replicationMax
-  const wanted = isFilling ? Math.max(least, most) : Math.max(least, Math.min(current.length, most))
+  const byId = remainingById(candidates)
+  const min = Math.max(1, replicationMin)
+  const max = replicationMax === -1 ? current.length : replicationMax
+  const wanted = isFilling ? Math.max(min, max) : Math.max(min, Math.min(current.length, max))
   const members = current.filter(id => byId.has(id))
-  const sound = members.filter(id => isSound(byId.get(id)))
-  const kept = distinct(sound, byId).length >= least ? members.filter(id => !byId.get(id)?.isDraining) : sound
-  if (kept.length === current.length && distinct(kept, byId).length >= (isFilling ? wanted : least)) return current
+  const eligible = members.filter(id => isEligible(byId.get(id)))
+  const kept = distinct(eligible, byId).length >= min ? members.filter(id => !byId.get(id)?.isDraining) : eligible
+  if (kept.length === current.length && distinct(kept, byId).length >= (isFilling ? wanted : min)) return current
   const others = [...byId.keys()].filter(id => !members.includes(id)).toSorted(ranking(placement, byId))
-  const able = others.filter(id => hasRoom(byId.get(id)))
-  const copies = spread([kept, ...inTurns(able, placement)], { count: Math.max(wanted, kept.length), byId })
+  const available = others.filter(id => hasSpace(byId.get(id)))
+  const copies = spread([kept, ...preferenceGroups(available, placement)], { count: Math.max(wanted, kept.length), byId })
   const holders = [...copies, ...kept.filter(id => !copies.includes(id))].slice(0, Math.max(wanted, kept.length))
-  // If nobody can take these places now, the present holders keep them.
+  // If no other peer can replace them now, the current holders stay.
   holders.push(...members.filter(id => !kept.includes(id)).slice(0, Math.max(0, wanted - holders.length)))
   // A pin needs at least one holder, even if that one is full or down: it takes the pin once it can.
   if (holders.length === 0) holders.push(...[...others.filter(id => byId.get(id)?.isAlive), ...others].slice(0, 1))
@@ -158,7 +158,7 @@ function isSame(holders: readonly PeerId[], others: readonly PeerId[]): boolean 
   return holders.length === others.length && holders.every(id => others.includes(id))
 }
 
-function stayingOf(candidates: readonly Candidate[]): ReadonlyMap<PeerId, Candidate> {
+function remainingById(candidates: readonly Candidate[]): ReadonlyMap<PeerId, Candidate> {
   return new Map(candidates.filter(({ isLeaving }) => !isLeaving).map(candidate => [candidate.id, candidate]))
 }
 
@@ -168,25 +168,24 @@ export function asPresent(candidate: Candidate): Candidate {
   return isLost || isDraining ? { ...candidate, isLost: false, isDraining: false, isCordoned: true } : candidate
 }
 
-/** Whether the peer may get new pins, if it has room. */
+/** Whether the peer may get new pins, if it has free space. */
 export function canTake(candidate: Candidate): boolean {
-  return candidate.isAlive && !candidate.isLeaving && !candidate.isCordoned && isSound(candidate)
+  return candidate.isAlive && !candidate.isLeaving && !candidate.isCordoned && isEligible(candidate)
 }
 
 /** Whether the copies of this peer count. */
-function isSound(candidate: Candidate | undefined): boolean {
+function isEligible(candidate: Candidate | undefined): boolean {
   return candidate !== undefined && !candidate.isDraining && !candidate.isLost
 }
 
-function hasRoom(candidate: Candidate | undefined): boolean {
+function hasSpace(candidate: Candidate | undefined): boolean {
   return candidate !== undefined && canTake(candidate) && (candidate.freeBytes ?? 0) > 0
 }
 
 /**
- * Groups peers by preference: each preferred peer is a group of its own, so that its place does not matter. All other peers are the last
- * group.
+ * Groups peers by preference. Each preferred peer is a group of its own, so that its location does not matter; all others form the last one.
  */
-function inTurns(order: readonly PeerId[], { preferred }: Pick<Placement, 'preferred'>): readonly (readonly PeerId[])[] {
+function preferenceGroups(order: readonly PeerId[], { preferred }: Pick<Placement, 'preferred'>): readonly (readonly PeerId[])[] {
   if (preferred.length === 0) return [order]
   return [...order.filter(id => preferred.includes(id)).map(id => [id]), order.filter(id => !preferred.includes(id))]
 }
@@ -200,34 +199,34 @@ function spread(
   { count, byId }: { readonly count: number; readonly byId: ReadonlyMap<PeerId, Candidate> }
 ): PeerId[] {
   const order = distinct(groups.flat(), byId)
-  const placesOf = (id: PeerId) => byId.get(id)?.places ?? []
+  const locationOf = (id: PeerId) => byId.get(id)?.location ?? []
   const [first] = order
-  const isOnePlace = first === undefined || order.every(id => isWithin(placesOf(first), placesOf(id), Number.POSITIVE_INFINITY))
-  if (isOnePlace || order.length <= count) return order.slice(0, count)
+  const isOneLocation = first === undefined || order.every(id => sharesDomain(locationOf(first), locationOf(id), Number.POSITIVE_INFINITY))
+  if (isOneLocation || order.length <= count) return order.slice(0, count)
   const chosen: PeerId[] = []
   for (const group of groups) {
     const left = group.filter(id => order.includes(id))
     while (left.length > 0 && chosen.length < count) {
-      const crowds = left.map(id =>
-        placesOf(id).map((_, depth) => chosen.filter(other => isWithin(placesOf(other), placesOf(id), depth + 1)).length)
+      const loads = left.map(id =>
+        locationOf(id).map((_, depth) => chosen.filter(other => sharesDomain(locationOf(other), locationOf(id), depth + 1)).length)
       )
-      const best = crowds.reduce((least, crowd, at) => (isEmptier(crowd, crowds[least] ?? []) ? at : least), 0)
+      const best = loads.reduce((lowest, load, at) => (isLessLoaded(load, loads[lowest] ?? []) ? at : lowest), 0)
       chosen.push(...left.splice(best, 1))
     }
   }
   return chosen
 }
 
-/** Whether two peers have the same values in the first `depth` places. An unknown value equals nothing. */
-function isWithin(places: readonly (string | null)[], others: readonly (string | null)[], depth: number): boolean {
-  const ends = Math.min(depth, Math.max(places.length, others.length))
-  for (let at = 0; at < ends; at++) if (places[at] == null || places[at] !== others[at]) return false
+/** Whether two peers have the same values in their first `depth` location tags. An unknown value equals nothing. */
+function sharesDomain(location: readonly (string | null)[], others: readonly (string | null)[], depth: number): boolean {
+  const ends = Math.min(depth, Math.max(location.length, others.length))
+  for (let at = 0; at < ends; at++) if (location[at] == null || location[at] !== others[at]) return false
   return true
 }
 
-function isEmptier(crowd: readonly number[], other: readonly number[]): boolean {
-  const at = crowd.findIndex((count, depth) => count !== other[depth])
-  return at !== -1 && (crowd[at] ?? 0) < (other[at] ?? 0)
+function isLessLoaded(load: readonly number[], other: readonly number[]): boolean {
+  const at = load.findIndex((count, depth) => count !== other[depth])
+  return at !== -1 && (load[at] ?? 0) < (other[at] ?? 0)
 }
 
 /** Keeps only the first of several members that share a Kubo. */
@@ -239,7 +238,7 @@ function distinct(peers: readonly PeerId[], byId: ReadonlyMap<PeerId, Pick<Candi
   })
 }
 
-/** Compares two peers: preferred ones first, in the order given, then by lot, then by id. */
+/** Compares two peers: preferred ones first, in the order given, then by score, then by id. */
 function ranking(
   { cid, preferred }: Pick<Placement, 'cid' | 'preferred'>,
   byId: ReadonlyMap<PeerId, Candidate>
@@ -248,31 +247,31 @@ function ranking(
     const at = preferred.indexOf(id)
     return at === -1 ? preferred.length : at
   }
-  const lots = new Map([...byId.values()].map(({ id, freeBytes }) => [id, lot(cid, id, freeBytes)]))
-  const lotOf = (id: PeerId) => lots.get(id) ?? -1
-  return (a, b) => preference(a) - preference(b) || lotOf(b) - lotOf(a) || (a < b ? -1 : 1)
+  const scores = new Map([...byId.values()].map(({ id, freeBytes }) => [id, score(cid, id, freeBytes)]))
+  const scoreOf = (id: PeerId) => scores.get(id) ?? -1
+  return (a, b) => preference(a) - preference(b) || scoreOf(b) - scoreOf(a) || (a < b ? -1 : 1)
 }
 
 /**
- * The lot of a peer for a CID; the highest wins. The chance to win is in proportion to free space. A peer without free space gets -1, the
- * lowest lot.
+ * The score of a peer for a CID; the highest wins. The chance to win is in proportion to free space. A peer without free space gets -1, the
+ * lowest score.
  */
-function lot(cid: Cid, peer: PeerId, freeBytes: number | null): number {
+function score(cid: Cid, peer: PeerId, freeBytes: number | null): number {
   if (freeBytes === null || freeBytes <= 0) return -1
-  const drawn = hash('sha256', `${cid} ${peer}`, 'buffer').readUIntBE(0, 6)
-  return freeBytes / -Math.log((drawn + 0.5) / 2 ** 48)
+  const random = hash('sha256', `${cid} ${peer}`, 'buffer').readUIntBE(0, 6)
+  return freeBytes / -Math.log((random + 0.5) / 2 ** 48)
 }
 
-function excuses({ candidates }: Placement): string {
+function exclusions({ candidates }: Placement): string {
   const lines = candidates.flatMap(candidate => {
-    const reason = excuseOf(candidate, candidates)
+    const reason = exclusionOf(candidate, candidates)
     return reason === undefined ? [] : [`${candidate.id} ${reason}`]
   })
   return lines.length === 0 ? `The cluster has ${candidates.length} peers.` : `Left out: ${lines.join(', ')}.`
 }
 
 /** Why a peer gets no new pins, or `undefined` if it may get some. */
-export function excuseOf(
+export function exclusionOf(
   { id, isAlive, freeBytes, kuboId, isLeaving, isDraining, isCordoned }: Candidate,
   all: readonly Candidate[]
 ): string | undefined {
@@ -282,6 +281,6 @@ export function excuseOf(
   if (!isAlive) return 'does not answer'
   if (freeBytes === null) return 'does not know the free space of its Kubo'
   if (freeBytes <= 0) return 'is full'
-  const twin = kuboId == null ? undefined : all.find(other => other.id < id && other.kuboId === kuboId)
-  return twin && `has the same Kubo as ${twin.id}`
+  const sharing = kuboId == null ? undefined : all.find(other => other.id < id && other.kuboId === kuboId)
+  return sharing && `has the same Kubo as ${sharing.id}`
 }

@@ -3,7 +3,7 @@
 import { isFault } from '../../src/errors.ts'
 import { formatDuration } from '../../src/text/codec.ts'
 import type { Cid, PeerId, PeerPlacement, Pin, PinPlacement } from '../../src/types.ts'
-import { allocate, type Candidate, canTake, excuseOf, relocate } from './allocator.ts'
+import { allocate, type Candidate, canTake, exclusionOf, relocate } from './allocator.ts'
 import type { Factors } from './replication.ts'
 
 export interface ExplanationParts {
@@ -13,7 +13,7 @@ export interface ExplanationParts {
   readonly awayMs: (peer: PeerId) => number
   /** How long a member may be away before others take its pins. `null` if they never do. */
   readonly delayMs: number | null
-  /** Names of the tags whose values are in {@link Candidate.places}. */
+  /** Names of the tags whose values are in {@link Candidate.location}. */
   readonly spreadOver: readonly string[]
   /** The replication factors to use for a CID that is not pinned. */
   readonly factors: Factors
@@ -23,16 +23,17 @@ export function explained(cid: Cid, pin: Pin | undefined, parts: ExplanationPart
   const { candidates, nameOf, spreadOver, factors } = parts
   const { min, max } = pin ? { min: pin.replicationMin, max: pin.replicationMax } : factors
   const isEverywhere = pin ? pin.allocations.length === 0 : min === -1
-  const { chosen, problem } = pin || isEverywhere ? { chosen: pin?.allocations ?? [], problem: '' } : tried(cid, { min, max }, candidates)
+  const { chosen, problem } =
+    pin || isEverywhere ? { chosen: pin?.allocations ?? [], problem: '' } : tryAllocate(cid, { min, max }, candidates)
   const next = pin && !isEverywhere ? nextOf(pin, candidates) : []
   const staying = pin && !isEverywhere ? relocate({ ...pin, current: pin.allocations, preferred: [], candidates }) : chosen
-  const strangers = chosen.filter(id => !candidates.some(candidate => candidate.id === id))
+  const formerMembers = chosen.filter(id => !candidates.some(candidate => candidate.id === id))
   const peers = candidates.map((candidate): PeerPlacement => {
-    const { id, freeBytes, places = [] } = candidate
+    const { id, freeBytes, location = [] } = candidate
     const isChosen = isEverywhere || chosen.includes(id)
-    const unsaid = spreadOver.filter((_, at) => places[at] == null)
+    const untagged = spreadOver.filter((_, at) => location[at] == null)
     const unknown =
-      unsaid.length === 0 ? '' : `; it has no tag ${unsaid.join(', ')} (informer.tags.tags), so it counts as a place of its own`
+      untagged.length === 0 ? '' : `; it has no tag ${untagged.join(', ')} (informer.tags.tags), so it counts as a place of its own`
     const reason = isChosen
       ? reasonOfHolder(candidate, { isPinned: pin !== undefined, isEverywhere, stays: staying.includes(id) }, parts)
       : reasonOfOther(candidate, { chosen, next, max, candidates })
@@ -42,10 +43,10 @@ export function explained(cid: Cid, pin: Pin | undefined, parts: ExplanationPart
       isChosen,
       reason: `${reason}${unknown}`,
       freeBytes,
-      places: Object.fromEntries(spreadOver.flatMap((name, at) => (places[at] == null ? [] : [[name, places[at]]])))
+      places: Object.fromEntries(spreadOver.flatMap((name, at) => (location[at] == null ? [] : [[name, location[at]]])))
     }
   })
-  const gone = strangers.map(
+  const gone = formerMembers.map(
     (peer): PeerPlacement => ({
       peer,
       peerName: '',
@@ -58,7 +59,7 @@ export function explained(cid: Cid, pin: Pin | undefined, parts: ExplanationPart
   return { cid, isPinned: pin !== undefined, replicationMin: min, replicationMax: max, problem, peers: [...peers, ...gone] }
 }
 
-function tried(
+function tryAllocate(
   cid: Cid,
   { min, max }: Factors,
   candidates: readonly Candidate[]
@@ -78,14 +79,18 @@ function nextOf({ cid, allocations: current, replicationMin }: Pin, candidates: 
   return relocate(placement, { isFilling: true }).filter(id => !current.includes(id))
 }
 
-interface Holding {
+interface HolderState {
   readonly isPinned: boolean
   readonly isEverywhere: boolean
-  /** No other peer would take its place now. */
+  /** No other peer would replace it now. */
   readonly stays: boolean
 }
 
-function reasonOfHolder(candidate: Candidate, { isPinned, isEverywhere, stays }: Holding, { awayMs, delayMs }: ExplanationParts): string {
+function reasonOfHolder(
+  candidate: Candidate,
+  { isPinned, isEverywhere, stays }: HolderState,
+  { awayMs, delayMs }: ExplanationParts
+): string {
   const { id, isLeaving, isDraining, isLost, freeBytes } = candidate
   const away = awayMs(id) === 0 ? '' : `has been away for ${formatDuration(Math.round(awayMs(id) / 1_000) * 1_000)}`
   if (!isPinned) return 'would get it'
@@ -102,8 +107,8 @@ function reasonOfOther(
   candidate: Candidate,
   { chosen, next, max, candidates }: { chosen: readonly PeerId[]; next: readonly PeerId[]; max: number; candidates: readonly Candidate[] }
 ): string {
-  const excuse = excuseOf(candidate, candidates)
-  if (excuse !== undefined) return `${excuse}, so it gets no new pins`
+  const exclusion = exclusionOf(candidate, candidates)
+  if (exclusion !== undefined) return `${exclusion}, so it gets no new pins`
   if (!canTake(candidate)) return 'gets no new pins now'
   // Placement knows the holders. Whether they have their copies is a matter of the status.
   const why = chosen.length >= max ? 'not chosen, because the pin has as many holders as asked for' : 'not chosen now'

@@ -17,8 +17,8 @@ export interface PlanParts {
 
 /** Pins that cannot move, and are named for each peer. */
 const namedMax = 3
-/** Pins between two turns of the event loop, which take some milliseconds. */
-const turnMax = 200
+/** Pins that are read before yielding to the event loop, which takes some milliseconds. */
+const sliceMax = 200
 
 export async function planned(
   { pinset, candidates, nameOf, isOn }: PlanParts,
@@ -34,7 +34,7 @@ export async function planned(
   const isFilling = isOn && candidates.every(({ isAlive, isLost }) => isAlive && !isLost)
   let read = 0
   for await (const { cid, type, allocations: current, replicationMin, replicationMax } of pinset.list()) {
-    if (++read % turnMax === 0) await new Promise(resolve => setImmediate(resolve))
+    if (++read % sliceMax === 0) await new Promise(resolve => setImmediate(resolve))
     signal?.throwIfAborted()
     if (current.length === 0) {
       if (type !== 'meta-pin') everywhere++

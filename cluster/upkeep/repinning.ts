@@ -1,9 +1,9 @@
 /**
- * Chooses new holders for pins of members that are lost or drained, and more holders if there is room for more copies. The leader does this
+ * Chooses new holders for pins of members that are lost or drained, and more holders for pins below their maximum. The leader does this
  * for all. A member that is away keeps its pins for a while, because most members come back. If it does, this stops.
  *
  * The new holders fetch the content by themselves. A former holder removes its copy only after that (`desired.ts`), so no pin loses a copy.
- * The number of pins under way is limited, and a pin counts until its new holders have it. So a slow Kubo slows this down.
+ * The number of pins in flight is limited, and a pin counts until its new holders have it. So a slow Kubo slows this down.
  */
 
 import { ClusterError, messageOf } from '../../src/errors.ts'
@@ -12,22 +12,20 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { formatDuration } from '../../src/text/codec.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import type { CidPage } from '../copies/cid-search.ts'
-import type { Copies } from '../copies/copies.ts'
-import { fingerprint, underWay } from '../copies/messages.ts'
+import { type CidPage, PinTally } from '../copies/cid-pages.ts'
+import { fingerprint, notStarted } from '../copies/copy.ts'
+import type { CopiesView } from '../copies/view.ts'
 import { namesOf } from '../health/names.ts'
 import type { Report } from '../health/report.ts'
 import { PinSearch, type PinSearchParts } from '../pins/pin-search.ts'
 import type { Cause, Pins } from '../pins/pins.ts'
 import { type Candidate, canTake, relocate } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { LocalStatus } from '../tracker/tracker-api.ts'
-import { UnplacedPins } from './unplaced-pins.ts'
 
-export interface RestoringParts {
+export interface RepinnerParts {
   readonly pinset: PinSearchParts['pinset'] & Pick<Pinset, 'get'>
   readonly pins: Pick<Pins, 'relocate'>
-  readonly copies: Pick<Copies, 'of'>
+  readonly view: Pick<CopiesView, 'copy'>
   /** All members, as placement sees them. */
   readonly candidates: () => readonly Candidate[]
   readonly isLeader: () => boolean
@@ -40,7 +38,7 @@ export interface RestoringParts {
   readonly log: Log
 }
 
-export interface RestoringSettings {
+export interface RepinnerSettings {
   /**
    * A member may be away for this time before other members get its pins. `null` means that this never happens, and that no pin gets more
    * copies than it has.
@@ -53,8 +51,8 @@ export interface RestoringSettings {
 }
 
 /**
- * The pins that a round looks for, in this order. `short`: a living holder has the content. `without source`: no living holder has it, so
- * these come later, or they would delay the others. `filling`: there is room for more copies. `all`: any of these.
+ * The pins that a round looks for, in this order. `short`: a running holder has the content. `without source`: no running holder has it, so
+ * these come later, or they would delay the others. `filling`: the pin is below its maximum. `all`: any of these.
  */
 type Stage = 'short' | 'without source' | 'filling' | 'all'
 
@@ -63,80 +61,81 @@ const idleMs = 1_000
 /** All pins are checked again after this time, even if nothing changed. */
 const roundMs = 3_600_000
 /** The most pins in one event. */
-const toldMax = 100
+const eventPinsMax = 100
 /** Reading all pins may use this share of one processor. */
-const share = 0.1
+const dutyCycle = 0.1
 /** A new leader waits at most this long before it begins, because holders that the last leader has chosen are still fetching. */
 const settleMsMax = 30_000
 /** Time limit of one call to a new holder. */
 const waitMs = 5_000
-/** After this time without progress a pin no longer counts as under way, because it may have no provider. */
+/** After this time without progress a pin no longer counts as in flight, because it may have no provider. */
 const stalledMs = 15_000
 
-export class Restoring {
-  readonly #parts: RestoringParts
-  readonly #settings: RestoringSettings
+export class Repinner {
+  readonly #parts: RepinnerParts
+  readonly #settings: RepinnerSettings
   readonly #running = new Set<Promise<void>>()
   /** The members at the last check. Empty while this peer does not lead. */
   #candidates: readonly Candidate[] = []
   #byId: ReadonlyMap<PeerId, Candidate> = new Map()
-  /** A text for the state of the members. If it changes, all pins are checked again. Empty while there is nothing to do. */
-  #state = ''
+  /** A fingerprint of the members. If it changes, all pins are checked again. Empty while there is nothing to do. */
+  #membersKey = ''
   #stage: Stage = 'all'
   #ledSinceMs: number | null = null
-  /** Since when all members are there. `null` if one is away. */
-  #calmSinceMs: number | null = null
+  /** Since when all members have been running. `null` while one is down. */
+  #stableSinceMs: number | null = null
   #roundAtMs = 0
-  #restsUntilMs = 0
+  #throttledUntilMs = 0
   #moved = 0
   /** Pins that lack copies or are on a drained peer, and that no other peer can take. From the last complete search. */
-  #stuck = new UnplacedPins()
-  /** The same for the present search. */
-  #seen = new UnplacedPins()
+  #stuck = new PinTally()
+  /** The same for the running search. */
+  #stuckSoFar = new PinTally()
 
-  constructor(parts: RestoringParts, settings: RestoringSettings) {
+  constructor(parts: RepinnerParts, settings: RepinnerSettings) {
     this.#parts = parts
     this.#settings = settings
   }
 
-  /** The state of this work for the report of this peer. `undefined` while it does not lead. */
-  get word(): Report['restoring'] {
+  /** `undefined` while this peer does not lead. */
+  get reportSection(): Report['restoring'] {
     if (this.#ledSinceMs === null) return undefined
     const lost = this.#candidates.filter(({ isLost }) => isLost).map(({ id }) => id)
     const { summary } = this.#stuck
-    const stuck = this.#isWeak && summary.count > 0 ? { stuck: summary } : {}
+    const stuck = this.#isDegraded && summary.count > 0 ? { stuck: summary } : {}
     return { delayMs: this.#settings.delayMs, lost, moved: this.#moved, running: this.#running.size, ...stuck }
   }
 
-  /** A part of the pins that {@link word} counts as stuck. */
+  /** One page of the pins that {@link reportSection} counts as stuck. */
   async listStuck(after: Cid | null): Promise<CidPage> {
-    if (!this.#isWeak) return { cids: [], next: null, total: 0 }
-    return this.#stuck.list(after, { pinset: this.#parts.pinset, matches: pin => this.#causeOf(pin) === null && this.#isStuck(pin) })
+    if (!this.#isDegraded) return { cids: [], next: null, total: 0 }
+    const matches = (pin: Pin) => this.#causeOf(pin) === null && this.#isStuck(pin)
+    return this.#stuck.page(after, { pinset: this.#parts.pinset, select: pins => pins.filter(matches) })
   }
 
   async run(stop: AbortSignal): Promise<void> {
     const { pinset, clock } = this.#parts
-    using search = new PinSearch({ pinset, matches: (pin, isListed) => this.#isToMove(pin, isListed) })
+    using search = new PinSearch({ pinset, matches: (pin, isListed) => this.#needsMove(pin, isListed) })
     try {
       for (;;) {
         if (this.#isRoundDue()) search.again()
         const startedMs = clock.monotonicMs()
-        const found = this.#state === '' ? undefined : await search.next()
+        const found = this.#membersKey === '' ? undefined : await search.next()
         const tookMs = clock.monotonicMs() - startedMs
-        if (found === undefined && this.#state !== '' && this.#stage !== 'all') {
-          if (this.#stage === 'without source') this.#stuck = this.#seen
-          this.#seen = new UnplacedPins()
-          this.#stage = this.#stage === 'short' ? 'without source' : this.#stage === 'without source' && this.#isCalm ? 'filling' : 'all'
+        if (found === undefined && this.#membersKey !== '' && this.#stage !== 'all') {
+          if (this.#stage === 'without source') this.#stuck = this.#stuckSoFar
+          this.#stuckSoFar = new PinTally()
+          this.#stage = this.#stage === 'short' ? 'without source' : this.#stage === 'without source' && this.#isStable ? 'filling' : 'all'
           if (this.#stage !== 'all') search.again()
-        } else if (found !== undefined && !(await this.#restore(found, { signal: stop }))) search.again()
-        await clock.sleep(found === undefined ? idleMs : tookMs * (1 / share - 1), { signal: stop })
+        } else if (found !== undefined && !(await this.#repin(found, { signal: stop }))) search.again()
+        await clock.sleep(found === undefined ? idleMs : tookMs * (1 / dutyCycle - 1), { signal: stop })
       }
     } finally {
       await Promise.all(this.#running)
     }
   }
 
-  get #isWeak(): boolean {
+  get #isDegraded(): boolean {
     return this.#candidates.some(({ isLost, isDraining }) => isLost || isDraining)
   }
 
@@ -144,54 +143,54 @@ export class Restoring {
     return Math.min(settleMsMax, this.#settings.delayMs ?? settleMsMax)
   }
 
-  get #isCalm(): boolean {
+  get #isStable(): boolean {
     const { delayMs } = this.#settings
-    return delayMs !== null && this.#calmSinceMs !== null && this.#parts.clock.monotonicMs() - this.#calmSinceMs >= this.#settleMs
+    return delayMs !== null && this.#stableSinceMs !== null && this.#parts.clock.monotonicMs() - this.#stableSinceMs >= this.#settleMs
   }
 
   #isRoundDue(): boolean {
     const nowMs = this.#parts.clock.monotonicMs()
-    const before = this.#state
-    this.#look()
+    const before = this.#membersKey
+    this.#readdedMembers()
     const isSettled = this.#ledSinceMs !== null && nowMs - this.#ledSinceMs >= this.#settleMs
-    this.#state = isSettled && (this.#isWeak || this.#isCalm) ? [this.#isCalm, ...this.#candidates.map(stateOf)].join() : ''
-    if (this.#state === '' || (this.#state === before && nowMs - this.#roundAtMs < roundMs)) return false
+    this.#membersKey = isSettled && (this.#isDegraded || this.#isStable) ? [this.#isStable, ...this.#candidates.map(keyOf)].join() : ''
+    if (this.#membersKey === '' || (this.#membersKey === before && nowMs - this.#roundAtMs < roundMs)) return false
     this.#roundAtMs = nowMs
-    this.#stage = this.#isWeak ? 'short' : 'filling'
+    this.#stage = this.#isDegraded ? 'short' : 'filling'
     return true
   }
 
-  #look(): void {
+  #readdedMembers(): void {
     const { isLeader, candidates, clock } = this.#parts
     const nowMs = clock.monotonicMs()
     this.#ledSinceMs = isLeader() ? (this.#ledSinceMs ?? nowMs) : null
     this.#candidates = this.#ledSinceMs === null ? [] : candidates()
     this.#byId = new Map(this.#candidates.map(candidate => [candidate.id, candidate]))
-    const isWhole = this.#candidates.length > 0 && this.#candidates.every(({ isAlive, isLost }) => isAlive && !isLost)
-    this.#calmSinceMs = isWhole ? (this.#calmSinceMs ?? nowMs) : null
-    if (!this.#isWeak) this.#moved = 0
+    const areAllUp = this.#candidates.length > 0 && this.#candidates.every(({ isAlive, isLost }) => isAlive && !isLost)
+    this.#stableSinceMs = areAllUp ? (this.#stableSinceMs ?? nowMs) : null
+    if (!this.#isDegraded) this.#moved = 0
   }
 
-  #isToMove(pin: Pin, isListed: boolean): boolean {
+  #needsMove(pin: Pin, isListed: boolean): boolean {
     if (this.#causeOf(pin) !== null) return true
     // In this stage a pin that needs new holders and gets none has no peer that can take it.
     if (!isListed || this.#stage !== 'without source' || !this.#isStuck(pin)) return false
-    this.#seen.add(pin.cid)
+    this.#stuckSoFar.add(pin.cid)
     return false
   }
 
   /** Whether a pin needs new holders. */
   #isStuck({ allocations, replicationMin }: Pin): boolean {
-    if (this.#state === '' || allocations.length === 0) return false
+    if (this.#membersKey === '' || allocations.length === 0) return false
     const holders = allocations.map(id => this.#byId.get(id))
-    const sound = holders.filter(holder => holder && !holder.isLost && !holder.isDraining).length
-    return holders.some(holder => holder?.isDraining) || sound < Math.max(1, replicationMin)
+    const eligible = holders.filter(holder => holder && !holder.isLost && !holder.isDraining).length
+    return holders.some(holder => holder?.isDraining) || eligible < Math.max(1, replicationMin)
   }
 
   /** Why a pin gets new holders now, or `null` if it needs none. Must be fast, because it runs for every pin and every change. */
   #causeOf(pin: Pin): Cause | null {
     const { cid, allocations: current, replicationMin, replicationMax } = pin
-    if (this.#state === '' || current.length === 0) return null
+    if (this.#membersKey === '' || current.length === 0) return null
     const placement = { cid, replicationMin, replicationMax, current, preferred: [], candidates: this.#candidates }
     const holders = current.map(id => this.#byId.get(id))
     if (holders.some(holder => holder?.isLost || holder?.isDraining)) {
@@ -204,30 +203,30 @@ export class Restoring {
 
   /** Whether a pin may get more copies. Not while a member is away, because its pins would end up with more copies than asked for. */
   #mayFill({ allocations, replicationMax, type }: Pin): boolean {
-    if (type !== 'pin' || allocations.length >= replicationMax || (this.#stage !== 'filling' && this.#stage !== 'all') || !this.#isCalm)
+    if (type !== 'pin' || allocations.length >= replicationMax || (this.#stage !== 'filling' && this.#stage !== 'all') || !this.#isStable)
       return false
     return this.#candidates.some(candidate => canTake(candidate) && !!candidate.freeBytes && !allocations.includes(candidate.id))
   }
 
   /** @returns whether all pins were dealt with */
-  async #restore(cids: readonly Cid[], { signal }: Abortable): Promise<boolean> {
+  async #repin(cids: readonly Cid[], { signal }: Abortable): Promise<boolean> {
     const { pinset, pins, log } = this.#parts
     const moved = new Map<string, Cid[]>()
     try {
       for (const cid of cids) {
-        await this.#room({ signal })
+        await this.#awaitCapacity({ signal })
         // Lost members may be back, and another peer may lead.
-        this.#look()
+        this.#readdedMembers()
         const before = await pinset.get(cid)
         const cause = before === undefined ? null : this.#causeOf(before)
         if (before === undefined || cause === null || (await pins.relocate([cid], { cause, signal })) === 0) continue
         this.#moved++
         const reason = this.#reasonOf(before, cause)
-        const alike = moved.get(reason) ?? []
-        moved.set(reason, [...alike, cid])
-        if (alike.length + 1 >= toldMax) this.#tell(moved)
+        const batch = moved.get(reason) ?? []
+        moved.set(reason, [...batch, cid])
+        if (batch.length + 1 >= eventPinsMax) this.#recordEvents(moved)
         const after = await pinset.get(cid)
-        if (after) this.#await(after, before, { signal })
+        if (after) this.#trackFetch(after, before, { signal })
       }
       return true
     } catch (error) {
@@ -236,11 +235,11 @@ export class Restoring {
       log.info({ reason: messageOf(error) }, 'copies not restored yet')
       return false
     } finally {
-      this.#tell(moved)
+      this.#recordEvents(moved)
     }
   }
 
-  #tell(moved: Map<string, readonly Cid[]>): void {
+  #recordEvents(moved: Map<string, readonly Cid[]>): void {
     for (const [reason, cids] of moved) {
       const what = cids.length === 1 ? '1 pin got new holders' : `${cids.length} pins got new holders`
       this.#parts.tell('pins given to new holders', `${what}, because ${reason}: ${namesOf(cids)}`)
@@ -261,51 +260,51 @@ export class Restoring {
   }
 
   /** Returns once the limits allow another pin. */
-  async #room({ signal }: Abortable): Promise<void> {
+  async #awaitCapacity({ signal }: Abortable): Promise<void> {
     const { clock } = this.#parts
     while (this.#running.size >= this.#settings.pinsAtOnce) await Promise.race(this.#running)
-    const restMs = this.#restsUntilMs - clock.monotonicMs()
+    const restMs = this.#throttledUntilMs - clock.monotonicMs()
     if (restMs > 0) await clock.sleep(restMs, { signal })
   }
 
-  /** Counts the pin as under way until the new holders have it, or have failed. */
-  #await(pin: Pin, before: Pin, { signal }: Abortable): void {
-    const fresh = pin.allocations.filter(id => !before.allocations.includes(id))
-    const running = Promise.all(fresh.map(peer => this.#fetched(peer, pin, { signal })))
-      .then(bytes => this.#spend(bytes.reduce((sum, more) => sum + more, 0)))
+  /** Counts the pin as in flight until the new holders have it, or have failed. */
+  #trackFetch(pin: Pin, before: Pin, { signal }: Abortable): void {
+    const added = pin.allocations.filter(id => !before.allocations.includes(id))
+    const running = Promise.all(added.map(peer => this.#fetched(peer, pin, { signal })))
+      .then(bytes => this.#throttle(bytes.reduce((sum, more) => sum + more, 0)))
       // This fails only if the peer stops.
       .catch(() => {})
       .finally(() => this.#running.delete(running))
     this.#running.add(running)
   }
 
-  #spend(bytes: number): void {
+  #throttle(bytes: number): void {
     const { bytesPerSecond } = this.#settings
     if (bytesPerSecond === 0) return
-    this.#restsUntilMs = Math.max(this.#restsUntilMs, this.#parts.clock.monotonicMs()) + (1_000 * bytes) / bytesPerSecond
+    this.#throttledUntilMs = Math.max(this.#throttledUntilMs, this.#parts.clock.monotonicMs()) + (1_000 * bytes) / bytesPerSecond
   }
 
   /** @returns how many bytes `peer` has fetched for the pin, as far as its Kubo says */
   async #fetched(peer: PeerId, pin: Pin, { signal }: Abortable): Promise<number> {
-    const { copies, clock, pinset } = this.#parts
-    let known = underWay
-    let movedMs = clock.monotonicMs()
+    const { view, clock, pinset } = this.#parts
+    let known = notStarted
+    let progressMs = clock.monotonicMs()
     let bytes = 0
     for (;;) {
-      const copy = await copies.of(peer, pin, { known, waitMs, signal })
+      const copy = await view.copy(peer, pin, { known, waitMs, signal })
       bytes = copy.progress?.bytes ?? bytes
       if (copy.status !== 'pinning' && copy.status !== 'pin_queued') return bytes
-      const now = fingerprint(copy as LocalStatus)
+      const now = fingerprint(copy)
       const nowMs = clock.monotonicMs()
       // A pin that is still queued on the new holder does not count as stalled.
-      if (now !== known || copy.status === 'pin_queued') movedMs = nowMs
+      if (now !== known || copy.status === 'pin_queued') progressMs = nowMs
       known = now
-      if (nowMs - movedMs >= stalledMs || (await pinset.get(pin.cid))?.version !== pin.version) return bytes
+      if (nowMs - progressMs >= stalledMs || (await pinset.get(pin.cid))?.version !== pin.version) return bytes
     }
   }
 }
 
 /** The properties of a member that decide which pins it gets. If one changes, all pins are checked again. */
-function stateOf({ id, isLost, isDraining, isCordoned, isLeaving, freeBytes, kuboId }: Candidate): string {
+function keyOf({ id, isLost, isDraining, isCordoned, isLeaving, freeBytes, kuboId }: Candidate): string {
   return [id, kuboId, ...[isLost, isDraining, isCordoned, isLeaving, !!freeBytes].map(Number)].join(' ')
 }

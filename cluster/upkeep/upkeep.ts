@@ -1,5 +1,5 @@
 /**
- * What the leader does for all: it removes expired pins, and makes sure that every pin has members as holders, at least as many as its
+ * The leader's periodic work: it removes expired pins, and makes sure that every pin has members as holders, at least as many as its
  * minimum if there are enough. A pin may have other holders if a peer was removed at the same moment, or if an imported file names them.
  */
 
@@ -8,12 +8,11 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import type { CidPage } from '../copies/cid-search.ts'
+import { type CidPage, PinTally } from '../copies/cid-pages.ts'
 import { namesOf } from '../health/names.ts'
 import { PinSearch, type PinSearchParts } from '../pins/pin-search.ts'
 import type { Pins } from '../pins/pins.ts'
 import { asPresent, type Candidate, isUnderReplicated, relocate } from '../placement/allocator.ts'
-import { UnplacedPins } from './unplaced-pins.ts'
 
 export interface UpkeepParts {
   readonly pinset: PinSearchParts['pinset']
@@ -27,13 +26,6 @@ export interface UpkeepParts {
   readonly log: Log
 }
 
-/** Pins that have fewer holders than their minimum, and that no other member can take. */
-export interface ShortPins {
-  readonly count: number
-  /** The first few of these pins. */
-  readonly named: readonly Cid[]
-}
-
 /** Time between two checks whether there is something to do. */
 const idleMs = 1_000
 /** All pins are checked again after this time, even if nothing changed. */
@@ -41,7 +33,7 @@ const roundMs = 3_600_000
 /** The same while some pins have too few holders, so that their number stays up to date. */
 const shortRoundMs = 60_000
 /** A round may use this share of one processor. A round through a million pins then takes about two minutes. */
-const share = 0.1
+const dutyCycle = 0.1
 
 export class Upkeep {
   readonly #parts: UpkeepParts
@@ -49,9 +41,9 @@ export class Upkeep {
   #candidates: readonly Candidate[] | null = null
   #kubos: ReadonlyMap<PeerId, string | null> = new Map()
   /** The result of the last full round. */
-  #short = new UnplacedPins()
-  /** The result of the present round so far. */
-  #seen = new UnplacedPins()
+  #short = new PinTally()
+  /** The result of the running round so far. */
+  #shortSoFar = new PinTally()
   /** A pin has changed and has too few members. The next round counts it. */
   #hasNewShort = false
   #roundAtMs = 0
@@ -61,15 +53,15 @@ export class Upkeep {
     this.#parts = parts
   }
 
-  /** Pins with too few holders. None are known if this peer does not lead. */
-  get short(): ShortPins {
+  /** Pins with fewer holders than their minimum, which no other member can take. None are known if this peer does not lead. */
+  get short(): PinTally['summary'] {
     return this.#candidates === null ? { count: 0, named: [] } : this.#short.summary
   }
 
-  /** A part of the pins that {@link short} counts. */
+  /** One page of the pins that {@link short} counts. */
   listShort(after: Cid | null): Promise<CidPage> {
     const matches = (pin: Pin) => isUnderReplicated(pin, this.#kubos) && !this.#canMove(pin)
-    return this.#short.list(after, { pinset: this.#parts.pinset, matches })
+    return this.#short.page(after, { pinset: this.#parts.pinset, select: pins => pins.filter(matches) })
   }
 
   async run(stop: AbortSignal): Promise<void> {
@@ -78,7 +70,7 @@ export class Upkeep {
     for (;;) {
       if (this.#isRoundDue()) {
         search.again()
-        this.#seen = new UnplacedPins()
+        this.#shortSoFar = new PinTally()
         this.#hasNewShort = false
         this.#roundAtMs = clock.monotonicMs()
       }
@@ -92,8 +84,8 @@ export class Upkeep {
     for (;;) {
       await clock.sleep(intervalMs, { signal: stop })
       if (!isLeader()) continue
-      const gone = await pins.expire({ signal: stop })
-      if (gone > 0) tell('expired pins removed', `${gone} expired ${gone === 1 ? 'pin was' : 'pins were'} removed`)
+      const count = await pins.expire({ signal: stop })
+      if (count > 0) tell('expired pins removed', `${count} expired ${count === 1 ? 'pin was' : 'pins were'} removed`)
     }
   }
 
@@ -103,7 +95,7 @@ export class Upkeep {
     if (!isLacking && pin.allocations.every(id => this.#kubos.has(id))) return false
     if (this.#canMove(pin)) return true
     if (isLacking && !isListed) this.#hasNewShort = true
-    else if (isLacking) this.#seen.add(pin.cid)
+    else if (isLacking) this.#shortSoFar.add(pin.cid)
     return false
   }
 
@@ -119,10 +111,10 @@ export class Upkeep {
     this.#candidates = isLeader() ? candidates().map(candidate => asPresent({ ...candidate, isLeaving: false })) : null
     if (this.#candidates === null) return false
     this.#kubos = new Map(this.#candidates.map(({ id, kuboId = null }) => [id, kuboId]))
-    if (before === null || membersOf(this.#candidates) !== membersOf(before)) return true
+    if (before === null || membersKeyOf(this.#candidates) !== membersKeyOf(before)) return true
     const isAnyShort = this.#hasNewShort || this.short.count > 0
-    if (isAnyShort && roomOf(this.#candidates) !== roomOf(before)) return true
-    const waitMs = isAnyShort ? Math.max(shortRoundMs, this.#roundTookMs / share) : roundMs
+    if (isAnyShort && spaceKeyOf(this.#candidates) !== spaceKeyOf(before)) return true
+    const waitMs = isAnyShort ? Math.max(shortRoundMs, this.#roundTookMs / dutyCycle) : roundMs
     return clock.monotonicMs() - this.#roundAtMs > this.#roundTookMs + waitMs
   }
 
@@ -134,7 +126,7 @@ export class Upkeep {
     const found = await search.next()
     const tookMs = clock.monotonicMs() - startedMs
     if (isUnderWay && !search.isUnderWay) {
-      this.#short = this.#seen
+      this.#short = this.#shortSoFar
       this.#roundTookMs = clock.monotonicMs() - this.#roundAtMs
     }
     if (found === undefined) return idleMs
@@ -155,16 +147,16 @@ export class Upkeep {
         return idleMs
       }
     }
-    return tookMs * (1 / share - 1)
+    return tookMs * (1 / dutyCycle - 1)
   }
 }
 
-/** A text that changes if the members change, or which of them share a Kubo. */
-function membersOf(candidates: readonly Candidate[]): string {
+/** A fingerprint of the members, and of which of them share a Kubo. */
+function membersKeyOf(candidates: readonly Candidate[]): string {
   return candidates.map(({ id, kuboId }) => `${id} ${candidates.findIndex(other => kuboId != null && other.kuboId === kuboId)}`).join()
 }
 
-/** A text that changes if a peer gets or loses room for new pins. */
-function roomOf(candidates: readonly Candidate[]): string {
+/** A fingerprint of which members have free space for new pins. */
+function spaceKeyOf(candidates: readonly Candidate[]): string {
   return candidates.map(({ isAlive, freeBytes }) => isAlive && !!freeBytes).join()
 }

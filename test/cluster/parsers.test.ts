@@ -6,7 +6,7 @@ import { decodeConfiguration, decodeEntry, decodeMessage, encodeMessage } from '
 import { decodeRequest, decodeWelcome } from '../../cluster/consensus/members/member-codec.ts'
 import { decodeQuestion, decodeVouchers } from '../../cluster/consensus/members/signed-member-lists.ts'
 import { decodeChunk } from '../../cluster/consensus/snapshots/chunk.ts'
-import { decodePageQuestion, decodeStatusQuestion } from '../../cluster/copies/messages.ts'
+import { copyStatus, listExceptions } from '../../cluster/copies/endpoints.ts'
 import { decodeReport } from '../../cluster/health/report.ts'
 import { readFault, readHello, readNamed } from '../../cluster/net/link.ts'
 import fc from '../support/fast-check.ts'
@@ -26,8 +26,8 @@ const parsers: Readonly<Record<string, (bytes: Buffer) => unknown>> = {
   vouchers: decodeVouchers,
   'part of a state': decodeChunk,
   report: decodeReport,
-  'question for a status': decodeStatusQuestion,
-  'question for a page': decodePageQuestion
+  'request for a status': copyStatus.request.decode,
+  'request for exceptions': listExceptions.request.decode
 }
 
 /** Bytes that CBOR reads as many small things, as things in things, and as lengths that nothing follows. */

@@ -106,7 +106,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'answers-status-from-its-records',
-    file: 'copies/copies',
+    file: 'copies/local-copies',
     line: 'tracker.confirmed(pin, { signal })',
     wrong: 'tracker.status(cid, pin)'
   },
@@ -179,13 +179,13 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'lists-an-unapplied-pin-as-pinned',
-    file: 'copies/status',
-    line: 'version > applied',
+    file: 'copies/view',
+    line: 'version > this.#applied',
     wrong: 'false'
   },
   {
     name: 'lists-a-backlog-as-pinned',
-    file: 'copies/unsettled',
+    file: 'copies/local-copies',
     line: '!tracker.isPartial',
     wrong: 'true'
   },

@@ -4,8 +4,9 @@
  * placement, upkeep and the return of lost copies.
  */
 
-import { Copies } from '../../cluster/copies/copies.ts'
+import { serveLocalCopies } from '../../cluster/copies/local-copies.ts'
 import { CopyVerifier } from '../../cluster/copies/verify.ts'
+import { CopiesView } from '../../cluster/copies/view.ts'
 import { Absences } from '../../cluster/health/absences.ts'
 import { Monitor } from '../../cluster/health/monitor.ts'
 import type { Report } from '../../cluster/health/report.ts'
@@ -21,7 +22,7 @@ import { Spaces } from '../../cluster/state/spaces.ts'
 import { DesiredPins } from '../../cluster/tracker/desired.ts'
 import { Records } from '../../cluster/tracker/records.ts'
 import { KuboTracker } from '../../cluster/tracker/tracker.ts'
-import { Restoring, type RestoringSettings } from '../../cluster/upkeep/repinning.ts'
+import { Repinner, type RepinnerSettings } from '../../cluster/upkeep/repinning.ts'
 import { Upkeep } from '../../cluster/upkeep/upkeep.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -42,7 +43,7 @@ const reportMs = 2_000
 /** Start of each simulation on the clocks of the peers, in Unix milliseconds. */
 const epochMs = Date.parse('2026-05-11T10:17:41Z')
 
-export interface WorldSettings extends RestoringSettings {
+export interface WorldSettings extends RepinnerSettings {
   readonly peers: number
   /** Time that a Kubo needs for one pin. */
   readonly fetchMs: number
@@ -59,7 +60,7 @@ interface Life {
   readonly monitor: Monitor
   readonly absences: Absences
   readonly duties: MachineDuties
-  readonly restoring: Restoring
+  readonly repinner: Repinner
   /** Index of the last applied log entry. */
   applied: number
 }
@@ -267,8 +268,9 @@ export class PlacementWorld implements Disposable {
     const holdings = new Records(store)
     const isRecorded = async (cid: Cid) => (await holdings.get(cid))?.isPinned ?? false
     const verifier: CopyVerifier = new CopyVerifier({ rpc, pinset, tracker, kubo, kuboId: () => kubo.identity, isRecorded })
-    const copies = new Copies({ rpc, pinset, tracker, clock })
-    copies.start()
+    const view = new CopiesView({ rpc, clock })
+    const sizes = { of: async () => [] }
+    serveLocalCopies({ rpc, pinset, tracker, records: holdings, sizes, applied: () => pinset.index, clock })
     verifier.start()
     const pins = new Pins(
       {
@@ -288,16 +290,16 @@ export class PlacementWorld implements Disposable {
     const isLeader = () => this.leader === member
     const told = { tell: () => {}, nameOf: (peer: PeerId) => peer, awayMs: (peer: PeerId) => absences.of(peer) }
     const upkeep = new Upkeep({ pinset, pins, candidates, isLeader, clock, log, ...told })
-    const restoring = new Restoring({ pinset, pins, copies, candidates, isLeader, clock, log, ...told }, this.#settings)
+    const repinner = new Repinner({ pinset, pins, view, candidates, isLeader, clock, log, ...told }, this.#settings)
     const stop = new AbortController()
-    const life: Life = Object.assign(ending, { stop, pinset, pins, tracker, monitor, absences, duties, restoring, applied: member.applied })
+    const life: Life = Object.assign(ending, { stop, pinset, pins, tracker, monitor, absences, duties, repinner, applied: member.applied })
     member.life = life
     const run = (work: Promise<void>) => void work.catch(error => life.isOver || this.violations.push(`${id}: ${error}`))
     run(this.#apply(member, life, { state, store, clock }))
     run(this.#report(member, { ownReport, clock }))
     run(this.#lead(member, { desired, clock }))
     run(upkeep.run(stop.signal))
-    run(restoring.run(stop.signal))
+    run(repinner.run(stop.signal))
   }
 
   /** Ends a member like SIGKILL: its pending work never continues. */

@@ -15,7 +15,7 @@ async function namesOf(strangers: FormerHolders, present: typeof members): Promi
   return (await collect(strangers.pins(present))).map(({ name }) => name).sort()
 }
 
-test('all pins are read once, and from then on changes are followed', async () => {
+test('the pinset is scanned once, and changes then update the cache', async () => {
   await using world = await PinsetWorld.open()
   await world.merge(pin(1, [one]), pin(2, [one, gone]), pin(3, []), pin(4, [gone]))
   const strangers = new FormerHolders(world.pinset)
@@ -27,7 +27,7 @@ test('all pins are read once, and from then on changes are followed', async () =
   assert.equal(world.read, read, 'rows were read one after the other')
 })
 
-test('other members are another question, and so is another state', async () => {
+test('new members or a replaced state invalidate the cache', async () => {
   await using world = await PinsetWorld.open()
   await world.merge(pin(1, [one]), pin(2, [two]))
   const strangers = new FormerHolders(world.pinset)
@@ -36,7 +36,7 @@ test('other members are another question, and so is another state', async () => 
   assert.deepEqual(await namesOf(strangers, members), [])
 })
 
-test('a pin that changes behind a walk that has passed it is found by the next question', async () => {
+test('a pin that changes after a scan has passed it is found by the next call', async () => {
   await using world = await PinsetWorld.open()
   await world.merge(...Array.from({ length: 50 }, (_, seed) => pin(seed, seed === 49 ? [gone] : [one])))
   const strangers = new FormerHolders(world.pinset)

@@ -11,7 +11,7 @@ import { until } from '../../support/until.ts'
 const [waiting, renewed, goes, old, fresh] = ['waiting', 'renewed', 'goes', 'old', 'fresh'].map(inline) as [Cid, Cid, Cid, Cid, Cid]
 const gone = 'gone' as PeerId
 
-test('a peer tells what its Kubo lacks; when it is gone, the others know that, and what was pinned since', async () => {
+test('a peer reports what its Kubo lacks; when it is gone, the others know that it has none of these, nor any newer pin', async () => {
   let nowMs = 100_000
   let change: (changes: readonly PinChange[]) => void = () => {}
   const operations = [

@@ -1,17 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Copies, type Copy } from '../../../cluster/copies/copies.ts'
-import { judge, type KnownPeer } from '../../../cluster/copies/enough-copies.ts'
-import { encodeUnsettled, fingerprint, type UnsettledPage } from '../../../cluster/copies/messages.ts'
-import { PinStatuses, type StatusParts } from '../../../cluster/copies/status.ts'
-import { Unsettled } from '../../../cluster/copies/unsettled.ts'
-import { Following } from '../../../cluster/copies/wait.ts'
+import type { Copy } from '../../../cluster/copies/copy.ts'
+import { type KnownPeer, progressOf } from '../../../cluster/copies/enough-copies.ts'
+import { waitForCopies } from '../../../cluster/copies/wait.ts'
 import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
-import type { WaitLevel } from '../../../src/api.ts'
-import { ClusterError, isFault } from '../../../src/errors.ts'
-import { systemClock } from '../../../src/runtime/clock.ts'
+import type { FollowOptions, WaitLevel } from '../../../src/api.ts'
+import { isFault } from '../../../src/errors.ts'
 import type { Cid, PeerId, Pin, PinProgress, Status } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
+import { CopiesWorld, copy } from '../../support/copies-world.ts'
 import { examplePin } from '../../support/pins.ts'
 import { collect } from '../../support/stream.ts'
 import { until } from '../../support/until.ts'
@@ -19,9 +16,6 @@ import { until } from '../../support/until.ts'
 const cid = inline('status')
 const [self, second, third] = ['peer-1', 'peer-2', 'peer-3'] as [PeerId, PeerId, PeerId]
 const known = (id: PeerId, isAlive = true): KnownPeer => ({ id, name: id, ipfsId: null, ipfsAddresses: [], isAlive })
-const copy = (status: LocalStatus['status'], changes: Partial<LocalStatus> = {}): LocalStatus => {
-  return { status, error: '', attemptCount: 0, priorityPin: false, timestamp: 1, progress: null, ...changes }
-}
 const agreed = (changes: Partial<Pin> = {}): Pin => {
   return {
     ...examplePin,
@@ -35,109 +29,28 @@ const agreed = (changes: Partial<Pin> = {}): Pin => {
   }
 }
 
-/** Three peers: this one's tracker, and what the others answer. */
-class Three {
-  readonly pins = new Map<Cid, Pin>()
-  readonly operations = new Map<Cid, LocalStatus>()
-  readonly copies = new Map<PeerId, LocalStatus | ClusterError>()
-  readonly questions: [PeerId, number][] = []
-  /** What the others say of all that is under way there; they cannot say it if this is not set. */
-  word: UnsettledPage | undefined
-  members = [known(self), known(second), known(third)]
-  isReady = true
-  readonly #watchers = new Set<() => void>()
-  readonly statuses: PinStatuses
-  readonly following: Following
+class Three extends CopiesWorld {
+  readonly statuses = this.peer(self).statuses
 
-  constructor(clock = systemClock) {
-    const pinset = {
-      get: async (at: Cid) => this.pins.get(at),
-      list: () => this.#list(),
-      watch: (_cid: Cid, watcher: () => void) => this.#watch(watcher),
-      onChange: () => this.#watch(() => {}),
-      onReplaced: () => this.#watch(() => {})
-    }
-    const answer = (peer: PeerId): Copy => {
-      const found = this.copies.get(peer) ?? copy('pin_queued')
-      if (found instanceof ClusterError) throw found
-      return found
-    }
-    const real = new Copies({
-      rpc: { self } as never,
-      pinset,
-      tracker: { status: async () => copy('pinned'), confirmed: async () => copy('pinned'), onChange: () => this.#watch(() => {}) },
-      clock: systemClock
-    })
-    const isPartial = () => this.word === undefined
-    const tracker = {
-      operations: () => this.operations,
-      kuboError: '',
-      get isPartial() {
-        return isPartial()
-      }
-    }
-    const copies: StatusParts['copies'] = {
-      remote: () => real.remote(),
-      queued: () => real.queued(),
-      silent: reason => real.silent(reason),
-      of: async (peer, _pin, { signal, waitMs = 0, known = '' } = {}) => {
-        const look = () => {
-          try {
-            return answer(peer)
-          } catch (error) {
-            return real.silent(error)
-          }
-        }
-        const seen = (now: Copy) => known === fingerprint(now as LocalStatus)
-        const end = performance.now() + waitMs
-        while (seen(look()) && performance.now() < end && !signal?.aborted) await new Promise(resolve => setTimeout(resolve, 1))
-        signal?.throwIfAborted()
-        return look()
-      },
-      ofMany: async (peer, cids) => {
-        this.questions.push([peer, cids.length])
-        return cids.map(() => answer(peer))
-      }
-    }
-    const parts = {
-      pinset,
-      copies,
-      clock,
-      members: () => this.members,
-      requireState: () => {
-        if (!this.isReady) throw new ClusterError({ code: 'not_ready' }, 'joining')
-      }
-    }
-    // Others are asked about each pin, as if they had an older version.
-    const unsettled = new Unsettled({
-      rpc: { self, call: async () => encodeUnsettled(this.word ?? assert.fail('no such question')) } as never,
-      tracker,
-      applied: () => 5
-    })
-    this.statuses = new PinStatuses({ ...parts, self, unsettled })
-    this.following = new Following(parts)
+  constructor() {
+    super([self, second, third])
   }
 
-  change(change: () => void): void {
-    change()
-    for (const watcher of this.#watchers) watcher()
+  wait(options?: FollowOptions): AsyncIterable<PinProgress> {
+    return waitForCopies(this.peer(self).parts, cid, options)
   }
 
-  async *#list(): AsyncIterable<Pin> {
-    yield* this.pins.values()
-  }
-
-  #watch(watcher: () => void): Disposable {
-    this.#watchers.add(watcher)
-    return { [Symbol.dispose]: () => this.#watchers.delete(watcher) }
+  /** The number of pins in each call that asked `peer` about given pins. */
+  lookups(peer: PeerId): number[] {
+    return this.calls.flatMap(call => (call.startsWith(`${peer} copies/exceptions `) ? Number(call.split(' ')[2]) : []))
   }
 }
 
 const everyone = (three: Three, status: LocalStatus['status']) => {
-  for (const { id } of three.members) three.copies.set(id, copy(status))
+  for (const { id } of three.members) three.peer(id).status = copy(status)
 }
 
-test('following a pin ends when enough peers hold it: the minimum, or all', async () => {
+test('a wait ends when enough peers hold it: the minimum, or all', async () => {
   for (const [level, wanted] of [
     ['min', 2],
     ['all', 3]
@@ -147,51 +60,49 @@ test('following a pin ends when enough peers hold it: the minimum, or all', asyn
     everyone(three, 'pinning')
     const seen: PinProgress[] = []
     const follow = (async () => {
-      for await (const progress of three.following.follow(cid, { until: level })) seen.push(progress)
+      for await (const progress of three.wait({ until: level })) seen.push(progress)
     })()
-    await until('a first word', () => seen.length > 0)
+    await until('the first progress', () => seen.length > 0)
     assert.deepEqual([seen[0]?.done, seen[0]?.wanted], [false, wanted])
-    for (const id of [self, second, third].slice(0, wanted)) three.copies.set(id, copy('pinned'))
+    for (const id of [self, second, third].slice(0, wanted)) three.peer(id).status = copy('pinned')
+    three.notify()
     await follow
     assert.deepEqual([seen.at(-1)?.done, seen.at(-1)?.pinned], [true, wanted])
   }
 })
 
-test('a pin that cannot reach the level is a fault with the words of the first failure', async () => {
+test('a pin that cannot reach the level fails with the message of the first failed copy', async () => {
   const three = new Three()
   three.pins.set(cid, agreed())
-  three.copies.set(self, copy('pinned'))
-  for (const id of [second, third]) three.copies.set(id, copy('pin_error', { error: 'merkledag: not found' }))
+  for (const id of [second, third]) three.peer(id).status = copy('pin_error', 'merkledag: not found')
   await assert.rejects(
-    collect(three.following.follow(cid)),
+    collect(three.wait()),
     error => isFault(error, 'pin_failed') && error.message === 'merkledag: not found' && error.fault.peers.length === 2
   )
 })
 
-test('a pin that is unpinned meanwhile, and one that never was, are said to be that', async () => {
+test('a wait fails with not_pinned if the CID is not pinned, or is unpinned meanwhile', async () => {
   const three = new Three()
-  await assert.rejects(collect(three.following.follow(cid)), error => isFault(error, 'not_pinned'))
+  await assert.rejects(collect(three.wait()), error => isFault(error, 'not_pinned'))
   three.pins.set(cid, agreed())
   everyone(three, 'pinning')
-  let isFirst = true
   await assert.rejects(
     (async () => {
-      for await (const _progress of three.following.follow(cid)) {
-        if (isFirst) three.change(() => three.pins.delete(cid))
-        isFirst = false
+      for await (const _progress of three.wait()) {
+        if (three.pins.delete(cid)) three.notify()
       }
     })(),
     error => isFault(error, 'not_pinned')
   )
 })
 
-test('who leaves, or aborts, is followed no longer', async () => {
+test('a wait ends when its caller leaves or aborts', async () => {
   const three = new Three()
   three.pins.set(cid, agreed())
   everyone(three, 'pinning')
-  for await (const _progress of three.following.follow(cid)) break
+  for await (const _progress of three.wait()) break
   const abort = new AbortController()
-  const follow = collect(three.following.follow(cid, { signal: abort.signal }))
+  const follow = collect(three.wait({ signal: abort.signal }))
   abort.abort(new Error('enough'))
   await assert.rejects(follow, /enough/)
 })
@@ -201,7 +112,7 @@ test('a peer without state answers not_ready, never an empty list', async () => 
   three.isReady = false
   await assert.rejects(three.statuses.one(cid), error => isFault(error, 'not_ready'))
   await assert.rejects(collect(three.statuses.many()), error => isFault(error, 'not_ready'))
-  await assert.rejects(collect(three.following.follow(cid)), error => isFault(error, 'not_ready'))
+  await assert.rejects(collect(three.wait()), error => isFault(error, 'not_ready'))
 })
 
 const judged = (
@@ -211,7 +122,7 @@ const judged = (
 ) => {
   const holders = [self, second, third].filter(id => pin.allocations.length === 0 || pin.allocations.includes(id))
   const answers = Object.entries(copies).map(([id, status]) => [id as PeerId, { ...copy('pinned'), status }] as const)
-  return judge(
+  return progressOf(
     pin,
     holders.map(id => known(id, !dead.includes(id))),
     new Map(answers),
@@ -232,7 +143,7 @@ test('a failure beside a dead peer is not waited for in vain', () => {
   )
 })
 
-test('of a pin on every peer the living ones are waited for, and no others', () => {
+test('a pin on every peer waits only for the running ones', () => {
   const pin = agreed({ allocations: [], replicationMin: -1, replicationMax: -1 })
   assert.equal(judged(pin, { [self]: 'pinned', [second]: 'pinned', [third]: 'cluster_error' }).done, true)
   assert.equal(judged(pin, { [self]: 'pinned', [second]: 'pinning' }, { dead: [third] }).done, false)
@@ -242,11 +153,11 @@ test('of a pin on every peer the living ones are waited for, and no others', () 
   )
 })
 
-test('no pin is done without a copy, or with fewer than its minimum, whoever is left to hold it', () => {
-  const strangers = agreed({ allocations: ['stranger' as PeerId], replicationMin: 1 })
-  const { done, pinned, wanted } = judged(strangers, {})
+test('no pin is done without a copy, or with fewer than its minimum, however few holders are left', () => {
+  const orphaned = agreed({ allocations: ['former member' as PeerId], replicationMin: 1 })
+  const { done, pinned, wanted } = judged(orphaned, {})
   assert.deepEqual({ done, pinned, wanted }, { done: false, pinned: 0, wanted: 1 })
-  const few = agreed({ allocations: [self, 'stranger' as PeerId], replicationMin: 2 })
+  const few = agreed({ allocations: [self, 'former member' as PeerId], replicationMin: 2 })
   for (const until of ['min', 'all'] as const) assert.equal(judged(few, { [self]: 'pinned' }, { until }).done, false)
 })
 
@@ -255,26 +166,27 @@ test('members in front of one Kubo have one copy together', () => {
   const copies = (...ids: PeerId[]) => new Map(ids.map(id => [id, copy('pinned')]))
   for (const pin of [agreed(), agreed({ allocations: [], replicationMin: -1 })]) {
     assert.deepEqual(
-      [judge(pin, holders, copies(self, second), 'min').pinned, judge(pin, holders, copies(self, second), 'min').done],
+      [progressOf(pin, holders, copies(self, second), 'min').pinned, progressOf(pin, holders, copies(self, second), 'min').done],
       [1, false]
     )
-    assert.equal(judge(pin, holders, copies(second, third), 'min').done, true)
+    assert.equal(progressOf(pin, holders, copies(second, third), 'min').done, true)
   }
 })
 
-test('a pin with too few members says so in its status, and who waits for it is told after some seconds', async () => {
-  let nowMs = 0
-  const three = new Three({ ...systemClock, monotonicMs: () => (nowMs += 3_000) })
+test('a pin with too few members says so in its status, and a wait for it fails after some seconds', async () => {
+  const three = new Three()
   everyone(three, 'pinned')
-  three.pins.set(cid, agreed({ allocations: ['a stranger' as PeerId], replicationMin: 1 }))
-  const row = (await three.statuses.one(cid)).peers.get('a stranger' as PeerId)
+  three.pins.set(cid, agreed({ allocations: ['former member' as PeerId], replicationMin: 1 }))
+  const row = (await three.statuses.one(cid)).peers.get('former member' as PeerId)
   assert.deepEqual([row?.status, row?.error], ['cluster_error', 'it has left the cluster: another peer will replace it'])
   assert.equal((await collect(three.statuses.many({ filter: ['cluster_error'] }))).length, 1)
   const seen: boolean[] = []
   await assert.rejects(
-    (async () => {
-      for await (const { done } of three.following.follow(cid)) seen.push(done)
-    })(),
+    three.clock.settle(
+      (async () => {
+        for await (const { done } of three.wait()) seen.push(done)
+      })()
+    ),
     error => isFault(error, 'not_enough_peers') && /should have 1 copy, but no member holds it/.test(error.message)
   )
   assert.ok(seen.length > 1 && seen.every(done => !done))
@@ -286,23 +198,32 @@ test('a pin with too few members says so in its status, and who waits for it is 
 test('a list waits once for a peer that gives no answer, and not with each page', async () => {
   const three = new Three()
   for (let index = 0; index < 2_500; index++) three.pins.set(inline(`listed ${index}`), agreed({ cid: inline(`listed ${index}`) }))
-  three.copies.set(second, new ClusterError({ code: 'timeout' }, 'peer-2 does not answer'))
+  three.network.cut(self, second)
+  three.peer(third).isPartial = true
   const all = await collect(three.statuses.many())
-  assert.equal(three.questions.filter(([peer]) => peer === second).length, 1)
-  assert.equal(three.questions.filter(([peer]) => peer === third).length, 3)
+  assert.equal(three.calls.filter(call => call.startsWith(second)).length, 1)
+  assert.equal(three.lookups(third).length, 3)
   for (const at of [0, 2_499]) assert.equal(all[at]?.peers.get(second)?.error, 'peer-2 does not answer')
+  // A minute later, the same list asks it again.
+  const statuses: (Status | undefined)[] = []
+  for await (const { peers } of three.statuses.many()) {
+    three.network.heal()
+    three.clock.jump(60)
+    statuses.push(peers.get(second)?.status)
+  }
+  assert.deepEqual([statuses[999], statuses[1_000]], ['cluster_error', 'pinned'])
 })
 
-test('a list takes the word of peers that say what is under way there, and asks them for nothing else', async () => {
+test('a list makes one call to each peer that lists all its exceptions', async () => {
   const three = new Three()
   const [busy, young, fine] = ['busy', 'young', 'fine'].map(inline) as [Cid, Cid, Cid]
   for (const one of [busy, young, fine]) three.pins.set(one, agreed({ cid: one, timestamp: 7 }))
   three.pins.set(young, agreed({ cid: young, version: 6 }))
-  three.word = { isWhole: true, operations: [[busy, copy('pin_error', { error: 'full' })]], applied: 5, kuboError: '' }
+  for (const id of [second, third]) three.peer(id).operations.set(busy, copy('pin_error', 'full'))
   const list = async () =>
-    (await collect(three.statuses.many())).map(({ peers }) =>
-      [...peers.values()].map(({ status, error, timestamp }) => [status, error || timestamp])
-    )
+    (await collect(three.statuses.many()))
+      .sort((a, b) => [busy, young, fine].indexOf(a.cid) - [busy, young, fine].indexOf(b.cid))
+      .map(({ peers }) => [...peers.values()].map(({ status, error, timestamp }) => [status, error || timestamp]))
   const [first, second_, third_] = await list()
   assert.deepEqual(first?.slice(1), [
     ['pin_error', 'full'],
@@ -317,41 +238,37 @@ test('a list takes the word of peers that say what is under way there, and asks 
     ['pinned', 7],
     ['pinned', 7]
   ])
-  assert.deepEqual(three.questions, [])
-  three.word = { ...three.word, kuboError: 'Kubo does not answer' }
+  assert.deepEqual(three.calls, ['peer-2 copies/exceptions', 'peer-3 copies/exceptions'])
+  for (const id of [second, third]) three.peer(id).kuboError = 'Kubo does not answer'
   assert.deepEqual((await list())[2]?.slice(1), [
     ['cluster_error', 'Kubo does not answer'],
     ['cluster_error', 'Kubo does not answer']
   ])
 })
 
-test('a long list asks each peer a question a page, and filters by status', async () => {
+test('a long list makes one call a page to each peer with too many exceptions, and filters by status', async () => {
   const three = new Three()
   const cids = Array.from({ length: 2_500 }, (_, index) => inline(`listed ${index}`))
   for (const one of cids) three.pins.set(one, agreed({ cid: one, allocations: [self, second] }))
-  three.copies.set(self, copy('pinned'))
-  three.copies.set(second, copy('pin_error', { error: 'full' }))
+  three.peer(second).status = copy('pin_error', 'full')
+  for (const id of [self, second, third]) three.peer(id).isPartial = true
   const all = await collect(three.statuses.many())
   assert.equal(all.length, 2_500)
   assert.deepEqual(
     [...(all[0]?.peers.values() ?? [])].map(({ status }) => status),
     ['pinned', 'pin_error', 'remote'] satisfies Status[]
   )
-  assert.deepEqual(
-    three.questions.filter(([peer]) => peer === second).map(([, count]) => count),
-    [1_000, 1_000, 500]
-  )
-  assert.equal(three.questions.filter(([peer]) => peer === third).length, 0)
+  assert.deepEqual(three.lookups(second), [1_000, 1_000, 500])
+  assert.equal(three.lookups(third).length, 0)
   const failed = await collect(three.statuses.many({ filter: ['pin_error'] }))
   assert.deepEqual([failed.length, failed[0]?.peers.size], [2_500, 1])
 })
 
-test('recorded statuses take one question to each peer, and name what is under way', async () => {
+test('recorded statuses list the given pins, or else those with an operation', async () => {
   const three = new Three()
   const [other, failed] = [inline('other'), inline('failed')]
   for (const one of [cid, other, failed]) three.pins.set(one, agreed({ cid: one }))
-  three.operations.set(failed, copy('pin_error', { error: 'nobody has it' }))
-  three.word = { isWhole: true, operations: [], applied: 9, kuboError: '' }
+  three.peer(self).operations.set(failed, copy('pin_error', 'no provider'))
   const listed = async (cids?: readonly Cid[]) =>
     (await collect(three.statuses.many({ isRecorded: true, cids }))).map(({ cid, peers }) => [cid, peers.get(self)?.status])
   assert.deepEqual(await listed(), [[failed, 'pin_error']])

@@ -1,7 +1,8 @@
 /** Feeds of peers in one process, with their pins and copies in memory. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CopyRecorder } from '../../../cluster/feed/copy-recorder.ts'
+import { ChangeRecorder } from '../../../cluster/copies/change-recorder.ts'
+import { CopiesView } from '../../../cluster/copies/view.ts'
 import { Feed } from '../../../cluster/feed/feed.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
@@ -29,7 +30,7 @@ class FeedPeer {
   readonly #replaced = new Set<() => void>()
   readonly #copied = new Set<(cid: Cid) => void>()
   readonly feed: Feed
-  #recorder: CopyRecorder
+  #recorder: ChangeRecorder
 
   constructor(id: PeerId, network: MemoryNetwork, { isOld = false }: { isOld?: boolean } = {}) {
     const rpc = network.open(id)
@@ -45,7 +46,7 @@ class FeedPeer {
         ...{ priorityPin: false, timestamp: 0, progress: null }
       })
     }
-    const record = () => new CopyRecorder({ rpc, tracker, wish: async () => undefined, clock: systemClock })
+    const record = () => new ChangeRecorder({ rpc, tracker, wish: async () => undefined, clock: systemClock })
     this.#recorder = record()
     if (!isOld) this.#recorder.start()
     this.restart = () => {
@@ -56,8 +57,7 @@ class FeedPeer {
     const peer = this
     this.feed = new Feed({
       self: id,
-      rpc,
-      recorder: { page: (question, options) => this.#recorder.page(question, options) },
+      view: new CopiesView({ rpc, clock: systemClock }),
       pinset: {
         get index() {
           return peer.index
@@ -71,7 +71,7 @@ class FeedPeer {
           if (follow) await new Promise((_, reject) => signal?.addEventListener('abort', () => reject(signal.reason)))
         }
       },
-      members: () => ids.map(id => ({ id, name: id === a ? 'peer a' : 'peer b', ipfsId: null, isAlive: true })),
+      members: () => ids.map(id => ({ id, name: id === a ? 'peer a' : 'peer b', ipfsId: null, ipfsAddresses: [], isAlive: true })),
       overview: () => this.overview,
       clusterId: () => 'e2c5b7f0e2c5b7f0',
       requireState: () => {},
@@ -122,7 +122,7 @@ async function read(
   return assert.fail('the feed has ended')
 }
 
-const shortly = (changes: readonly Change[]) =>
+const summarize = (changes: readonly Change[]) =>
   changes.flatMap(change => {
     if (change.kind === 'pin') return `${change.name} ${change.pin === null ? 'removed' : change.pin.version}`
     if (change.kind === 'copy') return `${change.name} ${change.copy.status} on ${change.copy.peerName}`
@@ -130,25 +130,25 @@ const shortly = (changes: readonly Change[]) =>
   })
 const [one, two, three] = [testCid(1), testCid(2), testCid(3)]
 
-test('a reader goes on through another peer, which tells only what is new, with its latest value', async () => {
+test('a reader resumes on another peer, which sends only what is new, with its latest value', async () => {
   const network = new MemoryNetwork()
   const peers = ids.map(id => new FeedPeer(id, network)) as [FeedPeer, FeedPeer]
   const apply = (index: number, names: ReadonlyMap<Cid, string | null>) => peers.forEach(peer => void peer.apply(index, names))
   apply(5, new Map([[one, 'one']]))
   const first = await read(peers[0], {}, () => true)
-  assert.deepEqual(shortly(first.changes), ['read pins and copies'])
+  assert.deepEqual(summarize(first.changes), ['read pins and copies'])
   apply(6, new Map([[two, 'two']]))
   peers[1].copy(two, 'pinned')
-  const second = await read(peers[0], { since: first.place }, changes => shortly(changes).length === 2)
-  assert.deepEqual(shortly(second.changes).toSorted(), ['two 6', 'two pinned on peer b'])
+  const second = await read(peers[0], { since: first.place }, changes => summarize(changes).length === 2)
+  assert.deepEqual(summarize(second.changes).toSorted(), ['two 6', 'two pinned on peer b'])
   for (let index = 7; index < 20; index++) apply(index, new Map([[three, `three ${index}`]]))
   apply(20, new Map([[one, null]]))
   peers[1].copy(one, 'unpinned')
-  const third = await read(peers[1], { since: second.place }, changes => shortly(changes).length === 3)
-  assert.deepEqual(shortly(third.changes).toSorted(), ['one removed', 'one unpinned on peer b', 'three 19 19'])
+  const third = await read(peers[1], { since: second.place }, changes => summarize(changes).length === 3)
+  assert.deepEqual(summarize(third.changes).toSorted(), ['one removed', 'one unpinned on peer b', 'three 19 19'])
   // A search for a name finds a pin that had it before, too.
   const named = await read(peers[1], { since: second.place, search: 'THREE 18', kinds: ['pin'] }, changes => changes.length > 0)
-  assert.deepEqual(shortly(named.changes), ['three 19 19'])
+  assert.deepEqual(summarize(named.changes), ['three 19 19'])
 })
 
 test('a change of thousands of pins comes in pages, and all of it', async () => {
@@ -157,31 +157,31 @@ test('a change of thousands of pins comes in pages, and all of it', async () => 
   for (let entry = 0; entry < 20; entry++)
     peer.apply(1 + entry, new Map(Array.from({ length: 500 }, (_, at) => [testCid(1_000 + 500 * entry + at), `${entry} ${at}`])))
   const { changes, pages } = await read(peer, { since: place, kinds: ['pin'] }, changes => changes.length >= 10_000)
-  assert.equal(new Set(shortly(changes)).size, 10_000)
+  assert.equal(new Set(summarize(changes)).size, 10_000)
   assert.ok(pages >= 20, `${pages}`)
 })
 
-test('who cannot be told everything is told to read the lists again', async () => {
+test('a reader whose changes are not all known gets a reset', async () => {
   const network = new MemoryNetwork()
   const peers = ids.map(id => new FeedPeer(id, network)) as [FeedPeer, FeedPeer]
   const [peer, other] = peers
   peer.apply(5, new Map([[one, 'one']]))
   const { place } = await read(peer, {}, () => true)
   for (const since of ['nonsense', place.replace(/^./, 'x'), `${place}_12D3`])
-    assert.deepEqual(shortly((await read(peer, { since }, () => true)).changes), ['read pins and copies'], since)
-  // The other peer has started again, and does not know what it had told.
+    assert.deepEqual(summarize((await read(peer, { since }, () => true)).changes), ['read pins and copies'], since)
+  // The other peer has started again, and has lost its change log.
   other.restart()
-  const after = await read(peer, { since: place }, changes => shortly(changes).length > 0)
-  assert.deepEqual(shortly(after.changes), [`read copies of ${b}`])
+  const after = await read(peer, { since: place }, changes => summarize(changes).length > 0)
+  assert.deepEqual(summarize(after.changes), [`read copies of ${b}`])
   peer.takeSnapshot(9)
-  const next = await read(peer, { since: after.place }, changes => shortly(changes).length > 0)
-  assert.deepEqual(shortly(next.changes), ['read pins'])
-  // The index of an export tells nothing about copies.
+  const next = await read(peer, { since: after.place }, changes => summarize(changes).length > 0)
+  assert.deepEqual(summarize(next.changes), ['read pins'])
+  // The index of an export says nothing about copies.
   const exported = await read(peer, { since: '9', kinds: ['pin'] }, (_, page) => page.place !== '9')
-  assert.deepEqual(shortly(exported.changes), [])
+  assert.deepEqual(summarize(exported.changes), [])
 })
 
-test('a peer that does not tell its copies is named on every page', async () => {
+test('a peer that does not report its copies is named on every page', async () => {
   const network = new MemoryNetwork()
   const peer = new FeedPeer(a, network)
   new FeedPeer(b, network, { isOld: true })
@@ -207,7 +207,7 @@ test('a peer without a leader says that it may lack changes of pins', async () =
   assert.deepEqual(missing, ['peer a'])
 })
 
-test('lists of peers and problems come when somebody falls silent, and not when a figure changes', async () => {
+test('lists of peers and problems are sent when a peer stops answering, and not when a figure changes', async () => {
   const peer = new FeedPeer(a, new MemoryNetwork())
   const { place } = await read(peer, {}, () => true)
   const problem = (text: string) => [text] as unknown as Overview['problems']

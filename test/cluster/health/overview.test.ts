@@ -97,6 +97,8 @@ test('Kubos that have lost pins are named until they are full again, and first t
   assert.equal(problems.length, 4)
   assert.match(problems[0] ?? '', /^5 pins are whole on no peer: x, y, z, \.\.\.\. /)
   assert.match(problems[1] ?? '', /^peer-a: its Kubo has lost 1 pin, wholly or in part, and is getting it again/)
+  const lostShare = (share: number) => report({ lost: { count: 5, nowhere: { count: 5, share, named: ['x'] } } })
+  assert.match(look({ reports: { [b]: lostShare(5), [c]: lostShare(3) } }).problems[0] ?? '', /^8 pins /)
   const reports = { [b]: report({ lost: { count: 1, nowhere: { count: 1, named: ['x'] } } }) }
   assert.match(look({ reports, connected: [b] }).problems[0] ?? '', /^1 pin is whole on no peer that answers \(peer-c may have it\): x\. /)
   // What a silent peer said last is out of date.

@@ -103,7 +103,7 @@ function shares(wanted: Placement, count: number): ReadonlyMap<PeerId, number> {
   return counts
 }
 
-test('pins with one copy go to peers in proportion to their free space, and nobody with space gets none', () => {
+test('pins with one copy go to peers in proportion to their free space, and no peer with space gets none', () => {
   const spaces = [1e9, 1e9, 2e9, 4e9]
   const candidates = [
     ...spaces.map((space, index) => candidate(index + 1, space)),
@@ -209,21 +209,21 @@ const placed: fc.Arbitrary<Placement> = fc
     ...wanted,
     candidates: wanted.candidates.map(one => ({
       ...one,
-      places: [regions[Number(one.id.slice(5))] ?? null, Number(one.id.slice(5)) % 2 ? 'a' : 'b']
+      location: [regions[Number(one.id.slice(5))] ?? null, Number(one.id.slice(5)) % 2 ? 'a' : 'b']
     }))
   }))
 
-test('for any cluster with places: as many copies as without, independent of order, and no second one in a region while another has none', () => {
+test('for any cluster with location tags: as many copies as without, independent of order, and no second one in a region while another has none', () => {
   fc.assert(
     fc.property(placed, given => {
       const wanted = { ...given, current: [], preferred: [] }
       const holders = tried(wanted)
-      const bare = tried({ ...wanted, candidates: wanted.candidates.map(({ places: _, ...one }) => one) })
+      const bare = tried({ ...wanted, candidates: wanted.candidates.map(({ location: _, ...one }) => one) })
       assert.equal(holders?.length, bare?.length)
       assert.deepEqual(tried({ ...wanted, candidates: wanted.candidates.toReversed() }), holders)
       if (holders === null) return
-      // A peer that does not say where it is has a place of its own.
-      const regionOf = (id: PeerId) => wanted.candidates.find(one => one.id === id)?.places?.[0] ?? id
+      // A peer that does not say where it is is in a failure domain of its own.
+      const regionOf = (id: PeerId) => wanted.candidates.find(one => one.id === id)?.location?.[0] ?? id
       const used = holders.map(regionOf)
       const unused = wanted.candidates.filter(one => one.isAlive && (one.freeBytes ?? 0) > 0 && !used.includes(regionOf(one.id)))
       assert.ok(unused.length === 0 || new Set(used).size === used.length, `${used} though ${unused.map(({ id }) => id)}`)
@@ -233,7 +233,7 @@ test('for any cluster with places: as many copies as without, independent of ord
 })
 
 test('copies go to different regions first, and then to different zones', () => {
-  const at = (number: number, region: string, zone: string) => ({ ...candidate(number), places: [region, zone] })
+  const at = (number: number, region: string, zone: string) => ({ ...candidate(number), location: [region, zone] })
   const candidates = [at(1, 'eu', 'a'), at(2, 'eu', 'a'), at(3, 'eu', 'b'), at(4, 'us', 'a')]
   for (let number = 0; number < 50; number++) {
     const two = allocate(placement({ cid: testCid(`spread ${number}`), candidates, replicationMax: 2 }))
@@ -243,7 +243,7 @@ test('copies go to different regions first, and then to different zones', () => 
   }
 })
 
-test('for any cluster: lost and drained members lose their places to those that can take them, and only if that is needed', () => {
+test('for any cluster: lost and drained members are replaced by those that can take their pins, and only if that is needed', () => {
   const marks = fc.array(fc.constantFrom('none', 'isLost', 'isDraining', 'isCordoned'), { minLength: 9, maxLength: 9 })
   fc.assert(
     fc.property(placements, marks, fc.boolean(), (given, marked, isFilling) => {

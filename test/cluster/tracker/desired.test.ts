@@ -77,7 +77,7 @@ class Member {
       isRecorded: async () => false
     })
     verifier.start()
-    serveOlderPeers(rpc)
+    serveOlderPeers(rpc, { pinset, tracker: { status: () => assert.fail('not called') } })
   }
 
   replace(after: Pin): void {

@@ -109,14 +109,14 @@ test('content is fetched no faster than it may be', async () => {
 })
 
 const seeds = Number(process.env.PLACEMENT_SEEDS ?? 20)
-test(`after crashes, flapping, slow and full Kubos every pin has its copies, and none was ever short of one by ours (${seeds} seeds)`, async () => {
+test(`after crashes, flapping, slow and full Kubos every pin has its copies, and no removal left one below its minimum (${seeds} seeds)`, async () => {
   // In a process of its own: the test runner follows every promise, which makes this five times as slow.
   const program = join(import.meta.dirname, '../../support/placement-run.ts')
   const { stdout } = await promisify(execFile)(process.execPath, [program, '1', String(seeds)])
   assert.equal(stdout, `${seeds} seeds from 1 on: 0 failed\n`)
 })
 
-test('pins of a drained peer that nobody can take are named until somebody can', async () => {
+test('pins of a drained peer that no other peer can take are named until one can', async () => {
   using world = await PlacementWorld.open({ ...settings, peers: 3, delayMs: minute })
   await world.fill(30, { min: 2 })
   const [first, second, drained] = world.members
@@ -124,13 +124,13 @@ test('pins of a drained peer that nobody can take are named until somebody can',
   for (const { kubo } of [first, second]) kubo.room = kubo.blocks.size
   await world.run(5_000)
   await Promise.all([first.life?.duties.set(drained.id, 'drained'), world.run(3 * minute)])
-  const { count, named } = first.life?.restoring.word?.stuck ?? {}
+  const { count, named } = first.life?.repinner.reportSection?.stuck ?? {}
   assert.deepEqual([count, named?.length], [20, 3])
-  const stuck = async () => (await first.life?.restoring.listStuck(null))?.cids
+  const stuck = async () => (await first.life?.repinner.listStuck(null))?.cids
   assert.deepEqual((await stuck())?.toSorted(), [...drained.kubo.pinned.keys()].sort())
   for (const { kubo } of [first, second]) kubo.room = Number.POSITIVE_INFINITY
   await world.run(5 * minute)
-  assert.equal(first.life?.restoring.word?.stuck, undefined)
+  assert.equal(first.life?.repinner.reportSection?.stuck, undefined)
   assert.deepEqual(await stuck(), [])
   assert.deepEqual([drained.kubo.pinned.size, await world.short(), world.violations], [0, 0, []])
 })

@@ -28,7 +28,7 @@ async function belongsTo(members: Members, cid: Cid, count: number): Promise<voi
   })
 }
 
-test('pins that another version gives to strangers belong to members soon, and those that are well are not touched', async () => {
+test('pins that another version allocates to non-members soon get members as holders, and other pins are not touched', async () => {
   await using members = await Members.open()
   const { peer, pins } = members.get(1)
   const well = await pins.pin(inline('well'), { replicationMin: 2, replicationMax: 2 })
@@ -83,7 +83,7 @@ test('after a recovery the pins of lost peers belong to the survivor, and to oth
   await belongsTo(members, lost, 1)
 })
 
-test('the leader tells of pins that lack members, and of none when there are enough', async () => {
+test('the leader reports pins that lack holders, and none when there are enough', async () => {
   await using members = await Members.open()
   const { peer } = members.get(1)
   const pin = pinOn('four copies', [peerId(1), peerId(2), stranger], 4)
@@ -101,7 +101,7 @@ test('the leader tells of pins that lack members, and of none when there are eno
   await until('there is nothing to tell', () => short() === undefined)
 })
 
-test('two members that place one pin at the same time agree where it is, whatever they prefer', async () => {
+test('two members that allocate one pin at the same time agree where it is, whatever they prefer', async () => {
   await using members = await Members.open({ hasUpkeep: false })
   for (let number = 0; number < 10; number++) {
     const cid = inline(`both ${number}`)

@@ -1,75 +1,69 @@
-/** Makes the items between two places. Values are read now, so an item may be newer than the place behind it, and then comes again. */
+/** Builds the page between two cursors. Values are read now, so an item may be newer than the page's cursor, and is then sent again. */
 import type { Change, MissingNews, ResetItem } from '../../src/feed.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
+import type { ChangeLog } from '../copies/change-log.ts'
+import type { KnownPeer } from '../copies/enough-copies.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { LocalStatus } from '../tracker/tracker-api.ts'
 import type { CopyTail } from './copy-tail.ts'
-import type { Place } from './cursor.ts'
-import type { EventTrails } from './event-trails.ts'
-import type { PinNames } from './pin-trail.ts'
-import type { ShownLists } from './shown-lists.ts'
-import type { Trail } from './trail.ts'
+import type { Cursor } from './cursor.ts'
+import type { EventLogs } from './event-logs.ts'
+import type { OverviewLists } from './overview-lists.ts'
+import type { PinNames } from './pin-log.ts'
 
-/** A member, as its copies are shown. */
-export interface ShownPeer {
-  readonly id: PeerId
-  readonly name: string
-  readonly ipfsId: string | null
-}
-
-export interface PageMakerParts {
+export interface PageBuilderParts {
   readonly self: PeerId
   readonly pinset: Pick<Pinset, 'get'>
-  readonly pins: Trail<Cid, PinNames>
+  readonly pins: ChangeLog<Cid, PinNames>
   readonly tails: ReadonlyMap<PeerId, CopyTail>
-  readonly events: Pick<EventTrails, 'byPeer'>
-  readonly lists: ShownLists
-  readonly members: () => readonly ShownPeer[]
+  readonly events: Pick<EventLogs, 'byPeer'>
+  readonly lists: OverviewLists
+  readonly members: () => readonly KnownPeer[]
 }
 
-export interface MadePage {
+export interface Page {
   readonly items: readonly Change[]
-  readonly place: Place
+  readonly cursor: Cursor
   readonly missing: readonly MissingNews[]
 }
 
-/** Items of one kind on a page; of copies, of one peer. */
+/** The most pins on a page, and the most copies or events of each peer. */
 const itemsMax = 500
-/** Microseconds by which a reader may know more than this peer, which asks the others now and then. */
-const aheadMax = 5_000_000
+/** Microseconds by which a reader's cursor may be ahead of this peer, which polls the others with some delay. */
+const aheadMaxMicros = 5_000_000
 
-export class PageMaker {
-  readonly #parts: PageMakerParts
-  /** What readers from other peers knew of members that have not told this peer anything yet: the least of all. */
+export class PageBuilder {
+  readonly #parts: PageBuilderParts
+  /** The lowest positions that resuming readers have brought. They stand in for members that have not answered this peer yet. */
   readonly #inherited = { copies: new Map<PeerId, number>(), events: new Map<PeerId, number>() }
 
-  constructor(parts: PageMakerParts) {
+  constructor(parts: PageBuilderParts) {
     this.#parts = parts
   }
 
-  /** The place behind everything that has happened so far. */
-  get present(): Place {
+  /** The cursor after everything that has happened so far. */
+  get head(): Cursor {
     const { pins, tails, events, lists, members } = this.#parts
     const copies = new Map<PeerId, number>()
-    const told = new Map<PeerId, number>()
+    const eventPositions = new Map<PeerId, number>()
     for (const { id } of members()) {
-      const copy = tails.get(id)?.trail?.last ?? this.#inherited.copies.get(id)
+      const copy = tails.get(id)?.log?.last ?? this.#inherited.copies.get(id)
       const event = events.byPeer.get(id)?.last ?? this.#inherited.events.get(id)
       if (copy !== undefined) copies.set(id, copy)
-      if (event !== undefined) told.set(id, event)
+      if (event !== undefined) eventPositions.set(id, event)
     }
-    return { pins: pins.last, copies, events: told, lists: lists.numbers }
+    return { pins: pins.last, copies, events: eventPositions, lists: lists.versions }
   }
 
-  /** Call it with the place of a reader that comes from another peer. */
-  inherit({ copies, events }: Pick<Place, 'copies' | 'events'>): void {
+  /** Call it with the cursor of a reader that comes from another peer. */
+  inherit({ copies, events }: Pick<Cursor, 'copies' | 'events'>): void {
     for (const [peer, at] of copies) this.#inherited.copies.set(peer, Math.min(at, this.#inherited.copies.get(peer) ?? at))
     for (const [peer, at] of events) this.#inherited.events.set(peer, Math.min(at, this.#inherited.events.get(peer) ?? at))
   }
 
-  /** Both lists, for a reader who has none of them. */
-  get wholeLists(): readonly Change[] {
+  /** The lists of peers and problems, for a new reader. */
+  get currentLists(): readonly Change[] {
     const { peers, problems } = this.#parts.lists
     return [
       { kind: 'peers', peers },
@@ -77,8 +71,8 @@ export class PageMaker {
     ]
   }
 
-  /** @returns a page whose place is `to` itself if nothing is left between them */
-  async between(from: Place, to: Place): Promise<MadePage> {
+  /** @returns a page whose cursor is `to` itself if nothing is left between them */
+  async between(from: Cursor, to: Cursor): Promise<Page> {
     const { lists } = this.#parts
     const pins = await this.#pins(from.pins, to.pins)
     const copies = await this.#copies(from, to)
@@ -86,8 +80,8 @@ export class PageMaker {
     const items = [...pins.resets, ...copies.resets, ...pins.items, ...copies.items, ...events.items]
     if (from.lists.peers !== to.lists.peers) items.push({ kind: 'peers', peers: lists.peers })
     if (from.lists.problems !== to.lists.problems) items.push({ kind: 'problems', problems: lists.problems })
-    const place: Place = { pins: pins.at, copies: copies.at, events: events.at, lists: to.lists }
-    return { items, place: isSame(place, to) ? to : place, missing: this.missingFor(from) }
+    const cursor: Cursor = { pins: pins.at, copies: copies.at, events: events.at, lists: to.lists }
+    return { items, cursor: isSame(cursor, to) ? to : cursor, missing: this.missingFor(from) }
   }
 
   async #pins(after: number, until: number): Promise<{ resets: ResetItem[]; items: Change[]; at: number }> {
@@ -96,8 +90,8 @@ export class PageMaker {
       const reason = 'more pins have changed than this peer remembers'
       return { resets: [{ kind: 'reset', lists: ['pins'], peer: null, reason }], items: [], at: until }
     }
-    const { steps, at } = pins.between(after, until, { max: itemsMax })
-    const items = steps.map(async ({ key: cid, value }): Promise<Change> => {
+    const { entries, at } = pins.between(after, until, { max: itemsMax })
+    const items = entries.map(async ({ key: cid, value }): Promise<Change> => {
       const pin = (await pinset.get(cid)) ?? null
       const { name, former } = pins.get(cid) ?? value
       return { kind: 'pin', cid, name, ...(former.length > 0 && { formerNames: former }), pin }
@@ -105,47 +99,47 @@ export class PageMaker {
     return { resets: [], items: await Promise.all(items), at }
   }
 
-  async #copies(from: Place, to: Place): Promise<{ resets: ResetItem[]; items: Change[]; at: ReadonlyMap<PeerId, number> }> {
+  async #copies(from: Cursor, to: Cursor): Promise<{ resets: ResetItem[]; items: Change[]; at: ReadonlyMap<PeerId, number> }> {
     const { tails, members } = this.#parts
     const byId = new Map(members().map(member => [member.id, member]))
     const at = new Map(to.copies)
     const resets: ResetItem[] = []
     const items: Promise<Change>[] = []
     for (const [peer, until] of to.copies) {
-      const [after, trail, member] = [from.copies.get(peer), tails.get(peer)?.trail, byId.get(peer)]
-      if (trail === undefined || member === undefined) continue
-      if (after === undefined || after < trail.from || after > trail.last + aheadMax) {
+      const [after, log, member] = [from.copies.get(peer), tails.get(peer)?.log, byId.get(peer)]
+      if (log === undefined || member === undefined) continue
+      if (after === undefined || after < log.from || after > log.last + aheadMaxMicros) {
         const reason = `it is not known which copies on ${member.name || peer} have changed`
         resets.push({ kind: 'reset', lists: ['copies'], peer, reason })
         continue
       }
-      const found = trail.between(after, until, { max: itemsMax })
-      for (const { key, value } of found.steps) items.push(this.#copy(key, member, value))
-      at.set(peer, found.at)
+      const range = log.between(after, until, { max: itemsMax })
+      for (const { key, value } of range.entries) items.push(this.#copy(key, member, value))
+      at.set(peer, range.at)
     }
     return { resets, items: await Promise.all(items), at }
   }
 
-  async #copy(cid: Cid, { id: peer, name: peerName, ipfsId }: ShownPeer, { status: own, ...rest }: LocalStatus): Promise<Change> {
+  async #copy(cid: Cid, { id: peer, name: peerName, ipfsId }: KnownPeer, { status: own, ...rest }: LocalStatus): Promise<Change> {
     const pin = await this.#parts.pinset.get(cid)
     const name = pin?.name ?? this.#parts.pins.get(cid)?.name ?? ''
-    // As other answers show a peer that is no holder.
+    // A peer that is no holder is `remote`, as in a status.
     const status = own === 'unpinned' && pin && !holds(peer, pin) ? 'remote' : own
     return { kind: 'copy', cid, name, peer, copy: { peerName, ipfsId, ipfsAddresses: [], status, ...rest } }
   }
 
-  #events(from: Place, to: Place): { items: Change[]; at: ReadonlyMap<PeerId, number> } {
+  #events(from: Cursor, to: Cursor): { items: Change[]; at: ReadonlyMap<PeerId, number> } {
     const at = new Map(to.events)
     const found = [...to.events].flatMap(([peer, until]) => {
-      const told = this.#parts.events.byPeer.get(peer)?.between(from.events.get(peer) ?? 0, until, { max: itemsMax })
-      if (told) at.set(peer, told.at)
-      return told?.steps.map(({ value }) => value) ?? []
+      const range = this.#parts.events.byPeer.get(peer)?.between(from.events.get(peer) ?? 0, until, { max: itemsMax })
+      if (range) at.set(peer, range.at)
+      return range?.entries.map(({ value }) => value) ?? []
     })
     return { items: found.toSorted((a, b) => a.timestamp - b.timestamp).map(event => ({ kind: 'event', event })), at }
   }
 
-  /** What a reader at this place is not told at present. */
-  missingFor(reader: Place): readonly MissingNews[] {
+  /** The sources whose changes a reader at this cursor is not getting now. */
+  missingFor(reader: Cursor): readonly MissingNews[] {
     const { self, pins, tails, lists, members } = this.#parts
     const byId = new Map(members().map(({ id, name }) => [id, name]))
     const nameOf = (peer: PeerId) => byId.get(peer) ?? ''
@@ -155,13 +149,13 @@ export class PageMaker {
       const reason = isBehind ? 'it has not applied yet what this reader knows' : 'it knows no leader, so others may have changed pins'
       missing.push({ kind: 'pin', peer: self, peerName: nameOf(self), reason })
     }
-    for (const { peer, silence: reason } of tails.values())
+    for (const { peer, error: reason } of tails.values())
       if (reason !== '') missing.push({ kind: 'copy', peer, peerName: nameOf(peer), reason })
     return missing
   }
 }
 
-function isSame(one: Place, other: Place): boolean {
+function isSame(one: Cursor, other: Cursor): boolean {
   const areSame = (one: ReadonlyMap<PeerId, number>, other: ReadonlyMap<PeerId, number>) =>
     one.size === other.size && [...one].every(([peer, at]) => other.get(peer) === at)
   return (

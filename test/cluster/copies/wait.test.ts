@@ -1,40 +1,40 @@
-/** Following a pin ends whenever its caller has enough, also if a peer answers at that very moment. */
+/** A wait ends whenever its caller has enough, even if a peer answers at that very moment. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Copy } from '../../../cluster/copies/copies.ts'
-import { Following } from '../../../cluster/copies/wait.ts'
-import { systemClock } from '../../../src/runtime/clock.ts'
+import type { Copy } from '../../../cluster/copies/copy.ts'
+import { type WaitParts, waitForCopies } from '../../../cluster/copies/wait.ts'
 import type { PeerId, Pin } from '../../../src/types.ts'
+import { ManualClock } from '../../support/manual-clock.ts'
 import { peerId } from '../../support/newcomer.ts'
 import { examplePin } from '../../support/pins.ts'
 
 const [first, second] = [peerId(1), peerId(2)]
 const copyOf = (peer: PeerId) => ({ peerName: peer, status: 'pinned', error: '', progress: null }) as unknown as Copy
 
-test('a caller is let go, although a peer answers at the moment of the end', { timeout: 5_000 }, async () => {
+test('a wait ends even if a peer answers at the moment of its end', { timeout: 5_000 }, async () => {
   const pin: Pin = { ...examplePin, replicationMin: 1, replicationMax: 2, allocations: [first, second] }
   let late = 0
-  const following = new Following({
+  const parts: WaitParts = {
     pinset: { get: async () => pin, watch: () => ({ [Symbol.dispose]: () => {} }) },
-    copies: {
-      of: async (peer, _pin, { signal } = {}) => {
+    view: {
+      copy: async (peer, _pin, { signal } = {}) => {
         if (peer === first) return copyOf(first)
         await new Promise<void>(resolve => signal?.addEventListener('abort', () => resolve()))
         late++
         return copyOf(second)
       }
     },
-    clock: systemClock,
+    clock: new ManualClock(),
     members: () => [first, second].map(id => ({ id, name: id, ipfsId: id, ipfsAddresses: [], isAlive: true })),
     requireState: () => {}
-  })
+  }
   const seen: number[] = []
-  for await (const { pinned } of following.follow(pin.cid)) seen.push(pinned)
+  for await (const { pinned } of waitForCopies(parts, pin.cid)) seen.push(pinned)
   assert.deepEqual([seen.at(-1), late], [1, 1])
   // The same if the caller gives up.
   const leaving = new AbortController()
   const all = (async () => {
-    for await (const _ of following.follow(pin.cid, { until: 'all', signal: leaving.signal })) leaving.abort(new Error('enough'))
+    for await (const _ of waitForCopies(parts, pin.cid, { until: 'all', signal: leaving.signal })) leaving.abort(new Error('enough'))
   })()
   await assert.rejects(all, /enough/)
 })

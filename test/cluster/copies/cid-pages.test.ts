@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { CidPage } from '../../../cluster/copies/cid-search.ts'
-import { UnplacedPins } from '../../../cluster/upkeep/unplaced-pins.ts'
+import { type CidPage, PinTally } from '../../../cluster/copies/cid-pages.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
@@ -17,7 +16,7 @@ for (const [step, isRead] of [
 ] as const)
   test(`${cids.length / step} pins are listed in order, ${isRead ? 'by' : 'without'} reading the others`, async () => {
     const wanted = new Set(cids.filter((_, at) => at % step === 0))
-    const found = new UnplacedPins()
+    const found = new PinTally()
     // A round begins anywhere, and may read a pin twice.
     for (const cid of [...wanted].reverse()) found.add(cid)
     found.add([...wanted].at(-1) as Cid)
@@ -31,7 +30,7 @@ for (const [step, isRead] of [
     const listed: Cid[] = []
     let after: Cid | null = null
     do {
-      const page: CidPage = await found.list(after, { pinset, matches: ({ cid }) => wanted.has(cid) })
+      const page: CidPage = await found.page(after, { pinset, select: pins => pins.filter(({ cid }) => wanted.has(cid)) })
       assert.equal(page.total, wanted.size)
       listed.push(...page.cids)
       after = page.next

@@ -1,10 +1,10 @@
 /**
- * Which pins have changed lately, by the log index, which is the same on every peer. It is always kept, because a reader may come from
- * another peer, and it has only CIDs and names: the pins themselves are read when somebody wants them.
+ * Records which pins have changed recently, by log index. It runs even without readers, because one may resume here from another peer. So it
+ * keeps only CIDs and names; the pins themselves are read when a page is built.
  */
 import type { Cid } from '../../src/types.ts'
+import { ChangeLog } from '../copies/change-log.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { Trail } from './trail.ts'
 
 export interface PinNames {
   /** The name of the pin; the last one if it was removed. */
@@ -17,30 +17,30 @@ const pinsMax = 16_384
 const formerMax = 4
 const none: readonly string[] = []
 
-/** @param onNews called after every change */
-export function pinTrail(
+/** @param onChange called after every change */
+export function recordPinChanges(
   pinset: Pick<Pinset, 'index' | 'onChange' | 'onReplaced'>,
-  { opened, onNews }: { readonly opened: DisposableStack; readonly onNews: () => void }
-): Trail<Cid, PinNames> {
-  const trail = new Trail<Cid, PinNames>({ from: pinset.index, max: pinsMax })
+  { opened, onChange }: { readonly opened: DisposableStack; readonly onChange: () => void }
+): ChangeLog<Cid, PinNames> {
+  const log = new ChangeLog<Cid, PinNames>({ from: pinset.index, max: pinsMax })
   opened.use(
     pinset.onChange(changes => {
       for (const { cid, before, after, index } of changes) {
         const name = after?.name ?? before?.name ?? ''
-        const known = trail.get(cid)
+        const known = log.get(cid)
         const earlier = known ? [known.name, ...known.former] : before ? [before.name] : none
         const former = earlier.every(other => other === name) ? none : [...new Set(earlier)].filter(other => other !== name)
-        trail.add(index, cid, { name, former: former.slice(0, formerMax) })
+        log.add(index, cid, { name, former: former.slice(0, formerMax) })
       }
-      onNews()
+      onChange()
     })
   )
-  // A snapshot has replaced the state, and nobody knows what it has changed.
+  // A snapshot has replaced the state, so the changes up to it are unknown.
   opened.use(
     pinset.onReplaced(() => {
-      trail.reset(pinset.index)
-      onNews()
+      log.reset(pinset.index)
+      onChange()
     })
   )
-  return trail
+  return log
 }

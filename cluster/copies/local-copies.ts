@@ -1,0 +1,112 @@
+/** Serves the copies of this peer to the view of every peer, including its own. */
+import type { Clock } from '../../src/runtime/clock.ts'
+import type { Cid } from '../../src/types.ts'
+import type { Sizes } from '../kubo/sizes.ts'
+import type { Rpc } from '../net/rpc.ts'
+import { holds } from '../placement/allocator.ts'
+import type { Pinset } from '../state/pinset.ts'
+import { isLost, type Records } from '../tracker/records.ts'
+import type { LocalStatus, Tracker } from '../tracker/tracker-api.ts'
+import { fingerprint, notStarted, plainCopy } from './copy.ts'
+import { copyStatus, type Exception, type Exceptions, type ExceptionsQuery, listExceptions } from './endpoints.ts'
+
+export interface LocalCopiesParts {
+  readonly rpc: Pick<Rpc, 'self' | 'handle'>
+  readonly pinset: Pick<Pinset, 'get' | 'watch'>
+  readonly tracker: Pick<Tracker, 'status' | 'confirmed' | 'onChange' | 'operations' | 'isPartial' | 'kuboError'>
+  readonly records: Pick<Records, 'get'>
+  readonly sizes: Pick<Sizes, 'of'>
+  /** Log index up to which this peer has applied. */
+  readonly applied: () => number
+  readonly clock: Clock
+}
+
+/** The most operations in one response. */
+const operationsMax = 2_000
+
+export function serveLocalCopies(parts: LocalCopiesParts): void {
+  const { rpc, pinset, tracker, clock } = parts
+  const wanted = async (cid: Cid) => {
+    const pin = await pinset.get(cid)
+    return pin && holds(rpc.self, pin) ? pin : null
+  }
+
+  copyStatus.serve(rpc, async ({ cid, version, known, waitMs, ignoresProgress }, { signal }) => {
+    const read = async () => {
+      if (version === 0) return tracker.status(cid, null)
+      const pin = await pinset.get(cid)
+      if (pin === undefined || pin.version < version) return 'not_applied'
+      if (!holds(rpc.self, pin)) return tracker.status(cid, null)
+      // A long poll waits for a new pin, which Kubo's answer to `pin/add` has just confirmed. Asking again would only add latency.
+      return waitMs === 0 ? tracker.confirmed(pin, { signal }) : tracker.status(cid, pin)
+    }
+    let isOver = waitMs === 0
+    let woken = Promise.withResolvers<void>()
+    const wake = () => woken.resolve()
+    const end = () => {
+      isOver = true
+      wake()
+    }
+    using _timer = isOver ? null : clock.every(waitMs, end)
+    signal.addEventListener('abort', wake)
+    try {
+      for (;;) {
+        signal.throwIfAborted()
+        // Subscribe before reading the status, so that no change in between is missed.
+        woken = Promise.withResolvers<void>()
+        using _tracked = tracker.onChange(cid, wake, { isBlind: ignoresProgress })
+        using _agreed = pinset.watch(cid, wake)
+        const status = await read()
+        if (isOver || known !== (status === 'not_applied' ? notStarted : fingerprint(status))) return status
+        await woken.promise
+      }
+    } finally {
+      signal.removeEventListener('abort', wake)
+    }
+  })
+
+  listExceptions.serve(rpc, async (query): Promise<Exceptions> => {
+    const [applied, { kuboError }] = [parts.applied(), tracker]
+    const { isComplete, entries } = query.pins ? await recorded(query.pins, applied, query) : operations(query)
+    if (query.detail === 'size') return { applied, kuboError, isComplete, entries: await withSizes(entries) }
+    if (query.detail === undefined) return { applied, kuboError, isComplete, entries }
+    // Each lack costs a read from the store, and an incomplete list of them is of no use.
+    return { applied, kuboError, isComplete, entries: isComplete ? await Promise.all(entries.map(withLack)) : [] }
+  })
+
+  function operations({ statuses }: ExceptionsQuery) {
+    const entries: Exception[] = []
+    for (const [cid, status] of tracker.operations()) {
+      if (statuses && !statuses.includes(status.status)) continue
+      if (entries.length === operationsMax) return { isComplete: false, entries }
+      entries.push({ cid, status, lack: null, size: null })
+    }
+    return { isComplete: !tracker.isPartial, entries }
+  }
+
+  async function recorded(pins: NonNullable<ExceptionsQuery['pins']>, applied: number, { detail }: ExceptionsQuery) {
+    const statusOf = async (cid: Cid, version: number): Promise<LocalStatus> => {
+      if (version > applied) return plainCopy('pin_queued', clock.wallMs())
+      const status = await tracker.status(cid, { version })
+      // The caller may be reading an old pinset, from which this pin has since been removed.
+      return status.status === 'unexpectedly_unpinned' ? tracker.status(cid, await wanted(cid)) : status
+    }
+    const all = await Promise.all(
+      pins.map(async ({ cid, version }) => ({ cid, status: await statusOf(cid, version), lack: null, size: null }))
+    )
+    return { isComplete: true, entries: detail === 'size' ? all : all.filter(({ status }) => status.status !== 'pinned') }
+  }
+
+  async function withLack(entry: Exception): Promise<Exception> {
+    const [pin, record] = await Promise.all([wanted(entry.cid), parts.records.get(entry.cid)])
+    if (pin === null || (record?.isPinned && !record.isDamaged && (record.mode === 'recursive' || pin.mode === 'direct'))) return entry
+    return { ...entry, lack: record && isLost(record) ? 'lost' : 'missing' }
+  }
+
+  async function withSizes(entries: readonly Exception[]): Promise<readonly Exception[]> {
+    const pins = await Promise.all(entries.map(({ cid, status }) => (status.status === 'pinned' ? wanted(cid) : null)))
+    const cids = pins.flatMap(pin => (pin?.mode === 'recursive' ? [pin.cid] : []))
+    const sizes = new Map((await parts.sizes.of(cids)).map((size, at) => [cids[at], size]))
+    return entries.map(entry => ({ ...entry, size: sizes.get(entry.cid) ?? null }))
+  }
+}

@@ -1,0 +1,159 @@
+/**
+ * The one view of the copies on all peers. A peer reports only its exceptions; every other pin that it holds is pinned. If a peer does not
+ * answer, its copies are unknown: `cluster_error`, never `pinned`.
+ *
+ * Nothing is cached between reads. So a read contains every change that a peer had made when it began, and an idle peer makes no calls.
+ */
+import { messageOf } from '../../src/errors.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import type { Cid, PeerId, Pin } from '../../src/types.ts'
+import type { Caller } from '../net/endpoint.ts'
+import { holds } from '../placement/allocator.ts'
+import { type Copy, plainCopy } from './copy.ts'
+import {
+  type Changes,
+  copyChanges,
+  copyStatus,
+  type Exception,
+  type Exceptions,
+  type ExceptionsQuery,
+  listExceptions
+} from './endpoints.ts'
+import type { KnownPeer } from './enough-copies.ts'
+import { exceptionsOfOlderPeer, isUnknownCall } from './legacy.ts'
+
+/** The exceptions of several peers, for one list or count. */
+export interface Snapshot {
+  /** In the order in which the peers were given. */
+  readonly peers: readonly PeerCopies[]
+  /** The same, but complete for `pins` (at most `queryPinsMax`). A peer with too many exceptions to list is asked about these pins. */
+  about(pins: readonly Pin[]): Promise<readonly PeerCopies[]>
+}
+
+export interface PollOptions extends Abortable {
+  /** Waits for up to `waitMs` until the fingerprint of the status differs from this one. */
+  readonly known?: string
+  readonly waitMs?: number
+  readonly ignoresProgress?: boolean
+}
+
+/** A snapshot does not ask a peer again until its failure is this old, or each page of a list would wait for the time limit. */
+const retryMs = 60_000
+const quickMs = 1_000
+
+export class CopiesView {
+  readonly #rpc: Caller
+  readonly #clock: Clock
+
+  constructor({ rpc, clock }: { readonly rpc: Caller; readonly clock: Clock }) {
+    this.#rpc = rpc
+    this.#clock = clock
+  }
+
+  /** The copy of one pin on `peer`, which asks its Kubo unless this is a long poll. */
+  async copy(peer: PeerId, { cid, version }: Pick<Pin, 'cid' | 'version'>, options: PollOptions = {}): Promise<Copy> {
+    const { known = '', waitMs = 0, ignoresProgress = false, signal } = options
+    const fallback = (error: unknown) => plainCopy('cluster_error', this.#clock.wallMs(), messageOf(error))
+    const copy = await copyStatus.callOr(this.#rpc, peer, { cid, version, known, waitMs, ignoresProgress }, { signal, fallback })
+    return copy === 'not_applied' ? plainCopy('pin_queued', this.#clock.wallMs()) : copy
+  }
+
+  /** The exceptions of one peer. @throws only the reason of `signal` */
+  async read(peer: PeerId, query: ExceptionsQuery, { signal }: Abortable = {}): Promise<PeerCopies> {
+    // COMPAT(0.2.0): after the next release, this is a plain call.
+    const fallback = (error: unknown) =>
+      isUnknownCall(error) ? exceptionsOfOlderPeer(this.#rpc, peer, query, { signal }) : Promise.reject(error)
+    try {
+      return new PeerCopies(peer, await listExceptions.callOr(this.#rpc, peer, query, { signal, fallback }), this.#clock)
+    } catch (error) {
+      signal?.throwIfAborted()
+      return new PeerCopies(peer, messageOf(error), this.#clock)
+    }
+  }
+
+  /** Like {@link read}, for interactive pages: skips a peer that is not connected, and waits only a second for the others. */
+  async readQuickly({ id, name, isAlive }: KnownPeer, query: ExceptionsQuery, { signal }: Abortable = {}): Promise<PeerCopies> {
+    if (!isAlive && id !== this.#rpc.self) return new PeerCopies(id, `${name || id} does not answer`, this.#clock)
+    using limit = new Limit([signal], { ms: quickMs })
+    try {
+      return await this.read(id, query, limit)
+    } catch {
+      signal?.throwIfAborted()
+      return new PeerCopies(id, `${name || id} did not answer within ${quickMs / 1_000} s`, this.#clock)
+    }
+  }
+
+  async snapshot(ids: readonly PeerId[], query: Omit<ExceptionsQuery, 'pins'>, options: Abortable = {}): Promise<Snapshot> {
+    const peers = await Promise.all(ids.map(peer => this.read(peer, query, options)))
+    const failures = new Map(peers.flatMap(copies => (copies.isKnown ? [] : [[copies.peer, copies]])))
+    const about = async (copies: PeerCopies, pins: readonly Pin[]) => {
+      if (copies.isComplete) return copies
+      const failure = failures.get(copies.peer)
+      if (failure && failure.ageMs < retryMs) return failure
+      const held = pins.filter(pin => holds(copies.peer, pin))
+      if (held.length === 0) return copies
+      const page = await this.read(copies.peer, { ...query, pins: held }, options)
+      if (!page.isKnown) failures.set(copies.peer, page)
+      return page
+    }
+    return { peers, about: pins => Promise.all(peers.map(copies => about(copies, pins))) }
+  }
+
+  /** The copies that have changed on `peer`; see {@link copyChanges}. @throws if the peer does not answer */
+  changes(peer: PeerId, request: { readonly after: number; readonly isWaiting: boolean }, options: Abortable): Promise<Changes> {
+    return copyChanges.call(this.#rpc, peer, request, options)
+  }
+}
+
+/** One peer's answer to a query. Its methods take pins that the peer should hold, and that the query covers. */
+export class PeerCopies {
+  readonly peer: PeerId
+  readonly exceptions: ReadonlyMap<Cid, Exception>
+  /** Whether the peer has answered. */
+  readonly isKnown: boolean
+  /** Whether {@link exceptions} leaves none out. */
+  readonly isComplete: boolean
+  /** Why the peer or its Kubo does not answer. Empty if both do. */
+  readonly error: string
+  readonly #applied: number
+  readonly #clock: Clock
+  readonly #receivedMs: number
+
+  /** @param answer or the reason why there is none */
+  constructor(peer: PeerId, answer: Exceptions | string, clock: Clock) {
+    const known = typeof answer === 'string' ? undefined : answer
+    this.peer = peer
+    this.exceptions = new Map(known?.entries.map(entry => [entry.cid, entry]))
+    this.isKnown = known !== undefined
+    this.isComplete = known?.isComplete ?? false
+    this.error = typeof answer === 'string' ? answer : answer.kuboError
+    this.#applied = known?.applied ?? Number.POSITIVE_INFINITY
+    this.#clock = clock
+    this.#receivedMs = clock.monotonicMs()
+  }
+
+  get ageMs(): number {
+    return this.#clock.monotonicMs() - this.#receivedMs
+  }
+
+  /** A copy that is simply pinned has the timestamp of the pin, as in ipfs-cluster. */
+  statusOf({ cid, version, timestamp }: Pin): Copy {
+    const exception = this.exceptions.get(cid)
+    if (exception !== undefined) return exception.status
+    if (version > this.#applied) return plainCopy('pin_queued', this.#clock.wallMs())
+    if (this.error !== '' || !this.isComplete) return plainCopy('cluster_error', this.#clock.wallMs(), this.error)
+    return plainCopy('pinned', timestamp)
+  }
+
+  /** `null` if the peer has an intact copy. Needs a query with the detail `lack`. */
+  lackOf({ cid, version }: Pin): Exception['lack'] | 'unknown' {
+    if (this.error !== '' || !this.isComplete) return 'unknown'
+    return this.exceptions.get(cid)?.lack ?? (version <= this.#applied ? null : 'missing')
+  }
+}
+
+/** The CIDs that are an exception on any of the peers. */
+export function exceptionalCids(peers: readonly PeerCopies[]): ReadonlySet<Cid> {
+  return new Set(peers.flatMap(({ exceptions }) => [...exceptions.keys()]))
+}

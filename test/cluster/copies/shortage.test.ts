@@ -1,0 +1,197 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { CidPage } from '../../../cluster/copies/cid-pages.ts'
+import { type CopyHolder, ShortageCounter } from '../../../cluster/copies/shortage.ts'
+import { holds } from '../../../cluster/placement/allocator.ts'
+import { cidBytes } from '../../../src/text/codec.ts'
+import { type Cid, type PeerId, type Pin, type Shortage, type ShortageKind, shortageKinds } from '../../../src/types.ts'
+import { inline } from '../../support/cids.ts'
+import { CopiesWorld, intact } from '../../support/copies-world.ts'
+import { until } from '../../support/until.ts'
+
+const ids = ['peer-a', 'peer-b', 'peer-c'] as [PeerId, PeerId, PeerId]
+const [a, b, c] = ids
+const ofRelease020 = /^copies\//
+
+/** Three peers. The first one counts. */
+class World extends CopiesWorld implements AsyncDisposable {
+  readonly sorted: readonly Pin[]
+  readonly silent = new Set<PeerId>()
+  readonly short: ShortageCounter
+  /** That of the second peer, which has the first as its leader. */
+  readonly nonLeader: ShortageCounter
+  kuboOf = (id: PeerId): string => id
+  ofLeader: Shortage | null | undefined
+  readonly #stop = new AbortController()
+  readonly #running: Promise<void>
+
+  constructor(allocations: readonly (readonly PeerId[])[], settings: { keptMax?: number } = {}) {
+    super(ids)
+    this.sorted = allocations
+      .map((holders, number) => this.add(inline(`${number}`), { allocations: holders, replicationMin: holders.length > 0 ? 1 : -1 }))
+      .sort((one, other) => Buffer.compare(cidBytes(one.cid), cidBytes(other.cid)))
+    const partsOf = (id: PeerId) => ({
+      ...this.peer(id).parts,
+      rpc: this.peer(id).rpc,
+      leader: () => a,
+      members: () => ids.map((id): CopyHolder => ({ id, kubo: this.kuboOf(id), isSilent: this.silent.has(id), isBusy: true })),
+      wasWithout: () => false,
+      isAnyUnplaced: () => false
+    })
+    const listUnplaced = async (kind: string) => ({ cids: [inline(kind)], next: null, total: 1 })
+    this.short = new ShortageCounter({ ...partsOf(a), listUnplaced, ofLeader: () => this.ofLeader }, settings)
+    this.nonLeader = new ShortageCounter({ ...partsOf(b), listUnplaced: () => undefined, ofLeader: () => this.short.own })
+    this.short.start()
+    this.#running = this.short.run(this.#stop.signal).catch(() => {})
+  }
+
+  /** Waits until a count that began after this call has the figures that the records give. */
+  async settles(what: string): Promise<Pick<Shortage, 'short' | 'unreachable' | 'arriving'>> {
+    const startMs = this.clock.monotonicMs()
+    return until(what, async () => {
+      await this.clock.advance(1_000)
+      const said = this.short.current
+      const truth = this.#counted()
+      if (said === null || this.clock.monotonicMs() - said.ageMs <= startMs) return undefined
+      return said.short === truth.short && said.unreachable === truth.unreachable && said.arriving === truth.arriving ? truth : undefined
+    })
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#stop.abort(new Error('over'))
+    await this.#running
+  }
+
+  #counted() {
+    const { short, unreachable, arriving } = this.flawed()
+    return { short: short.length, unreachable: unreachable.length, arriving: arriving.length }
+  }
+
+  /** The pins of each kind, as the records give them. */
+  flawed(): Record<ShortageKind, Cid[]> {
+    const tally: Record<ShortageKind, Cid[]> = { short: [], unreachable: [], arriving: [] }
+    for (const pin of this.sorted) {
+      const holders = ids.filter(id => holds(id, pin))
+      const copies = holders.filter(id => !this.silent.has(id) && !this.peer(id).records.has(pin.cid))
+      if (new Set(copies.map(this.kuboOf)).size >= new Set(holders.map(this.kuboOf)).size) continue
+      tally.short.push(pin.cid)
+      if (copies.length > 0) continue
+      const wasHeld = holders.some(id => this.silent.has(id) || this.peer(id).records.get(pin.cid) !== undefined)
+      if (wasHeld) tally.unreachable.push(pin.cid)
+      else tally.arriving.push(pin.cid)
+    }
+    return tally
+  }
+}
+
+test('pins without enough copies are counted, also if thousands are missing, peers do not answer, or run 0.2.0', async () => {
+  const holders = [[a, b], [b, c], [a, c], [a], []]
+  await using world = new World(Array.from({ length: 6_000 }, (_, number) => holders[number % holders.length] ?? []))
+  assert.deepEqual(await world.settles('nothing is missing'), { short: 0, unreachable: 0, arriving: 0 })
+  assert.equal(world.scans, 0, 'the pinset was not scanned')
+
+  const [first, second] = world.sorted.filter(({ allocations }) => allocations.length === 1)
+  assert.ok(first && second)
+  world.peer(a).lack(first.cid, { ...intact, isDamaged: true })
+  world.peer(a).lack(second.cid)
+  assert.deepEqual(await world.settles('two are missing'), { short: 2, unreachable: 1, arriving: 1 })
+  assert.equal(world.scans, 0, 'only the missing pins were looked up')
+
+  world.silent.add(c)
+  const away = await world.settles('a peer is silent')
+  assert.equal(away.short, 2 + 3 * 1_200)
+
+  // A Kubo that was emptied has more to fetch than fits into memory.
+  world.peer(b).isPartial = true
+  for (const pin of world.sorted) if (holds(b, pin)) world.peer(b).lack(pin.cid, { ...intact, isPinned: false })
+  const emptied = await world.settles('a Kubo was emptied')
+  assert.equal(emptied.unreachable, 1 + 1_200)
+
+  world.silent.clear()
+  await world.settles('the silent peer is back')
+  world.peer(b).unknownCalls = ofRelease020
+  await world.settles('the peer with the empty Kubo has an older version')
+})
+
+test('the copies of a peer that is reported as running, but does not answer, do not count', async () => {
+  await using world = new World([[a, b], [b], [c]])
+  await world.settles('all is well')
+  world.network.cut(a, b)
+  await until('they are counted', () => world.clock.advance(1_000).then(() => world.short.current?.short === 2))
+  assert.equal(world.short.current?.unreachable, 1)
+})
+
+test('members that share a Kubo have one copy, and a peer has no copy of a pin that it has not applied', async () => {
+  await using world = new World([[a, b], [a], []])
+  world.kuboOf = id => (id === b ? a : id)
+  assert.deepEqual(await world.settles('all is well'), { short: 0, unreachable: 0, arriving: 0 })
+  world.peer(c).applied = 0
+  world.silent.add(b)
+  await until('the pin on every peer lacks a copy', () => world.clock.advance(1_000).then(() => world.short.current?.short === 1))
+})
+
+test('the figures of the leader are those of all, and none are shown from before a peer was lost', async () => {
+  await using world = new World([
+    [a, b],
+    [b, c]
+  ])
+  await world.settles('all is well')
+  world.silent.add(c)
+  assert.equal(world.short.current, null, 'the old figures do not hold any more')
+  await world.settles('a peer is silent')
+  const reported = { ageMs: 5, pins: 7, short: 3, unreachable: 2, arriving: 1 }
+  world.ofLeader = reported
+  assert.deepEqual(world.short.current, reported)
+  world.ofLeader = null
+  assert.equal(world.short.current, null)
+})
+
+async function listed(short: ShortageCounter, kind: ShortageKind): Promise<readonly Cid[]> {
+  const all: Cid[] = []
+  let after: Cid | null = null
+  do {
+    const part: CidPage = await short.list(kind, after)
+    all.push(...part.cids)
+    after = part.next
+  } while (after !== null)
+  return all
+}
+
+test('the pins that are counted are listed by any peer, without reading the others', async () => {
+  await using world = new World(Array.from({ length: 300 }, (_, number) => (number % 100 === 0 ? [a] : [a, b])))
+  const [damaged, fresh] = world.sorted.filter(({ allocations }) => allocations.length === 1)
+  assert.ok(damaged && fresh)
+  world.peer(a).lack(damaged.cid, { ...intact, isDamaged: true })
+  world.peer(a).lack(fresh.cid)
+  await world.settles('two are missing')
+  for (const short of [world.short, world.nonLeader]) {
+    assert.deepEqual(await short.list('unreachable', null), { cids: [damaged.cid], next: null, total: 1 })
+    assert.deepEqual(await short.list('arriving', null), { cids: [fresh.cid], next: null, total: 1 })
+    assert.deepEqual(await short.list('short', damaged.cid), { cids: [fresh.cid], next: null, total: 2 })
+  }
+  assert.equal(world.scans, 0)
+})
+
+test('a list goes on behind the pins that the count has kept, and without a leader that lists', async () => {
+  const holders = [[a, b], [b, c], [c], [b], []]
+  await using world = new World(
+    Array.from({ length: 3_000 }, (_, number) => holders[number % holders.length] ?? []),
+    { keptMax: 70 }
+  )
+  world.silent.add(c)
+  for (const { cid } of world.sorted.slice(0, 1_000)) world.peer(b).lack(cid)
+  await world.settles('a peer is silent, and another one lacks pins')
+  for (const kind of shortageKinds) {
+    assert.ok(world.flawed()[kind].length > 70, kind)
+    assert.deepEqual(await listed(world.nonLeader, kind), world.flawed()[kind], kind)
+  }
+  world.peer(a).unknownCalls = ofRelease020
+  assert.deepEqual(await listed(world.nonLeader, 'unreachable'), world.flawed().unreachable)
+})
+
+test('pins without a peer that can take them are listed by the leader, or not at all', async () => {
+  await using world = new World([[a, b]])
+  for (const kind of ['stuck', 'unplaced'] as const) assert.deepEqual((await world.nonLeader.list(kind, null)).cids, [inline(kind)])
+  world.peer(a).unknownCalls = ofRelease020
+  await assert.rejects(world.nonLeader.list('stuck', null), /only the leader lists these pins/)
+})
