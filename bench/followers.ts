@@ -10,7 +10,7 @@
 import { writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { deflateRawSync } from 'node:zlib'
-import { budget, levelOf, Round, roomsOf } from '../cluster/published/share.ts'
+import { budget, headroomsOf, levelOf, Round } from '../cluster/published/share.ts'
 
 import { counted } from './plot.ts'
 import { timeline } from './timeline.ts'
@@ -81,7 +81,7 @@ for (let round = 1; round <= rounds; round++) {
       live.map(({ space }) => space),
       total
     ),
-    rooms: roomsOf(live.map(({ room }) => room)),
+    headrooms: headroomsOf(live.map(({ room }) => room)),
     copies: copies.slice()
   }
   const decision = new Round({ sizes, hashes, total }, announced)
@@ -103,7 +103,7 @@ for (let round = 1; round <= rounds; round++) {
       // Nobody else had it when the round began, so the first of them fetches it from the publisher.
       if (announced.copies[at] === 0 && copies[at] === 1) served += sizes[at] ?? 0
     }
-    follower.room = decision.roomOf({ space, used: follower.used, pins: held })
+    follower.room = decision.headroomOf({ space, used: follower.used, pins: held })
   }
   let [least, bare, few] = [Number.POSITIVE_INFINITY, 0, 0]
   for (const n of copies) {

@@ -85,7 +85,7 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
     publications: options => publisher.publications(options),
     unpublish: (name, options) => publisher.unpublish(name, options),
     outsideCopies: (cid, options) => publisher.copiesOf(cid, options),
-    answerFollower: (message, options) => publishing.desk.answer(message, options),
+    answerFollower: (message, options) => publishing.endpoint.answer(message, options),
     pin: (target, options) => pins.pin(target, options),
     unpin: (target, options) => pins.unpin(target, options),
     changePins: (requested, options) => changes.change(requested, options),

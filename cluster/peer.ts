@@ -148,8 +148,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   tasks.supervise('old idempotency keys', stop => pins.changes.forget(stop), clock)
   tasks.supervise('upkeep', stop => upkeep.upkeep.run(stop), clock)
   tasks.supervise('copies', stop => upkeep.repinner.run(stop), clock)
-  publishing.run()
-  tasks.spawn(clock, health.disk.worker, health.episodes.worker)
+  tasks.spawn(clock, health.disk.worker, health.episodes.worker, ...publishing.workers)
   if (notices) tasks.supervise('notices', stop => notices.run(stop), clock)
   tasks.supervise('expiry', stop => upkeep.upkeep.expire(stop, { intervalMs: settings.expiryIntervalMs }), clock)
 

@@ -1,7 +1,7 @@
 /**
- * Compares an old DAG that Kubo holds with a new one, level by level, and fetches the blocks that only the new one has. A block that both have is not
- * descended into, so the work grows with the difference and not with the DAGs. Content that has moved to another depth may count as different: the
- * figures are never too small.
+ * Compares an old DAG that Kubo holds with a new one, level by level, and fetches the blocks that only the new one has. Shared blocks are
+ * not descended into, so the work grows with the difference, not with the DAGs. Content that has moved to another depth may count as
+ * different, so the result is an upper bound.
  */
 import { CID } from 'multiformats/cid'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -20,15 +20,15 @@ export interface Difference {
 /** One DAG. Its blocks are read breadth first. */
 interface Side {
   readonly seen: Set<Cid>
-  /** Blocks of the present level whose sizes are still to be read. */
+  /** Blocks of the current level whose sizes are still to be read. */
   level: Cid[]
-  /** Those whose links are still to be read, which takes the whole block. */
+  /** Blocks whose links are still to be read, which needs the whole block. */
   readonly measured: Cid[]
   nextLevel: Cid[]
   bytes: number
 }
 
-/** Blocks that are read at the same time. A limit can be exceeded by so many. */
+/** Concurrent block reads. A caller's byte limit can be exceeded by this many blocks. */
 const readsMax = 8
 /** CIDs in memory, some 100 bytes each. */
 const seenMax = 1_000_000
@@ -45,7 +45,7 @@ export class DagDiff {
     this.#new = { seen: new Set([roots.new]), level: [roots.new], measured: [], nextLevel: [], bytes: 0 }
   }
 
-  /** As far as the DAGs were compared. */
+  /** The difference found so far. */
   get difference(): Difference {
     return { removedBytes: this.#old.bytes, addedBytes: this.#new.bytes }
   }

@@ -1,27 +1,27 @@
-/** The pins of a list that the user does not want: by CID, in either version, or by a part of their names. */
+/** The pins of a list that the user has excluded: by CID, in either CID version, or by a substring of their names. */
 import { isFault } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { isPath, otherVersionOf } from '../../src/text/codec.ts'
 import { typedTarget } from '../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath } from '../../src/types.ts'
+import { keyOfCid } from '../published/list-format.ts'
 import type { PinList, ReadBlock } from '../published/pin-list.ts'
-import { keyOfCid } from './chosen.ts'
 import type { ExceptionStatus } from './follow.ts'
 
-/** What the words match in one shard of a list. */
+/** What the substrings match in one shard of a list. */
 interface ShardMatches {
   /** Positions of the matching pins, counted from the first pin of the shard. */
   readonly offsets: readonly number[]
-  /** Matching pins for each word. */
+  /** The number of matching pins for each substring. */
   readonly counts: readonly number[]
   readonly hasNames: boolean
 }
 
 export class Exceptions {
   readonly #texts: readonly string[]
-  /** The spellings that a list may have of each exception that is a CID. */
+  /** For each exception that is a CID, the versions in which a list may contain it. */
   readonly #cids = new Map<string, readonly Cid[]>()
-  readonly #words: string[] = []
+  readonly #substrings: string[] = []
   #list: PinList | undefined
   /** By the CID of the shard, so that only the changed shards of a new list are read. */
   #shards: ReadonlyMap<Cid, ShardMatches> = new Map()
@@ -32,12 +32,12 @@ export class Exceptions {
     this.#texts = texts
     for (const text of texts) {
       const target = exceptedTarget(text)
-      if (target === undefined || isPath(target)) this.#words.push(text)
+      if (target === undefined || isPath(target)) this.#substrings.push(text)
       else this.#cids.set(text, versionsOf(target))
     }
   }
 
-  /** Whether this was made of these texts. */
+  /** Whether this object was built from these texts. */
   isOf(texts: readonly string[]): boolean {
     return texts.length === this.#texts.length && texts.every((text, at) => text === this.#texts[at])
   }
@@ -52,16 +52,16 @@ export class Exceptions {
     return this.#flags[position] === 1
   }
 
-  /** Finds the excepted pins of a list. Its blocks are read only if there are words. @returns whether the list is another one than last time */
+  /** Finds the excepted pins of a list. Its blocks are read only if there are substrings. @returns whether the list has changed since the last call */
   async match(list: PinList, options: { readonly block: ReadBlock } & Abortable): Promise<boolean> {
     if (list === this.#list || this.#texts.length === 0) return false
     const flags = new Uint8Array(list.count)
     const shards = new Map<Cid, ShardMatches>()
     let first = 0
-    for (const { link, pins } of this.#words.length > 0 ? list.links : []) {
+    for (const { link, pins } of this.#substrings.length > 0 ? list.links : []) {
       if (link === null) continue
       const positions = Array.from({ length: pins }, (_, offset) => first + offset)
-      const matches = this.#shards.get(link) ?? matchesIn(await Array.fromAsync(list.pinsAt(positions, options)), this.#words)
+      const matches = this.#shards.get(link) ?? matchesIn(await Array.fromAsync(list.pinsAt(positions, options)), this.#substrings)
       shards.set(link, matches)
       for (const offset of matches.offsets) flags[first + offset] = 1
       first += pins
@@ -73,7 +73,7 @@ export class Exceptions {
     return true
   }
 
-  /** Empty before the first {@link match}. @param isWanted whether the follower still wants a pin, which only another list can do */
+  /** Empty before the first {@link match}. @param isWanted whether the follower still wants a pin, which can only be for another list */
   status(isWanted: (cid: Cid) => boolean): readonly ExceptionStatus[] {
     const list = this.#list
     if (list === undefined) return []
@@ -85,8 +85,8 @@ export class Exceptions {
         const noMatch = pins > 0 ? '' : 'the list has no such pin, and a file inside a pin cannot be left out alone'
         return { text, pins, problem: cids.some(isWanted) ? 'you hold the pin for another list, too' : noMatch }
       }
-      const word = this.#words.indexOf(text)
-      const pins = shards.reduce((sum, { counts }) => sum + (counts[word] ?? 0), 0)
+      const substring = this.#substrings.indexOf(text)
+      const pins = shards.reduce((sum, { counts }) => sum + (counts[substring] ?? 0), 0)
       const noMatch = shards.some(({ hasNames }) => hasNames)
         ? 'no name in the list contains it'
         : 'it is no CID, and the list has no names'
@@ -95,7 +95,7 @@ export class Exceptions {
   }
 }
 
-/** Reads an exception as `pin add` reads its argument. @returns `undefined` if it is neither a CID nor a path, and so a part of a name */
+/** Parses an exception as `pin add` parses its argument. @returns `undefined` if it is neither a CID nor a path, and so a substring of a name */
 export function exceptedTarget(text: string): Cid | IpfsPath | undefined {
   try {
     return typedTarget(text)
@@ -115,10 +115,10 @@ function positionsOf(cids: readonly Cid[], list: PinList): readonly number[] {
   return cids.map(cid => list.positionOf(keyOfCid(cid))).filter(at => at >= 0)
 }
 
-function matchesIn(pins: readonly { readonly name: string }[], words: readonly string[]): ShardMatches {
+function matchesIn(pins: readonly { readonly name: string }[], substrings: readonly string[]): ShardMatches {
   return {
-    offsets: pins.flatMap(({ name }, offset) => (words.some(word => name.includes(word)) ? [offset] : [])),
-    counts: words.map(word => pins.filter(({ name }) => name.includes(word)).length),
+    offsets: pins.flatMap(({ name }, offset) => (substrings.some(substring => name.includes(substring)) ? [offset] : [])),
+    counts: substrings.map(substring => pins.filter(({ name }) => name.includes(substring)).length),
     hasNames: pins.some(({ name }) => name !== '')
   }
 }

@@ -1,37 +1,37 @@
-/** The settings of one followed list, and its status. */
+/** The settings of one followed list, and its status. Both are stored as JSON, so their field names are fixed. */
 
-/** What the person wants. */
+/** The user's settings for one list. */
 export interface Follow {
   /** Name on this machine. */
   readonly name: string
   readonly ipns: string
   /** URLs of the publisher. */
   readonly addresses: readonly string[]
-  /** Bytes that the list may take. */
+  /** Bytes that the list may use. */
   readonly space: number
   readonly isPaused: boolean
   /** Minutes of the day, by the local clock, between which pins are fetched. `null`: always. */
   readonly hours: readonly [from: number, to: number] | null
-  /** CIDs, and words in names, of pins that are never taken. */
+  /** CIDs, and substrings of names, of pins that are never chosen. */
   readonly except: readonly string[]
-  /** Pins that were missing in the list before this time may be removed, however many they are. Unix milliseconds. */
+  /** The user has agreed to unpin all pins that left the list before this time, in Unix milliseconds. */
   readonly confirmedAt: number
 }
 
-/** For people. Times are Unix milliseconds. */
+/** What `flotilla follow ls` shows. Times are Unix milliseconds. */
 export interface FollowStatus {
   readonly name: string
   readonly ipns: string
   readonly title: string
   readonly space: number
-  /** The part of the space that Kubo and its disk have room for, if that is too little; otherwise `null`. */
+  /** The part of `space` that fits into Kubo and its disk, if that is too little; otherwise `null`. */
   readonly scarceSpace: number | null
   readonly isPaused: boolean
   readonly isOutsideHours: boolean
-  /** Pins that are whole here, and their bytes. */
+  /** Pins that are complete here, and their bytes. */
   readonly pins: number
   readonly bytes: number
-  /** Pins that were chosen, and are not whole yet. */
+  /** Pins that were chosen, and are not complete yet. */
   readonly missing: number
   readonly missingBytes: number
   readonly listPins: number
@@ -40,10 +40,10 @@ export interface FollowStatus {
   readonly listValidUntil: number | null
   /** When the publisher last answered. */
   readonly heardAt: number | null
-  /** From when on more pins are chosen. That needs an answer of the publisher. */
+  /** The earliest time at which more pins are chosen. That also needs a reply from the publisher. */
   readonly choosesAt: number
   readonly problems: readonly string[]
-  /** Pins of the list that were not chosen. Absent until a list was read, and in the status of version 0.2.0, like the next two. */
+  /** Pins of the list that were not chosen. Like the next two, absent until a list has been read, and in the status of version 0.2.0. */
   readonly notHeld?: NotHeld | undefined
   readonly delisted?: Delisted | undefined
   readonly exceptions?: readonly ExceptionStatus[] | undefined
@@ -63,7 +63,7 @@ export type NotHeldReason =
   | 'unavailable'
   /** It is being compared with a pin that has left the list, of which it may be the new version. */
   | 'comparing'
-  /** It is larger than all the space. */
+  /** It is larger than the whole space. */
   | 'tooLarge'
   /** It fits only when the pins that have left the list are unpinned. */
   | 'waitsForDelisted'
@@ -74,7 +74,7 @@ export type NotHeldReason =
 
 export type NotHeld = Readonly<Partial<Record<NotHeldReason, Amount>>>
 
-/** Chosen pins that are no longer in the list. Bytes that a newer version has, too, do not count. */
+/** Chosen pins that are no longer in the list. Bytes shared with a newer version do not count. */
 export interface Delisted extends Amount {
   /** When the first of them is unpinned. `null`: none is, until the user agrees or a newer version is complete. */
   readonly unpinsAt: number | null
@@ -89,7 +89,7 @@ export interface ExceptionStatus {
   readonly problem: string
 }
 
-/** @param hours from and to, in minutes of the day; they may go over midnight */
+/** @param hours start and end, in minutes of the day; they may span midnight */
 export function isWithin(hours: Follow['hours'], now: Date): boolean {
   if (hours === null) return true
   const [from, to] = hours

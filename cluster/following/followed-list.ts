@@ -1,14 +1,15 @@
-/** One followed list: decides which of its pins this follower keeps. If the publisher is away or sends nonsense, everything stays as it is. */
+/** One followed list: decides which of its pins this follower holds. If the publisher is down or sends invalid data, nothing changes. */
 import { inflateRawSync } from 'node:zlib'
 import { messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
+import { keyOfCid } from '../published/list-format.ts'
 import { type Reply, readCopies, reportPinsMax } from '../published/messages.ts'
 import type { PinList, ReadBlock } from '../published/pin-list.ts'
 import { budget, Round } from '../published/share.ts'
 import type { KuboTracker } from '../tracker/tracker.ts'
-import { type ChosenPin, keyOfCid } from './chosen.ts'
+import type { ChosenPin } from './chosen-pins.ts'
 import { Exceptions } from './exceptions.ts'
 import { type FollowStatus, isWithin, type NotHeld, type NotHeldReason } from './follow.ts'
 import type { Sources } from './sources.ts'
@@ -20,31 +21,31 @@ export interface FollowedListParts extends Omit<SubscriptionParts, 'capacity' | 
   readonly kubo: Pick<Kubo, 'blocks' | 'links'>
   readonly sources: Pick<Sources, 'connect' | 'release'>
   readonly tracker: Pick<KuboTracker, 'want' | 'release' | 'status'>
-  /** Bytes that Kubo may still take. `null` while it is unknown. */
+  /** Bytes that Kubo can still store. `null` while unknown. */
   readonly freeBytes: () => number | null
   readonly random: () => number
 }
 
-/** Without an answer the publisher is asked again after this time. */
+/** The usual time between two polls of the publisher. */
 const pollMs = 60_000
-/** A publisher that has just started gives no copies until its followers have reported. A follower that has to decide, or has no list yet, asks again after this time. */
-const notYetMs = 15_000
-/** A pin that has not arrived after this time, and for which Kubo finds no more blocks, is left to others. */
+/** The time between polls while a decision is due but has no data: there is no list yet, or a restarted publisher still awaits reports. */
+const eagerPollMs = 15_000
+/** A pin that is incomplete after this time, and for which Kubo finds no more blocks, is left to other followers. */
 const givenUpMs = 86_400_000
-/** Attempts that have to fail before. One fails also if Kubo is stopped. */
+/** Failed attempts that are needed as well. An attempt also fails if Kubo is stopped. */
 const givenUpAttempts = 3
-/** Of the space, in one round: others decide at the same time. */
+/** The share of its space that a follower fills in one round, because others decide at the same time. */
 const roundShare = 0.1
 /**
- * New pins should soon have copies, so a follower decides early after a new list. The figures for that have up to a byte for each pin, and all followers
- * want them: this bounds what they fetch.
+ * A new list triggers an early decision, so that new pins get copies soon. The delay grows with the list, because every follower then
+ * downloads the copy counts, which have up to a byte per pin.
  */
-const soonMsPerPin = 3
-/** Whole pins are looked at again after this time. */
+const earlyMsPerPin = 3
+/** Complete pins are checked again after this time. */
 const checkMs = 3_600_000
-/** If more pins are on their way, the next look notes them. */
-const notedMax = 1_000
-/** What a fetch may exceed the size in the list: some kinds of content have blocks twice. */
+/** With more incomplete pins than this, their status is refreshed only by a poll. */
+const refreshedMax = 1_000
+/** How far a fetch may exceed the listed size: some kinds of content contain blocks twice. */
 const excess = { factor: 1.05, bytes: 1 << 20 }
 
 export class FollowedList {
@@ -57,17 +58,17 @@ export class FollowedList {
   #exceptions = new Exceptions([])
   #decideMs = 0
   #checkMs = 0
-  /** Why the last figures of the publisher were refused. Empty if they were not. */
-  #figuresProblem = ''
-  /** The last pin that was much larger than the list with this root says. */
+  /** Why the publisher's last copy counts were refused. Empty if they were accepted. */
+  #countsProblem = ''
+  /** The last pin that was much larger than the list with this root claims. */
   #oversized: { readonly cid: Cid; readonly root: Cid | undefined } | undefined
-  #roomBytes: number | undefined
-  /** Copies by position, of the list with this root. */
+  #headroomBytes: number | undefined
+  /** Copy counts by position, for the list with this root. */
   #counts: { readonly root: Cid; readonly copies: Uint8Array } | undefined
-  /** As of the last look. */
+  /** As of the last poll. */
   #summary: Pick<FollowStatus, 'notHeld' | 'delisted' | 'exceptions'> = {}
-  /** Takes a pass over the whole list, so it is counted again only if something that it follows from has changed. */
-  #notHeld: { readonly basis: readonly unknown[]; readonly counts: NotHeld } | undefined
+  /** Needs a pass over the whole list, so it is recomputed only when one of its inputs has changed. */
+  #notHeld: { readonly inputs: readonly unknown[]; readonly counts: NotHeld } | undefined
   /** Delisted pins that stay until the user agrees. */
   #unconfirmed = 0
 
@@ -75,25 +76,25 @@ export class FollowedList {
     this.#parts = parts
     this.#subscription = new Subscription({
       ...parts,
-      capacity: () => ({ space: this.#space(), room: this.#room() }),
+      capacity: () => ({ space: this.#space(), headroom: this.#headroom() }),
       onList: list => {
-        const soonMs = Math.min(this.#subscription.roundMs, list.count * soonMsPerPin) * (0.75 + parts.random() / 2)
-        this.#decideMs = Math.min(this.#decideMs, parts.clock.monotonicMs() + soonMs)
+        const earlyMs = Math.min(this.#subscription.roundMs, list.count * earlyMsPerPin) * (0.75 + parts.random() / 2)
+        this.#decideMs = Math.min(this.#decideMs, parts.clock.monotonicMs() + earlyMs)
       }
     })
     this.#successors = new Successors({ ...parts, block: this.#block, pins: () => this.#pins })
   }
 
-  get place(): number {
-    return this.#parts.taken.place
+  get slot(): number {
+    return this.#parts.accepted.slot
   }
 
-  /** Root of the present list, to keep it in Kubo. */
+  /** Root of the current list, which has to stay pinned in Kubo. */
   get root(): Cid | undefined {
     return this.#list?.root
   }
 
-  /** Root of the list that was taken before the start, until that is read again. */
+  /** Root of the list that was accepted before a restart, until it has been read again. */
   get unreadRoot(): Cid | undefined {
     return this.#list === undefined ? this.#subscription.record?.root : undefined
   }
@@ -102,10 +103,10 @@ export class FollowedList {
     const { follow, clock } = this.#parts
     const { name, ipns, space, isPaused } = follow()
     const { record, heardAt, problems } = this.#subscription
-    const { whole, missing } = usageOf(this.#pins)
-    const [usable, listBytes] = [this.#space(whole.bytes), this.#list?.bytes ?? 0]
+    const { complete, missing } = usageOf(this.#pins)
+    const [usable, listBytes] = [this.#space(complete.bytes), this.#list?.bytes ?? 0]
     return {
-      ...{ name, ipns, space, isPaused, listBytes, heardAt, ...whole, ...this.#summary },
+      ...{ name, ipns, space, isPaused, listBytes, heardAt, ...complete, ...this.#summary },
       missing: missing.pins,
       missingBytes: missing.bytes,
       title: this.#list?.title ?? '',
@@ -115,31 +116,31 @@ export class FollowedList {
       sequence: record?.sequence ?? 0,
       listValidUntil: record?.validUntil ?? null,
       choosesAt: Math.round(clock.wallMs() + Math.max(0, this.#decideMs - clock.monotonicMs())),
-      problems: [...problems, this.#figuresProblem, this.#oversizedText(), this.#unconfirmedText()].filter(text => text !== '')
+      problems: [...problems, this.#countsProblem, this.#oversizedText(), this.#unconfirmedText()].filter(text => text !== '')
     }
   }
 
-  /** One look at the publisher, and one decision if it is time. @returns milliseconds until the next look */
-  async look({ signal }: Abortable): Promise<number> {
+  /** Polls the publisher, and makes a decision if one is due. @returns milliseconds until the next poll */
+  async poll({ signal }: Abortable): Promise<number> {
     const { clock, follow, random } = this.#parts
     const subscription = this.#subscription
     const isActive = !follow().isPaused && isWithin(follow().hours, new Date(clock.wallMs()))
     await this.#activate(isActive)
     await subscription.restore({ signal })
-    // Before the call, because an exception must not wait for a publisher that is away.
-    await this.#except({ signal })
-    await this.#settle()
+    // Before the call, because an exception must not wait for an unreachable publisher.
+    await this.#applyExceptions({ signal })
+    await this.#refreshComplete()
     const isDue = isActive && clock.monotonicMs() >= this.#decideMs
     const before = this.#list
     const reply = await this.#ask({ copiesOf: isDue ? this.#list?.root : undefined, signal })
     if (reply?.copies && isDue) {
-      this.#figuresProblem = ''
+      this.#countsProblem = ''
       await this.#decide(reply.copies, { signal }).catch(error => {
         signal?.throwIfAborted()
-        this.#figuresProblem = `the publisher's figures were refused: ${messageOf(error)}`
+        this.#countsProblem = `the publisher's figures were refused: ${messageOf(error)}`
       })
       this.#decideMs = clock.monotonicMs() + subscription.roundMs * (0.75 + random() / 2)
-      // Others should know at once what is on its way here.
+      // Report the new choice at once, so that other followers do not fetch the same pins.
       await this.#ask({ signal })
     }
     // Without an answer this machine may be offline, and then no pin is to blame.
@@ -150,15 +151,15 @@ export class FollowedList {
     await this.#fetch(reply, { signal })
     if (isComparing) return 0
     const isNotYet = isDue && (reply?.copies === null || this.#list === undefined)
-    const waitMs = Math.min(isNotYet ? notYetMs : pollMs, subscription.roundMs / 4) * (0.75 + random() / 2)
+    const waitMs = Math.min(isNotYet ? eagerPollMs : pollMs, subscription.roundMs / 4) * (0.75 + random() / 2)
     return this.#list === before ? waitMs : Math.min(waitMs, Math.max(0, this.#decideMs - clock.monotonicMs()))
   }
 
-  /** Notes what has arrived since the last look, so that people see it at once. */
-  async note(): Promise<void> {
+  /** Picks up the pins that have completed since the last poll, so that the status shows them at once. */
+  async refresh(): Promise<void> {
     let missing = 0
-    for (const { isWhole } of this.#pins.values()) if (!isWhole) missing++
-    if (missing > 0 && missing <= notedMax) await this.#settle()
+    for (const { isComplete } of this.#pins.values()) if (!isComplete) missing++
+    if (missing > 0 && missing <= refreshedMax) await this.#refreshComplete()
   }
 
   /** See `Subscription.leave`. */
@@ -166,13 +167,13 @@ export class FollowedList {
     return this.#subscription.leave(options)
   }
 
-  /** Gives up pins that are much larger than the list says. Those that are a little larger count with their real size, because many of them add up. */
+  /** Gives up pins that are much larger than listed. Slightly larger ones count with their real size, because many of them add up. */
   async checkSizes(fetched: ReadonlyMap<Cid, number>): Promise<void> {
     const { chosen } = this.#parts
     const refused: ChosenPin[] = []
     const corrected: ChosenPin[] = []
     for (const [cid, bytes] of fetched) {
-      const pin = chosen.pinOf(this.place, cid)
+      const pin = chosen.pinOf(this.slot, cid)
       if (pin === undefined || bytes <= pin.size * excess.factor) continue
       const key = keyOfCid(cid)
       const listed = this.#list?.sizeAt(this.#list.positionOf(key)) ?? pin.size
@@ -183,75 +184,76 @@ export class FollowedList {
         this.#oversized = { cid, root: this.root }
       }
     }
-    await Promise.all([this.drop(refused), chosen.put(this.place, corrected)])
+    await Promise.all([this.drop(refused), chosen.put(this.slot, corrected)])
     if (corrected.length > 0) await this.#shrink()
   }
 
   /** Removes pins from the choice, and from Kubo unless another list needs them. */
   async drop(pins: readonly ChosenPin[]): Promise<void> {
     const { chosen, tracker, clock } = this.#parts
-    await chosen.remove(this.place, pins)
-    for (const { cid } of pins) if (chosen.wish(cid) === undefined) tracker.release(cid, clock.wallMs())
+    await chosen.remove(this.slot, pins)
+    for (const { cid } of pins) if (chosen.desired(cid) === undefined) tracker.release(cid, clock.wallMs())
   }
 
   get #pins(): Pins {
-    return this.#parts.chosen.of(this.place)
+    return this.#parts.chosen.of(this.slot)
   }
 
   get #list(): PinList | undefined {
     return this.#subscription.list
   }
 
-  /** Starts or stops fetching, by the hours and by the wish of the person. Whole pins stay. */
+  /** Starts or stops fetching, as the hours and the pause setting require. Complete pins stay. */
   async #activate(isActive: boolean): Promise<void> {
     const { chosen, tracker, clock } = this.#parts
-    if (chosen.isActive.has(this.place) === isActive) return
-    if (isActive) chosen.isActive.add(this.place)
-    else chosen.isActive.delete(this.place)
+    if (chosen.isActive.has(this.slot) === isActive) return
+    if (isActive) chosen.isActive.add(this.slot)
+    else chosen.isActive.delete(this.slot)
     if (isActive) return
-    for (const { cid, isWhole } of this.#pins.values()) if (!isWhole && chosen.wish(cid) === undefined) tracker.release(cid, clock.wallMs())
+    for (const { cid, isComplete } of this.#pins.values())
+      if (!isComplete && chosen.desired(cid) === undefined) tracker.release(cid, clock.wallMs())
   }
 
-  /** Any answer may bring a new list, by which pins are excepted or delisted. */
+  /** Any reply may bring a new list, which can except or delist pins. */
   async #ask(options: { readonly copiesOf?: Cid | undefined } & Abortable): Promise<Reply | undefined> {
     const before = this.#list
     const reply = await this.#subscription.ask(options)
-    await this.#except(options)
+    await this.#applyExceptions(options)
     await this.#expire()
-    // The rest of the look may take a while, and the figures of the last list would be shown for the new one.
+    // The rest of the poll may take a while, and the old list's summary would be shown for the new one.
     if (this.#list !== before) this.#summarize()
     return reply
   }
 
-  /** Has the tracker fetch the chosen pins that are not whole. */
+  /** Hands the incomplete pins to the tracker. */
   async #fetch(reply: Reply | undefined, { signal }: Abortable): Promise<void> {
     const { chosen, follow, sources, tracker } = this.#parts
-    const wishes = [...this.#pins.values()].flatMap(({ cid, isWhole }) => (isWhole ? [] : (chosen.wish(cid) ?? [])))
-    // The connection may be lost since the list was taken, and only this side can dial.
-    if (wishes.length === 0) await sources.release(follow().ipns, { signal })
+    const desiredPins = [...this.#pins.values()].flatMap(({ cid, isComplete }) => (isComplete ? [] : (chosen.desired(cid) ?? [])))
+    // The connection may have been lost since the list was accepted, and only this side can dial.
+    if (desiredPins.length === 0) await sources.release(follow().ipns, { signal })
     else if (reply !== undefined) await sources.connect(follow().ipns, reply.kubos, { signal })
-    for (const wish of wishes) tracker.want(wish)
+    for (const pin of desiredPins) tracker.want(pin)
   }
 
-  /** Notes which pins have arrived, and which are no longer whole. */
-  async #settle(): Promise<void> {
+  /** Updates from the tracker which pins are complete. */
+  async #refreshComplete(): Promise<void> {
     const { chosen, tracker, clock } = this.#parts
     const isCheck = clock.monotonicMs() >= this.#checkMs
     if (isCheck) this.#checkMs = clock.monotonicMs() + checkMs
     const changed = new Map<number, boolean>()
     for (const [key, pin] of [...this.#pins]) {
-      if (pin.isWhole && !isCheck) continue
+      if (pin.isComplete && !isCheck) continue
       const { status } = await tracker.status(pin.cid, { version: pin.chosenAt })
-      // A Kubo that does not answer says nothing about its pins.
-      if (status !== 'cluster_error' && (status === 'pinned') !== pin.isWhole) changed.set(key, !pin.isWhole)
+      // An unreachable Kubo says nothing about its pins.
+      if (status !== 'cluster_error' && (status === 'pinned') !== pin.isComplete) changed.set(key, !pin.isComplete)
     }
     // Some may have been changed or dropped meanwhile.
-    const present = [...changed].flatMap(([key, isWhole]) => {
+    const present = [...changed].flatMap(([key, isComplete]) => {
       const pin = this.#pins.get(key)
       // A pin that was lost has as much time to arrive as a new one.
-      return pin === undefined ? [] : [{ ...pin, isWhole, chosenAt: isWhole ? pin.chosenAt : clock.wallMs() }]
+      return pin === undefined ? [] : [{ ...pin, isComplete, chosenAt: isComplete ? pin.chosenAt : clock.wallMs() }]
     })
-    if (present.length > 0) await chosen.put(this.place, present)
+    if (present.length > 0) await chosen.put(this.slot, present)
   }
 
   async #decide(message: Uint8Array, { signal }: Abortable): Promise<void> {
@@ -259,7 +261,7 @@ export class FollowedList {
     const list = this.#list
     if (list === undefined) return
     const copies = readCopies(follow().ipns, message)
-    // A new list has come with the copies of the last one: the next answer has both.
+    // The counts belong to another version of the list. The next reply will match.
     if (copies.root !== list.root) return
     const counts = inflateRawSync(copies.counts, { maxOutputLength: Math.max(1, list.count) })
     if (counts.length !== list.count) throw new Error('the announced copies do not fit the list')
@@ -277,17 +279,17 @@ export class FollowedList {
       },
       random
     )
-    const gone = dropped.flatMap(at => this.#pins.get(keys[at] ?? -1) ?? [])
-    const come: ChosenPin[] = []
+    const evicted = dropped.flatMap(at => this.#pins.get(keys[at] ?? -1) ?? [])
+    const added: ChosenPin[] = []
     for await (const { cid, size } of list.pinsAt(taken, { block: this.#block, signal }))
-      come.push({ cid, size, isWhole: false, chosenAt: clock.wallMs(), goneAt: null })
-    await this.drop(gone)
-    await chosen.put(this.place, come)
+      added.push({ cid, size, isComplete: false, chosenAt: clock.wallMs(), goneAt: null })
+    await this.drop(evicted)
+    await chosen.put(this.slot, added)
     const now = new Set([...this.#pins.keys()].map(key => list.positionOf(key)).filter(at => at >= 0))
-    this.#roomBytes = round.roomOf({ space, used: usageOf(this.#pins).bytes, pins: now })
+    this.#headroomBytes = round.headroomOf({ space, used: usageOf(this.#pins).bytes, pins: now })
   }
 
-  /** Takes the new version of a pin that has left the list. @returns whether the search goes on in the next look */
+  /** Chooses the new version of a delisted pin. @returns whether the search continues in the next poll */
   async #findSuccessor(reply: Reply | undefined, { signal }: Abortable): Promise<boolean> {
     const { chosen, follow, sources } = this.#parts
     const list = this.#list
@@ -298,17 +300,17 @@ export class FollowedList {
     await this.#successors.begin(search)
     if (this.#successors.candidate === undefined) return false
     if (reply !== undefined) await sources.connect(follow().ipns, reply.kubos, { signal })
-    await chosen.put(this.place, await this.#successors.advance(search))
+    await chosen.put(this.slot, await this.#successors.advance(search))
     return this.#successors.candidate !== undefined
   }
 
   /** Drops excepted pins, after the exceptions or the list have changed. */
-  async #except({ signal }: Abortable): Promise<void> {
+  async #applyExceptions({ signal }: Abortable): Promise<void> {
     const { follow, chosen } = this.#parts
     if (!this.#exceptions.isOf(follow().except)) this.#exceptions = new Exceptions(follow().except)
     const [exceptions, list] = [this.#exceptions, this.#list]
     // These need no list, and may have left it.
-    await this.drop(exceptions.cids.flatMap(cid => chosen.pinOf(this.place, cid) ?? []))
+    await this.drop(exceptions.cids.flatMap(cid => chosen.pinOf(this.slot, cid) ?? []))
     if (list === undefined || !(await exceptions.match(list, { block: this.#block, signal }))) return
     await this.drop([...this.#pins].flatMap(([key, pin]) => (exceptions.has(list.positionOf(key)) ? [pin] : [])))
   }
@@ -317,7 +319,7 @@ export class FollowedList {
   async #giveUp(): Promise<void> {
     const { tracker, clock } = this.#parts
     const failed: ChosenPin[] = []
-    for (const [key, pin] of [...this.#pins].filter(([, pin]) => !pin.isWhole && pin.chosenAt < clock.wallMs() - givenUpMs)) {
+    for (const [key, pin] of [...this.#pins].filter(([, pin]) => !pin.isComplete && pin.chosenAt < clock.wallMs() - givenUpMs)) {
       const { attemptCount, progress } = await tracker.status(pin.cid, { version: pin.chosenAt })
       if (attemptCount < givenUpAttempts || progress?.lastBlock !== undefined) continue
       this.#givenUp.set(key, 'unavailable')
@@ -326,7 +328,7 @@ export class FollowedList {
     await this.drop(failed)
   }
 
-  /** Notes which pins are no longer in the list, and drops those whose time has come. */
+  /** Marks the pins that have left the list, and drops those whose grace period is over. */
   async #expire(): Promise<void> {
     const { chosen, clock, follow } = this.#parts
     const list = this.#list
@@ -336,7 +338,7 @@ export class FollowedList {
       const isListed = list.positionOf(key) >= 0
       return isListed === (pin.goneAt === null) ? [] : [{ ...pin, goneAt: isListed ? null : nowMs }]
     })
-    if (changed.length > 0) await chosen.put(this.place, changed)
+    if (changed.length > 0) await chosen.put(this.slot, changed)
     await this.drop(expiryOf(this.#pins, { nowMs, confirmedAt: follow().confirmedAt }).due)
   }
 
@@ -346,9 +348,9 @@ export class FollowedList {
     const known = this.#counts?.root === list?.root ? this.#counts?.copies : undefined
     const copiesOf = (key: number) => known?.[list?.positionOf(key) ?? -1] ?? 0
     for (;;) {
-      const going = excessOf(this.#pins, this.#parts.follow().space, copiesOf)
-      if (going.length === 0) return
-      await this.drop(going)
+      const excessPins = excessOf(this.#pins, this.#parts.follow().space, copiesOf)
+      if (excessPins.length === 0) return
+      await this.drop(excessPins)
     }
   }
 
@@ -357,18 +359,18 @@ export class FollowedList {
     const list = this.#list
     if (list === undefined) return
     const { delisted, unconfirmed } = expiryOf(this.#pins, { nowMs: clock.wallMs(), confirmedAt: follow().confirmedAt })
-    const exceptions = this.#exceptions.status(cid => chosen.wish(cid) !== undefined)
+    const exceptions = this.#exceptions.status(cid => chosen.desired(cid) !== undefined)
     this.#summary = { notHeld: this.#countNotHeld(list, delisted.bytes), delisted, exceptions }
     this.#unconfirmed = unconfirmed
   }
 
   #countNotHeld(list: PinList, delistedBytes: number): NotHeld {
     const [space, compared] = [this.#space(), list.positionOf(this.#successors.candidate ?? -1)]
-    const basis = [list.root, this.#parts.chosen.changes, this.#exceptions, this.#givenUp.size, space, delistedBytes, compared]
-    if (this.#notHeld?.basis.every((value, at) => value === basis[at])) return this.#notHeld.counts
+    const inputs = [list.root, this.#parts.chosen.changes, this.#exceptions, this.#givenUp.size, space, delistedBytes, compared]
+    if (this.#notHeld?.inputs.every((value, at) => value === inputs[at])) return this.#notHeld.counts
     const refusalOf = this.#refusals(list)
     const knownReason = (at: number) => refusalOf(at) ?? (at === compared ? 'comparing' : undefined)
-    this.#notHeld = { basis, counts: notHeldOf(list, this.#pins, { space, delistedBytes, knownReason }) }
+    this.#notHeld = { inputs, counts: notHeldOf(list, this.#pins, { space, delistedBytes, knownReason }) }
     return this.#notHeld.counts
   }
 
@@ -389,15 +391,15 @@ export class FollowedList {
     return `${this.#unconfirmed} pins that are here are no longer in the list. They stay until you agree: "flotilla follow tidy ${this.#parts.follow().name}" removes them`
   }
 
-  /** The space that the user gives, or what Kubo can take, if that is less. */
-  #space(wholeBytes = usageOf(this.#pins).whole.bytes): number {
+  /** The space that the user offers, or what Kubo can store if that is less. */
+  #space(completeBytes = usageOf(this.#pins).complete.bytes): number {
     const { follow, freeBytes } = this.#parts
-    return Math.min(follow().space, wholeBytes + (freeBytes() ?? Number.POSITIVE_INFINITY))
+    return Math.min(follow().space, completeBytes + (freeBytes() ?? Number.POSITIVE_INFINITY))
   }
 
-  /** The bytes that this follower would still take, as of the last decision. */
-  #room(): number {
-    if (this.#roomBytes !== undefined) return this.#roomBytes
+  /** The bytes that this follower would still accept, as of the last decision. */
+  #headroom(): number {
+    if (this.#headroomBytes !== undefined) return this.#headroomBytes
     const listed = [...this.#pins.values()].reduce((sum, { size, goneAt }) => sum + (goneAt === null ? size : 0), 0)
     return Math.max(0, Math.min(this.#space() * budget - usageOf(this.#pins).bytes, (this.#list?.bytes ?? 0) - listed))
   }

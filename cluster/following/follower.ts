@@ -1,26 +1,26 @@
 /**
- * A follower: holds a share of the pins that others publish, in the Kubo of a person who has no rights in their clusters. It uses the same store and tracker
- * as a peer, so pins that the person made by hand stay.
+ * A follower: a volunteer that holds a share of the pins that clusters publish, in its own Kubo and without any rights in those clusters. It
+ * uses the same store and tracker as a peer, so the user's manual pins are safe.
  */
 import { join } from 'node:path'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import { Informer } from '../health/informer.ts'
 import { Kubo, type KuboSettings } from '../kubo/kubo.ts'
-import { ListKeeper } from '../published/list-keeper.ts'
+import { ListPinner } from '../published/list-pinner.ts'
 import { openStore } from '../state/open-store.ts'
 import { KuboTracker } from '../tracker/tracker.ts'
-import { Chosen } from './chosen.ts'
+import { ChosenPins } from './chosen-pins.ts'
 import type { FollowStatus } from './follow.ts'
 import { KuboCheck } from './kubo-check.ts'
-import { Lists, type Wishes } from './lists.ts'
+import { type FollowerInputs, ListScheduler } from './list-scheduler.ts'
 import { PublisherCalls } from './publisher-call.ts'
 import { Sources } from './sources.ts'
 
 export { exceptedTarget, versionsOf } from './exceptions.ts'
 export type { ExceptionStatus, Follow, FollowStatus, NotHeldReason } from './follow.ts'
-export type { WantedFollow } from './lists.ts'
+export type { WantedFollow } from './list-scheduler.ts'
 
-export interface FollowerParts extends Wishes {
+export interface FollowerParts extends FollowerInputs {
   /** Called if the store has failed: the owner has to dispose of the follower. */
   readonly onFatal: (error: unknown) => void
 }
@@ -38,7 +38,7 @@ export interface Follower extends AsyncDisposable {
   readonly kuboWarning: string
   /** Bytes that Kubo may store in all (`Datastore.StorageMax`). `null` while it is unknown. */
   readonly kuboMaxBytes: number | null
-  /** Has the lists looked at now, after the wishes have changed. */
+  /** Polls all lists now. Call it after the settings have changed. */
   hurry(): void
 }
 
@@ -57,15 +57,15 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
   const { clock, log, onFatal } = parts
   await using opened = new AsyncDisposableStack()
   const store = opened.use(await openStore(join(settings.folder, 'data'), { engine: 'auto', log, onFailure: onFatal }))
-  const chosen = await Chosen.open(store)
+  const chosen = await ChosenPins.open(store)
   const kubo = opened.use(new Kubo({ ...kuboLimits, ...settings.kubo }))
   const tracker: KuboTracker = opened.use(
     new KuboTracker(
       {
         ...{ kubo, store, clock, log },
         wanted: options => chosen.wanted(options),
-        wish: async cid => chosen.wish(cid),
-        isSpare: async cid => chosen.wish(cid) === undefined,
+        wish: async cid => chosen.desired(cid),
+        isSpare: async cid => chosen.desired(cid) === undefined,
         room: () => informer.watchRoom()
       },
       trackerSettings
@@ -75,16 +75,14 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
   const calls = opened.use(new PublisherCalls())
   const sources = opened.use(new Sources(kubo))
   const tasks = opened.use(new Tasks(logFailures(log)))
-  const keeper: ListKeeper = new ListKeeper({ store, kubo, clock, log, lists: () => lists.roots(), unread: () => lists.unreadRoots() })
-  const lists = new Lists({ ...parts, chosen, kubo, tracker, informer, calls, sources, keeper, tasks })
-  const check = new KuboCheck({ kubo, clock, log }, { hasLogin: Boolean(settings.kubo.authorization) })
+  const pinner: ListPinner = new ListPinner({ store, kubo, log, lists: () => lists.roots(), unread: () => lists.unreadRoots() })
+  const lists = new ListScheduler({ ...parts, chosen, kubo, tracker, informer, calls, sources, pinner, tasks })
+  const check = new KuboCheck({ kubo, log }, { hasLogin: Boolean(settings.kubo.authorization) })
   tasks.spawn(clock, informer.worker)
   await lists.begin()
-  opened.use(tracker.onEveryChange(cid => lists.moved(cid)))
+  opened.use(tracker.onEveryChange(cid => lists.onProgress(cid)))
   tracker.start()
-  tasks.supervise('lists', stop => lists.run(stop), clock)
-  tasks.supervise('copies of lists', stop => keeper.run(stop), clock)
-  tasks.supervise('check of Kubo', stop => check.run(stop), clock)
+  tasks.spawn(clock, lists.worker, pinner.worker, check.worker)
   const owned = opened.move()
   return {
     get status() {
@@ -99,7 +97,7 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
     get kuboMaxBytes() {
       return informer.maxBytes
     },
-    hurry: () => lists.hurry(),
+    hurry: () => lists.pollNow(),
     [Symbol.asyncDispose]: () => owned.disposeAsync()
   }
 }

@@ -1,21 +1,20 @@
-/** Finds what only the user can change about the follower's Kubo: a login that it refuses, and a version that lacks something. Logs each once. */
+/** Detects the Kubo problems that only the user can fix, a refused login and an outdated version, and logs each once. */
 import { isFault } from '../../src/errors.ts'
 import { kuboShortcoming } from '../../src/kubo/versions.ts'
-import type { Clock } from '../../src/runtime/clock.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import type { Worker } from '../../src/runtime/worker.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 
 export interface KuboCheckParts {
   readonly kubo: Pick<Kubo, 'version'>
-  readonly clock: Clock
   readonly log: Log
 }
 
-/** Kubo may be upgraded while the follower runs. */
-const intervalMs = 60_000
 const retryMs = 5_000
 
 export class KuboCheck {
+  /** Repeated, because Kubo may be upgraded while the follower runs. */
+  readonly worker: Worker = { name: 'kubo check', intervalMs: 60_000, work: signal => this.#check(signal) }
   readonly #parts: KuboCheckParts
   readonly #hasLogin: boolean
   #refusal = ''
@@ -26,22 +25,17 @@ export class KuboCheck {
     this.#hasLogin = hasLogin
   }
 
-  /** Why Kubo lets no call in, and what helps. Empty if it does. */
+  /** Why Kubo refuses all calls, and what to do. Empty if it accepts them. */
   get refusal(): string {
     return this.#refusal
   }
 
-  /** What the version of Kubo lacks, and what helps. Empty if nothing, or if Kubo has not answered yet. */
+  /** What this version of Kubo lacks, and what to do. Empty if nothing, or if Kubo has not answered yet. */
   get warning(): string {
     return this.#warning
   }
 
-  async run(stop: AbortSignal): Promise<void> {
-    for (;;) await this.#parts.clock.sleep((await this.#check(stop)) ? intervalMs : retryMs, { signal: stop })
-  }
-
-  /** @returns whether Kubo answered */
-  async #check(signal: AbortSignal): Promise<boolean> {
+  async #check(signal: AbortSignal): Promise<number | undefined> {
     const { kubo, log } = this.#parts
     try {
       const shortcoming = kuboShortcoming(await kubo.version({ signal }))
@@ -49,7 +43,7 @@ export class KuboCheck {
       if (warning !== '' && warning !== this.#warning) log.warn({ reason: warning }, 'kubo lacks a feature')
       this.#warning = warning
       this.#refusal = ''
-      return true
+      return undefined
     } catch (error) {
       signal.throwIfAborted()
       const isRefused = isFault(error, 'kubo_error') && [401, 403].includes(error.fault.status)
@@ -57,7 +51,7 @@ export class KuboCheck {
       const refusal = isRefused ? `${cause}: start the follower with FLOTILLA_KUBO_AUTH set to a secret from its API.Authorizations` : ''
       if (refusal !== '' && refusal !== this.#refusal) log.warn({ reason: refusal }, 'kubo refuses the calls')
       this.#refusal = refusal
-      return false
+      return retryMs
     }
   }
 }

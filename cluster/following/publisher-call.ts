@@ -1,4 +1,4 @@
-/** Calls a publisher over HTTP. All calls go out from here, so a follower needs no open port. */
+/** Calls a publisher over HTTP. All connections are outbound, so a follower needs no open port. */
 import { messageOf } from '../../src/errors.ts'
 import { followersPath } from '../../src/publications.ts'
 import { Agent } from '../../src/runtime/http-agent.ts'

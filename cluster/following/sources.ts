@@ -1,7 +1,7 @@
 /**
- * Connections from the Kubo of a follower to the Kubos of publishers, while something is on its way. Afterwards Kubo may close them: a publisher with ten
- * thousand followers could not keep them all. Meanwhile each publisher is also a peering, because otherwise Kubo would not ask those with public addresses
- * for blocks.
+ * Connects the follower's Kubo to the publishers' Kubos while pins are being fetched. Afterwards Kubo may close the connections, because a
+ * publisher with ten thousand followers could not keep them all. Meanwhile each is also a peering, because otherwise Kubo would not ask
+ * those with public addresses for blocks.
  */
 import { isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'

@@ -1,6 +1,6 @@
 /**
- * The calls to the publisher of one list: sends the follower's reports, and takes what the publisher has signed, never an older list than the last. If the
- * publisher is away or sends nonsense, the last list stays.
+ * The protocol with the publisher of one list: sends the follower's reports, and accepts signed lists, never one older than the last. If the
+ * publisher is down or sends invalid data, the last list stays.
  */
 import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -17,25 +17,25 @@ import {
   encodeReport,
   type HeldPins,
   hashOfHeld,
+  proofOf,
   type Reply,
   type Report
 } from '../published/messages.ts'
 import { PinList } from '../published/pin-list.ts'
-import { proofOf } from '../published/proof.ts'
-import type { Chosen, TakenList } from './chosen.ts'
+import type { AcceptedList, ChosenPins } from './chosen-pins.ts'
 import type { Follow } from './follow.ts'
 import type { PublisherCalls } from './publisher-call.ts'
 import type { Sources } from './sources.ts'
 
 export interface SubscriptionParts {
   readonly follow: () => Follow
-  readonly chosen: Chosen
-  readonly taken: TakenList
+  readonly chosen: ChosenPins
+  readonly accepted: AcceptedList
   readonly kubo: Pick<Kubo, 'blocks'>
   readonly sources: Pick<Sources, 'connect'>
   readonly kuboId: () => string
   /** The figures for the next report. */
-  readonly capacity: () => Pick<Report, 'space' | 'room'>
+  readonly capacity: () => Pick<Report, 'space' | 'headroom'>
   /** Called when a signed list was read. */
   readonly onList: (list: PinList) => void
   readonly calls: PublisherCalls
@@ -44,20 +44,20 @@ export interface SubscriptionParts {
   readonly log: Log
 }
 
-/** Kubo searches the network for a name. That is asked only if no address answers, and seldom once there is a list. */
-const networkMs = 600_000
-/** Time between two decisions, until the publisher names it. */
+/** Time between two IPNS lookups once there is a list. They are the fallback if no address of the publisher answers. */
+const ipnsLookupMs = 600_000
+/** Time between two decisions: the default until the publisher sets it, and the bounds for that. */
 const roundMs = { first: 600_000, least: 1_000, most: 86_400_000 }
 
 export class Subscription {
   readonly #parts: SubscriptionParts
-  #taken: TakenList
+  #accepted: AcceptedList
   #record: IpnsRecord | undefined
   #list: PinList | undefined
   #address = 0
   #number = 0
   #roundMs = roundMs.first
-  #networkMs = 0
+  #ipnsLookupMs = 0
   #heardAt: number | null = null
   #contactProblem = ''
   #listProblem = ''
@@ -65,8 +65,8 @@ export class Subscription {
 
   constructor(parts: SubscriptionParts) {
     this.#parts = parts
-    this.#taken = parts.taken
-    if (parts.taken.record.length > 0) this.#record = readRecord(parts.taken.ipns, parts.taken.record)
+    this.#accepted = parts.accepted
+    if (parts.accepted.record.length > 0) this.#record = readRecord(parts.accepted.ipns, parts.accepted.record)
   }
 
   get record(): IpnsRecord | undefined {
@@ -93,23 +93,23 @@ export class Subscription {
 
   /** After a start, reads the last list from Kubo. */
   async restore({ signal }: Abortable): Promise<void> {
-    if (this.#list === undefined && this.#record !== undefined) await this.#read(this.#record, this.#taken.record, { signal })
+    if (this.#list === undefined && this.#record !== undefined) await this.#read(this.#record, this.#accepted.record, { signal })
   }
 
-  /** Tells the publisher that this follower holds nothing any more. Otherwise its copies would count for an hour, and be replaced only after days. */
+  /** Reports that this follower holds nothing any more. Otherwise its copies would count for an hour, and be replaced only after days. */
   async leave({ signal }: Abortable): Promise<void> {
     const { follow, calls, chosen, kuboId } = this.#parts
-    // The follower of a domain may have the addresses from the list only.
+    // A list that is followed by its domain may have addresses only in the list itself.
     if (this.#addresses().length === 0) await this.restore({ signal })
-    const held = { whole: new Uint8Array(), coming: new Uint8Array() }
+    const held = { complete: new Uint8Array(), fetching: new Uint8Array() }
     const report = encodeReport(chosen.signer, {
-      ...{ ipns: follow().ipns, number: this.#nextNumber(), kuboId: kuboId(), space: 0, room: 0 },
+      ...{ ipns: follow().ipns, number: this.#nextNumber(), kuboId: kuboId(), space: 0, headroom: 0 },
       ...{ heldHash: hashOfHeld(held), held, answer: null, copiesOf: null }
     })
     await Promise.allSettled(this.#addresses().map(address => calls.send(address, report, { signal })))
   }
 
-  /** Asks the publisher, and takes its list if it is newer. @returns `undefined` if nobody answers */
+  /** Calls the publisher, and accepts its list if that is newer. @returns `undefined` if no address answers */
   async ask({ copiesOf, signal }: { readonly copiesOf?: Cid | undefined } & Abortable): Promise<Reply | undefined> {
     const { clock } = this.#parts
     const addresses = this.#addresses()
@@ -118,10 +118,10 @@ export class Subscription {
     for (let tries = 0; tries < addresses.length; tries++) {
       const address = addresses[this.#address % addresses.length] ?? ''
       try {
-        const reply = await this.#talk(address, { copiesOf, signal })
+        const reply = await this.#exchange(address, { copiesOf, signal })
         hasAnswered = true
         const hasList = reply.record.length > 0 || this.#record !== undefined
-        const refusal = hasList ? await this.#offer(reply.record, { kubos: reply.kubos, signal }) : ''
+        const refusal = hasList ? await this.#accept(reply.record, { kubos: reply.kubos, signal }) : ''
         if (refusal !== '') throw new Error(refusal)
         this.#heardAt = clock.wallMs()
         this.#contactProblem = ''
@@ -135,12 +135,12 @@ export class Subscription {
     }
     const what = hasAnswered ? 'what answers is not the publisher, or not up to date' : 'no list comes from the publisher'
     this.#contactProblem = addresses.length === 0 ? '' : `${what}, and what is here stays: ${reasons.join('; ')}`
-    await this.#askNetwork({ signal })
+    await this.#lookUpIpns({ signal })
     return undefined
   }
 
-  /** Sends the report. The publisher may ask for the list of pins, or for samples, which are sent at once. */
-  async #talk(address: string, { copiesOf, signal }: { readonly copiesOf?: Cid | undefined } & Abortable): Promise<Reply> {
+  /** Sends the report. If the publisher asks for the held pins, or sends a challenge, further calls answer that at once. */
+  async #exchange(address: string, { copiesOf, signal }: { readonly copiesOf?: Cid | undefined } & Abortable): Promise<Reply> {
     const { follow, calls, chosen, kuboId } = this.#parts
     let reply: Reply | undefined
     let answer: Answer | null = null
@@ -174,14 +174,14 @@ export class Subscription {
     return this.#number
   }
 
-  /** For a million pins it takes a second to put them in order, so that is done only after a change. */
+  /** Cached, because sorting a million keys takes a second. */
   #held(): HeldPins {
     const { changes } = this.#parts.chosen
-    const pins = this.#parts.chosen.of(this.#taken.place)
+    const pins = this.#parts.chosen.of(this.#accepted.slot)
     if (this.#report?.changes !== changes) {
-      const keys = (isWhole: boolean) =>
-        bytesOfKeys(Float64Array.from([...pins].flatMap(([key, pin]) => (pin.isWhole === isWhole ? [key] : []))).sort())
-      this.#report = { changes, held: { whole: keys(true), coming: keys(false) } }
+      const keys = (isComplete: boolean) =>
+        bytesOfKeys(Float64Array.from([...pins].flatMap(([key, pin]) => (pin.isComplete === isComplete ? [key] : []))).sort())
+      this.#report = { changes, held: { complete: keys(true), fetching: keys(false) } }
     }
     return this.#report.held
   }
@@ -196,21 +196,21 @@ export class Subscription {
     return { nonce, proofs }
   }
 
-  async #askNetwork({ signal }: Abortable): Promise<void> {
+  async #lookUpIpns({ signal }: Abortable): Promise<void> {
     const { clock, kubo, follow } = this.#parts
-    if (clock.monotonicMs() < this.#networkMs) return
-    this.#networkMs = clock.monotonicMs() + (this.#record === undefined ? 0 : networkMs)
+    if (clock.monotonicMs() < this.#ipnsLookupMs) return
+    this.#ipnsLookupMs = clock.monotonicMs() + (this.#record === undefined ? 0 : ipnsLookupMs)
     try {
-      // The network may still know an older one.
-      await this.#offer(await kubo.blocks.getName(follow().ipns, { signal }), { kubos: [], signal })
+      // IPNS may return an older record, which is refused like any other.
+      await this.#accept(await kubo.blocks.getName(follow().ipns, { signal }), { kubos: [], signal })
     } catch (error) {
       signal?.throwIfAborted()
       if (this.#record === undefined) this.#listProblem = `there is no list yet: the network does not know its name (${messageOf(error)})`
     }
   }
 
-  /** Takes a signed list if it is newer than the present one. @returns why it was refused; empty: it was not */
-  async #offer(bytes: Uint8Array, { kubos, signal }: { readonly kubos: readonly string[] } & Abortable): Promise<string> {
+  /** Accepts a signed list if it is newer than the current one. @returns why it was refused; empty if it was not */
+  async #accept(bytes: Uint8Array, { kubos, signal }: { readonly kubos: readonly string[] } & Abortable): Promise<string> {
     const { clock, follow, sources } = this.#parts
     let record: IpnsRecord
     try {
@@ -236,12 +236,12 @@ export class Subscription {
     const block = (cid: Cid, options: { bytesMax: number } & Abortable) => kubo.blocks.get(cid, options)
     try {
       const list = await PinList.read(record.root, { block, before: this.#list, slicer, signal })
-      if (record !== this.#record) this.#taken = await chosen.take({ ...this.#taken, record: bytes })
+      if (record !== this.#record) this.#accepted = await chosen.accept({ ...this.#accepted, record: bytes })
       this.#record = record
       this.#list = list
       this.#listProblem = ''
       onList(list)
-      log.info({ list: this.#taken.ipns, pins: list.count, blocks: list.fetched }, 'list taken')
+      log.info({ list: this.#accepted.ipns, pins: list.count, blocks: list.fetched }, 'list taken')
     } catch (error) {
       signal?.throwIfAborted()
       this.#listProblem = `the new list cannot be read, and the last one counts: ${messageOf(error)}`

@@ -1,13 +1,14 @@
 /**
- * Finds the new version of a pin that has left the list. A list does not say which pin replaces which, so pins of a similar size are compared with the old
- * one, block by block. Two versions share most of their blocks, and so both fit where two unrelated pins would not: the old one need not go first.
+ * Finds the new version of a delisted pin. A list does not say which pin replaces which, so pins of similar size are compared with the old
+ * one, block by block. Two versions share most blocks, so both fit where two unrelated pins would not, and the old one need not go first.
  */
 import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { keyOfCid } from '../published/list-format.ts'
 import type { PinList, ReadBlock } from '../published/pin-list.ts'
-import { type ChosenPin, keyOfCid } from './chosen.ts'
+import type { ChosenPin } from './chosen-pins.ts'
 import { DagDiff, type DiffKubo } from './dag-diff.ts'
 import { hasSuccessor, type Pins } from './usage.ts'
 
@@ -21,7 +22,7 @@ export interface SuccessorsParts {
 
 export interface Search extends Abortable {
   readonly list: PinList
-  /** Bytes of the space that no chosen pin takes. */
+  /** Bytes of the space that no chosen pin uses. */
   readonly freeBytes: number
   readonly isRefused: (position: number) => boolean
 }
@@ -33,24 +34,24 @@ interface Comparison {
   readonly diff: DagDiff
 }
 
-/** A pin counts as a version of an old one if it has at least this share of it. */
+/** A pin counts as a version of an old one if it contains at least this share of it. */
 const sharedShare = 0.5
-/** Only the largest of the delisted pins are looked at: each costs a pass over the list. */
+/** Only the largest delisted pins are considered: each costs a pass over the list. */
 const oldPinsMax = 20
 /** Pins that are compared with one old pin. */
 const candidatesMax = 3
-/** A comparison goes on in the next call after this time, so that the follower reports meanwhile. */
+/** A comparison is suspended after this time, so that the follower can report in between. */
 const sliceMs = 20_000
 /** A comparison that failed is tried again after this time. */
 const retryMs = 600_000
 
 export class Successors {
   readonly #parts: SuccessorsParts
-  /** By the key of the old pin, then by that of the candidate: the free bytes and the time from which on another attempt may succeed. */
+  /** By the old pin's key, then the candidate's: the free bytes and the time from which another attempt may succeed. */
   readonly #tried = new Map<number, Map<number, { readonly freeBytes: number; readonly atMs: number }>>()
   #running: Comparison | undefined
   /** The last search that found nothing to compare. It reads the whole list, so it is not repeated while little has changed. */
-  #inVain: { readonly state: string; readonly freeBytes: number; readonly untilMs: number } | undefined
+  #emptySearch: { readonly state: string; readonly freeBytes: number; readonly untilMs: number } | undefined
 
   constructor(parts: SuccessorsParts) {
     this.#parts = parts
@@ -68,9 +69,9 @@ export class Successors {
     const pins = this.#parts.pins()
     for (const key of this.#tried.keys()) if (!pins.has(key)) this.#tried.delete(key)
     if (this.#running !== undefined) return
-    const olds = [...pins.values()].filter(pin => pin.isWhole && pin.goneAt !== null && !hasSuccessor(pin, pins))
+    const olds = [...pins.values()].filter(pin => pin.isComplete && pin.goneAt !== null && !hasSuccessor(pin, pins))
     if (olds.length === 0) return
-    const [state, last] = [`${list.root} ${pins.size} ${olds.length}`, this.#inVain]
+    const [state, last] = [`${list.root} ${pins.size} ${olds.length}`, this.#emptySearch]
     if (last?.state === state && freeBytes <= last.freeBytes && clock.monotonicMs() < last.untilMs) return
     const goneAt = olds.reduce((first, old) => Math.min(first, old.goneAt ?? first), Number.POSITIVE_INFINITY)
     const recent = [...pins].flatMap(([key, pin]) => (pin.goneAt === null && pin.chosenAt >= goneAt ? [list.positionOf(key)] : []))
@@ -84,10 +85,10 @@ export class Successors {
       }
       return
     }
-    this.#inVain = { state, freeBytes, untilMs: clock.monotonicMs() + retryMs }
+    this.#emptySearch = { state, freeBytes, untilMs: clock.monotonicMs() + retryMs }
   }
 
-  /** Goes on with the comparison. @returns the old pin and its new version as they are to be chosen, if one was found; otherwise nothing */
+  /** Continues the comparison. @returns the new version and the old pin, to be stored, if they match; otherwise an empty array */
   async advance({ list, freeBytes, isRefused, signal }: Search): Promise<readonly ChosenPin[]> {
     const { clock, log } = this.#parts
     const running = this.#running
@@ -106,7 +107,7 @@ export class Successors {
       if (diff.isDone) {
         this.#end(running)
         log.info({ old: old.cid, new: candidate.cid, addedBytes }, 'new version found')
-        const fresh = { ...candidate, isWhole: false, chosenAt: clock.wallMs(), goneAt: null }
+        const fresh = { ...candidate, isComplete: false, chosenAt: clock.wallMs(), goneAt: null }
         // The new version has no successor, so the references form no cycle.
         return [
           { ...(chosen ?? fresh), successor: undefined },
@@ -132,8 +133,10 @@ export class Successors {
   }
 
   /**
-   * The position of the pin that is nearest in size. A pin that fits into the free space is left to the usual choice, and compared only once it is chosen.
-   * @param all.recent positions of the pins that were chosen lately
+   * The position of the pin that is nearest in size. A pin that fits into the free space is left to the usual choice, and compared only
+   * once it is chosen.
+   *
+   * @param all.recent positions of the recently chosen pins
    */
   #candidateFor(
     old: ChosenPin,
@@ -143,7 +146,7 @@ export class Successors {
     const pins = this.#parts.pins()
     const tried = this.#tried.get(keyOfCid(old.cid))
     const nowMs = this.#parts.clock.monotonicMs()
-    // A candidate that has left the list makes way for its own new version.
+    // A delisted candidate no longer counts against `candidatesMax`.
     for (const key of tried?.keys() ?? []) if (list.positionOf(key) < 0) tried?.delete(key)
     let best: number | undefined
     let bestDistance = Number.POSITIVE_INFINITY

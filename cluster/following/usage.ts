@@ -1,36 +1,36 @@
-/** What the chosen pins of one list take of its space, which of them have to go, and why the rest of the list is not held. Pure functions. */
+/** Pure functions: the space that a list's chosen pins use, which of them have to go, and why the rest of the list is not held. */
 import type { PinList } from '../published/pin-list.ts'
-import type { ChosenPin } from './chosen.ts'
+import type { ChosenPin } from './chosen-pins.ts'
 import type { Amount, Delisted, NotHeld, NotHeldReason } from './follow.ts'
 
 /** The chosen pins of a list, by their keys. */
 export type Pins = ReadonlyMap<number, ChosenPin>
 
 export interface Usage {
-  readonly whole: Amount
+  readonly complete: Amount
   readonly missing: Amount
   /** Of both. */
   readonly bytes: number
 }
 
-/** Pins that are no longer in the list stay for this time: the publisher may have made a mistake, or lost its key. */
-const goneMs = 86_400_000
-/** If more of them are gone at once, a person has to confirm it. */
-const goneShare = 0.1
-const goneFew = 20
+/** The grace period of a delisted pin: the publisher may have made a mistake, or lost its key. */
+const graceMs = 86_400_000
+/** If more than this share, and more than `confirmPinsMin`, are delisted at once, the user has to confirm. */
+const confirmShare = 0.1
+const confirmPinsMin = 20
 
 /** Blocks that two versions share count once. */
 export function usageOf(pins: Pins): Usage {
-  const whole = { pins: 0, bytes: 0 }
+  const complete = { pins: 0, bytes: 0 }
   const missing = { pins: 0, bytes: 0 }
   for (const pin of pins.values()) {
-    const own = pin.isWhole ? whole : missing
+    const own = pin.isComplete ? complete : missing
     own.pins++
     own.bytes += pin.size
     const successor = pin.successor && pins.get(pin.successor.key)
-    if (successor) (successor.isWhole ? own : missing).bytes -= pin.successor?.sharedBytes ?? 0
+    if (successor) (successor.isComplete ? own : missing).bytes -= pin.successor?.sharedBytes ?? 0
   }
-  return { whole, missing, bytes: whole.bytes + missing.bytes }
+  return { complete, missing, bytes: complete.bytes + missing.bytes }
 }
 
 export function hasSuccessor({ successor }: ChosenPin, pins: Pins): boolean {
@@ -59,14 +59,14 @@ export interface Expiry {
  */
 export function expiryOf(pins: Pins, { nowMs, confirmedAt }: { readonly nowMs: number; readonly confirmedAt: number }): Expiry {
   const gone = [...pins.values()].filter(({ goneAt }) => goneAt !== null)
-  const isMuch = gone.filter(pin => !hasSuccessor(pin, pins)).length > Math.max(goneFew, pins.size * goneShare)
+  const isMassRemoval = gone.filter(pin => !hasSuccessor(pin, pins)).length > Math.max(confirmPinsMin, pins.size * confirmShare)
   const due: ChosenPin[] = []
   const delisted = { pins: 0, bytes: 0, unpinsAt: null as number | null }
   let unconfirmed = 0
   for (const pin of gone) {
     const goneAt = pin.goneAt ?? nowMs
     const successor = pin.successor && pins.get(pin.successor.key)
-    const unpinsAt = (successor ? successor.isWhole : !isMuch) ? goneAt + goneMs : null
+    const unpinsAt = (successor ? successor.isComplete : !isMassRemoval) ? goneAt + graceMs : null
     if (goneAt < confirmedAt || (unpinsAt !== null && unpinsAt < nowMs)) {
       due.push(pin)
       continue
@@ -80,31 +80,31 @@ export function expiryOf(pins: Pins, { nowMs, confirmedAt }: { readonly nowMs: n
 }
 
 /**
- * Pins that no longer fit, because the user gives less than before. Old versions go first, then incomplete pins, then those that most others have.
- * Ask again after dropping them: a new version frees less than its size while the old one stays.
+ * Pins that no longer fit because the user has reduced the space. Old versions go first, then incomplete pins, then those with the most
+ * copies. Call it again after dropping them: a new version frees less than its size while the old one stays.
  *
  * @param copiesOf copies that followers have of a pin
  */
 export function excessOf(pins: Pins, space: number, copiesOf: (key: number) => number): readonly ChosenPin[] {
   let over = usageOf(pins).bytes - space
   if (over <= 0) return []
-  const isReplaced = ({ successor, goneAt }: ChosenPin) => goneAt !== null && successor !== undefined && pins.get(successor.key)?.isWhole
-  // Counts of copies end at 255.
-  const ordered = [...pins].map(([key, pin]) => ({ pin, rank: isReplaced(pin) ? 257 : pin.isWhole ? copiesOf(key) : 256 }))
+  const isReplaced = ({ successor, goneAt }: ChosenPin) => goneAt !== null && successor !== undefined && pins.get(successor.key)?.isComplete
+  // Copy counts saturate at 255.
+  const ordered = [...pins].map(([key, pin]) => ({ pin, rank: isReplaced(pin) ? 257 : pin.isComplete ? copiesOf(key) : 256 }))
   ordered.sort((one, other) => other.rank - one.rank || (one.pin.goneAt ?? 0) - (other.pin.goneAt ?? 0))
-  const going: ChosenPin[] = []
+  const dropped: ChosenPin[] = []
   for (const { pin } of ordered) {
     if (over <= 0) break
-    going.push(pin)
+    dropped.push(pin)
     over -= ownBytes(pin, pins)
   }
-  return going
+  return dropped
 }
 
 export interface Limits {
-  /** Bytes that the list may take. */
+  /** Bytes that the list may use. */
   readonly space: number
-  /** Bytes that pins take which have left the list. */
+  /** Bytes used by delisted pins. */
   readonly delistedBytes: number
   /** The reason for the pin at a position, if it has one that does not follow from its size. */
   readonly knownReason: (position: number) => NotHeldReason | undefined

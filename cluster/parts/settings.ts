@@ -12,7 +12,7 @@ import type { JoiningSettings } from '../peers/joining.ts'
 import type { RosterSettings } from '../peers/roster.ts'
 import type { SecretKeeper } from '../peers/secret-rotation.ts'
 import type { PinsSettings } from '../pins/pins.ts'
-import type { DeskSettings } from '../publishing/follower-endpoint.ts'
+import type { FollowerEndpointSettings } from '../publishing/follower-endpoint.ts'
 import type { PublisherSettings } from '../publishing/publisher.ts'
 import type { StoreSettings } from '../state/open-store.ts'
 import type { TrackerSettings } from '../tracker/tracker.ts'
@@ -64,7 +64,7 @@ export interface PeerSettings {
   readonly placement: Pick<RosterSettings, 'tags' | 'spreadOver'>
   readonly restoring: RepinnerSettings
   /** For tests: by default followers decide every ten minutes. */
-  readonly publishing?: Partial<PublisherSettings & DeskSettings> | undefined
+  readonly publishing?: Partial<PublisherSettings & FollowerEndpointSettings> | undefined
   readonly informerIntervalMs: number
   readonly reportIntervalMs: number
   /** Time between two checks for expired pins. */

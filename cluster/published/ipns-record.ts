@@ -1,8 +1,8 @@
 /**
- * Makes and checks IPNS records. The key is not in Kubo, because every peer must be able to go on: two Kubos with the same key give the same sequence to
- * different lists, and one is lost.
+ * Signs and verifies IPNS records. The key is not in Kubo, because any peer must be able to take over: two Kubos with the same key would give
+ * the same sequence number to different lists, and one would be lost.
  *
- * Only the second kind of signature is made and accepted, which covers all fields.
+ * Only `signatureV2`, which covers all fields, is written and accepted.
  *
  * @see https://specs.ipfs.tech/ipns/ipns-record/
  */
@@ -14,7 +14,7 @@ import { isSignedBy, publicKeyOf, type SigningKey } from './keys.ts'
 
 export interface IpnsRecord {
   readonly root: Cid
-  /** Grows with each list. */
+  /** Increases with each list. */
   readonly sequence: number
   /** End of the validity, in Unix milliseconds. */
   readonly validUntil: number
@@ -22,7 +22,7 @@ export interface IpnsRecord {
 
 /** Kubo refuses longer records. */
 export const recordBytesMax = 10 << 10
-const signedHead = Buffer.from('ipns-signature:')
+const signaturePrefix = Buffer.from('ipns-signature:')
 const dataField = 9
 const signatureField = 8
 const fields = z.object({
@@ -47,7 +47,7 @@ export function signedRecord(
     Sequence: sequence,
     TTL: ttlMs * 1_000_000
   })
-  const signature = key.sign(Buffer.concat([signedHead, data]))
+  const signature = key.sign(Buffer.concat([signaturePrefix, data]))
   return Buffer.concat([...field(signatureField, signature), ...field(dataField, data)])
 }
 
@@ -57,11 +57,12 @@ export function signedRecord(
  */
 export function readRecord(ipns: string, bytes: Uint8Array): IpnsRecord {
   if (bytes.length > recordBytesMax) throw new Error('the signed record is too long')
-  const found = bytesOfFields(bytes)
-  const data = found.get(dataField)
-  const signature = found.get(signatureField)
+  const byNumber = bytesOfFields(bytes)
+  const data = byNumber.get(dataField)
+  const signature = byNumber.get(signatureField)
   if (data === undefined || signature === undefined) throw new Error('the record has no signature')
-  if (!isSignedBy(publicKeyOf(ipns), Buffer.concat([signedHead, data]), signature)) throw new Error('the signature of the record is wrong')
+  if (!isSignedBy(publicKeyOf(ipns), Buffer.concat([signaturePrefix, data]), signature))
+    throw new Error('the signature of the record is wrong')
   const { Value, Validity, Sequence } = fields.parse(decode(data))
   const root = tryCid(/^\/ipfs\/([^/]+)$/.exec(Buffer.from(Value).toString())?.[1] ?? '')
   const validUntil = Date.parse(Buffer.from(Validity).toString())
@@ -69,7 +70,7 @@ export function readRecord(ipns: string, bytes: Uint8Array): IpnsRecord {
   return { root, sequence: Sequence, validUntil }
 }
 
-/** A field of protobuf with bytes. */
+/** A length-delimited protobuf field. */
 function field(number: number, bytes: Uint8Array): readonly Uint8Array[] {
   return [varint((number << 3) | 2), varint(bytes.length), bytes]
 }
@@ -81,9 +82,9 @@ export function varint(number: number): Uint8Array {
   return Uint8Array.of(...bytes, rest)
 }
 
-/** The fields with bytes; those with numbers repeat what is in the signed data. */
+/** The length-delimited fields. The varint fields only repeat what is in the signed data. */
 function bytesOfFields(bytes: Uint8Array): ReadonlyMap<number, Uint8Array> {
-  const found = new Map<number, Uint8Array>()
+  const byNumber = new Map<number, Uint8Array>()
   let at = 0
   const number = () => {
     let value = 0
@@ -100,8 +101,8 @@ function bytesOfFields(bytes: Uint8Array): ReadonlyMap<number, Uint8Array> {
     const value = number()
     if ((tag & 7) === 0) continue
     if ((tag & 7) !== 2 || at + value > bytes.length) throw new Error('the record is damaged')
-    found.set(Math.floor(tag / 8), bytes.subarray(at, at + value))
+    byNumber.set(Math.floor(tag / 8), bytes.subarray(at, at + value))
     at += value
   }
-  return found
+  return byNumber
 }

@@ -7,10 +7,10 @@ import { createPrivateKey, createPublicKey, type KeyObject, randomBytes, sign, v
 import { base36 } from 'multiformats/bases/base36'
 
 export const seedBytes = 32
-const privateHead = Buffer.from('302e020100300506032b657004220420', 'hex') // PKCS #8
-const publicHead = Buffer.from('302a300506032b6570032100', 'hex') // SPKI
+const privatePrefix = Buffer.from('302e020100300506032b657004220420', 'hex') // PKCS #8
+const publicPrefix = Buffer.from('302a300506032b6570032100', 'hex') // SPKI
 /** CID of version 1, libp2p-key, identity hash of 36 bytes, and the protobuf of an Ed25519 key of 32 bytes. */
-const nameHead = Buffer.from('0172002408011220', 'hex')
+const namePrefix = Buffer.from('0172002408011220', 'hex')
 
 export class SigningKey {
   readonly #key: KeyObject
@@ -18,8 +18,8 @@ export class SigningKey {
 
   /** @param seed 32 secret bytes */
   constructor(seed: Uint8Array) {
-    this.#key = createPrivateKey({ key: Buffer.concat([privateHead, seed]), format: 'der', type: 'pkcs8' })
-    this.publicKey = createPublicKey(this.#key).export({ format: 'der', type: 'spki' }).subarray(publicHead.length)
+    this.#key = createPrivateKey({ key: Buffer.concat([privatePrefix, seed]), format: 'der', type: 'pkcs8' })
+    this.publicKey = createPublicKey(this.#key).export({ format: 'der', type: 'spki' }).subarray(publicPrefix.length)
   }
 
   static newSeed(): Uint8Array {
@@ -27,7 +27,7 @@ export class SigningKey {
   }
 
   get ipnsName(): string {
-    return base36.encode(Buffer.concat([nameHead, this.publicKey]))
+    return base36.encode(Buffer.concat([namePrefix, this.publicKey]))
   }
 
   sign(bytes: Uint8Array): Uint8Array {
@@ -37,13 +37,13 @@ export class SigningKey {
 
 export function isSignedBy(publicKey: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean {
   if (publicKey.length !== 32 || signature.length !== 64) return false
-  return verify(null, bytes, createPublicKey({ key: Buffer.concat([publicHead, publicKey]), format: 'der', type: 'spki' }), signature)
+  return verify(null, bytes, createPublicKey({ key: Buffer.concat([publicPrefix, publicKey]), format: 'der', type: 'spki' }), signature)
 }
 
 /** @returns the public key in an IPNS name @throws Error for names of other kinds of keys */
 export function publicKeyOf(ipns: string): Uint8Array {
   const bytes = Buffer.from(base36.decode(ipns))
-  if (bytes.length !== nameHead.length + 32 || !bytes.subarray(0, nameHead.length).equals(nameHead))
+  if (bytes.length !== namePrefix.length + 32 || !bytes.subarray(0, namePrefix.length).equals(namePrefix))
     throw new Error('not the name of an Ed25519 key')
-  return bytes.subarray(nameHead.length)
+  return bytes.subarray(namePrefix.length)
 }

@@ -1,12 +1,12 @@
 /**
- * The list of published pins as blocks. The root links to shards, and the first bits of the hash of a CID choose its shard, so a few changes among a
- * million pins change a few small blocks.
+ * The block format of a published list. The root links to shards, and the first bits of a CID's hash select its shard, so a few changes
+ * among a million pins change only a few small blocks.
  *
  * - Root: `['flotilla pins', 1, [title, addresses], bits, [link or null, pins, bytes] for each shard]`.
  * - Shard: `[CID, bytes, name]` for each pin, in the order of the hashes of the CIDs.
  *
- * CIDs in a shard are bytes and not links, because Kubo would otherwise fetch the content of all pins with the list. Whoever reads a list trusts
- * nothing in it: a shard has a limit, a pin belongs to one place, and no pin comes twice.
+ * CIDs in a shard are bytes, not links, because Kubo would otherwise fetch the content of all pins with the list. The decoders trust
+ * nothing: a shard has a size limit, each pin belongs in exactly one shard, and no pin appears twice.
  */
 import { hash } from 'node:crypto'
 import { decode, encode, Tagged } from 'cborg'
@@ -16,7 +16,7 @@ import type { Cid } from '../../src/types.ts'
 
 export interface ListedPin {
   readonly cid: Cid
-  /** Bytes of all its blocks, as the publisher says. */
+  /** Bytes of all its blocks, as the publisher claims. */
   readonly size: number
   /** Empty if the list has no names. */
   readonly name: string
@@ -37,12 +37,12 @@ export interface ListRoot {
   readonly shards: readonly ShardLink[]
 }
 
-/** A pin with its place: the hash of its CID. */
-export interface PlacedPin extends ListedPin {
-  readonly place: Buffer
+/** A pin with the SHA-256 of its CID, which decides its shard and its order. */
+export interface HashedPin extends ListedPin {
+  readonly cidHash: Buffer
 }
 
-/** Bitswap carries 2 MiB. Ours have some 20 kB. */
+/** Bitswap's limit is 2 MiB. A typical shard has about 20 kB. */
 export const blockBytesMax = 1 << 20
 /** With one more bit, the root would pass the limit. */
 const bitsMax = 14
@@ -50,20 +50,27 @@ const bitsMax = 14
 const shardPinsMax = 256
 export const cidBytesMax = 200
 export const nameMax = 1_024
-const mark = 'flotilla pins'
-const form = 1
+const magic = 'flotilla pins'
+const formatVersion = 1
 const linkTag = 42
-const strictly = { strict: true, allowIndefinite: false, allowUndefined: false, allowInfinity: false, allowNaN: false, allowBigInt: false }
-const whole = z.int().nonnegative()
+const strictCbor = {
+  strict: true,
+  allowIndefinite: false,
+  allowUndefined: false,
+  allowInfinity: false,
+  allowNaN: false,
+  allowBigInt: false
+}
+const natural = z.int().nonnegative()
 const rootShape = z.tuple([
-  z.literal(mark),
-  z.literal(form),
+  z.literal(magic),
+  z.literal(formatVersion),
   z.tuple([z.string().max(200), z.array(z.string().max(300)).max(16)]),
   z.int().min(0).max(bitsMax),
-  z.array(z.tuple([z.union([z.instanceof(Tagged), z.null()]), whole, whole]))
+  z.array(z.tuple([z.union([z.instanceof(Tagged), z.null()]), natural, natural]))
 ])
 
-/** @param before the bits of the present list. They change only if the number of pins has changed much, because then every shard changes. */
+/** The number of hash bits that select a shard. @param before the current number, kept unless it is far off, because a change rewrites every shard */
 export function bitsFor(pins: number, before?: number): number {
   const best = Math.min(bitsMax, Math.max(0, Math.ceil(Math.log2(Math.max(1, pins) / shardPinsMax))))
   return before !== undefined && Math.abs(best - before) <= 1 && (pins <= 2 ** before * shardPinsMax * 2 || before === bitsMax)
@@ -71,17 +78,21 @@ export function bitsFor(pins: number, before?: number): number {
     : best
 }
 
-export function placeOf(cid: Uint8Array): Buffer {
+export function hashOfCid(cid: Uint8Array): Buffer {
   return hash('sha256', cid, 'buffer')
 }
 
-/** The place as a number, by which reports and counts name a pin: 48 bits. */
-export function keyOf(place: Buffer): number {
-  return place.readUIntBE(0, 6)
+/** The first 48 bits of a CID's hash, which identify the pin in reports and counts. */
+export function keyOf(cidHash: Buffer): number {
+  return cidHash.readUIntBE(0, 6)
 }
 
-export function shardOf(place: Buffer, bits: number): number {
-  return bits === 0 ? 0 : place.readUInt32BE(0) >>> (32 - bits)
+export function keyOfCid(cid: Cid): number {
+  return keyOf(hashOfCid(cidBytes(cid)))
+}
+
+export function shardOf(cidHash: Buffer, bits: number): number {
+  return bits === 0 ? 0 : cidHash.readUInt32BE(0) >>> (32 - bits)
 }
 
 /** The CID of a block of a list. */
@@ -95,13 +106,13 @@ export function encodeRoot({ title, addresses, bits, shards }: ListRoot): Uint8A
     pins,
     bytes
   ])
-  return encode([mark, form, [title, [...addresses]], bits, links])
+  return encode([magic, formatVersion, [title, [...addresses]], bits, links])
 }
 
 /** @throws Error with the reason */
 export function decodeRoot(block: Uint8Array): ListRoot {
   if (block.length > blockBytesMax) throw new Error('the list is too large')
-  const read = rootShape.safeParse(decode(block, { ...strictly, tags: Tagged.preserve(linkTag) }))
+  const read = rootShape.safeParse(decode(block, { ...strictCbor, tags: Tagged.preserve(linkTag) }))
   if (!read.success) throw new Error('this is no list of pins that this version knows')
   const [, , [title, addresses], bits, links] = read.data
   if (links.length !== 2 ** bits) throw new Error('the list lacks shards')
@@ -112,7 +123,7 @@ export function decodeRoot(block: Uint8Array): ListRoot {
   return { title, addresses, bits, shards }
 }
 
-/** Only blocks like those of {@link linkOf}: another kind could lead to any content, which would be pinned with the list. */
+/** Accepts only CIDs like those of {@link linkOf}: another kind could lead to any content, which would be pinned with the list. */
 function linkIn({ tag, value }: Tagged): Cid {
   const bytes = value instanceof Uint8Array ? Buffer.from(value) : Buffer.alloc(0)
   if (tag !== linkTag || bytes.length !== 37 || !bytes.subarray(0, 5).equals(Uint8Array.of(0, 1, 0x71, 0x12, 32)))
@@ -120,15 +131,15 @@ function linkIn({ tag, value }: Tagged): Cid {
   return cidFromBytes(bytes.subarray(1))
 }
 
-/** @param pins in the order of their places */
+/** @param pins in the order of their hashes */
 export function encodeShard(pins: readonly ListedPin[]): Uint8Array {
   return encode(pins.map(({ cid, size, name }) => [cidBytes(cid), size, name]))
 }
 
 /** @throws Error with the reason */
-export function decodeShard(block: Uint8Array, { index, bits }: { readonly index: number; readonly bits: number }): readonly PlacedPin[] {
+export function decodeShard(block: Uint8Array, { index, bits }: { readonly index: number; readonly bits: number }): readonly HashedPin[] {
   if (block.length > blockBytesMax) throw new Error('a part of the list is too large')
-  const rows: unknown = decode(block, strictly)
+  const rows: unknown = decode(block, strictCbor)
   if (!Array.isArray(rows)) throw new Error('a part of the list is no list')
   let before: Buffer | undefined
   return rows.map(row => {
@@ -136,10 +147,11 @@ export function decodeShard(block: Uint8Array, { index, bits }: { readonly index
     const isRow = bytes instanceof Uint8Array && bytes.length <= cidBytesMax && Number.isSafeInteger(size) && (size as number) >= 0
     if (!isRow || typeof name !== 'string' || name.length > nameMax || more.length > 0)
       throw new Error('a part of the list has a row that is no pin')
-    const place = placeOf(bytes)
-    if (shardOf(place, bits) !== index) throw new Error('a pin is in the wrong part of the list')
-    if (before !== undefined && Buffer.compare(before, place) >= 0) throw new Error('a pin comes twice in the list, or in the wrong order')
-    before = place
-    return { cid: cidFromBytes(bytes), size: size as number, name, place }
+    const cidHash = hashOfCid(bytes)
+    if (shardOf(cidHash, bits) !== index) throw new Error('a pin is in the wrong part of the list')
+    if (before !== undefined && Buffer.compare(before, cidHash) >= 0)
+      throw new Error('a pin comes twice in the list, or in the wrong order')
+    before = cidHash
+    return { cid: cidFromBytes(bytes), size: size as number, name, cidHash }
   })
 }

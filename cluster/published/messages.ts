@@ -1,42 +1,42 @@
 /**
- * What followers and publishers say to each other: one kind of call, which the follower makes. He gets the signed list, and says what he holds. Each side
- * checks the signature of the other: a follower has a key of his own, and the publisher's is that of the list.
+ * The protocol between followers and publishers. It has one call: the follower reports what it holds, and gets the signed list. Each side
+ * verifies the other's signature: a follower has its own key, and the publisher signs with the key of the list.
  */
-import { hash } from 'node:crypto'
+import { createHmac, hash } from 'node:crypto'
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { isSignedBy, publicKeyOf, type SigningKey } from './keys.ts'
 
-/** What a follower says in each call. */
+/** What a follower sends in each call. */
 export interface Report {
-  /** Name of the list. */
+  /** IPNS name of the list. */
   readonly ipns: string
-  /** Grows with each report of a follower, so that an old one cannot be sent again. */
+  /** Increases with each report of a follower, which prevents replays. */
   readonly number: number
-  /** Peer id of his Kubo. */
+  /** Peer id of its Kubo. */
   readonly kuboId: string
-  /** Bytes that he gives to this list. */
+  /** Bytes that it offers for this list. */
   readonly space: number
-  /** Bytes that he would still take. */
-  readonly room: number
-  /** Hash of {@link held}, by which the publisher sees whether he knows them. */
+  /** Bytes that it would still accept. */
+  readonly headroom: number
+  /** Hash of {@link held}, which shows the publisher whether it has the current set. */
   readonly heldHash: Uint8Array
-  /** Pins that he has, and pins that he has chosen and still fetches. `null`: as in the last report. */
+  /** Its complete pins, and those it is still fetching. `null`: as in the last report. */
   readonly held: HeldPins | null
   readonly answer: Answer | null
-  /** He wants to know how many copies each pin of this list has. */
+  /** Requests the copy counts of the list with this root. */
   readonly copiesOf: Cid | null
 }
 
-/** Keys of pins (`list-format.ts`), rising, 6 bytes each. */
+/** Keys of pins (`list-format.ts`), ascending, 6 bytes each. */
 export interface HeldPins {
-  readonly whole: Uint8Array
-  readonly coming: Uint8Array
+  readonly complete: Uint8Array
+  readonly fetching: Uint8Array
 }
 
-/** Random blocks of pins that the follower says he has. */
+/** Random blocks of pins that the follower claims to hold. */
 export interface Challenge {
   readonly nonce: Uint8Array
   readonly blocks: readonly Cid[]
@@ -44,7 +44,7 @@ export interface Challenge {
 
 export interface Answer {
   readonly nonce: Uint8Array
-  /** For each block its proof, or `null` if he does not have it. */
+  /** For each block its proof, or `null` if the follower lacks it. */
   readonly proofs: readonly (Uint8Array | null)[]
 }
 
@@ -62,14 +62,14 @@ export interface Reply {
   readonly roundMs: number
 }
 
-/** How many followers have each pin, and how much room they have. */
+/** How many followers have each pin, and how much headroom they have. */
 export interface Copies {
   readonly root: Cid
-  /** How many copies of everything fit into the space of all. */
+  /** The replication level: how many copies of the whole list fit into the space of all followers. */
   readonly level: number
-  /** The room of followers who have at least 2^k bytes of it, for each k. */
-  readonly rooms: readonly number[]
-  /** In the order of the list, deflated; 255 stands for more, too. */
+  /** For each k, the total headroom of the followers that have at least 2^k bytes of it. */
+  readonly headrooms: readonly number[]
+  /** One byte per pin in the order of the list, saturating at 255, and deflated. */
   readonly counts: Uint8Array
 }
 
@@ -78,16 +78,16 @@ export const keyBytes = 6
 export const reportPinsMax = 2_500_000
 export const reportBytesMax = (reportPinsMax + 10_000) * keyBytes
 export const replyBytesMax = 32 << 20
-/** Addresses of Kubos in a reply, and the characters of each. */
+/** The most Kubo addresses in a reply, and the most characters in each. */
 export const kubosMax = 64
 export const kuboAddressMax = 500
 /** Kubos that a follower connects to. */
 export const kuboNodesMax = 16
 const blocksMax = 32
-const strictly = { strict: true, allowIndefinite: false, allowUndefined: false, allowInfinity: false, allowNaN: false }
+const strictCbor = { strict: true, allowIndefinite: false, allowUndefined: false, allowInfinity: false, allowNaN: false }
 const bytes = (least: number, most = least) =>
   z.custom<Uint8Array>(value => value instanceof Uint8Array && value.length >= least && value.length <= most)
-const keys = bytes(0, reportPinsMax * keyBytes).refine(value => value.length % keyBytes === 0 && isRising(value))
+const keys = bytes(0, reportPinsMax * keyBytes).refine(value => value.length % keyBytes === 0 && isAscending(value))
 const cid = bytes(4, 200).transform((value, context) => {
   try {
     return cidFromBytes(value)
@@ -97,12 +97,12 @@ const cid = bytes(4, 200).transform((value, context) => {
   }
 })
 const size = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
-const whole = z.int().nonnegative()
+const natural = z.int().nonnegative()
 
 const report = z.tuple([
   z.literal(1),
   z.string().max(100),
-  whole,
+  natural,
   z.string().max(100),
   size,
   size,
@@ -118,37 +118,40 @@ const reply = z.tuple([
   z.boolean(),
   z.tuple([bytes(16), z.array(cid).max(blocksMax)]).nullable(),
   bytes(0, replyBytesMax).nullable(),
-  whole
+  natural
 ])
 const copies = z.tuple([z.literal(1), z.string(), cid, size, z.array(size).max(64), bytes(0, replyBytesMax)])
 const signed = z.tuple([bytes(32), bytes(64), bytes(0, reportBytesMax)])
 const signedCopies = z.tuple([bytes(64), bytes(0, replyBytesMax)])
 
-export function encodeReport(key: SigningKey, { ipns, number, kuboId, space, room, heldHash, held, answer, copiesOf }: Report): Uint8Array {
+export function encodeReport(
+  key: SigningKey,
+  { ipns, number, kuboId, space, headroom, heldHash, held, answer, copiesOf }: Report
+): Uint8Array {
   const payload = encode([
     1,
     ipns,
     number,
     kuboId,
     space,
-    room,
+    headroom,
     heldHash,
-    held && [held.whole, held.coming],
+    held && [held.complete, held.fetching],
     answer && [answer.nonce, [...answer.proofs]],
     copiesOf && cidBytes(copiesOf)
   ])
   return encode([key.publicKey, key.sign(payload), payload])
 }
 
-/** @returns the report, with the key of the follower in hexadecimal digits @throws Error if it is no report, or not signed */
+/** @returns the report, with the follower's public key in hex @throws Error if it is malformed, or its signature is wrong */
 export function readReport(message: Uint8Array): Report & { readonly follower: string } {
-  const [publicKey, signature, payload] = signed.parse(decode(message, strictly))
+  const [publicKey, signature, payload] = signed.parse(decode(message, strictCbor))
   if (!isSignedBy(publicKey, payload, signature)) throw new Error('the signature of the report is wrong')
-  const [, ipns, number, kuboId, space, room, heldHash, held, answer, copiesOf] = report.parse(decode(payload, strictly))
+  const [, ipns, number, kuboId, space, headroom, heldHash, held, answer, copiesOf] = report.parse(decode(payload, strictCbor))
   return {
     follower: Buffer.from(publicKey).toString('hex'),
-    ...{ ipns, number, kuboId, space, room, heldHash, copiesOf },
-    held: held && { whole: held[0], coming: held[1] },
+    ...{ ipns, number, kuboId, space, headroom, heldHash, copiesOf },
+    held: held && { complete: held[0], fetching: held[1] },
     answer: answer && { nonce: answer[0], proofs: answer[1] }
   }
 }
@@ -158,31 +161,39 @@ export function encodeReply({ record, kubos, wantsHeld, challenge, copies, round
   return encode([1, record, kubos.slice(0, kubosMax), wantsHeld, asked, copies, Math.round(roundMs)])
 }
 
-/** @throws Error if it is no reply */
+/** @throws Error if it is malformed */
 export function readReply(message: Uint8Array): Reply {
-  const [, record, kubos, wantsHeld, challenge, copies, roundMs] = reply.parse(decode(message, strictly))
+  const [, record, kubos, wantsHeld, challenge, copies, roundMs] = reply.parse(decode(message, strictCbor))
   return { record, kubos, wantsHeld, challenge: challenge && { nonce: challenge[0], blocks: challenge[1] }, copies, roundMs }
 }
 
-export function encodeCopies(key: SigningKey, { root, level, rooms, counts }: Copies): Uint8Array {
-  const payload = encode([1, key.ipnsName, cidBytes(root), level, [...rooms], counts])
+export function encodeCopies(key: SigningKey, { root, level, headrooms, counts }: Copies): Uint8Array {
+  const payload = encode([1, key.ipnsName, cidBytes(root), level, [...headrooms], counts])
   return encode([key.sign(payload), payload])
 }
 
 /** @throws Error if the key of the list has not signed it */
 export function readCopies(ipns: string, message: Uint8Array): Copies {
-  const [signature, payload] = signedCopies.parse(decode(message, strictly))
+  const [signature, payload] = signedCopies.parse(decode(message, strictCbor))
   if (!isSignedBy(publicKeyOf(ipns), payload, signature)) throw new Error('the signature of the copies is wrong')
-  const [, named, root, level, rooms, counts] = copies.parse(decode(payload, strictly))
+  const [, named, root, level, headrooms, counts] = copies.parse(decode(payload, strictCbor))
   if (named !== ipns) throw new Error('these copies are of another list')
-  return { root, level, rooms, counts }
+  return { root, level, headrooms, counts }
 }
 
-export function hashOfHeld({ whole, coming }: HeldPins): Uint8Array {
-  return hash('sha256', Buffer.concat([Buffer.from(String(whole.length)), whole, coming]), 'buffer')
+/**
+ * The proof that a follower has a block: its HMAC with a fresh nonce, so that an old answer is useless. It proves that the follower can read
+ * the block now, not that the block is on its own disk.
+ */
+export function proofOf(nonce: Uint8Array, block: Uint8Array): Uint8Array {
+  return createHmac('sha256', nonce).update(block).digest()
 }
 
-/** @param sorted rising */
+export function hashOfHeld({ complete, fetching }: HeldPins): Uint8Array {
+  return hash('sha256', Buffer.concat([Buffer.from(String(complete.length)), complete, fetching]), 'buffer')
+}
+
+/** @param sorted ascending */
 export function bytesOfKeys(sorted: ArrayLike<number>): Uint8Array {
   const bytes = Buffer.allocUnsafe(sorted.length * keyBytes)
   for (let at = 0; at < sorted.length; at++) bytes.writeUIntBE(sorted[at] ?? 0, at * keyBytes, keyBytes)
@@ -193,7 +204,7 @@ export function keyAt(keys: Uint8Array, at: number): number {
   return Buffer.from(keys.buffer, keys.byteOffset, keys.length).readUIntBE(at * keyBytes, keyBytes)
 }
 
-function isRising(bytes: Uint8Array): boolean {
+function isAscending(bytes: Uint8Array): boolean {
   const keys = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   for (let at = keyBytes, before = keys.length > 0 ? keys.readUIntBE(0, keyBytes) : 0; at < keys.length; at += keyBytes) {
     const next = keys.readUIntBE(at, keyBytes)

@@ -1,24 +1,24 @@
 /**
- * A list of published pins in memory: for each pin a key and its size, 16 bytes. CIDs and names stay in the blocks of the list, and are read from Kubo
- * when they are needed.
+ * A published list in memory: a key and a size for each pin, 16 bytes. CIDs and names stay in the list's blocks, and are read from Kubo on
+ * demand. A pin's position is its index in the order of the keys.
  */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import type { Cid } from '../../src/types.ts'
-import { blockBytesMax, decodeRoot, decodeShard, keyOf, type ListRoot, type PlacedPin, type ShardLink } from './list-format.ts'
+import { blockBytesMax, decodeRoot, decodeShard, type HashedPin, keyOf, type ListRoot, type ShardLink } from './list-format.ts'
 
 /** Reads a block of at most `bytesMax`. */
 export type ReadBlock = (cid: Cid, options: { readonly bytesMax: number } & Abortable) => Promise<Uint8Array>
 
 interface Shard extends ShardLink {
-  /** Rising. */
+  /** Ascending. */
   readonly keys: Float64Array
   readonly sizes: Float64Array
 }
 
-/** More pins than that would take a gigabyte of memory, while they are compared. */
+/** More pins would need a gigabyte of memory while two versions are compared. */
 export const listPinsMax = 20_000_000
-/** Blocks that are read at the same time. */
+/** Concurrent block reads. */
 const readsMax = 16
 const empty: Pick<Shard, 'keys' | 'sizes'> = { keys: new Float64Array(), sizes: new Float64Array() }
 
@@ -30,7 +30,7 @@ export class PinList implements Pick<ListRoot, 'title' | 'addresses' | 'bits'> {
   readonly count: number
   /** Bytes of all pins. */
   readonly bytes: number
-  /** Blocks that were read for it, and not known from the list before. */
+  /** Blocks that had to be read, because the previous version did not have them. */
   readonly fetched: number
   readonly #shards: readonly Shard[]
   readonly #starts: Float64Array
@@ -55,8 +55,8 @@ export class PinList implements Pick<ListRoot, 'title' | 'addresses' | 'bits'> {
   }
 
   /**
-   * Reads a list, and checks all of it. Parts that `before` has are not read again.
-   * @throws Error with the reason, also if a block does not come
+   * Reads and validates a list. Shards that `before` has are not read again.
+   * @throws Error with the reason, also if a block does not arrive
    */
   static async read(
     root: Cid,
@@ -75,7 +75,7 @@ export class PinList implements Pick<ListRoot, 'title' | 'addresses' | 'bits'> {
         const link = links[index]
         if (link === undefined) return
         const same = known.get(link.link)
-        // The figures in the root are checked against the shard, so they are the same, too.
+        // The root's totals were checked against the shard, so they must match too.
         if (link.link === null) shards[index] = { ...link, ...empty, bytes: 0 }
         else if (same !== undefined && same.pins === link.pins && same.bytes === link.bytes) shards[index] = same
         else {
@@ -90,7 +90,7 @@ export class PinList implements Pick<ListRoot, 'title' | 'addresses' | 'bits'> {
     return new PinList(root, decoded, { shards, fetched })
   }
 
-  /** Links to the parts, by which a publisher sees which have changed. */
+  /** Links to the shards, which show which have changed. */
   get links(): readonly ShardLink[] {
     return this.#shards
   }
@@ -128,12 +128,12 @@ export class PinList implements Pick<ListRoot, 'title' | 'addresses' | 'bits'> {
     return keys[low] === key ? (this.#starts[index] ?? 0) + low : -1
   }
 
-  /** The pins at some positions, in rising order. Reads their parts of the list. */
+  /** The pins at some positions, in ascending order. Reads their shards. */
   async *pinsAt(
     positions: Iterable<number>,
     { block, signal }: { readonly block: ReadBlock } & Abortable
-  ): AsyncIterable<PlacedPin & { at: number }> {
-    let [index, pins]: [number, readonly PlacedPin[]] = [-1, []]
+  ): AsyncIterable<HashedPin & { at: number }> {
+    let [index, pins]: [number, readonly HashedPin[]] = [-1, []]
     for (const at of [...positions].sort((one, other) => one - other)) {
       const wanted = this.#shardAt(at)
       const link = this.#shards[wanted]?.link
@@ -164,8 +164,8 @@ export class PinList implements Pick<ListRoot, 'title' | 'addresses' | 'bits'> {
   }
 }
 
-function shardFrom(link: ShardLink, pins: readonly PlacedPin[]): Shard {
+function shardFrom(link: ShardLink, pins: readonly HashedPin[]): Shard {
   const bytes = pins.reduce((sum, { size }) => sum + size, 0)
   if (pins.length !== link.pins || bytes !== link.bytes) throw new Error('the figures of the list are wrong')
-  return { ...link, keys: Float64Array.from(pins, ({ place }) => keyOf(place)), sizes: Float64Array.from(pins, ({ size }) => size) }
+  return { ...link, keys: Float64Array.from(pins, ({ cidHash }) => keyOf(cidHash)), sizes: Float64Array.from(pins, ({ size }) => size) }
 }

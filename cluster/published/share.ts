@@ -1,15 +1,16 @@
 /**
- * Who keeps what. Followers do not know each other. The publisher announces how many of them have each pin, and how much room they have. Everybody takes
- * what is missing, the rarest first, each missing copy with a chance that fits his room, so that on average one follower takes it.
+ * Decides which pins a follower holds. Followers do not know each other. The publisher announces how many of them have each pin, and their
+ * headroom: the bytes they would still accept. Each follower takes missing copies, rarest first, with a probability proportional to its
+ * headroom, so that on average one follower takes each.
  *
  * The same code runs in followers and in the simulation of ten thousand of them.
  */
 
 export interface Announced {
-  /** How many copies of everything fit into the space of all. */
+  /** The replication level: how many copies of the whole list fit into the space of all followers. */
   readonly level: number
-  /** The room of followers who have at least 2^k bytes of it, for each k. */
-  readonly rooms: readonly number[]
+  /** For each k, the total headroom of the followers that have at least 2^k bytes of it. */
+  readonly headrooms: readonly number[]
   /** Copies of each pin, in the order of the list. */
   readonly copies: ArrayLike<number>
 }
@@ -23,58 +24,58 @@ export interface Pins {
 }
 
 export interface Own {
-  /** Bytes that he gives. */
+  /** Bytes that the follower offers. */
   readonly space: number
-  /** Bytes of the pins that he has or has chosen, also of those that are no longer in the list. */
+  /** Bytes of its chosen pins, including delisted ones. */
   readonly used: number
   readonly has: (position: number) => boolean
-  /** Positions of the pins that he has or has chosen. */
+  /** Positions of its chosen pins. */
   readonly pins: Iterable<number>
-  /** Pins that he never takes. */
+  /** Pins that it never takes. */
   readonly isRefused?: ((position: number) => boolean) | undefined
-  /** Bytes that he takes at most in this round. */
+  /** The most bytes that it takes in this round. */
   readonly bytesMax: number
 }
 
 export interface Choice {
   readonly taken: readonly number[]
-  /** Pins that others have, too, and that make room. */
+  /** Pins that are evicted to free space, because others have them too. */
   readonly dropped: readonly number[]
 }
 
-/** Followers fill this part of their space. The rest is for pins that grow the list before others are dropped. */
+/** The share of their space that followers fill. The rest is for pins that are added to the list before others are dropped. */
 export const budget = 0.9
-/** A pin of this size fits only where there is much room, so the chance is by the room of those alone. */
+/** A pin of this size fits on few followers, so its probability depends on the headroom of those alone. */
 const largeBytes = 2 ** 30
-/** With fewer missing copies than this part of the pins, those are left that followers with room have already. So others take them, too. */
+/** Below this share of missing copies, the remaining pins are those that followers with headroom already hold. So full ones take them too. */
 const settledShare = 0.05
-/** Random looks for a pin that fills free room, in one round. */
+/** Random attempts per round to find a pin that fills free space. */
 const fillTriesMax = 50_000
 
-/** How many copies of everything fit. Nobody can hold more than one copy of a pin. */
+/** The replication level. No follower can hold more than one copy of a pin. */
 export function levelOf(spaces: Iterable<number>, total: number): number {
   let level = 0
   for (const space of spaces) level += total === 0 ? 1 : Math.min(1, (space * budget) / total)
   return level
 }
 
-/** @param rooms of all followers */
-export function roomsOf(rooms: Iterable<number>): readonly number[] {
+/** Builds {@link Announced.headrooms}. @param headrooms one for each follower */
+export function headroomsOf(headrooms: Iterable<number>): readonly number[] {
   const all = Array.from({ length: 53 }, () => 0)
-  for (const room of rooms) for (let k = 0; k < all.length && room >= 2 ** k; k++) all[k] = (all[k] ?? 0) + room
+  for (const headroom of headrooms) for (let k = 0; k < all.length && headroom >= 2 ** k; k++) all[k] = (all[k] ?? 0) + headroom
   return all
 }
 
-/** What is the same for all followers who decide by one announcement. */
+/** One round of decisions: the state that is the same for all followers that got the same announcement. */
 export class Round {
   readonly #pins: Pins
   readonly #announced: Announced
-  /** Pins that lack at least k + 1 copies. */
+  /** At index k, the pins that lack at least k + 1 copies. */
   readonly #small: number[][] = []
   readonly #large: number[][] = []
   readonly #isSettled: boolean
-  /** The last pins with fewer copies than fit for every pin. */
-  readonly #last: readonly number[]
+  /** The pins below the replication level, once only a few are left. */
+  readonly #stragglers: readonly number[]
 
   constructor(pins: Pins, announced: Announced) {
     this.#pins = pins
@@ -84,19 +85,19 @@ export class Round {
     for (let at = 0; at < pins.sizes.length; at++) {
       const lists = (pins.sizes[at] ?? 0) >= largeBytes ? this.#large : this.#small
       if (this.#copies(at) < Math.floor(announced.level)) few.push(at)
-      for (let lack = this.#target(at) - this.#copies(at); lack > 0; lack--) {
-        ;(lists[lack - 1] ??= []).push(at)
+      for (let deficit = this.#target(at) - this.#copies(at); deficit > 0; deficit--) {
+        ;(lists[deficit - 1] ??= []).push(at)
         missing++
       }
     }
-    this.#last = few.length < Math.max(1, pins.sizes.length * settledShare) ? few : []
+    this.#stragglers = few.length < Math.max(1, pins.sizes.length * settledShare) ? few : []
     this.#isSettled = missing < Math.max(1, pins.sizes.length * settledShare)
   }
 
-  /** Bytes that a follower would still take: free ones, and those of pins of which there are more copies than needed. */
-  roomOf({ space, used, pins }: Pick<Own, 'space' | 'used' | 'pins'>): number {
+  /** Bytes that a follower would still accept: its free space, plus its share of surplus copies. */
+  headroomOf({ space, used, pins }: Pick<Own, 'space' | 'used' | 'pins'>): number {
     let surplus = 0
-    // Pins that have left the list take space, too, but nobody wants less of the present ones for that.
+    // Delisted pins use space too, but must not reduce how much of the current list a follower wants.
     let listed = 0
     for (const at of pins) {
       listed += this.#size(at)
@@ -109,73 +110,74 @@ export class Round {
   /** @param random from 0 to 1 */
   choose(own: Own, random: () => number): Choice {
     const { space, bytesMax, isRefused = () => false } = own
-    const room = this.roomOf(own)
-    // Whoever has space for everything gets everything in the end, so nobody has to be asked to leave him a part.
-    const isForAll = space * budget >= this.#pins.total
-    const chanceFor = (size: number) => (isForAll ? 1 : chanceOf(room, this.#roomFor(size)))
+    const headroom = this.headroomOf(own)
+    // A follower with space for everything takes everything in the end, so it needs no coordination with the others.
+    const fitsAll = space * budget >= this.#pins.total
+    const chanceFor = (size: number) => (fitsAll ? 1 : chanceOf(headroom, this.#headroomFor(size)))
     const taken = new Set<number>()
     const dropped = new Set<number>()
     let { used } = own
-    let came = 0
+    let takenBytes = 0
     const has = (at: number) => taken.has(at) || (own.has(at) && !dropped.has(at))
-    /** Pins of which there are more copies than needed. Each of their holders thinks the same, so only some give way. */
+    /** Pins with surplus copies. Every holder sees the same surplus, so each evicts only with some probability. */
     let spare: number[] | undefined
-    const makeRoom = (size: number) => {
+    const evictFor = (size: number) => {
       if (used + size <= space) return true
       const isLarge = size >= largeBytes
       spare ??= [...own.pins].filter(at => this.#copies(at) > this.#target(at) && random() < 1 - this.#target(at) / this.#copies(at))
-      // Few have room for a large pin, so they give all that others have, too.
+      // Few followers can fit a large pin, so they evict every surplus copy for it.
       const candidates = isLarge ? [...own.pins].filter(at => !dropped.has(at) && this.#copies(at) > this.#target(at)) : spare
-      const going: number[] = []
+      const evicted: number[] = []
       let left = used + size
       while (left > space) {
         const at = candidates.pop()
         if (at === undefined) break
         if (dropped.has(at) || this.#size(at) >= largeBytes) continue
-        going.push(at)
+        evicted.push(at)
         left -= this.#size(at)
       }
       if (left > space) return false
-      for (const at of going) dropped.add(at)
+      for (const at of evicted) dropped.add(at)
       used = left - size
       return true
     }
     const take = (at: number) => {
       const size = this.#size(at)
-      if (has(at) || dropped.has(at) || size > space || came + size > Math.max(bytesMax, size) || isRefused(at) || !makeRoom(size)) return
+      if (has(at) || dropped.has(at) || size > space || takenBytes + size > Math.max(bytesMax, size) || isRefused(at) || !evictFor(size))
+        return
       taken.add(at)
       used += size
-      came += size
+      takenBytes += size
     }
-    // The rarest first. All is over once enough has come.
+    // Rarest first, until `bytesMax` is reached.
     for (const large of this.#large.toReversed())
       for (const at of large ?? []) {
         const size = this.#size(at)
-        if (came < bytesMax && room >= size && random() < chanceFor(size)) take(at)
+        if (takenBytes < bytesMax && headroom >= size && random() < chanceFor(size)) take(at)
       }
     const chance = chanceFor(1)
     for (const small of this.#small.toReversed())
-      for (let at = skipped(chance, random); small && at < small.length && came < bytesMax; at += 1 + skipped(chance, random))
+      for (let at = skipped(chance, random); small && at < small.length && takenBytes < bytesMax; at += 1 + skipped(chance, random))
         take(small[at] ?? 0)
-    // From the part of the space that is not filled. By his part of all space, on average one takes it.
+    // Full followers use their reserve for the last pins, in proportion to their space, so that on average one takes each.
     const part = Math.min(1, (space * budget) / this.#pins.total) / this.#announced.level
-    for (let at = skipped(part, random); at < this.#last.length && came < bytesMax; at += 1 + skipped(part, random)) {
-      const pin = this.#last[at] ?? 0
-      if (room < this.#size(pin)) take(pin)
+    for (let at = skipped(part, random); at < this.#stragglers.length && takenBytes < bytesMax; at += 1 + skipped(part, random)) {
+      const pin = this.#stragglers[at] ?? 0
+      if (headroom < this.#size(pin)) take(pin)
     }
-    // The announcement may be from before he came, and then nothing seems to be missing.
-    if (isForAll) for (let at = 0; at < this.#pins.sizes.length && came < bytesMax; at++) take(at)
-    else if (this.#isSettled) this.#fill(own, { used: () => used, came: () => came, take, random })
+    // The announcement may predate this follower, and then nothing seems to be missing.
+    if (fitsAll) for (let at = 0; at < this.#pins.sizes.length && takenBytes < bytesMax; at++) take(at)
+    else if (this.#isSettled) this.#fill(own, { used: () => used, takenBytes: () => takenBytes, take, random })
     return { taken: [...taken], dropped: [...dropped] }
   }
 
-  /** Nearly nothing is missing: whoever has room takes further copies by chance. */
+  /** Once almost nothing is missing, a follower with free space takes extra copies at random. */
   #fill(
     { space, bytesMax }: Own,
-    { used, came, take, random }: { used: () => number; came: () => number; take: (at: number) => void; random: () => number }
+    { used, takenBytes, take, random }: { used: () => number; takenBytes: () => number; take: (at: number) => void; random: () => number }
   ): void {
     const count = this.#pins.sizes.length
-    for (let tries = 0; tries < Math.min(count, fillTriesMax) && used() < space * (budget - 0.02) && came() < bytesMax; tries++) {
+    for (let tries = 0; tries < Math.min(count, fillTriesMax) && used() < space * (budget - 0.02) && takenBytes() < bytesMax; tries++) {
       const at = Math.floor(random() * count)
       if (this.#copies(at) <= this.#target(at) && used() + this.#size(at) <= space * budget) take(at)
     }
@@ -194,20 +196,20 @@ export class Round {
     return Math.floor(this.#announced.level + ((this.#pins.hashes[at] ?? 0) % 2 ** 32) / 2 ** 32)
   }
 
-  /** The room of all followers that a pin of this size fits into. */
-  #roomFor(size: number): number {
-    const { rooms } = this.#announced
+  /** The total headroom of the followers that can fit a pin of this size. */
+  #headroomFor(size: number): number {
+    const { headrooms } = this.#announced
     const k = Math.log2(Math.max(1, size))
-    return rooms[Math.ceil(k)] || rooms[Math.floor(k)] || 0
+    return headrooms[Math.ceil(k)] || headrooms[Math.floor(k)] || 0
   }
 }
 
-/** A follower whose room the publisher does not know yet has a chance like everybody else. */
-function chanceOf(room: number, all: number): number {
-  return Math.min(0.999999, room / Math.max(room, all, 1))
+/** `all` may not include this follower's headroom yet, so it is at least that. */
+function chanceOf(headroom: number, all: number): number {
+  return Math.min(0.999999, headroom / Math.max(headroom, all, 1))
 }
 
-/** How many in a row are left out if each is taken with `chance`. One random number instead of one for each. */
+/** A geometric sample: how many items to skip if each is taken with `chance`. It needs one random number instead of one per item. */
 function skipped(chance: number, random: () => number): number {
   return chance <= 0 ? Number.POSITIVE_INFINITY : Math.floor(Math.log(1 - random()) / Math.log(1 - chance))
 }

@@ -1,4 +1,4 @@
-/** The published lists as this peer serves them: their keys, and the lists in memory, which are read from Kubo when somebody needs them. */
+/** The published lists as this peer serves them: their keys, their copy counts, and the lists in memory, read from Kubo on demand. */
 import { messageOf } from '../../src/errors.ts'
 import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
@@ -8,7 +8,7 @@ import { SigningKey } from '../published/keys.ts'
 import { PinList, type ReadBlock } from '../published/pin-list.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { AgreedPublication } from '../state/publications.ts'
-import { type Counted, counted } from './counts.ts'
+import { type CopyCounts, countCopies } from './counts.ts'
 import type { Followers } from './followers.ts'
 
 export interface CatalogueParts {
@@ -32,16 +32,16 @@ interface Entry {
   readonly key: SigningKey
   list: PinList | undefined
   reading: { readonly root: Cid; readonly list: Promise<PinList> } | undefined
-  counts: { readonly of: Counted; readonly change: number; readonly tookMs: number; readonly atMs: number } | undefined
-  counting: Promise<Counted | null> | undefined
+  counts: { readonly of: CopyCounts; readonly change: number; readonly tookMs: number; readonly atMs: number } | undefined
+  counting: Promise<CopyCounts | null> | undefined
 }
 
-/** Copies are counted again after this time, or ten times as long as it took. */
-const countMs = 3_000
-/** And after this time even if nobody has reported: whoever is silent for long does not count. */
-const quietMs = 60_000
-/** Nobody waits longer for a list that Kubo does not give. */
-const patienceMs = 3_000
+/** Copy counts are cached for this time, or for ten times as long as counting took. */
+const cacheMs = 3_000
+/** The same if no follower has reported since: one that stays silent stops counting. */
+const idleCacheMs = 60_000
+/** The longest wait for new counts, because Kubo may be slow to provide the list. */
+const countTimeoutMs = 3_000
 
 export class Catalogue {
   readonly #parts: CatalogueParts
@@ -74,23 +74,23 @@ export class Catalogue {
   }
 
   /**
-   * The copies of the present list, some seconds old at most. If Kubo is slow, the last ones that are known.
-   * `null`: there is no list yet, or Kubo does not have it now.
+   * The copy counts of the current list, at most a few seconds old; the last known ones if Kubo is slow. `null` if there is no list yet, or
+   * Kubo does not have it now.
    */
-  async counts({ publication }: Pick<Published, 'publication'>, { signal }: Abortable): Promise<Counted | null> {
+  async counts({ publication }: Pick<Published, 'publication'>, { signal }: Abortable): Promise<CopyCounts | null> {
     const entry = this.#entryOf(publication)
     const { followers, monotonicMs } = this.#parts
     const { counts } = entry
     const isSame = counts !== undefined && counts.of.root === publication.list?.root
-    const leastMs = counts?.change === followers.change ? quietMs : countMs
+    const leastMs = counts?.change === followers.change ? idleCacheMs : cacheMs
     if (isSame && monotonicMs() - counts.atMs < Math.max(leastMs, 10 * counts.tookMs)) return counts.of
     entry.counting ??= this.#count(publication, entry).finally(() => {
       entry.counting = undefined
     })
     const known = isSame ? counts.of : null
-    const found = await unlessAborted(entry.counting, AbortSignal.timeout(patienceMs)).catch(() => known)
+    const fresh = await unlessAborted(entry.counting, AbortSignal.timeout(countTimeoutMs)).catch(() => known)
     signal?.throwIfAborted()
-    return found
+    return fresh
   }
 
   async cidsAt({ list }: Published, positions: readonly number[], { signal }: Abortable): Promise<readonly Cid[]> {
@@ -99,14 +99,14 @@ export class Catalogue {
     return pins.map(({ cid }) => cid)
   }
 
-  async #count(publication: AgreedPublication, entry: Entry): Promise<Counted | null> {
+  async #count(publication: AgreedPublication, entry: Entry): Promise<CopyCounts | null> {
     const { followers, nowMs, monotonicMs, log } = this.#parts
     try {
       const list = await this.#read(publication, entry, {})
       if (list === null) return null
       const [startedMs, change] = [monotonicMs(), followers.change]
       const { key } = entry
-      const of = await counted([...followers.of(key.ipnsName)], { list, key, slicer: this.#slicer, nowMs: nowMs() })
+      const of = await countCopies([...followers.of(key.ipnsName)], { list, key, slicer: this.#slicer, nowMs: nowMs() })
       entry.counts = { of, change, atMs: monotonicMs(), tookMs: monotonicMs() - startedMs }
       return of
     } catch (error) {
@@ -123,7 +123,7 @@ export class Catalogue {
     return entry
   }
 
-  /** All who need the list wait for the same reading. */
+  /** Concurrent callers share one read. */
   async #read({ list }: AgreedPublication, entry: Entry, { signal }: Abortable): Promise<PinList | null> {
     if (list === null) return null
     if (entry.list?.root === list.root) return entry.list

@@ -5,34 +5,34 @@ import type { Cid } from '../../src/types.ts'
 import type { SigningKey } from '../published/keys.ts'
 import { encodeCopies, keyAt, keyBytes } from '../published/messages.ts'
 import type { PinList } from '../published/pin-list.ts'
-import { levelOf, roomsOf } from '../published/share.ts'
-import { type Follower, isProven, isReckonedWith, isSilent } from './followers.ts'
+import { headroomsOf, levelOf } from '../published/share.ts'
+import { type Follower, isProven, isReliable, isSilent } from './followers.ts'
 
-export interface Counted {
+export interface CopyCounts {
   readonly root: Cid
   readonly atMs: number
-  /** Copies of followers who have shown blocks and are not silent, by position in the list. */
+  /** By position in the list, the copies of followers that have passed a challenge and still report. */
   readonly proven: Uint8Array
   readonly least: number
   /** Pins without such a copy. */
   readonly alone: number
-  /** For followers, signed. It also has the copies that are on their way, so that no others fetch them. */
+  /** The signed counts for followers. They include copies that are being fetched, so that no other follower fetches them too. */
   readonly announced: Uint8Array
 }
 
-/** The space of a newcomer counts up to this, and of others up to twice what they have: somebody could promise anything. */
+/** A follower can claim any space. So it counts up to this, or up to twice what the follower has proven to hold. */
 const newcomerBytes = 100e9
 const countMax = 255
 
-export async function counted(
+export async function countCopies(
   followers: Iterable<Follower>,
   { list, key, slicer, nowMs }: { readonly list: PinList; readonly key: SigningKey; readonly slicer: TimeSlicer; readonly nowMs: number }
-): Promise<Counted> {
+): Promise<CopyCounts> {
   const proven = new Uint8Array(list.count)
   const expected = new Uint8Array(list.count)
   const sizes = list.sizes()
   const spaces: number[] = []
-  const rooms: number[] = []
+  const headrooms: number[] = []
   const add = async (counts: readonly Uint8Array[], keys: Uint8Array, bytesMax = Number.POSITIVE_INFINITY): Promise<number> => {
     let bytes = 0
     for (let number = 0; number < keys.length / keyBytes; number++) {
@@ -46,22 +46,27 @@ export async function counted(
     return bytes
   }
   for (const follower of followers) {
-    if (!isReckonedWith(follower)) continue
-    // Others leave pins to a silent follower for days, because he mostly comes back. But people are told only of copies that are there.
-    const isThere = isProven(follower) && !isSilent(follower, nowMs)
-    const bytes = await add(isThere ? [proven, expected] : [expected], follower.whole)
-    // Whoever fetches for ever must not keep others from it.
-    await add([expected], follower.coming, Math.max(newcomerBytes, bytes))
+    if (!isReliable(follower)) continue
+    // A silent follower usually comes back, so others rely on it for days. But operators are shown only copies that are known to exist.
+    const isLive = isProven(follower) && !isSilent(follower, nowMs)
+    const bytes = await add(isLive ? [proven, expected] : [expected], follower.complete)
+    // A follower that claims to be fetching for ever must not keep others from those pins.
+    await add([expected], follower.fetching, Math.max(newcomerBytes, bytes))
     const most = Math.max(newcomerBytes, isProven(follower) ? 2 * bytes : 0)
     spaces.push(Math.min(follower.space, most))
-    // Nobody takes more than everything.
-    rooms.push(Math.min(follower.room, most, list.bytes))
+    // No follower takes more than the whole list.
+    headrooms.push(Math.min(follower.headroom, most, list.bytes))
   }
   let [least, alone] = [list.count === 0 ? 0 : countMax, 0]
   for (const copies of proven) {
     if (copies < least) least = copies
     if (copies === 0) alone++
   }
-  const copies = { root: list.root, level: levelOf(spaces, list.bytes), rooms: roomsOf(rooms), counts: deflateRawSync(expected) }
+  const copies = {
+    root: list.root,
+    level: levelOf(spaces, list.bytes),
+    headrooms: headroomsOf(headrooms),
+    counts: deflateRawSync(expected)
+  }
   return { root: list.root, atMs: nowMs, proven, least, alone, announced: encodeCopies(key, copies) }
 }

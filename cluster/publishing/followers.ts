@@ -1,50 +1,50 @@
 /**
- * The followers of published lists, as they have reported. Each peer knows all of them: whoever gets a report passes it on when others ask
- * (`exchange.ts`). Nothing is on disk, because followers report again within minutes.
+ * The followers of published lists, from their reports. Each peer knows all of them, through `follower-sync.ts`. Nothing is persisted,
+ * because followers report again within minutes.
  *
- * A follower's word is not enough: his copies count while he can show random blocks of them.
+ * A follower's claim is not enough: its copies count only while it passes challenges for random blocks.
  */
 import { keyBytes } from '../published/messages.ts'
 
-/** A follower of one list. Times are Unix milliseconds, by the clock of the peer that he called. */
+/** A follower of one list; see `Report`. Times are Unix milliseconds, by the clock of the peer that it called. */
 export interface Follower {
   readonly ipns: string
-  /** His public key, in hexadecimal digits. */
+  /** Its public key, in hex. */
   readonly id: string
-  /** Number of his last report that changed something. */
+  /** Number of its last report that changed something. */
   readonly number: number
   readonly kuboId: string
   readonly space: number
-  readonly room: number
+  readonly headroom: number
   readonly heldHash: Uint8Array
-  readonly whole: Uint8Array
-  readonly coming: Uint8Array
+  readonly complete: Uint8Array
+  readonly fetching: Uint8Array
   readonly reportedAt: number
-  /** When he first reported. */
+  /** When it first reported. */
   readonly joinedAt: number
-  /** When he last showed all blocks that he was asked for; 0: never. */
+  /** When it last passed a challenge; 0: never. */
   readonly provenAt: number
-  /** When he last could not. */
+  /** When it last failed one. */
   readonly failedAt: number
 }
 
-/** What a peer has learnt, in order, so that others can ask for what is new. */
-export interface Learnt {
+/** A follower with the number of its last change, so that other members can ask for what is new. */
+export interface Entry {
   readonly follower: Follower
   readonly change: number
 }
 
-/** A follower who does not report for this long is forgotten, with his copies. */
+/** A follower that does not report for this long is forgotten, with its copies. */
 export const forgottenMs = 3 * 86_400_000
 const followersMax = 20_000
-/** Of all reported pins together. */
+/** Memory for the reported pins of all followers. */
 const bytesMax = 256 << 20
 
 export class Followers {
   readonly #nowMs: () => number
   readonly #settleMs: number
   readonly #startedAt: number
-  readonly #known = new Map<string, Learnt>()
+  readonly #entries = new Map<string, Entry>()
   #bytes = 0
   #change = 0
 
@@ -56,7 +56,7 @@ export class Followers {
   }
 
   /**
-   * Whether this peer has started so lately that it may not know all followers of a list yet.
+   * Whether this peer started so recently that it may not know all followers of a list yet.
    *
    * @param createdAt when the list was first published, in Unix milliseconds
    */
@@ -64,89 +64,89 @@ export class Followers {
     return createdAt < this.#startedAt && this.#nowMs() < this.#startedAt + this.#settleMs
   }
 
-  /** Grows with every change. */
+  /** Incremented by every change. */
   get change(): number {
     return this.#change
   }
 
   get(ipns: string, id: string): Follower | undefined {
-    return this.#known.get(`${ipns} ${id}`)?.follower
+    return this.#entries.get(`${ipns} ${id}`)?.follower
   }
 
-  /** Those who have reported lately, and have not left. */
+  /** The followers that have reported recently, and have not left. */
   *of(ipns: string): Iterable<Follower> {
     const oldest = this.#nowMs() - forgottenMs
-    for (const { follower } of this.#known.values())
+    for (const { follower } of this.#entries.values())
       if (follower.ipns === ipns && follower.reportedAt >= oldest && !hasLeft(follower)) yield follower
   }
 
-  /** What was learnt after `change`, the oldest first. */
-  since(change: number): readonly Learnt[] {
-    return [...this.#known.values()].filter(learnt => learnt.change > change).sort((one, other) => one.change - other.change)
+  /** The entries that changed after `change`, oldest first. */
+  since(change: number): readonly Entry[] {
+    return [...this.#entries.values()].filter(entry => entry.change > change).sort((one, other) => one.change - other.change)
   }
 
-  /** Takes what is newer than the present entry. @returns `false` if it is not, or if there is no room for another follower */
+  /** Stores the entry if it is newer than the current one. @returns `false` if it is not, or if the table is full */
   learn(follower: Follower): boolean {
     const name = `${follower.ipns} ${follower.id}`
-    const before = this.#known.get(name)?.follower
+    const before = this.#entries.get(name)?.follower
     if (before !== undefined && !isNewer(follower, before)) return false
     const bytes = this.#bytes + sizeOf(follower) - (before ? sizeOf(before) : 0)
-    if (bytes > bytesMax || (before === undefined && this.#known.size >= followersMax)) {
-      if (!this.#forgetOld()) return false
+    if (bytes > bytesMax || (before === undefined && this.#entries.size >= followersMax)) {
+      if (!this.#evict()) return false
       return this.learn(follower)
     }
     this.#bytes = bytes
-    // Behind all others, because it is the newest.
-    this.#known.delete(name)
-    this.#known.set(name, { follower, change: ++this.#change })
+    // Move it to the end of the map, because it is the newest.
+    this.#entries.delete(name)
+    this.#entries.set(name, { follower, change: ++this.#change })
     return true
   }
 
   /** Forgets lists that are no longer published. */
   keepOnly(names: ReadonlySet<string>): void {
-    for (const [name, { follower }] of this.#known) if (!names.has(follower.ipns)) this.#forget(name, follower)
+    for (const [name, { follower }] of this.#entries) if (!names.has(follower.ipns)) this.#forget(name, follower)
   }
 
-  /** Makes room: followers who are away for long, and those who have never shown a block. @returns whether there were any */
-  #forgetOld(): boolean {
+  /** Evicts followers that are long gone, and idle ones that never passed a challenge. @returns whether there were any */
+  #evict(): boolean {
     const nowMs = this.#nowMs()
-    const before = this.#known.size
-    for (const [name, { follower }] of this.#known) {
-      const isStranger = follower.provenAt === 0 && follower.reportedAt < nowMs - strangerMs
-      if (follower.reportedAt < nowMs - forgottenMs || isStranger) this.#forget(name, follower)
+    const before = this.#entries.size
+    for (const [name, { follower }] of this.#entries) {
+      const isUnproven = follower.provenAt === 0 && follower.reportedAt < nowMs - unprovenMs
+      if (follower.reportedAt < nowMs - forgottenMs || isUnproven) this.#forget(name, follower)
     }
-    return this.#known.size < before
+    return this.#entries.size < before
   }
 
   #forget(name: string, follower: Follower): void {
-    this.#known.delete(name)
+    this.#entries.delete(name)
     this.#bytes -= sizeOf(follower)
   }
 }
 
-const strangerMs = 600_000
+const unprovenMs = 600_000
 
-/** A follower asks each minute. After this silence nobody knows whether his copies are still there. */
+/** A follower reports every minute. After this long without a report, its copies may be gone. */
 const silentMs = 3_600_000
 
-/** Whether he has not reported for an hour. */
+/** Whether it has not reported for an hour. */
 export function isSilent({ reportedAt }: Pick<Follower, 'reportedAt'>, nowMs: number): boolean {
   return reportedAt < nowMs - silentMs
 }
 
-/** Whether he has shown blocks, and has not failed since. */
+/** Whether it has passed a challenge, and has not failed one since. */
 export function isProven({ provenAt, failedAt }: Pick<Follower, 'provenAt' | 'failedAt'>): boolean {
   return provenAt > failedAt
 }
 
-/** Whether others should leave pins to him: not if he has failed, or has shown nothing for a day. */
-export function isReckonedWith({ provenAt, failedAt, joinedAt, reportedAt }: Follower): boolean {
+/** Whether other followers should rely on its copies: not if it has failed a challenge, or passed none on its first day. */
+export function isReliable({ provenAt, failedAt, joinedAt, reportedAt }: Follower): boolean {
   return provenAt > failedAt || (failedAt === 0 && reportedAt - joinedAt < 86_400_000)
 }
 
-/** His last report stays known, so that no older one counts again. */
-function hasLeft({ space, whole, coming }: Follower): boolean {
-  return space === 0 && whole.length === 0 && coming.length === 0
+/** Its last report stays in the table, so that no older one can be replayed. */
+function hasLeft({ space, complete, fetching }: Follower): boolean {
+  return space === 0 && complete.length === 0 && fetching.length === 0
 }
 
 function isNewer(one: Follower, other: Follower): boolean {
@@ -154,6 +154,6 @@ function isNewer(one: Follower, other: Follower): boolean {
   return one.reportedAt > other.reportedAt || one.provenAt > other.provenAt || one.failedAt > other.failedAt
 }
 
-function sizeOf({ whole, coming }: Pick<Follower, 'whole' | 'coming'>): number {
-  return whole.length + coming.length + 100 * keyBytes
+function sizeOf({ complete, fetching }: Pick<Follower, 'complete' | 'fetching'>): number {
+  return complete.length + fetching.length + 100 * keyBytes
 }

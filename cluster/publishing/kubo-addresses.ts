@@ -1,6 +1,6 @@
 /**
- * Chooses the addresses of the cluster's Kubos for a reply to a follower. A default Kubo has four on each IP address, and a reply holds 64: so each Kubo
- * gets an equal part, its most useful ones. Of a large cluster each reply names other Kubos, so that a follower meets all of them in time.
+ * Chooses the Kubo addresses for a reply to a follower. A default Kubo has four per IP address, and a reply holds 64, so each Kubo gets an
+ * equal share for its most useful ones. In a large cluster each reply names a random subset, so a follower meets all of them in time.
  */
 import { isLoopback } from '../../src/text/address.ts'
 import { isRelayed } from '../kubo/swarm.ts'

@@ -1,5 +1,5 @@
 /** A published list whose blocks are in memory. */
-import { encodeRoot, encodeShard, type ListedPin, linkOf, placeOf, shardOf } from '../../cluster/published/list-format.ts'
+import { encodeRoot, encodeShard, hashOfCid, type ListedPin, linkOf, shardOf } from '../../cluster/published/list-format.ts'
 import { PinList } from '../../cluster/published/pin-list.ts'
 import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../src/text/codec.ts'
@@ -20,9 +20,9 @@ export class MemoryLists {
   /** A list of 16 shards. */
   of(pins: readonly ListedPin[]): Promise<PinList> {
     const bits = 4
-    const placed = pins.map(pin => ({ ...pin, place: placeOf(cidBytes(pin.cid)) })).sort((a, b) => Buffer.compare(a.place, b.place))
+    const placed = pins.map(pin => ({ ...pin, cidHash: hashOfCid(cidBytes(pin.cid)) })).sort((a, b) => Buffer.compare(a.cidHash, b.cidHash))
     const shards = Array.from({ length: 2 ** bits }, (_, index) => {
-      const own = placed.filter(({ place }) => shardOf(place, bits) === index)
+      const own = placed.filter(({ cidHash }) => shardOf(cidHash, bits) === index)
       const bytes = own.reduce((sum, { size }) => sum + size, 0)
       return { link: own.length === 0 ? null : this.#put(encodeShard(own)), pins: own.length, bytes }
     })

@@ -5,9 +5,9 @@ import { deflateRawSync } from 'node:zlib'
 import { Kubo } from '../../cluster/kubo/kubo.ts'
 import { signedRecord } from '../../cluster/published/ipns-record.ts'
 import { SigningKey } from '../../cluster/published/keys.ts'
-import { encodeRoot, encodeShard, linkOf, placeOf } from '../../cluster/published/list-format.ts'
+import { encodeRoot, encodeShard, hashOfCid, linkOf } from '../../cluster/published/list-format.ts'
 import { encodeCopies, encodeReply } from '../../cluster/published/messages.ts'
-import { roomsOf } from '../../cluster/published/share.ts'
+import { headroomsOf } from '../../cluster/published/share.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import type { TestKubo } from './kubo.ts'
@@ -46,8 +46,8 @@ export class TestPublisher implements AsyncDisposable {
   /** @param options.signer default: the key in the link */
   async publish(pins: ReadonlyMap<Cid, number>, sequence: number, { signer = this.key }: { signer?: SigningKey } = {}): Promise<void> {
     const listed = [...pins]
-      .map(([cid, size]) => ({ cid, size, name: '', place: placeOf(cidBytes(cid)) }))
-      .sort((one, other) => Buffer.compare(one.place, other.place))
+      .map(([cid, size]) => ({ cid, size, name: '', cidHash: hashOfCid(cidBytes(cid)) }))
+      .sort((one, other) => Buffer.compare(one.cidHash, other.cidHash))
     const shard = encodeShard(listed)
     const bytes = listed.reduce((sum, { size }) => sum + size, 0)
     const isEmpty = listed.length === 0
@@ -58,7 +58,7 @@ export class TestPublisher implements AsyncDisposable {
     await this.#kubo.blocks.import([...(isEmpty ? [] : [[linkOf(shard), shard] as const]), [linkOf(root), root]])
     this.record = signedRecord(signer, { root: linkOf(root), sequence, validUntil: Date.now() + 3_600_000 }, { ttlMs: 60_000 })
     const counts = deflateRawSync(new Uint8Array(listed.length))
-    this.copies = encodeCopies(signer, { root: linkOf(root), level: 1, rooms: roomsOf([1]), counts })
+    this.copies = encodeCopies(signer, { root: linkOf(root), level: 1, headrooms: headroomsOf([1]), counts })
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { keyOfCid } from '../../../cluster/following/chosen.ts'
 import { Exceptions } from '../../../cluster/following/exceptions.ts'
+import { keyOfCid } from '../../../cluster/published/list-format.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import { testCid } from '../../support/cids.ts'
 import { MemoryLists } from '../../support/memory-list.ts'

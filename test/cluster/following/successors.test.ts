@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type ChosenPin, keyOfCid } from '../../../cluster/following/chosen.ts'
+import type { ChosenPin } from '../../../cluster/following/chosen-pins.ts'
 import { Successors } from '../../../cluster/following/successors.ts'
-import { linkOf } from '../../../cluster/published/list-format.ts'
+import { keyOfCid, linkOf } from '../../../cluster/published/list-format.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import type { Cid } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
@@ -19,7 +19,7 @@ function world() {
     folders.set(cid, links)
     return { cid, size: 10 + 1_000 * links.length, name: '' }
   }
-  const old: ChosenPin = { ...folder(files(0, 100)), isWhole: true, chosenAt: 1, goneAt: 5 }
+  const old: ChosenPin = { ...folder(files(0, 100)), isComplete: true, chosenAt: 1, goneAt: 5 }
   const pins = new Map([[keyOfCid(old.cid), old]])
   const state = { fetched: 0, nowMs: 0, isOffline: false }
   const size = async (cid: Cid, { isOffline }: { isOffline?: boolean }) => {
@@ -84,6 +84,6 @@ test('a version that fits anyway is linked to the old one once it is chosen', as
   const { folder, find, pins } = world()
   const next = folder(files(1, 100))
   assert.equal(await find(next, 1e9), undefined)
-  pins.set(keyOfCid(next.cid), { ...next, isWhole: false, chosenAt: 6, goneAt: null })
+  pins.set(keyOfCid(next.cid), { ...next, isComplete: false, chosenAt: 6, goneAt: null })
   assert.equal((await find(next, 1e9))?.sharedBytes, 99_000)
 })

@@ -1,14 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Chosen, type ChosenPin, keyOfCid } from '../../../cluster/following/chosen.ts'
+import { type ChosenPin, ChosenPins } from '../../../cluster/following/chosen-pins.ts'
 import { excessOf, expiryOf, notHeldOf, usageOf } from '../../../cluster/following/usage.ts'
+import { keyOfCid } from '../../../cluster/published/list-format.ts'
 import { testCid } from '../../support/cids.ts'
 import { MemoryLists } from '../../support/memory-list.ts'
 import { MemoryDisk } from '../../support/memory-store.ts'
 
 const dayMs = 86_400_000
 const pin = (seed: number, more: Partial<ChosenPin> = {}): ChosenPin => ({
-  ...{ cid: testCid(seed), size: 100, isWhole: true, chosenAt: 1, goneAt: null },
+  ...{ cid: testCid(seed), size: 100, isComplete: true, chosenAt: 1, goneAt: null },
   ...more
 })
 /** A pin that has left the list, and shares 90 bytes with the next one. */
@@ -16,16 +17,16 @@ const oldVersion = (seed: number) => pin(seed, { goneAt: 1 + seed, successor: { 
 const chosen = (...pins: ChosenPin[]) => new Map(pins.map(pin => [keyOfCid(pin.cid), pin]))
 
 test('blocks of two versions count once, for as long as both are chosen', () => {
-  const bytesOf = (...pins: ChosenPin[]) => [usageOf(chosen(...pins)).whole.bytes, usageOf(chosen(...pins)).missing.bytes]
-  assert.deepEqual(bytesOf(oldVersion(0), pin(1, { isWhole: false })), [100, 10])
+  const bytesOf = (...pins: ChosenPin[]) => [usageOf(chosen(...pins)).complete.bytes, usageOf(chosen(...pins)).missing.bytes]
+  assert.deepEqual(bytesOf(oldVersion(0), pin(1, { isComplete: false })), [100, 10])
   assert.deepEqual(bytesOf(oldVersion(0), oldVersion(1), pin(2)), [120, 0])
   assert.deepEqual(bytesOf(oldVersion(0)), [100, 0])
 })
 
 test('the link to a new version survives a restart, and goes with the pin', async () => {
   const store = new MemoryDisk().open({ isOver: false })
-  const pinsAfterRestart = async () => new Map((await Chosen.open(store)).of(0))
-  const first = await Chosen.open(store)
+  const pinsAfterRestart = async () => new Map((await ChosenPins.open(store)).of(0))
+  const first = await ChosenPins.open(store)
   await first.put(0, [oldVersion(0), pin(1)])
   assert.deepEqual(await pinsAfterRestart(), chosen(oldVersion(0), pin(1)))
   await first.remove(0, [oldVersion(0)])
@@ -34,7 +35,8 @@ test('the link to a new version survives a restart, and goes with the pin', asyn
 })
 
 test('an old version stays for a day, and until the new one is whole', () => {
-  const dueAt = (nowMs: number, isWhole: boolean) => expiryOf(chosen(oldVersion(0), pin(1, { isWhole })), { nowMs, confirmedAt: 0 }).due
+  const dueAt = (nowMs: number, isComplete: boolean) =>
+    expiryOf(chosen(oldVersion(0), pin(1, { isComplete })), { nowMs, confirmedAt: 0 }).due
   assert.deepEqual([dueAt(dayMs, true), dueAt(9 * dayMs, false), dueAt(2 * dayMs, true)], [[], [], [oldVersion(0)]])
 })
 
@@ -49,7 +51,7 @@ test('many old versions go without a confirmation, many other pins do not', () =
 })
 
 test('with less space an old version goes first, unless the new one is not whole yet', () => {
-  const going = (isWhole: boolean) => excessOf(chosen(pin(7), oldVersion(0), pin(1, { isWhole })), 205, () => 3).map(({ cid }) => cid)
+  const going = (isComplete: boolean) => excessOf(chosen(pin(7), oldVersion(0), pin(1, { isComplete })), 205, () => 3).map(({ cid }) => cid)
   assert.deepEqual([going(true), going(false)], [[testCid(0)], [testCid(1)]])
 })
 

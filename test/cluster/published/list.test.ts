@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readRecord, signedRecord } from '../../../cluster/published/ipns-record.ts'
 import { SigningKey } from '../../../cluster/published/keys.ts'
-import { decodeRoot, decodeShard, encodeRoot, encodeShard, linkOf, placeOf } from '../../../cluster/published/list-format.ts'
+import { decodeRoot, decodeShard, encodeRoot, encodeShard, hashOfCid, linkOf } from '../../../cluster/published/list-format.ts'
 import { PinList } from '../../../cluster/published/pin-list.ts'
 import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
@@ -17,8 +17,8 @@ function listOf(count: number, { bits = 2, change = (pins: Pin[], _index: number
   const groups = Array.from({ length: 2 ** bits }, (): Pin[] => [])
   for (let number = 0; number < count; number++) {
     const cid = testCid(number)
-    const place = placeOf(cidBytes(cid))
-    groups[bits === 0 ? 0 : place.readUInt32BE(0) >>> (32 - bits)]?.push({ cid, size: number + 1, name: `pin ${number}`, place })
+    const cidHash = hashOfCid(cidBytes(cid))
+    groups[bits === 0 ? 0 : cidHash.readUInt32BE(0) >>> (32 - bits)]?.push({ cid, size: number + 1, name: `pin ${number}`, cidHash })
   }
   const blocks = new Map<Cid, Uint8Array>()
   const put = (block: Uint8Array) => {
@@ -28,7 +28,7 @@ function listOf(count: number, { bits = 2, change = (pins: Pin[], _index: number
   }
   const shards = groups.map((group, index) => {
     const pins = change(
-      group.sort((a, b) => Buffer.compare(a.place, b.place)),
+      group.sort((a, b) => Buffer.compare(a.cidHash, b.cidHash)),
       index
     )
     const bytes = pins.reduce((sum, { size }) => sum + size, 0)
@@ -44,7 +44,7 @@ function listOf(count: number, { bits = 2, change = (pins: Pin[], _index: number
   }
   return { root, blocks, block, read }
 }
-type Pin = { cid: Cid; size: number; name: string; place: Buffer }
+type Pin = { cid: Cid; size: number; name: string; cidHash: Buffer }
 
 test('a list has each pin at the place of its hash, and a changed list is read in part', async () => {
   const made = listOf(500)
@@ -69,8 +69,8 @@ test('a list that lies is refused with the reason', async () => {
   await assert.rejects(read(listOf(50, { change: pins => [...pins, ...pins.slice(-1)] })), /comes twice/)
   await assert.rejects(read(listOf(50, { change: pins => pins.toReversed() })), /wrong order/)
   const elsewhere =
-    Array.from({ length: 50 }, (_, number) => testCid(number)).find(cid => (placeOf(cidBytes(cid))[0] ?? 0) >= 64) ?? testCid(0)
-  const moved = (pins: Pin[], index: number) => (index === 0 ? [{ cid: elsewhere, size: 1, name: '', place: Buffer.alloc(32) }] : pins)
+    Array.from({ length: 50 }, (_, number) => testCid(number)).find(cid => (hashOfCid(cidBytes(cid))[0] ?? 0) >= 64) ?? testCid(0)
+  const moved = (pins: Pin[], index: number) => (index === 0 ? [{ cid: elsewhere, size: 1, name: '', cidHash: Buffer.alloc(32) }] : pins)
   await assert.rejects(read(listOf(50, { change: moved })), /wrong part/)
   const wrong = listOf(50)
   const { shards, ...root } = decodeRoot(wrong.blocks.get(wrong.root) ?? new Uint8Array())
@@ -95,7 +95,7 @@ test('damaged blocks end as an error, and never as another list', () => {
       for (const [at, byte] of changes) bytes[at % bytes.length] = byte
       try {
         if (block === rootBlock) decodeRoot(bytes)
-        else for (const { place, cid } of decodeShard(bytes, { index: 0, bits: 0 })) assert.deepEqual(place, placeOf(cidBytes(cid)))
+        else for (const { cidHash, cid } of decodeShard(bytes, { index: 0, bits: 0 })) assert.deepEqual(cidHash, hashOfCid(cidBytes(cid)))
       } catch (error) {
         assert.ok(error instanceof Error && error.name !== 'AssertionError', String(error))
       }

@@ -1,12 +1,12 @@
 /** Who keeps what, with the numbers that a community has. `bench/followers.ts` has ten thousand followers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { budget, levelOf, Round, roomsOf } from '../../../cluster/published/share.ts'
+import { budget, headroomsOf, levelOf, Round } from '../../../cluster/published/share.ts'
 
 interface Follower {
   readonly space: number
   readonly held: Set<number>
-  room: number
+  headroom: number
 }
 
 /** Ten followers with space mixed 1 : 10, and pins from kB to many MB. */
@@ -32,7 +32,7 @@ class World {
   }
 
   join(space: number): void {
-    this.followers.push({ space, held: new Set(), room: Math.min(space * budget, this.total) })
+    this.followers.push({ space, held: new Set(), headroom: Math.min(space * budget, this.total) })
   }
 
   leave(at: number): Follower | undefined {
@@ -53,7 +53,11 @@ class World {
   }
 
   get #round(): Round {
-    return new Round(this, { level: this.level, rooms: roomsOf(this.followers.map(({ room }) => room)), copies: this.copies.slice() })
+    return new Round(this, {
+      level: this.level,
+      headrooms: headroomsOf(this.followers.map(({ headroom }) => headroom)),
+      copies: this.copies.slice()
+    })
   }
 
   /** @param options.isInTurn each knows what the one before has taken. Else all decide at the same time */
@@ -73,7 +77,7 @@ class World {
           this.fetched += this.sizes[at] ?? 0
         }
         assert.ok(this.bytesOf(follower) <= space, 'nobody gives more than he has offered')
-        follower.room = decision.roomOf({ space, used: this.bytesOf(follower), pins: held })
+        follower.headroom = decision.headroomOf({ space, used: this.bytesOf(follower), pins: held })
       }
     }
   }
@@ -92,7 +96,7 @@ test('pins that have left the list do not keep new ones away while there is room
   const sizes = new Float64Array(100).fill(1_000)
   const round = new Round(
     { sizes, hashes: new Float64Array(100), total: 100_000 },
-    { level: 1, rooms: roomsOf([50_000]), copies: sizes.map((_, at) => (at < 50 ? 1 : 0)) }
+    { level: 1, headrooms: headroomsOf([50_000]), copies: sizes.map((_, at) => (at < 50 ? 1 : 0)) }
   )
   const pins = new Set(Array.from({ length: 50 }, (_, at) => at))
   const own = { space: 1e9, used: 100_000, pins, has: (at: number) => pins.has(at), bytesMax: 1e8 }
@@ -111,7 +115,7 @@ test('whoever has space for the whole list takes all of it at once', () => {
 
 test('he does so also by an announcement that does not know him yet', () => {
   const pins = { sizes: new Float64Array(100).fill(10), hashes: new Float64Array(100), total: 1_000 }
-  const round = new Round(pins, { level: 0, rooms: roomsOf([]), copies: new Uint8Array(100) })
+  const round = new Round(pins, { level: 0, headrooms: headroomsOf([]), copies: new Uint8Array(100) })
   assert.equal(round.choose({ space: 1e6, used: 0, pins: [], has: () => false, bytesMax: 1e5 }, () => 0.5).taken.length, 100)
 })
 

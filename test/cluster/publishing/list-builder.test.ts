@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PinList } from '../../../cluster/published/pin-list.ts'
-import { ListMaker } from '../../../cluster/publishing/list-maker.ts'
+import { ListBuilder } from '../../../cluster/publishing/list-builder.ts'
 import type { AgreedPublication } from '../../../cluster/state/publications.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
@@ -20,7 +20,7 @@ class Lists {
   #list: { readonly root: Cid } | null = null
 
   /** Makes the list of the first `count` pins, and reads it as a follower does. */
-  async make(count: number): Promise<PinList> {
+  async build(count: number): Promise<PinList> {
     const requireKubo = async () => {
       if (this.outage.calls-- > 0) throw new ClusterError({ code: this.outage.code }, 'Kubo does not answer')
     }
@@ -29,7 +29,7 @@ class Lists {
       for (let number = 0; number < count; number++) yield { ...examplePin, cid: testCid(number) }
     }
     const sizeOf = (cid: Cid) => requireKubo().then(() => (this.lost.has(cid) ? assert.fail('nobody has it') : 100))
-    const maker = new ListMaker({
+    const builder = new ListBuilder({
       pinset: { list, get: async () => undefined },
       block,
       sizeOf,
@@ -37,7 +37,7 @@ class Lists {
       clock: { sleep: async () => {} }
     })
     const publication = { name: 'books', prefix: '', metadata: {}, addresses: [], list: this.#list } as unknown as AgreedPublication
-    const made = await Array.fromAsync(maker.make(publication, { changed: null, onProgress: progress => this.progress.push(progress) }))
+    const made = await Array.fromAsync(builder.build(publication, { changed: null, onProgress: progress => this.progress.push(progress) }))
     for (const [cid, bytes] of made) this.blocks.set(cid, bytes)
     const [root] = made.at(-1) ?? assert.fail('no block was made')
     this.#list = { root }
@@ -47,35 +47,35 @@ class Lists {
 
 test('pins whose content the cluster has lost stay in a list that gets more parts, or fewer', async () => {
   const lists = new Lists()
-  const first = await lists.make(600)
+  const first = await lists.build(600)
   for (let number = 0; number < 600; number++) lists.lost.add(testCid(number))
-  const [grown, shrunk] = [await lists.make(6_000), await lists.make(600)]
+  const [grown, shrunk] = [await lists.build(6_000), await lists.build(600)]
   assert.ok(first.bits < grown.bits && shrunk.bits < grown.bits)
   assert.deepEqual([grown.count, shrunk.count], [6_000, 600])
 })
 
 test('a lost block of a list is made again, also if no pin has changed', async () => {
   const lists = new Lists()
-  const { root, links } = await lists.make(600)
+  const { root, links } = await lists.build(600)
   for (const cid of [links[0]?.link ?? assert.fail('the first part is empty'), root]) {
     lists.blocks.delete(cid)
-    assert.equal((await lists.make(600)).root, root)
+    assert.equal((await lists.build(600)).root, root)
   }
 })
 
 for (const code of ['kubo_unreachable', 'timeout'] as const)
   test(`no list is made without the pins that came up while Kubo did not answer (${code})`, async () => {
     const lists = new Lists()
-    await lists.make(600)
+    await lists.build(600)
     lists.outage = { code, calls: 100 }
-    await assert.rejects(lists.make(600), /Kubo does not answer/)
+    await assert.rejects(lists.build(600), /Kubo does not answer/)
     lists.outage.calls = 0
-    assert.equal((await lists.make(600)).count, 600)
+    assert.equal((await lists.build(600)).count, 600)
   })
 
 test('the making of a list tells how far it is', async () => {
   const lists = new Lists()
-  await lists.make(6_000)
+  await lists.build(6_000)
   const done = lists.progress.map(({ done }) => done)
   assert.ok(lists.progress.every(({ pins }) => pins === 6_000))
   assert.deepEqual([done[0], done.some(count => count > 0 && count < 6_000), done.at(-1)], [0, true, 6_000])

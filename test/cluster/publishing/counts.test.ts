@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inflateRawSync } from 'node:zlib'
 import { SigningKey } from '../../../cluster/published/keys.ts'
-import { encodeRoot, encodeShard, keyOf, linkOf, placeOf } from '../../../cluster/published/list-format.ts'
+import { encodeRoot, encodeShard, hashOfCid, keyOf, linkOf } from '../../../cluster/published/list-format.ts'
 import { bytesOfKeys, readCopies } from '../../../cluster/published/messages.ts'
 import { PinList } from '../../../cluster/published/pin-list.ts'
-import { counted } from '../../../cluster/publishing/counts.ts'
+import { countCopies } from '../../../cluster/publishing/counts.ts'
 import type { Follower } from '../../../cluster/publishing/followers.ts'
 import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
@@ -18,20 +18,20 @@ const key = new SigningKey(SigningKey.newSeed())
 
 test('copies of a follower who is silent for an hour are not shown, and others still rely on them', async () => {
   const pins = [1, 2, 3]
-    .map(number => ({ cid: testCid(number), size: 1_000, name: '', place: placeOf(cidBytes(testCid(number))) }))
-    .sort((one, other) => Buffer.compare(one.place, other.place))
+    .map(number => ({ cid: testCid(number), size: 1_000, name: '', cidHash: hashOfCid(cidBytes(testCid(number))) }))
+    .sort((one, other) => Buffer.compare(one.cidHash, other.cidHash))
   const shard = encodeShard(pins)
   const root = encodeRoot({ title: 'x', addresses: [], bits: 0, shards: [{ link: linkOf(shard), pins: 3, bytes: 3_000 }] })
   const blocks = new Map([root, shard].map(block => [linkOf(block), block]))
   const list = await PinList.read(linkOf(root), { block: async cid => blocks.get(cid) ?? assert.fail(cid), slicer: new TimeSlicer() })
   const follower = (id: string, reportedAt: number, some: Partial<Follower> = {}): Follower => ({
-    ...{ ipns: key.ipnsName, id, number: 1, kuboId: id, space: 10_000, room: 0, heldHash: new Uint8Array() },
-    whole: bytesOfKeys(pins.map(({ place }) => keyOf(place)).sort((one, other) => one - other)),
-    coming: new Uint8Array(),
+    ...{ ipns: key.ipnsName, id, number: 1, kuboId: id, space: 10_000, headroom: 0, heldHash: new Uint8Array() },
+    complete: bytesOfKeys(pins.map(({ cidHash }) => keyOf(cidHash)).sort((one, other) => one - other)),
+    fetching: new Uint8Array(),
     ...{ reportedAt, joinedAt: 0, provenAt: reportedAt, failedAt: 0, ...some }
   })
   const copiesOf = async (followers: readonly Follower[]) => {
-    const { proven, least, alone, announced } = await counted(followers, { list, key, slicer: new TimeSlicer(), nowMs })
+    const { proven, least, alone, announced } = await countCopies(followers, { list, key, slicer: new TimeSlicer(), nowMs })
     return { proven: [...proven], least, alone, expected: [...inflateRawSync(readCopies(key.ipnsName, announced).counts)] }
   }
   const present = follower('a', nowMs - 60_000)
