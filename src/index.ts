@@ -1,12 +1,12 @@
 /**
  * The exports of the package: the typed client of the REST API, its types and its errors.
  *
- * `ClusterApi`, `Overview` and `PeerHealth` differ from the types of the same names inside. Programs implement them, for example for their
- * tests, so what the interfaces have since the first release is typed, and what came later may be missing. Other programs call the later
- * methods without `?.`, and only `any` is both: an optional member of any other type is possibly undefined. `FlotillaClient` has all types.
+ * `TypedClusterApi` is the interface that flotilla itself uses. `ClusterApi`, `Overview` and `PeerHealth` are looser than the internal types
+ * of those names, because programs implement them in test doubles: members added after the first release must be optional. Other programs
+ * call those members without `?.`, and only `any` allows both, since an optional member of any other type is possibly undefined.
  */
-import type { ClusterApi as WholeApi } from './api.ts'
-import type { PeerHealth as WholeHealth, Overview as WholeOverview } from './types.ts'
+import type { ClusterApi as FullApi } from './api.ts'
+import type { PeerHealth as FullHealth, Overview as FullOverview } from './types.ts'
 
 export type * from './api.ts'
 export { FlotillaClient } from './client.ts'
@@ -25,9 +25,9 @@ export { parseCid, parseMultiaddr, parsePeerId, parseTarget } from './text/codec
 export type * from './tokens.ts'
 export type * from './types.ts'
 
-type Later<Whole, FirstNames> = {
+type Untyped<Full, Except> = {
   // biome-ignore lint/suspicious/noExplicitAny: the reason is at the top of this file
-  readonly [Name in keyof Whole as Name extends FirstNames ? never : Name]?: any
+  readonly [Name in keyof Full as Name extends Except ? never : Name]?: any
 }
 
 type FirstMethods =
@@ -35,18 +35,24 @@ type FirstMethods =
   | ('pin' | 'unpin' | 'allocation' | 'allocations' | 'pinPages' | 'status' | 'statuses' | 'follow')
   | ('repositories' | 'collectGarbage' | 'exportState' | 'importPins')
 
-/** All calls to a cluster. `FlotillaClient` implements them over HTTP, with the types of all methods. */
-export interface ClusterApi extends Omit<Pick<WholeApi, FirstMethods>, 'overview'>, Later<WholeApi, FirstMethods> {
+/**
+ * All calls to a cluster, fully typed. `FlotillaClient` implements it. Later releases add methods, so a test double should implement a
+ * `Pick` of it.
+ */
+export type TypedClusterApi = FullApi
+
+/** All calls to a cluster. Methods added after the first release are optional and `any`: prefer {@link TypedClusterApi}. */
+export interface ClusterApi extends Omit<Pick<FullApi, FirstMethods>, 'overview'>, Untyped<FullApi, FirstMethods> {
   /** The state of the whole cluster, with problems as sentences. Works without a quorum. */
-  overview(...options: Parameters<WholeApi['overview']>): Promise<Overview>
+  overview(...options: Parameters<FullApi['overview']>): Promise<Overview>
 }
 
 type LaterFields = 'inspectionAgeMs' | 'recordsAgeMs'
 
 /** The state of a member. `FlotillaClient` always gives `inspectionAgeMs` and `recordsAgeMs`, as `number | null`. */
-export interface PeerHealth extends Omit<WholeHealth, LaterFields>, Later<Pick<WholeHealth, LaterFields>, never> {}
+export interface PeerHealth extends Omit<FullHealth, LaterFields>, Untyped<Pick<FullHealth, LaterFields>, never> {}
 
 /** The state of the whole cluster, for administrators. */
-export interface Overview extends Omit<WholeOverview, 'peers'> {
+export interface Overview extends Omit<FullOverview, 'peers'> {
   readonly peers: readonly PeerHealth[]
 }

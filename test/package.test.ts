@@ -38,13 +38,14 @@ describe('the package', () => {
     for (const target of Object.values(manifest.exports['.'])) await readFile(join(folder, target))
   })
 
-  test('programs that were written against earlier releases compile', async () => {
+  /** Compiles programs against the built declarations. @returns the errors of the compiler */
+  async function compile(programs: readonly string[]): Promise<string> {
     const folder = await mkdtemp(join(installed.folder, 'programs-'))
     await mkdir(join(folder, 'node_modules'))
     await symlink(installed.folder, join(folder, 'node_modules/flotilla'))
     await writeFile(join(folder, 'package.json'), '{ "type": "module" }')
     const files = await Promise.all(
-      Object.values(releasePrograms).map(async (text, index) => {
+      programs.map(async (text, index) => {
         await writeFile(join(folder, `${index}.ts`), text)
         return `${index}.ts`
       })
@@ -58,11 +59,26 @@ describe('the package', () => {
     }
     const options = { ...compilerOptions, skipLibCheck: true, types: [], preserveSymlinks: true }
     await writeFile(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions: options, files }))
-    const errors = await run(resolve(import.meta.dirname, '../node_modules/.bin/tsc'), ['-p', folder]).then(
+    return run(resolve(import.meta.dirname, '../node_modules/.bin/tsc'), ['-p', folder]).then(
       () => '',
       ({ stdout }) => stdout
     )
-    assert.equal(errors, '')
+  }
+
+  test('programs that were written against earlier releases compile', async () => {
+    assert.equal(await compile(Object.values(releasePrograms)), '')
+  })
+
+  test('a wrong argument or result of a newer method compiles with ClusterApi, and not with TypedClusterApi', async () => {
+    const programWith = (api: string) => `import { type ${api} as Api, FlotillaClient, parseCid } from 'flotilla'
+      const cluster: Api = new FlotillaClient({ address: '' })
+      export const right: Promise<boolean> = cluster.explain(parseCid('')).then((one: { isPinned: boolean }) => one.isPinned)
+      cluster.explain(7)
+      cluster.findPins({ order: 'size' })
+      export const wrong: Promise<string> = cluster.tokens()`
+    const errors = await compile([programWith('ClusterApi'), programWith('TypedClusterApi')])
+    const found = [...errors.matchAll(/(\d\.ts)\((\d+),\d+\): error/g)].map(([, file, line]) => `${file}:${line}`)
+    assert.deepEqual(found, ['1.ts:4', '1.ts:5', '1.ts:6'], errors)
   })
 
   for (const [name, program] of nodes) {

@@ -39,11 +39,11 @@ export interface Codec<T, Wire = unknown> extends Described {
 export type Field<T> = Row & Codec<T>
 
 /** A field that is written, but has no property and is not read. */
-interface Computed<Owner> extends Row {
+export interface Computed<Owner> extends Row {
   readonly compute: (owner: Owner) => unknown
 }
 
-type Table<T, Extra extends string> = { readonly [Property in keyof T]-?: Field<T[Property]> } & Readonly<Record<Extra, Computed<T>>>
+export type Table<T, Extra extends string> = { readonly [Property in keyof T]-?: Field<T[Property]> } & Readonly<Record<Extra, Computed<T>>>
 
 /**
  * The codec of an object. Unknown fields are ignored, because newer peers add some.

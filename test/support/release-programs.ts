@@ -57,6 +57,10 @@ const client = new FlotillaClient({ address: '/ip4/127.0.0.1/tcp/9094' })
 export const mended: Promise<PinStatus> = mend(client, '')
 export const typed: Promise<string | null> = client.overview().then(({ peers }) => peers[0]?.inspectionAgeMs?.toFixed() ?? null)
 `,
+  'a test double of 0.2.0 whose later methods have only what its program needs': `${nouns}
+export const double: ClusterApi = { ...first, findPins: async () => ({ pins: [] }), plan: () => [], tokens: undefined }
+export const names: Promise<string[]> = double.findPins({ search: 'a' }).then((page: { pins: Pin[] }) => page.pins.map(({ name }) => name))
+`,
   'a test double with what came later': `${nouns}
 import type { Cid, PinPlacement, SecretStatus } from 'flotilla'
 declare const placement: PinPlacement, secret: SecretStatus
