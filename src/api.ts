@@ -1,6 +1,6 @@
 /**
- * `ClusterApi`, the one interface between the cluster and its doors. The cluster implements it, the doors serve it, the typed client speaks
- * it over HTTP, and the CLI uses it. After a new method here, the compiler names the places that lack it.
+ * `ClusterApi`, the one interface between the cluster and its servers. The cluster implements it, the servers expose it, the typed client
+ * implements it over HTTP, and the CLI uses it. The package exports it as `TypedClusterApi`, see `index.ts`.
  */
 
 import type { ClusterError } from './errors.ts'
@@ -48,7 +48,7 @@ export interface FollowOptions extends Abortable {
   readonly isBlind?: boolean | undefined
 }
 
-/** How many copies make a waiting call return: `min` is the pin's replication minimum, `all` every allocated peer. */
+/** The number of copies that a call waits for: `min` is the pin's replication minimum, `all` every allocated peer. */
 export type WaitLevel = 'min' | 'all'
 
 /** Which peers are asked: every member, this one, or all but this one. */
@@ -56,27 +56,24 @@ export type Which = 'all' | 'local' | 'others'
 
 /**
  * `local`: the state that the answering peer has applied, which contains every change that was acknowledged through this peer.
- * `linearizable`: every change that was acknowledged by any peer before the call; it needs a leader, and costs one question to it.
+ * `linearizable`: every change that was acknowledged by any peer before the call; it needs a leader, and costs one round trip to it.
  */
 export type Consistency = 'local' | 'linearizable'
 
-/** The client that receives a list. */
+/** The client that receives a list, as the server sees it. Used to limit concurrent lists and to drop stalled clients. */
 export interface Reader {
   /** Bytes that the client has received so far. */
   readonly takenBytes: number
-  /** Whether bytes are ready for the client that it has not yet received. */
+  /** Whether the server has bytes buffered that the client has not received yet. */
   readonly isAwaited: boolean
-  /** Ends the list because the client stopped receiving and others wait. */
+  /** Aborts the list, because the client has stalled and others are waiting. */
   giveUp(): void
   /** Calls `run` once, when the client has received everything or has disconnected. */
   onDone(run: () => void): void
 }
 
 export interface ListOptions extends Abortable {
-  /**
-   * With a reader, a list can fail with ClusterError `overloaded` before its first item, because the number of simultaneous lists is
-   * limited.
-   */
+  /** With a reader, the list counts towards the limit on concurrent lists, and can fail with `overloaded` before its first item. */
   readonly reader?: Reader | undefined
 }
 
@@ -91,8 +88,8 @@ export interface StatusesOptions extends ReadOptions {
   /** Statuses of these CIDs; `filter` is then ignored. */
   readonly cids?: readonly Cid[] | undefined
   /**
-   * Reads the records of the peers, by one question to each, instead of asking their Kubos for each CID. Without `cids` the answer has only
-   * pins that wait, run or have failed, up to a thousand for each peer.
+   * Reads the peers' records, with one call to each, instead of asking their Kubos about each CID. Without `cids` the result has only pins
+   * that are queued, running or failed, up to a thousand for each peer.
    */
   readonly isRecorded?: boolean | undefined
   readonly local?: boolean | undefined
@@ -108,9 +105,9 @@ export interface EventsOptions extends Abortable {
 
 export interface RepositoriesOptions extends Abortable {
   readonly which?: Which | undefined
-  /** Leaves out the number of objects, which takes Kubo long to count. */
+  /** Leaves out the number of objects, which Kubo is slow to count. */
   readonly sizeOnly?: boolean | undefined
-  /** Limit for each peer, in milliseconds; a slower peer is an item with an error. Default: a minute. */
+  /** Timeout for each peer, in milliseconds; a slower peer is an item with an error. Default: a minute. */
   readonly limitMs?: number | undefined
 }
 
@@ -119,7 +116,7 @@ export type CollectOptions = Pick<RepositoriesOptions, 'which' | 'signal'>
 export interface PinCall extends PinOptions, Abortable {
   /**
    * What an existing pin of the same CID keeps: with `replace`, the default, nothing; with `renew`, every option that the call leaves out.
-   * The expiry is never kept: without a new one the pin stays for good. The table is in docs/reference/pins.md.
+   * The expiry is never kept: without a new one the pin is permanent. The table is in docs/reference/pins.md.
    */
   readonly existing?: 'replace' | 'renew' | undefined
   /**
@@ -128,25 +125,25 @@ export interface PinCall extends PinOptions, Abortable {
    */
   readonly isUploaded?: boolean | undefined
   /**
-   * Changes the pin only if it still has this version; 0: only if there is no pin. The metadata then contain the complete list of pinning
-   * service requests.
+   * Compare-and-set: changes the pin only if it still has this version; 0: only if there is no pin. The metadata must then contain the
+   * complete list of pinning service requests.
    */
   readonly version?: number | undefined
   /** Time of the request, in Unix milliseconds. Default: now. */
   readonly timestamp?: number | undefined
   /** A pin that this one replaces. Each Kubo removes the old pin when it has the new one. */
   readonly replaces?: Cid | undefined
-  /** The Kubo of the answering peer does not announce the root when it has pinned it. The others do what their settings say. */
+  /** The Kubo of the answering peer does not provide the root to the DHT after pinning it. The other Kubos use their own settings. */
   readonly isQuiet?: boolean | undefined
-  /** Who asks; the pin then has his name. */
+  /** The caller, who is recorded as the pin's author. */
   readonly author?: Author | undefined
-  /** Fails with `conflict` if another pin with this prefix was agreed under a limit since `lastPin`, which is a log index. */
+  /** Fails with `conflict` if another pin under the quota of this prefix was agreed since `lastPin`, which is a log index. */
   readonly quota?: { readonly prefix: string; readonly lastPin: number } | undefined
 }
 
 /** Options of a call that changes something. */
 export interface Signed extends Abortable {
-  /** Who asks. */
+  /** The caller, for the event log and the pin's author. */
   readonly author?: Author | undefined
 }
 
@@ -155,7 +152,7 @@ export interface InviteOptions {
   readonly forMs?: number | undefined
   /** The only peer that may use the invitation. A removed peer needs an invitation that names it. */
   readonly peer?: PeerId | undefined
-  /** Also the whole text for `flotilla init --join`, which has the secret of the cluster. */
+  /** Also returns the whole text for `flotilla init --join`, which contains the secret of the cluster. */
   readonly withLine?: boolean | undefined
 }
 
@@ -175,8 +172,8 @@ export interface ClusterApi {
   peers(options?: ListOptions): AsyncIterable<PeerInfo>
 
   /**
-   * Removes `peer` from the cluster, whether it runs or not: first its pins go to other peers, then it loses its vote. It keeps its data
-   * and stands by. Even with the secret it cannot come back until it is invited again; the same holds for a peer that left by itself.
+   * Removes `peer` from the cluster, whether it runs or not: first its pins are reallocated, then it loses its vote. It keeps its data and
+   * stays idle. Even with the secret it cannot rejoin until it is invited again; the same holds for a peer that left by itself.
    *
    * @param options.force also if the cluster loses its majority, or the last known copy of a pin
    * @throws ClusterError `refused` in these cases without `force`, and always for the last voter; `no_leader`, `not_ready`
@@ -211,36 +208,39 @@ export interface ClusterApi {
   tokens(options?: Abortable): Promise<readonly ListedToken[]>
 
   /**
-   * Ends a token on all peers. Returns when the members that answer have confirmed it. Its pins stay.
+   * Revokes a token on all peers. Returns when the reachable members have confirmed it. Its pins stay.
    * @throws ClusterError `refused` if there is no such token; `no_leader`, `not_ready`
    */
   removeToken(name: string, options?: Signed): Promise<RemovedToken>
 
   /**
-   * Publishes pins as a list that the cluster signs, so that anybody can hold copies. For a name that is published already, the options are replaced, and the
-   * link stays. The first list is ready some seconds later, or as long as it takes to ask for the sizes of all pins.
-   * @throws ClusterError `older_peers` while a member has a version without it; `refused` if no peer has a port for followers; `invalid`, `no_leader`,
-   *   `not_ready`
+   * Publishes pins as a list that the cluster signs, so that anyone can hold copies. Publishing an existing name replaces its options and
+   * keeps its link. The first list is ready once the sizes of all pins have been looked up, usually within seconds.
+   * @throws ClusterError `older_peers` while a member has a version without this feature; `refused` if no peer has a port for followers;
+   * `invalid`, `no_leader`, `not_ready`
    */
   publish(name: string, options?: PublishOptions & Signed): Promise<Publication>
 
   /** All published pinsets by name, with what their followers hold. @throws ClusterError `not_ready` */
   publications(options?: Abortable): Promise<readonly Publication[]>
 
-  /** Ends a published pinset. The pins stay, also those of followers. @throws ClusterError `refused` if there is none; `no_leader`, `not_ready` */
+  /**
+   * Stops publishing a pinset. The pins stay, also at followers.
+   * @throws ClusterError `refused` if there is none; `no_leader`, `not_ready`
+   */
   unpublish(name: string, options?: Signed): Promise<void>
 
   /** Copies of a pin that followers hold. `null` if the pin is in no published list. */
   outsideCopies(cid: Cid, options?: Abortable): Promise<CopiesOutside | null>
 
   /**
-   * Answers a follower of a published list. Not available in the REST API: followers ask the port of the gateway.
+   * Handles a message from a follower of a published list. Not available in the REST API: followers call the gateway port.
    * @throws ClusterError `invalid`; `refused` if the list is not published here
    */
   answerFollower(message: Uint8Array, options?: Abortable): Promise<Uint8Array>
 
   /**
-   * Sets the duty of a member, agreed by all peers. New pins go only to members with the duty `full`.
+   * Cordons or drains a member, starts its maintenance, or returns it to service. New pins go only to members with the duty `full`.
    *
    * @param options.forMs length of the `maintenance`, after which the duty is `full` again
    * @throws ClusterError `invalid` for a peer that is not a member, `older_peers`, `no_leader`, `not_ready`
@@ -283,12 +283,12 @@ export interface ClusterApi {
   unpin(target: Cid | IpfsPath, options?: { version?: number | undefined } & Abortable): Promise<Pin>
 
   /**
-   * Pins and unpins many CIDs, some hundred in one entry of the log. There is an outcome for each change, in order; one that fails leaves the others
-   * as they are. Outcomes come when some hundred changes were read, or all.
+   * Pins and unpins many CIDs, about a hundred in each log entry. Yields one outcome for each change, in order and batch by batch; a failed
+   * change does not affect the others.
    *
-   * @param options.key makes a repeated call safe for a day, through any peer: what a call with the same key and changes has done is not done again
-   * @throws ClusterError `refused` if the key belongs to a call with other changes; with a key, `older_peers` while a member does not know of keys;
-   *   `not_ready`
+   * @param options.key an idempotency key, valid for a day on any peer: changes that a call with the same key has made are not repeated
+   * @throws ClusterError `refused` if the key belongs to a call with other changes; with a key, `older_peers` while a member does not
+   * support keys; `not_ready`
    */
   changePins(changes: AsyncIterable<WishedChange>, options?: { readonly key?: string | undefined } & Signed): AsyncIterable<ChangeOutcome>
 
@@ -310,8 +310,8 @@ export interface ClusterApi {
   pinPages(options?: ReadOptions): AsyncIterable<PinPage>
 
   /**
-   * One page of the pins that match. Pins that do not change while the pages are read are on one page each, whatever happens to others.
-   * The answer waits at most a second for a peer that is silent.
+   * One page of the matching pins. A pin that does not change during the paging appears exactly once, whatever happens to others. The call
+   * waits at most a second for an unresponsive peer.
    *
    * @throws ClusterError `invalid`; `not_ready`
    */
@@ -324,7 +324,7 @@ export interface ClusterApi {
   explain(cid: Cid, options?: Abortable): Promise<PinPlacement>
 
   /**
-   * Requests of the pinning service, the youngest first. Only requests that the caller takes are read. Not available over HTTP.
+   * Requests of the pinning service, the newest first. They are read lazily. Not available over HTTP.
    * @throws ClusterError `not_ready` before the first item
    */
   requested(options?: RequestFilter & ReadOptions): AsyncIterable<Requested>
@@ -336,13 +336,12 @@ export interface ClusterApi {
   statuses(options?: StatusesOptions): AsyncIterable<PinStatus>
 
   /**
-   * Follows a pin until enough peers hold it. The first item comes at once, others after every change and at least every 500 ms, the last
-   * one with `done`. For a pin on every peer, peers that are down do not count.
+   * Reports the progress of a pin until enough peers have a copy. The first item comes at once, others after every change and at least
+   * every 500 ms, the last one with `done`. For a pin on every peer, peers that are down do not count.
    *
-   * @param options.isBlind the caller does not use the numbers of nodes and bytes, so they may be missing, which makes pins cheaper whose
-   *   blocks are there
+   * @param options.isBlind the caller needs no counts of nodes and bytes, which makes pinning cheaper if Kubo already has the blocks
    * @throws ClusterError `pin_failed` as soon as too few peers without an error are left; `not_enough_peers` if for ten seconds fewer
-   *   members than the minimum are holders; `not_pinned` if the pin is removed meanwhile
+   * members than the minimum are holders; `not_pinned` if the pin is removed meanwhile
    */
   follow(cid: Cid, options?: FollowOptions): AsyncIterable<PinProgress>
 
@@ -361,8 +360,8 @@ export interface ClusterApi {
   cancel(cid: Cid, options?: { local?: boolean | undefined } & Abortable): Promise<PinStatus>
 
   /**
-   * Has every peer repeat what failed, and check the blocks of all its pins without the usual pauses for Kubo. Returns at once, with the
-   * pins that are known to be incomplete.
+   * Has every peer retry what failed, and scrub all its pins without the usual throttling. Returns at once, with the pins that are known to
+   * be incomplete.
    */
   recoverAll(options?: { local?: boolean | undefined } & Abortable): AsyncIterable<PinStatus>
 
@@ -374,9 +373,9 @@ export interface ClusterApi {
   events(options?: EventsOptions): AsyncIterable<ClusterEvent>
 
   /**
-   * What changes, until the caller stops reading. A reader can go on behind its last page, also through another peer. Items may then come
-   * twice, but none is missing: where that is not certain, an item of the kind `reset` says which lists to read again.
-   * @throws ClusterError `not_ready`, also later if this peer cannot go on
+   * The change feed, until the caller stops reading. A reader can resume after its last page, also on another peer. Delivery is at least
+   * once: where the peer cannot guarantee that, an item of the kind `reset` says which lists to read again.
+   * @throws ClusterError `not_ready`, also later if this peer cannot continue
    */
   feed(options?: FeedOptions): AsyncIterable<FeedPage>
 
@@ -397,9 +396,9 @@ export interface ClusterApi {
   exportState(options?: ReadOptions): Promise<StateExport>
 
   /**
-   * Pins many CIDs, some hundred in one entry of the log. Each pin keeps its options but gets holders of this cluster, and by default it
-   * never ends earlier than the existing pin. Expired pins are left out, and other pins of the cluster stay. An import can be repeated,
-   * because the same pins again change nothing; a CID must not come twice. An item comes at least once a second.
+   * Pins many CIDs, about a hundred in each log entry. Each pin keeps its options but gets holders of this cluster, and by default it never
+   * expires earlier than the existing pin. Expired pins are left out, and other pins of the cluster stay. An import is idempotent; a CID
+   * must not occur twice. Progress is yielded at least once a second.
    *
    * @param pins is read as fast as the pins are agreed; an error that it throws ends the import
    * @throws ClusterError as {@link pin}; pins that were counted until then are agreed
@@ -410,45 +409,46 @@ export interface ClusterApi {
   secretStatus(options?: Abortable): Promise<SecretStatus>
 
   /**
-   * Replaces the secret of the network without a restart; for a moment both secrets are valid. Afterwards only the present members know the
+   * Rotates the secret of the network without a restart; for a moment both secrets are valid. Afterwards only the current members know the
    * secret, even if an earlier call was interrupted. A repeated call continues an interrupted one.
    *
    * @param options.keepOld leaves the old secret valid until {@link endOldSecret} or the next call
    * @throws ClusterError `refused` with the members that cannot take part, and the reasons: the old secret then stays valid; `no_leader`,
-   *   `not_ready`, `conflict`
+   * `not_ready`, `conflict`
    */
   replaceSecret(options?: { keepOld?: boolean | undefined } & Signed): Promise<SecretStatus>
 
-  /** Ends the old secret if it is still valid. @throws ClusterError as {@link replaceSecret} */
+  /** Invalidates the old secret if it is still valid. @throws ClusterError as {@link replaceSecret} */
   endOldSecret(options?: Signed): Promise<SecretStatus>
 
   /** The state of the whole cluster, with problems as sentences. Works without a quorum. */
   overview(options?: Abortable): Promise<Overview>
 
-  /** How many pins have too few copies now. `null` while they are being counted. Works without a quorum, and costs nothing. */
+  /** How many pins are under-replicated. `null` while they are being counted. Works without a quorum, and is cheap. */
   shortage(options?: Abortable): Promise<Shortage | null>
 
-  /** Pins that were added and copies that arrived in the last day, for every ten minutes, the oldest first. */
+  /** Pins added and copies completed in the last day, in ten-minute buckets, the oldest first. */
   activity(options?: Abortable): Promise<readonly ActivitySlot[]>
 }
 
-/** Who calls, and what he may do. Ports ask for it once for each call. */
+/** An authenticated caller and its rights. Servers obtain one for each request. */
 export interface Caller {
   readonly author: Author
   readonly may: Right
-  /** The caller sees and changes only pins whose names begin with it. Empty: all pins. */
+  /** The caller sees and changes only pins whose names begin with this prefix. Empty: all pins. */
   readonly prefix: string
-  /** The cluster, as this caller may see and change it. Calls beyond his rights throw ClusterError `unauthorized`. */
+  /** The cluster, as this caller may see and change it. Calls beyond its rights throw ClusterError `unauthorized`. */
   readonly api: ClusterApi
 }
 
 export interface Access {
   /**
-   * The holder of a token.
-   * @returns an error instead: `unauthorized` if the token is wrong, has expired or was removed; `not_ready` while this peer cannot know that
+   * The caller that presents a token.
+   * @returns an error instead: `unauthorized` if the token is wrong, has expired or was removed; `not_ready` while this peer cannot check
+   * it
    */
   holder(token: string, address: string): Caller | ClusterError
 
-  /** A caller without a token: a user whose password was right, or anybody if the port needs none. He may do everything. */
+  /** A caller without a token, with all rights: a user whose password was accepted, or anyone if the port needs none. */
   user(author: Author): Caller
 }

@@ -10,6 +10,6 @@ export { parseCid, parseMultiaddr, parsePeerId, parseTarget } from './text/codec
 export class FlotillaClient extends ClientCalls {
   /** @throws ClusterError `invalid` if an address is invalid */
   constructor(settings: ClientSettings) {
-    super(new HttpCalls(settings, place => new FetchTransport(place)))
+    super(new HttpCalls(settings, target => new FetchTransport(target)))
   }
 }

@@ -7,6 +7,6 @@ import { NodeTransport } from './http/node-transport.ts'
 export class FlotillaClient extends ClientCalls {
   /** @throws ClusterError `invalid` if an address is invalid */
   constructor(settings: ClientSettings) {
-    super(new HttpCalls(settings, place => new NodeTransport(place)))
+    super(new HttpCalls(settings, target => new NodeTransport(target)))
   }
 }

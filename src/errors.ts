@@ -15,9 +15,9 @@ export type Fault =
   | { readonly code: 'not_enough_peers'; readonly wanted: number; readonly available: number }
   /** No leader is known. Nothing was proposed. */
   | { readonly code: 'no_leader'; readonly voters: number; readonly reached: number }
-  /** The change may or may not be agreed. The call can safely be repeated. */
+  /** The change may or may not have been committed. The call can safely be repeated. */
   | { readonly code: 'outcome_unknown' }
-  /** Other clients changed the same pin again and again during the call. */
+  /** Other clients changed the same pin concurrently, also during every retry. */
   | { readonly code: 'conflict' }
   /** A limit on simultaneous calls or on queued data is reached. */
   | { readonly code: 'overloaded'; readonly retryAfterMs: number }
@@ -32,7 +32,7 @@ export type Fault =
   | { readonly code: 'peer_unreachable'; readonly peer: PeerId | null }
   | { readonly code: 'wrong_cluster' }
   | { readonly code: 'not_a_member' }
-  /** `isKnown`: the secret is right, and does not allow this. */
+  /** `isKnown`: the credentials are valid, but do not allow this call. */
   | { readonly code: 'unauthorized'; readonly isKnown?: true }
   | { readonly code: 'timeout' }
   /** The configuration, the folder, a port or the disk does not allow the peer to run. */

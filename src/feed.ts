@@ -1,6 +1,6 @@
 /**
- * The feed of changes, as `ClusterApi.feed` gives it. Each item has the whole present value of what has changed, so an item that comes
- * twice says the same, and a reader that was away gets only the latest value.
+ * The change feed of `ClusterApi.feed`. Each item carries the full current value and not a delta, so duplicates are harmless, and a reader
+ * that reconnects gets only the latest value.
  */
 import type { Abortable } from './runtime/lifetime.ts'
 import type { Cid, ClusterEvent, Overview, PeerHealth, PeerId, PeerStatus, Pin } from './types.ts'
@@ -31,13 +31,13 @@ export interface CopyItem {
   readonly copy: PeerStatus
 }
 
-/** All members. Comes when one joins, leaves, falls silent, is back or gets another duty, and at most every 10 s for other figures. */
+/** All members. Sent when one joins, leaves, becomes unreachable, returns or gets another duty; for other fields at most every 10 s. */
 export interface PeersItem {
   readonly kind: 'peers'
   readonly peers: readonly PeerHealth[]
 }
 
-/** All present problems. Comes when one begins or ends, and at most every 10 s if only their texts change. */
+/** All current problems. Sent when one begins or ends, and at most every 10 s if only their texts change. */
 export interface ProblemsItem {
   readonly kind: 'problems'
   readonly problems: Overview['problems']
@@ -49,8 +49,8 @@ export interface EventItem {
 }
 
 /**
- * What the reader knows may be out of date: it has to read these lists again. All later changes come through the feed. This is also the
- * first item of a new feed.
+ * The reader may have missed changes, and has to read these lists again. All later changes come through the feed. This is also the first
+ * item of a new feed.
  */
 export interface ResetItem {
   readonly kind: 'reset'
@@ -62,19 +62,19 @@ export interface ResetItem {
 
 export type Change = PinItem | CopyItem | PeersItem | ProblemsItem | EventItem | ResetItem
 
-/** Something that the feed cannot tell at present. */
+/** A gap in the feed: changes of this kind are currently not reported. */
 export interface MissingNews {
   readonly kind: 'pin' | 'copy'
-  /** The peer that does not tell it. */
+  /** The peer that does not report them. */
   readonly peer: PeerId
   readonly peerName: string
   readonly reason: string
 }
 
-/** Changes that come together. Without news there is an empty page every few seconds, as a sign of life. */
+/** A batch of changes. If nothing changes, an empty page is sent every few seconds as a heartbeat. */
 export interface FeedPage {
   readonly items: readonly Change[]
-  /** Continues behind this page, also through another peer. */
+  /** The cursor that resumes after this page, also on another peer. Pass it as `since`. */
   readonly place: string
   readonly missing: readonly MissingNews[]
 }
@@ -84,7 +84,7 @@ export interface FeedFilter {
   readonly kinds?: readonly ChangeKind[] | undefined
   /** Only these pins and their copies. */
   readonly cids?: readonly Cid[] | undefined
-  /** Only pins with this text in their name, and their copies. Capital and small letters are the same. */
+  /** Only pins with this substring in their name, and their copies. Case-insensitive. */
   readonly search?: string | undefined
 }
 

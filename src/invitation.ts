@@ -1,6 +1,6 @@
 /**
- * An invitation as one line of text: the id, the secret and the addresses of a cluster, and a token that lets in one peer. Anybody with
- * this line can become a member, so it must not appear in arguments and logs.
+ * An invitation as one line of text: the id, the secret and the addresses of a cluster, and a token that admits one peer. Anyone with this
+ * line can become a member, so it must not appear in arguments and logs.
  */
 
 import { invalid } from './errors.ts'
@@ -16,7 +16,7 @@ export interface Invitation {
   readonly secret: Secret<Uint8Array> | null
   /** At least one. */
   readonly addresses: readonly Multiaddr[]
-  /** `null` in format 1, which lets in any number of peers until the secret changes. */
+  /** `null` in format 1, which admits any number of peers until the secret changes. */
   readonly token: Secret<Uint8Array> | null
 }
 
@@ -47,7 +47,7 @@ export function formatInvitation({ clusterId, secret, addresses, token }: Invita
 export function parseInvitation(text: string): Invitation {
   const found = [...text.replace(/[\s>\p{Cf}]/gu, '').matchAll(/(flotilla-invitation-[12]:)(?=([\w-]*))/g)]
   if (found.length === 0) throw invalid('an invitation is one line that "flotilla peers add" prints on a member')
-  // Words behind the invitation are joined to it, and decode to bytes behind the end of its JSON, which has no other brace.
+  // Text after the invitation was joined to it, and decodes to garbage after the JSON. The JSON ends at its only closing brace.
   const documents = new Set(found.map(([, , encoded = '']) => /^[^}]*\}?/.exec(Buffer.from(encoded, 'base64url').toString())?.[0] ?? ''))
   if (documents.size > 1) throw invalid('the text has several invitations: take only one of them')
   const [document = ''] = documents

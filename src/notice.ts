@@ -1,10 +1,10 @@
-/** A message about problems that begin and end, for a receiver outside of the cluster. */
+/** A notification about problems that begin and end, for a receiver outside of the cluster. */
 import type { Abortable } from './runtime/lifetime.ts'
 import type { PeerId, Problem } from './types.ts'
 
 export interface NoticedProblem extends Pick<Problem, 'id' | 'since' | 'text' | 'help'> {
   readonly status: 'begins' | 'ends'
-  /** A text, because the end may be told of a problem that only another version knows. */
+  /** Any text, because the problem that ends may have been raised by another version. */
   readonly code: string
   /** Absent if only the end of the problem is known. */
   readonly urgency?: Problem['urgency']
@@ -19,18 +19,18 @@ export interface Notice {
   /** The peer that sends it. */
   readonly peer: PeerId
   readonly peerName: string
-  /** Empty only if the notice tells that earlier ones did not arrive. */
+  /** Empty only if the notice reports that earlier ones were not delivered. */
   readonly problems: readonly NoticedProblem[]
-  /** Since when no notice has arrived, in Unix milliseconds. Absent if none is late. */
+  /** Since when deliveries have failed, in Unix milliseconds. Absent if none is overdue. */
   readonly undeliveredSince?: number
 }
 
 export interface NoticeReceiver {
   /** Rejects if the notice did not arrive, with a reason that has no secrets and completes "the receiver …". */
   send(notice: Notice, options: Abortable): Promise<void>
-  /** It keeps no state, so it wants to hear of each problem again and again. */
+  /** The receiver is stateless, so active problems must be sent repeatedly. */
   readonly needsRepeats: boolean
 }
 
-/** The receiver has answered that it does not take this notice. It may take another one. */
+/** The receiver rejected this notice. It may accept another one. */
 export class NoticeRefusedError extends Error {}

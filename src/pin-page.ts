@@ -1,6 +1,6 @@
 /**
- * Many pins as one piece of bytes, each with CID, kind and name, for lists of names. An object for each pin would cost more than reading
- * and sending it.
+ * Many pins packed into one buffer, each with CID, kind and name, for `pin/ls`. An object for each pin would cost more than reading and
+ * sending it.
  *
  * Format of a pin: 1 byte of flags, 2 bytes for the length of the CID, the CID; if it has a name, 4 bytes for the length of the name, and
  * the name in UTF-8. Numbers are big-endian.
@@ -34,7 +34,7 @@ export function outlineOf({ mode, type, name }: Pick<Pin, 'mode' | 'type' | 'nam
   return { isDirect: mode === 'direct', isPlain: type === 'pin', name: name === '' ? nothing : text.encode(name) }
 }
 
-/** Goes through a page. Its properties describe the current pin. */
+/** Iterates over a page without allocating. Its properties describe the current pin. */
 export class PinCursor implements Omit<PinOutline, 'name'> {
   readonly page: PinPage
   isDirect = false
@@ -50,7 +50,7 @@ export class PinCursor implements Omit<PinOutline, 'name'> {
     this.page = page
   }
 
-  /** Goes to the next pin, first to the first one. @returns whether there is one */
+  /** Advances to the next pin; call it before reading the first. @returns whether there is one */
   next(): boolean {
     const { page, nameEnd: at } = this
     if (at >= page.length) return false
@@ -95,9 +95,8 @@ export class PinCursor implements Omit<PinOutline, 'name'> {
   }
 }
 
-/** Writes pages. */
 export class PageWriter {
-  #room = new Uint8Array(pageBytes + 1_024)
+  #buffer = new Uint8Array(pageBytes + 1_024)
   #length = 0
 
   get isEmpty(): boolean {
@@ -115,16 +114,16 @@ export class PageWriter {
     if (cidLength > 0xffff) throw new Error(`a CID of ${cidLength} bytes is none`)
     const isNamed = name.length > 0
     const end = this.#length + headBytes + cidLength + (isNamed ? 4 + name.length : 0)
-    if (end > this.#room.length) this.#grow(end)
-    const room = this.#room
+    if (end > this.#buffer.length) this.#grow(end)
+    const buffer = this.#buffer
     let at = this.#length
-    room[at++] = (isDirect ? direct : 0) | (isNamed ? named : 0) | (isPlain ? 0 : other)
-    room[at++] = cidLength >> 8
-    room[at++] = cidLength
-    for (let from = start; from < bytes.length; from++) room[at++] = bytes[from] ?? 0
+    buffer[at++] = (isDirect ? direct : 0) | (isNamed ? named : 0) | (isPlain ? 0 : other)
+    buffer[at++] = cidLength >> 8
+    buffer[at++] = cidLength
+    for (let from = start; from < bytes.length; from++) buffer[at++] = bytes[from] ?? 0
     if (isNamed) {
-      new DataView(room.buffer, room.byteOffset + at, 4).setUint32(0, name.length)
-      room.set(name, at + 4)
+      new DataView(buffer.buffer, buffer.byteOffset + at, 4).setUint32(0, name.length)
+      buffer.set(name, at + 4)
     }
     this.#length = end
   }
@@ -132,26 +131,25 @@ export class PageWriter {
   /** Copies pins from another page: those between the offsets `start` and `end`. */
   copy(page: PinPage, start: number, end: number): void {
     const length = this.#length + end - start
-    if (length > this.#room.length) this.#grow(length)
-    this.#room.set(page.subarray(start, end), this.#length)
+    if (length > this.#buffer.length) this.#grow(length)
+    this.#buffer.set(page.subarray(start, end), this.#length)
     this.#length = length
   }
 
   /** Returns the page, and starts a new one. Must not be called while the page is empty. */
   take(): PinPage {
-    const page = this.#room.slice(0, this.#length) as PinPage // only `add` and `copy` write these bytes
+    const page = this.#buffer.slice(0, this.#length) as PinPage // only `add` and `copy` write these bytes
     this.#length = 0
     return page
   }
 
   #grow(bytes: number): void {
-    const room = new Uint8Array(2 * bytes)
-    room.set(this.#room.subarray(0, this.#length))
-    this.#room = room
+    const buffer = new Uint8Array(2 * bytes)
+    buffer.set(this.#buffer.subarray(0, this.#length))
+    this.#buffer = buffer
   }
 }
 
-/** Converts pins to pages. */
 export async function* pagesOf(pins: AsyncIterable<Pin>): AsyncGenerator<PinPage, void, undefined> {
   const writer = new PageWriter()
   for await (const pin of pins) {

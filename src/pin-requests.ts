@@ -1,7 +1,8 @@
 /**
- * Requests: who wants a pin, and under which name. Clients of the pinning service make them, and so do holders of tokens with a prefix at
- * every port. They are entries in the metadata of the pin, so they are agreed, exported and imported with it. A CID can have many. The pin is
- * removed with its last request, unless it was also made in another way.
+ * Requests: who wants a pin, and under which name. Clients of the pinning service create them, and so do tokens with a prefix on every
+ * port. They are entries in the metadata of the pin, so they are agreed, exported and imported with it. A CID can have many.
+ *
+ * A pin that was also created the ordinary way has a *base request*, whose key is empty. Without one, the pin goes with its last request.
  */
 import { ClusterError } from './errors.ts'
 import type { Moment } from './text/moment.ts'
@@ -11,7 +12,7 @@ import type { Multiaddr, Pin, PinOptions } from './types.ts'
 type Metadata = Readonly<Record<string, string>>
 
 export interface PinRequest {
-  /** Unique among the requests of one CID. Empty for a pin that was made in another way. */
+  /** Unique among the requests of one CID. Empty for the base request. */
   readonly key: string
   /** The user or the token; empty if the port has no users. */
   readonly user: string
@@ -20,16 +21,16 @@ export interface PinRequest {
   readonly created: number
   readonly meta: Metadata
   readonly origins: readonly Multiaddr[]
-  /** Made at another port than the pinning service, by the holder of a token with a prefix. To him it is the pin itself. */
+  /** Created by a token with a prefix on another port than the pinning service. That client sees it as the pin itself. */
   readonly isPlain?: true
   /** Unix milliseconds. Only plain requests expire. */
   readonly expireAt?: number
-  /** Bytes of the content, if they were known and counted for a limit. */
+  /** Bytes of the content, if they were known and counted for a quota. */
   readonly size?: number
 }
 
 export interface RequestFilter {
-  /** Only requests of this user. Without it, pins that were made in another way are included. */
+  /** Only requests of this user. Without it, base requests are included. */
   readonly user?: string | undefined
   /** The exact name. */
   readonly name?: string | undefined
@@ -45,16 +46,16 @@ export interface Requested {
 
 /** Metadata keys of requests begin with this. */
 const prefix = 'pinsvc/'
-/** Metadata key of a pin that exists only because of requests. Any other way of making the pin removes it. */
-const mark = 'pinsvc'
+/** Metadata key that is set while the pin has no base request. An ordinary pin call removes it. */
+const requestsOnlyKey = 'pinsvc'
 /** Metadata key with the user or the token that made the pin or last changed it. Only a peer writes it. A request has its own user. */
 const authorKey = 'flotilla/by'
 /** Limit for all requests of one pin, because each new one rewrites all of them. */
 export const requestsBytesMax = 256 << 10
-/** Limit for the addresses of one pin. Those of the youngest requests are kept. */
+/** Limit for the origins of one pin. Those of the newest requests are kept. */
 const originsMax = 20
 
-/** All requests of a pin. If it was also made in another way, the pin itself is the first one. */
+/** All requests of a pin. The base request, if there is one, comes first. */
 export function requestsOf({
   name,
   timestamp,
@@ -62,7 +63,7 @@ export function requestsOf({
   origins
 }: Pick<Pin, 'name' | 'timestamp' | 'metadata' | 'origins'>): readonly PinRequest[] {
   const requests = Object.entries(metadata).flatMap(([key, value]) => requestIn(key, value) ?? [])
-  if (mark in metadata && requests.length > 0) return requests
+  if (requestsOnlyKey in metadata && requests.length > 0) return requests
   return [{ key: '', user: metadata[authorKey] ?? '', name, created: timestamp, meta: withoutRequests(metadata), origins }, ...requests]
 }
 
@@ -86,20 +87,20 @@ export function requestIn(key: string, value: string): PinRequest | undefined {
       ...(typeof size === 'number' && { size })
     }
   } catch {
-    // An entry that somebody has written by hand.
+    // A hand-written entry.
     return undefined
   }
 }
 
 /**
- * The options of a pin with these requests. A request without a key stands for the pin itself.
+ * The options of a pin with these requests.
  * @throws ClusterError `refused` if there are too many requests
  */
 export function optionsFor(
   requests: readonly PinRequest[]
 ): Required<Pick<PinOptions, 'name' | 'metadata' | 'origins'>> & { readonly timestamp: number } {
-  const youngest = requests.toSorted((one, other) => other.created - one.created)
-  const itself = requests.find(({ key }) => key === '')
+  const newest = requests.toSorted((one, other) => other.created - one.created)
+  const base = requests.find(({ key }) => key === '')
   const entries = requests.flatMap(({ key, user, name, created, meta, origins, isPlain, expireAt, size }) => {
     if (key === '') return []
     const value = {
@@ -120,31 +121,31 @@ export function optionsFor(
       `${entries.length} requests want this CID, and more than ${requestsBytesMax >> 10} KiB of them cannot be kept: remove some first`
     )
   }
-  const shown = itself ?? youngest[0]
+  const primary = base ?? newest[0]
   return {
-    name: shown?.name ?? '',
-    timestamp: shown?.created ?? 0,
+    name: primary?.name ?? '',
+    timestamp: primary?.created ?? 0,
     metadata: Object.fromEntries([
-      ...Object.entries(itself?.meta ?? { [mark]: 'only' }),
-      ...(itself?.user ? [[authorKey, itself.user] as const] : []),
+      ...Object.entries(base?.meta ?? { [requestsOnlyKey]: 'only' }),
+      ...(base?.user ? [[authorKey, base.user] as const] : []),
       ...entries
     ]),
-    origins: [...new Set(youngest.flatMap(({ origins }) => origins))].slice(0, originsMax)
+    origins: [...new Set(newest.flatMap(({ origins }) => origins))].slice(0, originsMax)
   }
 }
 
 /**
- * When a pin with these requests expires: with the pin itself, and without it, with the last request; `null`: never.
- * @param itself when the pin itself expires
+ * When a pin with these requests expires: with its base request if it has one, else with the last request; `null`: never.
+ * @param baseExpireAt when the base request expires
  */
-export function endOf(requests: readonly PinRequest[], itself: number | null): number | null {
-  if (requests.some(({ key }) => key === '')) return itself
+export function endOf(requests: readonly PinRequest[], baseExpireAt: number | null): number | null {
+  if (requests.some(({ key }) => key === '')) return baseExpireAt
   const ends = requests.map(({ expireAt = null }) => expireAt)
   return ends.includes(null) ? null : Math.max(...ends.map(Number))
 }
 
-/** The pin with only its requests, after it has expired; `undefined` if it has none that still holds. */
-export function withoutItself(pin: Pin, nowMs: number): Pin | undefined {
+/** The pin after its base request has expired; `undefined` if no unexpired request remains. */
+export function withoutBaseRequest(pin: Pin, nowMs: number): Pin | undefined {
   const requests = requestsOf(pin).filter(({ key, expireAt = null }) => key !== '' && (expireAt === null || expireAt > nowMs))
   return requests.length === 0 ? undefined : { ...pin, ...optionsFor(requests), expireAt: endOf(requests, null) }
 }
@@ -153,21 +154,21 @@ export function withoutItself(pin: Pin, nowMs: number): Pin | undefined {
 export function authorOf({ metadata, createdBy }: Pick<Pin, 'metadata' | 'createdBy'>): string {
   if (createdBy !== undefined) return createdBy
   const author = metadata[authorKey]
-  if (author !== undefined || !(mark in metadata)) return author ?? ''
+  if (author !== undefined || !(requestsOnlyKey in metadata)) return author ?? ''
   const requests = Object.entries(metadata).flatMap(([key, value]) => requestIn(key, value) ?? [])
   return requests.toSorted((one, other) => other.created - one.created)[0]?.user ?? ''
 }
 
-/** A pin from an answer or an export as the cluster keeps it: with the author in the metadata. */
-export function kept({ createdBy, ...pin }: Pin): Pin {
+/** Converts a pin from a response or an export to its stored form, which has the author in the metadata. */
+export function storedForm({ createdBy, ...pin }: Pin): Pin {
   return createdBy === undefined ? pin : { ...pin, metadata: signed(pin.metadata, createdBy) }
 }
 
-/** `metadata` with the name of the author. A pin that exists only for requests does not get it, because each request has its own. */
+/** `metadata` with the name of the author. A pin without a base request gets none, because each request has its own. */
 export function signed(metadata: Metadata, author: string): Metadata {
   if (author === '' && !(authorKey in metadata)) return metadata
   const { [authorKey]: _, ...rest } = metadata
-  return author === '' || mark in rest ? rest : { ...rest, [authorKey]: author }
+  return author === '' || requestsOnlyKey in rest ? rest : { ...rest, [authorKey]: author }
 }
 
 /** `given` with the requests of the existing pin in place of its own. */
@@ -178,14 +179,14 @@ export function keepingRequests(given: Metadata | undefined, before: Metadata | 
 }
 
 function hasRequests(metadata: Metadata | undefined): boolean {
-  for (const key in metadata) if (isOurs(key)) return true
+  for (const key in metadata) if (isReserved(key)) return true
   return false
 }
 
 function withoutRequests(metadata: Metadata): Metadata {
-  return hasRequests(metadata) ? Object.fromEntries(Object.entries(metadata).filter(([key]) => !isOurs(key))) : metadata
+  return hasRequests(metadata) ? Object.fromEntries(Object.entries(metadata).filter(([key]) => !isReserved(key))) : metadata
 }
 
-function isOurs(key: string): boolean {
-  return key === mark || key === authorKey || key.startsWith(prefix)
+function isReserved(key: string): boolean {
+  return key === requestsOnlyKey || key === authorKey || key.startsWith(prefix)
 }

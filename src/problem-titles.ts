@@ -9,7 +9,7 @@ export function alertNameOf(code: string): string {
 /** The label `severity` of an alert. */
 export const severities: Readonly<Record<Urgency, string>> = { act: 'critical', mending: 'warning', later: 'info' }
 
-/** Without a full stop. The names of the peers may stand behind it, in brackets. */
+/** Without a full stop, because the names of the peers may follow in brackets. */
 export const problemTitles: Readonly<Record<ProblemCode, string>> = {
   removed: 'A peer runs that was removed from the cluster',
   'not-ready': 'A peer cannot serve yet',

@@ -1,6 +1,6 @@
 /**
- * Published pinsets: lists of pins that the cluster signs, so that anybody can hold copies. The link that a follower types has the name of the
- * list, which is the hash of a key, and addresses of the publisher: `k51…@archive.example:9098,https://other.example`.
+ * Published pinsets: lists of pins that the cluster signs, so that anyone can hold copies. The link that a follower enters has the IPNS
+ * name of the list and addresses of the publisher: `k51…@archive.example:9098,https://other.example`.
  */
 
 import { invalid } from './errors.ts'
@@ -20,42 +20,42 @@ export interface PublishOptions {
 /** A published pinset. Times are Unix milliseconds. */
 export interface Publication {
   readonly name: string
-  /** What a follower types. */
+  /** What a follower passes to `flotilla follow`. */
   readonly link: string
   readonly prefix: string
   readonly metadata: Readonly<Record<string, string>>
   readonly hasNames: boolean
   readonly createdAt: number
   readonly createdBy: string
-  /** When the present list was signed; `null`: there is none yet. */
+  /** When the current list was signed; `null`: there is none yet. */
   readonly publishedAt: number | null
-  /** Pins in the present list. */
+  /** Pins in the current list. */
   readonly pins: number
   /** Bytes of these pins. */
   readonly bytes: number
   /** Pins that are not in the list yet, because their sizes are not known. */
   readonly waiting: number
-  /** Why the list cannot be renewed at the moment. Empty: it can. */
+  /** Why the list cannot be rebuilt at the moment. Empty if it can. */
   readonly error: string
-  /** How many of all pins are done, while a list is made from all of them. */
+  /** Progress of a full rebuild of the list. */
   readonly progress?: { readonly done: number; readonly pins: number } | null
   /** Copies that followers hold, as far as the answering peer knows. */
   readonly copies: OutsideCopies
 }
 
-/** Copies that followers hold. Only those count whose holders have lately shown random blocks of their pins. */
+/** Copies that followers hold. They count only while the follower passes random block checks. */
 export interface OutsideCopies {
-  /** Followers that reported lately, also those that have shown nothing yet. */
+  /** Followers that reported recently, including those that have not passed a check yet. */
   readonly followers: number
   /** Followers whose copies count. */
   readonly proven: number
   /** Followers whose copies do not count now, because they have not reported for an hour. */
   readonly silent: number
-  /** Followers that could not show what they said they hold. */
+  /** Followers that failed a block check. */
   readonly failed: number
-  /** Space that followers give, in bytes, as they say. */
+  /** Space that the followers claim to offer, in bytes. */
   readonly space: number
-  /** Copies of the pin with the fewest. */
+  /** The lowest number of copies of any pin. */
   readonly least: number
   /** Pins of which no follower has a copy: they are in this cluster alone. */
   readonly alone: number
@@ -63,7 +63,7 @@ export interface OutsideCopies {
   readonly aloneNamed: readonly string[]
   /** When the latest report came, in Unix milliseconds; `null`: there was none since this peer started. */
   readonly reportedAt: number | null
-  /** The answering peer has just started, and more followers may report within two minutes. */
+  /** The answering peer has just started, so the counts may be incomplete: more followers may report within two minutes. */
   readonly isSettling?: boolean
 }
 
@@ -84,7 +84,7 @@ export interface Link {
 /** An Ed25519 key as an IPNS name: 62 digits of base 36. */
 const ipnsName = /^k51[0-9a-z]{59}$/
 export const linkAddressesMax = 16
-/** Where followers call, at the gateway port. */
+/** The path that followers call, on the gateway port. */
 export const followersPath = '/followers/v1'
 
 export function isIpnsName(text: string): boolean {
@@ -97,12 +97,12 @@ export function linkText({ ipns, addresses }: Link): string {
 
 /** @returns `undefined` if the text has no IPNS name, and so may be a domain @throws ClusterError `invalid` for a wrong address */
 export function linkIn(text: string): Link | undefined {
-  const [ipns = '', places = '', ...more] = text
+  const [ipns = '', list = '', ...more] = text
     .trim()
     .replace(/^\/ipns\/|^ipns:\/\//, '')
     .split('@')
   if (!isIpnsName(ipns) || more.length > 0) return undefined
-  const given = places.split(',').filter(place => place !== '')
+  const given = list.split(',').filter(address => address !== '')
   if (given.length > linkAddressesMax) throw invalid(`a link has at most ${linkAddressesMax} addresses`)
   return { ipns, addresses: given.map(publisherAddress) }
 }
@@ -113,7 +113,7 @@ export function publisherAddress(text: string): string {
   const url = URL.parse(hasScheme ? text : `http://${text}`)
   if (
     url === null ||
-    // The first word of a multiaddress, or another scheme, would be taken for the name of a host.
+    // The first segment of a multiaddress, or another scheme, would be parsed as a host name.
     (!hasScheme && /^\/|:\/|^https?\//i.test(text)) ||
     url.hostname === '' ||
     url.username !== '' ||
@@ -128,7 +128,7 @@ export function publisherAddress(text: string): string {
   return `${url.origin}${url.pathname.replace(/\/+$/, '')}`
 }
 
-/** A name for a command line, and for files. @throws ClusterError `invalid` */
+/** The name must be usable as a command-line argument and as a file name. @throws ClusterError `invalid` */
 export function requirePublicationName(name: string): void {
   if (!/^[\w][\w.-]{0,63}$/.test(name))
     throw invalid(

@@ -1,8 +1,8 @@
 import type { Overview } from './types.ts'
 
 /**
- * The age of the records from which lists of pins are made.
- * @returns time since the oldest record was compared with Kubo; `null` if a peer did not report it
+ * The age of the records from which status lists are built.
+ * @returns time since the oldest record was reconciled with Kubo; `null` if a peer did not report it
  */
 export function recordsAgeMs(
   { peers, answeredBy }: Overview,

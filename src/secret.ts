@@ -1,6 +1,6 @@
 /** A value that is hidden in logs, errors and JSON. Code that needs it calls `reveal`. */
 
-const shown = '[secret]'
+const redacted = '[secret]'
 /** The method that `console.log` of Node.js calls. */
 const inspected: unique symbol = Symbol.for('nodejs.util.inspect.custom')
 
@@ -11,21 +11,21 @@ export class Secret<T> {
     this.#value = value
   }
 
-  /** The value itself. It must not reach anything that people read. */
+  /** The value itself. It must not reach logs or messages. */
   reveal(): T {
     return this.#value
   }
 
   toString(): string {
-    return shown
+    return redacted
   }
 
   toJSON(): string {
-    return shown
+    return redacted
   }
 
   [inspected](): string {
-    return shown
+    return redacted
   }
 }
 
@@ -45,8 +45,8 @@ export function authorizationOf(secret: string): string {
 }
 
 /**
- * An address for a message, with `***` in place of its login. It need not be valid: mistyped addresses are those that errors repeat, and a password may
- * contain any character. So everything up to the last `@` is hidden. Call it before the text is shortened.
+ * An address for a message, with `***` in place of its credentials. Errors quote mistyped addresses, and a password may contain any
+ * character, so the address is not parsed: everything up to the last `@` is hidden. Call it before truncating the text.
  */
 export function withoutLogin(address: string): string {
   const at = address.lastIndexOf('@')

@@ -12,13 +12,13 @@ export type Right = (typeof rights)[number]
 export interface TokenOptions {
   /** Default: `pin`. */
   readonly may?: Right | undefined
-  /** The holder sees and changes only pins whose names begin with this text. Empty, the default: all pins. */
+  /** The client sees and changes only pins whose names begin with this prefix. Empty, the default: all pins. */
   readonly prefix?: string | undefined
   /** Validity in milliseconds. Default: until the token is removed. */
   readonly forMs?: number | undefined
-  /** Most pins whose names begin with the prefix. A call of this token that would pass the limit is refused. */
+  /** Quota on the number of pins under the prefix. A call with this token that would exceed it is refused. */
   readonly pinsMax?: number | undefined
-  /** Most bytes of these pins, as far as their sizes are known. */
+  /** Quota on the bytes of these pins, as far as their sizes are known. */
   readonly bytesMax?: number | undefined
 }
 
@@ -39,16 +39,16 @@ export interface ListedToken {
   /** Pins whose names begin with the prefix, and their known bytes. `null` for a token without a prefix. */
   readonly pins: number | null
   readonly bytes: number | null
-  /** About when it was last used, by the peers that answer, since they started. `null` if it was not. */
+  /** Approximate time of the last use that the reachable peers have seen since they started. `null` if there was none. */
   readonly lastUsedAt: number | null
 }
 
-/** A token with its secret, which only the caller who made it gets. */
+/** A new token with its secret, which only its creator receives. */
 export interface MadeToken extends ListedToken {
   readonly token: Secret<string>
 }
 
-/** What became of a token that was removed. */
+/** The result of revoking a token. */
 export interface RemovedToken {
   /** Names of members that did not confirm it. They accept the token until they reach the others again. */
   readonly unconfirmed: readonly string[]
@@ -59,14 +59,14 @@ export interface CallerRights {
   /** The user, or the name of the token; empty if the port needs neither. */
   readonly name: string
   readonly may: Right
-  /** He sees and changes only pins whose names begin with it. Empty: all pins. */
+  /** The caller sees and changes only pins whose names begin with this prefix. Empty: all pins. */
   readonly prefix: string
 }
 
 /** Each token begins with this text, so that people and programs recognise it. */
 export const tokenStart = 'flotilla_'
 
-/** A name that begins like an option could not be typed. @throws ClusterError `invalid` */
+/** A leading hyphen is refused, because the CLI would read the name as an option. @throws ClusterError `invalid` */
 export function requireTokenName(name: string): void {
   if (!/^[\w@][\w.@-]{0,63}$/.test(name))
     throw invalid(
@@ -94,7 +94,7 @@ function passwordIn(credentials: string): string {
   }
 }
 
-/** The name of a pin that a token with this prefix makes. Most tools do not know the prefix, so a name without it gets it. */
+/** The name of a pin created by a token with this prefix. Most tools do not know the prefix, so it is prepended if missing. */
 export function underPrefix(prefix: string, name: string): string {
   return name.startsWith(prefix) ? name : `${prefix}${name}`
 }

@@ -1,6 +1,6 @@
 /**
- * The nouns: pins, statuses, peers. Texts are parsed once, where they arrive (`codec.ts`). Times are Unix milliseconds and sizes are bytes,
- * unless a name says otherwise.
+ * The domain types: pins, statuses, peers. Strings are parsed once, where they arrive (`text/codec.ts`). Times are Unix milliseconds and
+ * sizes are bytes, unless a name says otherwise.
  */
 
 import type { Secret } from './secret.ts'
@@ -31,7 +31,7 @@ export interface PinOptions {
   /** Preferred peers, up to `replicationMax`. Peers that cannot take the pin are skipped. */
   readonly userAllocations?: readonly PeerId[]
   readonly expireAt?: number | null
-  /** Lifetime from now, by the clocks of the cluster; ignored if `expireAt` is given. */
+  /** Lifetime from now, in cluster time; ignored if `expireAt` is given. */
   readonly expireInMs?: number
   readonly metadata?: Readonly<Record<string, string>>
   /** An existing pin from which the new one takes its options. Kubo fetches only the blocks that differ. */
@@ -71,7 +71,7 @@ export interface Pin {
   readonly timestamp: number
   /** Log index of the entry that last wrote this pin; 0 before it is agreed. */
   readonly version: number
-  /** The user or the token that made it or last changed it, in answers of the REST API and in exports. The cluster keeps it in the metadata. */
+  /** The user or token that created or last changed the pin. Set in REST responses and exports; the cluster stores it in the metadata. */
   readonly createdBy?: string
 }
 
@@ -118,7 +118,7 @@ export interface FetchProgress {
   readonly size?: number | undefined
   /** Time of the last received block, in Unix milliseconds; absent if there was none, or if it is unknown. */
   readonly lastBlock?: number | undefined
-  /** Number of nodes that report the content. Absent until they are searched, which happens if no blocks arrive. */
+  /** Number of providers of the content. Absent until they are looked up, which happens if no blocks arrive. */
   readonly providers?: number | undefined
 }
 
@@ -137,9 +137,9 @@ export interface PinStatus {
 export interface PinProgress {
   readonly nodes: number
   readonly bytes: number | null
-  /** Peers that hold the pin now. */
+  /** Peers that have a complete copy now. */
   readonly pinned: number
-  /** Peers that must hold the pin for the requested level. */
+  /** Copies that the requested wait level needs. */
   readonly wanted: number
   readonly done: boolean
   /** Progress of each holder; absent if the peer has a version that does not report it. */
@@ -196,19 +196,19 @@ export const problemCodes = [
 ] as const
 export type ProblemCode = (typeof problemCodes)[number]
 
-/** `act`: a person has to act. `mending`: the cluster mends it by itself. `later`: a person should act, but not now. */
+/** `act`: an operator has to act. `mending`: the cluster repairs it by itself. `later`: an operator should act, but it can wait. */
 export const urgencies = ['act', 'mending', 'later'] as const
 export type Urgency = (typeof urgencies)[number]
 
 export interface Help {
   /** One sentence. */
   readonly text: string
-  /** The command that does it, or that shows more. */
+  /** A command that applies the remedy, or shows more. */
   readonly command?: string
 }
 
 export interface Problem {
-  /** The same on all peers, while the problem lasts and if it comes again. */
+  /** The same on all peers, and the same if the problem recurs. */
   readonly id: string
   readonly code: ProblemCode
   readonly urgency: Urgency
@@ -216,21 +216,21 @@ export interface Problem {
   readonly since: number
   /** The peers that have the problem. Empty if it concerns the whole cluster. */
   readonly peers: readonly PeerId[]
-  /** By name, such as `pins`, `free_bytes` or `silent_seconds`. */
+  /** Numbers by name, such as `pins`, `free_bytes` or `silent_seconds`. */
   readonly figures: Readonly<Record<string, number>>
   /** What is wrong, in one sentence. */
   readonly text: string
-  /** What helps, or what happens by itself. */
+  /** Remedies, or what the cluster does by itself. */
   readonly help: readonly Help[]
 }
 
-/** The problem that begins or ends with an event. `id` and `since` together are the same in both events. */
+/** Identifies the problem that begins or ends with an event. `id` and `since` are the same in both events. */
 export type ProblemMark = Pick<Problem, 'id' | 'code' | 'since'>
 
 export const eventKinds = ['decision', 'alert_begins', 'alert_ends'] as const
 export type EventKind = (typeof eventKinds)[number]
 
-/** How many pins have too few copies at this moment. Only copies in Kubos that can be reached count. */
+/** How many pins are under-replicated. Only copies in reachable Kubos count. */
 export interface Shortage {
   /** Milliseconds since these pins were counted. */
   readonly ageMs: number
@@ -238,13 +238,13 @@ export interface Shortage {
   readonly pins: number
   /** Pins with fewer copies than asked for. */
   readonly short: number
-  /** Of these: pins that had a copy, or may have one, and none can be reached. */
+  /** Of these: pins that have or may have a copy, but no reachable one. */
   readonly unreachable: number
-  /** Of these: new pins that no peer has had yet. */
+  /** Of these: new pins that no peer has fetched yet. */
   readonly arriving: number
 }
 
-/** The figures of {@link Shortage} whose pins can be listed. */
+/** The counts of {@link Shortage} whose pins can be listed. */
 export const shortageKinds = ['short', 'unreachable', 'arriving'] as const
 export type ShortageKind = (typeof shortageKinds)[number]
 
@@ -252,9 +252,9 @@ export type ShortageKind = (typeof shortageKinds)[number]
 export const shortageFilters = [...shortageKinds, 'stuck', 'unplaced'] as const
 export type ShortageFilter = (typeof shortageFilters)[number]
 
-/** What the whole cluster has done in ten minutes. */
+/** The activity of the whole cluster in one ten-minute bucket. */
 export interface ActivitySlot {
-  /** When they begin, in Unix milliseconds. */
+  /** Start of the bucket, in Unix milliseconds. */
   readonly start: number
   /** Pins that were added. Pins that existed before do not count. */
   readonly pins: number
@@ -316,7 +316,7 @@ export interface PeerInfo {
   readonly ipfs: KuboIdentity
   /** Absent if the peer was not reached, or has a version that does not report it. */
   readonly links?: PeerLinks
-  /** Absent as `links`, and until the ports are open. */
+  /** Absent like `links`, and until the ports are open. */
   readonly services?: PeerServices
 }
 
@@ -351,14 +351,14 @@ export interface ListedInvitation {
   readonly usedBy: PeerId | null
 }
 
-/** An invitation with its token, which only the caller who made it gets. A new peer also needs the secret of the cluster. */
+/** A new invitation with its token, which only its creator receives. A new peer also needs the secret of the cluster. */
 export interface MadeInvitation extends ListedInvitation {
   readonly token: Secret<Uint8Array>
-  /** Everything that a new peer needs, in one line. Only if the caller has asked for it, and the peer has a version that knows how. */
+  /** Everything that a new peer needs, in one line. Present only with `withLine`, and if the peer's version supports it. */
   readonly line?: Secret<string>
 }
 
-/** `learner`: a member without a vote yet. `unreachable`: a member that does not answer this peer. */
+/** The role in Raft. `learner`: a member without a vote yet. `unreachable`: a member that does not answer this peer. */
 export type Role = 'leader' | 'follower' | 'candidate' | 'learner' | 'unreachable'
 
 export interface PeerHealth {
@@ -384,11 +384,10 @@ export interface PeerHealth {
   /** Empty while its Kubo answers. */
   readonly kuboError: string
   /**
-   * Within this time, the Kubo of the peer has checked or fetched the blocks of all its pins; `null` if not all were checked yet, or if it
-   * is unknown.
+   * Scrub age: within this time, the blocks of all the peer's pins were verified or fetched. `null` until all were, or if it is unknown.
    */
   readonly inspectionAgeMs: number | null
-  /** Time since the records of the peer, which lists of pins show, were compared with its Kubo; `null` if it is unknown. */
+  /** Time since the peer's records, which status lists show, were reconciled with its Kubo; `null` if it is unknown. */
   readonly recordsAgeMs: number | null
   /** Milliseconds since the last message from the peer; 0 for the answering peer. */
   readonly silentMs: number
@@ -411,7 +410,7 @@ export interface Overview {
   readonly problems: readonly string[]
   /** The same problems as data, in the same order. Absent if the peer has a version that does not report them. */
   readonly problemDetails?: readonly Problem[]
-  /** What is worth knowing but no problem, as sentences. Absent if there is nothing. */
+  /** Information that is not a problem, as sentences. Absent if there is none. */
   readonly notes?: readonly string[]
 }
 
@@ -425,7 +424,7 @@ export interface PeerSecret {
    * it.
    */
   readonly knows: (typeof secretsKnown)[number]
-  /** Why the secret of this peer cannot be replaced: the end of a sentence that begins with the name of the peer. Empty if it can. */
+  /** Why this peer blocks a rotation of the secret: the end of a sentence that begins with its name. Empty if it does not. */
   readonly hindrance: string
 }
 
@@ -438,8 +437,8 @@ export interface SecretStatus {
 }
 
 /**
- * The duty of a member. `cordoned`: keeps its pins and gets no new ones; `drained`: its pins go to other peers; `maintenance`: like
- * cordoned for a limited time, in which its absence is no problem.
+ * The scheduling state of a member. `cordoned`: keeps its pins and gets no new ones; `drained`: its pins move to other peers;
+ * `maintenance`: cordoned for a limited time, during which its absence is not reported as a problem.
  */
 export const machineDuties = ['full', 'cordoned', 'drained', 'maintenance'] as const
 export type MachineDuty = (typeof machineDuties)[number]
@@ -464,7 +463,7 @@ export interface PeerPlacement {
   readonly reason: string
   /** `null` if the Kubo of the peer does not report it. */
   readonly freeBytes: number | null
-  /** The tags over which copies are spread, with the values of this peer. */
+  /** The failure domains of this peer: its values of the tags over which copies are spread. */
   readonly places: Readonly<Record<string, string>>
 }
 
@@ -475,7 +474,7 @@ export interface PlannedPeer {
   /** Numbers of pins. */
   readonly gains: number
   readonly losses: number
-  /** Only for a peer that is drained. Absent, too, if the answering peer has a version that does not count them. */
+  /** Only for a drained peer, and only if the version of the answering peer counts them. */
   readonly staying?: StayingPins
 }
 
@@ -510,7 +509,7 @@ export type PinOrder = (typeof pinOrders)[number]
 
 /** Selects and orders pins. A pin must match all given fields. */
 export interface PinQuery {
-  /** A part of the name. Capital and small letters are the same. */
+  /** A substring of the name, case-insensitive. */
   readonly search?: string | undefined
   /** Entries that the metadata must have. */
   readonly metadata?: Readonly<Record<string, string>> | undefined
@@ -520,7 +519,7 @@ export interface PinQuery {
   readonly status?: readonly Status[] | undefined
   /** The pins that {@link Shortage} or a problem counts under this name. They come in the order of their CIDs, so `order` must be absent. */
   readonly shortage?: ShortageFilter | undefined
-  /** The beginning of the CID, and behind `...` or `…` its end. The order is as for `shortage`. */
+  /** A prefix of the CID, optionally followed by `...` or `…` and a suffix. The order is as for `shortage`. */
   readonly cid?: string | undefined
   /** Limits for the time of the request, in Unix milliseconds, both inclusive. */
   readonly after?: number | undefined
@@ -529,7 +528,7 @@ export interface PinQuery {
   readonly order?: PinOrder | undefined
   /** Pins on a page, at most {@link pageLimitMax}. Default: 50. */
   readonly limit?: number | undefined
-  /** {@link PinsPage.next} of the page before, for the same query. */
+  /** {@link PinsPage.next} of the previous page of the same query. */
   readonly cursor?: string | undefined
 }
 
@@ -542,8 +541,8 @@ export interface PinsPage {
   /** If false, there are at least {@link total}. */
   readonly isTotalExact: boolean
   /**
-   * Continues behind this page; `null` if it is the last one. A page may have fewer pins than the limit, or none, and still not be the last
-   * one, because the time for one answer is limited.
+   * The cursor of the next page; `null` after the last one. A page may have fewer pins than the limit, or none, and still not be the last
+   * one, because each call has a time budget.
    */
   readonly next: string | null
 }
@@ -551,17 +550,17 @@ export interface PinsPage {
 export interface ShownPin extends Pin {
   /** Bytes, as the root of the content states them. `null` if no holder knows. */
   readonly size: number | null
-  /** The status of each copy. Of a peer that does not answer it is `cluster_error`, which means that nothing is known. */
+  /** The status of each copy. For a peer that does not answer it is `cluster_error`, which means unknown. */
   readonly copies: ReadonlyMap<PeerId, PeerStatus>
 }
 
-/** One of many changes. */
+/** One pin or unpin of a batch, see `changePins`. */
 export interface WishedChange {
-  /** `null` if the change cannot be read. */
+  /** `null` if the input could not be parsed. */
   readonly cid: Cid | null
   /** `null` removes the pin. */
   readonly options: PinOptions | null
-  /** Why the change cannot be read. */
+  /** Why the input could not be parsed. */
   readonly error?: string
 }
 
@@ -580,10 +579,10 @@ export interface ChangeOutcome {
 export interface ImportOptions {
   /** What to do with an existing pin that differs. `replace` keeps the later expiry; `replace-all` also shortens it. Default: `replace`. */
   readonly existing?: 'replace' | 'replace-all' | 'keep'
-  /** Replication factors for all pins, in place of their own; give both or none. */
+  /** Replication factors that override those of all pins; give both or none. */
   readonly replicationMin?: number
   readonly replicationMax?: number
-  /** Only reports what would change. */
+  /** A dry run: only reports what would change. */
   readonly isTrial?: boolean
 }
 

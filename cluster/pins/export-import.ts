@@ -1,13 +1,13 @@
 /**
- * Exports and imports all pins. An import writes many pins into each log entry, and several entries are under way at a time. If it is
- * unknown whether an entry was committed, it is proposed again: importing the same pins twice changes nothing.
+ * Exports and imports all pins. An import writes many pins into each log entry, and several entries are in flight at a time. If it is
+ * unknown whether an entry was committed, it is proposed again: importing is idempotent.
  *
  * How an import changes an existing pin is decided here, before the entry is proposed. The entry contains the result, so every version
  * applies it alike.
  */
 import type { ReadOptions } from '../../src/api.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
-import { kept, withoutItself } from '../../src/pin-requests.ts'
+import { storedForm, withoutBaseRequest } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, ImportOptions, ImportProgress, PeerId, Pin, StateExport } from '../../src/types.ts'
@@ -31,11 +31,11 @@ export interface TransferParts {
 /** The limits of one entry. Applying a larger one could delay heartbeats, and its objects would reach V8's old generation. */
 const entryPinsMax = 125
 const entryBytesMax = 192 << 10
-/** Entries under way at a time, so that the leader always has some to write. */
+/** Entries in flight at a time, so that the leader always has some to write. */
 const entriesMax = 16
 const progressMs = 500
-/** An entry is tried for this long while there is no leader, or the leader is overloaded. */
-const patienceMs = 60_000
+/** An entry is retried for this long while there is no leader, or the leader is overloaded. */
+const retryForMs = 60_000
 const retryMs = 200
 /** Number of expired pins that are named in the result. */
 const expiredNamedMax = 3
@@ -99,8 +99,8 @@ export class Transfer {
     let bytes = 0
     let failure: { readonly error: unknown } | undefined
     const send = () => {
-      // Keep only the bytes of an entry while it is under way. The pins of sixteen entries would fill V8's young generation, and move to
-      // the old one.
+      // Keep only the bytes of an entry while it is in flight. The pins of sixteen entries would fill V8's young generation, and be
+      // promoted to the old one.
       const entry = this.#composed(batch, { existing, factors, signal })
         .then(operation => (isTrial ? this.#tried(operation) : this.#propose(operation, { existing, factors, signal })))
         .then(merged => {
@@ -116,9 +116,9 @@ export class Transfer {
       for await (const read of pins) {
         signal.throwIfAborted()
         if (failure) throw failure.error
-        const given = kept(read)
+        const given = storedForm(read)
         const nowMs = clock.wallMs()
-        const pin = given.expireAt !== null && given.expireAt <= nowMs ? withoutItself(given, nowMs) : given
+        const pin = given.expireAt !== null && given.expireAt <= nowMs ? withoutBaseRequest(given, nowMs) : given
         if (pin === undefined) {
           if (++expired.count <= expiredNamedMax) expired.first.push(given.cid)
           continue
@@ -135,11 +135,11 @@ export class Transfer {
     if (failure) throw failure.error
   }
 
-  #composed(batch: readonly Pin[], { signal, ...wish }: Wish & Waiting): Promise<Uint8Array> {
-    return this.#patiently(() => this.#compose(batch, { ...wish, signal }), { signal })
+  #composed(batch: readonly Pin[], { signal, ...options }: MergeOptions & Waiting): Promise<Uint8Array> {
+    return this.#withRetry(() => this.#compose(batch, { ...options, signal }), { signal })
   }
 
-  async #compose(batch: readonly Pin[], { existing, factors, signal }: Wish & Waiting): Promise<Uint8Array> {
+  async #compose(batch: readonly Pin[], { existing, factors, signal }: MergeOptions & Waiting): Promise<Uint8Array> {
     const candidates = this.#parts.candidates()
     const wanted = batch.map(pin => this.#withFactors(pin, factors))
     const present = await this.#present(
@@ -148,8 +148,8 @@ export class Transfer {
     )
     const records = wanted.map(pin => {
       const before = present.get(pin.cid)
-      const lasting = before !== undefined && existing === 'replace' ? endingNoEarlier(pin, before) : pin
-      return recordOf(isPlaced(lasting) ? placed(lasting, { before, candidates }) : lasting)
+      const extended = before !== undefined && existing === 'replace' ? endingNoEarlier(pin, before) : pin
+      return recordOf(isPlaced(extended) ? placed(extended, { before, candidates }) : extended)
     })
     return encodeOperation({ type: 'merge', records, existing: existing === 'keep' ? 'keep' : 'replace' })
   }
@@ -163,27 +163,27 @@ export class Transfer {
     return new Map(found.filter(pin => pin !== undefined).map(pin => [pin.cid, pin]))
   }
 
-  /** What the operation would change now. Nothing is written. */
+  /** A dry run: what the operation would change now. */
   async #tried(operation: Uint8Array): Promise<Merged> {
     return mergedOf(await this.#parts.pinset.tried(operation))
   }
 
-  #propose(operation: Uint8Array, { signal, ...wish }: Wish & Waiting): Promise<Merged> {
+  #propose(operation: Uint8Array, { signal, ...options }: MergeOptions & Waiting): Promise<Merged> {
     let next = operation
-    let isAgain = false
-    return this.#patiently(
+    let isRetry = false
+    return this.#withRetry(
       async () => {
         // Compose the entry again for another attempt, because pins may have changed since.
-        if (isAgain) next = await this.#compose(pinsOf(next), { ...wish, signal })
-        isAgain = true
+        if (isRetry) next = await this.#compose(pinsOf(next), { ...options, signal })
+        isRetry = true
         return mergedOf(decodeResult((await this.#parts.consensus.propose(next, { signal })).result))
       },
       { signal }
     )
   }
 
-  /** Repeats `work` while there is no leader or it is overloaded, for at most `patienceMs`. */
-  async #patiently<T>(work: () => Promise<T>, { signal }: Waiting): Promise<T> {
+  /** Retries `work` while there is no leader or it is overloaded, for at most `retryForMs`. */
+  async #withRetry<T>(work: () => Promise<T>, { signal }: Waiting): Promise<T> {
     const { clock } = this.#parts
     const sinceMs = clock.monotonicMs()
     for (;;) {
@@ -191,7 +191,7 @@ export class Transfer {
         return await work()
       } catch (error) {
         const isTemporary = (['no_leader', 'outcome_unknown', 'overloaded', 'timeout'] as const).some(code => isFault(error, code))
-        if (!isTemporary || clock.monotonicMs() - sinceMs > patienceMs) throw error
+        if (!isTemporary || clock.monotonicMs() - sinceMs > retryForMs) throw error
         await clock.sleep(retryMs, { signal })
       }
     }
@@ -216,7 +216,7 @@ export class Transfer {
   }
 }
 
-/** Whether the pin needs chosen holders, because it is not on every peer. */
+/** Whether the pin needs allocations, because it is not on every peer. */
 function isPlaced({ type, replicationMin, allocations }: Pin): boolean {
   return type === 'pin' ? replicationMin !== -1 : allocations.length > 0
 }
@@ -258,7 +258,7 @@ function pinsOf(operation: Uint8Array): readonly Pin[] {
   return decoded.records.map(({ pin }) => pin)
 }
 
-interface Wish {
+interface MergeOptions {
   readonly existing: NonNullable<ImportOptions['existing']>
   /** Replication factors for all pins, instead of their own. */
   readonly factors: Factors | undefined
@@ -273,7 +273,7 @@ interface Expired {
   readonly first: Cid[]
 }
 
-interface Merge extends Wish, Waiting {
+interface Merge extends MergeOptions, Waiting {
   readonly isTrial: boolean
   readonly tally: { added: number; replaced: number; unchanged: number }
   readonly expired: Expired

@@ -12,19 +12,19 @@ export interface Present {
   readonly before: Pin | undefined
   /** The pin that `pinUpdate` names. */
   readonly source: Pin | undefined
-  /** The time that the cluster agrees on, in Unix milliseconds. */
+  /** Cluster time, in Unix milliseconds. */
   readonly nowMs: () => number
 }
 
 export function renewed(asked: PinCall, present: Present): PinOptions {
-  const options = wished(asked, present)
+  const options = effectiveOptions(asked, present)
   // A caller that names a version has seen the requests of the pinning service in the metadata, and decides about them itself.
   if (asked.version !== undefined) return options
   const metadata = keepingRequests(options.metadata, present.before?.metadata)
   return metadata === options.metadata ? options : { ...options, ...(metadata && { metadata }) }
 }
 
-function wished(asked: PinCall, { before, source, nowMs }: Present): PinOptions {
+function effectiveOptions(asked: PinCall, { before, source, nowMs }: Present): PinOptions {
   const given = givenOf(asked, nowMs)
   // An update pins other content with the options of the old pin. As in ipfs-cluster, only a new name and a new expiry can be given.
   if (source) return { ...optionsOf(source), name: given.name || source.name, expireAt: given.expireAt ?? source.expireAt }

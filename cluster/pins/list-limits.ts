@@ -1,6 +1,6 @@
 /**
- * Limits how many lists are sent to clients at the same time. Each takes hundreds of kilobytes and, if there are many pins, seconds of this
- * thread. Further lists wait for their turn. If too many wait, clients are told to ask again later.
+ * Limits how many lists are sent to clients at the same time. Each takes hundreds of kilobytes and, if there are many pins, seconds of CPU
+ * time. Further lists queue for a slot. If the queue is full, clients are asked to retry later.
  */
 import type { ListOptions, Reader } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'
@@ -16,18 +16,18 @@ export interface ListsSettings {
   /** A list that has waited this long is refused. */
   readonly waitMs: number
   /**
-   * If others wait, a reader that takes no data for this long loses its place. It must be shorter than `waitMs`, or those that wait would
-   * be refused before they get the place.
+   * If others wait, a reader that takes no data for this long loses its slot. It must be shorter than `waitMs`, or the waiting lists would
+   * be refused before they get the slot.
    */
   readonly patienceMs: number
 }
 
 export const listLimits: ListsSettings = { underWayMax: 32, waitingMax: 4_000, waitMs: 10_000, patienceMs: 5_000 }
 
-/** A list with at most this many items is short: it is read at once, without a turn. */
+/** A list with at most this many items needs no slot. */
 const shortMax = 100
 
-/** Whether a list is short, however many pins there are. */
+/** Whether the query itself bounds the list, however many pins there are. */
 export function isShort({
   limit = Number.POSITIVE_INFINITY,
   cids
@@ -41,7 +41,7 @@ export function isShort({
 /** Each kind has its own limit. Lists that need other peers may take long if one of them hangs, and must not hold up lists of pins. */
 export type ListKind = 'pins' | 'requests' | 'statuses' | 'peers'
 
-const lookMs = 100
+const checkMs = 100
 /** Lists refused at one check. Each refusal takes a quarter of a millisecond. */
 const refusedMax = 40
 
@@ -56,8 +56,8 @@ export class Lists {
   }
 
   /**
-   * Waits for a turn, then yields the items that `open` returns. The turn ends when the reader has everything. A call without a reader
-   * comes from the peer itself and does not wait.
+   * Waits for a slot, then yields the items that `open` returns. The slot is released when the reader has received everything. A call
+   * without a reader comes from the peer itself and does not wait.
    *
    * @throws ClusterError `overloaded` before `open` is called
    */
@@ -66,25 +66,25 @@ export class Lists {
       await this.enter(kind, options)
       return open()
     }
-    return { [Symbol.asyncIterator]: () => new Steps(begin, { slicer: this.#slicer, signal: options.signal }) }
+    return { [Symbol.asyncIterator]: () => new TimeSlicedIterator(begin, { slicer: this.#slicer, signal: options.signal }) }
   }
 
-  /** Waits for a turn. For callers that open the list themselves and pass it to {@link inSteps}. @throws ClusterError `overloaded` */
+  /** Waits for a slot. For callers that open the list themselves and pass it to {@link timeSliced}. @throws ClusterError `overloaded` */
   async enter(kind: ListKind, { reader, signal }: ListOptions): Promise<void> {
     if (reader !== undefined) await this.#queues[kind].enter(reader, signal)
   }
 
   /** Yields the items, and lets other work run in between. */
   inSteps<T>(items: AsyncIterable<T>): AsyncIterable<T> {
-    return { [Symbol.asyncIterator]: () => new Steps(async () => items, { slicer: this.#slicer, signal: undefined }) }
+    return { [Symbol.asyncIterator]: () => new TimeSlicedIterator(async () => items, { slicer: this.#slicer, signal: undefined }) }
   }
 }
 
 /** The time is checked after this many items, which take less than a millisecond. */
-const lookEvery = 16
+const checkEvery = 16
 
 /** An iterator written by hand, because a generator around each item would make a long list 5 % slower. */
-class Steps<T> implements AsyncIterator<T, unknown, undefined> {
+class TimeSlicedIterator<T> implements AsyncIterator<T, unknown, undefined> {
   readonly #begin: () => Promise<AsyncIterable<T>>
   readonly #slicer: TimeSlicer
   readonly #signal: AbortSignal | undefined
@@ -99,7 +99,7 @@ class Steps<T> implements AsyncIterator<T, unknown, undefined> {
 
   next(): Promise<IteratorResult<T, unknown>> {
     const items = this.#items
-    return items === undefined || this.#count++ % lookEvery === 0 ? this.#nextTurn() : items.next()
+    return items === undefined || this.#count++ % checkEvery === 0 ? this.#nextSlice() : items.next()
   }
 
   async return(): Promise<IteratorResult<T, unknown>> {
@@ -107,7 +107,7 @@ class Steps<T> implements AsyncIterator<T, unknown, undefined> {
     return { done: true, value: undefined }
   }
 
-  async #nextTurn(): Promise<IteratorResult<T, unknown>> {
+  async #nextSlice(): Promise<IteratorResult<T, unknown>> {
     this.#items ??= (await this.#begin())[Symbol.asyncIterator]()
     if (this.#slicer.isOver) await this.#slicer.next()
     if (!this.#signal?.aborted) return this.#items.next()
@@ -123,7 +123,7 @@ interface Waiting {
 }
 
 /** How much a reader had taken, and when that last changed. */
-interface Seen {
+interface ReaderProgress {
   readonly takenBytes: number
   readonly atMs: number
 }
@@ -132,7 +132,7 @@ class Queue {
   readonly #clock: Clock
   readonly #refused: RateLimitedLine
   readonly #settings: ListsSettings
-  readonly #underWay = new Map<Reader, Seen>()
+  readonly #active = new Map<Reader, ReaderProgress>()
   /** Lists that wait, the oldest first. */
   readonly #waiting = new Set<Waiting>()
   /** Checks readers and waiting lists. Runs only while a list waits. */
@@ -147,15 +147,15 @@ class Queue {
   async enter(reader: Reader, signal: AbortSignal | undefined): Promise<void> {
     signal?.throwIfAborted()
     // One response may consist of several lists.
-    if (this.#underWay.has(reader)) return
+    if (this.#active.has(reader)) return
     const { underWayMax, waitingMax } = this.#settings
-    if (this.#underWay.size >= underWayMax) {
+    if (this.#active.size >= underWayMax) {
       if (this.#waiting.size >= waitingMax) throw this.#overloaded()
       await this.#wait(reader, signal)
     } else this.#begin(reader)
   }
 
-  /** The place is taken before the promise resolves, so that no other list can take it in between. */
+  /** The slot is taken before the promise resolves, so that no other list can take it in between. */
   #wait(reader: Reader, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       const leave = () => {
@@ -182,32 +182,35 @@ class Queue {
       signal?.addEventListener('abort', stop)
       if (this.#watch !== undefined) return
       // Readers are watched only while a list waits, so their time without progress begins now.
-      for (const reader of this.#underWay.keys()) this.#see(reader)
-      this.#watch = this.#clock.every(lookMs, () => this.#look())
+      for (const reader of this.#active.keys()) this.#recordProgress(reader)
+      this.#watch = this.#clock.every(checkMs, () => this.#check())
     })
   }
 
   #begin(reader: Reader): void {
-    this.#see(reader)
+    this.#recordProgress(reader)
     reader.onDone(() => {
-      this.#underWay.delete(reader)
+      this.#active.delete(reader)
       const [next] = this.#waiting
-      if (this.#underWay.size < this.#settings.underWayMax) next?.begin()
+      if (this.#active.size < this.#settings.underWayMax) next?.begin()
     })
   }
 
-  #see(reader: Reader): void {
-    this.#underWay.set(reader, { takenBytes: reader.takenBytes, atMs: this.#clock.monotonicMs() })
+  #recordProgress(reader: Reader): void {
+    this.#active.set(reader, { takenBytes: reader.takenBytes, atMs: this.#clock.monotonicMs() })
   }
 
-  #look(): void {
+  #check(): void {
     const nowMs = this.#clock.monotonicMs()
     const { waitMs, patienceMs } = this.#settings
-    for (const [reader, seen] of [...this.#underWay]) {
+    for (const [reader, progress] of [...this.#active]) {
       if (this.#waiting.size === 0) return
-      if (!reader.isAwaited || reader.takenBytes !== seen.takenBytes) this.#see(reader)
-      else if (nowMs - seen.atMs >= patienceMs) {
-        this.#refused.warn({ silentMs: Math.round(nowMs - seen.atMs) }, 'a list was given up: its reader takes nothing, and others wait')
+      if (!reader.isAwaited || reader.takenBytes !== progress.takenBytes) this.#recordProgress(reader)
+      else if (nowMs - progress.atMs >= patienceMs) {
+        this.#refused.warn(
+          { silentMs: Math.round(nowMs - progress.atMs) },
+          'a list was given up: its reader takes nothing, and others wait'
+        )
         reader.giveUp()
       }
     }
@@ -219,8 +222,8 @@ class Queue {
 
   #overloaded(): ClusterError {
     const { underWayMax, waitMs } = this.#settings
-    this.#refused.warn({ underWay: this.#underWay.size, waiting: this.#waiting.size }, 'a list was refused: too many are under way')
-    // Spread the retries, so that refused clients do not all come back at once.
+    this.#refused.warn({ underWay: this.#active.size, waiting: this.#waiting.size }, 'a list was refused: too many are under way')
+    // Jitter, so that refused clients do not all retry at once.
     const retryAfterMs = Math.round(waitMs * (0.5 + Math.random()))
     return ClusterError.traceless(
       { code: 'overloaded', retryAfterMs },

@@ -1,9 +1,9 @@
 /**
- * Pins and unpins many CIDs in one call. Some hundred changes go into each log entry, and several entries are under way. An entry is applied change
- * by change: one whose pin was changed meanwhile is tried again, and the others stand.
+ * Pins and unpins many CIDs in one call. About a hundred changes go into each log entry, and several entries are in flight. An entry is
+ * applied change by change: one whose pin was changed meanwhile is retried, and the others stay applied.
  *
- * A call with a key first has all its changes, so that it is known whether they are those of an earlier call with the same key. What that one
- * has done is not done again.
+ * A call with an idempotency key first buffers all its changes, to compare their hash with that of an earlier call with the same key.
+ * Changes that the earlier call has applied are not repeated.
  */
 import { createHash } from 'node:crypto'
 import type { Signed } from '../../src/api.ts'
@@ -36,11 +36,11 @@ const entryBytesMax = 192 << 10
 const entriesMax = 16
 /** Another call may change a pin after it was read. The change is then tried again, at most this often in all. */
 const attemptsMax = 8
-/** An overloaded leader is asked again for this long. */
-const patienceMs = 60_000
+/** A proposal to an overloaded leader is retried for this long. */
+const retryForMs = 60_000
 const retryMs = 100
-/** A key is remembered for a day, and for an hour more, in which a call that began just before its end can finish. */
-const keptMs = 25 * 3_600_000
+/** A key is remembered for a day, plus an hour in which a call that began just before its expiry can finish. */
+const keyLifetimeMs = 25 * 3_600_000
 const forgetMs = 3_600_000
 const forgottenMax = 1_000
 
@@ -86,7 +86,7 @@ export class ManyChanges {
     const { consensus, pinset, agreedTimeMs, clock } = this.#parts
     const hashed = (text: string) => createHash('sha256').update(text).digest().subarray(0, hashBytes)
     const call = { id: hashed(key), body: hashed(JSON.stringify(changes)), at: Math.round(agreedTimeMs() ?? clock.wallMs()) }
-    // What another peer has done for this key is here after that.
+    // The barrier makes visible what a call through another peer has done with this key.
     await consensus.readBarrier(options)
     const before = await pinset.call(call.id)
     if (before !== undefined && Buffer.compare(before.body, call.body) !== 0) throw otherBody()
@@ -96,37 +96,37 @@ export class ManyChanges {
   /** The outcomes in the order of the changes. */
   async *#inGroups(changes: Iterable<WishedChange> | AsyncIterable<WishedChange>, context: Context): AsyncIterable<ChangeOutcome> {
     const { signal } = context
-    const underWay: Promise<readonly ChangeOutcome[]>[] = []
+    const inFlight: Promise<readonly ChangeOutcome[]>[] = []
     const busy = new Set<Cid>()
     let group: Numbered[] = []
     const send = () => {
       if (group.length === 0) return
       const outcomes = this.#agree(group, context)
-      // The error is thrown when it is this group's turn.
+      // The error is thrown later, when this group is awaited.
       outcomes.catch(() => {})
-      underWay.push(outcomes)
+      inFlight.push(outcomes)
       group = []
     }
     const take = async () => {
-      const outcomes = (await underWay.shift()) ?? []
+      const outcomes = (await inFlight.shift()) ?? []
       for (const { cid } of outcomes) if (cid !== null) busy.delete(cid)
       return outcomes
     }
     let number = 0
     for await (const change of changes) {
       signal?.throwIfAborted()
-      // The second change of a pin comes after the first.
+      // Two changes of one pin must be applied in order.
       if (change.cid !== null && busy.has(change.cid)) {
         send()
-        while (underWay.length > 0) yield* await take()
+        while (inFlight.length > 0) yield* await take()
       }
       if (change.cid !== null) busy.add(change.cid)
       group.push({ change, number: number++ })
       if (group.length === entryMax) send()
-      if (underWay.length >= entriesMax) yield* await take()
+      if (inFlight.length >= entriesMax) yield* await take()
     }
     send()
-    while (underWay.length > 0) yield* await take()
+    while (inFlight.length > 0) yield* await take()
   }
 
   async #agree(group: readonly Numbered[], { call, author, signal }: Context): Promise<readonly ChangeOutcome[]> {
@@ -150,7 +150,7 @@ export class ManyChanges {
               throw new ClusterError({ code: 'conflict' }, `pin ${one.change.cid} was changed by others ${attemptsMax} times meanwhile`)
             prepared.push({ one, operation: await this.#parts.pins.prepared(one.change, author) })
           } catch (error) {
-            // The earlier call may still be under way, and may just have done it.
+            // The earlier call may still be running, and may just have applied it.
             const now = call && (await this.#parts.pinset.call(call.id))
             if (now && isDone(now, one.number)) end(one, { isDone: true, isRepeated: true })
             else fail(one, error)
@@ -181,30 +181,30 @@ export class ManyChanges {
 
   async #propose(operations: readonly SingleChange[], call: CallPart | null, options: Abortable): Promise<readonly SingleOutcome[]> {
     if (call === null && !this.#isKnownToAll()) return Promise.all(operations.map(operation => this.#proposeOne(operation, options)))
-    const result = await this.#patiently(encodeOperation({ type: 'several', operations, call }), options)
+    const result = await this.#proposeWithRetry(encodeOperation({ type: 'several', operations, call }), options)
     if (result.status === 'other_body') throw otherBody()
     if (result.status !== 'several') throw new Error('several changes were answered as another operation')
     return result.outcomes
   }
 
   async #proposeOne(operation: SingleChange, options: Abortable): Promise<SingleOutcome> {
-    return (await this.#patiently(encodeOperation(operation), options)).status === 'conflict' ? 'conflict' : 'done'
+    return (await this.#proposeWithRetry(encodeOperation(operation), options)).status === 'conflict' ? 'conflict' : 'done'
   }
 
-  /** Nothing was changed if the leader is overloaded. After any other error it may have been. */
-  async #patiently(operation: Uint8Array, { signal }: Abortable): Promise<ReturnType<typeof decodeResult>> {
+  /** Retries only on `overloaded`, which guarantees that nothing was changed. After any other error the outcome is unknown. */
+  async #proposeWithRetry(operation: Uint8Array, { signal }: Abortable): Promise<ReturnType<typeof decodeResult>> {
     const { consensus, clock } = this.#parts
     for (const sinceMs = clock.monotonicMs(); ; ) {
       try {
         return decodeResult((await consensus.propose(operation, { signal })).result)
       } catch (error) {
-        if (!isFault(error, 'overloaded') || clock.monotonicMs() - sinceMs > patienceMs) throw error
+        if (!isFault(error, 'overloaded') || clock.monotonicMs() - sinceMs > retryForMs) throw error
         await clock.sleep(retryMs, { signal })
       }
     }
   }
 
-  /** Whether many changes may go into one entry. Until then each has an entry of its own. */
+  /** Whether all members support many changes in one entry. Until then each has an entry of its own. */
   #isKnownToAll(): boolean {
     try {
       this.#parts.features.require('changes', 'many changes can be agreed at once')
@@ -214,7 +214,7 @@ export class ManyChanges {
     }
   }
 
-  /** Removes old keys, if this peer leads. */
+  /** On the leader, removes expired idempotency keys every hour. */
   async forget(stop: AbortSignal): Promise<void> {
     const { pinset, consensus, isLeader, agreedTimeMs, clock } = this.#parts
     for (;;) {
@@ -222,8 +222,8 @@ export class ManyChanges {
       const nowMs = agreedTimeMs()
       if (!isLeader() || nowMs === null) continue
       const ids: Uint8Array[] = []
-      for await (const id of pinset.callsBefore(nowMs - keptMs)) if (ids.push(id) === forgottenMax) break
-      // If it fails, the next round finds them.
+      for await (const id of pinset.callsBefore(nowMs - keyLifetimeMs)) if (ids.push(id) === forgottenMax) break
+      // If it fails, the next run finds them.
       if (ids.length > 0) await consensus.propose(encodeOperation({ type: 'forget', ids }), { signal: stop }).catch(() => {})
     }
   }

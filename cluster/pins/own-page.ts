@@ -1,6 +1,6 @@
 /**
- * Pages of the pins that the holder of a token with a prefix sees. The indexes of the cluster know only one name for each CID, and not his. So
- * all his pins are read for each page, and only their places are kept.
+ * Pages of the pins that a token with a prefix sees. The cluster's indexes know only one name for each CID, which may be another owner's.
+ * So all pins of the owner are read for each page, and only their index keys are kept.
  */
 import { invalid } from '../../src/errors.ts'
 import { matchesCid } from '../../src/text/cid-pattern.ts'
@@ -10,23 +10,23 @@ import { cidPatternOf, cursorOf, isIn, wishedPage } from '../copies/pin-table.ts
 import { compare, meets } from '../state/pin-finder.ts'
 import { placeOf } from '../state/pin-rows.ts'
 
-/** Time to look for copies in some state. A page ends with the pins that were found until then. */
-const lookMs = 300
+/** Time budget for filtering by status. A page ends with the pins that were found until then. */
+const budgetMs = 300
 
-interface Place {
+interface Match {
   readonly cid: Cid
   readonly place: Uint8Array
 }
 
 /**
- * @param pins all pins of the holder, as he sees them
- * @param shown the pins with their copies, without those that are gone meanwhile
- * @throws ClusterError `invalid` for a limit or a cursor that does not fit
+ * @param pins all pins of the owner, as the owner sees them
+ * @param withCopies loads pins with their copies, without those that were removed meanwhile
+ * @throws ClusterError `invalid` for an invalid limit or cursor
  */
 export async function ownPage(
   pins: AsyncIterable<Pin>,
   query: PinQuery,
-  shown: (cids: readonly Cid[]) => Promise<readonly ShownPin[]>
+  withCopies: (cids: readonly Cid[]) => Promise<readonly ShownPin[]>
 ): Promise<PinsPage> {
   const { search, metadata, peer, status, after, before } = query
   if (query.shortage !== undefined)
@@ -34,7 +34,7 @@ export async function ownPage(
   const pattern = cidPatternOf(query)
   const wanted = status && new Set(status)
   const { isByName, isReverse, limit, place, seen } = wishedPage(query)
-  const found: Place[] = []
+  const found: Match[] = []
   for await (const pin of pins)
     if (matchesCid(pattern, pin.cid) && meets(pin, { part: search, metadata, peer, after, before }))
       found.push({ cid: pin.cid, place: placeOf(pin, cidBytes(pin.cid), isByName) })
@@ -42,12 +42,12 @@ export async function ownPage(
     .sort((one, other) => compare(one.place, other.place, isReverse))
     .filter(one => place === null || compare(one.place, place, isReverse) > 0)
   const page: ShownPin[] = []
-  const endMs = performance.now() + lookMs
-  let last: Place | undefined
+  const endMs = performance.now() + budgetMs
+  let last: Match | undefined
   for (let at = 0; at < rest.length && page.length < limit; at += limit) {
     if (at > 0 && performance.now() > endMs) break
     const some = rest.slice(at, at + limit)
-    const byCid = new Map((await shown(some.map(({ cid }) => cid))).map(pin => [pin.cid, pin]))
+    const byCid = new Map((await withCopies(some.map(({ cid }) => cid))).map(pin => [pin.cid, pin]))
     for (const one of some) {
       if (page.length === limit) break
       last = one
@@ -56,12 +56,12 @@ export async function ownPage(
     }
   }
   const hasMore = last !== undefined && last !== rest.at(-1)
-  const shownSoFar = seen + page.length
-  const total = status === undefined ? found.length : shownSoFar
+  const returnedSoFar = seen + page.length
+  const total = status === undefined ? found.length : returnedSoFar
   return {
     pins: page,
     total,
     isTotalExact: status === undefined || !hasMore,
-    next: hasMore && last ? cursorOf({ place: last.place, seen: shownSoFar }) : null
+    next: hasMore && last ? cursorOf({ place: last.place, seen: returnedSoFar }) : null
   }
 }

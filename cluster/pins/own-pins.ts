@@ -1,9 +1,9 @@
 /**
- * The cluster as the holder of a token with a prefix sees it: only pins whose names begin with the prefix.
+ * The cluster as the owner of a token with a prefix sees it: only pins whose names begin with the prefix.
  *
- * A CID has one pin in the cluster, and several holders may want it. So each has a request in the metadata of the pin
- * (`src/pin-requests.ts`), with a name and metadata of its own. The pin goes with the last request, and nobody sees those of others. A pin
- * that was made without a token is his too, if its name begins with the prefix.
+ * A CID has one pin in the cluster, and several owners may want it. So each has a request in the metadata of the pin
+ * (`src/pin-requests.ts`), with a name and metadata of its own. The pin is removed with the last request, and no owner sees the requests of
+ * others. A pin that was created without a token also belongs to the owner, if its name begins with the prefix.
  */
 import { randomBytes } from 'node:crypto'
 import type { AgreedPin, ClusterApi, ListOptions, PinCall, ReadOptions, StatusesOptions } from '../../src/api.ts'
@@ -18,35 +18,35 @@ import { type Moment, momentOf } from '../../src/text/moment.ts'
 import { underPrefix } from '../../src/tokens.ts'
 import type { Cid, ClusterEvent, IpfsPath, Pin, PinFilter, PinOptions, PinQuery, PinStatus, PinsPage, ShownPin } from '../../src/types.ts'
 import { fits } from '../state/listing.ts'
-import type { PlaceUnder } from '../state/request-rows.ts'
+import type { NameIndexEntry } from '../state/request-rows.ts'
 import { renewed } from './kept-options.ts'
 import { ownPage } from './own-page.ts'
-import type { Holder, Quotas } from './quotas.ts'
+import type { Quotas, TokenScope } from './quotas.ts'
 
 export interface OwnPinsParts {
   /** The whole cluster. */
   readonly api: ClusterApi
-  /** Where to look for pins and requests whose names begin with a text. */
-  readonly under: (prefix: string) => AsyncIterable<PlaceUnder>
+  /** Index entries of the pins and requests whose names begin with a prefix. */
+  readonly under: (prefix: string) => AsyncIterable<NameIndexEntry>
   readonly resolve: (path: IpfsPath, options: Abortable) => Promise<Cid>
   readonly quotas: Pick<Quotas, 'enter'>
-  /** The time that the cluster agrees on, in Unix milliseconds. */
+  /** Cluster time, in Unix milliseconds. */
   readonly nowMs: () => number
-  /** Whether a token has this prefix, for events of its holders. */
+  /** Whether a token has this prefix, to filter events by their author. */
   readonly isUnder: (token: string, prefix: string) => boolean
 }
 
-/** What a holder has of a pin. */
+/** An owner's share of a pin. */
 interface Share {
-  /** The pin as he sees it, with his requests only. */
+  /** The pin with only the owner's requests. */
   readonly pin: Pin
   readonly own: readonly PinRequest[]
   readonly others: readonly PinRequest[]
-  /** Key of the request that he sees as the pin itself. */
-  readonly itself: string | undefined
+  /** Key of the request that the owner sees as the pin itself. */
+  readonly base: string | undefined
 }
 
-/** Other holders may change the same pin meanwhile. */
+/** Other owners may change the same pin concurrently. */
 const attemptsMax = 16
 /** Pins read at a time. */
 const pageMax = 100
@@ -54,11 +54,11 @@ const statusPageMax = 1_000
 
 export class OwnPins implements ClusterApi {
   readonly #parts: OwnPinsParts
-  readonly #holder: Holder
+  readonly #scope: TokenScope
 
-  constructor(parts: OwnPinsParts, holder: Holder) {
+  constructor(parts: OwnPinsParts, scope: TokenScope) {
     this.#parts = parts
-    this.#holder = holder
+    this.#scope = scope
   }
 
   // ---- changes ----
@@ -75,7 +75,7 @@ export class OwnPins implements ClusterApi {
         }
       }
     } catch (error) {
-      // Kubo has a pin of its own for the uploaded content. No pin has this version, so this only has the peer remove it.
+      // The upload left a pin in Kubo. No pin has version -1, so this call fails, and its only effect is that the peer removes that copy.
       if (options.isUploaded && !isProposed)
         await this.#parts.api.pin(cid, { isUploaded: true, version: -1, signal: options.signal }).catch(() => {})
       throw error
@@ -97,20 +97,20 @@ export class OwnPins implements ClusterApi {
       metadata: wanted.metadata ?? {},
       origins: wanted.origins ?? []
     })
-    using place = await quotas.enter(this.#holder, cid, { isNew: share === undefined, signal: options.signal })
-    const own = asked.map(request => this.#stored(request, { share, expireAt: wanted.expireAt ?? null, size: place.size }))
+    using permit = await quotas.enter(this.#scope, cid, { isNew: share === undefined, signal: options.signal })
+    const own = asked.map(request => this.#stored(request, { share, expireAt: wanted.expireAt ?? null, size: permit.size }))
     const others = share?.others ?? (before ? this.#othersIn(before) : [])
     const all = [...others, ...own]
-    const itselfEnd = own.some(({ key }) => key === '') ? (wanted.expireAt ?? null) : (before?.expireAt ?? null)
+    const baseExpireAt = own.some(({ key }) => key === '') ? (wanted.expireAt ?? null) : (before?.expireAt ?? null)
     onPropose()
     const { replaced: _, ...pin } = await api.pin(cid, {
       ...(before !== undefined && others.length > 0 ? shared(before, wanted) : alone(wanted, options, source)),
       ...optionsFor(all),
-      expireAt: endOf(all, itselfEnd),
+      expireAt: endOf(all, baseExpireAt),
       version: before?.version ?? 0,
       isUploaded: options.isUploaded,
       isQuiet: options.isQuiet,
-      quota: place.quota,
+      quota: permit.quota,
       signal: options.signal
     })
     const after = this.#shareOf(pin)
@@ -126,24 +126,24 @@ export class OwnPins implements ClusterApi {
     }
   }
 
-  /** A request of the holder as it is agreed. */
+  /** A request of the owner in its stored form. */
   #stored(
     request: PinRequest,
     { share, expireAt, size }: { readonly share: Share | undefined; readonly expireAt: number | null; readonly size: number | null }
   ): PinRequest {
-    const { name: user, prefix } = this.#holder
-    const isItself = request.key === ''
-    const key = isItself ? (share?.itself ?? randomBytes(8).toString('hex')) : request.key
+    const { name: user, prefix } = this.#scope
+    const isBase = request.key === ''
+    const key = isBase ? (share?.base ?? randomBytes(8).toString('hex')) : request.key
     const known = share?.own.find(one => one.key === key)
     const bytes = known?.size ?? size
     const { isPlain: _plain, expireAt: _end, size: _size, ...rest } = request
     return {
       ...rest,
       key,
-      user: isItself ? user : request.user || user,
+      user: isBase ? user : request.user || user,
       name: underPrefix(prefix, request.name),
-      ...(isItself && { isPlain: true }),
-      ...(isItself && expireAt !== null && { expireAt }),
+      ...(isBase && { isPlain: true }),
+      ...(isBase && expireAt !== null && { expireAt }),
       ...(bytes !== null && { size: bytes })
     }
   }
@@ -170,7 +170,7 @@ export class OwnPins implements ClusterApi {
     }
   }
 
-  /** One after the other: each may be a change of requests, which others make at the same time. */
+  /** One at a time: each may rewrite the requests of a pin, which other owners change concurrently. */
   async *changePins(...[changes, { key, signal } = {}]: Parameters<ClusterApi['changePins']>): ReturnType<ClusterApi['changePins']> {
     if (key !== undefined)
       throw new ClusterError({ code: 'refused' }, 'a token for some of the pins cannot use an idempotency key: leave out Idempotency-Key')
@@ -190,16 +190,16 @@ export class OwnPins implements ClusterApi {
 
   async recover(cid: Cid, options?: { local?: boolean | undefined } & Abortable): Promise<PinStatus> {
     const pin = await this.allocation(cid, options)
-    return shownStatus(await this.#parts.api.recover(cid, options), pin)
+    return visibleStatus(await this.#parts.api.recover(cid, options), pin)
   }
 
-  /** If others want the content too, it is fetched for them. */
+  /** If other owners want the content too, the fetch continues. */
   async cancel(cid: Cid, options?: { local?: boolean | undefined } & Abortable): Promise<PinStatus> {
     const before = await this.#agreed(cid, options)
     const share = before && this.#shareOf(before)
     if (share === undefined) throw notPinned(cid)
     const { api } = this.#parts
-    return shownStatus(share.others.length > 0 ? await api.status(cid, options) : await api.cancel(cid, options), share.pin)
+    return visibleStatus(share.others.length > 0 ? await api.status(cid, options) : await api.cancel(cid, options), share.pin)
   }
 
   async *recoverAll(options: { local?: boolean | undefined } & Abortable = {}): AsyncIterable<PinStatus> {
@@ -234,26 +234,26 @@ export class OwnPins implements ClusterApi {
       cids.map(cid => ({ cid })),
       signal
     )
-    return ownPage(pins, query, some => this.#shown(some, { signal }))
+    return ownPage(pins, query, some => this.#withCopies(some, { signal }))
   }
 
-  async #shown(cids: readonly Cid[], { signal }: Abortable): Promise<readonly ShownPin[]> {
+  async #withCopies(cids: readonly Cid[], { signal }: Abortable): Promise<readonly ShownPin[]> {
     const agreed = await Promise.all(cids.map(cid => this.#agreed(cid, { signal })))
     const shares = new Map(agreed.flatMap(pin => (pin === undefined ? [] : [[pin.cid, this.#shareOf(pin)] as const])))
-    const shown: ShownPin[] = []
+    const visible: ShownPin[] = []
     for await (const { cid, peers } of this.#parts.api.statuses({ cids: [...shares.keys()], isRecorded: true, signal })) {
       const share = shares.get(cid)
       if (share === undefined) continue
       const size = share.own.find(request => request.size !== undefined)?.size ?? null
-      shown.push({ ...share.pin, size, copies: new Map([...peers].filter(([, { status }]) => status !== 'remote')) })
+      visible.push({ ...share.pin, size, copies: new Map([...peers].filter(([, { status }]) => status !== 'remote')) })
     }
-    return shown
+    return visible
   }
 
   /** By CID, or in the order that the filter asks for. */
   async *#sorted(filter: PinFilter, signal: AbortSignal | undefined): AsyncIterable<Pin> {
     const cids = [...(await this.#cids())]
-    const isByTime = [filter.name, filter.after, filter.before, filter.order].some(wish => wish !== undefined)
+    const isByTime = [filter.name, filter.after, filter.before, filter.order].some(option => option !== undefined)
     if (!isByTime && filter.namePrefix === undefined) {
       const inOrder = cids.map(cid => ({ cid, bytes: cidBytes(cid) })).sort((one, other) => Buffer.compare(one.bytes, other.bytes))
       for await (const pin of this.#read(inOrder, signal)) if (fits(pin, filter)) yield pin
@@ -272,7 +272,7 @@ export class OwnPins implements ClusterApi {
 
   /** A name to look for may lack the prefix, as when the pin was made. */
   #named<Filter extends PinFilter>(filter: Filter): Filter {
-    const { prefix } = this.#holder
+    const { prefix } = this.#scope
     return {
       ...filter,
       ...(filter.name && { name: underPrefix(prefix, filter.name) }),
@@ -293,13 +293,13 @@ export class OwnPins implements ClusterApi {
 
   async *requested({ name, before, after, ...options }: Parameters<ClusterApi['requested']>[0] = {}): AsyncIterable<Requested> {
     await this.#enter(options)
-    const wanted = name === undefined ? undefined : underPrefix(this.#holder.prefix, name)
+    const wanted = name === undefined ? undefined : underPrefix(this.#scope.prefix, name)
     const order = (one: Moment, other: Moment) => one.ms - other.ms || one.part - other.part
-    const places = (await this.#places())
+    const entries = (await this.#indexEntries())
       .map(({ cid, created }) => ({ cid, moment: momentOf(created, cidBytes(cid)) }))
       .filter(({ moment }) => (!before || order(moment, before) < 0) && (!after || order(moment, after) > 0))
       .sort((one, other) => order(other.moment, one.moment))
-    for (const { cid, moment } of places) {
+    for (const { cid, moment } of entries) {
       const agreed = await this.#agreed(cid, options)
       const pin = agreed && this.#shareOf(agreed)?.pin
       const requests = pin ? requestsOf(pin) : []
@@ -314,8 +314,8 @@ export class OwnPins implements ClusterApi {
     const agreed = await this.#agreed(cid, options)
     const pin = agreed && this.#shareOf(agreed)?.pin
     const status = await this.#parts.api.status(cid, options)
-    // Without any pin, a peer may still be removing its copy, and the holder may wait for that.
-    return agreed === undefined ? status : pin === undefined ? hidden(status, this.#parts.nowMs()) : shownStatus(status, pin)
+    // Without any pin, a peer may still be removing its copy, and the owner may be waiting for that.
+    return agreed === undefined ? status : pin === undefined ? hidden(status, this.#parts.nowMs()) : visibleStatus(status, pin)
   }
 
   async *statuses(options: StatusesOptions = {}): AsyncIterable<PinStatus> {
@@ -329,7 +329,7 @@ export class OwnPins implements ClusterApi {
     if (cids === undefined && isRecorded) {
       for await (const status of api.statuses({ ...rest, isRecorded, signal })) {
         const pin = await this.#own(status.cid, { signal })
-        if (pin !== undefined) yield shownStatus(status, pin)
+        if (pin !== undefined) yield visibleStatus(status, pin)
       }
       return
     }
@@ -345,7 +345,7 @@ export class OwnPins implements ClusterApi {
       for await (const status of api.statuses({ ...rest, cids: [...page.keys()], isRecorded: true, signal })) {
         const pin = page.get(status.cid)
         const peers = cids || !wanted ? status.peers : new Map([...status.peers].filter(([, one]) => wanted.has(one.status)))
-        if (pin !== undefined && peers.size > 0) yield shownStatus({ ...status, peers }, pin)
+        if (pin !== undefined && peers.size > 0) yield visibleStatus({ ...status, peers }, pin)
       }
     }
   }
@@ -371,7 +371,7 @@ export class OwnPins implements ClusterApi {
     return this.#parts.api.version(options)
   }
 
-  /** Without numbers and problems, which are about the pins of all. */
+  /** Without counts and problems, which cover the pins of all owners. */
   async overview(options?: Abortable): ReturnType<ClusterApi['overview']> {
     const overview = await this.#parts.api.overview(options)
     const peers = overview.peers.map(peer => ({ ...peer, freeBytes: null, queued: 0, pinning: 0, failed: 0, pinned: 0 }))
@@ -379,42 +379,42 @@ export class OwnPins implements ClusterApi {
     return { ...overview, peers, pins: cids.size, copies: {}, problems: [], problemDetails: [] }
   }
 
-  /** Unknown: the figures are about the pins of all. */
+  /** Hidden, because the counts cover the pins of all owners. */
   async shortage(): ReturnType<ClusterApi['shortage']> {
     return null
   }
 
-  /** None: the figures are about the pins of all. */
+  /** Hidden, like the shortage. */
   async activity(): ReturnType<ClusterApi['activity']> {
     return []
   }
 
-  /** Those that tell what holders of this prefix have done. */
+  /** Only events that tokens of this prefix have caused. */
   async *events(options?: Parameters<ClusterApi['events']>[0]): ReturnType<ClusterApi['events']> {
     for await (const event of this.#parts.api.events(options)) if (this.#isOwnEvent(event)) yield event
   }
 
   #isOwnEvent({ author }: ClusterEvent): boolean {
-    return author !== undefined && this.#parts.isUnder(author.name, this.#holder.prefix)
+    return author !== undefined && this.#parts.isUnder(author.name, this.#scope.prefix)
   }
 
   async *feed({ search, ...options }: FeedOptions = {}): AsyncIterable<FeedPage> {
     const known = await this.#cids()
     const isWanted = ({ name }: { readonly name: string }) => name.toLowerCase().includes((search ?? '').toLowerCase())
-    // The cluster does not tell what the holder has lost meanwhile, if others still have it.
-    let first: readonly Change[] = options.since === undefined ? [] : [lostSight]
+    // A resumed feed cannot report pins that the owner has removed meanwhile if others still want them, so it begins with a reset.
+    let first: readonly Change[] = options.since === undefined ? [] : [resumeReset]
     for await (const { items, ...page } of this.#parts.api.feed(options)) {
-      const shown: Change[] = [...first]
+      const visible: Change[] = [...first]
       first = []
       for (const item of items) {
         const own = await this.#ownChange(item, known)
-        if (own !== undefined && (!('cid' in own) || isWanted(own))) shown.push(own)
+        if (own !== undefined && (!('cid' in own) || isWanted(own))) visible.push(own)
       }
-      yield { ...page, items: shown }
+      yield { ...page, items: visible }
     }
   }
 
-  /** @param known the pins that the reader has been told of */
+  /** @param known the pins that the reader knows of */
   async #ownChange(item: Change, known: Set<Cid>): Promise<Change | undefined> {
     switch (item.kind) {
       case 'pin': {
@@ -422,7 +422,7 @@ export class OwnPins implements ClusterApi {
         const pin = item.pin && this.#shareOf(item.pin)?.pin
         if (pin) known.add(cid)
         if (pin) return { kind, cid, name: pin.name, pin }
-        return known.delete(cid) ? { kind, cid, name: this.#holder.prefix, pin: null } : undefined
+        return known.delete(cid) ? { kind, cid, name: this.#scope.prefix, pin: null } : undefined
       }
       case 'copy': {
         const pin = await this.#own(item.cid, {})
@@ -468,26 +468,26 @@ export class OwnPins implements ClusterApi {
     )
   }
 
-  // ---- what is his ----
+  // ---- the owner's share ----
 
-  /** Fails as a list of the whole cluster would, and waits for a turn. */
+  /** Fails as a list of the whole cluster would, and waits for a list slot. */
   async #enter(options: ReadOptions): Promise<void> {
     for await (const _ of this.#parts.api.allocations({ ...options, limit: 0 }));
   }
 
-  /** Each CID once, though several places may have it. */
+  /** Each CID once, although it may have several index entries. */
   async #cids(): Promise<Set<Cid>> {
-    return new Set((await this.#places()).map(({ cid }) => cid))
+    return new Set((await this.#indexEntries()).map(({ cid }) => cid))
   }
 
-  async #places(): Promise<PlaceUnder[]> {
-    return Array.fromAsync(this.#parts.under(this.#holder.prefix))
+  async #indexEntries(): Promise<NameIndexEntry[]> {
+    return Array.fromAsync(this.#parts.under(this.#scope.prefix))
   }
 
-  async *#read(places: readonly { readonly cid: Cid }[], signal: AbortSignal | undefined): AsyncGenerator<Pin, void, undefined> {
-    for (let at = 0; at < places.length; at += pageMax) {
+  async *#read(entries: readonly { readonly cid: Cid }[], signal: AbortSignal | undefined): AsyncGenerator<Pin, void, undefined> {
+    for (let at = 0; at < entries.length; at += pageMax) {
       signal?.throwIfAborted()
-      const pins = await Promise.all(places.slice(at, at + pageMax).map(({ cid }) => this.#own(cid, { signal })))
+      const pins = await Promise.all(entries.slice(at, at + pageMax).map(({ cid }) => this.#own(cid, { signal })))
       for (const pin of pins) if (pin !== undefined) yield pin
     }
   }
@@ -510,7 +510,7 @@ export class OwnPins implements ClusterApi {
     return isPath(target) ? this.#parts.resolve(target, options) : target
   }
 
-  /** Requests of a pin that still hold. */
+  /** The unexpired requests of a pin. */
   #present(pin: Pin): readonly PinRequest[] {
     const nowMs = this.#parts.nowMs()
     return requestsOf(pin).filter(({ key, expireAt }) => {
@@ -520,34 +520,34 @@ export class OwnPins implements ClusterApi {
   }
 
   #othersIn(pin: Pin): readonly PinRequest[] {
-    return this.#present(pin).filter(({ name }) => !name.startsWith(this.#holder.prefix))
+    return this.#present(pin).filter(({ name }) => !name.startsWith(this.#scope.prefix))
   }
 
-  /** `undefined` if nothing of the pin is his. */
+  /** `undefined` if the owner has no request for the pin. */
   #shareOf(pin: Pin): Share | undefined {
-    const { prefix } = this.#holder
+    const { prefix } = this.#scope
     const own = this.#present(pin).filter(({ name }) => name.startsWith(prefix))
     if (own.length === 0 || pin.type !== 'pin') return undefined
-    const youngest = own.filter(({ isPlain }) => isPlain).toSorted((one, other) => other.created - one.created)[0]
-    const itself = own.find(({ key }) => key === '') ?? youngest
-    // Without what only the cluster needs.
-    const shown = own.map(({ isPlain: _, expireAt: _end, size: _size, ...request }) => {
-      if (request.key !== itself?.key) return request
+    const newest = own.filter(({ isPlain }) => isPlain).toSorted((one, other) => other.created - one.created)[0]
+    const base = own.find(({ key }) => key === '') ?? newest
+    // Strips the internal fields.
+    const visible = own.map(({ isPlain: _, expireAt: _end, size: _size, ...request }) => {
+      if (request.key !== base?.key) return request
       return { ...request, key: '', user: request.key === '' ? '' : request.user }
     })
-    const expireAt = itself === undefined ? null : itself.key === '' ? pin.expireAt : (itself.expireAt ?? null)
-    return { pin: { ...pin, ...optionsFor(shown), pinUpdate: null, expireAt }, own, others: this.#othersIn(pin), itself: itself?.key }
+    const expireAt = base === undefined ? null : base.key === '' ? pin.expireAt : (base.expireAt ?? null)
+    return { pin: { ...pin, ...optionsFor(visible), pinUpdate: null, expireAt }, own, others: this.#othersIn(pin), base: base?.key }
   }
 }
 
-const lostSight: Change = {
+const resumeReset: Change = {
   kind: 'reset',
   lists: ['pins', 'copies'],
   peer: null,
   reason: 'the reader was away, and has a part of the pins'
 }
 
-/** Options of a pin that only this holder wants. */
+/** Options of a pin that only this owner wants. */
 function alone(wanted: PinOptions, { userAllocations, replaces }: PinCall, source: Pin | undefined): PinCall {
   const { mode, replicationMin, replicationMax } = wanted
   const like = source && { userAllocations: source.allocations, replaces: source.cid }
@@ -561,7 +561,7 @@ function alone(wanted: PinOptions, { userAllocations, replaces }: PinCall, sourc
   }
 }
 
-/** Options of a pin that others want too: it never gets less than it has. */
+/** Options of a pin that others want too: its mode and replication are never reduced. */
 function shared(before: Pin, { mode, replicationMin = 0, replicationMax = 0 }: PinOptions): PinCall {
   const isMore = (one: number, other: number) => other !== -1 && (one === -1 || one > other)
   const isLarger = isMore(replicationMin, before.replicationMin) && !isMore(before.replicationMax, replicationMax)
@@ -576,7 +576,7 @@ function notPinned(cid: Cid): ClusterError {
   return ClusterError.traceless({ code: 'not_pinned', cid }, 'pin is not part of the pinset')
 }
 
-function shownStatus(status: PinStatus, { name, metadata, origins, timestamp }: Pin): PinStatus {
+function visibleStatus(status: PinStatus, { name, metadata, origins, timestamp }: Pin): PinStatus {
   return { ...status, name, metadata, origins, created: timestamp }
 }
 

@@ -1,8 +1,8 @@
 /**
- * Finds all pins that match a condition. It walks slowly through all pins once, and from then on checks each change when it is applied.
+ * Finds all pins that match a predicate: it scans the pinset once, in small steps, and from then on checks each change as it is applied.
  *
- * If the meaning of the condition changes, for example because members come or go, another round is needed. It starts where the last one
- * stopped and not at the beginning, so every pin has its turn, however often this happens.
+ * If the predicate changes, for example because members come or go, another pass is needed. It starts where the last one stopped and wraps
+ * around, so no pin starves, however often this happens.
  */
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
@@ -10,22 +10,19 @@ import type { Pinset } from '../state/pinset.ts'
 
 export interface PinSearchParts {
   readonly pinset: Pick<Pinset, 'list' | 'onChange' | 'onReplaced'>
-  /** `isListed`: the pin is read in a round, which reads each pin once; otherwise it has just changed. */
+  /** `isListed`: the pin is read by a pass, which reads each pin once; otherwise it has just changed. */
   readonly matches: (pin: Pin, isListed: boolean) => boolean
 }
 
-/**
- * Where a round ends: at this pin, once the walk has started again at the beginning of the list (`isNext`). `undefined` means the end of
- * the list.
- */
+/** Where a pass ends: at this pin, once the scan has wrapped around. `undefined` means the end of the list. */
 interface End {
   readonly cid: Cid | undefined
-  isNext: boolean
+  hasWrapped: boolean
 }
 
 /** Pins read in one step, which takes some milliseconds. */
 const pageMax = 500
-/** Changed pins that are remembered. If there are more, another round finds them. */
+/** Changed pins that are remembered. If there are more, another pass finds them. */
 const changedMax = 10_000
 
 export class PinSearch implements Disposable {
@@ -34,7 +31,7 @@ export class PinSearch implements Disposable {
   readonly #changed = new Set<Cid>()
   /** The pin that was read last. `undefined` at the beginning of the list. */
   #at: Cid | undefined
-  /** The end of the present round. `null` if none is due. */
+  /** The end of the current pass. `null` if none is due. */
   #end: End | null = null
 
   constructor(parts: PinSearchParts) {
@@ -49,12 +46,12 @@ export class PinSearch implements Disposable {
     this.again()
   }
 
-  /** Starts another round through all pins. */
+  /** Starts another pass over all pins. */
   again(): void {
-    this.#end = { cid: this.#at, isNext: this.#at === undefined }
+    this.#end = { cid: this.#at, hasWrapped: this.#at === undefined }
   }
 
-  /** Whether a round is due or has begun. */
+  /** Whether a pass is due or running. */
   get isUnderWay(): boolean {
     return this.#end !== null
   }
@@ -88,8 +85,8 @@ export class PinSearch implements Disposable {
       if (++read === pageMax) break
     }
     this.#at = read === pageMax ? last : undefined
-    const isOver = end.isNext && (this.#at === undefined || (end.cid !== undefined && !isBefore(this.#at, end.cid)))
-    if (this.#at === undefined) end.isNext = true
+    const isOver = end.hasWrapped && (this.#at === undefined || (end.cid !== undefined && !isBefore(this.#at, end.cid)))
+    if (this.#at === undefined) end.hasWrapped = true
     // `again` may have set a new end meanwhile.
     if (isOver && this.#end === end) this.#end = null
     return found

@@ -4,7 +4,7 @@
  */
 import type { AgreedPin, PinCall } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'
-import { signed, withoutItself } from '../../src/pin-requests.ts'
+import { signed, withoutBaseRequest } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { isPath } from '../../src/text/codec.ts'
@@ -32,7 +32,7 @@ export interface PinsParts {
   readonly candidates: () => readonly Candidate[]
   readonly tracker: Pick<Tracker, 'adopt' | 'compare'> & Partial<Pick<Tracker, 'hush'>>
   readonly verifier: Pick<CopyVerifier, 'among'>
-  /** The time that a majority of the voters has reached. `null` if it is unknown. */
+  /** Cluster time: the wall-clock time that a majority of the voters has reached. `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null
 }
 
@@ -125,7 +125,7 @@ export class Pins {
   }
 
   /**
-   * Replaces this peer as a holder by another one that has room for `bytes`.
+   * Replaces this peer as a holder by another one that has `bytes` of free space.
    *
    * @returns `false` if there is none, or if the pin is on every peer
    */
@@ -184,7 +184,7 @@ export class Pins {
       signal?.throwIfAborted()
       const pin = await this.#parts.pinset.get(cid)
       if (pin?.expireAt == null || pin.expireAt > nowMs) continue
-      const rest = withoutItself(pin, nowMs)
+      const rest = withoutBaseRequest(pin, nowMs)
       const basedOn = pin.version
       const operation: PinOperation = rest === undefined ? { type: 'unpin', cid, basedOn } : { type: 'pin', pin: rest, basedOn }
       try {
@@ -235,13 +235,13 @@ export class Pins {
     }
     if (before !== undefined && before.type !== 'pin')
       refuse('cannot repin CID with different tracking method, clear state with pin rm to proceed')
-    // A caller that names a version may do this: it takes back its own change of a direct pin.
+    // A caller that names a version may do this: it rolls back its own change of a direct pin.
     if (before?.mode === 'recursive' && mode === 'direct' && options.version === undefined) {
       refuse('cannot repin a CID which is already pinned in recursive mode (new pin is pinned as direct). Unpin it first.')
     }
     // The holders of the source have most of the blocks already.
     const held = before ?? source
-    // A pin on every peer needs no choice.
+    // A pin on every peer needs no allocation.
     const candidates = min === -1 ? [] : this.#parts.candidates()
     const chosen = allocate({
       cid,
@@ -287,8 +287,8 @@ export class Pins {
 }
 
 /**
- * Why pins get other holders: `gone`, the holder is no member or is leaving; `lost`, it is away for too long or drained; `filling`, there
- * is room for more copies.
+ * Why pins get other holders: `gone`, a holder is not a member or is leaving; `lost`, it has been down for too long or is drained;
+ * `filling`, more copies are possible, up to the maximum.
  */
 export type Cause = 'gone' | 'lost' | 'filling'
 

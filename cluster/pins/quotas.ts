@@ -1,8 +1,8 @@
 /**
- * Limits of pins and bytes for tokens. They count the pins whose names begin with the prefix of the token, whoever made them.
+ * Quotas of pins and bytes for tokens. They count the pins whose names begin with the prefix of the token, regardless of their author.
  *
- * The size of a pin is known once a Kubo has the root block of its content. Until then it counts as 0, and this peer asks again with later
- * calls. Calls under one prefix wait for each other on this peer. Between peers the log decides, see `state/tokens.ts`.
+ * The size of a pin is known once a Kubo has the root block of its content. Until then it counts as 0, and later calls look it up again. On
+ * this peer, calls under one prefix are serialized. Between peers the log decides, see `state/tokens.ts`.
  */
 import { ClusterError } from '../../src/errors.ts'
 import { requestsOf } from '../../src/pin-requests.ts'
@@ -17,8 +17,8 @@ export interface QuotasParts {
   readonly sizeOf: (cid: Cid, options: Abortable) => Promise<number>
 }
 
-/** The token whose holder calls. */
-export interface Holder {
+/** The prefix and the quotas of the caller's token. */
+export interface TokenScope {
   readonly name: string
   readonly prefix: string
   readonly pinsMax: number | null
@@ -26,7 +26,7 @@ export interface Holder {
 }
 
 /** Permission for one pin. The next call under the same prefix waits until it is disposed of. */
-interface Place extends Disposable {
+interface Permit extends Disposable {
   /** `undefined` if no limit applies. */
   readonly quota: Quota | undefined
   /** Bytes of the content; `null` if they are unknown, or are not counted. */
@@ -35,11 +35,11 @@ interface Place extends Disposable {
 
 /** Time to find the size of new content. Kubo may have to fetch its root block. */
 const sizeMs = 5_000
-/** Pins of unknown size that are asked for again with one call, and the time for it. */
-const againMax = 20
-const againMs = 1_000
+/** Pins of unknown size that one call looks up again, and the timeout for that. */
+const remeasureMax = 20
+const remeasureMs = 1_000
 
-const free: Place = { quota: undefined, size: null, [Symbol.dispose]: () => {} }
+const unlimited: Permit = { quota: undefined, size: null, [Symbol.dispose]: () => {} }
 
 export class Quotas {
   readonly #parts: QuotasParts
@@ -50,7 +50,7 @@ export class Quotas {
     this.#parts = parts
   }
 
-  /** Follows the pinset until the result is disposed of. */
+  /** Subscribes to the pinset until the result is disposed of. */
   start(): Disposable {
     const { pinset } = this.#parts
     const subscriptions = new DisposableStack()
@@ -70,30 +70,30 @@ export class Quotas {
   }
 
   /**
-   * Lets the holder of a token make one more pin.
-   * @param options.isNew whether the CID is not yet his; other changes need no room
-   * @throws ClusterError `refused` if a limit is reached
+   * Checks that the token may create one more pin.
+   * @param options.isNew whether the owner does not have the CID yet; other changes use no quota
+   * @throws ClusterError `refused` if a quota is reached
    */
-  async enter(holder: Holder, cid: Cid, { isNew, signal }: { readonly isNew: boolean } & Abortable): Promise<Place> {
-    const { prefix, pinsMax, bytesMax } = holder
-    if (!isNew || (pinsMax === null && bytesMax === null)) return free
+  async enter(scope: TokenScope, cid: Cid, { isNew, signal }: { readonly isNew: boolean } & Abortable): Promise<Permit> {
+    const { prefix, pinsMax, bytesMax } = scope
+    if (!isNew || (pinsMax === null && bytesMax === null)) return unlimited
     const size = bytesMax === null ? null : await this.#sizeOf(cid, deadline(sizeMs, signal))
-    const leave = await this.#turn(prefix)
+    const unlock = await this.#lock(prefix)
     try {
       const tally = await this.#tally(prefix)
-      if (bytesMax !== null) await this.#measure(tally, deadline(againMs, signal))
-      // From here on nothing may wait: the numbers and `lastPin` must be of one moment.
-      requireRoom(tally, holder, size)
+      if (bytesMax !== null) await this.#measure(tally, deadline(remeasureMs, signal))
+      // No `await` from here on: the counts and `lastPin` must be from the same moment.
+      requireQuota(tally, scope, size)
       const lastPin = this.#parts.pinset.tokens.lastPins.get(prefix) ?? 0
-      return { quota: { prefix, lastPin }, size, [Symbol.dispose]: leave }
+      return { quota: { prefix, lastPin }, size, [Symbol.dispose]: unlock }
     } catch (error) {
-      leave()
+      unlock()
       throw error
     }
   }
 
-  /** @returns a function that lets the next one in */
-  async #turn(prefix: string): Promise<() => void> {
+  /** A mutex for each prefix. @returns the function that unlocks it */
+  async #lock(prefix: string): Promise<() => void> {
     const before = this.#queues.get(prefix)
     const { promise, resolve } = Promise.withResolvers<void>()
     this.#queues.set(prefix, promise)
@@ -104,7 +104,7 @@ export class Quotas {
     }
   }
 
-  /** Reads the pins of the prefix with the first call, and then follows their changes. */
+  /** The first call counts the pins of the prefix; from then on the tally is updated with every change. */
   async #tally(prefix: string): Promise<Tally> {
     const known = this.#tallies.get(prefix)
     if (known !== undefined) {
@@ -126,7 +126,7 @@ export class Quotas {
   }
 
   async #measure(tally: Tally, signal: AbortSignal): Promise<void> {
-    const unknown = tally.unmeasured(againMax)
+    const unknown = tally.unmeasured(remeasureMax)
     const sizes = await Promise.all(unknown.map(cid => this.#sizeOf(cid, signal)))
     for (const [at, cid] of unknown.entries()) tally.measured(cid, sizes[at] ?? null)
   }
@@ -140,7 +140,7 @@ export class Quotas {
   }
 }
 
-function requireRoom({ pins, bytes }: Tally, { name, pinsMax, bytesMax }: Holder, size: number | null): void {
+function requireQuota({ pins, bytes }: Tally, { name, pinsMax, bytesMax }: TokenScope, size: number | null): void {
   if (pinsMax !== null && pins >= pinsMax)
     throw new ClusterError({ code: 'refused' }, `the token ${name} allows ${pinsMax} pins, and there are ${pins}: remove some first`)
   if (bytesMax !== null && (bytes >= bytesMax || bytes + (size ?? 0) > bytesMax)) {
@@ -152,12 +152,12 @@ function requireRoom({ pins, bytes }: Tally, { name, pinsMax, bytesMax }: Holder
   }
 }
 
-/** The pins below one prefix. */
+/** Counts the pins under one prefix, and their bytes. */
 class Tally {
   readonly #prefix: string
   readonly #reading = Promise.withResolvers<void>()
-  /** Pins that were read or have changed during the first reading; `null` after it. */
-  #seen: Set<Cid> | null = new Set()
+  /** Pins that were read or have changed during the initial count; `null` after it. */
+  #counted: Set<Cid> | null = new Set()
   /** Pins without an agreed size, with the size that this peer has found. */
   readonly #unsized = new Map<Cid, number | null>()
   pins = 0
@@ -165,7 +165,7 @@ class Tally {
 
   constructor(prefix: string) {
     this.#prefix = prefix
-    // Only calls that come during the reading wait for it.
+    // Only concurrent calls await it, so there may be no other handler.
     this.#reading.promise.catch(() => {})
   }
 
@@ -174,18 +174,18 @@ class Tally {
   }
 
   has(cid: Cid): boolean {
-    return this.#seen?.has(cid) ?? true
+    return this.#counted?.has(cid) ?? true
   }
 
   read(cid: Cid, pin: Pin | undefined): void {
     // It may have changed while it was read.
     if (this.has(cid)) return
-    this.#seen?.add(cid)
+    this.#counted?.add(cid)
     this.#count(cid, this.#sizeIn(pin), 1)
   }
 
   end(error?: unknown): void {
-    this.#seen = null
+    this.#counted = null
     if (error === undefined) this.#reading.resolve()
     else this.#reading.reject(error)
   }
@@ -194,7 +194,7 @@ class Tally {
     const [old, next] = [this.#sizeIn(before), this.#sizeIn(after)]
     // What was not read yet was not counted either.
     const wasCounted = this.has(cid)
-    this.#seen?.add(cid)
+    this.#counted?.add(cid)
     if (wasCounted && old === next) return
     if (wasCounted) this.#count(cid, old, -1)
     this.#count(cid, next, 1)

@@ -1,10 +1,9 @@
 /**
- * The peers that may become members, as the cluster has agreed: peers that were removed, and open invitations. An invitation is stored
- * with the hash of its token only, so nobody who reads the state can use it.
+ * The agreed admission state: removed peers, and invitations. Only the hash of an invitation's token is stored, so reading the state does
+ * not reveal it.
  *
- * A removal is stored as a note. Every released version writes notes in the same way, so removals are agreed even while a cluster is
- * upgraded, and every version passes them on with the state. Invitations have rows of their own, and are made only if every member knows
- * them.
+ * A removal is stored as a note. Every released version writes notes in the same way, so removals are agreed even during a rolling upgrade,
+ * and every version includes them in snapshots. Invitations have rows of their own, and need every member to support them.
  */
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
@@ -13,7 +12,7 @@ import { key, numberKey, prefixRange } from './keys.ts'
 import { type Note, noteKey, noteRows } from './notes.ts'
 import type { Rows, WriteOp } from './store.ts'
 
-/** A change of what is agreed. Times are Unix milliseconds, by the clocks of the cluster. */
+/** Times are Unix milliseconds, in cluster time. */
 export type AdmissionChange =
   | {
       readonly verb: 'invite'
@@ -62,15 +61,15 @@ export interface Admission {
   readonly removed: ReadonlyMap<PeerId, Removal>
 }
 
-export const nobody: Admission = { invitations: new Map(), removed: new Map() }
+export const emptyAdmission: Admission = { invitations: new Map(), removed: new Map() }
 
-/** Open invitations. Used and expired ones make room for new ones. */
+/** Limit on stored invitations. Used and expired ones are evicted for new ones. */
 const invitationsMax = 1_000
 /** Removed peers that are remembered. The oldest is forgotten first. */
 const removedMax = 10_000
 
 const prefix = 'i/'
-/** This row changes with every change of admission, so that plans can name all of it at once. Only there if rows are agreed, and not a log. */
+/** Rewritten by every change of admission, so that a plan can guard all of it with one row. Exists only with etcd. */
 export const stampKey = key('f/admission')
 const text = z.string()
 const whole = z.int().nonnegative()
@@ -82,7 +81,6 @@ export interface AdmissionStep {
   readonly denial: Denial | null
 }
 
-/** Applies `change` to `before`. */
 export function changedAdmission(before: Admission, change: AdmissionChange, index: number): AdmissionStep {
   switch (change.verb) {
     case 'invite':
@@ -108,9 +106,9 @@ function invited(
     writes.push({ type: 'delete', key: rowOf(hash) })
   }
   if (invitations.size >= invitationsMax) return denied(before, 'full')
-  const made = { ...invitation, index, used: null }
-  invitations.set(invitation.hash, made)
-  return { admission: { ...before, invitations }, writes: [...writes, written(made)], denial: null }
+  const created = { ...invitation, index, used: null }
+  invitations.set(invitation.hash, created)
+  return { admission: { ...before, invitations }, writes: [...writes, writeOf(created)], denial: null }
 }
 
 function revoked(before: Admission, hash: string): AdmissionStep {
@@ -128,7 +126,7 @@ function admitted(before: Admission, change: Extract<AdmissionChange, { verb: 'a
   const invitation = before.invitations.get(hash)
   const denial = denialOf(invitation, removal, change)
   if (invitation === undefined || denial !== null) return denied(before, denial ?? 'unknown')
-  // The peer asks again: the answer got lost, or the leader changed before it was a member.
+  // A retry: the response was lost, or the leader changed before the peer became a member.
   if (invitation.used !== null) return { admission: before, writes: [], denial: null }
   const used = { ...invitation, used: { by: peer, at, index } }
   const removed = new Map(before.removed)
@@ -136,7 +134,7 @@ function admitted(before: Admission, change: Extract<AdmissionChange, { verb: 'a
   const notes = (removal?.indexes ?? []).map((index): WriteOp => ({ type: 'delete', key: noteKey(index) }))
   return {
     admission: { invitations: new Map(before.invitations).set(hash, used), removed },
-    writes: [written(used), ...notes],
+    writes: [writeOf(used), ...notes],
     denial: null
   }
 }
@@ -146,10 +144,10 @@ function denialOf(
   removal: Removal | undefined,
   { peer, at }: { readonly peer: PeerId; readonly at: number }
 ): Denial | null {
-  // A removed peer needs an invitation that names it and is younger than the removal. Otherwise it could come back with an invitation for
-  // another peer that it has found.
-  const isAgain = invitation?.peer === peer && invitation.index > (removal?.indexes.at(-1) ?? 0)
-  if (removal !== undefined && !isAgain) return 'removed'
+  // A removed peer needs an invitation that names it and is newer than the removal. Otherwise it could rejoin with a leaked invitation for
+  // another peer.
+  const isReinvited = invitation?.peer === peer && invitation.index > (removal?.indexes.at(-1) ?? 0)
+  if (removal !== undefined && !isReinvited) return 'removed'
   if (invitation === undefined) return 'unknown'
   if (invitation.peer !== null && invitation.peer !== peer) return 'for_another'
   if (invitation.used !== null && invitation.used.by !== peer) return 'used'
@@ -160,20 +158,20 @@ function denied(admission: Admission, denial: Denial): AdmissionStep {
   return { admission, writes: [], denial }
 }
 
-const removalWord = 'removed '
+const removalPrefix = 'removed '
 
 /** The note that keeps `peer` out. */
 export function removalNote(peer: PeerId, at: number): Note {
-  return { at, text: `${removalWord}${peer}` }
+  return { at, text: `${removalPrefix}${peer}` }
 }
 
 /** The peer that a note removes; `undefined` for any other note. */
 export function removedBy({ text }: Note): PeerId | undefined {
-  // As the peer that wrote it had parsed it.
-  return text.startsWith(removalWord) && isId(text.slice(removalWord.length)) ? (text.slice(removalWord.length) as PeerId) : undefined
+  // The proposer has validated the id.
+  return text.startsWith(removalPrefix) && isId(text.slice(removalPrefix.length)) ? (text.slice(removalPrefix.length) as PeerId) : undefined
 }
 
-/** Applies a note. @returns `before` itself if the note removes nobody */
+/** Applies a note. @returns `before` itself if the note is not a removal */
 export function notedAdmission(before: Admission, note: Note, index: number): AdmissionStep {
   if (removedBy(note) === undefined) return { admission: before, writes: [], denial: null }
   const removed = new Map(before.removed)
@@ -227,16 +225,14 @@ function rowOf(hash: string): Uint8Array {
   return key(prefix, Buffer.from(hash, 'hex'))
 }
 
-function written({ hash, index, at, expireAt, by, peer, used }: AgreedInvitation): WriteOp {
+function writeOf({ hash, index, at, expireAt, by, peer, used }: AgreedInvitation): WriteOp {
   const value = encode([index, at, expireAt, by, peer, used && [used.by, used.at, used.index]])
   return { type: 'put', key: rowOf(hash), value }
 }
 
-// ---- in an operation ----
-
 const verbs = ['invite', 'revoke', 'admit'] as const
 
-/** A change as fields of an operation, behind its type. */
+/** Encodes a change as the fields that follow the type of an operation. */
 export function fieldsOfChange(change: AdmissionChange): readonly unknown[] {
   const head = [verbs.indexOf(change.verb), Buffer.from(change.hash, 'hex')]
   switch (change.verb) {
@@ -249,7 +245,7 @@ export function fieldsOfChange(change: AdmissionChange): readonly unknown[] {
   }
 }
 
-/** The reverse of `fieldsOfChange`; `undefined` if the fields are no such change. */
+/** The inverse of `fieldsOfChange`; `undefined` if the fields are invalid. */
 export function changeOfFields([number, bytes, ...rest]: readonly unknown[]): AdmissionChange | undefined {
   const verb = typeof number === 'number' ? verbs[number] : undefined
   if (verb === undefined || !(bytes instanceof Uint8Array) || bytes.length !== 32) return undefined

@@ -1,51 +1,49 @@
 /**
- * Rows that were agreed one by one, as changes of the state. Pins become changes as if an operation had made them. The other rows are few, and are
- * stored as they are; what is kept of them in memory is read again.
+ * Converts rows that etcd has committed into changes of the state. A pin's row becomes the change that an operation would have made. The
+ * other rows are few: they are stored as they are, and the in-memory registry is then reloaded.
  */
+
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { usedKey } from './calls.ts'
 import type { PinChange } from './draft.ts'
-import { prefixRange } from './keys.ts'
+import { keyText, prefixRange } from './keys.ts'
 import { pins } from './pin-rows.ts'
 import { decodePin, endsInVersion, recordOf, withVersion } from './record.ts'
 import type { AgreedRow } from './state-machine.ts'
 import type { Range, Row, Rows, WriteOp } from './store.ts'
 
-/** First letters of the agreed rows apart from pins, see `keys.ts`. */
-const calls = 'y'
-const small = 'afiobeh'
+/** Key prefixes of the agreed rows other than pins, see `keys.ts`. */
+const callLetter = 'y'
+const registryLetters = 'afiobeh'
 
-export interface Sorted {
+export interface ClassifiedRows {
   readonly pins: readonly (AgreedRow & { readonly cid: Cid; readonly cidBytes: Uint8Array })[]
   readonly calls: readonly WriteOp[]
-  /** What is kept in memory, too. */
-  readonly small: readonly WriteOp[]
+  /** Rows that are also cached in memory. */
+  readonly registryRows: readonly WriteOp[]
 }
 
 /** @throws Error for a row of a later version */
-export function sorted(rows: readonly AgreedRow[]): Sorted {
-  const found = { pins: [] as Sorted['pins'][number][], calls: [] as WriteOp[], small: [] as WriteOp[] }
+export function classifyRows(rows: readonly AgreedRow[]): ClassifiedRows {
+  const found = { pins: [] as ClassifiedRows['pins'][number][], calls: [] as WriteOp[], registryRows: [] as WriteOp[] }
   for (const row of rows) {
     const { key, value } = row
     const letter = key[1] === 0x2f ? String.fromCharCode(key[0] ?? 0) : ''
     if (letter === pins[0]) {
       const cidBytes = key.subarray(pins.length)
       found.pins.push({ ...row, cidBytes, cid: cidFromBytes(cidBytes) })
-    } else if (letter !== '' && (calls + small).includes(letter)) {
+    } else if (letter !== '' && (callLetter + registryLetters).includes(letter)) {
       const write: WriteOp = value === null ? { type: 'delete', key } : { type: 'put', key, value }
-      if (letter !== calls) found.small.push(write)
+      if (letter !== callLetter) found.registryRows.push(write)
       else found.calls.push(write, ...(value === null ? [] : [{ type: 'put', key: usedKey, value: Buffer.alloc(1) } as const]))
-    } else
-      throw new Error(
-        `the row ${JSON.stringify(Buffer.from(key).toString('latin1'))} is of a kind that this version does not know: upgrade this peer`
-      )
+    } else throw new Error(`the row ${JSON.stringify(keyText(key))} is of a kind that this version does not know: upgrade this peer`)
   }
   return found
 }
 
-/** @param present the pins as they are; the changes go into this map @throws Error for a damaged record */
-export function changesOf(rows: Sorted['pins'], present: Map<Cid, Pin | undefined>): readonly PinChange[] {
+/** @param present the current pins; the changes are applied to this map @throws Error for a damaged record */
+export function changesOf(rows: ClassifiedRows['pins'], present: Map<Cid, Pin | undefined>): readonly PinChange[] {
   return rows.map(({ cid, cidBytes, value, index }) => {
     const before = present.get(cid)
     if (value !== null && !endsInVersion(value)) throw new Error(`the record of pin ${cid} is damaged`)
@@ -56,7 +54,7 @@ export function changesOf(rows: Sorted['pins'], present: Map<Cid, Pin | undefine
   })
 }
 
-/** The pins of one state that another one lacks, some hundred at a time, as they are agreed. */
+/** The pins of one state that another one lacks, a few hundred at a time, as writes of agreed rows. */
 export async function* pinsMissing(
   state: Pick<Rows, 'pages'>,
   other: Pick<Rows, 'getMany'>
@@ -66,14 +64,14 @@ export async function* pinsMissing(
     const missing = page.filter((_, at) => found[at] === undefined)
     if (missing.length === 0) continue
     yield missing.map(([key, value]) => {
-      // The version is that of its row, which will be another one.
+      // The version will be the revision of the new row.
       const pin = { ...decodePin(cidFromBytes(key.subarray(pins.length)), value), version: 0 }
       return { type: 'put', key, value: recordOf(pin).bytes }
     })
   }
 }
 
-/** Rows as they will be after some writes. For ranges of few rows. */
+/** A view of the rows with pending writes applied. Only for small ranges. */
 export class RowsAfter implements Pick<Rows, 'rows'> {
   readonly #rows: Pick<Rows, 'rows'>
   readonly #writes: readonly WriteOp[]
@@ -85,16 +83,12 @@ export class RowsAfter implements Pick<Rows, 'rows'> {
 
   async *rows(range: Range): AsyncIterable<Row> {
     const found = new Map<string, Row>()
-    for await (const row of this.#rows.rows(range)) found.set(nameOf(row[0]), row)
+    for await (const row of this.#rows.rows(range)) found.set(keyText(row[0]), row)
     for (const write of this.#writes) {
       if (Buffer.compare(write.key, range.gte) < 0 || Buffer.compare(write.key, range.lt) >= 0) continue
-      if (write.type === 'put') found.set(nameOf(write.key), [write.key, write.value])
-      else found.delete(nameOf(write.key))
+      if (write.type === 'put') found.set(keyText(write.key), [write.key, write.value])
+      else found.delete(keyText(write.key))
     }
     yield* [...found.values()].sort(([a], [b]) => Buffer.compare(a, b))
   }
-}
-
-function nameOf(key: Uint8Array): string {
-  return Buffer.from(key).toString('latin1')
 }

@@ -1,6 +1,6 @@
 /**
- * What calls with an idempotency key have changed: for each call one row, with a bit for each of its changes. The row is written in the same
- * batch as the changes, so a repeated call, also through another peer, changes nothing twice.
+ * The progress of calls with an idempotency key: one row for each call, with a bit for each of its changes. The row is written in the same
+ * batch as the changes, so a retry, also through another peer, applies nothing twice.
  */
 import { decode, encode } from 'cborg'
 import { key, prefixRange } from './keys.ts'
@@ -12,13 +12,13 @@ export interface CallPart {
   readonly id: Uint8Array
   /** Hash of all changes that the call asks for. */
   readonly body: Uint8Array
-  /** When the call began, in Unix milliseconds, by the clocks of the cluster. */
+  /** When the call began, in Unix milliseconds of cluster time. */
   readonly at: number
-  /** Which of the changes these are, beginning with 0. */
+  /** The indexes of these changes within the call. */
   readonly numbers: readonly number[]
 }
 
-/** A call, as far as it was carried out. */
+/** A call with the bitmap of its applied changes. */
 export interface CallRecord extends Pick<CallPart, 'body' | 'at'> {
   readonly done: Uint8Array
 }
@@ -27,7 +27,7 @@ const prefix = 'y/'
 /** Changes in one call with a key. */
 export const callChangesMax = 50_000
 
-/** The row under the prefix alone says that a key was used before. */
+/** This row, the bare prefix, exists once any idempotency key has been used. */
 export const usedKey = key(prefix)
 
 export function callKey(id: Uint8Array): Uint8Array {
@@ -52,7 +52,6 @@ export function writeCall(id: Uint8Array, { at, body, done }: CallRecord): reado
   ]
 }
 
-/** The row of a call. */
 export function recordRow({ at, body, done }: CallRecord): Uint8Array {
   return encode([at, body, done])
 }
@@ -74,7 +73,7 @@ export function fieldsOfPart(part: CallPart | null): readonly unknown[] | null {
   return part && [part.id, part.body, part.at, [...part.numbers]]
 }
 
-/** The reverse of {@link fieldsOfPart}; `undefined` if the fields are no such part. */
+/** The inverse of {@link fieldsOfPart}; `undefined` if the fields are invalid. */
 export function partOfFields(fields: unknown, changes: number): CallPart | null | undefined {
   if (fields === null) return null
   if (!Array.isArray(fields) || fields.length !== 4) return undefined

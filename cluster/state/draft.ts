@@ -1,10 +1,10 @@
-/**
- * Applies a run of operations to a copy of the pins that they name. Each operation sees what the earlier ones did. Nothing is stored yet.
- */
+/** Applies a batch of operations to an in-memory copy of the state that they touch. Each sees the earlier ones. Nothing is stored yet. */
+
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { type Admission, type AdmissionStep, changedAdmission, notedAdmission } from './admission.ts'
 import { type CallRecord, callKey, isDone, recorded, writeCall } from './calls.ts'
+import { isSameBytes, keyText } from './keys.ts'
 import { changedMachines, type Machines } from './machines.ts'
 import type { Note } from './notes.ts'
 import type { OperationResult, PinOperation } from './operations.ts'
@@ -26,58 +26,36 @@ export interface PinChange {
   readonly index: number
 }
 
+/** The agreed state besides pins and calls. It is small, so all of it is cached in memory. */
+export interface Registry {
+  readonly admission: Admission
+  /** Only with etcd: changes with every change of admission. `null` before the first. */
+  readonly admissionStamp: number | null
+  readonly machines: Machines
+  readonly tokens: Tokens
+  readonly publications: Publications
+}
+
 export class Draft {
   readonly changes: PinChange[] = []
   readonly notes: { readonly index: number; readonly note: Note }[] = []
   readonly skipped: SkippedEntry[] = []
-  /** Rows for {@link admission}. They are written after the notes. */
+  /** Must be written after the notes, because they may delete some. */
   readonly admissionWrites: WriteOp[] = []
-  /** Rows for {@link machines}. */
-  readonly machineWrites: WriteOp[] = []
-  /** Rows for {@link tokens}. */
-  readonly tokenWrites: WriteOp[] = []
+  /** Rows of machines, tokens, publications and calls. */
+  readonly otherWrites: WriteOp[] = []
   /** After the operations so far. */
-  tokens: Tokens
-  /** Rows for {@link publications}. */
-  readonly publicationWrites: WriteOp[] = []
-  /** After the operations so far. */
-  publications: Publications
-  /** What operators have said about machines, after the operations so far. */
-  machines: Machines
-  /** Rows of calls with a key. */
-  readonly callWrites: WriteOp[] = []
+  registry: Registry
+  /** Whether the row of a call was written or deleted. */
+  hasCalls = false
   readonly #calls: Map<string, CallRecord>
   readonly #present: Map<Cid, Pin | undefined>
-  #admission: Admission
 
-  /** @param present every pin that the operations name, as it is stored; the operations change this map */
-  constructor(
-    present: Map<Cid, Pin | undefined>,
-    {
-      admission,
-      machines,
-      tokens,
-      publications = new Map(),
-      calls = new Map()
-    }: {
-      readonly admission: Admission
-      readonly machines: Machines
-      readonly tokens: Tokens
-      readonly publications?: Publications
-      readonly calls?: Map<string, CallRecord>
-    }
-  ) {
+  /** @param present the stored pins that the operations refer to, and `calls` likewise; the operations change both maps */
+  constructor(present: Map<Cid, Pin | undefined>, registry: Registry, calls = new Map<string, CallRecord>()) {
     this.#present = present
-    this.tokens = tokens
-    this.publications = publications
+    this.registry = registry
     this.#calls = calls
-    this.#admission = admission
-    this.machines = machines
-  }
-
-  /** The peers that may become members, after the operations so far. */
-  get admission(): Admission {
-    return this.#admission
   }
 
   apply(operation: PinOperation | Unreadable, index: number): OperationResult {
@@ -90,33 +68,22 @@ export class Draft {
         return this.#merge(operation, index)
       case 'note':
         this.notes.push({ index, note: operation.note })
-        return this.#admit(notedAdmission(this.#admission, operation.note, index))
+        return this.#admit(notedAdmission(this.registry.admission, operation.note, index))
       case 'admission':
-        return this.#admit(changedAdmission(this.#admission, operation.change, index))
-      case 'machine': {
-        const { machines, writes } = changedMachines(this.machines, operation.change)
-        this.machines = machines
-        this.machineWrites.push(...writes)
-        return { status: 'done' }
-      }
-      case 'token': {
-        const { tokens, writes, isDone } = changedTokens(this.tokens, operation.change)
-        this.tokens = tokens
-        this.tokenWrites.push(...writes)
-        return isDone ? { status: 'done' } : { status: 'conflict', version: 0 }
-      }
-      case 'publication': {
-        const { publications, writes, isDone } = changedPublications(this.publications, operation.change)
-        this.publications = publications
-        this.publicationWrites.push(...writes)
-        return isDone ? { status: 'done' } : { status: 'conflict', version: 0 }
-      }
+        return this.#admit(changedAdmission(this.registry.admission, operation.change, index))
+      case 'machine':
+        return this.#update(changedMachines(this.registry.machines, operation.change))
+      case 'token':
+        return this.#update(changedTokens(this.registry.tokens, operation.change))
+      case 'publication':
+        return this.#update(changedPublications(this.registry.publications, operation.change))
       case 'several':
         return this.#several(operation, index)
       case 'forget':
         for (const id of operation.ids) {
-          this.#calls.delete(callName(id))
-          this.callWrites.push({ type: 'delete', key: callKey(id) })
+          this.#calls.delete(keyText(id))
+          this.hasCalls = true
+          this.otherWrites.push({ type: 'delete', key: callKey(id) })
         }
         return { status: 'done' }
       case 'unreadable':
@@ -126,14 +93,10 @@ export class Draft {
   }
 
   #pin({ pin, record, basedOn, quota }: Extract<PinOperation, { type: 'pin' }>, index: number): OperationResult {
-    if (quota !== undefined && (this.tokens.lastPins.get(quota.prefix) ?? 0) !== quota.lastPin)
+    if (quota !== undefined && (this.registry.tokens.lastPins.get(quota.prefix) ?? 0) !== quota.lastPin)
       return { status: 'conflict', version: this.#present.get(pin.cid)?.version ?? 0 }
     const result = this.#change(pin.cid, record ?? recordOf(pin), { basedOn, index })
-    if (quota !== undefined && result.status === 'done') {
-      const { tokens, writes } = pinnedUnder(this.tokens, quota.prefix, index)
-      this.tokens = tokens
-      this.tokenWrites.push(...writes)
-    }
+    if (quota !== undefined && result.status === 'done') this.#update(pinnedUnder(this.registry.tokens, quota.prefix, index))
     return result
   }
 
@@ -148,14 +111,20 @@ export class Draft {
     return { status: 'done' }
   }
 
+  #update({ writes, isDone = true, ...parts }: Partial<Registry> & { writes: readonly WriteOp[]; isDone?: boolean }): OperationResult {
+    this.registry = { ...this.registry, ...parts }
+    this.otherWrites.push(...writes)
+    return isDone ? { status: 'done' } : { status: 'conflict', version: 0 }
+  }
+
   #admit({ admission, writes, denial }: AdmissionStep): OperationResult {
-    this.#admission = admission
+    this.registry = { ...this.registry, admission }
     this.admissionWrites.push(...writes)
     return denial === null ? { status: 'done' } : { status: 'denied', denial }
   }
 
   #several({ operations, call }: Extract<PinOperation, { type: 'several' }>, index: number): OperationResult {
-    const before = call === null ? undefined : this.#calls.get(callName(call.id))
+    const before = call === null ? undefined : this.#calls.get(keyText(call.id))
     if (call && before && !isSameBytes(before.body, call.body)) return { status: 'other_body' }
     const done: number[] = []
     const outcomes = operations.map((operation, at) => {
@@ -167,8 +136,9 @@ export class Draft {
     })
     if (call !== null) {
       const record = recorded(before ?? { at: call.at, body: call.body, done: new Uint8Array() }, done)
-      this.#calls.set(callName(call.id), record)
-      this.callWrites.push(...writeCall(call.id, record))
+      this.#calls.set(keyText(call.id), record)
+      this.hasCalls = true
+      this.otherWrites.push(...writeCall(call.id, record))
     }
     return { status: 'several', outcomes }
   }
@@ -196,16 +166,7 @@ export class Draft {
   }
 }
 
-/** The id of a call as a key of a map. */
-export function callName(id: Uint8Array): string {
-  return Buffer.from(id).toString('latin1')
-}
-
-function isSameBytes(one: Uint8Array, other: Uint8Array): boolean {
-  return Buffer.compare(one, other) === 0
-}
-
 /** Whether the pins are equal but for their versions. */
 function isSame(before: Pin, { bytes }: PinRecord): boolean {
-  return Buffer.compare(recordOf(before).bytes, bytes) === 0
+  return isSameBytes(recordOf(before).bytes, bytes)
 }

@@ -1,10 +1,11 @@
 /**
- * The interface that an engine implements, and the store on top of it. One write is under way at a time, the first error is final, and
- * nothing is called after the close.
+ * The store on top of a storage engine, with group commit. One batch is in flight at a time, the first write error is final, and the engine
+ * is never called after it is closed.
  */
 
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { type DiskFault, diskFaultOf } from '../../src/runtime/disk-fault.ts'
+import { keyText } from './keys.ts'
 import type { Engine, Range, Row, RowsOptions, Store, WriteOp, WriteOptions } from './store.ts'
 
 /** An engine. `batch` is called only after the last one has ended, and nothing is called after `close`. */
@@ -12,7 +13,7 @@ export interface Binding {
   readonly engine: Engine
   /** @returns the values in the order of the keys */
   getMany(keys: readonly Uint8Array[]): Promise<readonly (Uint8Array | undefined)[]>
-  /** Reads one value on this thread. If it is in memory, that takes a hundredth of the time of a call to another thread. */
+  /** Reads one value synchronously. If it is cached, that takes a hundredth of the time of a call to the thread pool. */
   getNow?(key: Uint8Array): Uint8Array | undefined
   batch(ops: readonly WriteOp[], sync: boolean): Promise<void>
   /** Rows as of this call. `limit` -1: all. */
@@ -26,7 +27,7 @@ export interface RowIterator {
   end(): Promise<void>
 }
 
-interface Waiting {
+interface PendingWrite {
   readonly ops: readonly WriteOp[]
   readonly sync: boolean
   readonly canWait: boolean
@@ -34,7 +35,7 @@ interface Waiting {
   readonly reject: (error: unknown) => void
 }
 
-interface Asked {
+interface PendingRead {
   readonly key: Uint8Array
   readonly resolve: (value: Uint8Array | undefined) => void
   readonly reject: (error: unknown) => void
@@ -44,21 +45,18 @@ interface Asked {
 const clearBatch = 2_000
 /** Operations merged into one batch at most. */
 const batchOpsMax = 20_000
-/** Time in ms. A write that can wait does so for this long at most, and only if urgent writes come at least this often. */
-const patienceMs = 20
-/**
- * Reads that the binding works on at a time. A call costs ten times as much as reading a row, so under load further keys share the next
- * call.
- */
+/** A deferrable write waits at most this long for an urgent one, and only if the last urgent write is at most this old. */
+const deferMs = 20
+/** Concurrent read calls. A call costs ten times as much as reading a row, so under load further keys are batched into the next call. */
 const readCallsMax = 2
 /** Keys in one read call. */
 const readKeysMax = 500
-/** Time in ms. A read on this thread that took longer had to wait for the disk, so for a while reads go to other threads. */
+/** A synchronous read that took longer had to wait for the disk, so for `asyncReadsMs` reads go to the thread pool. */
 const slowReadMs = 5
-const slowReadsMs = 1_000
+const asyncReadsMs = 1_000
 
-/** What people can do about each fault of the disk. */
-const ways: Readonly<Record<DiskFault, string>> = {
+/** What an operator can do about each disk fault. */
+const remedies: Readonly<Record<DiskFault, string>> = {
   full: 'Make room on this disk, or raise the quota',
   read_only: 'Most systems do so after a fault of the disk: check it, mount it again for writing, and start this peer',
   broken: 'The disk fails: check or replace it, and start this peer. If its data are lost, let it join as a new one'
@@ -69,19 +67,19 @@ export class GroupCommitStore implements Store {
   readonly #onFailure: (error: ClusterError) => void
   /** Calls into the binding that have not returned. A close waits for them. */
   #calls = 0
-  #returned: (() => void) | undefined
+  #onIdle: (() => void) | undefined
   readonly #iterators = new Set<RowIterator>()
-  #waiting: Waiting[] = []
-  #asked: Asked[] = []
+  #pendingWrites: PendingWrite[] = []
+  #pendingReads: PendingRead[] = []
   #readCalls = 0
   #lastUrgentMs = Number.NEGATIVE_INFINITY
-  /** Writes that can wait and are not in the engine yet, the oldest first. Each is a map from a key, as text, to its last operation. */
+  /** Deferrable writes that are not in the engine yet, the oldest first. Each maps a key, as text, to its last operation. */
   readonly #unwritten: ReadonlyMap<string, WriteOp>[] = []
-  /** The latest write that can wait. */
-  #lastWaiting: Promise<void> | undefined
-  #readsAreSlowUntilMs = Number.NEGATIVE_INFINITY
+  /** The latest deferrable write. */
+  #lastDeferred: Promise<void> | undefined
+  #asyncReadsUntilMs = Number.NEGATIVE_INFINITY
   /** Ends the wait for an urgent write. */
-  #endPatience: (() => void) | undefined
+  #endDeferral: (() => void) | undefined
   #writing: Promise<void> | undefined
   #failure: ClusterError | undefined
   #closing: Promise<void> | undefined
@@ -100,44 +98,44 @@ export class GroupCommitStore implements Store {
     if (this.#failure) throw this.#failure
     this.#requireOpen()
     const { promise, resolve, reject } = Promise.withResolvers<void>()
-    this.#waiting.push({ ops, sync, canWait, resolve, reject })
+    this.#pendingWrites.push({ ops, sync, canWait, resolve, reject })
     if (canWait) {
-      this.#unwritten.push(new Map(ops.map(op => [nameOf(op.key), op])))
-      this.#lastWaiting = promise
+      this.#unwritten.push(new Map(ops.map(op => [keyText(op.key), op])))
+      this.#lastDeferred = promise
     } else {
       this.#lastUrgentMs = performance.now()
-      this.#endPatience?.()
+      this.#endDeferral?.()
     }
     this.#writing ??= this.#drain()
     await promise
   }
 
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {
-    return this.#look(key)
+    return this.#lookup(key)
   }
 
   async getMany(keys: readonly Uint8Array[]): Promise<readonly (Uint8Array | undefined)[]> {
-    const values = keys.map(key => this.#look(key))
+    const values = keys.map(key => this.#lookup(key))
     return values.some(value => value instanceof Promise) ? Promise.all(values) : (values as readonly (Uint8Array | undefined)[])
   }
 
-  /** The value itself if this thread may read it, else a promise. */
-  #look(key: Uint8Array): Uint8Array | undefined | Promise<Uint8Array | undefined> {
+  /** The value itself if it can be read synchronously, else a promise. */
+  #lookup(key: Uint8Array): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     this.#requireOpen()
     const unwritten = this.#unwrittenOf(key)
     if (unwritten) return unwritten.type === 'put' ? unwritten.value : undefined
     const startMs = performance.now()
-    if (this.#binding.getNow && startMs >= this.#readsAreSlowUntilMs) {
+    if (this.#binding.getNow && startMs >= this.#asyncReadsUntilMs) {
       const value = this.#binding.getNow(key)
       const endMs = performance.now()
-      if (endMs - startMs > slowReadMs) this.#readsAreSlowUntilMs = endMs + slowReadsMs
+      if (endMs - startMs > slowReadMs) this.#asyncReadsUntilMs = endMs + asyncReadsMs
       return value
     }
     const { promise, resolve, reject } = Promise.withResolvers<Uint8Array | undefined>()
-    this.#asked.push({ key, resolve, reject })
+    this.#pendingReads.push({ key, resolve, reject })
     if (this.#readCalls < readCallsMax) {
       this.#readCalls++
-      // In a microtask, so that all keys of one turn share the call.
+      // In a microtask, so that all keys requested in this tick share the call.
       queueMicrotask(() => void this.#read())
     }
     return promise
@@ -148,7 +146,7 @@ export class GroupCommitStore implements Store {
   }
 
   async *pages(range: Range, { reverse = false, limit = -1 }: RowsOptions = {}): AsyncIterable<readonly Row[]> {
-    await this.#written()
+    await this.#flushDeferred()
     this.#requireOpen()
     const iterator = this.#binding.iterate(range, { reverse, limit })
     this.#iterators.add(iterator)
@@ -190,10 +188,10 @@ export class GroupCommitStore implements Store {
 
   /** Finishes the writes and calls under way, ends the iterators, then closes the binding. */
   async #close(): Promise<void> {
-    this.#endPatience?.()
+    this.#endDeferral?.()
     await this.#writing
     // Checked again, because a listing that ends meanwhile makes one more call.
-    while (this.#calls > 0) await new Promise<void>(resolve => (this.#returned = resolve))
+    while (this.#calls > 0) await new Promise<void>(resolve => (this.#onIdle = resolve))
     const open = [...this.#iterators]
     this.#iterators.clear()
     await Promise.all(open.map(iterator => iterator.end()))
@@ -201,20 +199,20 @@ export class GroupCommitStore implements Store {
   }
 
   /** Writes the deferred rows, because an iterator sees only what is in the engine. */
-  async #written(): Promise<void> {
+  async #flushDeferred(): Promise<void> {
     if (this.#unwritten.length === 0) return
     this.#lastUrgentMs = Number.NEGATIVE_INFINITY
-    this.#endPatience?.()
-    await this.#lastWaiting
+    this.#endDeferral?.()
+    await this.#lastDeferred
   }
 
   /** Writes until the queue is empty. Never rejects: each caller gets its own error. */
   async #drain(): Promise<void> {
-    // Writes of the same turn go into the first batch.
+    // Writes of the same tick go into the first batch.
     await null
-    while (this.#waiting.length > 0) {
-      if (this.#waiting.every(({ canWait }) => canWait)) await this.#patience()
-      const group = this.#take()
+    while (this.#pendingWrites.length > 0) {
+      if (this.#pendingWrites.every(({ canWait }) => canWait)) await this.#defer()
+      const group = this.#takeBatch()
       const ops = group.flatMap(({ ops }) => ops)
       const sync = group.some(({ sync }) => sync)
       try {
@@ -232,20 +230,20 @@ export class GroupCommitStore implements Store {
 
   #unwrittenOf(key: Uint8Array): WriteOp | undefined {
     if (this.#unwritten.length === 0) return undefined
-    const name = nameOf(key)
+    const name = keyText(key)
     return this.#unwritten.findLast(ops => ops.has(name))?.get(name)
   }
 
-  /** Waits for an urgent write if they come often, because a batch costs more than the rows in it. */
-  #patience(): Promise<void> | undefined {
-    if (performance.now() - this.#lastUrgentMs > patienceMs || this.#closing) return undefined
+  /** If urgent writes are frequent, waits to share a batch with one, because a batch costs more than the rows in it. */
+  #defer(): Promise<void> | undefined {
+    if (performance.now() - this.#lastUrgentMs > deferMs || this.#closing) return undefined
     return new Promise(resolve => {
-      this.#endPatience = () => {
+      this.#endDeferral = () => {
         clearTimeout(timer)
-        this.#endPatience = undefined
+        this.#endDeferral = undefined
         resolve()
       }
-      const timer = setTimeout(this.#endPatience, patienceMs)
+      const timer = setTimeout(this.#endDeferral, deferMs)
     })
   }
 
@@ -253,31 +251,31 @@ export class GroupCommitStore implements Store {
   #fail(error: unknown): void {
     if (this.#failure) return
     const fault = diskFaultOf(error)
-    const way = fault === null ? '' : `. ${ways[fault]}`
-    this.#failure = new ClusterError({ code: 'storage_failed' }, `the store cannot write: ${messageOf(error)}${way}`, { cause: error })
+    const remedy = fault === null ? '' : `. ${remedies[fault]}`
+    this.#failure = new ClusterError({ code: 'storage_failed' }, `the store cannot write: ${messageOf(error)}${remedy}`, { cause: error })
     this.#onFailure(this.#failure)
   }
 
-  #take(): Waiting[] {
+  #takeBatch(): PendingWrite[] {
     let ops = 0
     let end = 0
-    for (const { length } of this.#waiting.map(waiting => waiting.ops)) {
+    for (const { length } of this.#pendingWrites.map(waiting => waiting.ops)) {
       ops += length
       if (ops > batchOpsMax && end > 0) break
       end++
     }
-    return this.#waiting.splice(0, end)
+    return this.#pendingWrites.splice(0, end)
   }
 
   /** Reads until the queue is empty. Never rejects: each caller gets its own error. */
   async #read(): Promise<void> {
-    for (let asked = this.#asked.splice(0, readKeysMax); asked.length > 0; asked = this.#asked.splice(0, readKeysMax)) {
+    for (let reads = this.#pendingReads.splice(0, readKeysMax); reads.length > 0; reads = this.#pendingReads.splice(0, readKeysMax)) {
       try {
         this.#requireOpen()
-        const values = await this.#call(this.#binding.getMany(asked.map(({ key }) => key)))
-        for (const [position, { resolve }] of asked.entries()) resolve(values[position])
+        const values = await this.#call(this.#binding.getMany(reads.map(({ key }) => key)))
+        for (const [position, { resolve }] of reads.entries()) resolve(values[position])
       } catch (error) {
-        for (const { reject } of asked) reject(error)
+        for (const { reject } of reads) reject(error)
       }
     }
     this.#readCalls--
@@ -288,17 +286,13 @@ export class GroupCommitStore implements Store {
     try {
       return await call
     } finally {
-      if (--this.#calls === 0) this.#returned?.()
+      if (--this.#calls === 0) this.#onIdle?.()
     }
   }
 
   #requireOpen(): void {
     if (this.#closing) throw new ClusterError({ code: 'storage_failed' }, 'the store is closed')
   }
-}
-
-function nameOf(key: Uint8Array): string {
-  return buffer(key).toString('latin1')
 }
 
 /** `bytes` as a Buffer: one of the bindings would store a plain Uint8Array as the text of its numbers. */

@@ -91,3 +91,12 @@ export function prefixRange(prefix: string, after?: Uint8Array): Range {
   lt[lt.length - 1] = (lt[lt.length - 1] ?? 0) + 1
   return { gte, lt }
 }
+
+export function isSameBytes(one: Uint8Array, other: Uint8Array): boolean {
+  return Buffer.compare(one, other) === 0
+}
+
+/** Bytes as a key of a `Map`, with one character for each byte. */
+export function keyText(bytes: Uint8Array): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1')
+}

@@ -1,6 +1,6 @@
 /**
- * Checks that a pin can be agreed: every peer must read the same pin back from its bytes, and from an export. `decode(encode(pin))` would
- * prove it, but costs a tenth of the time of an import. These conditions are equivalent, and a test compares the two.
+ * Checks that a pin survives a round trip: every peer must read the same pin back from its bytes, and from an export. `decode(encode(pin))`
+ * would prove it, but costs a tenth of the time of an import. These conditions are equivalent, and a test compares the two.
  */
 import { ClusterError } from '../../src/errors.ts'
 import type { Cid, Pin } from '../../src/types.ts'
@@ -10,7 +10,7 @@ const notText = 'not text that comes back from UTF-8: it has half of a surrogate
 const byteOrderMark = 0xfeff
 
 /** @throws ClusterError `invalid` naming the field */
-export function requireLasting(pin: Pin): void {
+export function requireRoundTrip(pin: Pin): void {
   const { cid, metadata } = pin
   if (!pinTypes.includes(pin.type)) throw invalid('type', 'not one that is known', cid)
   if (!isText(pin.name)) throw invalid('name', notText, cid)

@@ -4,7 +4,7 @@ import { type Binding, buffer } from './engine.ts'
 
 /** Rows fetched in one call. A call costs as much as a hundred rows. */
 const pageRows = 1_000
-/** Bytes after which a call ends. Taking over this many costs the main thread a millisecond. */
+/** Bytes after which a call ends. Copying this many costs the main thread a millisecond. */
 const pageBytes = 128 << 10
 
 /** @param folder made if it is missing */
@@ -12,7 +12,7 @@ export async function openLevelDb(folder: string): Promise<Binding> {
   const options = {
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
-    // Bytes that are written to a table at once. Each table is merged with all tables below it, so fewer and larger ones cost less.
+    // The size of the memtable. Each flushed table is compacted with all tables below it, so fewer and larger ones cost less.
     writeBufferSize: 8 << 20,
     cacheSize: 2 << 20,
     // Open tables are mapped into memory, and their pages count as memory of this process. This allows 64 tables of 1 MiB; both are the

@@ -1,4 +1,4 @@
-/** Lists of pins by name and by time. They follow the secondary keys, so only the pins asked for are read. */
+/** Lists of pins by name and by time. They scan the secondary indexes, so only the requested pins are read. */
 
 import { invalid } from '../../src/errors.ts'
 import { cidBytes } from '../../src/text/codec.ts'
@@ -10,30 +10,30 @@ import type { Range, Rows } from './store.ts'
 /** Pins read at a time. */
 const pageMax = 100
 
-/** Whether the filter needs a secondary key. Otherwise the pins are listed by CID. */
+/** Whether the filter needs a secondary index. Otherwise the pins are listed by CID. */
 export function isOrdered({ name, namePrefix, after, before, order }: PinFilter): boolean {
-  return [name, namePrefix, after, before, order].some(wish => wish !== undefined)
+  return [name, namePrefix, after, before, order].some(option => option !== undefined)
 }
 
 /**
- * The pins that fit the filter, in its order. The keys are as of one moment. A pin that has changed since is shown as it is now, if it
- * still fits.
+ * The pins that match the filter, in its order. The index is read from one snapshot. A pin that has changed since is returned in its
+ * current form, if it still matches.
  *
  * @throws ClusterError `invalid` if the filter contradicts itself
  */
 export async function* listed(rows: Rows, filter: PinFilter): AsyncGenerator<Pin, void, undefined> {
-  const { range, cidOf } = pathOf(filter)
+  const { range, cidOf } = indexScanOf(filter)
   let page: Cid[] = []
   for await (const [row] of rows.rows(range, { reverse: filter.order === 'newest' })) {
     page.push(cidOf(row))
     if (page.length < pageMax) continue
-    yield* await fitting(rows, page, filter)
+    yield* await matchingPins(rows, page, filter)
     page = []
   }
-  yield* await fitting(rows, page, filter)
+  yield* await matchingPins(rows, page, filter)
 }
 
-function pathOf(filter: PinFilter): { readonly range: Range; readonly cidOf: (row: Uint8Array) => Cid } {
+function indexScanOf(filter: PinFilter): { readonly range: Range; readonly cidOf: (row: Uint8Array) => Cid } {
   const { name, namePrefix, order } = filter
   if (name !== undefined && namePrefix !== undefined) throw invalid('ask for a name or for the beginning of one, not for both')
   if (namePrefix !== undefined && order !== undefined) throw invalid('pins by the beginning of their names come in the order of names')
@@ -43,7 +43,7 @@ function pathOf(filter: PinFilter): { readonly range: Range; readonly cidOf: (ro
   return { range: byTime(filter), cidOf: cidOfTimeKey }
 }
 
-async function fitting(rows: Rows, cids: readonly Cid[], filter: PinFilter): Promise<Pin[]> {
+async function matchingPins(rows: Rows, cids: readonly Cid[], filter: PinFilter): Promise<Pin[]> {
   const values = await Promise.all(cids.map(cid => rows.get(pinKey(cidBytes(cid)))))
   return values.flatMap((value, position) => {
     const cid = cids[position]

@@ -1,6 +1,6 @@
 /**
- * What operators have said about machines, agreed by the cluster. A cordoned machine gets no new pins, a drained one gives its pins away,
- * and the pins of one in maintenance are not moved because it is away.
+ * The agreed cordon, drain and maintenance settings. A cordoned machine gets no new pins, a drained one hands its pins over, and the pins
+ * of one in maintenance are not moved while it is down.
  */
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
@@ -10,13 +10,13 @@ import type { Rows, WriteOp } from './store.ts'
 
 export interface Machine {
   readonly duty: Exclude<MachineDuty, 'full'>
-  /** Unix milliseconds, by the clocks of the cluster. `null`: until an operator changes it. */
+  /** Unix milliseconds of cluster time. `null`: until an operator changes it. */
   readonly until: number | null
 }
 
 export type Machines = ReadonlyMap<PeerId, Machine>
 
-/** `machine: null` takes the earlier word back. */
+/** `machine: null` clears the setting. */
 export interface MachineChange {
   readonly peer: PeerId
   readonly machine: Machine | null
@@ -58,12 +58,12 @@ export async function readMachines(rows: Pick<Rows, 'rows'>): Promise<Machines> 
   return machines
 }
 
-/** A change as fields of an operation, behind its type. */
+/** Encodes a change as the fields that follow the type of an operation. */
 export function fieldsOfMachine({ peer, machine }: MachineChange): readonly unknown[] {
   return [peer, ...(machine === null ? [null, null] : fieldsOf(machine))]
 }
 
-/** The reverse of `fieldsOfMachine`; `undefined` if the fields are no such change. */
+/** The inverse of `fieldsOfMachine`; `undefined` if the fields are invalid. */
 export function machineOfFields([id, duty, until, ...more]: readonly unknown[]): MachineChange | undefined {
   // The proposer has checked that it is a peer id. Not checked again: libraries may come to disagree about that, and all versions must
   // agree.

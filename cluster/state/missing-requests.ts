@@ -1,6 +1,6 @@
 /**
- * Makes the rows of requests that an older version left out: it applied pins with requests, but did not know these rows. This takes one
- * walk over all pins, in the background, after the start or after a snapshot came from such a peer.
+ * Backfills the request index after an older version applied pins without maintaining it. This takes one background scan of all pins, after
+ * the start or after a snapshot from such a peer.
  */
 
 import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
@@ -19,8 +19,8 @@ export interface MissingRequestsParts {
   readonly pinset: Pick<Pinset, 'lacksRequestRows' | 'addedRequestRows'>
 }
 
-/** Part of the metadata of each pin that has a request. Pins without it need not be decoded, which saves most of the time. */
-const sign = 'pinsvc/'
+/** Occurs in the record of each pin that has a request. Other pins need not be decoded, which saves most of the time. */
+const marker = 'pinsvc/'
 
 export async function addMissingRequests({ store, state, pinset }: MissingRequestsParts, stop: AbortSignal): Promise<void> {
   const slicer = new TimeSlicer()
@@ -31,11 +31,11 @@ export async function addMissingRequests({ store, state, pinset }: MissingReques
       if (stop.aborted) return
       if (state.current !== space) break
       const writes = page.flatMap(([row, value]): readonly WriteOp[] => {
-        if (!Buffer.from(value.buffer, value.byteOffset, value.length).includes(sign)) return []
+        if (!Buffer.from(value.buffer, value.byteOffset, value.length).includes(marker)) return []
         const cidBytes = row.subarray(pins.length)
         return requestWrites({ cidBytes, before: undefined, after: decodePin(cidFromBytes(cidBytes), value) })
       })
-      // Pins that were changed meanwhile have their rows already. A row too many does no harm: it is only a hint.
+      // Pins that were changed meanwhile have their rows already. A stale row does no harm: it is only a hint.
       if (writes.length > 0) await store.write(space.writes(writes), { sync: false })
     }
     if (state.current === space) pinset.addedRequestRows()

@@ -26,15 +26,15 @@ export interface StoreSettings {
 export async function openStore(folder: string, settings: StoreSettings): Promise<Store> {
   try {
     await mkdir(folder, { recursive: true, mode: 0o700 })
-    const made = await madeBy(folder)
-    if (made !== undefined && settings.engine !== 'auto' && settings.engine !== made) {
-      const way = 'set it back, or start with an empty folder and join again'
-      throw cannotStart(`the store in ${folder} is made by ${made}, but the configuration asks for ${settings.engine}: ${way}`)
+    const existing = await engineOf(folder)
+    if (existing !== undefined && settings.engine !== 'auto' && settings.engine !== existing) {
+      const remedy = 'set it back, or start with an empty folder and join again'
+      throw cannotStart(`the store in ${folder} is made by ${existing}, but the configuration asks for ${settings.engine}: ${remedy}`)
     }
-    const choice = await choose(made ?? settings.engine, settings)
+    const choice = await choose(existing ?? settings.engine, settings)
     const within = join(folder, choice.engine)
     const binding = choice.engine === 'rocksdb' ? await openRocksDb(within, choice.path) : await openLevelDb(within)
-    if (made === undefined) await writeFile(join(folder, 'engine'), `${choice.engine}\n`, { mode: 0o600 })
+    if (existing === undefined) await writeFile(join(folder, 'engine'), `${choice.engine}\n`, { mode: 0o600 })
     settings.log?.debug({ folder, engine: choice.engine }, 'store opened')
     return new GroupCommitStore(binding, settings)
   } catch (error) {
@@ -43,8 +43,8 @@ export async function openStore(folder: string, settings: StoreSettings): Promis
   }
 }
 
-/** The engine of an existing folder. If the file `engine` is lost, the other files tell: a second, empty store would be far worse. */
-async function madeBy(folder: string): Promise<Engine | undefined> {
+/** The engine of an existing folder. If the file `engine` is lost, the other files decide: a second, empty store would be far worse. */
+async function engineOf(folder: string): Promise<Engine | undefined> {
   const file = join(folder, 'engine')
   const text = (await optional(readFile(file, 'utf8')))?.trim() ?? ''
   if (text === 'rocksdb' || text === 'leveldb') return text
@@ -77,7 +77,7 @@ async function optional<T>(answer: Promise<T>): Promise<T | undefined> {
   }
 }
 
-/** The engines give no error codes: LevelDB wraps the reason in "Database failed to open", and both use the words of the C library. */
+/** The engines give no error codes: LevelDB wraps the reason in "Database failed to open", and both use the messages of the C library. */
 const reasons: readonly (readonly [RegExp, string])[] = [
   [/EACCES|EPERM|permission denied|not permitted/i, 'this user may not write there'],
   [/EROFS|read-only/i, 'the file system is read-only'],
@@ -94,7 +94,7 @@ const reasons: readonly (readonly [RegExp, string])[] = [
 
 function reason(error: unknown, folder: string): string {
   const cause = error instanceof Error && error.cause !== undefined ? error.cause : error
-  // The folder may have any name, also "blocks".
+  // The path is removed, because it could match a pattern, as "blocks" matches /lock/.
   const text = messageOf(cause).replaceAll(folder, '')
   return reasons.find(([pattern]) => pattern.test(text))?.[1] ?? reasonOfWrite(cause, {})
 }

@@ -1,7 +1,7 @@
 /**
- * The operations in the log that change the state, and their results. Each operation on a pin names the version that it is based on. If
- * the pin was changed meanwhile, the operation does nothing and says so, and the proposer decides anew: it computes allocations before
- * the entry is in the log, and two clients may pin one CID at once.
+ * The operations in the log that change the state, and their results. Operations on a pin are compare-and-set: if the pin is no longer at
+ * the version that they are based on, they report a conflict, and the proposer retries. This is needed because allocations are computed
+ * before the entry is in the log, and two clients may pin one CID at once.
  */
 import { decode, encode } from 'cborg'
 import { ClusterError } from '../../src/errors.ts'
@@ -9,7 +9,7 @@ import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { type AdmissionChange, changeOfFields, type Denial, denials, fieldsOfChange } from './admission.ts'
 import { type CallPart, fieldsOfPart, isHash, partOfFields } from './calls.ts'
-import { requireLasting, requireWhole } from './lasting.ts'
+import { requireRoundTrip, requireWhole } from './lasting.ts'
 import { fieldsOfMachine, type MachineChange, machineOfFields } from './machines.ts'
 import type { Note } from './notes.ts'
 import { fieldsOfPublication, type PublicationChange, publicationOfFields } from './publications.ts'
@@ -23,8 +23,8 @@ export type Existing = 'replace' | 'keep'
 
 export type PinOperation =
   /**
-   * Sets a pin. `pin.version` is ignored, because the index of the entry becomes the version. `record`: the encoded pin, if it is at
-   * hand. With a `quota`, only if it still holds; this may be proposed only if every member has the feature `tokens`.
+   * Sets a pin. `pin.version` is ignored, because the index of the entry becomes the version. `record` caches the encoded pin. With a
+   * `quota`, it is applied only if that is still current; this may be proposed only if every member has the feature `tokens`.
    */
   | { readonly type: 'pin'; readonly pin: Pin; readonly basedOn: number; readonly record?: PinRecord; readonly quota?: Quota }
   | { readonly type: 'unpin'; readonly cid: Cid; readonly basedOn: number }
@@ -40,8 +40,8 @@ export type PinOperation =
   /** May be proposed only if every member has the feature `tokens`. */
   | { readonly type: 'token'; readonly change: TokenChange }
   /**
-   * Many changes in one entry, each with its own outcome. What the call has done before is left out. May be proposed only if every member has the
-   * feature `changes`, as the next one.
+   * Many changes in one entry, each with its own outcome. Changes that the call has already applied are skipped. This and `forget` may be
+   * proposed only if every member has the feature `changes`.
    */
   | { readonly type: 'several'; readonly operations: readonly SingleChange[]; readonly call: CallPart | null }
   /** Removes the records of old calls. */
@@ -71,7 +71,7 @@ export type OperationResult =
   | { readonly status: 'conflict'; readonly version: number }
   | ({ readonly status: 'merged' } & Merged)
   | { readonly status: 'several'; readonly outcomes: readonly SingleOutcome[] }
-  /** The key of the call belongs to a call with other changes. Nothing was changed. */
+  /** The idempotency key belongs to a call with other changes. Nothing was changed. */
   | { readonly status: 'other_body' }
   /** Nothing was changed. */
   | { readonly status: 'denied'; readonly denial: Denial }
@@ -83,7 +83,7 @@ export type OperationResult =
  * @throws ClusterError `invalid` naming the field
  */
 export function encodeOperation(op: PinOperation): Uint8Array {
-  requireLastingOperation(op)
+  requireOperationRoundTrip(op)
   const data = bytesOf(op)
   if (data.length > operationBytesMax) {
     const largest = op.type === 'merge' && op.records.length > 1 ? 'pins' : 'a pin'
@@ -92,19 +92,19 @@ export function encodeOperation(op: PinOperation): Uint8Array {
   return data
 }
 
-function requireLastingOperation(op: PinOperation): void {
+function requireOperationRoundTrip(op: PinOperation): void {
   switch (op.type) {
     case 'pin':
-      requireLasting(op.pin)
+      requireRoundTrip(op.pin)
       if (op.quota !== undefined && !isQuota(op.quota)) throw new ClusterError({ code: 'invalid' }, 'a limit needs a prefix')
       return requireWhole(op.basedOn, 'version', op.pin.cid)
     case 'unpin':
       return requireWhole(op.basedOn, 'version', op.cid)
     case 'merge':
-      for (const { pin } of op.records) requireLasting(pin)
+      for (const { pin } of op.records) requireRoundTrip(pin)
       return
     case 'several':
-      for (const operation of op.operations) requireLastingOperation(operation)
+      for (const operation of op.operations) requireOperationRoundTrip(operation)
       return
     case 'forget':
       return
@@ -217,7 +217,7 @@ function operationOf(data: Uint8Array): PinOperation {
   throw new Error('not the fields of an operation')
 }
 
-/** @returns `undefined` if these are no fields of a pin */
+/** @returns `undefined` if the fields are invalid */
 function pinOf(cid: unknown, rest: readonly unknown[]): Extract<PinOperation, { readonly type: 'pin' }> | undefined {
   const [bytes, basedOn] = rest
   if (!(cid instanceof Uint8Array && bytes instanceof Uint8Array) || rest.length !== 2 || !Number.isSafeInteger(basedOn)) return undefined
@@ -232,7 +232,7 @@ function singleChangeOf(bytes: unknown): SingleChange | undefined {
   return operation?.type === 'pin' || operation?.type === 'unpin' ? operation : undefined
 }
 
-/** The list has a CID and a record by turns. `undefined` if it has not. */
+/** The list alternates between CIDs and records. `undefined` if it does not. */
 function decodeRecords(list: unknown): PinRecord[] | undefined {
   if (!Array.isArray(list) || list.length % 2 !== 0) return undefined
   const records: PinRecord[] = []
@@ -247,7 +247,7 @@ function decodeRecords(list: unknown): PinRecord[] | undefined {
   return records
 }
 
-/** One result, shared by all operations that were done. Nobody may change it. */
+/** Shared by all successful operations, so it must not be modified. */
 const doneBytes = encode([0])
 const skippedBytes = encode([3])
 

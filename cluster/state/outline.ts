@@ -1,6 +1,6 @@
 /**
- * Reads what a list shows of a pin from the bytes of its record. To decode the whole record would take ten times as long. It knows the
- * layout of `record.ts`; if it does not recognise something, the caller decodes the record.
+ * Reads the name, type and depth of a pin directly from the CBOR of its record, ten times faster than decoding it. It depends on the layout
+ * of `record.ts`; for anything unexpected, the caller falls back to decoding.
  */
 import type { PinOutline } from '../../src/pin-page.ts'
 

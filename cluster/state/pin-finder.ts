@@ -1,29 +1,31 @@
 /**
- * Pages of the pins that meet some criteria, by time or by name. A page begins behind a place: the key of a pin in the list by time or by
- * name. Other pins may come, go or move meanwhile, and the place stays where it is.
+ * Pages of the pins that meet some criteria, by time or by name. The cursor of a page is a key of the time or name index, so it stays valid
+ * while other pins are added, removed or renamed.
  *
- * If few pins match, the index in memory names them, and they are read one by one. If many do, or the index is not ready yet, the list is
- * walked until the page is full, or the time is over.
+ * If few pins match, the in-memory search index gives their positions, and they are read one by one. If many do, or that index is not
+ * ready, the index on disk is scanned until the page is full or the time budget is spent.
  */
+
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
+import { isSameBytes } from './keys.ts'
 import {
   byNamePrefix,
   byTime,
   cidOfNameKey,
   cidOfTimeKey,
   isNamePlace,
-  type Place,
+  keyPrefixOf,
+  type Position,
   pinKey,
-  placeIn,
   placeOf,
-  startOfPlace
+  positionOfKey
 } from './pin-rows.ts'
 import type { Pinset } from './pinset.ts'
 import { decodePin } from './record.ts'
 import type { SearchIndex } from './search-index.ts'
-import { type Criteria, type Nearest, placeOrder } from './search-run.ts'
+import { type Criteria, type Nearest, positionOrder } from './search-run.ts'
 import { folded } from './search-text.ts'
 import type { Range, Rows } from './store.ts'
 
@@ -31,7 +33,7 @@ export interface PageOptions extends Abortable {
   readonly isByName: boolean
   readonly isReverse: boolean
   readonly limit: number
-  /** The page begins behind it. */
+  /** The index key after which the page begins. */
   readonly place: Uint8Array | null
 }
 
@@ -42,26 +44,26 @@ export interface Page {
 }
 
 export interface CountedPage extends Page {
-  /** Number of all pins that match, also before and behind this page. `null` if it is not known. */
+  /** Number of matching pins on all pages. `null` if it is not known. */
   readonly total: number | null
 }
 
 export interface PinFinderParts {
   readonly state: Pick<Rows, 'getMany' | 'pages'>
   readonly pinset: Pick<Pinset, 'count'>
-  readonly index: Pick<SearchIndex, 'find' | 'isReady' | 'knows' | 'nearest' | 'prepare'>
+  readonly index: Pick<SearchIndex, 'find' | 'isReady' | 'isCached' | 'nearest' | 'prepare'>
 }
 
 export interface PinFinderSettings {
-  /** Time for a walk. It ends with the rows that were read until then. */
-  readonly walkMs: number
-  /** The same if the index can tell where the next pins are. */
-  readonly shortWalkMs: number
-  /** Rows that a walk with criteria reads at a time. */
-  readonly walkStep: number
+  /** Time budget of a scan. */
+  readonly scanMs: number
+  /** The budget if the search index can find the rest of the page. */
+  readonly shortScanMs: number
+  /** Rows that a filtered scan reads at a time. */
+  readonly scanStep: number
 }
 
-const defaults: PinFinderSettings = { walkMs: 150, shortWalkMs: 15, walkStep: 500 }
+const defaults: PinFinderSettings = { scanMs: 150, shortScanMs: 15, scanStep: 500 }
 /** The first search after a start waits this long for the index, which is enough for some ten thousand pins. */
 const indexMs = 300
 /** If more pins have the same name and time, they are not read for a single hit. */
@@ -78,33 +80,34 @@ export class PinFinder {
 
   async page(criteria: Criteria, options: PageOptions): Promise<CountedPage> {
     const { pinset, index } = this.#parts
-    const { walkMs, shortWalkMs } = this.#settings
+    const { scanMs, shortScanMs } = this.#settings
     if (isEmpty(criteria)) {
       void index.prepare()
-      return { ...(await this.#walked(criteria, options, walkMs)), total: pinset.count }
+      return { ...(await this.#scanPage(criteria, options, scanMs)), total: pinset.count }
     }
-    // In a common case the first rows fill the page. If not, a new search looks for the page on its way, so that it passes over all pins once.
-    const walked = index.isReady && !index.knows(criteria, options) ? await this.#walked(criteria, options, shortWalkMs) : undefined
-    const wish = walked && restOf(walked, options)
-    const search = (await index.find(criteria, options, wish)) ?? (await this.#findLate(criteria, options))
+    // If matches are common, a short scan fills the page. If not, the new search also collects the rest of the page, so that it passes over
+    // all pins only once.
+    const scanned = index.isReady && !index.isCached(criteria, options) ? await this.#scanPage(criteria, options, shortScanMs) : undefined
+    const wanted = scanned && restOf(scanned, options)
+    const search = (await index.find(criteria, options, wanted)) ?? (await this.#findAfterBuild(criteria, options))
     const { hits = null, total = null } = search ?? {}
-    if (walked !== undefined && wish === undefined) return { ...walked, total }
+    if (scanned !== undefined && wanted === undefined) return { ...scanned, total }
     const page = hits === null ? undefined : await this.#read(hits, criteria, { ...options, isWhole: true })
     if (page !== undefined) return { ...page, total }
-    const begun = walked ?? (await this.#walked(criteria, options, search === undefined ? walkMs : shortWalkMs))
+    const begun = scanned ?? (await this.#scanPage(criteria, options, search === undefined ? scanMs : shortScanMs))
     return { ...(search === undefined ? begun : await this.#completed(begun, criteria, options, search.nearest)), total }
   }
 
-  /** Adds the pins that the index names. @param known their places, if a search has just found them */
-  async #completed(begun: Page, criteria: Criteria, options: PageOptions, known: readonly Place[] | null): Promise<Page> {
-    const wish = restOf(begun, options)
-    if (wish === undefined) return begun
-    const near = known ?? (await this.#parts.index.nearest(criteria, wish))
-    const rest = await this.#read(near, criteria, { ...options, limit: wish.limit - 1, place: begun.next, isWhole: false })
+  /** Fills the page with pins from the search index. @param known their positions, if a search has just found them */
+  async #completed(begun: Page, criteria: Criteria, options: PageOptions, known: readonly Position[] | null): Promise<Page> {
+    const wanted = restOf(begun, options)
+    if (wanted === undefined) return begun
+    const near = known ?? (await this.#parts.index.nearest(criteria, wanted))
+    const rest = await this.#read(near, criteria, { ...options, limit: wanted.limit - 1, place: begun.next, isWhole: false })
     return rest === undefined ? begun : { pins: [...begun.pins, ...rest.pins], next: rest.next }
   }
 
-  async #findLate(criteria: Criteria, options: PageOptions): ReturnType<SearchIndex['find']> {
+  async #findAfterBuild(criteria: Criteria, options: PageOptions): ReturnType<SearchIndex['find']> {
     const { index } = this.#parts
     const late = Promise.withResolvers<void>()
     const timer = setTimeout(late.resolve, indexMs)
@@ -113,11 +116,11 @@ export class PinFinder {
     return index.find(criteria, options)
   }
 
-  async #walked(criteria: Criteria, options: PageOptions, forMs: number): Promise<Page> {
+  async #scanPage(criteria: Criteria, options: PageOptions, forMs: number): Promise<Page> {
     const { isByName, place, limit } = options
-    if (!isByName || criteria.isNameless) return this.#walk(criteria, { ...options, isByName: false }, forMs)
+    if (!isByName || criteria.isNameless) return this.#scan(criteria, { ...options, isByName: false }, forMs)
     if (place !== null && !isNamePlace(place)) return this.#nameless(criteria, options)
-    const { pins, next } = await this.#walk(criteria, options, forMs)
+    const { pins, next } = await this.#scan(criteria, options, forMs)
     if (next !== null) return { pins, next }
     const left = limit - pins.length
     const rest = await this.#nameless(criteria, { ...options, place: null, limit: Math.max(1, left) })
@@ -134,23 +137,23 @@ export class PinFinder {
     return this.page({ ...criteria, isNameless: true }, { ...options, isByName: false })
   }
 
-  async #walk(criteria: Criteria, { isByName, isReverse, limit, place, signal }: PageOptions, forMs: number): Promise<Page> {
+  async #scan(criteria: Criteria, { isByName, isReverse, limit, place, signal }: PageOptions, forMs: number): Promise<Page> {
     const { state } = this.#parts
     const endMs = performance.now() + forMs
     const whole = isByName ? byNamePrefix('') : byTime(criteria)
     const cidOf = isByName ? cidOfNameKey : cidOfTimeKey
-    // One more than fits on the page shows whether another one follows.
-    const step = isEmpty(criteria) ? limit + 1 : this.#settings.walkStep
+    // One extra row shows whether another page follows.
+    const step = isEmpty(criteria) ? limit + 1 : this.#settings.scanStep
     const pins: Pin[] = []
     for (let last = place; ; ) {
       signal?.throwIfAborted()
-      const rows = await firstRows(state, behind(whole, last, isReverse), { reverse: isReverse, limit: step })
+      const rows = await firstRows(state, rangeAfter(whole, last, isReverse), { reverse: isReverse, limit: step })
       const found = await this.#pins(rows.map(cidOf))
       for (const [at, row] of rows.entries()) {
         const pin = found[at]
         last = row
-        // A pin that was changed meanwhile has another place now.
-        if (pin === undefined || !meets(pin, criteria) || !isSame(placeOf(pin, cidBytes(pin.cid), isByName), row)) continue
+        // A pin that was changed meanwhile has another key now.
+        if (pin === undefined || !meets(pin, criteria) || !isSameBytes(placeOf(pin, cidBytes(pin.cid), isByName), row)) continue
         pins.push(pin)
         if (pins.length === limit) return { pins, next: at === rows.length - 1 && rows.length < step ? null : row }
       }
@@ -159,25 +162,23 @@ export class PinFinder {
     }
   }
 
-  /**
-   * The page from places that the index has named. `isWhole`: no other pins match. `undefined` if too many pins have the same place.
-   */
+  /** Reads a page at the positions in `hits`. `isWhole`: no other pins match. `undefined` if too many pins share one position. */
   async #read(
-    hits: readonly Place[],
+    hits: readonly Position[],
     criteria: Criteria,
     { isByName, isReverse, limit, place, isWhole, signal }: PageOptions & { readonly isWhole: boolean }
   ): Promise<Page | undefined> {
-    const order = placeOrder({ isByName, isReverse })
-    const from = place && placeIn(place)
+    const order = positionOrder({ isByName, isReverse })
+    const from = place && positionOfKey(place)
     const waiting = hits.filter(hit => from === null || order(hit, from) >= 0).sort(order)
     const pins: { readonly pin: Pin; readonly place: Uint8Array }[] = []
     let end = place
     for (let at = 0; at < waiting.length && pins.length <= limit; ) {
       signal?.throwIfAborted()
-      const some: Place[] = []
-      // Pins with the same place are read together, because only their CIDs tell which comes first.
-      for (let last: Place | undefined; at < waiting.length; at++) {
-        const hit = waiting[at] as Place // below the length
+      const some: Position[] = []
+      // Pins at the same position are read together, because only their CIDs order them.
+      for (let last: Position | undefined; at < waiting.length; at++) {
+        const hit = waiting[at] as Position // below the length
         const isSame = last !== undefined && order(hit, last) === 0
         if (!isSame && some.length > limit - pins.length) break
         if (!isSame) some.push(hit)
@@ -188,24 +189,24 @@ export class PinFinder {
       const found = (await this.#pins([...new Set(cids.flatMap(some => some ?? []))])).flatMap(pin => {
         if (pin === undefined || !meets(pin, criteria)) return []
         const own = placeOf(pin, cidBytes(pin.cid), isByName)
-        const isBehind = place === null || compare(own, place, isReverse) > 0
-        // A pin that was changed meanwhile has another place now, where it is found, too.
-        return isBehind && some.some(hit => order(hit, placeIn(own)) === 0) ? [{ pin, place: own }] : []
+        const isAfterCursor = place === null || compare(own, place, isReverse) > 0
+        // A pin that was changed meanwhile is skipped here, and found at its new position.
+        return isAfterCursor && some.some(hit => order(hit, positionOfKey(own)) === 0) ? [{ pin, place: own }] : []
       })
       pins.push(...found.sort((one, other) => compare(one.place, other.place, isReverse)))
-      const start = startOfPlace(some.at(-1) as Place) // there is one in each round
+      const start = keyPrefixOf(some.at(-1) as Position) // there is one in each round
       end = isReverse ? start : Buffer.concat([start, last])
     }
-    const shown = pins.slice(0, limit)
-    const next = pins.length > limit ? shown.at(-1)?.place : isWhole || waiting.length === 0 ? null : end
-    return { pins: shown.map(({ pin }) => pin), next: next ?? null }
+    const page = pins.slice(0, limit)
+    const next = pins.length > limit ? page.at(-1)?.place : isWhole || waiting.length === 0 ? null : end
+    return { pins: page.map(({ pin }) => pin), next: next ?? null }
   }
 
   /** `null` if there are too many. */
-  async #cidsAt(place: Place): Promise<readonly Cid[] | null> {
-    const start = startOfPlace(place)
+  async #cidsAt(position: Position): Promise<readonly Cid[] | null> {
+    const start = keyPrefixOf(position)
     const rows = await firstRows(this.#parts.state, { gte: start, lt: Buffer.concat([start, last]) }, { reverse: false, limit: sameMax })
-    return rows.length === sameMax ? null : rows.map(place.name === '' ? cidOfTimeKey : cidOfNameKey)
+    return rows.length === sameMax ? null : rows.map(position.name === '' ? cidOfTimeKey : cidOfNameKey)
   }
 
   async #pins(cids: readonly Cid[]): Promise<readonly (Pin | undefined)[]> {
@@ -218,7 +219,7 @@ export class PinFinder {
 }
 
 const zero = new Uint8Array(1)
-/** Behind every CID. */
+/** Sorts after every CID. */
 const last = new Uint8Array([0xff])
 
 export function isEmpty(criteria: Criteria): boolean {
@@ -236,10 +237,10 @@ export function meets(pin: Pin, { part, isNameless, metadata, peer, after, befor
   )
 }
 
-/** What is missing on a page; `undefined` if it is full, or the last one. One more pin shows whether another page follows. */
+/** What a page still needs; `undefined` if it is full, or the last one. One extra pin shows whether another page follows. */
 function restOf({ pins, next }: Page, { isByName, isReverse, limit }: PageOptions): Nearest | undefined {
   if (next === null || pins.length === limit) return undefined
-  return { isByName, isReverse, from: placeIn(next), limit: limit - pins.length + 1 }
+  return { isByName, isReverse, from: positionOfKey(next), limit: limit - pins.length + 1 }
 }
 
 /** The order of the pages: pins with a name are in front of those without one, in both directions. */
@@ -248,7 +249,7 @@ export function compare(one: Uint8Array, other: Uint8Array, isReverse: boolean):
   return isReverse && one[0] === other[0] ? -order : one[0] === other[0] ? order : isNamePlace(one) ? -1 : 1
 }
 
-function behind(range: Range, place: Uint8Array | null, isReverse: boolean): Range {
+function rangeAfter(range: Range, place: Uint8Array | null, isReverse: boolean): Range {
   if (place === null) return range
   if (isReverse) return { gte: range.gte, lt: Buffer.compare(place, range.lt) < 0 ? place : range.lt }
   const gte = Buffer.concat([place, zero])
@@ -264,8 +265,4 @@ async function firstRows(
   if (Buffer.compare(range.gte, range.lt) >= 0) return keys
   for await (const rows of state.pages(range, options)) for (const [row] of rows) keys.push(row)
   return keys
-}
-
-function isSame(one: Uint8Array, other: Uint8Array): boolean {
-  return Buffer.compare(one, other) === 0
 }

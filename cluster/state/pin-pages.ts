@@ -1,7 +1,7 @@
 /**
- * All pins as pages, for lists of names. Reading a row costs ten times as much as writing its line, mostly for taking it over from the
- * engine. So the pages of a list are kept in memory if they fit, and are updated with every change. A page itself never changes: a list
- * that is under way keeps the pages that it began with.
+ * A cache of all pins as packed pages, for `pin/ls`. Reading a row from the engine costs ten times as much as writing its line, so the
+ * pages of a list are cached if they fit, and updated with every change. Pages are copy-on-write: a running list keeps those that it began
+ * with.
  */
 
 import { outlineOf, PageWriter, PinCursor, type PinPage, pageBytes } from '../../src/pin-page.ts'
@@ -14,47 +14,44 @@ import { decodePin } from './record.ts'
 import { type Spaces, spaceNameBytes } from './spaces.ts'
 
 export interface PinPagesSettings {
-  /** Bytes of pages that are kept between two lists. If the pinset is larger, each list reads it anew. */
-  readonly keptBytesMax: number
+  /** Size limit of the cache. If the pinset is larger, each list reads the store. */
+  readonly cacheBytesMax: number
   /** After this many changes without a list, the pages are dropped. */
   readonly unreadChangesMax: number
-  /** If more changes than this happen during a list, its pages are not kept. */
-  readonly meanwhileMax: number
-  /**
-   * Lists that read from memory at a time. Each may hold old pages as long as its client does not read on. Further lists read from the
-   * store.
-   */
+  /** If more changes than this happen while the cache is being filled, the attempt is abandoned. */
+  readonly changesDuringFillMax: number
+  /** Concurrent lists from the cache. Each retains old pages while its client is stalled, so further lists read from the store. */
   readonly readersMax: number
 }
 
 type Change = Pick<PinChange, 'cid' | 'after'>
 
-/** The pages that a running list has read so far. */
-interface Reading {
+/** An attempt to fill the cache: the pages that a running list has read so far. */
+interface Fill {
   readonly pages: PinPage[]
   bytes: number
-  /** Changes since the moment that the list shows. */
+  /** Changes since the snapshot that the list reads. */
   readonly changes: Change[]
-  /** Number of its pages when another list began. */
-  seen: number
+  /** Number of its pages when another list last began. */
+  pagesAtLastCheck: number
 }
 
 /** Position of the CID in the key of a pin in the store. */
 const cidStart = spaceNameBytes + pins.length
 /** The bytes are enough for about 200,000 pins without a name. */
-const defaults: PinPagesSettings = { keptBytesMax: 8 << 20, unreadChangesMax: 20_000, meanwhileMax: 10_000, readersMax: 8 }
+const defaults: PinPagesSettings = { cacheBytesMax: 8 << 20, unreadChangesMax: 20_000, changesDuringFillMax: 10_000, readersMax: 8 }
 
 export class PinPages {
-  readonly #state: Pick<Spaces, 'uncut'>
+  readonly #state: Pick<Spaces, 'prefixedPages'>
   readonly #settings: PinPagesSettings
-  #kept: readonly PinPage[] | null = null
-  #keptBytes = 0
+  #cache: readonly PinPage[] | null = null
+  #cacheBytes = 0
   #unreadChanges = 0
   #readers = 0
-  /** The list whose pages may be kept. */
-  #reading: Reading | null = null
+  /** The list that is filling the cache. */
+  #fill: Fill | null = null
 
-  constructor({ state }: { state: Pick<Spaces, 'uncut'> }, settings: Partial<PinPagesSettings> = {}) {
+  constructor({ state }: { state: Pick<Spaces, 'prefixedPages'> }, settings: Partial<PinPagesSettings> = {}) {
     this.#state = state
     this.#settings = { ...defaults, ...settings }
   }
@@ -62,31 +59,31 @@ export class PinPages {
   /** All pins as of one moment, in the order of CID bytes. */
   async *read(): AsyncGenerator<PinPage, void, undefined> {
     this.#unreadChanges = 0
-    if (this.#kept === null) yield* this.#readAnew()
-    else if (this.#readers < this.#settings.readersMax) yield* this.#readKept(this.#kept)
+    if (this.#cache === null) yield* this.#readAndFill()
+    else if (this.#readers < this.#settings.readersMax) yield* this.#readCached(this.#cache)
     else yield* this.#stored()
   }
 
   /** Call it with every batch of changes, in order, once reads of the store see them. */
-  follow(changes: readonly Change[]): void {
-    const { meanwhileMax, unreadChangesMax } = this.#settings
-    if (this.#reading !== null) {
-      if (this.#reading.changes.length + changes.length > meanwhileMax) this.#giveUp()
-      else this.#reading.changes.push(...changes)
+  apply(changes: readonly Change[]): void {
+    const { changesDuringFillMax, unreadChangesMax } = this.#settings
+    if (this.#fill !== null) {
+      if (this.#fill.changes.length + changes.length > changesDuringFillMax) this.#abandonFill()
+      else this.#fill.changes.push(...changes)
     }
-    if (this.#kept === null) return
+    if (this.#cache === null) return
     this.#unreadChanges += changes.length
-    if (this.#unreadChanges > unreadChangesMax) this.#kept = null
-    else this.#kept = this.#changed(this.#kept, changes)
+    if (this.#unreadChanges > unreadChangesMax) this.#cache = null
+    else this.#cache = this.#changed(this.#cache, changes)
   }
 
-  /** Drops the pages, because another state has taken the place of this one. */
+  /** Drops the cache, because a snapshot has replaced the state. */
   forget(): void {
-    this.#kept = null
-    this.#giveUp()
+    this.#cache = null
+    this.#abandonFill()
   }
 
-  async *#readKept(pages: readonly PinPage[]): AsyncGenerator<PinPage, void, undefined> {
+  async *#readCached(pages: readonly PinPage[]): AsyncGenerator<PinPage, void, undefined> {
     this.#readers++
     try {
       yield* pages
@@ -95,23 +92,23 @@ export class PinPages {
     }
   }
 
-  async *#readAnew(): AsyncGenerator<PinPage, void, undefined> {
+  async *#readAndFill(): AsyncGenerator<PinPage, void, undefined> {
     // Before the first read, so that no change is missed.
-    const reading = this.#begin()
+    const fill = this.#begin()
     try {
       for await (const page of this.#stored()) {
-        if (this.#reading === reading) this.#keep(reading, page)
+        if (this.#fill === fill) this.#append(fill, page)
         yield page
       }
-      if (this.#reading === reading) this.#finish(reading)
+      if (this.#fill === fill) this.#finish(fill)
     } finally {
-      if (this.#reading === reading) this.#reading = null
+      if (this.#fill === fill) this.#fill = null
     }
   }
 
   async *#stored(): AsyncGenerator<PinPage, void, undefined> {
     const writer = new PageWriter()
-    for await (const rows of this.#state.uncut(prefixRange(pins))) {
+    for await (const rows of this.#state.prefixedPages(prefixRange(pins))) {
       for (const [row, value] of rows) {
         writer.add(row, cidStart, outlineOfRecord(value) ?? outlineOf(decodePin(cidFromBytes(row.subarray(cidStart)), value)))
         if (writer.isFull) yield writer.take()
@@ -120,32 +117,32 @@ export class PinPages {
     if (!writer.isEmpty) yield writer.take()
   }
 
-  /** A reading that made no progress between two new ones is dropped: its client has stopped reading, and others wait. */
-  #begin(): Reading {
-    const reading: Reading = { pages: [], bytes: 0, changes: [], seen: -1 }
-    const before = this.#reading
-    const hasStopped = before !== null && before.seen === before.pages.length
-    if (hasStopped) this.#giveUp()
-    else if (before !== null) before.seen = before.pages.length
-    this.#reading ??= reading
-    return reading
+  /** A fill that made no progress between the starts of two other lists is abandoned: its client has stalled. */
+  #begin(): Fill {
+    const fill: Fill = { pages: [], bytes: 0, changes: [], pagesAtLastCheck: -1 }
+    const before = this.#fill
+    const hasStalled = before !== null && before.pagesAtLastCheck === before.pages.length
+    if (hasStalled) this.#abandonFill()
+    else if (before !== null) before.pagesAtLastCheck = before.pages.length
+    this.#fill ??= fill
+    return fill
   }
 
-  #keep(reading: Reading, page: PinPage): void {
-    reading.pages.push(page)
-    reading.bytes += page.length
-    if (reading.bytes > this.#settings.keptBytesMax) this.#giveUp()
+  #append(fill: Fill, page: PinPage): void {
+    fill.pages.push(page)
+    fill.bytes += page.length
+    if (fill.bytes > this.#settings.cacheBytesMax) this.#abandonFill()
   }
 
-  /** Stops keeping the pages of the running list. The list itself goes on. */
-  #giveUp(): void {
-    for (const held of [this.#reading?.pages, this.#reading?.changes]) held?.splice(0)
-    this.#reading = null
+  /** Stops filling the cache. The list itself continues. */
+  #abandonFill(): void {
+    for (const held of [this.#fill?.pages, this.#fill?.changes]) held?.splice(0)
+    this.#fill = null
   }
 
-  #finish({ pages, bytes, changes }: Reading): void {
-    this.#keptBytes = bytes
-    this.#kept = this.#changed(pages, changes)
+  #finish({ pages, bytes, changes }: Fill): void {
+    this.#cacheBytes = bytes
+    this.#cache = this.#changed(pages, changes)
   }
 
   /** The pages with `changes`; `null` if they have become too large. */
@@ -154,19 +151,19 @@ export class PinPages {
     const writer = new PageWriter()
     for (const { cid, after } of changes) {
       const bytes = cidBytes(cid)
-      const at = placeOf(pages, bytes)
+      const at = pageIndexOf(pages, bytes)
       const page = pages[at]
-      const news = changedPage(writer, page, { cid: bytes, after })
-      pages.splice(at, 1, ...news)
-      for (const { length } of news) this.#keptBytes += length
-      this.#keptBytes -= page?.length ?? 0
+      const replacement = changedPage(writer, page, { cid: bytes, after })
+      pages.splice(at, 1, ...replacement)
+      for (const { length } of replacement) this.#cacheBytes += length
+      this.#cacheBytes -= page?.length ?? 0
     }
-    return this.#keptBytes > this.#settings.keptBytesMax ? null : pages
+    return this.#cacheBytes > this.#settings.cacheBytesMax ? null : pages
   }
 }
 
-/** Position of the page that `cid` belongs to. */
-function placeOf(pages: readonly PinPage[], cid: Uint8Array): number {
+/** Index of the page that `cid` belongs to. */
+function pageIndexOf(pages: readonly PinPage[], cid: Uint8Array): number {
   let low = 0
   let high = pages.length
   while (high - low > 1) {
@@ -201,7 +198,7 @@ function changedPage(
 
 const nowhere = { start: 0, end: 0 }
 
-/** The bytes of the pin in the page, or the place where it belongs. */
+/** The byte range of the pin in the page, or an empty range where it would be inserted. */
 function spanOf(page: PinPage, cid: Uint8Array): { readonly start: number; readonly end: number } {
   for (const cursor = new PinCursor(page); cursor.next(); ) {
     const order = cursor.compare(cid)

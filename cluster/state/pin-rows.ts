@@ -1,6 +1,6 @@
 /**
- * The rows of a pin: its record by CID, and secondary keys, so that lists in another order need no scan. All of them change in the same
- * batch. Their layout is part of the format of the folder (`consensus/log/storage.ts`): if a key changes, the format does.
+ * The rows of a pin: its record by CID, and secondary indexes by time, name and expiry. All of them change in the same batch. Their layout
+ * is part of the folder format (`consensus/log/storage.ts`): if a key changes, the format does.
  */
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
@@ -16,7 +16,7 @@ export const expiries = 'x/'
 const times = 'd/'
 /** Prefix of the names: the first bytes of a name, 0, the time as above, CID bytes. The value is not used. */
 const names = 'n/'
-/** Longer names are cut in the key. The pin itself tells them apart. */
+/** Longer names are truncated in the key. Readers compare the full name in the pin. */
 const nameBytesMax = 200
 /**
  * The value of rows that consist of a key only. Not empty: classic-level 3.0.0 copies an empty value into memory that it never frees
@@ -47,42 +47,41 @@ export function secondaryKeys({ name, timestamp, expireAt }: Pin, cid: Uint8Arra
   return keys
 }
 
-/** The key of a pin in the list by name or, if it has none or `isByName` is false, in the list by time. */
+/** The key of a pin in the name index or, if it has no name or `isByName` is false, in the time index. */
 export function placeOf({ name, timestamp }: Pick<Pin, 'name' | 'timestamp'>, cid: Uint8Array, isByName: boolean): Uint8Array {
   const byTime = timeKey(times, timestamp, cid)
   return isByName && name !== '' ? nameKey(name, byTime) : byTime
 }
 
-/** What the keys of pins begin with that have the same name and time: their {@link placeOf} without the CID. */
-export interface Place {
-  /** The name as in the key, with one character for each byte. Empty in the list by time. */
+/** A position in the name or time index: an {@link indexKeyOf} without the CID. Several pins can share one. */
+export interface Position {
+  /** The name as in the key, with one character for each byte. Empty in the time index. */
   readonly name: string
   readonly time: number
 }
 
 /** @param name in UTF-8, with one character for each byte */
-export function nameInPlace(name: string): string {
+export function nameInKey(name: string): string {
   const isUsual = name.length <= nameBytesMax && !name.includes('\0') && !name.includes('\x01')
   return isUsual ? name : Buffer.from(nameBytes(Buffer.from(name, 'latin1').toString())).toString('latin1')
 }
 
-export function startOfPlace({ name, time }: Place): Uint8Array {
+export function keyPrefixOf({ name, time }: Position): Uint8Array {
   return name === '' ? timeKey(times, time) : join(Buffer.from(`${names}${name}\0`, 'latin1'), timeKey('', time))
 }
 
-/** @param row a key of the list by name or by time */
-export function placeIn(row: Uint8Array): Place {
+/** @param row a key of the name or time index */
+export function positionOfKey(row: Uint8Array): Position {
   const end = isNamePlace(row) ? row.indexOf(0, names.length) : names.length
   const name = Buffer.from(row.subarray(names.length, end)).toString('latin1')
   return { name, time: numberOf('', row.subarray(name === '' ? end : end + 1)) }
 }
 
-/** Whether this key is of the list by name. */
-export function isNamePlace(place: Uint8Array): boolean {
-  return place[0] === names.charCodeAt(0)
+export function isNamePlace(row: Uint8Array): boolean {
+  return row[0] === names.charCodeAt(0)
 }
 
-/** @param byTime the key of the same pin by time. Behind their prefixes, both keys end alike */
+/** @param byTime the pin's key in the time index; both keys end with the same time and CID */
 function nameKey(name: string, byTime: Uint8Array): Uint8Array {
   const text = nameBytes(name)
   const row = Buffer.allocUnsafe(names.length + text.length + 1 + byTime.length - times.length)

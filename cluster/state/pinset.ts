@@ -13,14 +13,13 @@ import type { Requested, RequestFilter } from '../../src/pin-requests.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin, PinFilter, StateExport } from '../../src/types.ts'
-import { type Admission, nobody, readAdmission } from './admission.ts'
-import { changesOf, pinsMissing, RowsAfter, sorted } from './agreed-rows.ts'
+import { type Admission, emptyAdmission, readAdmission } from './admission.ts'
+import { changesOf, classifyRows, pinsMissing, RowsAfter } from './agreed-rows.ts'
 import { type CallRecord, callKey, callsBefore, decodeCall, usedKey } from './calls.ts'
-import { callName, Draft, type PinChange } from './draft.ts'
-import { key, numberKey, numberOf, prefixRange } from './keys.ts'
+import { Draft, type PinChange, type Registry } from './draft.ts'
+import { isSameBytes, key, keyText, numberKey, numberOf, prefixRange } from './keys.ts'
 import { fits, isOrdered, listed } from './listing.ts'
 import { type Machines, readMachines } from './machines.ts'
-import { Marks } from './marks.ts'
 import { writeNote } from './notes.ts'
 import { decodeOperation, encodeResult, type OperationResult, type PinOperation } from './operations.ts'
 import { PinPages } from './pin-pages.ts'
@@ -28,17 +27,28 @@ import { cidOfTimeKey, expiries, pinKey, pins, writesFor } from './pin-rows.ts'
 import { agreedWrites, guardsOf } from './plan.ts'
 import { type Publications, readPublications } from './publications.ts'
 import { decodePin } from './record.ts'
-import { cidsUnder, type PlaceUnder, requested, requestWrites } from './request-rows.ts'
-import { describeSkipped, followSkipped, readSkipped, type SkippedEntry, writeSkipped } from './skipped.ts'
+import { cidsUnder, type NameIndexEntry, requested, requestWrites } from './request-rows.ts'
+import { describeSkipped, readSkipped, type SkippedEntry, skippedAfter, writeSkipped } from './skipped.ts'
 import type { Space, Spaces } from './spaces.ts'
 import type { AgreedRow, Applied, Operation, Plan, RowMachine, StateMachine, Step } from './state-machine.ts'
 import type { Rows } from './store.ts'
-import { changed, countKey, emptySummary, hashKey, hashText, readSummary, type Summary, summaryOf, writeSummary } from './summary.ts'
+import {
+  changed,
+  countKey,
+  emptySummary,
+  HashHistory,
+  hashKey,
+  hashText,
+  readSummary,
+  type Summary,
+  summaryOf,
+  writeSummary
+} from './summary.ts'
 import { noTokens, readTokens, type Tokens } from './tokens.ts'
 import type { Unreadable } from './unreadable.ts'
 import { Watchers } from './watchers.ts'
 
-/** Recently read pins that are kept in memory: a change is applied soon after its proposer has read the same pin. */
+/** Size of the cache of recently read pins: a change is applied soon after its proposer has read the same pin. */
 const recentMax = 512
 
 export class Pinset implements StateMachine, RowMachine {
@@ -47,29 +57,25 @@ export class Pinset implements StateMachine, RowMachine {
   /** Pins as they are stored. `null`: there is none. A promise: it is being read. */
   #recent = new Recent<Cid, Pin | null | Promise<Pin | undefined>>(recentMax)
   readonly #replacedListeners = new Set<() => void>()
-  readonly #expectants = new Set<(pin: Pin) => void>()
+  readonly #expectedListeners = new Set<(pin: Pin) => void>()
   readonly #watchers = new Watchers<Cid>()
-  readonly #marks = new Marks()
+  readonly #hashHistory = new HashHistory()
   readonly #pages: PinPages
   #summary = emptySummary
   #hasCalls = false
   #skipped: readonly SkippedEntry[] = []
-  #admission = nobody
-  #machines: Machines = new Map()
-  #tokens = noTokens
-  #admissionStamp: number | null = null
-  #publications: Publications = new Map()
+  #registry: Registry = { admission: emptyAdmission, admissionStamp: null, machines: new Map(), tokens: noTokens, publications: new Map() }
   /** Index of the latest skipped entry that was in the state when this peer started. */
-  #oldSkipped = 0
+  #lastSkippedAtStart = 0
 
-  constructor({ state }: { readonly state: Rows & Pick<Spaces, 'uncut'> }) {
+  constructor({ state }: { readonly state: Rows & Pick<Spaces, 'prefixedPages'> }) {
     this.#state = state
     this.#pages = new PinPages({ state })
   }
 
-  /** Reads the summary of the pins, and the other small parts of the state. Call it once, before anything is applied. */
+  /** Loads the in-memory parts of the state. Call it once, before anything is applied. */
   async start(): Promise<void> {
-    this.#become(await readFound(this.#state))
+    this.#setCached(await readCachedState(this.#state))
   }
 
   /** Number of agreed pins. */
@@ -89,27 +95,27 @@ export class Pinset implements StateMachine, RowMachine {
 
   /** The hash after everything up to `index` was applied; `undefined` if that is too long ago. This peer must have applied `index`. */
   hashAt(index: number): string | undefined {
-    const hash = this.#marks.at(index)
+    const hash = this.#hashHistory.at(index)
     return hash === undefined ? undefined : hashText(hash)
   }
 
   /** The peers that may become members. */
   get admission(): Admission {
-    return this.#admission
+    return this.#registry.admission
   }
 
-  /** What operators have said about machines. Other machines are not in the map. */
+  /** Cordoned and drained members, and those in maintenance. Others are not in the map. */
   get machines(): Machines {
-    return this.#machines
+    return this.#registry.machines
   }
 
   get tokens(): Tokens {
-    return this.#tokens
+    return this.#registry.tokens
   }
 
   /** Published pinsets, with their secret keys. */
   get publications(): Publications {
-    return this.#publications
+    return this.#registry.publications
   }
 
   /** Whether a call with an idempotency key was ever agreed. */
@@ -128,14 +134,14 @@ export class Pinset implements StateMachine, RowMachine {
     return callsBefore(this.#state, at)
   }
 
-  /** Skipped entries that are not settled, the oldest first. */
+  /** Skipped entries that are not resolved, the oldest first. */
   get skipped(): readonly SkippedEntry[] {
     return this.#skipped
   }
 
   get problems(): readonly string[] {
-    // An entry that names no pin cannot be settled. It is reported until the next start.
-    return this.#skipped.filter(({ index, cids }) => cids.size > 0 || index > this.#oldSkipped).map(describeSkipped)
+    // An entry that names no pin cannot be resolved. It is reported until the next start.
+    return this.#skipped.filter(({ index, cids }) => cids.size > 0 || index > this.#lastSkippedAtStart).map(describeSkipped)
   }
 
   async get(cid: Cid): Promise<Pin | undefined> {
@@ -154,28 +160,28 @@ export class Pinset implements StateMachine, RowMachine {
     }
   }
 
-  /** All pins as of one moment, in the order of CID bytes. `after`: only those behind this CID, to continue a list. */
+  /** All pins from one snapshot, in the order of CID bytes. `after`: only those after this CID, to continue a list. */
   async *list({ after }: { after?: Cid | undefined } = {}): AsyncIterable<Pin> {
     for await (const rows of this.#state.pages(prefixRange(pins, after && cidBytes(after)))) {
       for (const [row, value] of rows) yield decodePin(cidFromBytes(row.subarray(pins.length)), value)
     }
   }
 
-  /** As {@link list}, but only what a list of names shows of each pin. */
+  /** As {@link list}, but packed into pages, with only CID, kind and name. */
   pages(): AsyncIterable<PinPage> {
     return this.#pages.read()
   }
 
   /** As {@link list}, with the index of the last change that is included. */
   async cut(): Promise<StateExport> {
-    // The summary lies in front of the pins, so one iterator reads both, as of the same moment.
+    // The summary sorts before the pins, so one iterator reads both from the same snapshot.
     const rows = this.#state.rows({ gte: countKey, lt: prefixRange(pins).lt })[Symbol.asyncIterator]()
     let count: Uint8Array | undefined
     let hash: Uint8Array | undefined
     let next = await rows.next()
     for (; !next.done && !startsWith(next.value[0], pins); next = await rows.next()) {
-      if (isSame(next.value[0], countKey)) count = next.value[1]
-      else if (isSame(next.value[0], hashKey)) hash = next.value[1]
+      if (isSameBytes(next.value[0], countKey)) count = next.value[1]
+      else if (isSameBytes(next.value[0], hashKey)) hash = next.value[1]
     }
     const listed = async function* (): AsyncIterable<Pin> {
       try {
@@ -199,17 +205,17 @@ export class Pinset implements StateMachine, RowMachine {
     }
   }
 
-  /** Requests of the pinning service, the latest first. @throws ClusterError `not_ready` until their rows are there */
+  /** Requests of the pinning service, the latest first. @throws ClusterError `not_ready` until their index is complete */
   async *requested(filter: RequestFilter): AsyncIterable<Requested> {
     this.#requireRequestRows()
     yield* requested(this.#state, filter)
   }
 
   /**
-   * Where to find the pins and requests whose names begin with `prefix`. A place is a hint: the pin may have changed.
+   * Index entries of the pins and requests whose names begin with `prefix`. An entry is a hint: the pin may have changed.
    * @throws ClusterError `not_ready` as {@link requested}
    */
-  async *under(prefix: string): AsyncIterable<PlaceUnder> {
+  async *under(prefix: string): AsyncIterable<NameIndexEntry> {
     this.#requireRequestRows()
     yield* cidsUnder(this.#state, prefix)
   }
@@ -222,15 +228,12 @@ export class Pinset implements StateMachine, RowMachine {
     )
   }
 
-  /**
-   * Whether an older version has made changes without the rows of requests. Then they have to be made, and {@link addedRequestRows} has
-   * to be called.
-   */
+  /** Whether an older version has left the request index incomplete. Call {@link addedRequestRows} after the backfill. */
   get lacksRequestRows(): boolean {
     return !this.#summary.hasRequestRows
   }
 
-  /** Marks the rows of requests as complete: in memory now, and in the store with the next change. */
+  /** Marks the request index as complete: in memory now, and in the store with the next change. */
   addedRequestRows(): void {
     this.#summary = { ...this.#summary, hasRequestRows: true }
   }
@@ -247,10 +250,10 @@ export class Pinset implements StateMachine, RowMachine {
     return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
   }
 
-  /** Called with a pin that the peers begin to agree on. It may never be agreed. Must neither throw nor wait. */
+  /** Called with a pin that was proposed. It may never be committed. Must neither throw nor wait. */
   onExpected(listener: (pin: Pin) => void): Disposable {
-    this.#expectants.add(listener)
-    return { [Symbol.dispose]: () => this.#expectants.delete(listener) }
+    this.#expectedListeners.add(listener)
+    return { [Symbol.dispose]: () => this.#expectedListeners.delete(listener) }
   }
 
   /** Called when a snapshot has replaced the state: every pin may have changed. Must neither throw nor wait. */
@@ -264,14 +267,14 @@ export class Pinset implements StateMachine, RowMachine {
     return this.#watchers.watch(cid, watcher)
   }
 
-  /** The result that an operation would have now. Changes nothing. */
+  /** A dry run: the result that an operation would have now. */
   async tried(data: Uint8Array): Promise<OperationResult> {
     const operation = decodeOperation(data)
-    return new Draft(await this.#load(namedBy(operation)), this.#agreed).apply(operation, 0)
+    return new Draft(await this.#load(pinRefsOf(operation)), this.#registry).apply(operation, 0)
   }
 
   expect(data: Uint8Array): void {
-    if (this.#expectants.size === 0) return
+    if (this.#expectedListeners.size === 0) return
     let operation: PinOperation | Unreadable
     try {
       operation = decodeOperation(data)
@@ -279,31 +282,26 @@ export class Pinset implements StateMachine, RowMachine {
       // Only a later version knows it. That matters once it is agreed, and `apply` says so.
       return
     }
-    if (operation.type === 'pin') for (const listener of this.#expectants) listener(operation.pin)
+    if (operation.type === 'pin') for (const listener of this.#expectedListeners) listener(operation.pin)
   }
 
   async apply(operations: readonly Operation[]): Promise<Applied> {
     const decoded = operations.map(({ index, data }) => ({ index, operation: decodeOperation(data) }))
-    const agreed = {
-      ...this.#agreed,
-      calls: await this.#loadCalls(decoded.map(({ operation }) => operation))
-    }
-    const draft = new Draft(await this.#load(decoded.flatMap(({ operation }) => namedBy(operation))), agreed)
+    const calls = await this.#loadCalls(decoded.map(({ operation }) => operation))
+    const registry = this.#registry
+    const draft = new Draft(await this.#load(decoded.flatMap(({ operation }) => pinRefsOf(operation))), registry, calls)
     const results = decoded.map(({ index, operation }) => encodeResult(draft.apply(operation, index)))
-    const { changes, notes, admission } = draft
-    const skipped = followSkipped(this.#skipped, draft.skipped, changes)
+    const { changes, notes } = draft
+    const skipped = skippedAfter(this.#skipped, draft.skipped, changes)
     const writes = [
       ...changes.flatMap(writesFor),
       ...changes.flatMap(requestWrites),
       ...notes.map(writeNote),
       ...draft.admissionWrites,
-      ...draft.machineWrites,
-      ...draft.tokenWrites,
-      ...draft.publicationWrites,
-      ...draft.callWrites,
+      ...draft.otherWrites,
       ...writeSkipped(this.#skipped, skipped)
     ]
-    const summaries = summed(this.#summary, changes)
+    const summaries = summariesAfter(this.#summary, changes)
     const last = summaries.at(-1)
     if (last !== undefined) writes.push(...writeSummary(last))
     return {
@@ -312,11 +310,8 @@ export class Pinset implements StateMachine, RowMachine {
       skipped: draft.skipped,
       committed: () => {
         this.#skipped = skipped
-        this.#admission = admission
-        this.#machines = draft.machines
-        this.#tokens = draft.tokens
-        this.#publications = draft.publications
-        this.#hasCalls ||= draft.callWrites.length > 0
+        this.#registry = draft.registry
+        this.#hasCalls ||= draft.hasCalls
         this.#committed(changes, summaries)
       }
     }
@@ -326,31 +321,31 @@ export class Pinset implements StateMachine, RowMachine {
     const operation = decodeOperation(data)
     if (operation.type === 'unreadable') throw new Error(`a change that was made here cannot be read: ${operation.cause}`)
     const calls = await this.#loadCalls([operation])
-    const present = await this.#load(namedBy(operation))
-    // No `await` from here on: what is kept in memory must be what the plan names.
+    const present = await this.#load(pinRefsOf(operation))
+    // No `await` from here on: the guards must describe the in-memory state that the draft reads.
     const pins = new Map([...present].map(([cid, pin]) => [cid, { bytes: cidBytes(cid), pin }]))
-    const basis = {
-      pins,
-      tokens: this.#tokens,
-      publications: this.#publications,
-      calls: new Map(calls),
-      admissionStamp: this.#admissionStamp
-    }
-    const draft = new Draft(present, { ...this.#agreed, calls })
+    const basis = { pins, registry: this.#registry, calls: new Map(calls) }
+    const draft = new Draft(present, this.#registry, calls)
     const result = encodeResult(draft.apply(operation, index))
     return { guards: guardsOf(operation, basis), writes: agreedWrites(draft, index), result }
   }
 
   async follow(rows: readonly AgreedRow[]): Promise<Step> {
-    const { pins, calls, small } = sorted(rows)
+    const { pins, calls, registryRows } = classifyRows(rows)
     const changes = changesOf(pins, await this.#load(pins.map(({ cid, cidBytes }) => ({ cid, bytes: cidBytes }))))
-    const found = small.length === 0 ? undefined : await readSmall(new RowsAfter(this.#state, small))
-    const summaries = summed(this.#summary, changes)
+    const registry = registryRows.length === 0 ? undefined : await readRegistry(new RowsAfter(this.#state, registryRows))
+    const summaries = summariesAfter(this.#summary, changes)
     const last = summaries.at(-1)
     return {
-      writes: [...changes.flatMap(writesFor), ...changes.flatMap(requestWrites), ...calls, ...small, ...(last ? writeSummary(last) : [])],
+      writes: [
+        ...changes.flatMap(writesFor),
+        ...changes.flatMap(requestWrites),
+        ...calls,
+        ...registryRows,
+        ...(last ? writeSummary(last) : [])
+      ],
       committed: () => {
-        if (found !== undefined) this.#takeSmall(found)
+        if (registry !== undefined) this.#registry = registry
         this.#hasCalls ||= calls.length > 0
         this.#committed(changes, summaries)
       }
@@ -366,10 +361,10 @@ export class Pinset implements StateMachine, RowMachine {
   }
 
   async adopt(state: Rows): Promise<() => void> {
-    const found = await readFound(state)
+    const cached = await readCachedState(state)
     return () => {
-      this.#become(found)
-      // A new map: reads that are under way find that theirs is outdated.
+      this.#setCached(cached)
+      // A new map, so that reads in flight do not cache outdated pins.
       this.#recent = new Recent(recentMax)
       this.#pages.forget()
       for (const listener of this.#replacedListeners) listener()
@@ -377,25 +372,13 @@ export class Pinset implements StateMachine, RowMachine {
     }
   }
 
-  get #agreed() {
-    return { admission: this.#admission, machines: this.#machines, tokens: this.#tokens, publications: this.#publications }
-  }
-
-  #takeSmall({ admission, admissionStamp, machines, tokens, publications }: Small): void {
-    this.#publications = publications
-    this.#admission = admission
-    this.#admissionStamp = admissionStamp
-    this.#machines = machines
-    this.#tokens = tokens
-  }
-
-  #become({ summary, skipped, hasCalls, ...small }: Found): void {
-    this.#takeSmall(small)
+  #setCached({ summary, skipped, hasCalls, registry }: CachedState): void {
+    this.#registry = registry
     this.#hasCalls = hasCalls
     this.#skipped = skipped
-    this.#oldSkipped = skipped.at(-1)?.index ?? 0
+    this.#lastSkippedAtStart = skipped.at(-1)?.index ?? 0
     this.#summary = summary
-    this.#marks.reset(summary)
+    this.#hashHistory.reset(summary)
   }
 
   async #read(cid: Cid): Promise<Pin | undefined> {
@@ -404,15 +387,14 @@ export class Pinset implements StateMachine, RowMachine {
   }
 
   #committed(changes: readonly PinChange[], summaries: readonly Summary[]): void {
-    for (const summary of summaries) this.#marks.add(summary)
-    // The missing rows may have been added since the changes were made.
+    for (const summary of summaries) this.#hashHistory.add(summary)
+    // The backfill of the request index may have finished since the summaries were computed.
     const { hasRequestRows } = this.#summary
     this.#summary = { ...(summaries.at(-1) ?? this.#summary), hasRequestRows }
-    // Only pins that are in the map already are updated. Otherwise an import, or changes of other peers, would drive out the recently read
-    // ones.
+    // Only cached pins are updated. Otherwise an import, or changes from other peers, would evict the recently read ones.
     for (const { cid, after } of changes) if (this.#recent.get(cid) !== undefined) this.#recent.set(cid, after ?? null)
     if (changes.length === 0) return
-    this.#pages.follow(changes)
+    this.#pages.apply(changes)
     for (const listener of this.#listeners) listener(changes)
     for (const { cid } of changes) this.#watchers.notify(cid)
   }
@@ -421,27 +403,24 @@ export class Pinset implements StateMachine, RowMachine {
     const calls = new Map<string, CallRecord>()
     for (const operation of operations) {
       const id = operation.type === 'several' ? operation.call?.id : undefined
-      const record = id && !calls.has(callName(id)) ? await this.call(id) : undefined
-      if (id && record) calls.set(callName(id), record)
+      const record = id && !calls.has(keyText(id)) ? await this.call(id) : undefined
+      if (id && record) calls.set(keyText(id), record)
     }
     return calls
   }
 
-  /**
-   * The pins that the operations name, as they are now. The operations then change this copy, so that later ones see what earlier ones
-   * did.
-   */
-  async #load(named: readonly Named[]): Promise<Map<Cid, Pin | undefined>> {
+  /** The current pins that operations refer to, in a map that a draft may change. */
+  async #load(refs: readonly PinRef[]): Promise<Map<Cid, Pin | undefined>> {
     const present = new Map<Cid, Pin | undefined>()
-    const unknown: Named[] = []
-    for (const one of named) {
+    const unknown: PinRef[] = []
+    for (const one of refs) {
       const known = this.#recent.get(one.cid)
       if (known === undefined) unknown.push(one)
       present.set(one.cid, (known instanceof Promise ? await known : known) ?? undefined)
     }
     const rows = await this.#state.getMany(unknown.map(({ cid, bytes = cidBytes(cid) }) => pinKey(bytes)))
-    for (const [place, { cid }] of unknown.entries()) {
-      const row = rows[place]
+    for (const [at, { cid }] of unknown.entries()) {
+      const row = rows[at]
       if (row) present.set(cid, decodePin(cid, row))
     }
     return present
@@ -449,31 +428,23 @@ export class Pinset implements StateMachine, RowMachine {
 }
 
 /** The parts of the state that are kept in memory. */
-interface Found extends Small {
+interface CachedState {
+  readonly registry: Registry
   readonly summary: Summary
   readonly skipped: readonly SkippedEntry[]
   readonly hasCalls: boolean
 }
 
-/** What rows that are not pins say, without those of calls. */
-interface Small {
-  readonly admission: Admission
-  readonly admissionStamp: number | null
-  readonly machines: Machines
-  readonly tokens: Tokens
-  readonly publications: Publications
-}
-
-async function readFound(state: Rows): Promise<Found> {
+async function readCachedState(state: Rows): Promise<CachedState> {
   return {
     summary: await readSummary(state),
     skipped: await readSkipped(state),
     hasCalls: (await state.get(usedKey)) !== undefined,
-    ...(await readSmall(state))
+    registry: await readRegistry(state)
   }
 }
 
-async function readSmall(state: Pick<Rows, 'rows'>): Promise<Small> {
+async function readRegistry(state: Pick<Rows, 'rows'>): Promise<Registry> {
   let admissionStamp: number | null = null
   for await (const [, value] of state.rows(prefixRange('f/'))) admissionStamp = numberOf('', value)
   return {
@@ -485,13 +456,13 @@ async function readSmall(state: Pick<Rows, 'rows'>): Promise<Small> {
   }
 }
 
-/** A CID, with its bytes if they are at hand. */
-interface Named {
+/** A CID, with its bytes if they are already known. */
+interface PinRef {
   readonly cid: Cid
   readonly bytes?: Uint8Array | undefined
 }
 
-function namedBy(operation: PinOperation | Unreadable): readonly Named[] {
+function pinRefsOf(operation: PinOperation | Unreadable): readonly PinRef[] {
   switch (operation.type) {
     case 'pin':
       return [{ cid: operation.pin.cid, bytes: operation.record?.cid }]
@@ -500,7 +471,7 @@ function namedBy(operation: PinOperation | Unreadable): readonly Named[] {
     case 'merge':
       return operation.records.map(({ pin, cid }) => ({ cid: pin.cid, bytes: cid }))
     case 'several':
-      return operation.operations.flatMap(namedBy)
+      return operation.operations.flatMap(pinRefsOf)
     case 'forget':
     case 'note':
     case 'admission':
@@ -513,7 +484,7 @@ function namedBy(operation: PinOperation | Unreadable): readonly Named[] {
 }
 
 /** The summary after the changes. @returns one for each index that changed something */
-function summed(before: Summary, changes: readonly PinChange[]): Summary[] {
+function summariesAfter(before: Summary, changes: readonly PinChange[]): Summary[] {
   const summaries: Summary[] = []
   let summary = before
   for (const change of changes) {
@@ -525,9 +496,5 @@ function summed(before: Summary, changes: readonly PinChange[]): Summary[] {
 }
 
 function startsWith(row: Uint8Array, prefix: string): boolean {
-  return isSame(row.subarray(0, prefix.length), key(prefix))
-}
-
-function isSame(one: Uint8Array, other: Uint8Array): boolean {
-  return Buffer.compare(one, other) === 0
+  return isSameBytes(row.subarray(0, prefix.length), key(prefix))
 }

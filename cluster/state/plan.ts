@@ -1,47 +1,46 @@
 /**
- * Which agreed rows an operation reads and writes. A plan is made from a copy of the state that may be old. So it names all that the decision
- * depends on, and the store of the rows carries it out only if that is still true.
+ * Turns an operation into an etcd transaction: the rows that it reads, as guards, and the rows that it writes. A plan is made from a local
+ * mirror that may be stale, so it guards everything that the decision depends on.
  */
+
 import type { Cid, Pin } from '../../src/types.ts'
 import { stampKey, writeStamp } from './admission.ts'
 import { type CallRecord, callKey, recordRow, usedKey } from './calls.ts'
-import { callName, type Draft } from './draft.ts'
+import type { Draft, Registry } from './draft.ts'
+import { isSameBytes, keyText } from './keys.ts'
 import { writeNote } from './notes.ts'
 import type { PinOperation } from './operations.ts'
 import { pinKey } from './pin-rows.ts'
-import { type Publications, publicationRow } from './publications.ts'
+import { publicationRow } from './publications.ts'
 import { recordOf } from './record.ts'
 import type { Guard } from './state-machine.ts'
 import type { WriteOp } from './store.ts'
-import { lastPinRow, type Tokens, tokenRow } from './tokens.ts'
+import { lastPinRow, tokenRow } from './tokens.ts'
 
-/** What the draft was made from. */
+/** The state that the draft was made from. */
 export interface Basis {
   readonly pins: ReadonlyMap<Cid, { readonly bytes: Uint8Array; readonly pin: Pin | undefined }>
-  readonly tokens: Tokens
-  readonly publications: Publications
+  readonly registry: Registry
   readonly calls: ReadonlyMap<string, CallRecord>
-  /** Changes with every change of who may become a member. `null` before the first. */
-  readonly admissionStamp: number | null
 }
 
 /** The rows that `operation` reads. */
 export function guardsOf(operation: PinOperation, basis: Basis): readonly Guard[] {
   const guards = [...basis.pins.values()].map(({ bytes, pin }): Guard => ({ key: pinKey(bytes), changedAt: pin?.version ?? 0 }))
-  for (const { key, value } of smallRowsOf(operation, basis)) guards.push({ key, value })
-  return guards
+  return [...guards, ...valueGuardsOf(operation, basis)]
 }
 
-function smallRowsOf(operation: PinOperation, basis: Basis): readonly { readonly key: Uint8Array; readonly value: Uint8Array | null }[] {
-  const { tokens, publications, calls, admissionStamp } = basis
+function valueGuardsOf(operation: PinOperation, basis: Basis): readonly Guard[] {
+  const { calls, registry } = basis
+  const { tokens, publications, admissionStamp } = registry
   switch (operation.type) {
     case 'pin':
       return operation.quota === undefined ? [] : [lastPinRow(operation.quota.prefix, tokens)]
     case 'several': {
       const { call } = operation
-      const limited = operation.operations.flatMap(one => smallRowsOf(one, basis))
+      const limited = operation.operations.flatMap(one => valueGuardsOf(one, basis))
       if (call === null) return limited
-      const before = calls.get(callName(call.id))
+      const before = calls.get(keyText(call.id))
       return [...limited, { key: callKey(call.id), value: before ? recordRow(before) : null }]
     }
     case 'note':
@@ -53,7 +52,7 @@ function smallRowsOf(operation: PinOperation, basis: Basis): readonly { readonly
       const { change } = operation
       return [publicationRow(change.verb === 'add' ? change.publication.name : change.name, publications)]
     }
-    // What was said last is what counts, and old records are of no use to anybody.
+    // No guards besides the pins: the last write of a duty wins, and expired call records are unused.
     case 'machine':
     case 'forget':
     case 'unpin':
@@ -64,24 +63,17 @@ function smallRowsOf(operation: PinOperation, basis: Basis): readonly { readonly
 
 /** The agreed rows that the draft writes, one for each key. */
 export function agreedWrites(draft: Draft, index: number): readonly WriteOp[] {
-  const { changes, notes, admissionWrites, machineWrites, tokenWrites, publicationWrites, callWrites } = draft
+  const { changes, notes, admissionWrites, otherWrites } = draft
   const admissions = [...notes.map(writeNote), ...admissionWrites]
   const writes: readonly WriteOp[] = [
     ...changes.map(({ cidBytes, after }): WriteOp => {
       const key = pinKey(cidBytes)
-      // The index of a pin is that of its row, which is not known yet.
+      // The version of a pin is the revision of its row, which is not known yet.
       return after === undefined ? { type: 'delete', key } : { type: 'put', key, value: recordOf(after).bytes }
     }),
     ...admissions,
     ...(admissions.length > 0 ? [writeStamp(index)] : []),
-    ...machineWrites,
-    ...tokenWrites,
-    ...publicationWrites,
-    ...callWrites.filter(({ key }) => !isSame(key, usedKey))
+    ...otherWrites.filter(({ key }) => !isSameBytes(key, usedKey))
   ]
-  return [...new Map(writes.map(write => [Buffer.from(write.key).toString('latin1'), write])).values()]
-}
-
-function isSame(one: Uint8Array, other: Uint8Array): boolean {
-  return Buffer.compare(one, other) === 0
+  return [...new Map(writes.map(write => [keyText(write.key), write])).values()]
 }

@@ -1,8 +1,8 @@
 /**
- * Published pinsets that the cluster has agreed on, each with the secret key that signs its lists, so that any peer can go on. The signed record of the
- * present list is here too: all peers give followers the same bytes.
+ * The agreed published pinsets. Each has the secret key that signs its lists, so that any leader can continue, and the signed record of its
+ * current list, so that all peers give followers the same bytes.
  *
- * The key is on the disk of every member, as all of the state. No answer, log line or error has it.
+ * The key is on the disk of every member, like the rest of the state. No response, log line or error contains it.
  */
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
@@ -19,7 +19,7 @@ export interface AgreedPublication {
   readonly metadata: Readonly<Record<string, string>>
   readonly hasNames: boolean
   readonly addresses: readonly string[]
-  /** Unix milliseconds, by the clocks of the cluster. */
+  /** Unix milliseconds of cluster time. */
   readonly createdAt: number
   readonly createdBy: string
   /** `null` until the first list is signed. */
@@ -39,10 +39,10 @@ export interface SignedList {
 }
 
 export type PublicationChange =
-  /** Replaces a publication with the same key, which so gets other options. Does nothing if the name belongs to another key. */
+  /** Adds a publication, or updates the options of one with the same key. Does nothing if the name belongs to another key. */
   | { readonly verb: 'add'; readonly publication: AgreedPublication }
   | { readonly verb: 'remove'; readonly name: string }
-  /** Does nothing if the present list has another sequence than `basedOn`: a former leader may still be at work. */
+  /** Does nothing unless the current list has the sequence `basedOn`: a former leader may still be publishing. */
   | { readonly verb: 'list'; readonly name: string; readonly basedOn: number; readonly list: SignedList }
 
 /** By name. */
@@ -111,14 +111,14 @@ function rowOf(name: string): Uint8Array {
   return key(prefix, Buffer.from(name))
 }
 
-/** A change as fields of an operation, behind its type. */
+/** Encodes a change as the fields that follow the type of an operation. */
 export function fieldsOfPublication(change: PublicationChange): readonly unknown[] {
   const verb = verbs.indexOf(change.verb)
   if (change.verb === 'add') return [verb, fieldsOf(change.publication)]
   return change.verb === 'remove' ? [verb, change.name] : [verb, change.name, change.basedOn, fieldsOfList(change.list)]
 }
 
-/** The reverse of `fieldsOfPublication`; `undefined` if the fields are no such change. */
+/** The inverse of `fieldsOfPublication`; `undefined` if the fields are invalid. */
 export function publicationOfFields([verb, subject, basedOn, ...more]: readonly unknown[]): PublicationChange | undefined {
   if (verb === 0 && basedOn === undefined && more.length === 0) {
     const publication = publicationOf(subject)

@@ -9,7 +9,7 @@ import { itemEnd } from './outline.ts'
 
 /** Version of the layout. `unreadable.ts` says how to change it. */
 export const layout = 1
-/** Bytes of a whole number in CBOR behind its first byte. */
+/** Bytes of a CBOR integer after its first byte. */
 const numberBytesMax = 8
 export const pinTypes = ['pin', 'meta-pin', 'clusterdag-pin', 'shard-pin'] as const satisfies readonly PinType[]
 
@@ -136,7 +136,7 @@ export function endsInVersion(record: Uint8Array): boolean {
   let at = record[0] === 0x80 + tuple.length ? 1 : -1
   for (let field = 1; field < tuple.length && at !== -1; field++) at = itemEnd(record, at)
   if (at !== -1) return at === last
-  // Puts an empty text in place of the last byte. If that byte is the whole version, the decoded version is that text; if not, the byte is
+  // Replaces the last byte by an empty string. If that byte is the whole version, the decoded version is that string; if not, the byte is
   // part of a longer number.
   const probe = Uint8Array.from(record)
   probe[last] = 0x60

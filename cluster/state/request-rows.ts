@@ -1,6 +1,6 @@
 /**
- * The rows by which requests of the pinning service are found: of one user or of all, by name and by time. The requests themselves are in
- * the metadata of the pins. A row is only a hint: if its request is gone, it is ignored.
+ * The index of pinning service requests: by user or for all users, by name and by time. The requests themselves are in the metadata of the
+ * pins. A row is only a hint: if its request is gone, it is ignored.
  */
 
 import { type PinRequest, type Requested, type RequestFilter, requestIn, requestsOf } from '../../src/pin-requests.ts'
@@ -8,14 +8,14 @@ import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import { firstBytesOf, type Moment } from '../../src/text/moment.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import type { PinChange } from './draft.ts'
-import { key } from './keys.ts'
+import { key, keyText } from './keys.ts'
 import { byNamePrefix, headOf, nameBytes, pinKey, timeKey } from './pin-rows.ts'
 import { decodePin } from './record.ts'
 import type { Range, Rows, WriteOp } from './store.ts'
 
 type Metadata = Pin['metadata']
 
-/** Behind the prefix of the pins, because an export reads all rows from the number of pins to the last pin. */
+/** Must sort after the prefix of the pins, because an export reads all rows from the pin count to the last pin. */
 const prefix = 'w/'
 const zero = new Uint8Array(1)
 const value = Buffer.alloc(1)
@@ -29,10 +29,10 @@ const lastStep = 1_000
 
 /** Changes only the rows of requests that were added or removed, because a pin can have a thousand. */
 export function requestWrites({ cidBytes, before, after }: Pick<PinChange, 'cidBytes' | 'before' | 'after'>): readonly WriteOp[] {
-  const gone = keysOf(before?.metadata, after?.metadata, cidBytes)
-  const come = keysOf(after?.metadata, before?.metadata, cidBytes)
-  if (gone.length + come.length === 0) return none
-  return [...gone.map((key): WriteOp => ({ type: 'delete', key })), ...come.map((key): WriteOp => ({ type: 'put', key, value }))]
+  const removed = keysOf(before?.metadata, after?.metadata, cidBytes)
+  const added = keysOf(after?.metadata, before?.metadata, cidBytes)
+  if (removed.length + added.length === 0) return none
+  return [...removed.map((key): WriteOp => ({ type: 'delete', key })), ...added.map((key): WriteOp => ({ type: 'put', key, value }))]
 }
 
 /** Keys of the requests in `metadata` that are not in `known`. */
@@ -43,7 +43,7 @@ function keysOf(metadata: Metadata | undefined, known: Metadata | undefined, cid
     const request = text === known?.[entry] ? undefined : requestIn(entry, text)
     if (request === undefined) continue
     const { user, name, created } = request
-    for (const whose of new Set(['', user])) for (const called of new Set(['', name])) keys.push(rowOf(whose, called, created, cid))
+    for (const owner of new Set(['', user])) for (const label of new Set(['', name])) keys.push(rowOf(owner, label, created, cid))
   }
   return keys
 }
@@ -60,11 +60,11 @@ function ownHead(user: string, name: string): Uint8Array {
 /** The latest requests first; those of the same millisecond by CID, descending. Pins are shown as they are when they are read. */
 export async function* requested(rows: Rows, filter: RequestFilter): AsyncGenerator<Requested, void, undefined> {
   const { user, name } = filter
-  const places = placesIn(rows, ownHead(user ?? '', name ?? ''), filter)
-  const merged = user === undefined ? mergedPlaces(places, placesIn(rows, headOf(name), filter)) : places
+  const suffixes = suffixesIn(rows, ownHead(user ?? '', name ?? ''), filter)
+  const merged = user === undefined ? mergedSuffixes(suffixes, suffixesIn(rows, headOf(name), filter)) : suffixes
   let page: Uint8Array[] = []
-  for await (const place of merged) {
-    page.push(place)
+  for await (const suffix of merged) {
+    page.push(suffix)
     if (page.length < pageMax) continue
     yield* await read(rows, page, filter)
     page = []
@@ -72,36 +72,36 @@ export async function* requested(rows: Rows, filter: RequestFilter): AsyncGenera
   yield* await read(rows, page, filter)
 }
 
-/** A pin or a request whose name begins with a prefix, as its key shows it. */
-export interface PlaceUnder {
+/** The index entry of a pin or a request. */
+export interface NameIndexEntry {
   readonly cid: Cid
   /** Unix milliseconds. */
   readonly created: number
 }
 
 /** Pins and requests whose names begin with `prefix`, each CID and time once. */
-export async function* cidsUnder(rows: Rows, prefix: string): AsyncGenerator<PlaceUnder, void, undefined> {
+export async function* cidsUnder(rows: Rows, prefix: string): AsyncGenerator<NameIndexEntry, void, undefined> {
   const named = Buffer.concat([ownHead('', '').subarray(0, -1), nameBytes(prefix)])
   const ofRequests: Range = { gte: named, lt: Buffer.concat([named, Buffer.from([0xff])]) }
   const seen = new Set<string>()
-  // Behind the prefix of the rows, the names of all users follow an empty user, which takes one byte.
+  // The name starts after the two bytes of the prefix, and in the request index after the empty user's terminator, too.
   for (const [range, nameStart] of [[byNamePrefix(prefix), 2] as const, [ofRequests, 3] as const]) {
     for await (const [row] of rows.rows(range)) {
-      const place = row.subarray(row.indexOf(0, nameStart) + 1)
-      const text = textOf(place)
+      const suffix = row.subarray(row.indexOf(0, nameStart) + 1)
+      const text = keyText(suffix)
       if (seen.has(text)) continue
       seen.add(text)
-      yield { cid: cidFromBytes(place.subarray(timeBytes)), created: Number(Buffer.from(place.subarray(0, timeBytes)).readBigUInt64BE()) }
+      yield { cid: cidFromBytes(suffix.subarray(timeBytes)), created: Number(Buffer.from(suffix.subarray(0, timeBytes)).readBigUInt64BE()) }
     }
   }
 }
 
-/** Time and CID from the end of each key. */
-async function* placesIn(rows: Rows, head: Uint8Array, { before, after }: RequestFilter): AsyncGenerator<Uint8Array, void, undefined> {
+/** The suffix of each key, which is time and CID, in descending order. */
+async function* suffixesIn(rows: Rows, head: Uint8Array, { before, after }: RequestFilter): AsyncGenerator<Uint8Array, void, undefined> {
   const lt = before === undefined ? new Uint8Array(timeBytes + 1).fill(0xff) : startOf(before)
   const gte = after === undefined ? new Uint8Array() : startOf({ ms: after.ms, part: after.part + 1 })
   let range: Range = { gte: Buffer.concat([head, gte]), lt: Buffer.concat([head, lt]) }
-  // The engine hands over a thousand rows at a time, and most lists end after ten.
+  // The engine reads a thousand rows at a time unless limited, and most lists end after ten.
   for (let limit = firstStep; ; limit = Math.min(lastStep, 4 * limit)) {
     let read = 0
     for await (const [row] of rows.rows(range, { reverse: true, limit })) {
@@ -118,7 +118,7 @@ function startOf({ ms, part }: Moment): Uint8Array {
 }
 
 /** Merges the lists in descending order, each time and CID once. */
-async function* mergedPlaces(
+async function* mergedSuffixes(
   one: AsyncGenerator<Uint8Array>,
   other: AsyncGenerator<Uint8Array>
 ): AsyncGenerator<Uint8Array, void, undefined> {
@@ -135,8 +135,8 @@ async function* mergedPlaces(
   }
 }
 
-async function read(rows: Rows, places: readonly Uint8Array[], filter: RequestFilter): Promise<Requested[]> {
-  const byCid = Map.groupBy(places, place => cidFromBytes(place.subarray(timeBytes)))
+async function read(rows: Rows, suffixes: readonly Uint8Array[], filter: RequestFilter): Promise<Requested[]> {
+  const byCid = Map.groupBy(suffixes, suffix => cidFromBytes(suffix.subarray(timeBytes)))
   const cids = [...byCid.keys()]
   const values = await rows.getMany(cids.map(cid => pinKey(cidBytes(cid))))
   const found = new Map<Uint8Array, Requested[]>()
@@ -147,23 +147,19 @@ async function read(rows: Rows, places: readonly Uint8Array[], filter: RequestFi
     // One pin can have a thousand requests.
     const byTime = Map.groupBy(
       requestsOf(pin).filter(request => fits(request, filter)),
-      ({ created }) => textOf(timeKey('', created))
+      ({ created }) => keyText(timeKey('', created))
     )
-    for (const place of byCid.get(cid) ?? []) {
-      const requests = byTime.get(textOf(place.subarray(0, timeBytes))) ?? []
+    for (const suffix of byCid.get(cid) ?? []) {
+      const requests = byTime.get(keyText(suffix.subarray(0, timeBytes))) ?? []
       found.set(
-        place,
+        suffix,
         requests.map(request => ({ pin, request }))
       )
     }
   }
-  return places.flatMap(place => found.get(place) ?? [])
+  return suffixes.flatMap(suffix => found.get(suffix) ?? [])
 }
 
 function fits(request: PinRequest, { user, name }: RequestFilter): boolean {
   return (user === undefined || (request.key !== '' && request.user === user)) && (name === undefined || request.name === name)
-}
-
-function textOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString('latin1')
 }

@@ -1,4 +1,4 @@
-/** The texts of all pins, a line for each, in compressed blocks. */
+/** The storage of the search index: one line of text for each pin, in compressed blocks. */
 import { promisify } from 'node:util'
 import { deflateRaw, inflateRawSync } from 'node:zlib'
 import type { Pin } from '../../src/types.ts'
@@ -6,32 +6,32 @@ import type { PinChange } from './draft.ts'
 import { bytesOf, factsLine, lineStart, nameLine } from './search-text.ts'
 
 const pack = promisify<Uint8Array, Uint8Array>(deflateRaw)
-/** Lines from one mark of a text to the next. */
-const markStep = 16
+/** The offset of every so many lines is stored. */
+const offsetStep = 16
 
-/** Lines that do not change any more. */
-export interface Part {
+/** An immutable run of lines. `sign` is 1 for added pins and -1 for removed ones. */
+export interface Block {
   readonly sign: 1 | -1
   readonly times: Float64Array
   readonly names: Text
   readonly facts: Text
-  /** Names that have capital letters; empty lines for the others. `null` if no name has any. */
+  /** The original spelling of names that case folding changes; empty lines for the others. `null` if there is no such name. */
   readonly capitals: Text | null
 }
 
 export interface Text {
   readonly text: string
-  /** Where every sixteenth line begins. So a line is found without counting all lines in front of it. */
-  readonly marks: Uint32Array
+  /** The offset of every sixteenth line, so that a line is found without counting all lines before it. */
+  readonly offsets: Uint32Array
 }
 
 /** Additions and removals, each in blocks of their own. */
 export class Lines {
   readonly #linesMax: number
-  readonly #blocks: Part[] = []
+  readonly #blocks: Block[] = []
   readonly #packed: PackedText[] = []
-  readonly #added = new Loose(1)
-  readonly #removed = new Loose(-1)
+  readonly #added = new OpenBlock(1)
+  readonly #removed = new OpenBlock(-1)
   additions = 0
   removals = 0
 
@@ -53,26 +53,26 @@ export class Lines {
     this.#put(this.#added, pin)
   }
 
-  parts(): readonly Part[] {
-    return [...this.#blocks, this.#added.part(text => text), this.#removed.part(text => text)]
+  blocks(): readonly Block[] {
+    return [...this.#blocks, this.#added.block(text => text), this.#removed.block(text => text)]
   }
 
-  #put(loose: Loose, pin: Pin): void {
-    if (loose.sign === 1) this.additions++
+  #put(open: OpenBlock, pin: Pin): void {
+    if (open.sign === 1) this.additions++
     else this.removals++
-    if (loose.add(pin) < this.#linesMax) return
+    if (open.add(pin) < this.#linesMax) return
     const pack = (text: Text) => {
       const packed = new PackedText(text)
       this.#packed.push(packed)
       return packed
     }
-    this.#blocks.push(loose.part(pack))
-    loose.clear()
+    this.#blocks.push(open.block(pack))
+    open.clear()
   }
 }
 
-/** The latest lines. */
-class Loose {
+/** The latest lines, until they fill a block. */
+class OpenBlock {
   readonly sign: 1 | -1
   #names: string[] = []
   #facts: string[] = []
@@ -94,7 +94,7 @@ class Loose {
     return this.#times.push(timestamp)
   }
 
-  part(textOf: (text: Text) => Text): Part {
+  block(textOf: (text: Text) => Text): Block {
     return {
       sign: this.sign,
       times: Float64Array.from(this.#times),
@@ -112,15 +112,15 @@ class Loose {
   }
 }
 
-/** A text that is compressed as soon as another thread has time for it. */
+/** A text that is compressed in the background, by the thread pool. */
 class PackedText implements Text {
-  readonly marks: Uint32Array
+  readonly offsets: Uint32Array
   readonly #length: number
   #text: string | null
   #bytes = new Uint8Array()
 
-  constructor({ text, marks }: Text) {
-    this.marks = marks
+  constructor({ text, offsets }: Text) {
+    this.offsets = offsets
     this.#length = text.length
     this.#text = text
     pack(Buffer.from(text, 'latin1')).then(
@@ -134,7 +134,7 @@ class PackedText implements Text {
   }
 
   get size(): number {
-    return this.marks.byteLength + (this.#text === null ? this.#bytes.length : this.#length)
+    return this.offsets.byteLength + (this.#text === null ? this.#bytes.length : this.#length)
   }
 
   get text(): string {
@@ -143,13 +143,13 @@ class PackedText implements Text {
 }
 
 function joined(lines: readonly string[]): Text {
-  const marks = new Uint32Array(Math.ceil(lines.length / markStep))
+  const offsets = new Uint32Array(Math.ceil(lines.length / offsetStep))
   let start = 0
   for (const [at, line] of lines.entries()) {
-    if (at % markStep === 0) marks[at / markStep] = start
+    if (at % offsetStep === 0) offsets[at / offsetStep] = start
     start += line.length
   }
-  return { text: lines.join(''), marks }
+  return { text: lines.join(''), offsets }
 }
 
 /** The number of lines that contain `needle`. */
@@ -163,17 +163,17 @@ export function countWith({ text }: Text, needle: string): number {
 }
 
 /** The numbers of the lines that contain `needle`, ascending. */
-export function linesWith({ text, marks }: Text, needle: string): number[] {
+export function linesWith({ text, offsets }: Text, needle: string): number[] {
   const found: number[] = []
   let line = -1
   /** Where the line after `line` begins. */
   let next = 0
-  let mark = 0
+  let step = 0
   for (let hit = text.indexOf(needle); hit !== -1; hit = next === -1 ? -1 : text.indexOf(needle, next)) {
-    while ((marks[mark + 1] ?? Number.POSITIVE_INFINITY) <= hit) mark++
-    if (mark * markStep > line) {
-      line = mark * markStep
-      next = text.indexOf(lineStart, (marks[mark] ?? 0) + 1)
+    while ((offsets[step + 1] ?? Number.POSITIVE_INFINITY) <= hit) step++
+    if (step * offsetStep > line) {
+      line = step * offsetStep
+      next = text.indexOf(lineStart, (offsets[step] ?? 0) + 1)
     }
     for (; next !== -1 && next <= hit; next = text.indexOf(lineStart, next + 1)) line++
     found.push(line)
@@ -181,16 +181,16 @@ export function linesWith({ text, marks }: Text, needle: string): number[] {
   return found
 }
 
-/** The texts of these lines, which are ascending, without their beginnings. */
-export function linesAt({ text, marks }: Text, lines: readonly number[]): string[] {
+/** The texts of the lines with these ascending numbers, without their leading separator. */
+export function linesAt({ text, offsets }: Text, lines: readonly number[]): string[] {
   const found: string[] = []
   let line = 0
   let start = 0
   for (const wanted of lines) {
-    const mark = Math.floor(wanted / markStep)
-    if (mark * markStep > line) {
-      line = mark * markStep
-      start = marks[mark] ?? 0
+    const step = Math.floor(wanted / offsetStep)
+    if (step * offsetStep > line) {
+      line = step * offsetStep
+      start = offsets[step] ?? 0
     }
     for (; line < wanted; line++) start = text.indexOf(lineStart, start + 1)
     const end = text.indexOf(lineStart, start + 1)

@@ -1,31 +1,31 @@
 /**
- * What the names, metadata, holders and times of all pins are, in memory: some 20 MiB for a million pins. It finds and counts pins in a
- * tenth of a second, without reading the store.
+ * An in-memory index of the names, metadata, holders and times of all pins: about 20 MiB for a million. It finds and counts pins in a tenth
+ * of a second, without reading the store.
  *
- * It is a list of additions and removals, in compressed blocks: a changed pin is removed as it was, and added as it is. So a change costs
- * little, and the number of matches is that of the additions less that of the removals. A match says where the pin is in the store, and
- * the store has the last word. The list is made anew when it has many removals, and dropped when nobody searches.
+ * It is an append-only log of additions and removals, in compressed blocks: a changed pin is removed in its old form and added in its new
+ * one. So a change is cheap, and the number of matches is the additions minus the removals. A match is only a position in the store, which
+ * is authoritative. The index is rebuilt when it has many removals, and dropped when it is unused.
  */
 import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import type { PinChange } from './draft.ts'
-import type { Place } from './pin-rows.ts'
+import type { Position } from './pin-rows.ts'
 import type { Pinset } from './pinset.ts'
 import { Lines } from './search-blocks.ts'
-import { type Criteria, type Nearest, NearestPlaces, Needles, placesAt, RunningSearch, type Search } from './search-run.ts'
+import { type Criteria, type Nearest, NearestPositions, Needles, positionsAt, RunningSearch, type Search } from './search-run.ts'
 
-export interface FoundNearest extends Search {
-  /** `null` if they were not looked for. */
-  readonly nearest: readonly Place[] | null
+export interface SearchResult extends Search {
+  /** `null` if they were not requested. */
+  readonly nearest: readonly Position[] | null
 }
 
 export interface SearchSettings {
-  /** Matches that are worth reading one by one. Of more, so many are next to each other in the store that a walk finds them sooner. */
+  /** Matches that are worth reading one by one. With more, they are so dense that a scan of the store fills a page sooner. */
   readonly hitsMax: number
   /** Bytes of the compressed blocks. A larger pinset is searched in the store. */
   readonly bytesMax: number
-  /** The list is made anew when it has this many removals, and more than a third as many as additions. */
+  /** The index is rebuilt when it has this many removals, and more than a third as many as additions. */
   readonly removalsMin: number
-  /** After this many changes without a search, the list is dropped. */
+  /** After this many changes without a search, the index is dropped. */
   readonly unreadChangesMax: number
   /** Pins of a block. */
   readonly linesMax: number
@@ -38,22 +38,22 @@ const defaults: SearchSettings = {
   unreadChangesMax: 1_000_000,
   linesMax: 4_000
 }
-/** Searches whose results are kept up to date, for the next pages. */
+/** Searches whose results are cached and kept up to date, for their next pages. */
 const searchesMax = 16
 
 export class SearchIndex {
   readonly #pinset: Pick<Pinset, 'cut' | 'onChange' | 'onReplaced'>
   readonly #settings: SearchSettings
-  /** `null` until the list is whole. */
+  /** `null` until the index is built. */
   #lines: Lines | null = null
   #building: Promise<void> | null = null
   #isTooLarge = false
   #unreadChanges = 0
-  /** What was searched for lately, the oldest first. */
+  /** Recent searches, the least recently used first. */
   readonly #searches = new Map<string, RunningSearch>()
   readonly #slicer = new TimeSlicer()
-  /** Counts states of the store. A list that was begun for an earlier one is worthless. */
-  #state = 0
+  /** Incremented when the index is dropped, which invalidates a running build. */
+  #generation = 0
 
   constructor({ pinset }: { readonly pinset: Pick<Pinset, 'cut' | 'onChange' | 'onReplaced'> }, settings: Partial<SearchSettings> = {}) {
     this.#pinset = pinset
@@ -62,7 +62,7 @@ export class SearchIndex {
 
   start(): Disposable {
     const subscriptions = new DisposableStack()
-    subscriptions.use(this.#pinset.onChange(changes => this.#follow(changes)))
+    subscriptions.use(this.#pinset.onChange(changes => this.#apply(changes)))
     subscriptions.use(this.#pinset.onReplaced(() => this.#forget()))
     subscriptions.defer(() => this.#forget())
     return subscriptions
@@ -73,7 +73,7 @@ export class SearchIndex {
     return this.#lines?.bytes ?? 0
   }
 
-  /** Makes the list in the background if it is not there. @returns when it is whole, or cannot be made now. Never rejects */
+  /** Builds the index in the background if it is missing. Resolves when it is ready, or cannot be built now. Never rejects. */
   prepare(): Promise<void> {
     this.#unreadChanges = 0
     if (this.#lines !== null || this.#isTooLarge) return this.#building ?? Promise.resolve()
@@ -81,21 +81,21 @@ export class SearchIndex {
     return this.#building
   }
 
-  /** Whether the list is whole. */
   get isReady(): boolean {
     return this.#lines !== null
   }
 
-  /** Whether the result of this search is there, or will soon be. */
-  knows(criteria: Criteria, { isByName }: Pick<Nearest, 'isByName'>): boolean {
+  /** Whether this search is cached or running. */
+  isCached(criteria: Criteria, { isByName }: Pick<Nearest, 'isByName'>): boolean {
     return this.#searches.has(nameOf(criteria, isByName))
   }
 
   /**
-   * `undefined` until the list is whole. @param wish the places that the caller needs if there are too many matches to name them all. They are
-   * found on the way, unless the result of this search is known already
+   * `undefined` until the index is built.
+   * @param wanted the positions that the caller needs if there are too many matches to list. They are collected in the same pass, unless
+   * the search is cached.
    */
-  async find(criteria: Criteria, { isByName }: Pick<Nearest, 'isByName'>, wish?: Nearest): Promise<FoundNearest | undefined> {
+  async find(criteria: Criteria, { isByName }: Pick<Nearest, 'isByName'>, wanted?: Nearest): Promise<SearchResult | undefined> {
     void this.prepare()
     const lines = this.#lines
     if (lines === null) return undefined
@@ -104,8 +104,8 @@ export class SearchIndex {
     const search = known ?? new RunningSearch(criteria, { isByName, hitsMax: this.#settings.hitsMax })
     this.#searches.delete(name)
     this.#searches.set(name, search)
-    const nearest = known === undefined && wish !== undefined ? new NearestPlaces(wish) : null
-    if (known === undefined) search.begin(lines.parts(), this.#slicer, nearest)
+    const nearest = known === undefined && wanted !== undefined ? new NearestPositions(wanted) : null
+    if (known === undefined) search.begin(lines.blocks(), this.#slicer, nearest)
     for (const oldest of this.#searches.keys()) {
       if (this.#searches.size <= searchesMax) break
       this.#searches.delete(oldest)
@@ -120,23 +120,20 @@ export class SearchIndex {
     return { total, hits, nearest: nearest?.sorted ?? null }
   }
 
-  /**
-   * The first places of matching pins, in the order of the list, and at least `limit` of them if there are so many. Some may be of pins that have
-   * changed since.
-   */
-  async nearest(criteria: Criteria, wish: Nearest): Promise<readonly Place[]> {
+  /** The first positions of matching pins, in index order: at least `limit` if there are that many. Some may be stale. */
+  async nearest(criteria: Criteria, wanted: Nearest): Promise<readonly Position[]> {
     const needles = new Needles(criteria)
-    const nearest = new NearestPlaces(wish)
-    for (const part of this.#lines?.parts() ?? []) {
-      if (part.sign === -1) continue
+    const nearest = new NearestPositions(wanted)
+    for (const block of this.#lines?.blocks() ?? []) {
+      if (block.sign === -1) continue
       if (this.#slicer.isOver) await this.#slicer.next()
-      nearest.add(placesAt(part, needles.linesIn(part), wish.isByName))
+      nearest.add(positionsAt(block, needles.linesIn(block), wanted.isByName))
     }
     return nearest.sorted
   }
 
-  #follow(changes: readonly PinChange[]): void {
-    this.#news?.(changes)
+  #apply(changes: readonly PinChange[]): void {
+    this.#onBuildChanges?.(changes)
     if (this.#lines === null) return
     for (const change of changes) this.#lines.change(change)
     for (const search of this.#searches.values()) for (const change of changes) search.change(change)
@@ -148,21 +145,21 @@ export class SearchIndex {
   }
 
   #forget(): void {
-    this.#state++
+    this.#generation++
     this.#lines = null
     this.#searches.clear()
     this.#isTooLarge = false
   }
 
-  /** Gets the changes while a list is made. */
-  #news: ((changes: readonly PinChange[]) => void) | null = null
+  /** Receives the changes during a build. */
+  #onBuildChanges: ((changes: readonly PinChange[]) => void) | null = null
 
   async #build(): Promise<void> {
-    const state = this.#state
+    const generation = this.#generation
     const lines = new Lines(this.#settings.linesMax)
-    // Until it is known which changes the walk includes.
+    // Buffered until it is known which changes the snapshot includes.
     const early: PinChange[] = []
-    this.#news = changes => void early.push(...changes)
+    this.#onBuildChanges = changes => void early.push(...changes)
     const slicer = new TimeSlicer()
     try {
       const { index, pins } = await this.#pinset.cut()
@@ -170,20 +167,20 @@ export class SearchIndex {
         for (const change of changes) if (change.index > index) lines.change(change)
       }
       add(early.splice(0))
-      this.#news = add
+      this.#onBuildChanges = add
       for await (const pin of pins) {
         lines.add(pin)
         if (!slicer.isOver) continue
         await slicer.next()
-        if (state !== this.#state) return
+        if (generation !== this.#generation) return
         this.#isTooLarge = lines.bytes > this.#settings.bytesMax
         if (this.#isTooLarge) return
       }
-      if (state === this.#state) this.#lines = lines
+      if (generation === this.#generation) this.#lines = lines
     } catch {
       // The store is closing, or fails and stops the peer. The next search tries again.
     } finally {
-      this.#news = null
+      this.#onBuildChanges = null
     }
   }
 }

@@ -1,14 +1,14 @@
-/** One search: what a pin must meet, and the pins that do. */
+/** One search in the in-memory index: its criteria, and the positions of the matching pins. */
 import type { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import type { PeerId, Pin } from '../../src/types.ts'
 import type { PinChange } from './draft.ts'
-import { nameInPlace, type Place } from './pin-rows.ts'
-import { countWith, linesAt, linesWith, type Part } from './search-blocks.ts'
+import { nameInKey, type Position } from './pin-rows.ts'
+import { type Block, countWith, linesAt, linesWith } from './search-blocks.ts'
 import { bytesOf, entryNeedle, factsLine, folded, holderNeedles, nameLine, namelessNeedle } from './search-text.ts'
 
 /** A pin must meet all of them. */
 export interface Criteria {
-  /** A part of the name, in any case. */
+  /** A substring of the name, case-insensitive. */
   readonly part?: string | undefined
   readonly isNameless?: boolean | undefined
   readonly metadata?: Readonly<Record<string, string>> | undefined
@@ -20,21 +20,24 @@ export interface Criteria {
 export interface Search {
   /** Number of the pins that match now. */
   readonly total: number
-  /** Where to find at least all pins that match now; `null` if there are too many. */
-  readonly hits: readonly Place[] | null
+  /** The positions of all matching pins, and perhaps stale ones; `null` if there are too many. */
+  readonly hits: readonly Position[] | null
 }
 
 export interface Nearest {
-  /** Pins by name; without it by time, and then the places have no names. */
+  /** If false, the order is by time, and the positions have no names. */
   readonly isByName: boolean
   readonly isReverse: boolean
-  /** Only pins at this place or behind it. */
-  readonly from: Place | null
+  /** Only pins at or after this position. */
+  readonly from: Position | null
   readonly limit: number
 }
 
 /** By name, pins without one come last in both directions. */
-export function placeOrder({ isByName, isReverse }: Pick<Nearest, 'isByName' | 'isReverse'>): (one: Place, other: Place) => number {
+export function positionOrder({
+  isByName,
+  isReverse
+}: Pick<Nearest, 'isByName' | 'isReverse'>): (one: Position, other: Position) => number {
   const sign = isReverse ? -1 : 1
   return (one, other) => {
     if (!isByName || one.name === other.name) return sign * (one.time - other.time)
@@ -43,11 +46,11 @@ export function placeOrder({ isByName, isReverse }: Pick<Nearest, 'isByName' | '
   }
 }
 
-/** What to look for in the texts. */
+/** The criteria as substrings to find in the lines of the index. */
 export class Needles {
   readonly #criteria: Criteria
   readonly #name: string
-  /** Of each list, a line must have one. No line has two. */
+  /** A line must contain one needle of each list. No line contains two of the same list. */
   readonly #facts: readonly (readonly string[])[]
 
   constructor(criteria: Criteria) {
@@ -66,25 +69,25 @@ export class Needles {
   }
 
   /** The number of lines that match. */
-  countIn(part: Part): number {
+  countIn(block: Block): number {
     const { after, before } = this.#criteria
     const isNameOnly = this.#name !== '' && this.#facts.length === 0 && after === undefined && before === undefined
-    return isNameOnly ? countWith(part.names, this.#name) : this.linesIn(part).length
+    return isNameOnly ? countWith(block.names, this.#name) : this.linesIn(block).length
   }
 
   /** The numbers of the lines that match, ascending. */
-  linesIn(part: Part): readonly number[] {
+  linesIn(block: Block): readonly number[] {
     let found: readonly number[] | undefined
-    if (this.#name !== '') found = linesWith(part.names, this.#name)
+    if (this.#name !== '') found = linesWith(block.names, this.#name)
     for (const needles of found?.length === 0 ? [] : this.#facts) {
-      // Unpacked once for all needles.
-      const { text, marks } = part.facts
-      const lines = needles.flatMap(needle => linesWith({ text, marks }, needle))
+      // Decompressed once for all needles.
+      const { text, offsets } = block.facts
+      const lines = needles.flatMap(needle => linesWith({ text, offsets }, needle))
       found = common(found, needles.length > 1 ? lines.sort((a, b) => a - b) : lines)
     }
-    found ??= Array.from(part.times.keys())
+    found ??= Array.from(block.times.keys())
     const { after, before } = this.#criteria
-    return after === undefined && before === undefined ? found : found.filter(line => this.#isInTime(part.times[line] ?? 0))
+    return after === undefined && before === undefined ? found : found.filter(line => this.#isInTime(block.times[line] ?? 0))
   }
 
   #isInTime(time: number): boolean {
@@ -100,54 +103,54 @@ function common(one: readonly number[] | undefined, other: readonly number[]): r
   return other.filter(number => known.has(number))
 }
 
-export function placesAt({ times, names, capitals }: Part, lines: readonly number[], isByName: boolean): readonly Place[] {
+export function positionsAt({ times, names, capitals }: Block, lines: readonly number[], isByName: boolean): readonly Position[] {
   const timeOf = (line: number) => Math.max(0, Math.floor(times[line] ?? 0))
   if (!isByName || lines.length === 0) return lines.map(line => ({ name: '', time: timeOf(line) }))
-  const small = linesAt(names, lines)
+  const foldedNames = linesAt(names, lines)
   const given = capitals === null ? [] : linesAt(capitals, lines)
-  return lines.map((line, at) => ({ name: nameInPlace(given[at] || (small[at] ?? '').slice(0, -1)), time: timeOf(line) }))
+  return lines.map((line, at) => ({ name: nameInKey(given[at] || (foldedNames[at] ?? '').slice(0, -1)), time: timeOf(line) }))
 }
 
-/** The first places in the order of a list: at least `limit` of them if there are so many. */
-export class NearestPlaces {
-  readonly #wish: Nearest
-  readonly #order: (one: Place, other: Place) => number
-  #found: Place[] = []
-  #worst: Place | undefined
+/** Collects the first positions in index order: at least `limit` if there are that many. */
+export class NearestPositions {
+  readonly #wanted: Nearest
+  readonly #order: (one: Position, other: Position) => number
+  #found: Position[] = []
+  #worst: Position | undefined
 
-  constructor(wish: Nearest) {
-    this.#wish = wish
-    this.#order = placeOrder(wish)
+  constructor(wanted: Nearest) {
+    this.#wanted = wanted
+    this.#order = positionOrder(wanted)
   }
 
-  add(places: readonly Place[]): void {
-    const { from, limit } = this.#wish
-    for (const place of places) {
-      if (from !== null && this.#order(place, from) < 0) continue
-      if (this.#worst === undefined || this.#order(place, this.#worst) <= 0) this.#found.push(place)
+  add(positions: readonly Position[]): void {
+    const { from, limit } = this.#wanted
+    for (const position of positions) {
+      if (from !== null && this.#order(position, from) < 0) continue
+      if (this.#worst === undefined || this.#order(position, this.#worst) <= 0) this.#found.push(position)
     }
     if (this.#found.length < 4 * limit) return
     const sorted = this.#found.sort(this.#order)
     const worst = sorted[limit - 1]
     this.#worst = worst
-    this.#found = sorted.filter(place => worst === undefined || this.#order(place, worst) <= 0)
+    this.#found = sorted.filter(position => worst === undefined || this.#order(position, worst) <= 0)
   }
 
-  get sorted(): readonly Place[] {
+  get sorted(): readonly Position[] {
     return this.#found.toSorted(this.#order)
   }
 }
 
-/** The result of a search. It follows the changes from the moment at which the search begins. */
+/** The result of a search, which is updated with every change from the moment the search begins. */
 export class RunningSearch implements Search {
   total = 0
-  hits: Place[] | null = []
+  hits: Position[] | null = []
   done: Promise<void> = Promise.resolve()
   readonly #needles: Needles
   readonly #isByName: boolean
   readonly #hitsMax: number
   /** Only until the search is done. */
-  #nearest: NearestPlaces | null = null
+  #nearest: NearestPositions | null = null
 
   constructor(criteria: Criteria, { isByName, hitsMax }: { readonly isByName: boolean; readonly hitsMax: number }) {
     this.#needles = new Needles(criteria)
@@ -155,10 +158,10 @@ export class RunningSearch implements Search {
     this.#hitsMax = hitsMax
   }
 
-  /** @param nearest gets the places of all matches */
-  begin(parts: readonly Part[], slicer: TimeSlicer, nearest: NearestPlaces | null): void {
+  /** @param nearest receives the positions of all matches */
+  begin(blocks: readonly Block[], slicer: TimeSlicer, nearest: NearestPositions | null): void {
     this.#nearest = nearest
-    this.done = this.#look(parts, slicer).finally(() => (this.#nearest = null))
+    this.done = this.#scan(blocks, slicer).finally(() => (this.#nearest = null))
     this.done.catch(() => {})
   }
 
@@ -166,28 +169,28 @@ export class RunningSearch implements Search {
     if (before !== undefined && this.#needles.isMetBy(before)) this.total--
     if (after === undefined || !this.#needles.isMetBy(after)) return
     this.total++
-    this.#keep(1, () => [{ name: this.#isByName ? nameInPlace(bytesOf(after.name)) : '', time: Math.max(0, Math.floor(after.timestamp)) }])
+    this.#keep(1, () => [{ name: this.#isByName ? nameInKey(bytesOf(after.name)) : '', time: Math.max(0, Math.floor(after.timestamp)) }])
   }
 
-  async #look(parts: readonly Part[], slicer: TimeSlicer): Promise<void> {
-    for (const part of parts) {
+  async #scan(blocks: readonly Block[], slicer: TimeSlicer): Promise<void> {
+    for (const block of blocks) {
       if (slicer.isOver) await slicer.next()
-      if (part.sign === -1 || (this.hits === null && this.#nearest === null)) {
-        this.total += part.sign * this.#needles.countIn(part)
+      if (block.sign === -1 || (this.hits === null && this.#nearest === null)) {
+        this.total += block.sign * this.#needles.countIn(block)
         continue
       }
-      const lines = this.#needles.linesIn(part)
+      const lines = this.#needles.linesIn(block)
       this.total += lines.length
-      this.#keep(lines.length, () => placesAt(part, lines, this.#isByName))
+      this.#keep(lines.length, () => positionsAt(block, lines, this.#isByName))
     }
   }
 
-  #keep(count: number, placesOf: () => readonly Place[]): void {
+  #keep(count: number, positionsOf: () => readonly Position[]): void {
     if (count === 0) return
     if (this.hits !== null && this.hits.length + count > this.#hitsMax) this.hits = null
     if (this.hits === null && this.#nearest === null) return
-    const places = placesOf()
-    this.hits?.push(...places)
-    this.#nearest?.add(places)
+    const positions = positionsOf()
+    this.hits?.push(...positions)
+    this.#nearest?.add(positions)
   }
 }

@@ -1,23 +1,23 @@
 /**
- * What can be searched for in a pin, as text: its name without capital letters, and facts such as `owner=ann`. A line for each pin lies in a
- * long text, so that one call of `indexOf` passes over thousands of pins. The texts have one character for each byte of UTF-8. The bytes that
- * UTF-8 does not use separate the lines and their parts.
+ * The searchable text of a pin: its case-folded name, and its facts, which are its holders and metadata entries. The lines of many pins are
+ * concatenated, so that one `indexOf` scans thousands of pins. The texts have one character for each byte of UTF-8, and bytes that UTF-8
+ * never uses are the separators.
  */
 import { hash } from 'node:crypto'
 import type { PeerId, Pin } from '../../src/types.ts'
 
 /** Begins each line. */
 export const lineStart = '\xff'
-/** Stands before each fact and behind the last one, and ends each name. */
+/** Precedes each fact, follows the last one, and ends each name. */
 const partEnd = '\xfe'
 const between = '\xfd'
-/** Longer entries of the metadata are known by their hash. */
+/** Longer metadata entries are indexed by their hash. */
 const factMax = 64
 
-/** Text in which capital and small letters are the same, in any script. */
+/** Case folding, for any script. */
 export function folded(text: string): string {
   if (isAscii(text)) return text.toLowerCase()
-  // By way of capitals, because ß is SS there, and the two small sigmas are one. The dotted capital I leaves its dot behind.
+  // Via upper case, which turns ß into SS and unifies the two small sigmas. The dotted capital I leaves a combining dot, which is removed.
   return text.normalize('NFC').toUpperCase().toLowerCase().replaceAll('ς', 'σ').replaceAll('i\u0307', 'i').normalize('NFC')
 }
 
@@ -40,14 +40,14 @@ export const namelessNeedle = `${lineStart}${partEnd}`
 
 export function factsLine({ type, allocations, metadata }: Pick<Pin, 'type' | 'allocations' | 'metadata'>): string {
   let line = lineStart
-  // Nobody holds a pin of this type. Without holders, every peer holds the pin.
+  // A meta-pin has no holders. For other pins, empty allocations mean every peer.
   if (type !== 'meta-pin') for (const peer of allocations.length === 0 ? [everybody] : allocations) line += partEnd + codeOf(peer)
   for (const key in metadata) line += `${partEnd}${entryOf(key, metadata[key] ?? '')}`
   return line + partEnd
 }
 
 const everybody = '*'
-/** Short names of the peers that were holders since this program began. */
+/** Short codes for the peers that were holders since this process started. */
 const codes = new Map<string, string>()
 
 function codeOf(peer: string): string {

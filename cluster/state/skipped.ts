@@ -1,6 +1,6 @@
 /**
- * Entries of the log that no peer could read, and the pins that they would have changed, for the administrator. They are part of the
- * state, so a peer that gets a snapshot knows them too. An entry is settled once each of its pins was changed by a later entry.
+ * Log entries that no peer could read, and the pins that they would have changed, for the administrator. They are part of the state, so a
+ * peer that gets a snapshot knows them too. An entry is resolved once each of its pins was changed by a later entry.
  */
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
@@ -19,7 +19,7 @@ export interface SkippedEntry {
 
 const prefix = 'u/'
 const shape = z.tuple([z.string(), z.array(z.custom<Uint8Array>(value => value instanceof Uint8Array))])
-/** Entries that are remembered, without the oldest, and pins of one entry. An entry of an import has 125 at most. */
+/** Limits on the remembered entries, of which the oldest are dropped, and on the pins of one. An entry of an import has 125 at most. */
 const entriesMax = 100
 const cidsMax = 200
 
@@ -34,13 +34,13 @@ export async function readSkipped(rows: Rows): Promise<SkippedEntry[]> {
 }
 
 /**
- * The entries after a run of operations. Each is treated alone, so the result does not depend on how the log was cut into runs.
+ * The entries after a batch of operations. Each is processed by itself, so the result does not depend on how the log was batched.
  *
  * @param before returned as it is if nothing changes
- * @param skipped by this run
- * @param changes made by this run
+ * @param skipped by this batch
+ * @param changes made by this batch
  */
-export function followSkipped(
+export function skippedAfter(
   before: readonly SkippedEntry[],
   skipped: readonly SkippedEntry[],
   changes: readonly { readonly index: number; readonly cid: Cid }[]
@@ -79,14 +79,14 @@ export function writeSkipped(before: readonly SkippedEntry[], after: readonly Sk
   ]
 }
 
-const shownMax = 3
+const listedMax = 3
 
 /** A sentence that says what happened and what to do. */
 export function describeSkipped({ index, cause, cids }: SkippedEntry): string {
-  const told = `Entry ${index} of the log cannot be read, so every peer has skipped it (${cause})`
-  if (cids.size === 0) return `${told}. What it should have changed is not known. The call that asked for it has failed.`
-  const shown = [...cids].slice(0, shownMax).join(', ')
-  const more = cids.size > shownMax ? ` and ${cids.size - shownMax} more` : ''
+  const summary = `Entry ${index} of the log cannot be read, so every peer has skipped it (${cause})`
+  if (cids.size === 0) return `${summary}. What it should have changed is not known. The call that asked for it has failed.`
+  const listed = [...cids].slice(0, listedMax).join(', ')
+  const more = cids.size > listedMax ? ` and ${cids.size - listedMax} more` : ''
   const them = cids.size === 1 ? 'it' : 'them'
-  return `${told}. It did not change ${shown}${more}: pin or import ${them} again, then unpin what is not wanted.`
+  return `${summary}. It did not change ${listed}${more}: pin or import ${them} again, then unpin what is not wanted.`
 }

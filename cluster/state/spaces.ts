@@ -1,7 +1,6 @@
 /**
- * The two spaces of the store. One holds the agreed state. The other is empty, or takes in a snapshot from another peer. One row says
- * which is which, so a peer has the old state or the new one, never parts of both. The rows of a space lie side by side, so one iterator
- * reads them as of one moment.
+ * The two key spaces of the store. One holds the agreed state. The other is empty, or receives a snapshot from another peer. One row says
+ * which is which, so the switch is atomic. The rows of a space are contiguous, so one iterator reads them from one snapshot.
  */
 import { key, prefixRange } from './keys.ts'
 import type { Range, Row, Rows, RowsOptions, Store, WriteOp } from './store.ts'
@@ -11,7 +10,7 @@ const names = ['0/', '1/'] as const
 export const spaceNameBytes = 2
 const choiceKey = key('m/space')
 
-/** One of the two spaces. Its users give keys without the name of the space, which is put in front here. */
+/** One of the two spaces. Its users pass keys without the prefix of the space. */
 export class Space implements Rows {
   readonly #store: Store
   readonly #name: string
@@ -38,14 +37,13 @@ export class Space implements Rows {
   }
 
   /**
-   * As {@link pages}, but the keys keep the name of the space in front. Cutting it off costs as much as everything else that a list does
-   * with a row.
+   * As {@link pages}, but the keys keep the prefix of the space. Stripping it costs as much as everything else that a list does with a row.
    */
-  uncut(range: Range): AsyncIterable<readonly Row[]> {
+  prefixedPages(range: Range): AsyncIterable<readonly Row[]> {
     return this.#store.pages(this.#within(range))
   }
 
-  /** All rows in pages, as of the first step. */
+  /** All rows in pages, from one snapshot. */
   async *everything(): AsyncIterable<readonly Row[]> {
     for await (const page of this.#store.pages(prefixRange(this.#name))) yield page.map(row => this.#stripped(row))
   }
@@ -115,10 +113,7 @@ export class Spaces implements Rows {
     }
   }
 
-  /**
-   * All rows come from the state as of the first step, even if the spaces are exchanged: an iterator goes on reading rows that are
-   * cleared.
-   */
+  /** All rows come from one snapshot, even if the spaces are exchanged: an open iterator still sees rows that are cleared. */
   async *rows(range: Range, options?: RowsOptions): AsyncIterable<Row> {
     yield* this.#current.rows(range, options)
   }
@@ -128,9 +123,9 @@ export class Spaces implements Rows {
     yield* this.#current.pages(range, options)
   }
 
-  /** As {@link Space.uncut}. */
-  async *uncut(range: Range): AsyncIterable<readonly Row[]> {
-    yield* this.#current.uncut(range)
+  /** As {@link Space.prefixedPages}. */
+  async *prefixedPages(range: Range): AsyncIterable<readonly Row[]> {
+    yield* this.#current.prefixedPages(range)
   }
 
   /** The row that makes the spare space the current one. Call `exchange` once it is stored. */

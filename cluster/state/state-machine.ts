@@ -1,11 +1,11 @@
 /**
- * The interfaces between consensus and the state. An engine that agrees on a log gives committed operations to a `StateMachine`, and gets rows
- * to store. One that agrees on rows has a `RowMachine` plan which rows an operation changes, and follows the rows that were agreed.
+ * The interfaces between consensus and the state. Raft agrees on a log: it passes committed operations to a `StateMachine`, and gets rows
+ * to store. etcd agrees on rows: a `RowMachine` plans which rows an operation changes, and applies the rows that were committed.
  */
 import type { Space } from './spaces.ts'
 import type { Rows, WriteOp } from './store.ts'
 
-/** Bytes of one operation. It must fit into a message between peers, with room to spare. */
+/** Size limit of one operation. It must fit into a message between peers, with a margin. */
 export const operationBytesMax = 4 << 20
 
 export interface Operation {
@@ -41,11 +41,11 @@ export interface StateMachine extends Adopting {
    * Applies operations in log order, each exactly once. One call at a time. It may read the store, which holds everything applied before.
    */
   apply(operations: readonly Operation[]): Promise<Applied>
-  /** Called with an operation that the peers begin to agree on, so that what follows from it can be prepared. It may never be applied. */
+  /** Called with an operation that was proposed, so that its effects can be prepared. It may never be applied. */
   expect?(data: Uint8Array): void
 }
 
-/** What a plan has read: the plan holds only as long as the row is that. */
+/** A precondition of a plan: a row that it has read must be unchanged. */
 export type Guard =
   /** Index of the last change of the row; 0: there is none. */
   | { readonly key: Uint8Array; readonly changedAt: number }
@@ -60,7 +60,7 @@ export interface Plan {
   readonly result: Uint8Array
 }
 
-/** A row that was agreed. Rows of the state that can be made from these are not agreed, but made by each peer. */
+/** A committed row. Derived rows, such as secondary indexes, are not agreed: each peer builds its own. */
 export interface AgreedRow {
   readonly key: Uint8Array
   /** `null`: it was deleted. */
@@ -70,11 +70,11 @@ export interface AgreedRow {
 }
 
 export interface RowMachine extends Adopting {
-  /** @param index above that of everything that was followed so far, and not above that which the change will get */
+  /** @param index above that of every row applied so far, and not above the one that the change will get */
   plan(data: Uint8Array, index: number): Promise<Plan>
-  /** Takes over rows in the order in which they were changed. One call at a time. @throws Error for a row that this version cannot read */
+  /** Applies rows in the order in which they were committed. One call at a time. @throws Error for a row that this version cannot read */
   follow(rows: readonly AgreedRow[]): Promise<Step>
-  /** Another one for an empty space, to make a whole state there. */
+  /** A new machine on an empty space, to build a whole state there. */
   within(space: Space): Pick<RowMachine, 'follow'>
   /** Rows that must not get lost, and that are missing in another state. */
   missingIn(state: Pick<Rows, 'getMany'>): AsyncIterable<readonly (WriteOp & { readonly type: 'put' })[]>

@@ -1,7 +1,7 @@
 /**
- * One ordered key-value store for each peer, with two engines behind one interface: RocksDB and LevelDB. One write is under way at a
- * time, and writes that come meanwhile go into the next batch: the engines reorder overlapping batches, and may report success after an
- * EIO. Any write error is fatal.
+ * One ordered key-value store for each peer, with two engines behind one interface: RocksDB and LevelDB. One batch is in flight at a time,
+ * and writes that arrive meanwhile go into the next: the engines reorder overlapping batches, and may report success after an EIO. Any
+ * write error is fatal.
  */
 
 export type WriteOp =
@@ -25,7 +25,7 @@ export interface Rows {
   get(key: Uint8Array): Promise<Uint8Array | undefined>
   /** The values in the order of the keys. One promise for all, because a promise costs as much as a read. */
   getMany(keys: readonly Uint8Array[]): Promise<readonly (Uint8Array | undefined)[]>
-  /** Rows in key order, as of the first step. Later writes do not show. Leaving the loop early closes the iterator. */
+  /** Rows in key order, from a snapshot taken at the first `next()`. Leaving the loop early closes the iterator. */
   rows(range: Range, options?: RowsOptions): AsyncIterable<Row>
   /** As {@link rows}, in pages as the engine gives them, because a step for each row costs more than the row. */
   pages(range: Range, options?: RowsOptions): AsyncIterable<readonly Row[]>

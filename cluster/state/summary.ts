@@ -1,6 +1,6 @@
 /**
- * The number of pins, and a hash of all of them, by which peers find out whether they hold the same. The hash is a sum over the pins: a
- * change costs as much as hashing the changed pin, and the order of the pins does not matter. It finds faults, not forgeries.
+ * The number of pins, and a hash of all of them, by which peers detect diverged states. The hash is a sum over the pins: a change costs as
+ * much as hashing the changed pin, and the order of the pins does not matter. It detects faults, not forgeries.
  */
 import { hash } from 'node:crypto'
 import type { PinChange } from './draft.ts'
@@ -14,11 +14,11 @@ export interface Summary {
   readonly index: number
   /** 128 bits. */
   readonly hash: bigint
-  /** Whether every request of the pinning service has its rows. A version that makes none removes this mark with its first change. */
+  /** Whether the request index is complete. A version that does not maintain it clears this flag with its first change. */
   readonly hasRequestRows: boolean
 }
 
-/** The first and the last row of the summary. Both lie in front of the pins. */
+/** The first and the last row of the summary. Both sort before the pins. */
 export const countKey = key('p/count')
 export const hashKey = key('p/hash')
 const countBytes = 8
@@ -68,4 +68,35 @@ export function hashOf(cidBytes: Uint8Array, record: Uint8Array): bigint {
  */
 export function hashText(hash: bigint): string {
   return `1:${hash.toString(16).padStart(2 * hashBytes, '0')}`
+}
+
+/** Changes that are remembered: more than a busy cluster makes between a report and its arrival. */
+const historyMax = 8_192
+
+/** Hashes of the state at recent indexes, to compare with peers that lag behind. */
+export class HashHistory {
+  /** Ascending by index. */
+  #entries: Pick<Summary, 'index' | 'hash'>[] = []
+
+  /** Restarts from a loaded state. Earlier indexes are unknown. */
+  reset(summary: Pick<Summary, 'index' | 'hash'>): void {
+    this.#entries = [summary]
+  }
+
+  add(summary: Pick<Summary, 'index' | 'hash'>): void {
+    if (this.#entries.at(-1)?.index === summary.index) this.#entries.pop()
+    this.#entries.push(summary)
+    if (this.#entries.length > 2 * historyMax) this.#entries.splice(0, historyMax)
+  }
+
+  /** The hash after everything up to `index` was applied; `undefined` if that is too long ago. This peer must have applied `index`. */
+  at(index: number): bigint | undefined {
+    let [low, high] = [0, this.#entries.length]
+    while (low < high) {
+      const middle = (low + high) >> 1
+      if ((this.#entries[middle]?.index ?? 0) <= index) low = middle + 1
+      else high = middle
+    }
+    return this.#entries[low - 1]?.hash
+  }
 }

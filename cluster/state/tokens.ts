@@ -1,8 +1,8 @@
 /**
- * The tokens that the cluster has agreed on, each with the hash of its secret only, so nobody who reads the state can use it.
+ * The agreed tokens. Only the hash of each secret is stored, so reading the state does not reveal it.
  *
- * Limits of pins are kept by agreement. The peer that takes a pin counts the pins of the prefix, and names the last pin that was agreed under a
- * limit of this prefix. If another one was agreed meanwhile, the operation does nothing, and the peer counts again.
+ * Pin quotas are enforced by compare-and-set. The proposer counts the pins of the prefix, and names the last pin that was agreed under its
+ * quota. If another one was agreed meanwhile, the operation does nothing, and the proposer counts again.
  */
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
@@ -16,7 +16,7 @@ export interface AgreedToken {
   readonly hash: string
   readonly may: Right
   readonly prefix: string
-  /** Unix milliseconds, by the clocks of the cluster; `null`: never. */
+  /** Unix milliseconds of cluster time; `null`: never. */
   readonly expireAt: number | null
   readonly pinsMax: number | null
   readonly bytesMax: number | null
@@ -29,10 +29,10 @@ export type TokenChange =
   /** Also the way to replace a token: remove it, and add another with the same name. */
   | { readonly verb: 'remove'; readonly name: string }
 
-/** What a pin with a limit is based on. */
+/** The precondition of a pin under a quota. */
 export interface Quota {
   readonly prefix: string
-  /** Log index of the last pin that was agreed under a limit of this prefix; 0: none. */
+  /** Log index of the last pin that was agreed under the quota of this prefix; 0: none. */
   readonly lastPin: number
 }
 
@@ -88,7 +88,7 @@ export function changedTokens(before: Tokens, change: TokenChange): TokensStep {
   return { tokens: isDone ? { ...before, byName } : before, writes, isDone }
 }
 
-/** Notes a pin that was agreed under a limit. */
+/** Records a pin that was agreed under a quota. */
 export function pinnedUnder(before: Tokens, prefix: string, index: number): Omit<TokensStep, 'isDone'> {
   return {
     tokens: { ...before, lastPins: new Map(before.lastPins).set(prefix, index) },
@@ -102,7 +102,7 @@ export function tokenRow(name: string, { byName }: Tokens): { readonly key: Uint
   return { key: rowOf(tokenPrefix, name), value: token ? encode(fieldsOf(token)) : null }
 }
 
-/** As {@link tokenRow}, of the last pin under a limit. */
+/** As {@link tokenRow}, for the last pin under a quota. */
 export function lastPinRow(prefix: string, { lastPins }: Tokens): { readonly key: Uint8Array; readonly value: Uint8Array | null } {
   const index = lastPins.get(prefix)
   return { key: rowOf(lastPinPrefix, prefix), value: index === undefined ? null : encode(index) }
@@ -126,14 +126,12 @@ function rowOf(prefix: string, name: string): Uint8Array {
   return key(prefix, Buffer.from(name))
 }
 
-// ---- in an operation ----
-
-/** A change as fields of an operation, behind its type. */
+/** Encodes a change as the fields that follow the type of an operation. */
 export function fieldsOfToken(change: TokenChange): readonly unknown[] {
   return change.verb === 'add' ? fieldsOf(change.token) : [change.name]
 }
 
-/** The reverse of `fieldsOfToken`; `undefined` if the fields are no such change. */
+/** The inverse of `fieldsOfToken`; `undefined` if the fields are invalid. */
 export function tokenOfFields(fields: readonly unknown[]): TokenChange | undefined {
   if (fields.length === 1) {
     const name = text.min(1).safeParse(fields[0])

@@ -41,7 +41,7 @@ const shortMax = 23
  * @throws Error if a later version may be able to read it, or if this peer had too little memory to decode it
  */
 export function unreadable(data: Uint8Array, error: unknown): Unreadable {
-  // V8 has no other sign for that. The peer stops, and reads the entry again after its next start.
+  // V8 reports running out of memory only by this message. The peer stops, and reads the entry again after its next start.
   if (error instanceof RangeError && /allocation failed/i.test(messageOf(error))) throw error
   const type = numberOf(data)
   if (type > latestType) throw newer(`an operation of type ${type}`)
@@ -73,7 +73,7 @@ function numberOf(bytes: Uint8Array): number {
   return head > 0x80 && head <= 0x80 + shortMax && first <= shortMax ? first : 0
 }
 
-/** `undefined` for bytes that are no CBOR. The error is not passed on, because another library may use other words. */
+/** `undefined` for invalid CBOR. The error is not passed on, because its text depends on the library, and all peers must store the same. */
 function decoded(bytes: Uint8Array): unknown {
   try {
     return decode(bytes)

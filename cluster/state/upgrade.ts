@@ -1,4 +1,4 @@
-/** Brings folders of older formats up to the present one, one format at a time. Each pass can be interrupted and begun again. */
+/** Migrates folders of older formats, one format at a time. Each migration can be interrupted and restarted. */
 import { cidFromBytes } from '../../src/text/codec.ts'
 import { key, prefixRange } from './keys.ts'
 import { pins, secondaryKeys } from './pin-rows.ts'

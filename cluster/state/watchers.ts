@@ -1,8 +1,8 @@
-/** Functions to call when something changes, by key. Those of other keys cost a change nothing. */
+/** Callbacks by key. A change costs nothing for the watchers of other keys. */
 export class Watchers<K> {
   readonly #byKey = new Map<K, Set<() => void>>()
 
-  /** Disposing the result ends it, also from within a call. */
+  /** Disposing the result unsubscribes, also from within a callback. */
   watch(key: K, watcher: () => void): Disposable {
     const watchers = this.#byKey.get(key) ?? new Set()
     this.#byKey.set(key, watchers)

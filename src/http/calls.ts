@@ -1,6 +1,6 @@
 /**
- * Calls to the HTTP API of a peer: requests, answers that are documents or streams of lines, and errors as faults. What a call means is in
- * `client.ts`.
+ * Calls to the HTTP API of a peer: requests with failover, responses that are documents or streams of lines, and errors as faults. The
+ * routes are in `client-calls.ts`.
  */
 import { ClusterError, type Fault, invalid, isFault, messageOf } from '../errors.ts'
 import {
@@ -19,17 +19,17 @@ import type { Abortable } from '../runtime/lifetime.ts'
 import { requireEscapedLogin, socketAddressOf, urlOf } from '../text/address.ts'
 import { utf8Bytes } from '../text/bytes.ts'
 import type { Cid } from '../types.ts'
-import type { HttpPlace, HttpReply, HttpTransport, OpenTransport, UploadProgress } from './transport.ts'
+import type { HttpReply, HttpTarget, HttpTransport, OpenTransport, UploadProgress } from './transport.ts'
 
 export interface ClientSettings {
   /**
    * A multiaddress (`/ip4/127.0.0.1/tcp/9094`, `/unix/run/flotilla.sock`) or a URL, which may have a path (`https://example.org/cluster`).
-   * Without `basicAuth`, user and password of the URL are used. Of several, the first one that serves is used until it fails.
+   * Without `basicAuth`, the credentials in the URL are used. With a list, the client uses one peer until it fails, then the next.
    */
   readonly address: string | readonly string[]
   /** `user:password` */
   readonly basicAuth?: string | undefined
-  /** A token of the cluster. It goes before `basicAuth`. */
+  /** A token of the cluster. It takes precedence over `basicAuth`. */
   readonly token?: string | undefined
 }
 
@@ -43,13 +43,13 @@ export type Call = Abortable & {
   readonly headers?: Readonly<Record<string, string>>
   /** Earlier versions of flotilla do not have this route. */
   readonly isRecent?: boolean
-  /** No time limit for the beginning of the answer, which may take hours. */
+  /** No timeout for the response headers, which may take hours. */
   readonly isLong?: boolean
-  /** No time limit between two lines of the answer either. */
+  /** No timeout between two lines of the response either. */
   readonly mayPause?: boolean
-  /** A second call like this changes nothing, although the method is not `GET`. */
+  /** The call is idempotent, although the method is not `GET`. */
   readonly isRepeatable?: boolean
-  /** Whether this item is always the last one, so that a stream which ends with it is whole even if its trailers are lost. */
+  /** Whether this item is always the last one, so that a stream which ends with it is complete even if its trailers are lost. */
   readonly isLast?: (item: never) => boolean
 }
 
@@ -64,7 +64,7 @@ interface FormCall {
 /** A peer that can be asked. */
 interface Server {
   /** The address in messages, without a password. */
-  readonly shown: string
+  readonly label: string
   readonly hasBasePath: boolean
   readonly headers: Readonly<Record<string, string>>
   readonly transport: HttpTransport
@@ -78,27 +78,27 @@ interface Reply extends HttpReply {
 /** Errors of calls that were never sent. */
 const unsent = new WeakSet<ClusterError>()
 
-/** Time in ms. If a peer takes longer to answer a call that another one could answer, it is asked for a sign of life. */
-const patienceMs = 3_000
-const signOfLifeMs = 3_000
+/** If a call that could fail over has no response after this long, the peer is probed with `GET /health`. */
+const probeAfterMs = 3_000
+const probeTimeoutMs = 3_000
 
 /** The connections to one or more peers of a cluster, and all calls over them. */
 export class HttpCalls implements AsyncDisposable {
   readonly #servers: readonly Server[]
-  /** Position of the peer that is asked first. */
+  /** Index of the peer that is tried first. */
   #first = 0
 
   /** @throws ClusterError `invalid` if an address is invalid */
   constructor({ address, basicAuth, token }: ClientSettings, open: OpenTransport) {
-    // A port without passwords would take the calls for those of a caller who may do everything.
+    // A port without passwords would treat calls with an empty token as those of an administrator.
     if (token?.trim() === '') throw invalid('the token is empty: give it a value, or leave it out')
     this.#servers = [address].flat().map(one => {
-      const { place, shown, credentials } = placeOf(one)
+      const { target, label, credentials } = targetOf(one)
       const login = basicAuth ?? credentials
       const password = login === undefined ? {} : { authorization: `Basic ${btoa(String.fromCharCode(...utf8Bytes(login)))}` }
       const authorization = token === undefined ? password : { authorization: `Bearer ${token}` }
       const headers = { ...authorization, [trailerLineHeader]: '1' }
-      return { shown, hasBasePath: place.basePath !== '', headers, transport: open(place) }
+      return { label, hasBasePath: target.basePath !== '', headers, transport: open(target) }
     })
     if (this.#servers.length === 0) throw invalid('the client needs the address of a peer')
   }
@@ -108,18 +108,18 @@ export class HttpCalls implements AsyncDisposable {
     await Promise.all(this.#servers.map(({ transport }) => transport[Symbol.asyncDispose]()))
   }
 
-  /** @returns an answer with status 200 or 204, whose body the caller reads or dumps */
+  /** @returns a response with status 200 or 204, whose body the caller reads or dumps */
   async request(path: string, call: Call): Promise<Reply> {
     if (call.body) await this.#findServer(call)
-    return this.#anyOf(server => this.#ask(server, path, call), call)
+    return this.#withFailover(server => this.#ask(server, path, call), call)
   }
 
   async #ask(server: Server, path: string, call: Call): Promise<Reply> {
     const { method = 'GET', query, body, type, isLong, mayPause } = call
     const headers = { ...server.headers, ...(type !== undefined && { 'content-type': type }), ...call.headers }
     const request = { method, path: withQuery(path, query), headers, body, isLong, mayPause }
-    const isWatched = this.#servers.length > 1 && mayRepeat(call)
-    const watch = isWatched ? watchLife(server) : undefined
+    const isWatched = this.#servers.length > 1 && isIdempotent(call)
+    const watch = isWatched ? probeWhileWaiting(server) : undefined
     const signals = [call.signal, watch?.signal].filter(signal => signal !== undefined)
     let reply: HttpReply
     try {
@@ -147,28 +147,28 @@ export class HttpCalls implements AsyncDisposable {
     }
   }
 
-  /** Asks one peer after the other, until one serves. */
-  async #anyOf<T>(ask: (server: Server) => Promise<T>, call: Call): Promise<T> {
+  /** Tries one peer after the other, until one succeeds. */
+  async #withFailover<T>(ask: (server: Server) => Promise<T>, call: Call): Promise<T> {
     const { length } = this.#servers
     const first = this.#first
     for (let tried = 1; ; tried++) {
-      const place = (first + tried - 1) % length
+      const index = (first + tried - 1) % length
       try {
-        const answer = await ask(this.#servers[place] as Server) // below the length
-        this.#first = place
+        const answer = await ask(this.#servers[index] as Server) // below the length
+        this.#first = index
         return answer
       } catch (error) {
-        if (tried === length || !mayGoOn(error, call)) throw error
+        if (tried === length || !mayFailOver(error, call)) throw error
       }
     }
   }
 
-  /** The next call begins with another peer, because this one has failed in the middle of an answer. */
-  #leave(server: Server): void {
+  /** Makes the next call start with another peer, because this one failed in the middle of a response. */
+  #skip(server: Server): void {
     if (this.#servers[this.#first] === server) this.#first = (this.#first + 1) % this.#servers.length
   }
 
-  /** A body can be sent only once, so a peer that serves is found before. */
+  /** A body can be sent only once, so a working peer is found first. */
   async #findServer({ signal }: Abortable): Promise<void> {
     if (this.#servers.length === 1) return
     await this.perform('/version', { signal })
@@ -194,7 +194,7 @@ export class HttpCalls implements AsyncDisposable {
     yield* this.linesOf(await this.request(path, call), call, codec)
   }
 
-  /** The lines of an answer that {@link request} returned. Throws if it is not whole. */
+  /** The lines of a response that {@link request} returned. Throws if it is incomplete. */
   async *linesOf<T>(reply: Reply, call: Call, codec: Decoder<T>): AsyncGenerator<T, void, undefined> {
     let trailers: Trailers | undefined
     let last: T | undefined
@@ -206,16 +206,16 @@ export class HttpCalls implements AsyncDisposable {
         yield last
       }
     } catch (error) {
-      // An answer that is cut off is a mistake of the peer, not of the caller.
+      // A truncated response is the fault of the peer, not of the caller.
       const fault = isFault(error, 'invalid') ? new ClusterError({ code: 'peer_unreachable', peer: null }, error.message) : error
-      if (!call.signal?.aborted || isFault(call.signal.reason, 'timeout')) this.#leave(reply.server)
+      if (!call.signal?.aborted || isFault(call.signal.reason, 'timeout')) this.#skip(reply.server)
       throw explained(fault, reply.server, call)
     }
     trailers ??= reply.trailers
     const failure = trailers[streamErrorTrailer]
     // Status 204: there are no items.
-    const isWhole = failure !== undefined || reply.statusCode === 204 || (last !== undefined && call.isLast?.(last as never))
-    if (!isWhole) throw cutShort(reply.server, call)
+    const isComplete = failure !== undefined || reply.statusCode === 204 || (last !== undefined && call.isLast?.(last as never))
+    if (!isComplete) throw truncated(reply.server, call)
     const message = [failure ?? []]
       .flat()
       .filter(value => value !== '')
@@ -269,22 +269,22 @@ function withQuery(path: string, query: URLSearchParams | undefined): string {
 }
 
 /**
- * Looks whether `server` still runs while it owes an answer. A frozen peer, or one whose machine is gone, would otherwise keep the call for
- * minutes. @returns a signal that aborts when it gives no sign of life
+ * Probes `server` while a response is outstanding. A frozen peer, or one whose machine is gone, would otherwise block the call for minutes.
+ * @returns a signal that aborts when a probe fails
  */
-function watchLife(server: Server): { readonly signal: AbortSignal; readonly end: () => void } {
+function probeWhileWaiting(server: Server): { readonly signal: AbortSignal; readonly end: () => void } {
   const frozen = new AbortController()
   const answered = new AbortController()
-  let timer = setTimeout(look, patienceMs)
-  async function look() {
+  let timer = setTimeout(probe, probeAfterMs)
+  async function probe() {
     try {
-      const signal = AbortSignal.any([answered.signal, AbortSignal.timeout(signOfLifeMs)])
+      const signal = AbortSignal.any([answered.signal, AbortSignal.timeout(probeTimeoutMs)])
       await (await server.transport.request({ method: 'GET', path: '/health', headers: {}, signal })).body.dump()
-      if (!answered.signal.aborted) timer = setTimeout(look, patienceMs)
+      if (!answered.signal.aborted) timer = setTimeout(probe, probeAfterMs)
     } catch {
-      // After the answer has begun, this signal would cut off its body.
+      // Once the response has begun, this signal would cut off its body.
       if (!answered.signal.aborted)
-        frozen.abort(new ClusterError({ code: 'timeout' }, `${server.shown} took the request but does not answer`))
+        frozen.abort(new ClusterError({ code: 'timeout' }, `${server.label} took the request but does not answer`))
     }
   }
   const end = () => {
@@ -294,13 +294,12 @@ function watchLife(server: Server): { readonly signal: AbortSignal; readonly end
   return { signal: frozen.signal, end }
 }
 
-/** Whether a second call like this one changes nothing more. */
-function mayRepeat({ method = 'GET', body, isRepeatable }: Call): boolean {
+function isIdempotent({ method = 'GET', body, isRepeatable }: Call): boolean {
   return body === undefined && (method === 'GET' || isRepeatable === true)
 }
 
-/** Whether another peer may be asked after this error: the call has changed nothing, or may be repeated. */
-function mayGoOn(error: unknown, call: Call): boolean {
+/** Whether the call may be retried on another peer after this error: it has changed nothing, or is idempotent. */
+function mayFailOver(error: unknown, call: Call): boolean {
   if (!(error instanceof ClusterError) || call.body !== undefined) return false
   switch (error.fault.code) {
     case 'not_ready':
@@ -310,20 +309,20 @@ function mayGoOn(error: unknown, call: Call): boolean {
     case 'peer_unreachable':
     case 'outcome_unknown':
     case 'timeout':
-      return mayRepeat(call) || unsent.has(error)
+      return isIdempotent(call) || unsent.has(error)
     // During an upgrade, another peer may know the call.
     case 'older_peers':
-      return mayRepeat(call)
+      return isIdempotent(call)
     default:
       return false
   }
 }
 
-function cutShort({ shown }: Server, { method = 'GET' }: Call): ClusterError {
+function truncated({ label }: Server, { method = 'GET' }: Call): ClusterError {
   const fault: Fault = method === 'GET' ? { code: 'peer_unreachable', peer: null } : { code: 'outcome_unknown' }
   return new ClusterError(
     fault,
-    `the answer of ${shown} may be incomplete: it came without the trailers that mark its end. Connect to the peer without a proxy, or upgrade it`
+    `the answer of ${label} may be incomplete: it came without the trailers that mark its end. Connect to the peer without a proxy, or upgrade it`
   )
 }
 
@@ -336,36 +335,36 @@ async function failureOf(reply: HttpReply, server: Server, call: Call): Promise<
   }
   const failure = errorFromJson(jsonOf(body))
   if (failure === undefined) return failureOfProxy(reply.statusCode, server)
-  const told = faultFromHeader(String(reply.headers[faultHeader] ?? ''))
+  const reported = faultFromHeader(String(reply.headers[faultHeader] ?? ''))
   // A peer answers a wrong path with 404, too, which must not be read as "not pinned".
-  if (told === undefined && reply.statusCode === 404 && server.hasBasePath && !(await servesApi(server, call))) {
-    const message = `${server.shown} is not the address of the REST API: check the path, which the reverse proxy must remove from requests`
+  if (reported === undefined && reply.statusCode === 404 && server.hasBasePath && !(await servesApi(server, call))) {
+    const message = `${server.label} is not the address of the REST API: check the path, which the reverse proxy must remove from requests`
     const error = new ClusterError({ code: 'peer_unreachable', peer: null }, message)
     unsent.add(error)
     return error
   }
-  if (told === undefined && reply.statusCode === 404 && call.isRecent)
-    return new ClusterError({ code: 'older_peers' }, `the peer at ${server.shown} has a version that does not know this call: upgrade it`)
-  const fault = told ?? faultOfStatus(reply, call.cid)
+  if (reported === undefined && reply.statusCode === 404 && call.isRecent)
+    return new ClusterError({ code: 'older_peers' }, `the peer at ${server.label} has a version that does not know this call: upgrade it`)
+  const fault = reported ?? faultOfStatus(reply, call.cid)
   return new ClusterError(fault, failure.message)
 }
 
 /** An error page of a reverse proxy, or of another server than a peer. */
-function failureOfProxy(status: number, { shown }: Server): ClusterError {
+function failureOfProxy(status: number, { label }: Server): ClusterError {
   const unreachable: Fault = { code: 'peer_unreachable', peer: null }
   switch (status) {
     case 401:
-      return new ClusterError({ code: 'unauthorized' }, `the server at ${shown} wants a user and a password`)
+      return new ClusterError({ code: 'unauthorized' }, `the server at ${label} wants a user and a password`)
     case 413:
       return new ClusterError(
         { code: 'refused' },
-        `the server at ${shown} refuses a request of this size: raise its limit (client_max_body_size in nginx)`
+        `the server at ${label} refuses a request of this size: raise its limit (client_max_body_size in nginx)`
       )
     case 502:
     case 504:
-      return new ClusterError(unreachable, `${shown} answers ${status}: the reverse proxy got no answer from the peer`)
+      return new ClusterError(unreachable, `${label} answers ${status}: the reverse proxy got no answer from the peer`)
     default:
-      return new ClusterError(unreachable, `${shown} answers ${status}, but not as a cluster peer does: is it the address of the REST API?`)
+      return new ClusterError(unreachable, `${label} answers ${status}, but not as a cluster peer does: is it the address of the REST API?`)
   }
 }
 
@@ -379,19 +378,19 @@ async function servesApi(server: Server, { signal }: Call): Promise<boolean> {
   }
 }
 
-function parsed<T>(text: string, { shown }: Server, codec: Decoder<T>): T {
+function parsed<T>(text: string, { label }: Server, codec: Decoder<T>): T {
   try {
     const json = jsonOf(text)
     if (json === undefined) throw invalid('the answer is not JSON')
     return codec.read(json, 'answer')
   } catch (error) {
-    const message = `${shown} does not answer as a cluster peer does: ${messageOf(error)}`
+    const message = `${label} does not answer as a cluster peer does: ${messageOf(error)}`
     throw new ClusterError({ code: 'peer_unreachable', peer: null }, message, { cause: error })
   }
 }
 
 /** Turns a network error into a fault with one sentence. */
-function explained(error: unknown, { shown: at }: Server, { method = 'GET', signal }: Call): ClusterError {
+function explained(error: unknown, { label: at }: Server, { method = 'GET', signal }: Call): ClusterError {
   // An abort by the caller is thrown unchanged.
   if (signal?.aborted) throw signal.reason
   if (error instanceof ClusterError) return error
@@ -426,12 +425,12 @@ function explained(error: unknown, { shown: at }: Server, { method = 'GET', sign
   }
 }
 
-function placeOf(address: string): { readonly place: HttpPlace; readonly shown: string; readonly credentials?: string } {
+function targetOf(address: string): { readonly target: HttpTarget; readonly label: string; readonly credentials?: string } {
   if (!/^https?:\/\//i.test(address)) {
     const socket = socketAddressOf(address)
-    const shown = urlOf(socket)
-    const place = 'path' in socket ? { origin: 'http://localhost', socketPath: socket.path } : { origin: shown }
-    return { place: { ...place, basePath: '' }, shown }
+    const label = urlOf(socket)
+    const target = 'path' in socket ? { origin: 'http://localhost', socketPath: socket.path } : { origin: label }
+    return { target: { ...target, basePath: '' }, label }
   }
   let url: URL
   try {
@@ -442,10 +441,10 @@ function placeOf(address: string): { readonly place: HttpPlace; readonly shown: 
   }
   requireEscapedLogin(url)
   const basePath = url.pathname.replace(/\/+$/, '')
-  const shown = `${url.origin}${basePath}`
-  if (url.search !== '') throw invalid(`the address of the REST API has no query: leave out what follows ${shown}`)
+  const label = `${url.origin}${basePath}`
+  if (url.search !== '') throw invalid(`the address of the REST API has no query: leave out what follows ${label}`)
   const credentials = `${decodeURIComponent(url.username)}:${decodeURIComponent(url.password)}`
-  return { place: { origin: url.origin, basePath }, shown, ...(credentials !== ':' && { credentials }) }
+  return { target: { origin: url.origin, basePath }, label, ...(credentials !== ':' && { credentials }) }
 }
 
 function jsonOf(text: string): unknown {

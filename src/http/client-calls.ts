@@ -72,13 +72,13 @@ import type {
   WishedChange
 } from '../types.ts'
 import type { Call, HttpCalls } from './calls.ts'
-import { type FeedNews, followFeed } from './following-feed.ts'
+import { type FeedNews, resumingFeed } from './following-feed.ts'
 import type { UploadProgress } from './transport.ts'
 
 /** CIDs in one request, so that its head fits into the 4 KiB that a peer accepts. */
 const cidsMax = 40
 
-/** A file for {@link ClientCalls.upload}, at a place in folders such as `site/index.html`. */
+/** A file for {@link ClientCalls.upload}, with a relative path such as `site/index.html`. */
 export interface FileToAdd {
   readonly path: string
   readonly content: Blob
@@ -142,7 +142,7 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     return this.#calls.document('/tokens', { method: 'POST', query, isRecent: true, signal }, newTokenJson)
   }
 
-  /** Who this client is for the cluster, and what it may do. */
+  /** The identity and the rights of this client. */
   async caller(options: Abortable = {}): Promise<CallerRights> {
     return this.#calls.document('/caller', { ...options, isRecent: true }, callerJson)
   }
@@ -275,18 +275,18 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     return this.#calls.lines('/events', { query: queryOf({ follow, limit, before }), signal }, eventJson)
   }
 
-  /** The feed of one peer, until its connection ends. {@link changes} goes on by itself. */
+  /** The feed of one peer, until its connection ends. {@link changes} reconnects by itself. */
   feed({ signal, ...options }: FeedOptions = {}): AsyncIterable<FeedPage> {
     const call = { query: writeFeedOptions(options), isRecent: true, isLast: () => true, signal }
     return pagesFromJson(this.#calls.lines('/changes', call, { read: line => line }))
   }
 
   /**
-   * What changes in the cluster, until the caller leaves the loop. If the peer dies, this goes on through the next address, and nothing is
-   * missing: where that is not certain, an item of the kind `reset` says which lists to read again. It is also the first item.
+   * The changes in the cluster, until the caller leaves the loop. If the peer dies, the feed resumes at the next address without a gap.
+   * Where that cannot be guaranteed, an item of the kind `reset` says which lists to read again. The first item is also a `reset`.
    */
   changes(options: FeedOptions = {}): AsyncIterable<Change | FeedNews> {
-    return followFeed(rest => this.feed(rest), options)
+    return resumingFeed(rest => this.feed(rest), options)
   }
 
   repositories({ which, sizeOnly, limitMs, signal }: RepositoriesOptions = {}): ReturnType<ClusterApi['repositories']> {
@@ -328,15 +328,14 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
   }
 
   /**
-   * Adds files as {@link add} does, and reports how much has been sent. Files of a folder that somebody has chosen or dropped in a browser keep
-   * their places in it.
+   * Adds files as {@link add} does, and reports how much has been sent. Files of a folder that was chosen in a browser keep their paths.
    *
    * @returns all files and folders; the pinned ones come last
    */
   async upload(files: Iterable<File | FileToAdd>, { onProgress, signal, ...options }: UploadOptions = {}): Promise<readonly AddedFile[]> {
     const form = new FormData()
     for (const file of files) {
-      const { path, content } = 'content' in file ? file : { path: placeOf(file), content: file }
+      const { path, content } = 'content' in file ? file : { path: relativePathOf(file), content: file }
       // Kubo decodes the names.
       form.append('file', content, encodeURIComponent(path))
     }
@@ -409,7 +408,7 @@ function isRoot({ isWrapped }: AddOptions): (file: AddedFile) => boolean {
   return ({ name }) => (isWrapped ? name === '' : !name.includes('/'))
 }
 
-function placeOf(file: File): string {
+function relativePathOf(file: File): string {
   const { webkitRelativePath = '' } = file as { readonly webkitRelativePath?: string }
   return webkitRelativePath || file.name
 }

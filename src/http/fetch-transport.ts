@@ -1,7 +1,15 @@
 /** Requests of the client in browsers. */
-import { answerMs, type FormRequest, type HttpPlace, type HttpReply, type HttpRequest, type HttpTransport, silenceMs } from './transport.ts'
+import {
+  type FormRequest,
+  type HttpReply,
+  type HttpRequest,
+  type HttpTarget,
+  type HttpTransport,
+  headersTimeoutMs,
+  idleTimeoutMs
+} from './transport.ts'
 
-/** What is used of a browser's class. `fetch` does not tell how much has been sent. */
+/** The used part of `XMLHttpRequest`, which is needed because `fetch` reports no upload progress. */
 interface BrowserRequest {
   readonly upload: { onprogress: ((event: { readonly loaded: number; readonly total: number }) => void) | null }
   readonly status: number
@@ -21,16 +29,16 @@ export class FetchTransport implements HttpTransport {
   readonly #base: string
   readonly #closing = new AbortController()
 
-  constructor({ origin, basePath }: HttpPlace) {
+  constructor({ origin, basePath }: HttpTarget) {
     this.#base = `${origin}${basePath}`
   }
 
   async request({ method, path, headers, body, isLong, mayPause, signal }: HttpRequest): Promise<HttpReply> {
-    const silence = new Silence([this.#closing.signal, ...(signal ? [signal] : [])])
+    const stall = new StallTimeout([this.#closing.signal, ...(signal ? [signal] : [])])
     const content = body === undefined ? {} : { body: await blobOf(body) }
-    const asked = fetch(`${this.#base}${path}`, { method, headers, signal: silence.signal, cache: 'no-store', ...content })
-    const response = await silence.limited(asked, { ms: isLong ? null : answerMs, code: 'UND_ERR_HEADERS_TIMEOUT' })
-    return replyOf(response, silence, mayPause ? null : silenceMs)
+    const asked = fetch(`${this.#base}${path}`, { method, headers, signal: stall.signal, cache: 'no-store', ...content })
+    const response = await stall.limited(asked, { ms: isLong ? null : headersTimeoutMs, code: 'UND_ERR_HEADERS_TIMEOUT' })
+    return replyOf(response, stall, mayPause ? null : idleTimeoutMs)
   }
 
   upload({ path, headers, form, onProgress, signal }: FormRequest): Promise<HttpReply> {
@@ -54,7 +62,7 @@ export class FetchTransport implements HttpTransport {
         const pairs = fields.map(
           field => [field.slice(0, field.indexOf(':')), field.slice(field.indexOf(':') + 1).trim()] as [string, string]
         )
-        resolve(replyOf(new Response(status === 204 ? null : response, { status, headers: pairs }), new Silence([]), null))
+        resolve(replyOf(new Response(status === 204 ? null : response, { status, headers: pairs }), new StallTimeout([]), null))
       }
       call.onerror = () => {
         stop.removeEventListener('abort', end)
@@ -69,8 +77,8 @@ export class FetchTransport implements HttpTransport {
   }
 }
 
-/** Ends a request that has been silent for too long. */
-class Silence {
+/** Aborts a request that has stalled. */
+class StallTimeout {
   readonly #stop = new AbortController()
   readonly signal: AbortSignal
 
@@ -94,14 +102,14 @@ class Silence {
   }
 }
 
-function replyOf(response: Response, silence: Silence, ms: number | null): HttpReply {
+function replyOf(response: Response, stall: StallTimeout, ms: number | null): HttpReply {
   const limit = { ms, code: 'UND_ERR_BODY_TIMEOUT' }
   return {
     statusCode: response.status,
     headers: Object.fromEntries(response.headers),
     trailers: {},
     body: {
-      text: () => silence.limited(response.text(), limit),
+      text: () => stall.limited(response.text(), limit),
       async dump() {
         await response.body?.cancel()
       },
@@ -110,7 +118,7 @@ function replyOf(response: Response, silence: Silence, ms: number | null): HttpR
         if (reader === undefined) return
         try {
           for (;;) {
-            const { done, value } = await silence.limited(reader.read(), limit)
+            const { done, value } = await stall.limited(reader.read(), limit)
             if (done) return
             yield value
           }
@@ -123,7 +131,7 @@ function replyOf(response: Response, silence: Silence, ms: number | null): HttpR
   }
 }
 
-/** Browsers cannot send a body while it is made. */
+/** Browsers cannot stream a request body. */
 async function blobOf(body: AsyncIterable<Uint8Array>): Promise<Blob> {
   const parts: Uint8Array<ArrayBuffer>[] = []
   for await (const part of body) parts.push(Uint8Array.from(part))

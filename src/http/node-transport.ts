@@ -1,7 +1,15 @@
 /** Requests of the client in Node.js. */
 import { Readable } from 'node:stream'
 import { Agent } from '../runtime/http-agent.ts'
-import { answerMs, type FormRequest, type HttpPlace, type HttpReply, type HttpRequest, type HttpTransport, silenceMs } from './transport.ts'
+import {
+  type FormRequest,
+  type HttpReply,
+  type HttpRequest,
+  type HttpTarget,
+  type HttpTransport,
+  headersTimeoutMs,
+  idleTimeoutMs
+} from './transport.ts'
 
 const connectMs = 10_000
 
@@ -10,13 +18,13 @@ export class NodeTransport implements HttpTransport {
   readonly #basePath: string
   readonly #agent: Agent
 
-  constructor({ origin, basePath, socketPath }: HttpPlace) {
+  constructor({ origin, basePath, socketPath }: HttpTarget) {
     this.#origin = origin
     this.#basePath = basePath
     this.#agent = new Agent({
       connect: { timeout: connectMs, ...(socketPath !== undefined && { socketPath }) },
-      headersTimeout: answerMs,
-      bodyTimeout: silenceMs
+      headersTimeout: headersTimeoutMs,
+      bodyTimeout: idleTimeoutMs
     })
   }
 

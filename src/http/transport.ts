@@ -8,9 +8,9 @@ export interface HttpRequest extends Abortable {
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
   readonly body?: AsyncIterable<Uint8Array> | undefined
-  /** No time limit for the beginning of the answer. */
+  /** No timeout for the response headers. */
   readonly isLong?: boolean | undefined
-  /** No time limit between two pieces of the answer. */
+  /** No timeout between two chunks of the response. */
   readonly mayPause?: boolean | undefined
 }
 
@@ -30,7 +30,7 @@ export interface HttpReply {
   readonly statusCode: number
   /** By names in lower case. */
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>
-  /** Complete once the body has been read. Empty in browsers, which do not show them. */
+  /** Complete once the body has been read. Empty in browsers, which do not expose them. */
   readonly trailers: Trailers
   /** The caller reads or dumps it. */
   readonly body: AsyncIterable<Uint8Array> & { text(): Promise<string>; dump(): Promise<void> }
@@ -43,7 +43,7 @@ export interface HttpTransport extends AsyncDisposable {
   upload(request: FormRequest): Promise<HttpReply>
 }
 
-export interface HttpPlace {
+export interface HttpTarget {
   readonly origin: string
   /** Path under which a reverse proxy serves the API, such as `/cluster`, without a slash at the end. Empty at the root. */
   readonly basePath: string
@@ -51,9 +51,9 @@ export interface HttpPlace {
   readonly socketPath?: string | undefined
 }
 
-export type OpenTransport = (place: HttpPlace) => HttpTransport
+export type OpenTransport = (place: HttpTarget) => HttpTransport
 
-/** A peer resolves the path of a pin for up to five minutes. */
-export const answerMs = 330_000
-/** Streams of a peer have a line every 15 s at least. */
-export const silenceMs = 60_000
+/** A peer may take up to five minutes to resolve the path of a pin. */
+export const headersTimeoutMs = 330_000
+/** A peer writes a line to each stream at least every 15 s. */
+export const idleTimeoutMs = 60_000

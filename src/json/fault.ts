@@ -17,12 +17,12 @@ export const indexHeader = 'x-flotilla-index'
 export const streamErrorTrailer = 'x-stream-error'
 
 /**
- * Request header, with any value. It has the trailers of a stream sent once more as its last line, because HTTP/1.0 has no trailers and
- * nginx drops them. Without them nobody can tell whether a list is whole.
+ * Request header, with any value. It asks for the trailers of a stream to be repeated as its last line, because HTTP/1.0 has no trailers
+ * and nginx drops them. Without them a truncated list looks complete.
  */
 export const trailerLineHeader = 'x-flotilla-trailer-line'
 
-/** The dashboard sends it to the address from which it came. See `isOwnPage` in `proxy/http/host-names.ts`. */
+/** The dashboard sends it with requests to its own origin. See `proxy/http/host-names.ts`. */
 export const ownPageHeader = 'x-flotilla-own-page'
 
 export type Trailers = Readonly<Record<string, string | readonly string[] | undefined>>
@@ -38,7 +38,7 @@ export function trailerLine(trailers: Trailers): string {
 /** @returns `undefined` if the line is an item of the stream */
 export function trailersOfLine(line: string): Trailers | undefined {
   if (!line.startsWith(trailerLineStart)) return undefined
-  // It was written by `trailerLine`. A line that was cut off is none, and the stream then has no trailers.
+  // `trailerLine` wrote it. If it was truncated, the stream counts as having no trailers.
   try {
     return (JSON.parse(line) as { trailers: Trailers }).trailers
   } catch {

@@ -5,10 +5,10 @@ import { ClusterError, messageOf } from '../errors.ts'
 import { type Abortable, Limit } from '../runtime/lifetime.ts'
 import { socketAddressOf, urlOf } from '../text/address.ts'
 
-/** An empty block whose CID contains it, so that a gateway answers without looking for it. */
+/** An identity CID: it contains its empty block, so a gateway answers without fetching anything. */
 const emptyCid = 'bafkqaaa'
-const nothing = `/ipfs/${emptyCid}?format=raw`
-const answerMs = 3_000
+const probePath = `/ipfs/${emptyCid}?format=raw`
+const timeoutMs = 3_000
 
 /**
  * Requests a block that every gateway has.
@@ -17,23 +17,23 @@ const answerMs = 3_000
  * @throws ClusterError `kubo_unreachable` if no gateway answers within 3 s
  */
 export async function findGateway(address: string, { signal }: Abortable = {}): Promise<void> {
-  const place = socketAddressOf(address)
-  using limit = new Limit([signal], { ms: answerMs })
+  const socket = socketAddressOf(address)
+  using limit = new Limit([signal], { ms: timeoutMs })
   const { status, location } = await new Promise<{ status: number; location: string }>((resolve, reject) => {
-    const where = 'path' in place ? { socketPath: place.path } : { host: place.host, port: place.port }
-    const ask = place.tls ? getSecurely : get
-    ask({ ...where, path: nothing, agent: false, signal: limit.signal }, answer => {
+    const where = 'path' in socket ? { socketPath: socket.path } : { host: socket.host, port: socket.port }
+    const ask = socket.tls ? getSecurely : get
+    ask({ ...where, path: probePath, agent: false, signal: limit.signal }, answer => {
       const { statusCode: status = 0, headers } = answer.destroy()
       resolve({ status, location: headers.location ?? '' })
     }).on('error', reject)
   }).catch(error => {
     signal?.throwIfAborted()
-    const reason = limit.signal.aborted ? `no answer in ${answerMs / 1_000} s` : messageOf(error)
-    throw new ClusterError({ code: 'kubo_unreachable' }, `no gateway of Kubo answers at ${urlOf(place)}: ${reason}`, { cause: error })
+    const reason = limit.signal.aborted ? `no answer in ${timeoutMs / 1_000} s` : messageOf(error)
+    throw new ClusterError({ code: 'kubo_unreachable' }, `no gateway of Kubo answers at ${urlOf(socket)}: ${reason}`, { cause: error })
   })
-  // Under a name such as "localhost", a gateway sends clients on to a host of its own for each CID.
+  // Under a name such as "localhost", a gateway redirects to a subdomain for each CID.
   if (status !== 200 && !location.includes(`//${emptyCid}.ipfs.`))
-    throw new ClusterError({ code: 'kubo_unreachable' }, `what answers at ${urlOf(place)} is no gateway of Kubo: it says status ${status}`)
+    throw new ClusterError({ code: 'kubo_unreachable' }, `what answers at ${urlOf(socket)} is no gateway of Kubo: it says status ${status}`)
 }
 
 /** For people: how to correct the address. */

@@ -1,6 +1,6 @@
 /** The versions of Kubo that flotilla supports, and what older ones lack. */
 
-/** From this version on pins have names, by which a manual pin is told from one of flotilla. */
+/** From this version on pins have names, which distinguish manual pins from those of flotilla. */
 export const oldestKubo = '0.26.0'
 /** From this version on `pin/ls` with a CID gives the name of the pin. Older ones give names only in the list of all pins. */
 export const oldestCompleteKubo = '0.38.0'
@@ -25,7 +25,7 @@ export interface KuboShortcoming {
   readonly advice: string
 }
 
-/** What a Kubo lacks. `null` if it lacks nothing. @param version `null` if Kubo answers, but does not tell its version */
+/** What a Kubo lacks. `null` if it lacks nothing. @param version `null` if Kubo answers, but does not report its version */
 export function kuboShortcoming(version: string | null): KuboShortcoming | null {
   const isComplete = isAtLeast(version, oldestCompleteKubo)
   if (isComplete) return null

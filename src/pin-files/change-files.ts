@@ -7,8 +7,8 @@ import { lineBytesMax } from './lines.ts'
 import { notUtf8, textLines } from './text-file.ts'
 
 /**
- * With a change on each line, a line that cannot be read becomes a change that says why, and the next line is read. In other layouts, such as a
- * JSON list, the next change cannot be found after broken JSON, so that ends the reading.
+ * With one change on each line, an invalid line becomes a change with an error, and reading continues. In other layouts, such as a JSON
+ * array, the next change cannot be found after broken JSON, so reading ends.
  *
  * @throws ClusterError `invalid` with the line number
  */
@@ -40,6 +40,6 @@ export async function* changesInFile(bytes: AsyncIterable<Uint8Array>): AsyncGen
 
 /** Whether the first line begins a list or an indented document, or has several changes, as after `curl -d @file`, which drops line ends. */
 function isOtherLayout(line: string): boolean {
-  // In a string, the quote would have a backslash before it, or be its end, behind which no letter follows.
+  // This cannot match inside a string: there the quote would be escaped, or would end the string, and no letter follows that.
   return /^\s*(\[|\{\s*$)|\}\s*\{\s*"[a-z]/.test(line)
 }

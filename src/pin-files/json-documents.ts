@@ -14,7 +14,7 @@ interface JsonDocument {
 }
 
 const keysHead = '{"Keys":{'
-/** The head of a list in any layout is shorter. */
+/** In any layout, the text up to the brace after `"Keys":` is shorter than this. */
 const keysHeadMax = 100
 
 export class JsonDocuments {
@@ -23,12 +23,12 @@ export class JsonDocuments {
   #length = 0
   #line = 0
   #depth = 0
-  #isInText = false
+  #isInString = false
   /** The last character outside of strings that is not white space. */
   #last = ''
   /** Line on which the list around the objects begins; 0 without a list. */
   #listLine = 0
-  /** Where the next sign is in the list of a Kubo, `{"Keys":{"<cid>":{…},…}}`: between its pins, or behind the last one. */
+  /** The parser's position in Kubo's list, `{"Keys":{"<cid>":{…},…}}`: between its pins, or after the last one. */
   #keys: 'none' | 'between' | 'behind' = 'none'
   #isOneALine = true
 
@@ -38,7 +38,7 @@ export class JsonDocuments {
   }
 
   /**
-   * @param isPiece the line goes on with the next text. It is not cut inside of an escape sequence.
+   * @param isPiece the line continues in the next text. It is never split inside an escape sequence.
    * @returns the documents that end in this text
    * @throws ClusterError `invalid` with the line number
    */
@@ -58,7 +58,7 @@ export class JsonDocuments {
     if (line > 0) throw invalid(line, 'what begins there has no end: the file is cut off, so make it again')
   }
 
-  /** The fast way for lines with one object each, which most files have. */
+  /** The fast path for lines with one object each, which most files have. */
   #simple(text: string): unknown {
     const trimmed = text.trim()
     const end = this.#listLine > 0 && trimmed.endsWith(',') ? -1 : undefined
@@ -73,42 +73,42 @@ export class JsonDocuments {
   #cut(text: string, line: number): JsonDocument[] {
     const documents: JsonDocument[] = []
     // An object begins where none can be, so the one before is incomplete. Without this check it would swallow the rest of the file.
-    if (this.#depth > 0 && !this.#isInText && /^\s*\{/.test(text) && !'[,:'.includes(this.#last)) throw notJson(this.#line)
+    if (this.#depth > 0 && !this.#isInString && /^\s*\{/.test(text) && !'[,:'.includes(this.#last)) throw notJson(this.#line)
     let start = 0
-    const signs = /[^\s\w.+-]/g
-    for (let found = signs.exec(text); found !== null; found = signs.exec(text)) {
-      const [sign] = found
-      if (this.#isInText) {
-        if (sign === '\\') signs.lastIndex++
-        else if (sign === '"') this.#isInText = false
+    const structural = /[^\s\w.+-]/g
+    for (let found = structural.exec(text); found !== null; found = structural.exec(text)) {
+      const [char] = found
+      if (this.#isInString) {
+        if (char === '\\') structural.lastIndex++
+        else if (char === '"') this.#isInString = false
         // A string that is an item of the list has no depth of its own.
-        if (this.#isInText || this.#depth > 0) continue
+        if (this.#isInString || this.#depth > 0) continue
       } else {
         if (this.#depth === 0) {
           if (text.slice(start, found.index).trim() !== '') throw notJson(line)
           start = found.index
-          if (this.#between(sign, line)) {
+          if (this.#between(char, line)) {
             start++
             continue
           }
           this.#line = line
         }
-        this.#last = sign
-        if (sign === '"') this.#isInText = true
-        else if (sign === '{' || sign === '[') this.#depth++
-        else if (sign === '}' || sign === ']') this.#depth--
-        if (sign === '{' && this.#depth === 2 && this.#beginsKeys(text.slice(start, found.index + 1))) {
+        this.#last = char
+        if (char === '"') this.#isInString = true
+        else if (char === '{' || char === '[') this.#depth++
+        else if (char === '}' || char === ']') this.#depth--
+        if (char === '{' && this.#depth === 2 && this.#beginsKeys(text.slice(start, found.index + 1))) {
           start = found.index + 1
           continue
         }
-        if (this.#keys === 'between' && this.#depth === 1 && sign === '}') {
+        if (this.#keys === 'between' && this.#depth === 1 && char === '}') {
           this.#parts.push(text.slice(start, found.index + 1))
           start = found.index + 1
           this.#depth = 0
           documents.push(this.#finished('}}'))
           continue
         }
-        if (this.#isInText || this.#depth > 0) continue
+        if (this.#isInString || this.#depth > 0) continue
       }
       this.#parts.push(text.slice(start, found.index + 1))
       start = found.index + 1
@@ -124,7 +124,7 @@ export class JsonDocuments {
     return documents
   }
 
-  /** Whether the present document is the list of a Kubo. It is then left, so that each of its pins becomes a document. */
+  /** Whether the current document is Kubo's list. If so, the parser steps into it, so that each of its pins becomes a document. */
   #beginsKeys(text: string): boolean {
     if (this.#listLine > 0 || this.#keys !== 'none' || this.#length + text.length > keysHeadMax) return false
     if (!/^\{\s*"Keys"\s*:\s*\{$/.test(this.#parts.join('') + text)) return false
@@ -135,28 +135,28 @@ export class JsonDocuments {
     return true
   }
 
-  /** Whether a character between two documents belongs to what is around them. */
-  #between(sign: string, line: number): boolean {
-    if (this.#keys !== 'none') return this.#betweenKeys(sign, line)
-    if (sign === '{' || (sign === '"' && (this.#last === '[' || this.#last === ','))) return false
-    if (sign === '[' && this.#listLine === 0) this.#listLine = line
-    else if (sign === ']' && this.#listLine > 0) this.#listLine = 0
-    else if (sign !== ',' || this.#listLine === 0 || !'}"'.includes(this.#last)) throw notJson(line)
-    this.#last = sign
+  /** Whether a character between two documents belongs to the enclosing list. */
+  #between(char: string, line: number): boolean {
+    if (this.#keys !== 'none') return this.#betweenKeys(char, line)
+    if (char === '{' || (char === '"' && (this.#last === '[' || this.#last === ','))) return false
+    if (char === '[' && this.#listLine === 0) this.#listLine = line
+    else if (char === ']' && this.#listLine > 0) this.#listLine = 0
+    else if (char !== ',' || this.#listLine === 0 || !'}"'.includes(this.#last)) throw notJson(line)
+    this.#last = char
     return true
   }
 
-  #betweenKeys(sign: string, line: number): boolean {
+  #betweenKeys(char: string, line: number): boolean {
     const isAtPin = this.#keys === 'between'
-    if (isAtPin && sign === '"' && '{,'.includes(this.#last)) {
-      // With this head and its end, the pin is a list of one pin.
+    if (isAtPin && char === '"' && '{,'.includes(this.#last)) {
+      // Wraps the pin, so that it parses as a list of one pin.
       this.#parts = [keysHead]
       this.#depth = 1
       return false
     }
-    if (sign === '}' && (!isAtPin || '{}'.includes(this.#last))) this.#keys = isAtPin ? 'behind' : 'none'
-    else if (!isAtPin || sign !== ',' || this.#last !== '}') throw notJson(line)
-    this.#last = sign
+    if (char === '}' && (!isAtPin || '{}'.includes(this.#last))) this.#keys = isAtPin ? 'behind' : 'none'
+    else if (!isAtPin || char !== ',' || this.#last !== '}') throw notJson(line)
+    this.#last = char
     return true
   }
 

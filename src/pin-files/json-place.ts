@@ -1,6 +1,6 @@
 /**
- * Finds the place at which a text stops being JSON. `JSON.parse` reports it only for some errors, and quotes the text around it, which may
- * be a password.
+ * Finds the position of a JSON syntax error. `JSON.parse` reports it only for some errors, and quotes the surrounding text, which may be a
+ * password.
  */
 interface TextPlace {
   /** Counted from 1. */

@@ -8,7 +8,7 @@ import type { Pin } from '../types.ts'
 
 /** Longest line, in bytes. A status of a thousand peers has about 500 kB. */
 export const lineBytesMax = 16 << 20
-/** The headers in it have some 2 KiB each. */
+/** The trailers in it have about 2 KiB each. */
 const trailerLineBytesMax = 64 * 1024
 /** Size of the chunks of an export. */
 const chunkBytes = 64 * 1024
@@ -22,7 +22,7 @@ export async function* linesOf(body: AsyncIterable<Uint8Array>): AsyncGenerator<
  * The bytes of a stream without its trailer line ({@link trailerLineHeader}). @returns the trailers, or `undefined` if there is no such line
  */
 export async function* withoutTrailerLine(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, Trailers | undefined, undefined> {
-  // The last line so far, if it can be that of the trailers.
+  // The last line so far is held back, because it may be the trailer line.
   let held: Uint8Array = new Uint8Array()
   let isLineStart = true
   for await (const chunk of body) {
@@ -41,7 +41,7 @@ export async function* withoutTrailerLine(body: AsyncIterable<Uint8Array>): Asyn
 
 /**
  * A pin as a line of an export, which has only the fields of ipfs-cluster. The version is valid only in one cluster. The author is in the
- * metadata, as the cluster stores it: ipfs-cluster keeps it there, and flotilla up to 0.2.0 refuses a file with `created_by`.
+ * metadata, as the cluster stores it: ipfs-cluster keeps it there, and flotilla 0.2.0 refuses a file with `created_by`.
  */
 export function exportLine(pin: Pin): string {
   const json = pinToJson({ ...pin, version: 0 })

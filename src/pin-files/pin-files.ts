@@ -23,11 +23,11 @@ export interface PinFileNotes {
   isList: boolean
   /** Skipped lines of `ipfs pin ls`: blocks that are pinned through another pin of the list. */
   indirect: number
-  /** CIDs alone, without a type or a name. */
+  /** Number of bare CIDs, without a type or a name. */
   bare?: number
   /** Pins of a pinning service that had failed there. */
   failedThere?: number
-  /** Set by a caller that wants only CIDs. Whatever is about one CID then stands for its pin, such as a status. */
+  /** Set by a caller that wants only CIDs. Any document with a `cid`, such as a status, is then accepted. */
   readonly needsOnlyCids?: boolean
   /** Set by a caller that takes only JSON documents of pins. Their unknown fields are never refused, because other programs add some. */
   readonly takesOnlyPins?: boolean
@@ -40,7 +40,7 @@ export interface PinFileNotes {
 }
 
 interface Reader {
-  /** @param isPiece the line goes on with the next text. Only JSON may have so long lines. */
+  /** @param isPiece the line continues in the next text. Only JSON may have such long lines. */
   read(text: string, line: number, isPiece: boolean): readonly Pin[]
   /** Must be called after the last line. @param line its number */
   end?(line: number): void
@@ -57,7 +57,7 @@ export async function* pinsInFile(bytes: AsyncIterable<Uint8Array>, notes: PinFi
     for (const text of lines) {
       line++
       for (const part of partsOf(text)) {
-        if (part === '' || part.trim() === '' || (reader === undefined && isRemark(part))) continue
+        if (part === '' || part.trim() === '' || (reader === undefined && isComment(part))) continue
         reader ??= readerOf(part, line, notes)
         for (const pin of reader.read(part, line, isPiece)) {
           pins++
@@ -85,7 +85,7 @@ export async function* cidsInFile(bytes: AsyncIterable<Uint8Array>): AsyncGenera
 }
 
 /**
- * CIDs and paths, one on each line. What says more than that is refused, because the rest would be lost.
+ * CIDs and paths, one on each line. Lines with more fields are refused, because those would be lost.
  * @throws ClusterError `invalid` with the line number, `refused` if there are none
  */
 export async function* targetsInFile(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Cid | IpfsPath, void, undefined> {
@@ -95,7 +95,7 @@ export async function* targetsInFile(bytes: AsyncIterable<Uint8Array>): AsyncGen
     for (const text of lines) {
       line++
       for (const part of partsOf(text)) {
-        if (part.trim() === '' || isRemark(part)) continue
+        if (part.trim() === '' || isComment(part)) continue
         count++
         yield at(line, () => targetOf(part))
       }
@@ -106,20 +106,19 @@ export async function* targetsInFile(bytes: AsyncIterable<Uint8Array>): AsyncGen
 
 function targetOf(text: string): Cid | IpfsPath {
   try {
-    return typedTarget(withoutRemark(text))
+    return typedTarget(withoutComment(text))
   } catch (error) {
     if (!/^\s*[[{]|^\s*cid\b|[^/\s]\s*[\s,;]\s*\S/i.test(text)) throw error
     throw new Error('expected a CID or a path alone: "flotilla state import" reads lists with names, tables and exports', { cause: error })
   }
 }
 
-/** Lists may have lines for people. */
-function isRemark(text: string): boolean {
+function isComment(text: string): boolean {
   return /^\s*#/.test(text)
 }
 
-/** Removes a remark behind a CID. Behind a path it could be a part of the name of a file. */
-function withoutRemark(text: string): string {
+/** Removes a comment after a CID. After a path, `#` could be a part of a file name. */
+function withoutComment(text: string): string {
   return text.replace(/^(\s*(?:\/ip[fn]s\/)?[^\s/#]+\/?)\s+#.*$/s, '$1')
 }
 
@@ -139,12 +138,12 @@ function readerOf(text: string, line: number, notes: PinFileNotes): Reader {
   if (notes.takesOnlyPins || /^\s*[{[]/.test(text)) return jsonReader(notes)
   notes.isExport = false
   notes.isList = true
-  // The name behind a CID may look like the head of a table.
+  // The name after a CID may look like the header of a table.
   if (tryCid(/\S+/.exec(text)?.[0] ?? '') !== undefined) return listReader(notes)
   return /^\s*"?sep=.?"?\s*$/i.test(text) ? afterSeparator(notes) : (tableReader(text, line, notes) ?? listReader(notes))
 }
 
-/** Reads the line `sep=…` of spreadsheets. The head of the table also shows the separator, so the line is not needed. */
+/** Skips the line `sep=…` of spreadsheets. The header of the table also shows the separator. */
 function afterSeparator(notes: PinFileNotes): Reader {
   let reader: Reader | undefined
   let isFirst = true
@@ -196,7 +195,7 @@ function listReader(notes: PinFileNotes): Reader {
   return {
     read(text, line, isPiece) {
       if (isPiece) throw tooLong(line)
-      return isRemark(text) ? [] : at(line, () => pinsOfListLine(text, notes))
+      return isComment(text) ? [] : at(line, () => pinsOfListLine(text, notes))
     }
   }
 }
@@ -229,7 +228,7 @@ function pinsOfDocument(value: unknown, notes: PinFileNotes): readonly Pin[] {
     return [plainPin(value, {})]
   }
   const given = objectOf(value, 'pin')
-  const from = isOfToday(given) ? given : ofToday(given, notes)
+  const from = isCurrentFormat(given) ? given : fromLegacyFormat(given, notes)
   if (from.cid !== undefined) return [pinOf(from, notes)]
   notes.isExport = false
   if (Array.isArray(from.pins)) {
@@ -252,31 +251,31 @@ function pinsOfDocument(value: unknown, notes: PinFileNotes): readonly Pin[] {
   return [pinOf(from, notes)]
 }
 
-/** The message of what stands in place of pins: an error of a command or of the REST API, or the last line of a stream that broke off. */
+/** The message of an error that was saved instead of pins: from a command, from the REST API, or the last line of a broken stream. */
 function failureIn({ error, code, message, trailers }: Json): string | undefined {
   if (trailers !== undefined) return fromHeaderText(textField(objectOf(trailers, 'trailers'), streamErrorTrailer))
   if (typeof error === 'object' && error !== null) return textField(error as Json, 'message')
   return code !== undefined && typeof message === 'string' ? message : undefined
 }
 
-function isOfToday({ cid, type, recursive }: Json): boolean {
+function isCurrentFormat({ cid, type, recursive }: Json): boolean {
   return typeof cid !== 'object' && typeof type !== 'number' && recursive === undefined
 }
 
 /** Type numbers in exports of ipfs-cluster before 1.0. */
-const formerTypes: Readonly<Record<string, string>> = { 2: 'pin', 4: 'meta-pin', 8: 'clusterdag-pin', 16: 'shard-pin' }
+const legacyTypes: Readonly<Record<string, string>> = { 2: 'pin', 4: 'meta-pin', 8: 'clusterdag-pin', 16: 'shard-pin' }
 
 /**
  * Converts a pin of ipfs-cluster before 1.0: its CIDs are links, its type is a number, and before 0.8 it has `recursive` in place of the
  * mode.
  */
-function ofToday({ recursive, ...from }: Json, notes: PinFileNotes): Json {
+function fromLegacyFormat({ recursive, ...from }: Json, notes: PinFileNotes): Json {
   notes.isExport = false
   const text = (link: unknown) => (typeof link === 'object' && link !== null && '/' in link ? link['/'] : link)
   return {
     ...from,
     cid: text(from.cid),
-    ...(from.type !== undefined && { type: formerTypes[String(from.type)] ?? from.type }),
+    ...(from.type !== undefined && { type: legacyTypes[String(from.type)] ?? from.type }),
     ...(from.pin_update !== undefined && { pin_update: text(from.pin_update) }),
     ...(from.reference !== undefined && { reference: text(from.reference) }),
     ...(recursive !== undefined && { max_depth: recursive === false ? 0 : -1 })
@@ -291,7 +290,7 @@ const fieldLengthMax = 100
 
 function pinOf(from: Json, notes: PinFileNotes): Pin {
   if (notes.needsOnlyCids && from.cid !== undefined) return plainPin(textField(from, 'cid'), {})
-  // Every export and list has these two fields, and a file that was written by hand has not.
+  // Every export and list has these two fields; a hand-written file does not.
   const isByProgram = from.max_depth !== undefined && from.timestamp !== undefined
   if (from.peer_map !== undefined && !isByProgram)
     throw new Error('it is the status of a pin, not a pin: take "pin ls" or "state export" instead of "status"')
@@ -329,7 +328,7 @@ function pinsOfListLine(text: string, notes: PinFileNotes): readonly Pin[] {
     throw new Error('it is a list for people: take what "ipfs-cluster-ctl --enc=json pin ls" or "flotilla pin ls --json" prints')
   }
   if (cid === '') {
-    const alone = withoutRemark(text)
+    const alone = withoutComment(text)
     if (alone !== text) return pinsOfListLine(alone, notes)
   }
   if (cid === '' || /[^,;|][,;|]+[^,;|]/.test(cid)) {

@@ -1,4 +1,4 @@
-/** Reads tables with a column of CIDs, and others of names and types, as spreadsheets export them: separated by commas, semicolons or tabs. */
+/** Reads CSV files with the columns cid, name and type, as spreadsheets export them: separated by commas, semicolons or tabs. */
 import { tryCid } from '../text/codec.ts'
 
 interface TableRow {
@@ -36,7 +36,7 @@ export class PinTable {
       throw new Error(`the column "${option}" cannot be read: a table has cid, name and type, so take it out, or write the pins as JSON`)
   }
 
-  /** @returns `undefined` if the line is not the head of a table */
+  /** @returns `undefined` if the line is not the header of a table */
   static under(head: string): PinTable | undefined {
     if (!/(^|[,;\t"])\s*cid\s*($|[,;\t"])/i.test(head)) return undefined
     return new PinTable(head, /[,;\t]/.exec(head)?.[0] ?? ',')
@@ -59,7 +59,7 @@ export class PinTable {
     }
     const cells = this.#cellsOf(text)
     if (cells.every(cell => cell.trim() === '')) return undefined
-    const extra = cells.find((cell, place) => (this.#columns[place] ?? '') === '' && cell.trim() !== '')
+    const extra = cells.find((cell, index) => (this.#columns[index] ?? '') === '' && cell.trim() !== '')
     if (extra !== undefined)
       throw new Error(`"${extra}" stands in a column without a head: is a name with a separator in it not in quotes?`)
     if (isInRow && cells.some(cell => this.#hasRows(cell)))

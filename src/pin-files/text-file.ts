@@ -13,16 +13,16 @@ import { lineBytesMax } from './lines.ts'
 interface LineGroup {
   readonly lines: readonly string[]
   readonly first: number
-  /** The group is a piece of one line, which goes on in the next group. */
+  /** The group is a piece of one line, which continues in the next group. */
   readonly isPiece?: boolean
   /** Numbers of the lines that are not UTF-8, with {@link LineOptions.isTolerant}. Their text is garbled. */
   readonly undecodable?: ReadonlySet<number>
 }
 
 interface LineOptions {
-  /** Gives lines of more than 1 MiB in pieces, which end with a comma, if the file is JSON: its lines can be as long as the file. */
+  /** In a JSON file, whose one line can be as long as the file, yields lines of more than 1 MiB in pieces that end with a comma. */
   readonly inPieces?: boolean
-  /** Marks lines that are not UTF-8, and goes on. */
+  /** Reports lines that are not UTF-8 in `undecodable`, instead of throwing. */
   readonly isTolerant?: boolean
 }
 
@@ -67,11 +67,11 @@ export async function* textLines(
       yield group
       first += group.lines.length
     }
-    const news = chunk.subarray(end)
+    const tail = chunk.subarray(end)
     isJson ??= /^\s*[[{]/.test(Buffer.from(chunk.subarray(0, 1_000)).toString('latin1'))
-    const cut = inPieces && isJson && rest.length + news.length > pieceBytes ? news.lastIndexOf(comma) + 1 : 0
-    if (cut > 0) yield { ...groupOf(news.subarray(0, cut)), isPiece: true }
-    rest.add(news.subarray(cut))
+    const cut = inPieces && isJson && rest.length + tail.length > pieceBytes ? tail.lastIndexOf(comma) + 1 : 0
+    if (cut > 0) yield { ...groupOf(tail.subarray(0, cut)), isPiece: true }
+    rest.add(tail.subarray(cut))
     if (rest.length > lineBytesMax) throw invalid(`line ${first} is longer than ${lineBytesMax >> 20} MiB`)
   }
   yield groupOf(new Uint8Array())
@@ -111,7 +111,7 @@ async function* unpacked(bytes: AsyncIterable<Uint8Array>, notes: TextNotes): As
   let isFirst = true
   const chunks = withHead(bytes)
   for await (const chunk of chunks) {
-    const starts = (start: readonly number[]) => start.every((byte, place) => chunk[place] === byte)
+    const starts = (start: readonly number[]) => start.every((byte, index) => chunk[index] === byte)
     if (isFirst) {
       const other = otherFormats.find(([start]) => starts(start))
       if (other !== undefined) throw invalid(other[1])
@@ -144,15 +144,15 @@ async function* asUtf8(bytes: AsyncIterable<Uint8Array>, notes: TextNotes): Asyn
   let decoder: InstanceType<typeof TextDecoder> | undefined
   let isFirst = true
   for await (const chunk of withHead(bytes)) {
-    let news = chunk
+    let tail = chunk
     if (isFirst) {
-      const { encoding, markBytes } = encodingOf(chunk)
-      notes.isPlain &&= encoding === 'utf-8' && markBytes === 0
+      const { encoding, bomBytes } = encodingOf(chunk)
+      notes.isPlain &&= encoding === 'utf-8' && bomBytes === 0
       if (encoding !== 'utf-8') decoder = new TextDecoder(encoding, { fatal: true })
-      news = chunk.subarray(markBytes)
+      tail = chunk.subarray(bomBytes)
       isFirst = false
     }
-    yield decoder === undefined ? news : converted(decoder, news)
+    yield decoder === undefined ? tail : converted(decoder, tail)
   }
   if (decoder !== undefined) yield converted(decoder)
 }
@@ -166,11 +166,11 @@ function converted(decoder: InstanceType<typeof TextDecoder>, bytes?: Uint8Array
 }
 
 /** Recognises the encoding by the byte-order mark. Without one, every other byte of UTF-16 text with JSON or CIDs is zero. */
-function encodingOf([a, b, c]: Uint8Array): { readonly encoding: 'utf-8' | 'utf-16le' | 'utf-16be'; readonly markBytes: number } {
-  if (a === 0xef && b === 0xbb && c === 0xbf) return { encoding: 'utf-8', markBytes: 3 }
-  if (a === 0xff && b === 0xfe) return { encoding: 'utf-16le', markBytes: 2 }
-  if (a === 0xfe && b === 0xff) return { encoding: 'utf-16be', markBytes: 2 }
-  if (a !== 0 && b === 0) return { encoding: 'utf-16le', markBytes: 0 }
-  if (a === 0 && b !== 0 && b !== undefined) return { encoding: 'utf-16be', markBytes: 0 }
-  return { encoding: 'utf-8', markBytes: 0 }
+function encodingOf([a, b, c]: Uint8Array): { readonly encoding: 'utf-8' | 'utf-16le' | 'utf-16be'; readonly bomBytes: number } {
+  if (a === 0xef && b === 0xbb && c === 0xbf) return { encoding: 'utf-8', bomBytes: 3 }
+  if (a === 0xff && b === 0xfe) return { encoding: 'utf-16le', bomBytes: 2 }
+  if (a === 0xfe && b === 0xff) return { encoding: 'utf-16be', bomBytes: 2 }
+  if (a !== 0 && b === 0) return { encoding: 'utf-16le', bomBytes: 0 }
+  if (a === 0 && b !== 0 && b !== undefined) return { encoding: 'utf-16be', bomBytes: 0 }
+  return { encoding: 'utf-8', bomBytes: 0 }
 }

@@ -1,4 +1,4 @@
-/** Multiaddresses of doors and Kubos as the socket addresses and URLs that Node takes. */
+/** Converts multiaddresses of servers and Kubos to the socket addresses and URLs that Node.js takes. */
 
 import { invalid } from '../errors.ts'
 import { withoutLogin } from '../secret.ts'
@@ -18,7 +18,7 @@ export function socketAddressOf(multiaddr: string): SocketAddress {
   if (kind === 'unix') return { path: decodeURIComponent(multiaddr.slice('/unix'.length)), tls: false }
   const scheme = rest.join('/')
   const isKnown = ['ip4', 'ip6', 'dns', 'dns4', 'dns6'].includes(kind ?? '') && ['', 'http', 'https', 'tls', 'tls/http'].includes(scheme)
-  // A multiaddress has no login. As a part of the host, a password would be in every message about it.
+  // A multiaddress has no credentials. Parsed as a part of the host, a password would appear in every message about it.
   if (!isKnown || host?.includes('@') || transport !== 'tcp' || !/^\d{1,5}$/.test(port ?? '') || Number(port) > 65_535) {
     throw invalid(
       `"${withoutLogin(multiaddr).slice(0, 120)}" is no address for HTTP: expected text like /ip4/127.0.0.1/tcp/9094 or /unix/run/flotilla.sock`

@@ -2,7 +2,7 @@
  * The text of CIDs of version 1 (base32, prefix "b") and back, without objects in between: a peer does this several times for each pin, and
  * the multiformats library takes ten times as long. Texts that are not canonical are left to the library.
  */
-import { asciiRoom, asciiText, latin1Bytes } from './bytes.ts'
+import { asciiBuffer, asciiText, latin1Bytes } from './bytes.ts'
 
 const alphabet = 'abcdefghijklmnopqrstuvwxyz234567'
 const codes = latin1Bytes(alphabet)
@@ -13,7 +13,7 @@ for (const [value, code] of codes.entries()) values[code] = value
 /** @returns `undefined` if `bytes` are not a CID of version 1 */
 export function textOfCid(bytes: Uint8Array): string | undefined {
   if (!isCid(bytes)) return undefined
-  const text = asciiRoom(textLength(bytes.length))
+  const text = asciiBuffer(textLength(bytes.length))
   return asciiText(text, writeText(text, 0, { bytes, start: 0, end: bytes.length }))
 }
 

@@ -1,5 +1,5 @@
-/** The text of CIDs of version 0, which is base58. Five digits are written at a time, which is faster than one by one. */
-import { asciiRoom, asciiText, latin1Bytes } from './bytes.ts'
+/** The text of CIDs of version 0, which is base58. It computes five digits at a time, which is faster than one by one. */
+import { asciiBuffer, asciiText, latin1Bytes } from './bytes.ts'
 
 const alphabet = latin1Bytes('123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz')
 /** Five digits of base58. With 16 more bits, a remainder is still an exact number. */
@@ -47,6 +47,6 @@ export function writeOldText(
 /** @returns `undefined` if `bytes` are not a CID of version 0 */
 export function textOfOldCid(bytes: Uint8Array): string | undefined {
   if (!isOldCid(bytes, 0, bytes.length)) return undefined
-  const text = asciiRoom(oldCidText)
+  const text = asciiBuffer(oldCidText)
   return asciiText(text, writeOldText(text, 0, { bytes, start: 0 }))
 }

@@ -1,9 +1,9 @@
-/** Bytes as text, also in browsers, which have no `Buffer`. In Node.js it is several times faster than what both have. */
+/** Bytes as text, also in browsers, which have no `Buffer`. In Node.js, `Buffer` is several times faster than `TextDecoder`. */
 
 const { Buffer: node } = globalThis as { readonly Buffer?: typeof Buffer }
 
-/** Room for bytes that {@link asciiText} reads at once. In Node.js from its pool. */
-export const asciiRoom: (length: number) => Uint8Array =
+/** A scratch buffer for {@link asciiText}. In Node.js it comes from the pool of `Buffer`. */
+export const asciiBuffer: (length: number) => Uint8Array =
   node === undefined ? length => new Uint8Array(length) : length => node.allocUnsafe(length)
 
 /** The first `end` bytes as text. */
@@ -26,5 +26,5 @@ export function utf8Bytes(text: string): Uint8Array {
 
 /** Each character as one byte, its code. */
 export function latin1Bytes(text: string): Uint8Array {
-  return Uint8Array.from(text, sign => sign.charCodeAt(0))
+  return Uint8Array.from(text, char => char.charCodeAt(0))
 }

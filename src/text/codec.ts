@@ -165,7 +165,7 @@ export function isPath(target: Cid | IpfsPath): target is IpfsPath {
 
 const unitMs: Readonly<Record<string, number>> = { ns: 1e-6, us: 1e-3, µs: 1e-3, μs: 1e-3, ms: 1, s: 1_000, m: 60_000, h: 3_600_000 }
 
-/** A truth value in the texts of Go's `strconv.ParseBool`; `undefined` for all others. */
+/** A boolean as Go's `strconv.ParseBool` accepts it; `undefined` for any other text. */
 export function parseBoolean(text: string): boolean | undefined {
   if (/^(1|t|T|TRUE|true|True)$/.test(text)) return true
   return /^(0|f|F|FALSE|false|False)$/.test(text) ? false : undefined

@@ -1,7 +1,7 @@
 /**
- * Times of pins that are finer than the clock. Clients read a list in pages, each starting at the time of the last item, so pins need
- * different times; an import gives thousands of pins the same millisecond. The fraction of the millisecond is calculated from the CID, in
- * the order of CID bytes, which is the order of the store.
+ * Sub-millisecond timestamps for pins. Clients of the pinning service page through a list by the time of the last item, so pins need
+ * distinct times, but an import gives thousands the same millisecond. The fraction is derived from the CID, and ordered like the CID bytes,
+ * which is the order of the store.
  */
 import { formatTime, parseTime } from './time.ts'
 
@@ -16,7 +16,7 @@ const partMax = 999_999
 const digests = 2 ** 32
 
 /**
- * Common beginnings of CIDs with a SHA-256 digest, in byte order, each with its range of fractions. All CIDs between two of them share one
+ * Common prefixes of CIDs with a SHA-256 digest, in byte order, each with its range of fractions. All CIDs between two of them share one
  * fraction.
  */
 const kinds = [

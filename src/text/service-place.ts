@@ -8,15 +8,15 @@ export interface ServicePlace {
   readonly port: number
   /** Without a slash at the end. */
   readonly url: string
-  /** Only programs on the machine of the peer reach it. */
+  /** Whether it is a loopback address. */
   readonly isLocal: boolean
 }
 
 /**
- * Where others reach a port of a peer.
+ * The address at which clients reach a port of a peer.
  *
- * @param host under which the machine of the peer is known. Default: from the addresses of the peer
- * @returns `undefined` if the port is closed, or a socket file
+ * @param host the host name of the peer's machine. Default: from the addresses of the peer
+ * @returns `undefined` if the port is closed, or a Unix socket
  */
 export function placeOf(
   { addresses, services }: Pick<PeerInfo, 'addresses' | 'services'>,

@@ -18,16 +18,16 @@ export function typedTarget(text: string): Cid | IpfsPath {
   const uri = /^(ipfs|ipns):(?:\/\/|\/)?(?:(ipfs|ipns)\/)?([^?#]*)/i.exec(bare)
   if (uri !== null) return targetOf(`/${(uri[2] ?? uri[1] ?? '').toLowerCase()}/${decoded(uri[3] ?? '', text)}`)
   if (/^https?:\/\//i.test(bare)) return targetOf(gatewayPath(bare))
-  // Behind a CID, these signs begin what belongs to an address. In other places they can be a part of a file name.
+  // After a bare CID, `?` and `#` begin a query or a fragment. Elsewhere they can be a part of a file name.
   const alone = /^((?:\/(?:ipfs|ipld)\/)?[^/?#]+)[?#]/.exec(bare)?.[1] ?? bare
-  const isBarePath = /^[^/]+\//.test(alone) && tryCid(seen(alone.slice(0, alone.indexOf('/')))) !== undefined
+  const isBarePath = /^[^/]+\//.test(alone) && tryCid(withoutInvisible(alone.slice(0, alone.indexOf('/')))) !== undefined
   return targetOf(isBarePath ? `/ipfs/${alone}` : alone)
 }
 
 /** As {@link typedTarget}, without paths. @throws ClusterError `invalid` */
 export function typedCid(text: string): Cid {
-  // Text that can only be a CID is not told to be no path.
-  const target = /[/:?#]/.test(text) ? typedTarget(text) : (tryCid(text) ?? parseCid(seen(bareText(text))))
+  // Text that cannot be a path gets the error message for CIDs.
+  const target = /[/:?#]/.test(text) ? typedTarget(text) : (tryCid(text) ?? parseCid(withoutInvisible(bareText(text))))
   if (isPath(target))
     throw invalid(`"${withoutLogin(text)}" is a path, and only a CID can be named here: expected text like bafybei… or Qm…`)
   return target
@@ -43,7 +43,7 @@ const quotes: readonly (readonly [first: string, last: string])[] = [
   ['<', '>']
 ]
 
-/** Removes what lists, programs and messages put around an address: blanks, signs that cannot be seen, quotes, and a comma behind them. */
+/** Removes what lists, programs and messages put around an address: white space, invisible characters, quotes, and a trailing comma. */
 function bareText(text: string): string {
   const trimmed = text.replace(/^[\s\p{Cf}\p{Cc}]+|[\s\p{Cf}\p{Cc}]+$/gu, '')
   const item = /^(?:[^/]*|(["']).*\1),$/s.test(trimmed) ? trimmed.slice(0, -1) : trimmed
@@ -51,13 +51,13 @@ function bareText(text: string): string {
   return isQuoted ? item.slice(1, -1).trim() : item
 }
 
-/** The names of files in a path may contain signs that cannot be seen, for example between parts of an emoji. A CID or a domain has none. */
+/** File names in a path may contain invisible characters, for example inside an emoji. A CID or a domain has none. */
 function targetOf(path: string): Cid | IpfsPath {
   const [, root = ''] = /^(\/[^/]*\/[^/]*|[^/]*)/.exec(path) ?? []
-  return parseTarget(`${seen(root)}${path.slice(root.length)}`)
+  return parseTarget(`${withoutInvisible(root)}${path.slice(root.length)}`)
 }
 
-function seen(text: string): string {
+function withoutInvisible(text: string): string {
   return text.replace(/[\p{Cf}\p{Cc}]/gu, '')
 }
 
@@ -68,7 +68,7 @@ function gatewayPath(text: string): string {
   if (url !== undefined && namespace === 'ipfs' && tryCid(root) !== undefined) return `/ipfs/${root}${decoded(url.pathname, text)}`
   if (url !== undefined && /^\/ip[fn]s\/[^/]/.test(url.pathname)) return decoded(url.pathname, text)
   // In such a host name, "-" stands for a dot and "--" for "-".
-  const name = root.replace(/--|-/g, sign => (sign === '--' ? '-' : '.'))
+  const name = root.replace(/--|-/g, dashes => (dashes === '--' ? '-' : '.'))
   if (url !== undefined && namespace === 'ipns') return `/ipns/${name}${decoded(url.pathname, text)}`
   throw invalid(
     `"${withoutLogin(text)}" is not the address of a gateway: expected https://ipfs.io/ipfs/<cid> or https://<cid>.ipfs.dweb.link`

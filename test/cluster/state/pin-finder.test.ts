@@ -65,7 +65,7 @@ async function open(settings: Partial<SearchSettings> = {}): Promise<Opened> {
   const world = await PinsetWorld.open()
   const index = new SearchIndex({ pinset: world.pinset }, settings)
   const subscription = index.start()
-  const finder = new PinFinder({ state: world.state, pinset: world.pinset, index }, { shortWalkMs: 0, walkStep: 20 })
+  const finder = new PinFinder({ state: world.state, pinset: world.pinset, index }, { shortScanMs: 0, scanStep: 20 })
   return {
     world,
     index,

@@ -23,12 +23,12 @@ class World implements AsyncDisposable {
   private constructor(pinset: PinsetWorld, settings: Partial<PinPagesSettings>) {
     this.pinset = pinset
     const { state } = pinset
-    const counted = (...range: Parameters<typeof state.uncut>) => {
+    const counted = (...range: Parameters<typeof state.prefixedPages>) => {
       this.asked++
-      return state.uncut(...range)
+      return state.prefixedPages(...range)
     }
-    this.pages = new PinPages({ state: { uncut: counted } }, settings)
-    pinset.pinset.onChange(changes => this.pages.follow(changes))
+    this.pages = new PinPages({ state: { prefixedPages: counted } }, settings)
+    pinset.pinset.onChange(changes => this.pages.apply(changes))
   }
 
   static async open(settings: Partial<PinPagesSettings> = {}): Promise<World> {
@@ -118,9 +118,9 @@ test('what is kept has a bound, and is given up where pins change and nobody lis
   }
   const bytes = (await keptBytes()) + 100
   assert.equal(await changed({}), false)
-  assert.equal(await changed({ keptBytesMax: bytes - 200 }), true, 'they do not fit')
-  assert.equal(await changed({ keptBytesMax: bytes }), true, 'they do not fit any more')
-  assert.equal(await changed({ keptBytesMax: bytes + 2_000 }), false)
+  assert.equal(await changed({ cacheBytesMax: bytes - 200 }), true, 'they do not fit')
+  assert.equal(await changed({ cacheBytesMax: bytes }), true, 'they do not fit any more')
+  assert.equal(await changed({ cacheBytesMax: bytes + 2_000 }), false)
   assert.equal(await changed({ unreadChangesMax: 19 }), true)
   assert.equal(await changed({ unreadChangesMax: 20 }), false)
 })
@@ -131,11 +131,11 @@ async function keptBytes(): Promise<number> {
 }
 
 test('a list that sees too many changes go by is not kept', async () => {
-  for (const [meanwhileMax, isKept] of [
+  for (const [changesDuringFillMax, isKept] of [
     [10, true],
     [9, false]
   ] as const) {
-    await using world = await World.open({ meanwhileMax })
+    await using world = await World.open({ changesDuringFillMax })
     const list = world.pages.read()
     await list.next()
     for (const pin of many.slice(0, 10)) await world.pinset.merge({ ...pin, name: 'new' })
