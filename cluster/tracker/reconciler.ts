@@ -265,7 +265,7 @@ export class Reconciler {
 
   /** @throws if Kubo's list is incomplete. Nothing is concluded from it then */
   async #sweep(signal: AbortSignal): Promise<void> {
-    const { records, isOwned, hasCapacity } = this.#parts
+    const { kubo, records, isOwned, hasCapacity } = this.#parts
     const sweep = await records.nextSweep()
     for (const mode of modes) await this.#recordKuboPins(mode, sweep, signal)
     this.#needsAnotherPass = false
@@ -274,6 +274,11 @@ export class Reconciler {
     const counted = { pins: 0, unpins: 0, failures: 0, obsolete: 0 }
     const failuresBefore = this.backlog.failures
     for await (const findings of batches(this.#merge({ sweep, signal }))) {
+      // Kubo may end its list early and without an error while it shuts down. A copy whose record is deleted would stay for good.
+      for (const { cid, change } of findings)
+        if (change?.after === null && change.before.isOurs && change.before.isPinned)
+          if (await kubo.hasPin({ cid, mode: change.before.mode }, { signal }))
+            await records.update([cid], (_, now) => (now && now.generation < sweep ? { ...now, generation: sweep } : undefined))
       await this.#correct(findings)
       for (const { cid, difference } of findings) {
         if (difference === undefined || isOwned(cid)) continue

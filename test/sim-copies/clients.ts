@@ -5,6 +5,7 @@ import { ClusterError } from '../../src/errors.ts'
 import { deadline } from '../../src/runtime/lifetime.ts'
 import type { Pin } from '../../src/types.ts'
 import type { Random } from '../sim/random.ts'
+import { streamOf } from '../support/stream.ts'
 import { files, smallFiles } from './content.ts'
 import { epochMs, type Member } from './member.ts'
 import type { Call } from './plan.ts'
@@ -203,8 +204,4 @@ export class Clients {
       await clock.sleep(1_000)
     }
   }
-}
-
-async function* streamOf<T>(items: readonly T[]): AsyncIterable<T> {
-  yield* items
 }

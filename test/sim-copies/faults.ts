@@ -1,13 +1,11 @@
 /** What goes wrong with peers, Kubos and disks, and what people do to a Kubo by hand. Most faults end by themselves after a while. */
 import { blocksByCid, blocksOf } from './content.ts'
-import type { Member } from './member.ts'
+import { type Member, yearMs } from './member.ts'
 import type { Fault } from './plan.ts'
 import type { Step, World } from './world.ts'
 
 /** Causes a fault. @returns what ends it; `null` if it has no end; `undefined` if it is not possible now */
 type Cause = (step: Step) => (() => unknown) | null | undefined
-
-const yearMs = 365 * 86_400_000
 
 export class Faults {
   /** Whether blocks were lost or unreadable. Peers look for that only once a day, unless they are asked to. */

@@ -18,6 +18,7 @@ import type { World } from './world.ts'
 
 /** Start of each simulation, in Unix milliseconds. */
 export const epochMs = Date.parse('2026-05-11T10:17:41Z')
+export const yearMs = 365 * 86_400_000
 export const requestTimeoutMs = 20_000
 
 const never = new Promise<never>(() => {})

@@ -128,6 +128,60 @@ export const mutations: readonly Mutation[] = [
     line: '!isName(ownName, direct)',
     wrong: 'false'
   },
+  {
+    name: 'imports-an-earlier-expiry',
+    file: 'pins/export-import',
+    line: 'endingNoEarlier(pin, before)',
+    wrong: 'pin'
+  },
+  {
+    name: 'acknowledges-an-upload-by-its-own-state',
+    file: 'pins/pins',
+    line: 'await this.#pin(cid, options)',
+    wrong: '(await this.#parts.pinset.get(cid)) ?? (await this.#pin(cid, options))'
+  },
+  {
+    name: 'reads-the-replaced-pin-before-the-agreement',
+    file: 'pins/pins',
+    line: 'await this.#resolve(target, options)',
+    wrong: 'Object.assign(options, { first: await this.#parts.pinset.get(target) }) && target'
+  },
+  {
+    name: 'reads-the-replaced-pin-before-the-agreement',
+    file: 'pins/pins',
+    line: 'before ?? null',
+    wrong: 'options.first ?? null'
+  },
+  {
+    name: 'forgets-a-copy-whose-operation-ends-in-a-sweep',
+    file: 'tracker/reconciler',
+    line: 'now && { ...now, generation: sweep }',
+    wrong: 'undefined'
+  },
+  {
+    name: 'forgets-a-copy-whose-operation-ends-in-a-sweep',
+    file: 'tracker/reconciler',
+    line: 'await kubo.hasPin({ cid, mode: change.before.mode }, { signal })',
+    wrong: 'false'
+  },
+  {
+    name: 'lets-a-sweep-overtake-a-pin-for-a-collection',
+    file: 'tracker/tracker',
+    line: 'this.#keeping.push(cid)',
+    wrong: '0'
+  },
+  {
+    name: 'takes-a-manual-pin-for-an-interrupted-one',
+    file: 'tracker/executor',
+    line: 'this.#interrupted.set(cid, true)',
+    wrong: 'null'
+  },
+  {
+    name: 'counts-the-clock-of-an-absent-peer',
+    file: 'peers/roster',
+    line: 'this.isAlive(peer) ? monitor.of(peer) : undefined',
+    wrong: 'monitor.of(peer)'
+  },
   // ---- others ----
   {
     name: 'takes-one-copy-for-the-minimum',

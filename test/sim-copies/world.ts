@@ -18,6 +18,7 @@ import { Member } from './member.ts'
 import { type Call, calls, type Fault, type Plan, planOf, sequels } from './plan.ts'
 import { replace, takeOverPlatform } from './platform.ts'
 import { hostOf, hosts } from './replaced.ts'
+import { runScript } from './scripts.ts'
 
 export interface Outcome extends Run {
   readonly failure: { readonly invariant: Invariant; readonly message: string } | null
@@ -219,6 +220,13 @@ export class World {
     this.note('faults end')
     await faults.repair()
     await clients.finish()
+    await this.#converge(clients, faults)
+    await runScript(this, steps.fork())
+    await this.#converge(clients, faults)
+  }
+
+  /** Waits until every pin has its copies, and no others are left. */
+  async #converge(clients: Clients, faults: Faults): Promise<void> {
     const endMs = this.agenda.now + convergenceMs
     for (let scrubMs = 0; ; ) {
       // This stands for the daily check of all blocks.
@@ -230,7 +238,7 @@ export class World {
       const difference = this.invariants.difference() ?? (await clients.unfinished())
       if (difference === null) return
       if (this.agenda.now > endMs) return this.fail('every pin reaches its copies', difference)
-      await clock.sleep(2_000)
+      await this.clock.sleep(2_000)
     }
   }
 }

@@ -5,7 +5,10 @@ import type { FetchProgress, IpfsPath, Multiaddr } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { FakeKubo } from '../../support/fake-kubo.ts'
 import { collect } from '../../support/stream.ts'
+import { until as untilVirtual } from '../../support/tracker-world.ts'
 import { until } from '../../support/until.ts'
+import { VirtualKubo } from '../../support/virtual-kubo.ts'
+import { VirtualTime } from '../../support/virtual-time.ts'
 
 const cid = inline('kubo')
 const pin = { cid, mode: 'recursive', name: '' } as const
@@ -47,50 +50,53 @@ test('pins that Kubo is asked for are counted, those of a shared call one by one
 })
 
 test('a pin that makes progress has no time limit, a stalled one has, although Kubo keeps sending lines', async () => {
-  await using fake = await FakeKubo.start()
-  await using kubo = fake.client({ pinTimeoutMs: 500 })
+  const fake = new VirtualKubo()
+  using _time = new VirtualTime(({ path }, handler) => fake.dispatch(path, handler))
+  await using kubo = fake.client({ pinTimeoutMs: 120_000 })
   const enough = Promise.withResolvers<void>()
   fake.faults.set('pin/add', { type: 'slow', until: enough.promise })
   const began = performance.now()
-  await kubo.pin(pin, { onProgress: () => performance.now() - began > 1_000 && enough.resolve() })
+  await kubo.pin(pin, { onProgress: () => performance.now() - began > 240_000 && enough.resolve() })
   fake.pins.clear()
   fake.faults.set('pin/add', { type: 'stuck' })
   await assert.rejects(kubo.pin(pin), error => isFault(error, 'timeout') && /no block arrived/.test(error.message))
   fake.faults.set('pin/add', { type: 'hang' })
   await assert.rejects(kubo.pin(pin), error => isFault(error, 'timeout'))
   // Given up here is given up there.
-  await until('all calls to end in Kubo', () => fake.cutOff.length === fake.count('pin/add') - 1)
+  await untilVirtual('all calls to end in Kubo', () => fake.cutOff.length === fake.count('pin/add') - 1)
 })
 
 test('a stalled fetch is begun again long before it is given up, unless Kubo has pinned it meanwhile', async () => {
-  await using fake = await FakeKubo.start()
-  await using kubo = fake.client({ pinTimeoutMs: 3_600 })
+  const fake = new VirtualKubo()
+  using _time = new VirtualTime(({ path }, handler) => fake.dispatch(path, handler))
+  await using kubo = fake.client({ pinTimeoutMs: 120_000 })
   fake.faults.set('pin/add', { type: 'stuck' })
   const pinned = kubo.pin(pin)
-  await until('the first call', () => fake.count('pin/add') === 1)
+  await untilVirtual('the first call', () => fake.count('pin/add') === 1)
   fake.faults.clear()
   const began = performance.now()
   await pinned
-  assert.ok(performance.now() - began < 1_800)
+  assert.ok(performance.now() - began < 11_000, 'in virtual time')
   assert.deepEqual([fake.count('pin/add'), fake.cutOff.length, fake.pins.size], [2, 1, 1])
   fake.pins.clear()
   fake.faults.set('pin/add', { type: 'stuck' })
   const late = kubo.pin(pin)
-  await until('the next call', () => fake.count('pin/add') === 3)
+  await untilVirtual('the next call', () => fake.count('pin/add') === 3)
   fake.pins.set(cid, { mode: 'recursive', name: '' })
   await late
   assert.equal(fake.count('pin/add'), 3)
 })
 
 test('a pin that waits for a garbage collection is not given up, and one for which the collection waits is', async () => {
-  await using fake = await FakeKubo.start()
-  await using kubo = fake.client({ pinTimeoutMs: 600 })
+  const fake = new VirtualKubo()
+  using _time = new VirtualTime(({ path }, handler) => fake.dispatch(path, handler))
+  await using kubo = fake.client({ pinTimeoutMs: 120_000 })
   // Whatever needs the lock of pins waits.
   fake.faults.set('pin/update', { type: 'hang' })
   fake.faults.set('pin/add', { type: 'stuck' })
   const waiting = new AbortController()
   const pinned = kubo.pin(pin, { signal: waiting.signal })
-  assert.equal(await Promise.race([pinned.catch(() => 'ended'), new Promise(resolve => setTimeout(resolve, 4_000, 'waits'))]), 'waits')
+  assert.equal(await Promise.race([pinned.catch(() => 'ended'), new Promise(resolve => setTimeout(resolve, 800_000))]), undefined)
   waiting.abort()
   await assert.rejects(pinned)
   fake.faults.set('pin/add', { type: 'stuck', nodes: 1 })

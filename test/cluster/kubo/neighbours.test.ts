@@ -3,11 +3,12 @@ import { test } from 'node:test'
 import { dialable, type MemberKubo, Neighbours } from '../../../cluster/kubo/neighbours.ts'
 import { type Log, openLog } from '../../../src/runtime/log.ts'
 import type { KuboIdentity, PeerId } from '../../../src/types.ts'
-import { FakeKubo } from '../../support/fake-kubo.ts'
-import { fastClock } from '../../support/tracker-world.ts'
-import { until } from '../../support/until.ts'
+import { until as untilWithin } from '../../support/tracker-world.ts'
+import { VirtualKubo } from '../../support/virtual-kubo.ts'
+import { VirtualTime } from '../../support/virtual-time.ts'
 
-const log = openLog({ level: 'silent', name: 'test' })
+const until = (what: string, condition: () => unknown) => untilWithin(what, condition, 600_000)
+const silent: Log = openLog({ level: 'silent', name: 'test' })
 const own: KuboIdentity = { id: 'own', addresses: ['/ip4/10.0.0.1/tcp/4001/p2p/own'], error: '' }
 
 function member(id: string, changes: Partial<MemberKubo> = {}): MemberKubo {
@@ -17,13 +18,13 @@ function member(id: string, changes: Partial<MemberKubo> = {}): MemberKubo {
 class World implements AsyncDisposable {
   others: MemberKubo[] = []
   hasWayThroughPeers = false
-  readonly fake: FakeKubo
+  readonly fake = new VirtualKubo()
   readonly neighbours: Neighbours
-  readonly #stack: AsyncDisposableStack
+  readonly #stack = new AsyncDisposableStack()
 
-  private constructor(fake: FakeKubo, stack: AsyncDisposableStack, log: Log) {
-    this.fake = fake
-    this.#stack = stack
+  constructor(log: Log = silent) {
+    const [fake, stack] = [this.fake, this.#stack]
+    const { clock } = stack.use(new VirtualTime(({ path }, handler) => fake.dispatch(path, handler)))
     const kubo = stack.use(fake.client())
     const addressThroughPeers = async (peer: PeerId) => {
       if (!this.hasWayThroughPeers) throw new Error('no link')
@@ -33,7 +34,7 @@ class World implements AsyncDisposable {
       new Neighbours({
         swarm: kubo.swarm,
         self: 'us',
-        clock: fastClock(),
+        clock,
         log,
         own: () => own,
         others: () => this.others,
@@ -41,11 +42,6 @@ class World implements AsyncDisposable {
       })
     )
     this.neighbours.start()
-  }
-
-  static async start(to: Log = log): Promise<World> {
-    const stack = new AsyncDisposableStack()
-    return new World(stack.use(await FakeKubo.start()), stack, to)
   }
 
   dials(id = ''): number {
@@ -58,7 +54,7 @@ class World implements AsyncDisposable {
 }
 
 test('Kubos of members are connected: new ones, those that moved, and those that were lost', async () => {
-  await using world = await World.start()
+  await using world = new World()
   const { fake } = world
   const connected = (...ids: string[]) => until(`connected to ${ids}`, () => ids.every(id => fake.connections.has(id)))
   world.others = [member('b')]
@@ -77,31 +73,31 @@ test('Kubos of members are connected: new ones, those that moved, and those that
 })
 
 test('a connection that the other side has dialled is marked as one to keep, once', async () => {
-  await using world = await World.start()
+  await using world = new World()
   world.fake.connections.add('b')
   world.others = [member('b')]
   await until('it is marked', () => world.dials('b') === 1)
-  const looks = world.fake.count('swarm/peers')
-  await until('more looks', () => world.fake.count('swarm/peers') > looks + 10)
+  const polls = world.fake.count('swarm/peers')
+  await until('more polls', () => world.fake.count('swarm/peers') > polls + 10)
   assert.equal(world.dials('b'), 1)
 })
 
 test('the own Kubo is not dialled, nor is one that two members share dialled twice, and without others Kubo is not asked', async () => {
-  await using world = await World.start()
-  let looks = 0
+  await using world = new World()
+  let polls = 0
   world.others = [member('own')]
   world.neighbours.missed
-  await until('some rounds', () => ++looks > 20)
+  await until('some rounds', () => ++polls > 20)
   assert.deepEqual(world.fake.calls, [])
   world.others = [member('own'), member('b'), member('b', { peer: 'another' as PeerId })]
   await until('a connection', () => world.fake.connections.has('b'))
   const before = world.fake.count('swarm/peers')
-  await until('more looks', () => world.fake.count('swarm/peers') > before + 5)
+  await until('more polls', () => world.fake.count('swarm/peers') > before + 5)
   assert.equal(world.dials(), 1)
 })
 
 test('one that cannot be reached is dialled less and less, named after a minute, and dialled at once when it is back', async () => {
-  await using world = await World.start()
+  await using world = new World()
   const address = '/ip4/10.0.0.2/tcp/4001/p2p/b'
   world.fake.faults.set(`swarm/connect ${address}`, { type: 'error', message: 'dial backoff' })
   world.others = [member('b'), member('c')]
@@ -117,19 +113,19 @@ test('one that cannot be reached is dialled less and less, named after a minute,
 })
 
 test('of hundreds eight are dialled at a time, and 128 are peerings', async () => {
-  await using world = await World.start()
+  await using world = new World()
   world.fake.faults.set('swarm/connect', { type: 'hang' })
   world.others = Array.from({ length: 300 }, (_, number) => member(`k${number}`))
   await until('dials', () => world.dials() > 0)
-  const looks = world.fake.count('swarm/peers')
-  await until('more looks', () => world.fake.count('swarm/peers') > looks + 5)
+  // Shorter than the time limit of a dial.
+  await new Promise(resolve => setTimeout(resolve, 8_000))
   assert.equal(world.dials(), 8)
   assert.equal(world.fake.peerings.size, 128)
   await until('the missed are named, as far as a report has room', () => world.neighbours.missed.length === 16)
 })
 
 test('a Kubo that comes back is connected to all again', async () => {
-  await using world = await World.start()
+  await using world = new World()
   world.others = [member('b'), member('c')]
   await until('connections', () => world.fake.connections.size === 2)
   await world.fake.stop()
@@ -154,7 +150,7 @@ test('loopback is dialled between Kubos that have nothing else, and no address t
 })
 
 test('a Kubo that cannot be dialled is connected through the peers, and named as such until it is lost', async () => {
-  await using world = await World.start()
+  await using world = new World()
   world.hasWayThroughPeers = true
   world.fake.faults.set('swarm/connect /ip4/10.0.0.2/tcp/4001/p2p/b', { type: 'error', message: 'dial backoff' })
   world.others = [member('b'), member('c', { ipfsAddresses: [] }), member('d')]
@@ -170,7 +166,7 @@ test('a Kubo that cannot be dialled is connected through the peers, and named as
 })
 
 test('the Kubos of members are peerings before they are dialled, and no longer once their members or this peer have left', async () => {
-  await using world = await World.start()
+  await using world = new World()
   const { fake } = world
   const peered = (...ids: string[]) => until(`peerings: ${ids}`, () => [...fake.peerings.keys()].toSorted().join() === ids.join())
   // An earlier process was killed.
@@ -191,7 +187,7 @@ test('the Kubos of members are peerings before they are dialled, and no longer o
 })
 
 test('manual peerings and those of other programs are neither changed nor removed', async () => {
-  await using world = await World.start()
+  await using world = new World()
   const { fake } = world
   const theirs: [string, string[]][] = [
     ['b', ['/ip4/10.0.0.9/tcp/4001']],
@@ -202,13 +198,13 @@ test('manual peerings and those of other programs are neither changed nor remove
   world.others = [member('b'), member('c')]
   await until('ours', () => fake.peerings.has('c'))
   world.others = [member('c')]
-  await until('more looks', () => fake.count('swarm/peers') > 10)
+  await until('more polls', () => fake.count('swarm/peers') > 10)
   await world.neighbours[Symbol.asyncDispose]()
   assert.deepEqual([...fake.peerings], theirs)
 })
 
 test('a Kubo that has restarted between two polls gets its peerings again, and at rest no call is added for that', async () => {
-  await using world = await World.start()
+  await using world = new World()
   const { fake } = world
   world.others = [member('b')]
   await until('a peering', () => fake.peerings.has('b') && fake.connections.has('b'))
@@ -222,8 +218,8 @@ test('a Kubo that has restarted between two polls gets its peerings again, and a
 })
 
 test('a Kubo that refuses peerings is connected as others are, and that is logged once', async () => {
-  const told: string[] = []
-  await using world = await World.start({ ...log, info: (_fields: unknown, text: string) => void told.push(text) } as typeof log)
+  const logged: string[] = []
+  await using world = new World({ ...silent, info: (_fields: unknown, text: string) => void logged.push(text) } as Log)
   const { fake } = world
   fake.faults.set('swarm/peering/ls', { type: 'error', message: 'refused' })
   world.others = [member('b')]
@@ -232,13 +228,13 @@ test('a Kubo that refuses peerings is connected as others are, and that is logge
   await until('a connection', () => fake.connections.has('b'))
   await until('more attempts', () => fake.count('swarm/peering/ls') > 3)
   assert.deepEqual(
-    told.filter(text => text.includes('peering')),
+    logged.filter(text => text.includes('peering')),
     ['kubo takes no peerings']
   )
 })
 
 test('a connection over a circuit relay does not count: it is left to hole punching at first, and then replaced', async () => {
-  await using world = await World.start()
+  await using world = new World()
   const { fake } = world
   fake.connections.add('b')
   fake.relayed.add('b')
@@ -254,7 +250,7 @@ test('a connection over a circuit relay does not count: it is left to hole punch
 
 test('Kubos that keep only a relayed connection are missed, and the log has the reason of both ways', async () => {
   const reasons: string[] = []
-  await using world = await World.start({ ...log, warn: ({ reason }: { reason: string }) => void reasons.push(reason) } as typeof log)
+  await using world = new World({ ...silent, warn: ({ reason }: { reason: string }) => void reasons.push(reason) } as Log)
   world.fake.relayed.add('b')
   world.fake.faults.set('swarm/disconnect', { type: 'body', text: '{}' })
   world.others = [member('b')]

@@ -79,7 +79,7 @@ test('sizes come from every peer, and a peer that does not answer says why', asy
   )
 })
 
-test('a Kubo counts once for all who ask meanwhile, and stops when nobody waits any more', async () => {
+test('concurrent callers share one count, which stops when none of them waits any more', async () => {
   let begun = 0
   let given: AbortSignal | undefined
   let finish = () => {}
@@ -109,7 +109,7 @@ test('a Kubo counts once for all who ask meanwhile, and stops when nobody waits 
   await until('it is stopped', () => given?.aborted)
 })
 
-test('a Kubo that takes long to count does so for a tenth of the time at most, however often anybody asks', async () => {
+test('a Kubo that takes long to count does so for a tenth of the time at most, however often it is asked', async () => {
   let nowMs = 1_000
   let counted = 0
   const size = async () => {
@@ -134,7 +134,7 @@ test('a peer whose Kubo hangs is an item of its own when its time is over', asyn
   assert.match(sizes.find(({ peer }) => peer === 'peer-3')?.error ?? '', /timeout/)
 })
 
-test('everything that any peer removes is told once, of however much', async () => {
+test('every block that any peer removes is reported once, however many there are', async () => {
   await using world = cluster([collector(3), collector(2_500), collector(0)])
   const items = await collect(world.first.collect())
   assert.ok(items.every(({ error }) => error === ''))
@@ -147,7 +147,7 @@ test('everything that any peer removes is told once, of however much', async () 
   assert.equal(items.length, 2_503)
 })
 
-test('a peer that fails, or is gone, ends with the reason and stops nobody', async () => {
+test('a peer that fails, or is gone, ends with the reason and stops no other', async () => {
   const fails = collector(1, async () => {
     throw new ClusterError({ code: 'kubo_unreachable' }, 'Kubo went away')
   })
@@ -159,7 +159,7 @@ test('a peer that fails, or is gone, ends with the reason and stops nobody', asy
   assert.equal(items.filter(({ cid }) => cid !== null).length, 2)
 })
 
-test('what nobody takes holds the collection back', async () => {
+test('a caller that does not poll applies backpressure to the collection', async () => {
   const { state, collect } = collector(5_000)
   await using tasks = new Tasks(() => {})
   const runs = new GcSessions({ collection: { collect }, clock: systemClock, tasks })
@@ -177,7 +177,7 @@ test('what nobody takes holds the collection back', async () => {
   assert.equal(sum, 5_000)
 })
 
-test('a collection that nobody asks for any more is given up', async () => {
+test('a collection whose caller stops polling is aborted', async () => {
   const { state, collect } = collector(1, forever)
   await using tasks = new Tasks(() => {})
   let nowMs = 0

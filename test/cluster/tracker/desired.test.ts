@@ -109,7 +109,7 @@ function three(): readonly [Member, Member, Member] {
 
 const isSpare = (member: Member) => member.desired.isSpare(cid, {})
 
-test('a copy is spare when nobody wants the pin, or when as many holders as its minimum have found it in their Kubo', async () => {
+test('a copy is spare when its pin is gone, or when as many holders as its minimum have found it in their Kubo', async () => {
   const members = three()
   const [first, second, third] = members
   assert.equal(await isSpare(first), true)
@@ -122,7 +122,7 @@ test('a copy is spare when nobody wants the pin, or when as many holders as its 
   assert.equal(await isSpare(second), false, 'a holder keeps its copy')
 })
 
-test('a holder that has not applied the change yet does not count: it may be letting go by an older one', async () => {
+test('a holder that has not applied the change yet does not count: it may be removing its copy by an older one', async () => {
   const [first, second] = three()
   second.hasPin = true
   second.apply(on([b]), 4)
@@ -148,7 +148,7 @@ test('two members in front of one Kubo have one copy', async () => {
   assert.equal(await isSpare(first), false)
 })
 
-test('a peer that cannot find out what is agreed now lets nothing go', async () => {
+test('a peer that cannot find out what is agreed now removes nothing', async () => {
   const [first] = three()
   first.barrier = () => Promise.reject(new Error('nobody leads'))
   assert.equal(await isSpare(first), false)
@@ -157,7 +157,7 @@ test('a peer that cannot find out what is agreed now lets nothing go', async () 
   await assert.rejects(first.desired.isSpare(cid, { signal: stop.signal }), /stopped/)
 })
 
-test('the tracker hears what this peer is to hold, and of the rest only what it held', async () => {
+test('the tracker is notified of what this peer is to hold, and of the rest only what it held', async () => {
   const [first] = three()
   first.desired.onStatus({ isInTouch: true, removedAt: null })
   first.apply(on([b]), 1)

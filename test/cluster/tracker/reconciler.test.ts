@@ -32,6 +32,20 @@ test('a surplus copy stays ours if its operation ends between the list of a swee
   assert.deepEqual(scheduled, [`unpin ${cid}`])
 })
 
+test('a surplus copy stays ours, and is unpinned after the next sweep, if Kubo ends its list early without an error', async () => {
+  await using parts = await detectorParts([cid])
+  let lists = 0
+  const kubo: ReconcilerParts['kubo'] = { hasPin: async () => true, pins: mode => streamOf(mode === 'recursive' && lists++ ? [cid] : []) }
+  const { reconciler, scheduled } = reconcilerOf({ ...parts, kubo, wanted: () => streamOf([]), wish: async () => undefined })
+  parts.tasks.run('sweep', signal => reconciler.run(signal))
+  await parts.clock.advanceUntil('the sweep ends', () => reconciler.hasSwept)
+
+  reconciler.requestSweep()
+  await parts.clock.advance(1_000)
+
+  assert.deepEqual([lists, scheduled], [2, [`unpin ${cid}`]])
+})
+
 test('a list that lacks one pin has that one pinned again within a minute, and leaves the others alone', async t => {
   await using parts = await detectorParts(many(300))
   const kubo: ReconcilerParts['kubo'] = {

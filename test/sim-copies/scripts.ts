@@ -1,0 +1,129 @@
+/**
+ * Sequences that random steps produce too rarely: each needs several calls and faults in one order, some within milliseconds. A run may end
+ * with one of them, on the repaired cluster. The seed still decides the members and the timing.
+ */
+import type { Peer } from '../../cluster/peer.ts'
+import { ClusterError } from '../../src/errors.ts'
+import type { Random } from '../sim/random.ts'
+import { streamOf } from '../support/stream.ts'
+import { type Block, files } from './content.ts'
+import { epochMs, type Member, yearMs } from './member.ts'
+import type { World } from './world.ts'
+
+interface Cast {
+  readonly world: World
+  /** Content that is pinned nowhere. Only the provider is sure to have it. */
+  readonly content: Block
+  /** Two running members with different Kubos, and their peers. */
+  readonly a: Member
+  readonly b: Member
+  readonly peerA: Peer
+  readonly peerB: Peer
+  /** Sleeps for a random time up to `maxMs`. */
+  readonly pause: (maxMs: number) => Promise<void>
+}
+
+const onlyOn = ({ id }: Member) => ({ replicationMin: 1, replicationMax: 1, userAllocations: [id] })
+const everywhere = { replicationMin: -1, replicationMax: -1 }
+
+export const scripts: Readonly<Record<string, (cast: Cast) => Promise<void>>> = {
+  async 'import of an outdated expiry'({ world, content: { cid }, peerA, peerB }) {
+    const backup = await peerA.pin(cid, { ...everywhere, expireAt: epochMs + world.agenda.now + 20_000 })
+    await peerA.pin(cid, everywhere)
+    await Array.fromAsync(peerB.importPins(streamOf([backup])))
+    await world.clock.sleep(40_000)
+    requirePin(world, cid, 'was permanent before an import')
+  },
+  async 'upload at a peer that has missed an unpin'({ world, content, a, peerA, peerB, pause }) {
+    const { cid } = content
+    await peerA.pin(cid, everywhere)
+    await pause(3_000)
+    using _lag = world.invariants.faultBegins('lag')
+    a.lagMs = 500
+    await world.invariants.whileUnpinning(cid, peerB.unpin(cid))
+    a.kubo.add(content, { mode: 'recursive', name: '' })
+    world.invariants.uploaded(a.kubo, content)
+    await peerA.pin(cid, { ...everywhere, isUploaded: true }).finally(() => (a.lagMs = 0))
+    requirePin(world, cid, 'was uploaded')
+  },
+  // As the IPFS proxy does if the client of `pin/add` disconnects.
+  async 'pin that is taken back beside that of another client'({ world, content: { cid }, peerA, peerB, pause }) {
+    const [own, other] = await Promise.all([pause(5).then(() => peerA.pin(cid, everywhere)), peerB.pin(cid, everywhere)])
+    if (own.replaced !== null || own.version < other.version) return
+    await world.invariants.whileUnpinning(cid, peerA.unpin(cid, { version: own.version }))
+    requirePin(world, cid, 'was pinned by another client')
+  },
+  async 'manual pin after an interrupted pin'({ world, content, a, peerA, pause }) {
+    const { cid } = content
+    world.provider.blocks.clear()
+    await peerA.pin(cid, { ...onlyOn(a), name: 'a' })
+    await pause(300)
+    await world.invariants.whileUnpinning(cid, peerA.unpin(cid))
+    await pause(4_000)
+    if (a.kubo.pins.has(cid)) return
+    a.kubo.add(content, { mode: 'recursive', name: '' })
+    world.invariants.pinnedByHand(a.kubo, content)
+    await world.clock.sleep(10_000)
+  },
+  async 'sweep during a garbage collection'({ world, content, a, b, peerA, pause }) {
+    a.kubo.add(content, null)
+    await peerA.pin(content.cid, onlyOn(b))
+    await Promise.all([world.invariants.whileCollecting(Array.fromAsync(peerA.collectGarbage({}))), pause(30).then(() => sweep(peerA))])
+  },
+  async 'sweeps while a copy waits for its new holder'({ world, content: { cid }, a, b, peerA, pause }) {
+    await peerA.pin(cid, onlyOn(a))
+    await world.clock.sleep(5_000)
+    await peerA.pin(cid, onlyOn(b))
+    using _down = world.invariants.faultBegins('kill kubo')
+    b.kubo.kill()
+    try {
+      // Each sweep starts an unpin that is deferred, and the next one begins while that writes its record.
+      await Promise.all(Array.from({ length: 60 }, () => pause(2_000).then(() => sweep(peerA))))
+    } finally {
+      b.kubo.start()
+    }
+  },
+  async 'wrong clock after that of a peer that is down'({ world, content: { cid }, a, peerA }) {
+    const leader = world.members.find(({ id }) => id === world.log.leader)
+    if (leader === undefined || leader === a) return
+    await peerA.pin(cid, { ...everywhere, expireAt: epochMs + world.agenda.now + 3_600_000 })
+    using _down = world.invariants.faultBegins('kill peer')
+    a.skewMs = yearMs
+    await world.clock.sleep(30_000)
+    a.kill()
+    a.skewMs = 0
+    leader.skewMs = yearMs
+    await world.clock.sleep(15_000)
+    leader.skewMs = 0
+    await a.start()
+  }
+}
+
+/** Runs a random script, if there is content for it. A call that the cluster refuses ends the script. */
+export async function runScript(world: World, random: Random): Promise<void> {
+  const { log, members, kubos, provider, clock } = world
+  const running = members.filter(({ id }) => log.isMember(id))
+  const [name, script] = random.any(Object.entries(scripts)) ?? []
+  const content = files.find(({ cid }) => !log.pins.has(cid) && !kubos.some(({ pins }) => pins.has(cid)))
+  const a = random.any(running)
+  const b = random.any(running.filter(({ kubo }) => kubo !== a?.kubo))
+  if (!name || !script || !content || !a?.peer || !b?.peer) return
+  world.note(`script: ${name}, with ${content.cid}, ${a.id} and ${b.id}`)
+  provider.add(content, null)
+  try {
+    await script({ world, content, a, b, peerA: a.peer, peerB: b.peer, pause: maxMs => clock.sleep(random.between(0, maxMs)) })
+    world.count(name)
+  } catch (error) {
+    if (!(error instanceof ClusterError)) throw error
+    world.note(`failed: ${name}: ${error.message}`)
+  }
+}
+
+function requirePin(world: World, cid: Block['cid'], reason: string): void {
+  if (!world.log.pins.has(cid)) world.fail('a pin ends only if it is unpinned or has expired', `${cid} ${reason}, and is not pinned`)
+}
+
+/** As `flotilla pin recover`, which starts a sweep. */
+function sweep(peer: Peer): Promise<unknown> {
+  return Array.fromAsync(peer.recoverAll({ local: true }))
+}
