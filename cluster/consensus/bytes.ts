@@ -1,4 +1,4 @@
-/** The pieces that rows and messages are made of: values with a checksum, whole numbers, and memory for small buffers. */
+/** Building blocks of rows and messages: checksummed values, 64-bit integers, and an allocator for small buffers. */
 import { crc32 } from 'node:zlib'
 import { decode, encode } from 'cborg'
 
@@ -14,8 +14,8 @@ export function seal(value: unknown): Uint8Array {
 /** @throws Error if the checksum is wrong */
 export function unseal(row: Uint8Array): unknown {
   const data = row.subarray(4)
-  const isWhole = row.length > 4 && new DataView(row.buffer, row.byteOffset, 4).getUint32(0) === crc32(data)
-  if (!isWhole) throw new Error('a row has a wrong checksum')
+  const isIntact = row.length > 4 && new DataView(row.buffer, row.byteOffset, 4).getUint32(0) === crc32(data)
+  if (!isIntact) throw new Error('a row has a wrong checksum')
   return decode(data)
 }
 
@@ -40,8 +40,8 @@ function readHalf(bytes: Uint8Array, at: number): number {
 }
 
 /**
- * Small buffers share blocks of this size. Log entries live long and go in the order in which they came, so a block is free soon after its first
- * entry. The pool of Node would not do: its blocks also hold buffers that live shortly, and would be kept with them.
+ * Small buffers share blocks of this size. Log entries live long and are freed in order, so a block is free soon after its first entry.
+ * Node's buffer pool would not do: its blocks also hold short-lived buffers, which the entries would keep alive.
  */
 const blockBytes = 64 << 10
 /** Larger buffers get memory of their own, so little of a block is left unused. */
@@ -50,8 +50,8 @@ const sharedMax = blockBytes / 16
 let block = Buffer.alloc(0)
 let used = 0
 
-/** @returns `length` bytes with any content, which nothing else uses */
-export function cut(length: number): Buffer {
+/** @returns `length` uninitialized bytes */
+export function allocate(length: number): Buffer {
   if (length > sharedMax) return Buffer.allocUnsafeSlow(length)
   if (used + length > block.length) {
     block = Buffer.allocUnsafeSlow(blockBytes)

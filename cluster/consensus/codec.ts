@@ -4,11 +4,13 @@
  *
  * The bytes come from other peers and from disks, so anything unknown is an error, even a single flag.
  */
+
 import { crc32 } from 'node:zlib'
 import { decode as decodeCbor, encode as encodeCbor } from 'cborg'
 import { z } from 'zod'
+import { bytes, converted } from '../net/endpoint.ts'
 import type { Configuration, Entry, Message, NodeId } from '../raft/types.ts'
-import { cut, readNumber, writeNumber } from './bytes.ts'
+import { allocate, readNumber, writeNumber } from './bytes.ts'
 
 const entryTypes = ['normal', 'empty', 'configuration'] as const satisfies readonly Entry['type'][]
 const messageTypes = [
@@ -28,7 +30,6 @@ const headBytes = 1 + 8 + 8 + 4
 const crcBytes = 4
 const flag = { rejected: 1, preVote: 2, transfer: 4 } as const
 
-const bytes = z.custom<Uint8Array>(value => value instanceof Uint8Array)
 const items = z.array(z.unknown())
 const member = z.tuple([z.string(), z.boolean(), bytes])
 
@@ -38,13 +39,16 @@ export function encodeConfiguration({ members }: Configuration): Uint8Array {
 
 /** @throws Error for bytes that are no configuration */
 export function decodeConfiguration(data: Uint8Array): Configuration {
-  // One by one: for a list of wrong items, zod would write an explanation a hundred times as long as the list.
+  // Parsed one by one: for a list of malformed items, zod's error would be a hundred times as long as the list.
   const members = items.parse(decodeCbor(data)).map(item => {
     const [id, isVoter, context] = member.parse(item)
     return { id, isVoter, context }
   })
   return { members }
 }
+
+/** A configuration as a field of another schema. */
+export const configurationBytes = converted(bytes, { decode: decodeConfiguration, encode: encodeConfiguration })
 
 const encoded = new WeakMap<Entry, Uint8Array>()
 const nothing = new Uint8Array()
@@ -55,7 +59,7 @@ export function encodeEntry(entry: Entry): Uint8Array {
   if (known) return known
   const data = dataOf(entry)
   const end = headBytes + data.length
-  const result = cut(end + crcBytes)
+  const result = allocate(end + crcBytes)
   result[0] = entryTypes.indexOf(entry.type)
   writeNumber(result, entry.index, 1)
   writeNumber(result, entry.term, 9)
@@ -184,7 +188,7 @@ function messageOf(bytes: Buffer, flags: number, ends: { readonly from: NodeId; 
   }
 }
 
-/** The numbers behind the term, in the order in which they are written. */
+/** The numbers after the term, in the order in which they are written. */
 function numbersOf(message: Message): readonly number[] {
   switch (message.type) {
     case 'append':
@@ -213,10 +217,7 @@ function flagsOf(message: Message): number {
   return rejected | isPreVote | ('isTransfer' in message && message.isTransfer ? flag.transfer : 0)
 }
 
-/**
- * Decodes the entries of an append, and checks that they are contiguous and their terms never fall. The core would stop this peer if they
- * were not.
- */
+/** Decodes the entries of an append. They must be contiguous with terms that never decrease, or the core would stop this peer. */
 function entriesFrom(data: Buffer, start: number, previous: { readonly previousIndex: number; readonly previousTerm: number }): Entry[] {
   const entries: Entry[] = []
   let { previousIndex: index, previousTerm: term } = previous
@@ -234,6 +235,6 @@ function view(data: Uint8Array): Buffer {
   return Buffer.from(data.buffer, data.byteOffset, data.byteLength)
 }
 
-function check(holds: boolean, problem: string): asserts holds {
+export function check(holds: boolean, problem: string): asserts holds {
   if (!holds) throw new Error(problem)
 }

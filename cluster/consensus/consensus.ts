@@ -1,6 +1,6 @@
 /**
- * Consensus as the rest of `cluster` uses it: propose bytes, read barriers, members, and who leads. It says nothing that only one engine can
- * answer, and does not know what a pin is. `raft-consensus.ts` implements it among the peers themselves.
+ * Consensus as the rest of `cluster` uses it: proposals, read barriers, members and the leader. It is independent of the engine, and does
+ * not know what a pin is. `raft-consensus.ts` and `etcd/etcd-consensus.ts` implement it.
  */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Multiaddr, PeerId, Role } from '../../src/types.ts'
@@ -27,7 +27,7 @@ export interface Outage {
   readonly until: string
   /** The cause, and what helps. Without a capital and a full stop. */
   readonly why: string
-  /** It ends by itself. */
+  /** It is expected to end without an operator. */
   readonly isMending: boolean
   /** Members that have to be reached for it to end. */
   readonly missing: readonly PeerId[]
@@ -36,11 +36,11 @@ export interface Outage {
 /** Why a member cannot be removed now, as a sentence without a capital. */
 export interface Objection {
   readonly reason: string
-  /** It can be removed by force. */
+  /** The member can still be removed by force. */
   readonly isForceable: boolean
 }
 
-/** One of `consensus.etcd.endpoints`, as this peer finds it. */
+/** One of `consensus.etcd.endpoints`, as this peer sees it. */
 export interface EtcdMember {
   readonly endpoint: string
   /** Such as `3.5.18`. Absent if it is not known. */
@@ -53,28 +53,28 @@ export interface EtcdMember {
 
 export interface ConsensusStatus {
   readonly clusterId: string
-  /** What this peer is, for people. */
+  /** The role of this peer, for display. */
   readonly role: Exclude<Role, 'unreachable'>
-  /** The member that does for all what one peer has to do: it restores copies, removes expired pins, raises alerts. */
+  /** The member that runs the cluster-wide tasks: it restores copies, removes expired pins and raises alerts. */
   readonly leader: PeerId | null
   /** Grows with every new leader. */
   readonly tenure: number
-  /** This peer hears of what is agreed. If not, what it has may be out of date, and {@link Consensus.outage} has the reason. */
+  /** This peer receives what is agreed. If not, its state may be stale, and {@link Consensus.outage} has the reason. */
   readonly isInTouch: boolean
   /** Index of the latest change that this peer knows to be agreed. */
   readonly agreed: number
   /** Index up to which this peer has applied all changes. */
   readonly applied: number
   readonly members: readonly ClusterMember[]
-  /** The members of whom most have to be reached to agree on anything. Empty if that does not depend on members. */
+  /** The members of which a majority is needed to agree on anything. Empty if agreement does not depend on members. */
   readonly deciders: readonly PeerId[]
   /** Index of the change that removed this peer from the cluster. A removed peer is never ready. */
   readonly removedAt: number | null
-  /** Bytes of the state that have come since this one started to fetch all of it. Absent if none are coming. */
+  /** Bytes received so far of a snapshot of the whole state. Absent if none is being received. */
   readonly receivedBytes?: number | undefined
   /** What an administrator has to know, in whole sentences. */
   readonly problems?: readonly string[] | undefined
-  /** Why nothing can be agreed but removals, in whole sentences. Absent if that is not so. */
+  /** Why only removals can be agreed, in whole sentences. Absent if there is no such limit. */
   readonly limitation?: string | undefined
   /** False for a newcomer, and after a start until this peer has caught up. Until then reads fail with `not_ready`. */
   readonly isReady: boolean
@@ -92,16 +92,16 @@ export interface Consensus extends AsyncDisposable {
   /**
    * Removes a member, also this peer itself. Works on any member. Does nothing if `id` is no member.
    *
-   * @throws ClusterError `no_leader`, `refused` for the last member that can decide
+   * @throws ClusterError `no_leader`, `refused` for the last voter
    */
   removeMember(id: PeerId, options?: Abortable): Promise<void>
-  /** Whether the others could go on without `id`. `null`: nothing speaks against its removal. */
+  /** Why the others could not continue without `id`; `null` if they could. */
   objectionToRemoval(id: PeerId): Objection | null
-  /** Why nothing can be agreed now. Call it only if this peer is not in touch. */
+  /** Why nothing can be agreed now. Call it only while `isInTouch` is false. */
   outage(): Outage
   /**
-   * Has another peer lead if this one does. Called before a stop, so that the others need not notice first. Returns if another peer leads, if
-   * none can, or if `signal` aborts.
+   * Transfers leadership if this peer leads. Called before a stop, so that the others need not wait for a timeout. Returns when another
+   * peer leads, if none can, or if `signal` aborts.
    */
   handOver(options: { readonly signal: AbortSignal }): Promise<void>
   /** Returns once this peer has applied what was agreed when it started, as far as it can know, or after `withinMs`. */
@@ -109,12 +109,12 @@ export interface Consensus extends AsyncDisposable {
   status(): ConsensusStatus
   /** Only if the peers agree by etcd. */
   etcdMembers?(): readonly EtcdMember[]
-  /** Parts of the status that are cheap to ask for, because every pin needs them several times. */
+  /** This and the next fields are cheap parts of the status, because every pin needs them several times. */
   readonly members: readonly ClusterMember[]
-  /** The members whose clocks tell the time of the cluster: what most of them have reached. */
+  /** The members whose clocks define the cluster time: the latest time that a majority of them has reached. */
   readonly timekeepers: readonly PeerId[]
   readonly removedAt: number | null
   readonly isReady: boolean
-  /** `listener` is called after role, leader, members, readiness or touch changed. Dispose of the result to end that. */
+  /** `listener` is called after the role, the leader, the members, `isReady` or `isInTouch` changed. */
   onChange(listener: (status: ConsensusStatus) => void): Disposable
 }

@@ -1,6 +1,6 @@
 /**
- * The loop around the Raft core: it gives the core ticks and messages, writes what the core wants kept, applies what is committed, and sends what the
- * core answers. One round of writing at a time; the README shows a turn.
+ * The event loop around the Raft core: it feeds the core ticks and messages, persists its entries and hard state, applies what is
+ * committed, and sends its messages. One write is in progress at a time; the README shows one iteration.
  */
 import { ClusterError } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -10,8 +10,9 @@ import type { Configuration, Entry, Fetch, Message, NodeId, RaftStatus, Refusal 
 import type { WriteOp } from '../state/store.ts'
 import type { ConsensusStatus, Proposed } from './consensus.ts'
 import { folderIdentity } from './folder-identity.ts'
+import { IdleHeartbeat } from './idle-heartbeat.ts'
 import { IndexWaiters } from './index-waiters.ts'
-import { campaignEarly, DiskWatch, LeaderWatch, transferLeadership } from './leadership.ts'
+import { campaignEarly, DiskStallDetector, transferLeadership } from './leadership.ts'
 import { Applier, CatchUp, type Step } from './log/apply.ts'
 import { DeferredWrites } from './log/deferred-writes.ts'
 import { orCannotStart } from './log/storage.ts'
@@ -21,18 +22,17 @@ import { type Acceptance, Delivery } from './proposals/delivery.ts'
 import { Proposals } from './proposals/proposals.ts'
 import { Sessions, unstamp } from './proposals/sessions.ts'
 import { Reads } from './reads.ts'
-import { Rhythm } from './rhythm.ts'
-import { coreOf, type DriverParts, type DriverSettings } from './settings.ts'
+import { createRaft, type DriverParts, type DriverSettings } from './settings.ts'
 import { Snapshots } from './snapshots/snapshots.ts'
-import { Ticks } from './ticks.ts'
+import { Ticker } from './ticker.ts'
 import { RaftTransport } from './transport.ts'
 
 /** Timeouts and the length of the log are checked once in this many ticks. */
-const choreTicks = 4
-/** Entries that are applied within a fraction of a millisecond. */
+const housekeepingTicks = 4
+/** So few entries are applied within a fraction of a millisecond. */
 const fewEntries = 4
 
-/** What Raft knows beyond the interface. */
+/** The status, with the fields that only Raft has. */
 export interface DriverStatus extends Pick<ConsensusStatus, 'role' | 'leader' | 'applied' | 'removedAt' | 'receivedBytes' | 'problems'> {
   readonly term: number
   readonly commit: number
@@ -49,13 +49,13 @@ export class Driver implements AsyncDisposable {
   readonly #sessions = new Sessions()
   readonly #subscriptions = new DisposableStack()
   readonly #stopping = new AbortController()
-  /** Changes of members that wait for their entry to be committed. */
+  /** Membership changes that wait for their entry to be committed. */
   readonly #commits = new IndexWaiters()
   readonly #deferred: DeferredWrites
   readonly #snapshots: Snapshots
   readonly members: MembersView
-  readonly #disk: DiskWatch
-  readonly #rhythm: Rhythm
+  readonly #disk: DiskStallDetector
+  readonly #idleHeartbeat: IdleHeartbeat
   /** Whether the entries that were in the log at the start are applied. */
   readonly catchUp = new CatchUp()
   #raft: Raft | undefined
@@ -63,21 +63,21 @@ export class Driver implements AsyncDisposable {
   #applied = 0
   #isTickDue = false
   #ticks = 0
-  #time: Ticks | undefined
-  /** A turn of the loop is scheduled. */
-  #isAwake = false
-  /** The write or the installation of a snapshot that is under way: at most one. */
-  #round: Promise<void> | undefined
+  #ticker: Ticker | undefined
+  /** An iteration of the loop is scheduled. */
+  #isScheduled = false
+  /** The write or snapshot installation in progress: at most one. */
+  #currentWrite: Promise<void> | undefined
   /** Set once this peer stops or has failed. Every later call fails with it. */
-  #end: ClusterError | undefined
-  readonly #leaderWatch = new LeaderWatch()
+  #stopError: ClusterError | undefined
+  #lastObserved: Pick<Raft, 'term' | 'leader' | 'role'> | undefined
   #onStatus: () => void = () => {}
 
   constructor(parts: DriverParts, settings: DriverSettings) {
     this.#parts = parts
     this.#settings = settings
     this.#proposals = new Proposals(parts, settings.proposals)
-    this.#disk = new DiskWatch(settings.pace)
+    this.#disk = new DiskStallDetector(settings.pace)
     this.#transport = new RaftTransport(parts)
     this.#deferred = new DeferredWrites(parts.store, error => this.#fail(error))
     const hooks = { core: () => this.#core, wake: () => this.#wake(), onFatal: (error: unknown) => this.#fail(error) }
@@ -86,11 +86,11 @@ export class Driver implements AsyncDisposable {
       rpc: parts.rpc,
       log: () => this.#core,
       writeLater,
-      isStopped: () => this.#end !== undefined,
+      isStopped: () => this.#stopError !== undefined,
       onChange: () => this.#onStatus(),
-      onPlaceChange: () => this.#placeChanged()
+      onRemovalChange: () => this.#onRemovalChange()
     })
-    this.#rhythm = new Rhythm({ rpc: parts.rpc, members: () => this.members.all }, settings.pace)
+    this.#idleHeartbeat = new IdleHeartbeat({ rpc: parts.rpc, members: () => this.members.all }, settings.pace)
     this.#snapshots = new Snapshots({ ...parts, ...hooks, sessions: this.#sessions, writeLater }, settings.snapshots)
     this.#delivery = new Delivery({
       ...parts,
@@ -102,7 +102,7 @@ export class Driver implements AsyncDisposable {
       {
         ...parts,
         leader: () => this.#core.leader,
-        ask: id => (this.#end ? 'not_leader' : this.#command(core => core.read(id))),
+        ask: id => (this.#stopError ? 'not_leader' : this.#command(core => core.read(id))),
         applied: () => this.#applied,
         noLeader: () => this.members.reach.noLeader()
       },
@@ -117,24 +117,24 @@ export class Driver implements AsyncDisposable {
     await orCannotStart(async () => this.members.load(store, (await folderIdentity(store))?.clusterId ?? ''))
     await this.#sessions.load(state)
     this.members.begin({ present: await storage.present(), wasMember: await storage.isReady() })
-    const raft = coreOf(rpc.self, restored, this.#settings.pace, this.#parts)
+    const raft = createRaft(rpc.self, restored, this.#settings.pace, this.#parts)
     this.#applied = restored.applied
     this.#applier = new Applier({ machine, sessions: this.#sessions, storage, state, raft })
     this.#raft = raft
     this.catchUp.begin(restored.lastIndex)
     this.#onStatus = onStatus
     await this.#snapshots.start()
-    // Signs again what a crash lost, and what an earlier version did not sign.
+    // A crash may have lost signatures, and earlier versions did not sign.
     this.members.sign(restored.configurations)
-    this.members.follow()
+    this.members.syncWithLog()
     this.#transport.receive(message => this.#receive(message))
     this.#delivery.serve()
     this.#reads.serve()
-    this.#subscriptions.use(rpc.onConnection((peer, isUp) => this.#connection(peer, isUp)))
-    this.#subscriptions.use(this.#rhythm.follow())
+    this.#subscriptions.use(rpc.onConnection((peer, isUp) => this.#onConnection(peer, isUp)))
+    this.#subscriptions.use(this.#idleHeartbeat.start())
     const { pace } = this.#settings
-    const restMs = () => (raft.role === 'leader' ? this.#rhythm.heartbeatMs : pace.electionMs / 2)
-    this.#time = this.#subscriptions.use(new Ticks({ clock, core: raft, onTick: () => this.#tick(), restMs }, pace))
+    const idleMs = () => (raft.role === 'leader' ? this.#idleHeartbeat.heartbeatMs : pace.electionMs / 2)
+    this.#ticker = this.#subscriptions.use(new Ticker({ clock, core: raft, onTick: () => this.#tick(), idleMs }, pace))
     // The only voter needs no election timeout: there is no other leader to wait for.
     if (this.members.hasOneVoter) raft.campaign()
     this.#wake()
@@ -142,7 +142,7 @@ export class Driver implements AsyncDisposable {
 
   /** Gets `data` committed, through the leader wherever it is, and applied here. */
   propose(data: Uint8Array, options: Abortable): Promise<Proposed> {
-    if (this.#end) return Promise.reject(this.#end)
+    if (this.#stopError) return Promise.reject(this.#stopError)
     const answer = this.#proposals.add(data, options)
     this.#wake()
     return answer
@@ -155,7 +155,7 @@ export class Driver implements AsyncDisposable {
 
   /** Appends a configuration on this leader. @returns `null` once it is committed, or why it will not be */
   async change(next: Configuration, { signal }: Abortable): Promise<Refusal | null> {
-    if (this.#end) return 'not_leader'
+    if (this.#stopError) return 'not_leader'
     const raft = this.#core
     const outcome = this.#command(core => core.proposeConfiguration(next))
     if ('refused' in outcome) return outcome.refused
@@ -180,7 +180,7 @@ export class Driver implements AsyncDisposable {
 
   /** Whether the latest configuration in the log is not applied yet. */
   get isBehindMembers(): boolean {
-    return this.#end === undefined && this.#applied < this.core.configurationIndex
+    return this.#stopError === undefined && this.#applied < this.core.configurationIndex
   }
 
   status(): DriverStatus {
@@ -206,111 +206,112 @@ export class Driver implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop(new ClusterError({ code: 'not_ready' }, 'this peer is stopping: ask another one'))
     await this.#snapshots[Symbol.asyncDispose]()
-    await this.#round
+    await this.#currentWrite
   }
 
   // ---- the loop ----
 
   #tick(): void {
-    // A late timer counts as one tick: a pause of this process must not look like a silent leader.
+    // A late timer counts as one tick: a pause of this process must not look like a failed leader.
     this.#isTickDue = true
     this.#wake()
   }
 
   #wake(): void {
-    if (this.#isAwake || this.#end || this.#raft === undefined) return
-    this.#isAwake = true
-    // After the other events of this turn of the event loop: messages that arrived together are handled in one turn, and before the tick.
+    if (this.#isScheduled || this.#stopError || this.#raft === undefined) return
+    this.#isScheduled = true
+    // Deferred, so that messages that arrived together are handled in one iteration, and before the tick.
     setImmediate(() => {
-      this.#isAwake = false
-      if (!this.#end) this.#tryOrStop(() => this.#turn())
+      this.#isScheduled = false
+      if (!this.#stopError) this.#tryOrStop(() => this.#iterate())
     })
   }
 
-  #turn(): void {
+  #iterate(): void {
     const raft = this.#core
     const isTick = this.#isTickDue
     if (isTick) {
       this.#isTickDue = false
-      this.#time?.begin()
+      this.#ticker?.beforeTick()
       raft.tick({ mayCampaign: this.members.removedAt === null })
       this.#watchDisk()
-      if (this.#time?.isSlow || ++this.#ticks % choreTicks === 0) this.#doChores()
+      if (this.#ticker?.isSlow || ++this.#ticks % housekeepingTicks === 0) this.#doHousekeeping()
     }
     this.#watchLeader()
-    if (this.catchUp.look(this.#applied, () => raft.status().lastIndex)) this.#onStatus()
-    if (this.#commits.isAwaited) {
+    if (this.catchUp.check(this.#applied, () => raft.status().lastIndex)) this.#onStatus()
+    if (this.#commits.hasWaiters) {
       this.#commits.settle(raft.commit)
       // A new leader may replace what is not committed.
       if (raft.role !== 'leader') this.#commits.rejectAll(this.members.reach.noLeader())
     }
     if (raft.leader !== null && raft.transferTo === null) this.#delivery.deliver(raft.leader as PeerId)
-    if (this.#round === undefined && this.#snapshots.isComplete) this.#round = this.#runRound(() => this.#install())
-    else if (this.#round === undefined && (raft.needsWrite() || this.#applied < raft.commit))
-      this.#round = this.#runRound(() => this.#write())
+    if (this.#currentWrite === undefined && this.#snapshots.isComplete) this.#currentWrite = this.#runWrite(() => this.#install())
+    else if (this.#currentWrite === undefined && (raft.needsWrite() || this.#applied < raft.commit))
+      this.#currentWrite = this.#runWrite(() => this.#write())
     else this.#send(raft.outgoing())
     this.#reads.released(raft.released())
-    this.#time?.look({ isCalm: this.#isCalm, isTick })
+    this.#ticker?.adjust({ isIdle: this.#isIdle, isTick })
   }
 
-  /** Whether only the leader's heartbeats need time. */
-  get #isCalm(): boolean {
-    if (this.#round !== undefined || !this.#proposals.isEmpty || this.#commits.isAwaited) return false
+  /** Whether nothing but the leader's heartbeats depends on ticks. */
+  get #isIdle(): boolean {
+    if (this.#currentWrite !== undefined || !this.#proposals.isEmpty || this.#commits.hasWaiters) return false
     const core = this.#core
-    return core.isLed && core.transferTo === null && !core.isAnyBehind(id => this.#parts.rpc.isConnected(id as PeerId))
+    return core.hasLiveLeader && core.transferTo === null && !core.isAnyBehind(id => this.#parts.rpc.isConnected(id as PeerId))
   }
 
-  /** Ends proposals and reads that waited too long, and cuts the log if it is too long. */
-  #doChores(): void {
+  /** Fails proposals and reads that waited too long, and compacts the log if it is too long. */
+  #doHousekeeping(): void {
     this.#snapshots.tick()
     const { reach } = this.members
-    this.#proposals.expire(reach.patienceMs(this.#core.leader, this.#settings.proposals.timeoutMs), () => reach.noLeader())
+    this.#proposals.expire(reach.proposalTimeoutMs(this.#core.leader, this.#settings.proposals.timeoutMs), () => reach.noLeader())
     if (reach.isCutOff(this.#parts.clock.monotonicMs()) && this.#core.leader === null) this.#reads.fail(reach.noLeader())
   }
 
   #watchDisk(): void {
-    const stalledMs = this.#round === undefined ? null : this.#disk.tick()
+    const stalledMs = this.#currentWrite === undefined ? null : this.#disk.tick()
     if (stalledMs === null || this.#core.role !== 'leader' || this.#core.transferTo !== null) return
     this.#parts.log.warn({ forMs: stalledMs }, 'the disk does not finish a write: another peer is asked to lead')
     this.transferLeadership(this.#stopping.signal).catch(error => this.#fail(error))
   }
 
   /** Never rejects. */
-  async #runRound(work: () => Promise<void>): Promise<void> {
+  async #runWrite(work: () => Promise<void>): Promise<void> {
     this.#disk.began()
     try {
       await work()
     } catch (error) {
       this.#fail(error)
     }
-    this.#round = undefined
+    this.#currentWrite = undefined
     this.#wake()
   }
 
-  /** Writes what the core wants kept, and applies what is committed at the same time. */
+  /** Persists the core's entries and hard state, and applies what is committed at the same time. */
   async #write(): Promise<void> {
     const raft = this.#core
     const ready = raft.ready()
-    // Clients that wait for copies ask the other peers for them as soon as the change is applied here. The notices that it is committed leave
-    // with these questions, because each message of its own costs both peers more than applying a change takes.
+    // Clients that wait for copies call the other peers as soon as the change is applied here. Commit notices are held back to share a packet
+    // with those calls, because a separate packet costs both peers more than applying a few entries.
     const areFew = !ready.mustSync && ready.commit - this.#applied <= fewEntries
     const notices = areFew ? ready.messages.filter(({ type }) => type === 'commit') : []
     this.#send(areFew ? ready.messages.filter(({ type }) => type !== 'commit') : ready.messages)
     for (const fetch of ready.fetches) void this.#fetch(fetch)
     if (ready.entries.length <= fewEntries) this.#expect(ready.entries)
-    const kept = this.#parts.storage.writesFor(ready)
+    const logWrites = this.#parts.storage.writesFor(ready)
     // A commit index alone needs no sync: nothing that this peer says relies on it. It is written with the rows of the state.
-    if (ready.mustSync) await Promise.all([this.#parts.store.write(kept, { sync: true }), this.#apply(ready.commit)])
-    else await this.#apply(ready.commit, kept, notices)
-    if (this.#end) return
+    if (ready.mustSync) await Promise.all([this.#parts.store.write(logWrites, { sync: true }), this.#apply(ready.commit)])
+    else await this.#apply(ready.commit, logWrites, notices)
+    if (this.#stopError) return
     raft.advance()
     // Signed before they are acknowledged, so that a committed configuration has the signatures of a majority.
     const changes = ready.entries.filter(entry => entry.type === 'configuration')
     if (changes.length > 0) this.members.sign(changes)
     this.#send(ready.afterPersist)
-    this.members.follow()
+    this.members.syncWithLog()
   }
 
+  /** Lets the state machine prepare for entries that are not committed yet. */
   #expect(entries: readonly Entry[]): void {
     const { machine } = this.#parts
     for (const entry of entries) if (entry.type === 'normal') machine.expect?.(unstamp(entry.data).operation)
@@ -322,10 +323,10 @@ export class Driver implements AsyncDisposable {
    */
   async #apply(commit: number, writes: readonly WriteOp[] = [], notices: readonly Message[] = []): Promise<void> {
     const step = commit > this.#applied ? await this.#applier.step(this.#applied + 1, commit) : undefined
-    if (this.#end) return
-    const { shown, written } = this.#deferred.write(step ? writes.concat(step.writes) : writes)
-    if (shown) await shown
-    if (this.#end) return
+    if (this.#stopError) return
+    const { visible, written } = this.#deferred.write(step ? writes.concat(step.writes) : writes)
+    if (visible) await visible
+    if (this.#stopError) return
     if (step) this.#finish(step)
     this.#send(notices)
     await written
@@ -346,17 +347,17 @@ export class Driver implements AsyncDisposable {
       this.#applied = index
       this.#reads.applied(index)
     })
-    if (!isInstalled || this.#end) return
+    if (!isInstalled || this.#stopError) return
     this.#proposals.answerFrom(stamp => this.#sessions.outcome(stamp))
-    this.members.sign([this.members.settled])
-    this.members.follow()
+    this.members.sign([this.members.committed])
+    this.members.syncWithLog()
   }
 
-  /** Reads entries for a follower that is behind. Never rejects. */
+  /** Reads entries from disk for a follower that is behind. Never rejects. */
   async #fetch(fetch: Fetch): Promise<void> {
     try {
       const entries = await this.#parts.storage.readFor(fetch, () => this.#core.role === 'leader')
-      if (this.#end) return
+      if (this.#stopError) return
       this.#core.supply(fetch.to, entries)
       this.#wake()
     } catch (error) {
@@ -365,8 +366,8 @@ export class Driver implements AsyncDisposable {
   }
 
   #receive(message: Message): void {
-    if (this.#end) return
-    this.#time?.update()
+    if (this.#stopError) return
+    this.#ticker?.update()
     this.#tryOrStop(() => this.#core.step(message))
     this.#wake()
   }
@@ -377,7 +378,7 @@ export class Driver implements AsyncDisposable {
 
   /** Appends proposals of this peer or of another one, if this peer leads. */
   #accept(proposals: readonly Uint8Array[], from: PeerId): Acceptance {
-    if (this.#end) return { accepted: 0, refused: 'not_leader' }
+    if (this.#stopError) return { accepted: 0, refused: 'not_leader' }
     let accepted = 0
     for (const data of proposals) {
       const outcome = this.#guard(() => this.#core.propose(data))
@@ -390,15 +391,19 @@ export class Driver implements AsyncDisposable {
   }
 
   #watchLeader(): void {
-    const change = this.#leaderWatch.look(this.#core)
-    if (change === null) return
-    if (change === 'leader') for (const part of [this.#delivery, this.#reads, this.#transport]) part.onLeaderChange()
-    if (change === 'leader' && this.#core.leader !== null) this.#rhythm.tell(this.#core.leader as PeerId)
+    const { term, leader, role } = this.#core
+    const last = this.#lastObserved
+    const isNewLeader = last?.term !== term || last.leader !== leader
+    if (!isNewLeader && last.role === role) return
+    this.#lastObserved = { term, leader, role }
+    // What was sent to the old leader may be lost.
+    if (isNewLeader) for (const part of [this.#delivery, this.#reads, this.#transport]) part.onLeaderChange()
+    if (isNewLeader && leader !== null) this.#idleHeartbeat.announceTo(leader as PeerId)
     this.#onStatus()
   }
 
   /** This peer was removed from the cluster, or added again. */
-  #placeChanged(): void {
+  #onRemovalChange(): void {
     const { removedAt: at } = this.members
     if (at !== null) {
       this.#core.forgetLeader()
@@ -408,11 +413,11 @@ export class Driver implements AsyncDisposable {
     this.#onStatus()
   }
 
-  #connection(peer: PeerId, isUp: boolean): void {
+  #onConnection(peer: PeerId, isUp: boolean): void {
     const { leader, role } = this.#core
-    // A peer that is back hears soon who leads.
-    if (isUp) this.#time?.look({ isCalm: false, isTick: false })
-    if (this.#end || isUp || leader !== peer || role === 'leader' || this.members.removedAt !== null) return
+    // Leave idle mode, so that a peer that is back soon learns who leads.
+    if (isUp) this.#ticker?.adjust({ isIdle: false, isTick: false })
+    if (this.#stopError || isUp || leader !== peer || role === 'leader' || this.members.removedAt !== null) return
     this.#core.forgetLeader()
     this.#watchLeader()
     const campaign = () => {
@@ -423,15 +428,15 @@ export class Driver implements AsyncDisposable {
     void campaignEarly({ ...this.#parts, core: () => this.#core, campaign }, peer, options)
   }
 
-  // ---- the end ----
+  // ---- stopping and failures ----
 
   get #core(): Raft {
     if (this.#raft === undefined) throw new ClusterError({ code: 'not_ready' }, 'this peer is starting')
     return this.#raft
   }
 
-  #command<T>(verb: (core: Raft) => T): T {
-    const outcome = this.#guard(() => verb(this.#core))
+  #command<T>(command: (core: Raft) => T): T {
+    const outcome = this.#guard(() => command(this.#core))
     this.#wake()
     return outcome
   }
@@ -455,15 +460,15 @@ export class Driver implements AsyncDisposable {
   }
 
   #fail(error: unknown): void {
-    if (this.#end) return
+    if (this.#stopError) return
     const fault = error instanceof ClusterError ? error : undefined
     this.#stop(fault ?? new ClusterError({ code: 'storage_failed' }, 'this peer had to stop: ask another one', { cause: error }))
     this.#parts.onFatal(error)
   }
 
   #stop(end: ClusterError): void {
-    if (this.#end) return
-    this.#end = end
+    if (this.#stopError) return
+    this.#stopError = end
     this.#stopping.abort(end)
     this.#subscriptions.dispose()
     this.#delivery.onLeaderChange()

@@ -22,8 +22,8 @@ export interface FolderIdentity extends Identity {
 
 /** Format of all rows of a folder. A newer one is refused. An older one is upgraded before anything else reads it (`cluster/open-folder.ts`). */
 export const formatVersion = 3
-/** Formats of copies of etcd count from here, so that versions which know only Raft refuse them, and do not take them for empty. */
-const copyFormat = 1_001
+/** Formats of etcd mirrors count from here, so that versions which know only Raft refuse such a folder instead of seeing it as empty. */
+const mirrorFormat = 1_001
 const identityKey = key('m/id')
 const shape = z.object({ format: z.number(), clusterId: z.string(), nodeId: z.string() })
 
@@ -31,11 +31,11 @@ const shape = z.object({ format: z.number(), clusterId: z.string(), nodeId: z.st
 export async function folderIdentity(store: Pick<Store, 'get'>): Promise<FolderIdentity | undefined> {
   const value = await store.get(identityKey)
   if (value === undefined) return undefined
-  const { format, clusterId, nodeId } = parsed(value)
+  const { format, clusterId, nodeId } = parseIdentity(value)
   const engine = format > 1_000 ? 'etcd' : 'raft'
-  if (format < 1 || format > (engine === 'etcd' ? copyFormat : formatVersion)) {
-    const way = 'start it with the version that wrote it'
-    throw cannotStart(`the data folder has format ${format}, this version of flotilla knows format ${formatVersion}: ${way}`)
+  if (format < 1 || format > (engine === 'etcd' ? mirrorFormat : formatVersion)) {
+    const advice = 'start it with the version that wrote it'
+    throw cannotStart(`the data folder has format ${format}, this version of flotilla knows format ${formatVersion}: ${advice}`)
   }
   return { clusterId, nodeId: nodeId as PeerId, format, engine }
 }
@@ -65,12 +65,12 @@ export function identityWrite({ clusterId, nodeId }: Identity, format: number): 
   return { type: 'put', key: identityKey, value: seal({ format, clusterId, nodeId }) }
 }
 
-/** As {@link identityWrite}, for a copy of etcd. */
-export function copyIdentityWrite(identity: Identity): WriteOp {
-  return identityWrite(identity, copyFormat)
+/** As {@link identityWrite}, for a mirror of etcd. */
+export function mirrorIdentityWrite(identity: Identity): WriteOp {
+  return identityWrite(identity, mirrorFormat)
 }
 
-function parsed(value: Uint8Array): z.infer<typeof shape> {
+function parseIdentity(value: Uint8Array): z.infer<typeof shape> {
   try {
     return shape.parse(unseal(value))
   } catch (error) {
@@ -78,8 +78,8 @@ function parsed(value: Uint8Array): z.infer<typeof shape> {
   }
 }
 
-/** What a damaged row means for this peer. */
+/** The error for a damaged row, with advice for the operator. */
 export function damagedFolder(error: unknown): ClusterError {
-  const way = 'move the folder aside and let this peer join again with a new identity'
-  return cannotStart(`the log in the data folder is damaged (${messageOf(error)}): ${way}`, error)
+  const advice = 'move the folder aside and let this peer join again with a new identity'
+  return cannotStart(`the log in the data folder is damaged (${messageOf(error)}): ${advice}`, error)
 }

@@ -1,5 +1,5 @@
 /** Callers that wait until the commit index, or the applied index, has reached their entry. */
-import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
 
 interface Waiter {
   readonly index: number
@@ -10,7 +10,7 @@ interface Waiter {
 export class IndexWaiters {
   readonly #waiters = new Set<Waiter>()
 
-  get isAwaited(): boolean {
+  get hasWaiters(): boolean {
     return this.#waiters.size > 0
   }
 
@@ -19,13 +19,10 @@ export class IndexWaiters {
     signal?.throwIfAborted()
     const { promise, resolve, reject } = Promise.withResolvers<void>()
     const waiter = { index, resolve, reject }
-    const abort = () => reject(signal?.reason)
     this.#waiters.add(waiter)
-    signal?.addEventListener('abort', abort, { once: true })
     try {
-      await promise
+      await unlessAborted(promise, signal)
     } finally {
-      signal?.removeEventListener('abort', abort)
       this.#waiters.delete(waiter)
     }
   }

@@ -1,28 +1,13 @@
 /**
- * Leadership, as far as time and connections matter to it: notices a new leader, campaigns early if the connection to the leader broke,
- * and transfers leadership before this peer stops or if its disk hangs.
+ * The parts of leadership that depend on time and connections: campaigning early if the connection to the leader broke, and transferring
+ * leadership before this peer stops or if its disk hangs.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
-import type { FollowerProgress, NodeId, RaftCore, RaftStatus, Refusal } from '../raft/types.ts'
+import type { FollowerProgress, NodeId, RaftStatus, Refusal } from '../raft/types.ts'
 import type { Pace } from './settings.ts'
-
-type Seen = Pick<RaftCore, 'term' | 'leader' | 'role'>
-
-/** Compares leader, term and role with those of the last call. */
-export class LeaderWatch {
-  #seen: Seen | undefined
-
-  /** @returns `leader` if the leader or the term changed, so what was given to the old one may be lost; `role` if only the role of this peer did */
-  look({ term, leader, role }: Seen): 'leader' | 'role' | null {
-    const seen = this.#seen
-    if (seen?.term === term && seen.leader === leader && seen.role === role) return null
-    this.#seen = { term, leader, role }
-    return seen?.term === term && seen.leader === leader ? 'role' : 'leader'
-  }
-}
 
 /** Longest random wait before a campaign after the connection to the leader broke. It keeps the followers from campaigning all at once. */
 const campaignWaitMs = 100
@@ -31,7 +16,7 @@ export interface CampaignParts {
   readonly rpc: Pick<Rpc, 'isConnected'>
   readonly clock: Clock
   readonly random: (below: number) => number
-  readonly core: () => Pick<RaftCore, 'leader' | 'role' | 'term'>
+  readonly core: () => Pick<RaftStatus, 'leader' | 'role' | 'term'>
   readonly campaign: () => void
 }
 
@@ -54,7 +39,7 @@ export async function campaignEarly(
     if (signal.aborted) return
     const { leader, role, term } = core()
     if (leader !== null || rpc.isConnected(lost)) return
-    // An election that began since the last check gets time for its votes.
+    // An election that began since the last check gets time to collect its votes.
     if (role !== 'candidate' || candidacy === term) campaign()
     candidacy = role === 'candidate' ? term : 0
   }
@@ -74,7 +59,7 @@ const checkMs = 5
 /**
  * Transfers leadership to another voter, trying one after the other, the one with the longest log first.
  *
- * @returns whether this peer leads no more, and knows who does; `false` if nobody can take over, or on abort
+ * @returns whether another peer is known to lead; `false` if none can take over, or on abort
  */
 export async function transferLeadership(
   { rpc, clock, log, core, transfer }: TransferParts,
@@ -97,23 +82,23 @@ export async function transferLeadership(
 
 /**
  * The best successor. A follower that needs a snapshot comes last, because it would not have it before the transfer times out. `isActive`
- * is reset at every check of the quorum, so it only helps to choose.
+ * is reset at every quorum check, so it is only a preference.
  */
-function successorOf({ followers }: RaftStatus, mayBe: (id: NodeId) => boolean): NodeId | undefined {
+function successorOf({ followers }: RaftStatus, isEligible: (id: NodeId) => boolean): NodeId | undefined {
   const rank = ({ state, isActive }: FollowerProgress) => Number(state !== 'snapshot') * 2 + Number(isActive)
-  return followers.filter(({ id, isVoter }) => isVoter && mayBe(id)).toSorted((a, b) => rank(b) - rank(a) || b.match - a.match)[0]?.id
+  return followers.filter(({ id, isVoter }) => isVoter && isEligible(id)).toSorted((a, b) => rank(b) - rank(a) || b.match - a.match)[0]?.id
 }
 
-/** Election timeouts that a write may take before the disk counts as hanging. */
-const patience = 2
+/** Election timeouts that a write may take before the disk counts as hung. */
+const stallElectionTimeouts = 2
 
 /**
- * Notices a disk that hangs. The heartbeats of a leader go on without its disk, so nobody else would stand for election while nothing can be
- * committed: such a leader has to transfer its leadership.
+ * Detects a hung disk. A leader's heartbeats need no disk, so no other peer would campaign although nothing can be committed: such a leader
+ * has to transfer its leadership.
  */
-export class DiskWatch {
+export class DiskStallDetector {
   readonly #pace: Pace
-  /** Ticks since the write under way began. Not milliseconds: a pause of the process does not count against the disk. */
+  /** Ticks since the current write began. Not milliseconds, so that a pause of the process does not count against the disk. */
   #ticks = 0
 
   constructor(pace: Pace) {
@@ -125,10 +110,10 @@ export class DiskWatch {
     this.#ticks = 0
   }
 
-  /** Call it with every tick during a write. @returns how long the write has taken, in ms, each time that `patience` is over; else `null` */
+  /** Call it at every tick during a write. @returns the duration of the write in ms each time the stall timeout passes, else `null` */
   tick(): number | null {
     const { electionMs, tickMs } = this.#pace
-    const isOver = ++this.#ticks % Math.ceil((patience * electionMs) / tickMs) === 0
+    const isOver = ++this.#ticks % Math.ceil((stallElectionTimeouts * electionMs) / tickMs) === 0
     return isOver ? this.#ticks * tickMs : null
   }
 }

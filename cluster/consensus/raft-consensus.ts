@@ -1,6 +1,6 @@
 /** Consensus by Raft. It founds a cluster, or joins one through any member, and then starts the driver and everything around it. */
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
-import { type Abortable, deadline, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
+import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
 import { operationBytesMax } from '../state/state-machine.ts'
 import type { Consensus, ConsensusStatus, Objection, Outage, Proposed } from './consensus.ts'
@@ -8,9 +8,9 @@ import { Driver, type DriverStatus } from './driver.ts'
 import { clusterIdOf } from './folder-identity.ts'
 import { foundingState } from './log/marker.ts'
 import { LogStorage } from './log/storage.ts'
-import { type Admissions, changeMs, MemberChanges, methods } from './members/changes.ts'
+import { type Admissions, admit, join, MemberChanges, type Welcome } from './members/changes.ts'
 import { Introductions } from './members/introductions.ts'
-import { decodeWelcome, encodeRequest, type Newcomer, type RaftMember, toMember, type Welcome } from './members/member-codec.ts'
+import { type Newcomer, type RaftMember, toMember } from './members/member-codec.ts'
 import { OwnMembership } from './members/own-membership.ts'
 import { removedError } from './members/view.ts'
 import type { DriverParts, DriverSettings } from './settings.ts'
@@ -25,17 +25,17 @@ export type RaftConsensusSettings = DriverSettings & {
 /** The status with what only Raft knows. */
 export type RaftConsensusStatus = Omit<ConsensusStatus, 'members'> & DriverStatus
 
-/** How a peer with an empty folder begins. If the folder belongs to a cluster already, this is ignored. */
+/** How a peer with an empty folder starts. Ignored if the folder belongs to a cluster already. */
 export type Beginning =
   /** Founds a cluster of these peers. All are voters, and all must start with the same list. */
   | { readonly type: 'found'; readonly clusterId: string; readonly members: readonly Newcomer[] }
-  /** Asks these contacts, one after the other, until a member lets this peer in. The caller decides how often they are repeated. */
+  /** Asks these contacts in order until a member admits this peer. The caller decides how often they are repeated. */
   | {
       readonly type: 'join'
       readonly contacts: (options: Abortable) => AsyncIterable<PeerId>
       /** Token of the invitation, if there is one. */
       readonly token?: Uint8Array | undefined
-      /** Called with the reason if a contact does not let this peer in, and the next one is asked. */
+      /** Called with the reason if a contact does not admit this peer, before the next one is asked. */
       readonly onRefused?: (reason: string) => void
     }
 
@@ -45,13 +45,13 @@ export class RaftConsensus implements Consensus {
   readonly #storage: LogStorage
   readonly #driver: Driver
   readonly #changes: MemberChanges
-  readonly #own: OwnMembership
+  readonly #ownMembership: OwnMembership
   readonly #introductions: Introductions
   readonly #subscriptions = new DisposableStack()
   readonly #tasks: Tasks
   readonly #listeners = new Set<(status: ConsensusStatus) => void>()
   #clusterId = ''
-  #hasBegun = false
+  #isStarted = false
 
   constructor(parts: RaftConsensusParts, settings: RaftConsensusSettings) {
     this.#parts = parts
@@ -62,12 +62,12 @@ export class RaftConsensus implements Consensus {
     const shared = { ...parts, driver: this.#driver, storage: this.#storage, tasks: this.#tasks }
     this.#changes = new MemberChanges({ ...shared, clusterId: () => this.#clusterId })
     this.#introductions = new Introductions(shared)
-    const upwards = { readBarrier: (options: Abortable) => this.readBarrier(options), onReady: () => this.#changed() }
-    this.#own = new OwnMembership({ ...shared, ...upwards, changes: this.#changes }, settings.self)
+    const callbacks = { readBarrier: (options: Abortable) => this.readBarrier(options), onReady: () => this.#changed() }
+    this.#ownMembership = new OwnMembership({ ...shared, ...callbacks, changes: this.#changes }, settings.self)
   }
 
   /**
-   * Call it once, or again if there was nobody to join. Dispose of this object even if it fails.
+   * Call it once, or again if there was no peer to join. Dispose of this object even if it fails.
    *
    * @throws ClusterError `cannot_start` if the folder does not fit; `wrong_cluster`; `signal.reason` if that is aborted before this peer
    *   has joined
@@ -76,18 +76,18 @@ export class RaftConsensus implements Consensus {
     const { store, rpc } = this.#parts
     const known = await clusterIdOf(store, rpc.self, 'raft')
     this.#clusterId = known ?? (await this.#begin(beginning, { signal }))
-    await this.#own.load()
+    await this.#ownMembership.load()
     await this.#driver.start(() => this.#changed())
     this.#changes.serve()
     this.#subscriptions.use(this.#introductions.start())
-    this.#hasBegun = true
-    this.#own.settle()
+    this.#isStarted = true
+    this.#ownMembership.ensureVoter()
   }
 
   propose(data: Uint8Array, options: Abortable = {}): Promise<Proposed> {
     const { removedAt } = this
     if (removedAt !== null) return Promise.reject(removedError(removedAt))
-    if (!this.#own.isReady) {
+    if (!this.#ownMembership.isReady) {
       return Promise.reject(new ClusterError({ code: 'not_ready' }, 'this peer is joining and has no state yet: ask another one'))
     }
     if (data.length > operationBytesMax) {
@@ -118,7 +118,7 @@ export class RaftConsensus implements Consensus {
 
   async caughtUp({ withinMs, signal }: { readonly withinMs: number } & Abortable): Promise<void> {
     // `catchUp` covers only the log that this peer had at its start. A newcomer had none, and must also get the state from the others.
-    const both = Promise.all([this.#driver.catchUp.done, this.#own.ready])
+    const both = Promise.all([this.#driver.catchUp.done, this.#ownMembership.ready])
     await Promise.race([both, this.#parts.clock.sleep(withinMs, { signal })])
   }
 
@@ -156,7 +156,7 @@ export class RaftConsensus implements Consensus {
   }
 
   get isReady(): boolean {
-    return this.#own.isReady && this.#driver.catchUp.isDone && this.removedAt === null
+    return this.#ownMembership.isReady && this.#driver.catchUp.isDone && this.removedAt === null
   }
 
   onChange(listener: (status: ConsensusStatus) => void): Disposable {
@@ -171,7 +171,7 @@ export class RaftConsensus implements Consensus {
     await tasks
   }
 
-  // ---- beginning ----
+  // ---- founding and joining ----
 
   async #begin(beginning: Beginning, { signal }: Abortable): Promise<string> {
     const nodeId = this.#parts.rpc.self
@@ -197,12 +197,11 @@ export class RaftConsensus implements Consensus {
     { contacts, token, onRefused }: Extract<Beginning, { type: 'join' }>,
     { signal }: Abortable
   ): Promise<{ contact: PeerId; welcome: Welcome }> {
-    const method = token === undefined ? methods.join : methods.admit
-    const request = encodeRequest({ hops: 0, member: this.#settings.self, token })
+    const endpoint = token === undefined ? join : admit
+    const request = { hops: 0, member: this.#settings.self, token }
     for await (const contact of contacts({ signal })) {
       try {
-        const answer = await this.#parts.rpc.call(contact, method, request, { signal: deadline(changeMs, signal) })
-        return { contact, welcome: decodeWelcome(answer) }
+        return { contact, welcome: await endpoint.call(this.#parts.rpc, contact, request, { signal }) }
       } catch (error) {
         signal?.throwIfAborted()
         if (isFault(error, 'wrong_cluster') || isFault(error, 'cannot_start')) throw error
@@ -211,14 +210,14 @@ export class RaftConsensus implements Consensus {
         onRefused?.(messageOf(error))
       }
     }
-    throw new ClusterError({ code: 'cannot_start' }, 'there is nobody to join')
+    throw new ClusterError({ code: 'cannot_start' }, 'there is no peer to join')
   }
 
   #changed(): void {
     const status = this.status()
-    if (this.#hasBegun) {
-      this.#introductions.spread()
-      if (status.role === 'learner') this.#own.settle()
+    if (this.#isStarted) {
+      this.#introductions.broadcast()
+      if (status.role === 'learner') this.#ownMembership.ensureVoter()
     }
     for (const listener of this.#listeners) listener(status)
   }

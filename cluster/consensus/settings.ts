@@ -39,8 +39,8 @@ export interface DriverSettings {
 export interface Pace {
   readonly tickMs: number
   /**
-   * Election timeout: a follower that no longer hears its leader campaigns after one to two times as long. At least three heartbeats. A leader at rest may
-   * send only one in this time (`rhythm.ts`), and its followers wait for 1.75 to two times as long.
+   * Election timeout: a follower campaigns after one to two times as long without hearing from its leader. At least three heartbeats. An
+   * idle leader may send only one heartbeat in this time (`idle-heartbeat.ts`), so its followers wait 1.75 to two times as long.
    */
   readonly electionMs: number
   readonly heartbeatMs: number
@@ -49,10 +49,10 @@ export interface Pace {
 /** Makes the core. The simulation passes its own, to observe it. */
 export type CreateCore = (settings: RaftSettings, restored: Restored) => Raft
 
-/** Share of the election timeout by which followers wait longer for a leader at rest. */
-const patience = 0.75
+/** Fraction of the election timeout by which followers wait longer for an idle leader. */
+const idleGraceFraction = 0.75
 
-const limits: Omit<RaftSettings, 'id' | 'electionTicks' | 'heartbeatTicks' | 'patienceTicks' | 'random'> = {
+const limits: Omit<RaftSettings, 'id' | 'electionTicks' | 'heartbeatTicks' | 'idleGraceTicks' | 'random'> = {
   appendBytesMax: 512 << 10,
   inflightMax: 64,
   inflightBytesMax: 8 << 20,
@@ -61,7 +61,7 @@ const limits: Omit<RaftSettings, 'id' | 'electionTicks' | 'heartbeatTicks' | 'pa
 }
 
 /** Makes the core with the limits above, and with its times in ticks. */
-export function coreOf(
+export function createRaft(
   id: NodeId,
   restored: Restored,
   pace: Pace,
@@ -80,8 +80,8 @@ export function coreOf(
     get heartbeatTicks() {
       return Math.ceil(pace.heartbeatMs / pace.tickMs)
     },
-    get patienceTicks() {
-      return Math.floor((patience * pace.electionMs) / pace.tickMs)
+    get idleGraceTicks() {
+      return Math.floor((idleGraceFraction * pace.electionMs) / pace.tickMs)
     }
   }
   return createCore(settings, restored)

@@ -21,10 +21,7 @@ export class RaftTransport {
     this.#notices = new CommitNotices({ clock, send: notices => void this.#sendNow(notices) })
   }
 
-  /**
-   * Sends the messages, except commit notices that can wait. @returns receivers of appends that were dropped: the leader must not count
-   * on those
-   */
+  /** Sends the messages, except commit notices that can wait. @returns the receivers of appends that were dropped */
   send(messages: readonly Message[]): readonly NodeId[] {
     return this.#sendNow(this.#notices.delayCommits(messages))
   }
@@ -66,7 +63,7 @@ type CommitNotice = Extract<Message, { type: 'commit' }>
 
 /** Delay of a commit notice: longer than a client needs from an answer to its next proposal, and too short to matter on other peers. */
 const delayMs = 2
-/** After this many notices in a row that were delayed for nothing, notices are sent at once. */
+/** After this many delays in a row that saved no message, notices are sent at once. */
 const uselessMax = 3
 
 export interface CommitNoticesParts {
@@ -76,8 +73,8 @@ export interface CommitNoticesParts {
 }
 
 /**
- * Delays commit notices that no client waits for, because the next append or heartbeat says the same. If clients come one at a time, the notices are half of
- * all packets, and cost every follower a batch of its own. If no appends follow, notices are sent at once: the followers may have work to do.
+ * Delays commit notices that no client waits for, because the next append or heartbeat carries the commit index too. With a single client
+ * they are half of all packets, and cost every follower a write batch. If no appends follow, they are sent at once: followers may have work.
  */
 export class CommitNotices {
   readonly #parts: CommitNoticesParts
@@ -104,7 +101,7 @@ export class CommitNotices {
     this.#awaited.clear()
   }
 
-  /** Keeps back commit notices that can wait. @returns the messages to send now */
+  /** Holds back commit notices that can wait. @returns the messages to send now */
   delayCommits(messages: readonly Message[]): readonly Message[] {
     return messages.filter(message => {
       if (message.type === 'commit' && !this.#awaited.has(message.to)) {

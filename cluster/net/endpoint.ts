@@ -10,6 +10,7 @@
  */
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
+import { invalid, messageOf } from '../../src/errors.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
@@ -49,8 +50,11 @@ export type Handler<Request, Response> = (
 
 export type Caller = Pick<Rpc, 'self' | 'call'>
 
+/** A schema reports every malformed item, so its error can be much longer than the request. */
+const reasonLengthMax = 500
+
 /** Every endpoint of the loaded modules, so that a test can fuzz all decoders. */
-export const endpoints: { readonly name: string; readonly request: Codec<unknown>; readonly response: Codec<unknown> }[] = []
+export const endpoints: Pick<Endpoint<unknown, unknown>, 'name' | 'request' | 'response'>[] = []
 
 export function endpoint<RequestFormat extends Format, ResponseFormat extends Format>(
   name: string,
@@ -76,11 +80,11 @@ export class Endpoint<Request, Response> {
     this.#definition = definition
   }
 
-  /** Answers calls from other peers, and those that this peer makes to itself through the same `rpc`. */
+  /** Answers other peers, and this peer's own calls through the same `rpc`. A malformed request is refused as `invalid`. */
   serve(rpc: Pick<Rpc, 'handle'>, handler: Handler<Request, Response>): void {
     rpc.handle(
       this.name,
-      async (from, payload, { signal }) => this.response.encode(await handler(this.request.decode(payload), { from, signal })),
+      async (from, payload, { signal }) => this.response.encode(await handler(this.#decodeRequest(payload), { from, signal })),
       { open: this.#definition.isOpen ?? false }
     )
     this.#handlers.set(rpc, handler)
@@ -116,6 +120,14 @@ export class Endpoint<Request, Response> {
       return fallback(error)
     }
   }
+
+  #decodeRequest(payload: Uint8Array): Request {
+    try {
+      return this.request.decode(payload)
+    } catch (error) {
+      throw invalid(`malformed request for ${this.name}: ${messageOf(error).slice(0, reasonLengthMax)}`, error)
+    }
+  }
 }
 
 /** An empty payload. Its content is ignored on arrival. */
@@ -125,6 +137,8 @@ export const empty: Codec<null> = { encode: () => new Uint8Array(), decode: () =
 export const clusterProbe = endpoint('peer/id', { request: empty, response: empty, timeoutMs: null })
 
 export const bytes = z.custom<Uint8Array>(value => value instanceof Uint8Array)
+
+export const uint = z.int().nonnegative()
 
 /** A CID, sent in binary form. */
 export const binaryCid = converted(bytes, { decode: cidFromBytes, encode: (cid: Cid) => cidBytes(cid) })
@@ -144,8 +158,8 @@ export function tuple<Fields extends Record<string, z.ZodType>>(fields: Fields):
 }
 
 /** A `Map`, sent as an array of pairs. */
-export function pairs<K, V>(key: z.ZodType<K>, value: z.ZodType<V>): z.ZodType<ReadonlyMap<K, V>> {
-  return converted(z.array(z.tuple([key, value])), {
+export function pairs<K, V>(key: z.ZodType<K>, value: z.ZodType<V>, sizeMax = Number.MAX_SAFE_INTEGER): z.ZodType<ReadonlyMap<K, V>> {
+  return converted(z.array(z.tuple([key, value])).max(sizeMax), {
     decode: (entries): ReadonlyMap<K, V> => new Map(entries as [K, V][]),
     encode: map => [...map] as never
   })

@@ -3,12 +3,10 @@
  * their leader ignore candidates (4.2.3).
  */
 import { assert } from './assert.ts'
-import { drawElectionTimeout, type Node, send, sendAfterPersist } from './node.ts'
+import { type Node, randomElectionTimeout, send, sendAfterPersist } from './node.ts'
 import { Progress } from './progress.ts'
 import { majority, tally, voters } from './quorum.ts'
-import type { Message, NodeId } from './types.ts'
-
-type Of<T extends Message['type']> = Extract<Message, { type: T }>
+import type { MessageOf, NodeId } from './types.ts'
 
 export function becomeFollower(node: Node, term: number, leader: NodeId | null): void {
   enterTerm(node, term)
@@ -24,7 +22,7 @@ export function campaign(node: Node): void {
   node.leader = null
   node.votes = new Map([[node.settings.id, true]])
   if (tally(node.membership.current, node.votes) === 'won') startElection(node, { isTransfer: false })
-  else askForVotes(node, { isPreVote: true, term: node.term + 1, isTransfer: false })
+  else requestVotes(node, { isPreVote: true, term: node.term + 1, isTransfer: false })
 }
 
 /** Starts an election. @param about.isTransfer the leader wants it, so followers that still hear the leader vote too */
@@ -35,14 +33,14 @@ export function startElection(node: Node, { isTransfer }: { readonly isTransfer:
   node.vote = node.settings.id
   // This node's own vote counts once it is on disk, as every other vote does.
   node.votes = new Map()
-  askForVotes(node, { isPreVote: false, term: node.term, isTransfer })
+  requestVotes(node, { isPreVote: false, term: node.term, isTransfer })
 }
 
 /** This node's own vote in `term` is on disk. */
 export function ownVotePersisted(node: Node, term: number): void {
   if (node.role !== 'candidate' || node.term !== term) return
   node.votes.set(node.settings.id, true)
-  settle(node)
+  concludeElection(node)
 }
 
 function becomeLeader(node: Node): void {
@@ -68,10 +66,7 @@ export function syncFollowers(node: Node): void {
   )
 }
 
-/**
- * @param mayCampaign false for a node that was told that it is removed: it starts no election, but still votes, so that it can be added
- *   again
- */
+/** @param mayCampaign false for a node that knows it was removed. It still votes, so that it can be added again */
 export function tickElection(node: Node, mayCampaign: boolean): void {
   node.electionElapsed++
   if (node.electionElapsed < electionLimit(node)) return
@@ -83,22 +78,22 @@ export function tickElection(node: Node, mayCampaign: boolean): void {
 /** Ticks after which a follower or candidate campaigns. */
 export function electionLimit(node: Node): number {
   const { electionTicks } = node.settings
-  // The settings may have changed since the timeout was drawn.
-  const drawn = Math.min(Math.max(node.electionTimeout, electionTicks), 2 * electionTicks - 1)
-  if (node.leader === null) return drawn
-  return Math.round(2 * electionTicks - (2 * electionTicks - drawn) * (1 - patienceOf(node) / electionTicks))
+  // The settings may have changed since the timeout was randomized.
+  const timeout = Math.min(Math.max(node.electionTimeout, electionTicks), 2 * electionTicks - 1)
+  if (node.leader === null) return timeout
+  return Math.round(2 * electionTicks - (2 * electionTicks - timeout) * (1 - idleGraceOf(node) / electionTicks))
 }
 
-/** How many ticks longer a follower waits for its leader: none if that had entries lately, because it then gives signs more often than at rest. */
-export function patienceOf({ settings: { electionTicks, patienceTicks = 0 }, quietTicks }: Node): number {
-  return quietTicks > electionTicks / 2 ? patienceTicks : 0
+/** Extra ticks that a follower waits for an idle leader, which sends fewer heartbeats. None if the leader sent entries recently. */
+export function idleGraceOf({ settings: { electionTicks, idleGraceTicks = 0 }, quietTicks }: Node): number {
+  return quietTicks > electionTicks / 2 ? idleGraceTicks : 0
 }
 
 /** A leader that has not heard from a majority for an election timeout steps down, because there may be another leader by now. */
 export function checkQuorum(node: Node): void {
   node.electionElapsed++
-  const { electionTicks, patienceTicks = 0 } = node.settings
-  if (node.electionElapsed < electionTicks + patienceTicks) return
+  const { electionTicks, idleGraceTicks = 0 } = node.settings
+  if (node.electionElapsed < electionTicks + idleGraceTicks) return
   node.electionElapsed = 0
   const ids = voters(node.membership.current)
   const heard = ids.filter(id => id === node.settings.id || node.followers.get(id)?.isActive).length
@@ -106,19 +101,13 @@ export function checkQuorum(node: Node): void {
   if (heard < majority(ids.length)) becomeFollower(node, node.term, null)
 }
 
-/**
- * Whether this node ignores a request for a vote because it has heard from its leader lately. Not if the leader itself wants the
- * election.
- */
-export function isVoteIgnored(node: Node, { isTransfer }: Of<'vote'>): boolean {
+/** Whether this node ignores a vote request because it heard from its leader recently. Never during a leadership transfer. */
+export function isVoteIgnored(node: Node, { isTransfer }: MessageOf<'vote'>): boolean {
   return !isTransfer && node.leader !== null && node.electionElapsed < node.settings.electionTicks
 }
 
-/**
- * Answers a request in the current term, or a pre-vote for a later one. Learners answer too: one may be a voter already and not know it
- * yet.
- */
-export function answerVote(node: Node, message: Of<'vote'>): void {
+/** Answers a vote request of this term, or a pre-vote for a later one. Learners answer too: one may be a voter and not know it yet. */
+export function answerVote(node: Node, message: MessageOf<'vote'>): void {
   const isFree = node.vote === message.from || (node.vote === null && node.leader === null)
   const mayGrant = message.isPreVote ? message.term > node.term || isFree : isFree
   const { from: to, isPreVote } = message
@@ -136,44 +125,31 @@ export function answerVote(node: Node, message: Of<'vote'>): void {
   sendAfterPersist(node, { type: 'vote_reply', to, term: node.term, isPreVote, rejected: false })
 }
 
-export function countVote(node: Node, message: Of<'vote_reply'>): void {
+export function countVote(node: Node, message: MessageOf<'vote_reply'>): void {
   const isAwaited = message.isPreVote ? node.role === 'pre_candidate' : node.role === 'candidate'
   // A late vote of an earlier round has an earlier term.
   const isOfThisRound = message.rejected || message.term === (message.isPreVote ? node.term + 1 : node.term)
   if (!isAwaited || !isOfThisRound || node.votes.has(message.from)) return
   node.votes.set(message.from, !message.rejected)
-  settle(node)
+  concludeElection(node)
 }
 
-function settle(node: Node): void {
-  switch (tally(node.membership.current, node.votes)) {
-    case 'won':
-      if (node.role === 'pre_candidate') startElection(node, { isTransfer: false })
-      else becomeLeader(node)
-      break
-    case 'lost':
-      becomeFollower(node, node.term, null)
-      break
-    case 'open':
-      break
-  }
+function concludeElection(node: Node): void {
+  const result = tally(node.membership.current, node.votes)
+  if (result === 'open') return
+  if (result === 'lost') becomeFollower(node, node.term, null)
+  else if (node.role === 'pre_candidate') startElection(node, { isTransfer: false })
+  else becomeLeader(node)
 }
 
-function askForVotes(
+function requestVotes(
   node: Node,
   { isPreVote, term, isTransfer }: { readonly isPreVote: boolean; readonly term: number; readonly isTransfer: boolean }
 ): void {
+  const { lastIndex, lastTerm } = node.log
   for (const to of voters(node.membership.current)) {
     if (to === node.settings.id) continue
-    const request = {
-      type: 'vote',
-      to,
-      term,
-      isPreVote,
-      lastIndex: node.log.lastIndex,
-      lastTerm: node.log.lastTerm,
-      isTransfer
-    } as const
+    const request = { type: 'vote', to, term, isPreVote, lastIndex, lastTerm, isTransfer } as const
     // A request for a vote moves the others to the new term, and says that this node has voted for itself. Both must be on disk first.
     if (isPreVote) send(node, request)
     else sendAfterPersist(node, request)
@@ -190,7 +166,7 @@ function enterTerm(node: Node, term: number): void {
   }
   node.electionElapsed = 0
   node.heartbeatElapsed = 0
-  node.electionTimeout = drawElectionTimeout(node.settings)
+  node.electionTimeout = randomElectionTimeout(node.settings)
   node.votes = new Map()
   node.followers = new Map()
   node.uncommitted = []

@@ -2,37 +2,32 @@
  * The log as the core sees it: the terms of all entries, the recent entries themselves, and how much is on disk. Terms are kept as runs:
  * the first index of each term.
  *
- * Invariant: `truncated.index` <= `durable` <= `handed` <= `lastIndex`. Committed entries are never replaced.
+ * Invariant: `truncated.index` <= `durable` <= `submitted` <= `lastIndex`. Committed entries are never replaced.
  */
 import { assert } from './assert.ts'
 import { Tail } from './tail.ts'
-import type { Entry, Restored } from './types.ts'
-
-interface Run {
-  readonly index: number
-  readonly term: number
-}
+import type { Entry, Position, Restored } from './types.ts'
 
 export class RaftLog {
-  readonly #runs: Run[]
+  readonly #runs: Position[]
   readonly #tail: Tail
-  #truncated: Run
+  #truncated: Position
   #lastIndex: number
   #durable: number
-  /** Last entry that was given out for writing. */
-  #handed: number
-  /** Last entry of the write under way that is still part of this log; `null` if nothing is being written. */
+  /** Last entry that was given to the driver for writing. */
+  #submitted: number
+  /** Last entry of the write in progress that is still part of this log; `null` if nothing is being written. */
   #writing: number | null = null
 
   constructor(restored: Restored, cacheBytesMax: number) {
     this.#truncated = restored.truncated
     this.#runs = [...restored.terms]
     this.#tail = new Tail(cacheBytesMax)
-    this.#lastIndex = this.#durable = this.#handed = restored.lastIndex
+    this.#lastIndex = this.#durable = this.#submitted = restored.lastIndex
   }
 
   /** The last entry that was removed by compaction; zeros if there is none. */
-  get truncated(): Run {
+  get truncated(): Position {
     return this.#truncated
   }
 
@@ -48,8 +43,8 @@ export class RaftLog {
     return this.#durable
   }
 
-  get handed(): number {
-    return this.#handed
+  get submitted(): number {
+    return this.#submitted
   }
 
   /** `undefined` if the entry is compacted, or beyond the end. */
@@ -64,8 +59,8 @@ export class RaftLog {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.#lastIndex)
   }
 
-  /** The last entry up to `index` whose term is at most `term`: there two logs may agree. Found run by run, not entry by entry. */
-  lastUpToTerm(index: number, term: number): Run {
+  /** The last entry up to `index` whose term is at most `term`, which is where two logs may match. Skips whole terms at a time. */
+  lastUpToTerm(index: number, term: number): Position {
     let at = Math.min(index, this.#lastIndex)
     while (at > this.truncated.index) {
       const run = this.#runs[this.#runAt(at)]
@@ -76,7 +71,7 @@ export class RaftLog {
     return this.truncated
   }
 
-  /** Adds entries behind the last one. */
+  /** Adds entries after the last one. */
   append(entries: readonly Entry[]): void {
     for (const entry of entries) {
       assert(entry.index === this.#lastIndex + 1, 'entries are contiguous')
@@ -93,9 +88,9 @@ export class RaftLog {
     while (this.#runs.length > 0 && (this.#runs.at(-1)?.index ?? 0) >= index) this.#runs.pop()
     this.#tail.truncateFrom(index)
     this.#lastIndex = index - 1
-    this.#handed = Math.min(this.#handed, index - 1)
+    this.#submitted = Math.min(this.#submitted, index - 1)
     this.#durable = Math.min(this.#durable, index - 1)
-    // Dropped entries may still be in the write under way. They do not count as durable afterwards.
+    // Dropped entries may still be in the write in progress. They do not count as durable afterwards.
     if (this.#writing !== null) this.#writing = Math.min(this.#writing, index - 1)
   }
 
@@ -105,18 +100,18 @@ export class RaftLog {
     assert(term !== undefined && index <= this.#durable, 'only what is on disk is forgotten')
     const next = this.termAt(index + 1)
     const kept = this.#runs.filter(run => run.index > index + 1)
-    // The run that `index` cuts in two now begins behind it.
+    // The run that `index` splits now begins after it.
     if (next !== undefined) kept.unshift({ index: index + 1, term: next })
     this.#runs.splice(0, this.#runs.length, ...kept)
     this.#truncated = { index, term }
   }
 
-  /** Goes on from a snapshot whose last entry is `last`. Later entries stay if this log has `last` too. Nothing may be being written. */
-  restore(last: Run): void {
+  /** Continues from a snapshot whose last entry is `last`. Later entries stay if this log has `last` too. No write may be in progress. */
+  restore(last: Position): void {
     assert(this.#writing === null, 'nothing is being written')
     const isContinued = this.termAt(last.index) === last.term
     this.#durable = isContinued ? Math.max(this.#durable, last.index) : last.index
-    this.#handed = isContinued ? Math.max(this.#handed, last.index) : last.index
+    this.#submitted = isContinued ? Math.max(this.#submitted, last.index) : last.index
     if (isContinued) return this.compact(last.index)
     this.#runs.length = 0
     this.#tail.clear()
@@ -124,15 +119,15 @@ export class RaftLog {
     this.#truncated = last
   }
 
-  /** Gives out the entries that have to be written next. */
-  handOut(): readonly Entry[] {
-    const entries = this.#tail.slice(this.#handed + 1, this.#lastIndex)
-    assert(entries.length === this.#lastIndex - this.#handed, 'entries that are not written yet are in memory')
-    this.#handed = this.#writing = this.#lastIndex
+  /** Takes the entries that have to be written next. */
+  takeUnwritten(): readonly Entry[] {
+    const entries = this.#tail.slice(this.#submitted + 1, this.#lastIndex)
+    assert(entries.length === this.#lastIndex - this.#submitted, 'entries that are not written yet are in memory')
+    this.#submitted = this.#writing = this.#lastIndex
     return entries
   }
 
-  /** The write under way is on disk. */
+  /** The write in progress is on disk. */
   written(): void {
     if (this.#writing !== null) this.#durable = Math.max(this.#durable, this.#writing)
     this.#writing = null

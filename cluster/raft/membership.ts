@@ -1,16 +1,10 @@
-/** The configurations in the log. Each counts as soon as it is appended, and no longer if its entry is dropped. One changes at a time. */
+/** The configurations in the log. Each takes effect when it is appended, and is reverted if its entry is dropped. One change at a time. */
 import { assert } from './assert.ts'
 import { voters } from './quorum.ts'
-import type { Configuration, NodeId, Restored } from './types.ts'
-
-/** A configuration with the index of its entry; 0 for the founding one. */
-export interface Placed {
-  readonly index: number
-  readonly configuration: Configuration
-}
+import type { Configuration, IndexedConfiguration, NodeId, Restored } from './types.ts'
 
 export class Membership {
-  readonly #history: Placed[]
+  readonly #history: IndexedConfiguration[]
 
   constructor(restored: Restored) {
     assert(restored.configurations.length > 0, 'a log begins with a configuration')
@@ -19,7 +13,7 @@ export class Membership {
   }
 
   /** The latest configuration that is known to be committed, then the later ones. Never empty. */
-  get history(): readonly Placed[] {
+  get history(): readonly IndexedConfiguration[] {
     return this.#history
   }
 
@@ -33,7 +27,7 @@ export class Membership {
   }
 
   isVoter(id: NodeId): boolean {
-    return this.current.members.some(member => member.id === id && member.isVoter)
+    return hasVoter(this.current, id)
   }
 
   /**
@@ -41,7 +35,7 @@ export class Membership {
    * only one that has the entry, and the others might refuse each other for ever (thesis, 4.2.2). Its own vote does not count.
    */
   mayCampaign(id: NodeId): boolean {
-    return this.#history.some(({ configuration }) => configuration.members.some(member => member.id === id && member.isVoter))
+    return this.#history.some(({ configuration }) => hasVoter(configuration, id))
   }
 
   append(index: number, configuration: Configuration): void {
@@ -53,10 +47,10 @@ export class Membership {
     while (this.#history.length > 1 && this.index >= index) this.#history.pop()
   }
 
-  /** Goes on from a snapshot as of `index`, with the configuration `placed`. */
-  restore(placed: Placed, { index, isContinued }: { readonly index: number; readonly isContinued: boolean }): void {
+  /** Continues from a snapshot as of `index`, whose configuration is `indexed`. @param options.isContinued later log entries were kept */
+  restore(indexed: IndexedConfiguration, { index, isContinued }: { readonly index: number; readonly isContinued: boolean }): void {
     const later = isContinued ? this.#history.filter(known => known.index > index) : []
-    this.#history.splice(0, this.#history.length, { ...placed, configuration: sorted(placed.configuration) }, ...later)
+    this.#history.splice(0, this.#history.length, { ...indexed, configuration: sorted(indexed.configuration) }, ...later)
   }
 
   /** Forgets configurations older than the last committed one. */
@@ -71,15 +65,20 @@ export class Membership {
   }
 }
 
+export function hasMember({ members }: Configuration, id: NodeId): boolean {
+  return members.some(member => member.id === id)
+}
+
+export function hasVoter({ members }: Configuration, id: NodeId): boolean {
+  return members.some(member => member.id === id && member.isVoter)
+}
+
 /** Members in the order of their ids, the same on every peer. */
 export function sorted({ members }: Configuration): Configuration {
   return { members: members.toSorted((a, b) => (a.id < b.id ? -1 : 1)) }
 }
 
-/**
- * Whether at most one vote differs, so that every majority of one configuration overlaps with every majority of the other (Raft thesis,
- * 4.1).
- */
+/** Whether at most one voter differs, so that any majority of one configuration overlaps any majority of the other (thesis, 4.1). */
 export function overlaps(before: Configuration, after: Configuration): boolean {
   const old = voters(before)
   const next = voters(after)

@@ -4,13 +4,13 @@ import type { Membership } from './membership.ts'
 import type { Progress } from './progress.ts'
 import type { Fetch, Message, NodeId, RaftRole, RaftSettings, ReadState } from './types.ts'
 
-/** A transfer of leadership that is under way. It ends at the latest when the role or the term changes. */
+/** A leadership transfer in progress. It ends at the latest when the role or the term changes. */
 export interface Transfer {
   readonly to: NodeId
   /** Ticks since the transfer began. */
   elapsed: number
-  /** The successor was told to campaign. */
-  isAsked: boolean
+  /** `timeout_now` was sent to the successor. */
+  isTimeoutNowSent: boolean
 }
 
 export interface Node {
@@ -23,12 +23,12 @@ export interface Node {
   leader: NodeId | null
   commit: number
   applied: number
-  /** Ticks since the last sign of the leader, or since the election began; on a leader, since the last check of the quorum. */
+  /** Ticks since the leader's last message, or since the election began; on a leader, since the last quorum check. */
   electionElapsed: number
-  /** On a follower: ticks from the last entries of the leader to its last sign. */
+  /** On a follower: ticks from the leader's last entries to its last message. */
   quietTicks: number
   heartbeatElapsed: number
-  /** In ticks. Drawn anew at every change of role or term. */
+  /** In ticks. Randomized at every change of role or term. */
   electionTimeout: number
   /** Answers to this node's requests for votes: granted or not. */
   votes: Map<NodeId, boolean>
@@ -37,9 +37,9 @@ export interface Node {
   /** On a leader: proposals that are not committed, oldest first. */
   uncommitted: { readonly index: number; readonly bytes: number }[]
   uncommittedBytes: number
-  /** On a leader: the transfer under way. */
+  /** On a leader: the transfer in progress. */
   transfer: Transfer | null
-  /** On a leader: reads that no majority has confirmed yet, oldest first. `round`: the round of heartbeats that has to be answered. */
+  /** On a leader: reads that no majority has confirmed yet, oldest first, each with the heartbeat round that confirms it. */
   reads: { readonly id: number; readonly round: number }[]
   /** Number of the last round of heartbeats. Never used twice. */
   round: number
@@ -64,6 +64,6 @@ export function sendAfterPersist(node: Node, message: WithoutEnvelope<Message>):
   node.afterPersist.push({ ...message, from: node.settings.id } as Message)
 }
 
-export function drawElectionTimeout({ electionTicks, random }: RaftSettings): number {
+export function randomElectionTimeout({ electionTicks, random }: RaftSettings): number {
   return electionTicks + random(electionTicks)
 }

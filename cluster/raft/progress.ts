@@ -12,7 +12,7 @@ export class Progress {
   match = 0
   next: number
   state: ProgressState = 'probe'
-  /** It was heard of since the last check of the quorum. */
+  /** It has responded since the last quorum check. */
   isActive: boolean
   /** Highest commit index that was sent to it. */
   sentCommit = 0
@@ -55,19 +55,16 @@ export class Progress {
 
   /** The follower has everything up to `index`. @returns whether that is new */
   acknowledge(index: number): boolean {
-    const isNews = index > this.match
-    if (isNews) this.match = index
+    const isNew = index > this.match
+    if (isNew) this.match = index
     this.next = Math.max(this.next, index + 1)
     this.isWaiting = false
     if (this.state !== 'replicate' && index >= this.match) this.#become('replicate', this.match + 1)
-    while (this.#inflight[0] !== undefined && this.#inflight[0].last <= index) this.#free()
-    return isNews
+    while (this.#inflight[0] !== undefined && this.#inflight[0].last <= index) this.#inflightBytes -= this.#inflight.shift()?.bytes ?? 0
+    return isNew
   }
 
-  /**
-   * The follower refused an append behind `refused`, and the logs may agree up to `hint`. @returns false for a late answer, which changes
-   * nothing
-   */
+  /** The follower rejected an append after `refused`, and the logs may match up to `hint`. @returns false for a stale reply */
   reject(refused: number, hint: number): boolean {
     if (this.state === 'replicate') {
       if (refused <= this.match) return false
@@ -80,7 +77,7 @@ export class Progress {
     return true
   }
 
-  /** Messages may be lost: begins again behind the last acknowledged entry. */
+  /** Messages may be lost: restarts after the last acknowledged entry. */
   probe(): void {
     this.#become('probe', this.match + 1)
   }
@@ -90,15 +87,10 @@ export class Progress {
     this.#become('snapshot', this.match + 1)
   }
 
-  /** The follower gave a sign of life. A probe may be lost, so the next one is allowed. */
+  /** The follower answered a heartbeat. A probe may be lost, so the next one is allowed. */
   resume(): void {
     this.isActive = true
     this.isWaiting = false
-  }
-
-  #free(): void {
-    const oldest = this.#inflight.shift()
-    this.#inflightBytes -= oldest?.bytes ?? 0
   }
 
   #become(state: ProgressState, next: number): void {

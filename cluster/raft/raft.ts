@@ -1,7 +1,8 @@
 /**
- * The core: one node of a Raft group as a pure state machine. It only decides. Writing, sending and waiting is left to the driver. The
- * design follows etcd/raft, and changes of members follow the Raft thesis, 4.1 to 4.2: a configuration counts as soon as it is appended,
- * one vote changes at a time, and only after the leader has committed an entry of its own term (Ongaro's correction of 2015).
+ * The core: one node of a Raft group as a pure state machine. Writing, sending and waiting are left to the driver. Every call is
+ * synchronous, and none is reentrant. The design follows etcd/raft. Membership changes follow the Raft thesis, 4.1 to 4.2: a configuration
+ * takes effect when it is appended, one voter changes at a time, and only after the leader has committed an entry of its own term (Ongaro's
+ * correction of 2015).
  */
 import { assert } from './assert.ts'
 import {
@@ -11,16 +12,16 @@ import {
   checkQuorum,
   countVote,
   electionLimit,
+  idleGraceOf,
   isVoteIgnored,
   ownVotePersisted,
-  patienceOf,
   tickElection
 } from './election.ts'
 import { RaftLog } from './log.ts'
-import { Membership, overlaps, type Placed, sorted } from './membership.ts'
-import { drawElectionTimeout, type Node, send } from './node.ts'
+import { Membership, overlaps, sorted } from './membership.ts'
+import { type Node, randomElectionTimeout, send } from './node.ts'
 import { voters } from './quorum.ts'
-import { askRead, beginRound, hasCommittedInTerm, sendHeartbeats } from './reads.ts'
+import { beginRound, hasCommittedInTerm, requestRead, sendHeartbeats } from './reads.ts'
 import {
   advanceCommit,
   appendOwn,
@@ -40,9 +41,10 @@ import type {
   Configuration,
   Entry,
   HardState,
+  IndexedConfiguration,
   Message,
   NodeId,
-  RaftCore,
+  Position,
   RaftRole,
   RaftSettings,
   RaftStatus,
@@ -53,15 +55,15 @@ import type {
   Snapshot
 } from './types.ts'
 
-export class Raft implements RaftCore {
+export class Raft {
   readonly #node: Node
-  /** The hard state on disk, or in the write under way. */
+  /** The hard state on disk, or in the write in progress. */
   #saved: HardState
   #reportedCommit: number
   #isWriting = false
-  /** Term of this node's vote for itself, if that is in the write under way. */
+  /** Term of this node's vote for itself, if that is in the write in progress. */
   #ownVote: number | null = null
-  #isBusy = false
+  #isEntered = false
   readonly #trace: Trace | undefined
 
   constructor(settings: RaftSettings, restored: Restored) {
@@ -83,7 +85,7 @@ export class Raft implements RaftCore {
       electionElapsed: 0,
       quietTicks: 0,
       heartbeatElapsed: 0,
-      electionTimeout: drawElectionTimeout(settings),
+      electionTimeout: randomElectionTimeout(settings),
       votes: new Map(),
       followers: new Map(),
       uncommitted: [],
@@ -100,8 +102,12 @@ export class Raft implements RaftCore {
     if (settings.trace) this.#trace = new Trace(this.#node, settings.trace)
   }
 
+  /**
+   * One tick has passed. After a pause of the process, however long, call it once. `mayCampaign`: false if this peer knows that it was
+   * removed.
+   */
   tick({ mayCampaign = true }: { readonly mayCampaign?: boolean } = {}): void {
-    this.#exclusively(() => {
+    this.#nonReentrant(() => {
       const node = this.#node
       if (node.role !== 'leader') return tickElection(node, mayCampaign)
       checkQuorum(node)
@@ -112,25 +118,30 @@ export class Raft implements RaftCore {
     })
   }
 
+  /**
+   * `ticks` ticks have passed without a call. What they made due happens at the next `tick`. An election still waits for one heartbeat
+   * interval of single ticks, because messages from the leader may be waiting to be read.
+   */
   skip(ticks: number): void {
     const node = this.#node
-    const { electionTicks, heartbeatTicks, patienceTicks = 0 } = node.settings
+    const { electionTicks, heartbeatTicks, idleGraceTicks = 0 } = node.settings
     const isLeader = node.role === 'leader'
-    const electionMax = isLeader ? electionTicks + patienceTicks - 1 : electionLimit(node) - heartbeatTicks
+    const electionMax = isLeader ? electionTicks + idleGraceTicks - 1 : electionLimit(node) - heartbeatTicks
     node.electionElapsed = Math.max(node.electionElapsed, Math.min(node.electionElapsed + ticks, electionMax))
     if (isLeader) node.heartbeatElapsed = Math.max(node.heartbeatElapsed, Math.min(node.heartbeatElapsed + ticks, heartbeatTicks - 1))
   }
 
+  /** Handles a message of a peer that is authenticated as `message.from`. Unknown senders, old terms and duplicates do no harm. */
   step(message: Message): void {
-    this.#exclusively(() => {
+    this.#nonReentrant(() => {
       if (message.to !== this.#node.settings.id) return
       this.#trace?.received(message)
-      if (this.#agreeOnTerm(message)) this.#handle(message)
+      if (this.#syncTerm(message)) this.#handle(message)
     })
   }
 
   /** Moves to the sender's term if that is later. @returns whether the message is to be handled */
-  #agreeOnTerm(message: Message): boolean {
+  #syncTerm(message: Message): boolean {
     const node = this.#node
     if (message.type === 'vote' && message.term >= node.term && isVoteIgnored(node, message)) return false
     if (message.term > node.term) {
@@ -183,8 +194,9 @@ export class Raft implements RaftCore {
     }
   }
 
-  propose(data: Uint8Array): { readonly index: number; readonly term: number } | { readonly refused: Refusal } {
-    return this.#exclusively(() => {
+  /** Appends `data` if this node leads. */
+  propose(data: Uint8Array): Position | { readonly refused: Refusal } {
+    return this.#nonReentrant(() => {
       const node = this.#node
       if (node.role !== 'leader') return { refused: 'not_leader' }
       if (node.transfer !== null) return { refused: 'transferring' }
@@ -200,8 +212,9 @@ export class Raft implements RaftCore {
     })
   }
 
-  proposeConfiguration(next: Configuration): { readonly index: number; readonly term: number } | { readonly refused: Refusal } {
-    return this.#exclusively(() => {
+  /** Appends a configuration if this node leads. At most one voter may differ from the current one, and only one change may be pending. */
+  proposeConfiguration(next: Configuration): Position | { readonly refused: Refusal } {
+    return this.#nonReentrant(() => {
       const node = this.#node
       if (node.role !== 'leader') return { refused: 'not_leader' }
       if (node.transfer !== null) return { refused: 'transferring' }
@@ -215,28 +228,34 @@ export class Raft implements RaftCore {
     })
   }
 
+  /** Starts an election now, with a pre-vote, if this node has a vote. */
   campaign(): void {
-    this.#exclusively(() => campaign(this.#node))
+    this.#nonReentrant(() => campaign(this.#node))
   }
 
+  /** Transfers leadership. Proposals are refused until that is done, or abandoned after an election timeout. @returns `null` if begun */
   transfer(to: NodeId): Refusal | null {
-    return this.#exclusively(() => startTransfer(this.#node, to))
+    return this.#nonReentrant(() => startTransfer(this.#node, to))
   }
 
+  /** Requests a read index. It comes from `released`, or never if this node stops leading. @returns `null` if accepted */
   read(id: number): Refusal | null {
-    return this.#exclusively(() => askRead(this.#node, id))
+    return this.#nonReentrant(() => requestRead(this.#node, id))
   }
 
+  /** Reads that were confirmed since the last call. */
   released(): readonly ReadState[] {
     return this.#node.released.splice(0)
   }
 
+  /** Forgets the leader, whose connection broke, so that this node answers pre-votes. A message from the leader undoes this. */
   forgetLeader(): void {
     if (this.#node.role === 'follower') this.#node.leader = null
   }
 
+  /** Messages that need no write. May be called while one is in progress. */
   outgoing(): readonly Message[] {
-    return this.#exclusively(() => {
+    return this.#nonReentrant(() => {
       this.#sendDue()
       const messages = this.#node.outbox.splice(0)
       this.#trace?.sent(messages)
@@ -244,30 +263,33 @@ export class Raft implements RaftCore {
     })
   }
 
+  /** Whether `ready` would return work. */
   hasReady(): boolean {
     return this.needsWrite() || this.#node.outbox.length > 0
   }
 
+  /** Whether `ready` would return more than messages. */
   needsWrite(): boolean {
     const node = this.#node
     this.#sendDue()
     return (
       node.afterPersist.length > 0 ||
       node.fetches.length > 0 ||
-      node.log.handed < node.log.lastIndex ||
+      node.log.submitted < node.log.lastIndex ||
       node.commit > this.#reportedCommit ||
       node.term !== this.#saved.term ||
       node.vote !== this.#saved.vote
     )
   }
 
+  /** Takes the pending work. `advance` must follow before the next call, so that one write is in progress at a time. */
   ready(): Ready {
-    return this.#exclusively(() => {
+    return this.#nonReentrant(() => {
       assert(!this.#isWriting, 'one write is outstanding, ever')
       const node = this.#node
       this.#sendDue()
       this.#isWriting = true
-      const entries = node.log.handOut()
+      const entries = node.log.takeUnwritten()
       const isNewVote = node.term !== this.#saved.term || node.vote !== this.#saved.vote
       const isChanged = isNewVote || node.commit !== this.#saved.commit
       this.#saved = { term: node.term, vote: node.vote, commit: node.commit }
@@ -290,8 +312,9 @@ export class Raft implements RaftCore {
     })
   }
 
+  /** The batch of the last `ready` is on disk. */
   advance(): void {
-    this.#exclusively(() => {
+    this.#nonReentrant(() => {
       assert(this.#isWriting, 'a write was outstanding')
       this.#isWriting = false
       const node = this.#node
@@ -301,32 +324,41 @@ export class Raft implements RaftCore {
     })
   }
 
+  /** Everything up to `index` is applied. */
   applied(index: number): void {
     assert(index >= this.#node.applied && index <= this.#node.commit, 'only what is committed is applied, in order')
     this.#node.applied = index
   }
 
+  /** Answers a `Fetch`: at least one entry, contiguous from its index. Late answers do no harm. */
   supply(to: NodeId, entries: readonly Entry[]): void {
-    this.#exclusively(() => supply(this.#node, to, entries))
+    this.#nonReentrant(() => supply(this.#node, to, entries))
   }
 
+  /** Messages to `to` were dropped: the leader has to find out again what it has. */
   unreachable(to: NodeId): void {
     const follower = this.#node.followers.get(to)
     if (follower?.state === 'replicate') follower.probe()
   }
 
+  /**
+   * Replaces log and state by a snapshot, which the driver stores next. No write may be in progress.
+   * @returns the hard state to store with it; `null` if the snapshot is too old
+   */
   install(snapshot: Snapshot): HardState | null {
-    return this.#exclusively(() => {
+    return this.#nonReentrant(() => {
       assert(!this.#isWriting, 'a state comes between two writes')
       const { term, vote } = this.#node
       return installSnapshot(this.#node, snapshot) ? { term, vote, commit: snapshot.index } : null
     })
   }
 
-  compact(index: number): { readonly index: number; readonly term: number } | null {
-    return this.#exclusively(() => compact(this.#node, index))
+  /** Removes entries up to `index`, but none that is not applied. @returns the last removed one; `null` if there was none */
+  compact(index: number): Position | null {
+    return this.#nonReentrant(() => compact(this.#node, index))
   }
 
+  /** A recent entry; `undefined` if it must be read from disk. */
   cached(index: number): Entry | undefined {
     return this.#node.log.cached(index)
   }
@@ -355,25 +387,30 @@ export class Raft implements RaftCore {
     return this.#node.transfer?.to ?? null
   }
 
-  get isLed(): boolean {
+  /** This node leads, or no heartbeat from its leader is overdue, allowing for an idle leader. */
+  get hasLiveLeader(): boolean {
     const { role, leader, electionElapsed, settings } = this.#node
-    return role === 'leader' || (leader !== null && electionElapsed <= settings.electionTicks / 2 + patienceOf(this.#node))
+    return role === 'leader' || (leader !== null && electionElapsed <= settings.electionTicks / 2 + idleGraceOf(this.#node))
   }
 
+  /** Whether one of these followers is not known to have the whole log. `false` if this node does not lead. */
   isAnyBehind(which: (id: NodeId) => boolean): boolean {
     const { followers, log } = this.#node
     return [...followers.values()].some(({ id, match }) => match < log.lastIndex && which(id))
   }
 
+  /** The leader that offers a snapshot, because it has removed the entries that this node needs. */
   get snapshotFrom(): NodeId | null {
     return this.#node.snapshotFrom
   }
 
+  /** The same object until it changes. */
   get configuration(): Configuration {
     return this.#node.membership.current
   }
 
-  get configurations(): readonly Placed[] {
+  /** The latest configuration that is known to be committed, then the later ones, with their indexes. Never empty. */
+  get configurations(): readonly IndexedConfiguration[] {
     return this.#node.membership.history
   }
 
@@ -409,19 +446,16 @@ export class Raft implements RaftCore {
     replicate(this.#node)
   }
 
-  /**
-   * Runs `work`. Throws if another call is running, because a callback that proposes something would change the node in the middle of
-   * that.
-   */
-  #exclusively<T>(work: () => T): T {
-    assert(!this.#isBusy, 'the core is not entered twice')
-    this.#isBusy = true
+  /** Runs `work`. Throws on reentry, because a callback that proposes something would change the node in the middle of a call. */
+  #nonReentrant<T>(work: () => T): T {
+    assert(!this.#isEntered, 'the core is not entered twice')
+    this.#isEntered = true
     try {
       const outcome = work()
       this.#trace?.observe()
       return outcome
     } finally {
-      this.#isBusy = false
+      this.#isEntered = false
     }
   }
 }

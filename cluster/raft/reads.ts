@@ -1,21 +1,21 @@
 /**
- * Linearizable reads without a log entry (Raft thesis, 6.4). If a majority answers a heartbeat that the leader sent after the question,
- * it was still the leader then, and its commit index covers everything committed before the question. The leader must have committed an
- * entry of its own term first: until then it may not know what earlier leaders committed.
+ * Linearizable reads without a log entry (ReadIndex; Raft thesis, 6.4). If a majority answers a heartbeat that the leader sent after the
+ * request, it was still the leader then, and its commit index covers everything committed before the request. The leader must have
+ * committed an entry of its own term first: until then it may not know what earlier leaders committed.
  *
- * Every round of heartbeats has a new number, because an answer to an earlier round proves nothing about a later question (etcd, #20418).
+ * Every heartbeat round has a new number, because a reply to an earlier round proves nothing about a later request (etcd, #20418).
  */
 import { type Node, send } from './node.ts'
 import { agreedIndex } from './quorum.ts'
 import type { ReadState, Refusal } from './types.ts'
 
-export function askRead(node: Node, id: number): Refusal | null {
+export function requestRead(node: Node, id: number): Refusal | null {
   if (node.role !== 'leader') return 'not_leader'
   node.reads.push({ id, round: node.round + 1 })
   return null
 }
 
-/** Begins one round of heartbeats for all reads asked since the last one. */
+/** Begins one heartbeat round for all reads requested since the last one. */
 export function beginRound(node: Node): void {
   if ((node.reads.at(-1)?.round ?? 0) <= node.round) return
   node.round++
@@ -37,7 +37,7 @@ export function confirmReads(node: Node): void {
   const { membership, settings } = node
   const confirmed = agreedIndex(membership.current, id => (id === settings.id ? node.round : (node.followers.get(id)?.round ?? 0)))
   while (node.reads[0] !== undefined && node.reads[0].round <= confirmed) {
-    // The commit index may have grown since the question. A later one is just as right.
+    // The commit index may have grown since the request. A later one is just as correct.
     const released: ReadState = { id: node.reads[0].id, index: node.commit }
     node.reads.shift()
     node.released.push(released)

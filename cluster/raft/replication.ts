@@ -8,9 +8,7 @@ import { confirmReads } from './reads.ts'
 import { announceSnapshot } from './snapshot.ts'
 import { sizeOf } from './tail.ts'
 import { continueTransfer } from './transfer.ts'
-import type { Entry, Message } from './types.ts'
-
-type Of<T extends Message['type']> = Extract<Message, { type: T }>
+import type { Entry, MessageOf } from './types.ts'
 
 // ---- leader ----
 
@@ -27,7 +25,7 @@ export function replicate(node: Node): void {
 function sendAppend(node: Node, follower: Progress): boolean {
   if (follower.isFetching || follower.isPaused(node.settings)) return false
   if (follower.state === 'replicate' && follower.next > node.log.lastIndex) {
-    tellCommit(node, follower)
+    sendCommit(node, follower)
     return false
   }
   if (node.log.termAt(follower.next - 1) === undefined) {
@@ -48,10 +46,8 @@ function sendAppend(node: Node, follower: Progress): boolean {
   return follower.state === 'replicate'
 }
 
-/**
- * Sends the commit index alone. An empty append would do the same, but be answered: a third of all packets if clients come one at a time.
- */
-function tellCommit(node: Node, follower: Progress): void {
+/** Sends the commit index alone. An empty append would do the same, but be answered: a third of all packets with a single client. */
+function sendCommit(node: Node, follower: Progress): void {
   const commit = Math.min(follower.match, node.commit)
   if (commit <= follower.sentCommit) return
   follower.sentCommit = commit
@@ -65,11 +61,8 @@ function sendEntries(node: Node, follower: Progress, entries: readonly Entry[]):
   send(node, { type: 'append', to: follower.id, term: node.term, previousIndex, previousTerm, entries, commit: node.commit })
   follower.sentCommit = node.commit
   const last = entries.at(-1)
-  if (last !== undefined)
-    follower.sent(
-      last.index,
-      entries.reduce((bytes, entry) => bytes + sizeOf(entry), 0)
-    )
+  const bytes = entries.reduce((sum, entry) => sum + sizeOf(entry), 0)
+  if (last !== undefined) follower.sent(last.index, bytes)
   else if (follower.state === 'probe') follower.isWaiting = true
 }
 
@@ -83,26 +76,24 @@ export function supply(node: Node, to: string, entries: readonly Entry[]): void 
   follower.isFetching = false
   const replaced = entries.findIndex(({ index, term }) => node.log.termAt(index) !== term)
   const valid = replaced === -1 ? entries : entries.slice(0, replaced)
-  const isInPlace = valid[0]?.index === follower.next && node.log.termAt(follower.next - 1) !== undefined
-  if (isInPlace && !follower.isPaused(node.settings)) sendEntries(node, follower, valid)
+  const isNext = valid[0]?.index === follower.next && node.log.termAt(follower.next - 1) !== undefined
+  if (isNext && !follower.isPaused(node.settings)) sendEntries(node, follower, valid)
 }
 
-export function handleHeartbeatReply(node: Node, { from, token }: Of<'heartbeat_reply'>): void {
+export function handleHeartbeatReply(node: Node, { from, token }: MessageOf<'heartbeat_reply'>): void {
   const follower = node.followers.get(from)
   if (follower === undefined) return
   follower.resume()
   follower.round = Math.max(follower.round, token)
   confirmReads(node)
-  // Announced again with each sign of life: the message may be lost, or the follower may have restarted. Or the entries it needs were
-  // removed only now.
+  // Announced again at each heartbeat reply: the message may be lost, the follower may have restarted, or its entries were just compacted.
   if (follower.state === 'snapshot' || node.log.termAt(follower.next - 1) === undefined) return announceSnapshot(node, follower)
-  // Something is not acknowledged. It, or its answer, may be lost, and without new proposals nobody would notice. An empty append behind
-  // everything sent finds out, even if the window is full: the follower acknowledges it, which opens the window, or refuses it, which
-  // starts a probe.
+  // An append or its reply may be lost, which would go unnoticed without new proposals. An empty append after the last one sent finds out,
+  // even if the window is full: the follower acknowledges it, which opens the window, or rejects it, which starts a probe.
   if (follower.state === 'replicate' && follower.next > follower.match + 1) sendEntries(node, follower, [])
 }
 
-export function handleAppendReply(node: Node, message: Of<'append_reply'>): void {
+export function handleAppendReply(node: Node, message: MessageOf<'append_reply'>): void {
   const follower = node.followers.get(message.from)
   if (follower === undefined) return
   follower.isActive = true
@@ -129,7 +120,7 @@ export function advanceCommit(node: Node): void {
   const isLeaving = membership.index <= agreed && !membership.isVoter(settings.id)
   membership.commit(agreed)
   if (isLeaving) {
-    // The followers learn of this commit only from this leader, so it tells them before it steps down.
+    // The followers learn of this commit only from this leader, so it is sent before the leader steps down.
     replicate(node)
     becomeFollower(node, node.term, null)
   }
@@ -137,24 +128,16 @@ export function advanceCommit(node: Node): void {
 
 // ---- follower ----
 
-export function handleAppend(node: Node, message: Of<'append'>): void {
+export function handleAppend(node: Node, message: MessageOf<'append'>): void {
   const { from: to, previousIndex, previousTerm, entries } = message
   if (previousIndex < node.commit) {
-    // Committed entries are the same everywhere, so the leader can go on behind them.
+    // Committed entries are the same everywhere, so the leader can continue after them.
     sendAfterPersist(node, { type: 'append_reply', to, term: node.term, index: node.commit, rejected: false })
     return
   }
   if (node.log.termAt(previousIndex) !== previousTerm) {
-    const hint = node.log.lastUpToTerm(Math.min(previousIndex, node.log.lastIndex), previousTerm)
-    send(node, {
-      type: 'append_reply',
-      to,
-      term: node.term,
-      index: previousIndex,
-      rejected: true,
-      hintIndex: hint.index,
-      hintTerm: hint.term
-    })
+    const { index: hintIndex, term: hintTerm } = node.log.lastUpToTerm(Math.min(previousIndex, node.log.lastIndex), previousTerm)
+    send(node, { type: 'append_reply', to, term: node.term, index: previousIndex, rejected: true, hintIndex, hintTerm })
     return
   }
   const conflict = entries.findIndex(entry => node.log.termAt(entry.index) !== entry.term)
@@ -180,11 +163,11 @@ function appendFrom(node: Node, entries: readonly Entry[]): void {
   for (const entry of entries) if (entry.type === 'configuration') node.membership.append(entry.index, entry.configuration)
 }
 
-export function handleCommit(node: Node, { commit }: Of<'commit'>): void {
+export function handleCommit(node: Node, { commit }: MessageOf<'commit'>): void {
   commitTo(node, Math.min(commit, node.log.lastIndex))
 }
 
-export function handleHeartbeat(node: Node, { from: to, commit, token }: Of<'heartbeat'>): void {
+export function handleHeartbeat(node: Node, { from: to, commit, token }: MessageOf<'heartbeat'>): void {
   commitTo(node, Math.min(commit, node.log.lastIndex))
   send(node, { type: 'heartbeat_reply', to, term: node.term, token })
 }

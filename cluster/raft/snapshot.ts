@@ -5,9 +5,9 @@
 import { assert } from './assert.ts'
 import { type Node, send, sendAfterPersist } from './node.ts'
 import type { Progress } from './progress.ts'
-import type { Message, Snapshot } from './types.ts'
+import type { Message, Position, Snapshot } from './types.ts'
 
-/** Tells the follower to fetch a snapshot, and sends it nothing else until then. Repeated with each sign of life. */
+/** Asks the follower to fetch a snapshot, and sends it nothing else until then. Repeated at each heartbeat reply. */
 export function announceSnapshot(node: Node, follower: Progress): void {
   follower.needSnapshot()
   send(node, { type: 'snapshot', to: follower.id, term: node.term, index: node.log.truncated.index })
@@ -38,7 +38,7 @@ export function installSnapshot(node: Node, { index, term, configuration }: Snap
 }
 
 /** Removes entries that are applied and on disk, up to `index` at most. @returns the last removed one; `null` if there was none */
-export function compact(node: Node, index: number): { readonly index: number; readonly term: number } | null {
+export function compact(node: Node, index: number): Position | null {
   const last = Math.min(index, node.applied, node.log.durable)
   if (last <= node.log.truncated.index) return null
   node.log.compact(last)

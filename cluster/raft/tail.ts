@@ -1,11 +1,8 @@
 /** The newest entries of the log in memory, up to a limit, so that replication seldom reads from disk. */
 import type { Entry } from './types.ts'
 
-/**
- * Takes the place of removed entries until the array is cut. Removing the first element of a long array each time would copy it again and
- * again.
- */
-const forgotten: Entry = { index: 0, term: 0, type: 'empty' }
+/** Fills the slots of evicted entries until the array is shortened. Shifting a long array for each entry would copy it every time. */
+const evicted: Entry = { index: 0, term: 0, type: 'empty' }
 
 export class Tail {
   readonly #bytesMax: number
@@ -48,7 +45,7 @@ export class Tail {
   }
 
   truncateFrom(index: number): void {
-    for (let last = this.#entries.at(-1); last !== undefined && last !== forgotten && last.index >= index; last = this.#entries.at(-1)) {
+    for (let last = this.#entries.at(-1); last !== undefined && last !== evicted && last.index >= index; last = this.#entries.at(-1)) {
       this.#entries.pop()
       this.#bytes -= memoryOf(last)
     }
@@ -59,15 +56,15 @@ export class Tail {
     this.#head = this.#bytes = 0
   }
 
-  /** Removes the oldest entries until the limit is kept. Entries behind `durable` stay, because they are nowhere else. */
+  /** Evicts the oldest entries until the limit is met. Entries after `durable` stay, because they exist nowhere else. */
   evict(durable: number): void {
     while (this.#bytes > this.#bytesMax) {
       const oldest = this.#entries[this.#head]
       if (oldest === undefined || oldest.index > durable) break
       this.#bytes -= memoryOf(oldest)
-      this.#entries[this.#head++] = forgotten
+      this.#entries[this.#head++] = evicted
     }
-    // Copying half of the array once for as many entries costs next to nothing.
+    // Copying only when half of the array is unused keeps the amortized cost constant.
     if (this.#head * 2 > this.#entries.length) {
       this.#entries = this.#entries.slice(this.#head)
       this.#head = 0

@@ -15,12 +15,12 @@ const becomes = { follower: 'BecomeFollower', pre_candidate: null, candidate: 'B
 export class Trace {
   readonly #node: Node
   readonly #sink: TraceSink
-  #seen: Pick<Node, 'role' | 'term' | 'commit'> & { readonly lastIndex: number; readonly configurationIndex: number }
+  #last: Pick<Node, 'role' | 'term' | 'commit'> & { readonly lastIndex: number; readonly configurationIndex: number }
 
   constructor(node: Node, sink: TraceSink) {
     this.#node = node
     this.#sink = sink
-    this.#seen = this.#now()
+    this.#last = this.#now()
     this.emit('InitState')
   }
 
@@ -40,9 +40,9 @@ export class Trace {
 
   /** Emits what the last call changed. */
   observe(): void {
-    const before = this.#seen
+    const before = this.#last
     const now = this.#now()
-    this.#seen = now
+    this.#last = now
     const become = becomes[now.role]
     if (become !== null && (before.role !== now.role || before.term !== now.term)) this.emit(become)
     if (before.configurationIndex !== now.configurationIndex) {
@@ -55,14 +55,14 @@ export class Trace {
   }
 
   sent(messages: readonly Message[]): void {
-    for (const message of messages) this.#pass('Send', message)
+    for (const message of messages) this.#emitMessage('Send', message)
   }
 
   received(message: Message): void {
-    this.#pass('Receive', message)
+    this.#emitMessage('Receive', message)
   }
 
-  #pass(verb: 'Send' | 'Receive', message: Message): void {
+  #emitMessage(verb: 'Send' | 'Receive', message: Message): void {
     const known = nameOf(message)
     if (known !== null) this.emit(`${verb}${known.name}`, { ...plain(message), ...known.msg })
   }

@@ -6,7 +6,7 @@ import { startElection } from './election.ts'
 import { type Node, send } from './node.ts'
 import type { Message, NodeId, Refusal } from './types.ts'
 
-/** Begins a transfer, in place of one that is under way. `to` this node itself: only ends that one. */
+/** Begins a transfer, replacing any that is in progress. A transfer to this node itself only cancels that one. */
 export function startTransfer(node: Node, to: NodeId): Refusal | null {
   if (node.role !== 'leader') return 'not_leader'
   if (to === node.settings.id) {
@@ -15,16 +15,16 @@ export function startTransfer(node: Node, to: NodeId): Refusal | null {
   }
   if (!node.membership.isVoter(to)) return 'not_a_voter'
   if (node.transfer?.to === to) return null
-  node.transfer = { to, elapsed: 0, isAsked: false }
+  node.transfer = { to, elapsed: 0, isTimeoutNowSent: false }
   continueTransfer(node)
   return null
 }
 
-/** Tells the successor to campaign, once it has the whole log. Only once: a second message could arrive when another node leads already. */
+/** Sends `timeout_now` when the successor has the whole log. Only once: a second one could arrive when another node leads already. */
 export function continueTransfer(node: Node): void {
   const { transfer, log } = node
-  if (transfer === null || transfer.isAsked || node.followers.get(transfer.to)?.match !== log.lastIndex) return
-  transfer.isAsked = true
+  if (transfer === null || transfer.isTimeoutNowSent || node.followers.get(transfer.to)?.match !== log.lastIndex) return
+  transfer.isTimeoutNowSent = true
   send(node, { type: 'timeout_now', to: transfer.to, term: node.term, index: log.lastIndex })
 }
 
@@ -33,7 +33,7 @@ export function tickTransfer(node: Node): void {
   if (node.transfer !== null && ++node.transfer.elapsed >= node.settings.electionTicks) node.transfer = null
 }
 
-/** Campaigns at once, as the leader wishes. Not if this node has lost its vote, or part of the log that made it the successor. */
+/** Campaigns at once, unless this node has lost its vote, or part of the log that made it the successor. */
 export function handleTimeoutNow(node: Node, { index }: Extract<Message, { type: 'timeout_now' }>): void {
   if (node.membership.isVoter(node.settings.id) && node.log.lastIndex >= index) startElection(node, { isTransfer: true })
 }

@@ -14,16 +14,28 @@ export interface Member {
   readonly context: Uint8Array
 }
 
-/** Members in the order of their ids. A configuration counts as soon as it is appended (Raft thesis, 4.1). */
+/** Members in the order of their ids. A configuration takes effect when it is appended (Raft thesis, 4.1). */
 export interface Configuration {
   readonly members: readonly Member[]
 }
 
+/** A configuration with the index of its entry; 0 for the founding one. */
+export interface IndexedConfiguration {
+  readonly index: number
+  readonly configuration: Configuration
+}
+
+/** Identifies an entry. */
+export interface Position {
+  readonly index: number
+  readonly term: number
+}
+
 /** `empty`: the first entry of a new leader, by which it commits those of earlier terms (thesis, 3.6.2). */
 export type Entry =
-  | { readonly index: number; readonly term: number; readonly type: 'normal'; readonly data: Uint8Array }
-  | { readonly index: number; readonly term: number; readonly type: 'empty' }
-  | { readonly index: number; readonly term: number; readonly type: 'configuration'; readonly configuration: Configuration }
+  | (Position & { readonly type: 'normal'; readonly data: Uint8Array })
+  | (Position & { readonly type: 'empty' })
+  | (Position & { readonly type: 'configuration'; readonly configuration: Configuration })
 
 export interface HardState {
   readonly term: number
@@ -59,10 +71,7 @@ export type Message =
       readonly hintTerm: number
     })
   | (Envelope & { readonly type: 'heartbeat'; readonly commit: number; readonly token: number })
-  /**
-   * The commit index alone, if no entries go that could carry it; at most the last entry that the receiver is known to have. Not
-   * answered.
-   */
+  /** The commit index alone, when no append carries it; at most the last entry that the receiver is known to have. Not answered. */
   | (Envelope & { readonly type: 'commit'; readonly commit: number })
   | (Envelope & { readonly type: 'heartbeat_reply'; readonly token: number })
   | (Envelope & {
@@ -79,6 +88,7 @@ export type Message =
   | (Envelope & { readonly type: 'snapshot'; readonly index: number })
 
 export type MessageType = Message['type']
+export type MessageOf<T extends MessageType> = Extract<Message, { type: T }>
 
 export type RaftRole = 'leader' | 'follower' | 'candidate' | 'pre_candidate'
 
@@ -88,35 +98,30 @@ export interface Restored {
   /** The last entry that is applied, at most `hardState.commit`. */
   readonly applied: number
   /** The last entry that was removed by compaction; zeros if there is none. */
-  readonly truncated: { readonly index: number; readonly term: number }
+  readonly truncated: Position
   readonly lastIndex: number
-  /** The first entry of each term behind `truncated`, ascending. They tell the term of every entry. */
-  readonly terms: readonly { readonly index: number; readonly term: number }[]
-  /** Every configuration behind `truncated`, and the one before them, ascending. The founding one has index 0. Never empty. */
-  readonly configurations: readonly { readonly index: number; readonly configuration: Configuration }[]
+  /** The first entry of each term after `truncated`, ascending. They give the term of every entry. */
+  readonly terms: readonly Position[]
+  /** Every configuration after `truncated`, and the one before them, ascending. Never empty. */
+  readonly configurations: readonly IndexedConfiguration[]
 }
 
 /** What the core has to know of a snapshot: its last applied entry, and the configuration as of that entry. */
-export interface Snapshot {
-  readonly index: number
-  readonly term: number
-  readonly configuration: Restored['configurations'][number]
+export interface Snapshot extends Position {
+  readonly configuration: IndexedConfiguration
 }
 
 /** Numbers of ticks may change while the node runs. */
 export interface RaftSettings {
   readonly id: NodeId
-  /**
-   * Election timeout: a follower that hears no leader for this many ticks, plus a random share of as many again, campaigns. At least 3
-   * heartbeats.
-   */
+  /** A follower campaigns after one to two times this many ticks without hearing from a leader. At least 3 heartbeats. */
   readonly electionTicks: number
   readonly heartbeatTicks: number
   /**
-   * By this much longer a leader waits for a majority, and a follower for a leader whose last entries are half an election timeout old, though never for two
-   * election timeouts: a leader at rest may send fewer heartbeats. Default 0.
+   * An idle leader may send fewer heartbeats. So a leader waits this much longer for a quorum, and so does a follower for a leader whose
+   * last entries are half an election timeout old, though never for two election timeouts in all. Default 0.
    */
-  readonly patienceTicks?: number
+  readonly idleGraceTicks?: number
   /** Bytes of entries in one append. One entry always fits. */
   readonly appendBytesMax: number
   /** Appends to one follower that may be unanswered. */
@@ -174,7 +179,7 @@ export interface FollowerProgress {
   readonly match: number
   readonly next: number
   readonly state: 'probe' | 'replicate' | 'snapshot'
-  /** It was heard of within the last election timeout. */
+  /** It has responded within the last election timeout. */
   readonly isActive: boolean
 }
 
@@ -194,88 +199,6 @@ export interface RaftStatus {
   readonly transferTo: NodeId | null
   /** On a leader: every other member, in the order of ids. */
   readonly followers: readonly FollowerProgress[]
-}
-
-/**
- * The calls of a driver, which `Raft` in raft.ts implements. Every call is synchronous. A call from within another one is an assertion
- * failure.
- */
-export interface RaftCore {
-  /**
-   * One tick has passed. After a pause of the process, however long, call it once. `mayCampaign`: false if this peer knows that it was
-   * removed.
-   */
-  tick(options?: { readonly mayCampaign?: boolean }): void
-  /**
-   * `ticks` ticks have passed without a call. They bring nothing about by themselves: what they made due happens at the next `tick`, and an election
-   * not before a heartbeat's time of single ticks, because signs of the leader may be waiting to be read.
-   */
-  skip(ticks: number): void
-  /** Handles a message of a peer that is authenticated as `message.from`. Unknown senders, old terms and duplicates do no harm. */
-  step(message: Message): void
-  /** Appends `data` if this node leads. */
-  propose(data: Uint8Array): { readonly index: number; readonly term: number } | { readonly refused: Refusal }
-  /** Appends a configuration if this node leads. At most one vote may differ from the current one, and only one change may be under way. */
-  proposeConfiguration(next: Configuration): { readonly index: number; readonly term: number } | { readonly refused: Refusal }
-  /** Starts an election now, with a pre-vote, if this node has a vote. */
-  campaign(): void
-  /**
-   * Transfers leadership to `to`. Until that is done, or given up after an election timeout, proposals are refused. @returns `null` if it
-   * was begun
-   */
-  transfer(to: NodeId): Refusal | null
-  /** Asks which entry a read has to see. `released` answers, or nobody if this node stops leading. @returns `null` if it was asked */
-  read(id: number): Refusal | null
-  /** Reads that were confirmed since the last call. */
-  released(): readonly ReadState[]
-  /**
-   * Forgets the leader, because the connection to it broke. From then on this node answers pre-votes. A message of the leader undoes
-   * this.
-   */
-  forgetLeader(): void
-  /** Messages that need no write. May be called while one is under way. */
-  outgoing(): readonly Message[]
-  /** Whether `ready` would return work. */
-  hasReady(): boolean
-  /** Whether it would return more than messages. */
-  needsWrite(): boolean
-  /** Takes the pending work. `advance` must follow before the next call, so that one write is under way at a time. */
-  ready(): Ready
-  /** The batch of the last `ready` is on disk. */
-  advance(): void
-  /** Everything up to `index` is applied. */
-  applied(index: number): void
-  /** Answers a `Fetch`: at least one entry, contiguous from its index. Late answers do no harm. */
-  supply(to: NodeId, entries: readonly Entry[]): void
-  /** Messages to `to` were dropped: the leader has to find out again what it has. */
-  unreachable(to: NodeId): void
-  /**
-   * Replaces log and state by a snapshot, which the driver stores next. Only while no write is under way. @returns the hard state to
-   * store with it; `null` if the snapshot is too old
-   */
-  install(snapshot: Snapshot): HardState | null
-  /** Removes entries up to `index`, but none that is not applied. @returns the last removed one; `null` if there was none */
-  compact(index: number): { readonly index: number; readonly term: number } | null
-  /** A recent entry; `undefined` if it must be read from disk. */
-  cached(index: number): Entry | undefined
-  termAt(index: number): number | undefined
-  /** Parts of the status that are cheap to ask for at every turn. */
-  readonly role: RaftRole
-  readonly term: number
-  readonly leader: NodeId | null
-  readonly commit: number
-  readonly transferTo: NodeId | null
-  /** This node leads, or has heard its leader so lately that no heartbeat is late, also if the leader is at rest. */
-  readonly isLed: boolean
-  /** Whether one of these followers is not known to have the whole log. `false` if this node does not lead. */
-  isAnyBehind(which: (id: NodeId) => boolean): boolean
-  /** The leader that offers a snapshot, because it has removed the entries that this node needs. */
-  readonly snapshotFrom: NodeId | null
-  /** The same object until it changes. */
-  readonly configuration: Configuration
-  /** The latest configuration that is known to be committed, then the later ones, with their indexes. Never empty. */
-  readonly configurations: Restored['configurations']
-  status(): RaftStatus
 }
 
 /** A transition of one node, in the names and shape of the trace events of etcd/raft. */

@@ -3,7 +3,8 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { encode } from 'cborg'
 import { encodeConfiguration } from '../../cluster/consensus/codec.ts'
-import { encodeRequest, toMember } from '../../cluster/consensus/members/member-codec.ts'
+import { join as joinEndpoint } from '../../cluster/consensus/members/changes.ts'
+import { toMember } from '../../cluster/consensus/members/member-codec.ts'
 import { loadIdentity } from '../../cluster/net/identity.ts'
 import { Network } from '../../cluster/net/network.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
@@ -66,7 +67,7 @@ async function talking(
   const stop = new AbortController()
   let told = 0
   let isIn = false
-  const request = encodeRequest({ hops: 0, member: { ...newcomer(1), id: network.self } })
+  const request = joinEndpoint.request.encode({ hops: 0, member: { ...newcomer(1), id: network.self } })
   const talk = async () => {
     for (let turn = 0; !stop.signal.aborted; turn++) {
       const configuration = { members: [toMember({ ...newcomer(1), id: network.self }, true), toMember(newcomer(2), true)] }

@@ -1,34 +1,47 @@
-/** Whatever another peer says on port 9096 takes time by its length at most: what makes sense, what nearly does, and what is made to be slow. */
+/** Decoding what another peer sends on port 9096 takes linear time, whether it is valid, nearly valid or crafted to be slow. */
 import assert from 'node:assert/strict'
+import { readdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { encode } from 'cborg'
 import { decodeConfiguration, decodeEntry, decodeMessage, encodeMessage } from '../../cluster/consensus/codec.ts'
-import { decodeRequest, decodeWelcome } from '../../cluster/consensus/members/member-codec.ts'
-import { decodeQuestion, decodeVouchers } from '../../cluster/consensus/members/signed-member-lists.ts'
-import { decodeChunk } from '../../cluster/consensus/snapshots/chunk.ts'
-import { copyStatus, listExceptions } from '../../cluster/copies/endpoints.ts'
+import { join } from '../../cluster/consensus/members/changes.ts'
+import { signaturesEndpoint } from '../../cluster/consensus/members/signed-member-lists.ts'
 import { decodeReport } from '../../cluster/health/report.ts'
+import { type Endpoint, endpoints } from '../../cluster/net/endpoint.ts'
 import { readFault, readHello, readNamed } from '../../cluster/net/link.ts'
+import type { CallHandler } from '../../cluster/net/rpc.ts'
 import fc from '../support/fast-check.ts'
 import { excessOf } from '../support/growth.ts'
 import { peerId } from '../support/newcomer.ts'
 
-const parsers: Readonly<Record<string, (bytes: Buffer) => unknown>> = {
-  greeting: readHello,
-  fault: bytes => readFault(bytes, peerId(1)),
-  'name of a call': readNamed,
-  'message of Raft': bytes => decodeMessage(bytes, { from: 'a', to: 'b' }),
-  entry: decodeEntry,
-  'list of members': decodeConfiguration,
-  'request about a member': decodeRequest,
-  welcome: decodeWelcome,
-  'question for vouchers': decodeQuestion,
-  vouchers: decodeVouchers,
-  'part of a state': decodeChunk,
-  report: decodeReport,
-  'request for a status': copyStatus.request.decode,
-  'request for exceptions': listExceptions.request.decode
+// Loading a module registers its endpoints.
+const source = new URL('../../cluster/', import.meta.url)
+for (const file of readdirSync(source, { recursive: true, encoding: 'utf8' }).filter(file => file.endsWith('.ts'))) {
+  const url = new URL(file, source)
+  if (/\bendpoint\(/.test(readFileSync(url, 'utf8'))) await import(url.href)
 }
+
+const parsers: readonly (readonly [string, (bytes: Buffer) => unknown])[] = [
+  ...endpoints.flatMap(({ name, request, response }) => [
+    [`request of ${name}`, (bytes: Buffer) => request.decode(bytes)] as const,
+    [`response of ${name}`, (bytes: Buffer) => response.decode(bytes)] as const
+  ]),
+  ...Object.entries<(bytes: Buffer) => unknown>({
+    greeting: readHello,
+    fault: bytes => readFault(bytes, peerId(1)),
+    'name of a call': readNamed,
+    'message of Raft': bytes => decodeMessage(bytes, { from: 'a', to: 'b' }),
+    entry: decodeEntry,
+    'list of members': decodeConfiguration,
+    report: decodeReport
+  })
+]
+
+test('the endpoints of all folders are among the decoders', () => {
+  const names = endpoints.map(({ name }) => name)
+  for (const name of ['consensus/join', 'peer/id', 'events/list', 'repo/size', 'publishing/followers'])
+    assert.ok(names.includes(name), name)
+})
 
 /** Bytes that CBOR reads as many small things, as things in things, and as lengths that nothing follows. */
 const pieces = [
@@ -59,7 +72,7 @@ function listHead(length: number): Buffer {
   return head
 }
 
-for (const [name, parse] of Object.entries(parsers)) {
+for (const [name, parse] of parsers) {
   test(`${name}: time grows no faster than length`, async () => {
     const attempt = (bytes: Buffer): void => {
       try {
@@ -82,15 +95,21 @@ for (const [name, parse] of Object.entries(parsers)) {
   })
 }
 
-test('what a peer that is no member may send is not answered with a long story, however wrong it is', () => {
+test('a malformed request from a peer that is not a member gets a short error', async () => {
   // As much as one frame of it may have: empty lists, where members and their addresses should be.
   const wrong = (...head: number[]) => repeated(Buffer.concat([Buffer.from(head), listHead(60_000)]), [0x80], 60_000)
-  const attempts = [
+  const call = <Request, Response>(endpoint: Endpoint<Request, Response>, payload: Uint8Array) => {
+    const handlers: CallHandler[] = []
+    endpoint.serve({ handle: (_name, handler) => void handlers.push(handler) }, () => assert.fail('the request is malformed'))
+    return handlers[0]?.(peerId(1), payload, { signal: new AbortController().signal }) ?? assert.fail()
+  }
+  const isShort = ({ message }: Error) => message.startsWith('malformed request') && message.length < 1_000
+  assert.throws(
     () => decodeConfiguration(wrong()),
-    () => decodeRequest(wrong(0x84, 0, 0x60, 0x60)),
-    () => decodeQuestion(wrong(0x82, 0))
-  ]
-  for (const attempt of attempts) assert.throws(attempt, (error: Error) => error.message.length < 1_000)
+    ({ message }: Error) => message.length < 1_000
+  )
+  await assert.rejects(call(join, wrong(0x84, 0, 0x60, 0x60)), isShort)
+  await assert.rejects(call(signaturesEndpoint, wrong(0x82, 0)), isShort)
 })
 
 test('a long list of entries, and one of members, are read in time by their length', async () => {

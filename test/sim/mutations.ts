@@ -101,14 +101,14 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'does-not-sync',
     file: 'consensus/driver',
-    line: '(kept, { sync: true })',
-    wrong: '(kept, { sync: false })'
+    line: '(logWrites, { sync: true })',
+    wrong: '(logWrites, { sync: false })'
   },
   {
     name: 'writes-the-state-before-the-log',
     file: 'consensus/driver',
-    line: 'await Promise.all([this.#parts.store.write(kept, { sync: true }), this.#apply(ready.commit)])',
-    wrong: '{ await this.#apply(ready.commit); await this.#parts.store.write(kept, { sync: true }) }'
+    line: 'await Promise.all([this.#parts.store.write(logWrites, { sync: true }), this.#apply(ready.commit)])',
+    wrong: '{ await this.#apply(ready.commit); await this.#parts.store.write(logWrites, { sync: true }) }'
   },
   // ---- the log ----
   {
@@ -138,7 +138,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'does-not-write-what-replaces',
     file: 'raft/log',
-    line: 'this.#handed = Math.min(this.#handed, index - 1)',
+    line: 'this.#submitted = Math.min(this.#submitted, index - 1)',
     wrong: ''
   },
   {
@@ -167,7 +167,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'denies-what-may-be-in-a-log',
     file: 'consensus/proposals/proposals',
-    line: 'handing > 0 ? unknown() : noLeader()',
+    line: 'delivery > 0 ? unknown() : noLeader()',
     wrong: 'noLeader()'
   },
   {
@@ -228,7 +228,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'does-not-believe-that-it-was-removed',
     file: 'consensus/members/view',
-    line: 'else if (this.#wasMember) this.#heard = placed.index',
+    line: 'else if (this.#wasMember) this.#provenAt = indexed.index',
     wrong: ''
   },
   {
@@ -279,7 +279,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'keeps-its-members-when-it-installs-a-snapshot',
     file: 'raft/membership',
-    line: '{ ...placed, configuration: sorted(placed.configuration) }, ...later)',
+    line: '{ ...indexed, configuration: sorted(indexed.configuration) }, ...later)',
     wrong: '...this.#history)'
   },
   {
@@ -328,8 +328,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'removes-rows-that-are-not-cut-away',
     file: 'consensus/log/compaction',
-    line: 'Math.min(this.#forgotten + pieceRows, storage.truncated.index)',
-    wrong: 'this.#forgotten + pieceRows'
+    line: 'Math.min(this.#deletedUpTo + batchRows, storage.truncated.index)',
+    wrong: 'this.#deletedUpTo + batchRows'
   },
   {
     name: 'announces-a-snapshot-only-once',
@@ -340,9 +340,9 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'writes-the-state-behind-what-relies-on-it',
     file: 'consensus/driver',
-    line: 'const { shown, written } = this.#deferred.write(',
+    line: 'const { visible, written } = this.#deferred.write(',
     wrong:
-      'const shown = undefined, written = Promise.resolve(), late = rows => void this.#parts.clock.sleep(100).then(() => this.#deferred.write(rows)); late('
+      'const visible = undefined, written = Promise.resolve(), late = rows => void this.#parts.clock.sleep(100).then(() => this.#deferred.write(rows)); late('
   },
   // ---- liveness ----
   {

@@ -10,7 +10,7 @@ import type { PeerId } from '../../src/types.ts'
 import { newcomer } from '../support/newcomer.ts'
 import { Agenda } from './agenda.ts'
 import { Clients } from './client.ts'
-import { takeOver } from './globals.ts'
+import { takeOver, takeOverTimers } from './globals.ts'
 import { Invariants } from './invariants.ts'
 import { History } from './machine.ts'
 import { fairWeather, Network } from './network.ts'
@@ -59,7 +59,9 @@ const idleMessagesMax = 3
 
 export async function simulate(seed: number, options: WorldOptions = {}): Promise<Outcome> {
   const world = new World(seed, options)
-  using _ = takeOver(world.agenda, world.random.fork())
+  const random = world.random.fork()
+  using _globals = takeOver(world.agenda, random)
+  using _timers = takeOverTimers(world.agenda, random)
   return await world.run()
 }
 

@@ -6,14 +6,13 @@ import type {
   Entry,
   HardState,
   Message,
+  MessageOf,
   MessageType,
   NodeId,
   RaftSettings,
   Ready,
   Restored
 } from '../../cluster/raft/types.ts'
-
-type MessageOf<T extends MessageType> = Extract<Message, { type: T }>
 
 export function configuration(voters: readonly NodeId[], learners: readonly NodeId[] = []): Configuration {
   const member = (isVoter: boolean) => (id: NodeId) => ({ id, isVoter, context: new Uint8Array() })

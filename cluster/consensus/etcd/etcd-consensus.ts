@@ -12,7 +12,7 @@ import type { Spaces } from '../../state/spaces.ts'
 import type { RowMachine } from '../../state/state-machine.ts'
 import type { Store } from '../../state/store.ts'
 import type { ClusterMember, Consensus, ConsensusStatus, EtcdMember, Objection, Outage, Proposed } from '../consensus.ts'
-import { clusterIdOf, copyIdentityWrite } from '../folder-identity.ts'
+import { clusterIdOf, mirrorIdentityWrite } from '../folder-identity.ts'
 import type { Admissions } from '../members/changes.ts'
 import { removedError } from '../members/view.ts'
 import type { ProposalLimits } from '../proposals/proposals.ts'
@@ -160,7 +160,7 @@ export class EtcdConsensus implements Consensus {
     this.#tasks.run('etcd probes', stop => this.#probes.run(stop))
     if (known === undefined) {
       await this.#once(options => this.#membership.join({ token, ...options }), { onWait, signal })
-      await store.write([copyIdentityWrite({ clusterId: this.#clusterId, nodeId: rpc.self })], { sync: true })
+      await store.write([mirrorIdentityWrite({ clusterId: this.#clusterId, nodeId: rpc.self })], { sync: true })
       this.#wasMember = true
       this.#changed()
     }

@@ -27,7 +27,7 @@ export interface Step {
   readonly committed: () => void
 }
 
-interface Fresh {
+interface NewOperation {
   readonly stamp: Stamp
   readonly operation: Operation
 }
@@ -57,34 +57,34 @@ export class Applier {
   async step(from: number, to: number): Promise<Step> {
     const { sessions, state } = this.#parts
     const entries = await this.#entries(from, Math.min(to, from + entriesMax - 1))
-    const { fresh, repeated } = this.#admit(entries)
+    const { fresh, duplicates } = this.#admit(entries)
     const { applied, outcomes } = await this.#apply(fresh)
     for (const { stamp, outcome } of outcomes) sessions.record(stamp, outcome)
     const index = from + entries.length - 1
     return {
       index,
       writes: state.current.writes([...applied.writes, ...sessions.writes(), ...markerWrites(entries)]),
-      outcomes: [...outcomes, ...repeated],
+      outcomes: [...outcomes, ...duplicates],
       skipped: applied.skipped ?? [],
       committed: applied.committed
     }
   }
 
-  #admit(entries: readonly Entry[]): { fresh: Fresh[]; repeated: { stamp: Stamp; outcome: Outcome }[] } {
-    const fresh: Fresh[] = []
-    const repeated: { stamp: Stamp; outcome: Outcome }[] = []
+  #admit(entries: readonly Entry[]): { fresh: NewOperation[]; duplicates: { stamp: Stamp; outcome: Outcome }[] } {
+    const fresh: NewOperation[] = []
+    const duplicates: { stamp: Stamp; outcome: Outcome }[] = []
     for (const entry of entries) {
       if (entry.type !== 'normal') continue
       const { stamp, operation } = unstamp(entry.data)
       const admission = this.#parts.sessions.admit(stamp, entry.index)
       if (admission === 'new') fresh.push({ stamp, operation: { index: entry.index, data: operation } })
-      // If the first one is still running, its outcome also answers the repeated one.
-      else if (admission !== 'running' && admission !== null) repeated.push({ stamp, outcome: admission })
+      // If the original has no outcome yet, it is in this step, and its outcome also answers the duplicate.
+      else if (admission !== 'running' && admission !== null) duplicates.push({ stamp, outcome: admission })
     }
-    return { fresh, repeated }
+    return { fresh, duplicates }
   }
 
-  async #apply(fresh: readonly Fresh[]): Promise<{ applied: Applied; outcomes: { stamp: Stamp; outcome: Outcome }[] }> {
+  async #apply(fresh: readonly NewOperation[]): Promise<{ applied: Applied; outcomes: { stamp: Stamp; outcome: Outcome }[] }> {
     // Older versions used empty operations as read barriers. They change nothing.
     const real = fresh.filter(({ operation }) => operation.data.length > 0).map(({ operation }) => operation)
     const applied = real.length === 0 ? nothingApplied : await this.#parts.machine.apply(real)
@@ -109,7 +109,7 @@ export class Applier {
     }
     if (recent.length > 0) return recent
     const stored = await storage.read(from, to, bytesMax)
-    // The write under way may be replacing entries that are still on disk. The terms in the core tell which ones.
+    // The write in progress may be replacing entries that are still on disk. The terms in the core show which ones.
     const replaced = stored.findIndex(({ index, term }) => raft.termAt(index) !== term)
     if (replaced === 0) throw new Error(`entry ${from} on disk is not the one that was agreed`)
     return replaced === -1 ? stored : stored.slice(0, replaced)
@@ -145,7 +145,7 @@ export class CatchUp {
    * @param lastIndex of the log now; lower than `tail` if a leader has replaced the end
    * @returns true once: when this peer has just caught up
    */
-  look(applied: number, lastIndex: () => number): boolean {
+  check(applied: number, lastIndex: () => number): boolean {
     if (this.#isDone || applied < Math.min(this.#tail, lastIndex())) return false
     this.#isDone = true
     this.#done.resolve()

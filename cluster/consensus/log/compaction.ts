@@ -1,7 +1,7 @@
 /**
  * Decides how much of the log is kept, and removes the rest. Applied entries are in the state, so only peers that are a little behind
- * need them. The log is cut if it is too long, too large or too old. Its rows are removed later in small pieces, so that no commit waits
- * for them.
+ * need them. The log is truncated if it is too long, too large or too old. Its rows are deleted later in small batches, so that no commit
+ * waits for them.
  */
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
@@ -24,26 +24,26 @@ export interface CompactionParts {
 }
 
 /** Length and size of the log at some time. */
-interface Mark {
+interface Sample {
   readonly index: number
   readonly bytes: number
   readonly atMs: number
 }
 
-const marksMax = 128
-/** Share by which a limit may be passed, because many small cuts are more work than a few large ones. */
+const samplesMax = 128
+/** Fraction by which a limit may be exceeded, because many small truncations are more work than a few large ones. */
 const slack = 0.1
-/** Rows removed at once, and the pause after them. */
-const pieceRows = 500
+/** Rows deleted in one batch, and the pause after it. */
+const batchRows = 500
 const pauseMs = 5
 
 export class Compaction {
   readonly #parts: CompactionParts
   readonly #limits: LogLimits
-  #marks: Mark[] = []
-  /** Rows up to this index are removed. */
-  #forgotten = 0
-  #isForgetting = false
+  #samples: Sample[] = []
+  /** Rows up to this index are deleted. */
+  #deletedUpTo = 0
+  #isDeleting = false
 
   constructor(parts: CompactionParts, limits: LogLimits) {
     this.#parts = parts
@@ -52,55 +52,57 @@ export class Compaction {
 
   /** Also removes rows that a crash left behind. */
   async load(): Promise<void> {
-    this.#forgotten = (await this.#parts.storage.firstRow()) - 1
-    this.#mark()
-    this.forget()
+    this.#deletedUpTo = (await this.#parts.storage.firstRow()) - 1
+    this.#sample()
+    this.deleteTruncated()
   }
 
-  /** Index up to which the log should be cut; 0 if it should not. */
+  /** Index up to which the log should be truncated; 0 if it should not. */
   target(): number {
     const { lastIndex, truncated, writtenBytes } = this.#parts.storage
     const { entriesMax, bytesMax, ageMsMax } = this.#limits
-    this.#mark()
-    const isPassed = (value: number, limit: number) => value > limit * (1 + slack)
-    const byEntries = isPassed(lastIndex - truncated.index, entriesMax) ? lastIndex - entriesMax : 0
-    const behind = this.#marks.findLast(({ index }) => index <= truncated.index)?.bytes ?? 0
-    const byBytes = isPassed(writtenBytes - behind, bytesMax)
-      ? (this.#marks.find(({ bytes }) => writtenBytes - bytes <= bytesMax)?.index ?? 0)
+    this.#sample()
+    const isExceeded = (value: number, limit: number) => value > limit * (1 + slack)
+    const byEntries = isExceeded(lastIndex - truncated.index, entriesMax) ? lastIndex - entriesMax : 0
+    const truncatedBytes = this.#samples.findLast(({ index }) => index <= truncated.index)?.bytes ?? 0
+    const byBytes = isExceeded(writtenBytes - truncatedBytes, bytesMax)
+      ? (this.#samples.find(({ bytes }) => writtenBytes - bytes <= bytesMax)?.index ?? 0)
       : 0
-    const ageOf = ({ atMs }: Mark) => this.#parts.clock.monotonicMs() - atMs
-    const oldest = this.#marks.find(({ index }) => index > truncated.index)
-    const byAge = oldest && isPassed(ageOf(oldest), ageMsMax) ? (this.#marks.findLast(mark => ageOf(mark) >= ageMsMax)?.index ?? 0) : 0
+    const ageOf = ({ atMs }: Sample) => this.#parts.clock.monotonicMs() - atMs
+    const oldest = this.#samples.find(({ index }) => index > truncated.index)
+    const byAge =
+      oldest && isExceeded(ageOf(oldest), ageMsMax) ? (this.#samples.findLast(sample => ageOf(sample) >= ageMsMax)?.index ?? 0) : 0
     return Math.max(byEntries, byBytes, byAge)
   }
 
-  /** Removes the rows of entries that are cut off, in the background. */
-  forget(): void {
+  /** Deletes the rows of truncated entries in the background. */
+  deleteTruncated(): void {
     const { storage, store, clock, tasks, onFatal } = this.#parts
-    if (this.#isForgetting || this.#forgotten >= storage.truncated.index) return
-    this.#isForgetting = true
+    if (this.#isDeleting || this.#deletedUpTo >= storage.truncated.index) return
+    this.#isDeleting = true
     tasks.run('compaction', async stop => {
       try {
-        while (!stop.aborted && this.#forgotten < storage.truncated.index) {
-          const to = Math.min(this.#forgotten + pieceRows, storage.truncated.index)
-          await store.write(storage.entryDeletions(this.#forgotten + 1, to), { sync: false, canWait: true })
-          this.#forgotten = to
+        while (!stop.aborted && this.#deletedUpTo < storage.truncated.index) {
+          const to = Math.min(this.#deletedUpTo + batchRows, storage.truncated.index)
+          await store.write(storage.entryDeletions(this.#deletedUpTo + 1, to), { sync: false, canWait: true })
+          this.#deletedUpTo = to
           await clock.sleep(pauseMs, { signal: stop })
         }
       } catch (error) {
         if (!stop.aborted) onFatal(error)
       } finally {
-        this.#isForgetting = false
+        this.#isDeleting = false
       }
     })
   }
 
-  #mark(): void {
+  #sample(): void {
     const { lastIndex, writtenBytes } = this.#parts.storage
-    const last = this.#marks.at(-1)
+    const last = this.#samples.at(-1)
     if (last !== undefined && last.index >= lastIndex) return
-    this.#marks.push({ index: lastIndex, bytes: writtenBytes, atMs: this.#parts.clock.monotonicMs() })
-    // Every second one of the older marks is enough.
-    if (this.#marks.length > marksMax) this.#marks = this.#marks.filter((_, place) => place % 2 === 0 || place > marksMax / 2)
+    this.#samples.push({ index: lastIndex, bytes: writtenBytes, atMs: this.#parts.clock.monotonicMs() })
+    // Every second one of the older samples is enough.
+    if (this.#samples.length > samplesMax)
+      this.#samples = this.#samples.filter((_, position) => position % 2 === 0 || position > samplesMax / 2)
   }
 }

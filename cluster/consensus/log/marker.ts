@@ -1,20 +1,21 @@
 /**
- * How far the state has come: two rows of the state itself, written in the batch that changes it. So every copy of the state, also a
- * snapshot for another peer, contains its last applied entry and the members as of that entry.
+ * The applied position of the state: two rows of the state itself, written in the batch that changes it. So every copy of the state, also
+ * a snapshot for another peer, contains its last applied entry and the members as of that entry.
  */
+
 import { z } from 'zod'
+import { uint } from '../../net/endpoint.ts'
 import type { Configuration, Entry, Snapshot } from '../../raft/types.ts'
 import { key } from '../../state/keys.ts'
 import type { Spaces } from '../../state/spaces.ts'
 import type { Rows, WriteOp } from '../../state/store.ts'
 import { seal, unseal } from '../bytes.ts'
-import { decodeConfiguration, encodeConfiguration } from '../codec.ts'
+import { configurationBytes, encodeConfiguration } from '../codec.ts'
 
 const appliedKey = key('p/applied')
 const configurationKey = key('p/configuration')
-const index = z.int().nonnegative()
-const position = z.tuple([index, index])
-const placed = z.tuple([index, z.custom<Uint8Array>(value => value instanceof Uint8Array)])
+const position = z.tuple([uint, uint])
+const indexed = z.tuple([uint, configurationBytes])
 
 /** The rows to write with the changes of `entries`. */
 export function markerWrites(entries: readonly Entry[]): WriteOp[] {
@@ -45,6 +46,6 @@ export async function readMarker(state: Rows): Promise<Snapshot> {
   const [applied, members] = await Promise.all([state.get(appliedKey), state.get(configurationKey)])
   if (members === undefined) throw new Error('the state does not say who the members are')
   const [index, term] = applied === undefined ? [0, 0] : position.parse(unseal(applied))
-  const [at, bytes] = placed.parse(unseal(members))
-  return { index, term, configuration: { index: at, configuration: decodeConfiguration(bytes) } }
+  const [at, configuration] = indexed.parse(unseal(members))
+  return { index, term, configuration: { index: at, configuration } }
 }

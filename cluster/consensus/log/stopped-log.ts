@@ -25,10 +25,7 @@ export interface StoppedLogParts {
 }
 
 export interface LogPosition {
-  /**
-   * Term and index of the last entry. The peer with the higher term, or with the higher index in the same term, has the more complete
-   * log.
-   */
+  /** The peer with the higher `lastTerm`, or with the higher `lastIndex` in the same term, has the more complete log. */
   readonly lastTerm: number
   readonly lastIndex: number
   readonly commit: number
@@ -92,7 +89,7 @@ export class StoppedLog {
       state: foundingState(parts.state, configuration)
     })
     const log = await StoppedLog.open(parts, self.id)
-    if (log === undefined) throw new Error('a folder that was founded belongs to nobody')
+    if (log === undefined) throw new Error('a folder that was just founded has no identity')
     return log
   }
 
@@ -152,7 +149,7 @@ export class StoppedLog {
    * Makes this peer the only member of a new cluster with the state of the old one. All entries of its log are committed by that; entries
    * that only other peers have are lost. From then on, peers of the old cluster are refused.
    *
-   * @param operation added behind the change of members, to say what was done
+   * @param operation appended after the membership change, to record the recovery
    * @throws ClusterError `refused` if this peer is no member
    */
   async recover({ clusterId, operation }: { readonly clusterId: string; readonly operation: Uint8Array }): Promise<void> {

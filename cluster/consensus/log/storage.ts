@@ -4,18 +4,20 @@
  *
  * The start reads one row for every change of term and of members, and the last entries, so its time does not grow with the log.
  */
+
 import { z } from 'zod'
 import { ClusterError } from '../../../src/errors.ts'
-import type { Configuration, Entry, Fetch, HardState, Ready, Restored, Snapshot } from '../../raft/types.ts'
+import { uint } from '../../net/endpoint.ts'
+import type { Configuration, Entry, Fetch, HardState, IndexedConfiguration, Position, Ready, Restored, Snapshot } from '../../raft/types.ts'
 import { key, numberKey, numberOf, prefixRange } from '../../state/keys.ts'
 import type { Rows, Store, WriteOp } from '../../state/store.ts'
 import { seal, unseal } from '../bytes.ts'
-import { decodeConfiguration, decodeEntry, encodeConfiguration, encodeEntry } from '../codec.ts'
+import { check, configurationBytes, decodeEntry, encodeConfiguration, encodeEntry } from '../codec.ts'
 import { damagedFolder, formatVersion, type Identity, identityWrite } from '../folder-identity.ts'
 import { readMarker } from './marker.ts'
 
 const log = 'l/'
-/** Prefix of the runs: the first index of each term. */
+/** Prefix of the runs, which are the first entries of each term. */
 const terms = 't/'
 const configurations = 'g/'
 const hardStateKey = key('m/hard-state')
@@ -24,10 +26,8 @@ const truncatedKey = key('m/truncated')
 const readyKey = key('m/ready')
 const presentKey = key('m/present')
 
-const index = z.int().nonnegative()
-const hardState = z.tuple([index, z.string().nullable(), index])
-const place = z.tuple([index, index])
-const bytes = z.custom<Uint8Array>(value => value instanceof Uint8Array)
+const hardState = z.tuple([uint, z.string().nullable(), uint])
+const position = z.tuple([uint, uint])
 
 /** Entries verified at the start, counted from the end. The others are verified when they are read. */
 const verifiedAtStart = 1_000
@@ -35,19 +35,14 @@ const verifiedAtStart = 1_000
 /** Entries read at most for one append to a follower. */
 const fetchedMax = 4_096
 
-interface Run {
-  readonly index: number
-  readonly term: number
-}
-
 export class LogStorage {
   readonly #store: Store
   #lastIndex = 0
   /** The runs on disk. */
-  #runs: Run[] = []
+  #runs: Position[] = []
   /** Indexes of the configurations in the log, without the founding one. */
   #changes: number[] = []
-  #truncated: Run = { index: 0, term: 0 }
+  #truncated: Position = { index: 0, term: 0 }
   #writtenBytes = 0
 
   constructor(store: Store) {
@@ -81,7 +76,7 @@ export class LogStorage {
     return this.#configuration(numberKey(configurations, 0))
   }
 
-  /** The members when this folder was made. @throws ClusterError `cannot_start` */
+  /** The members when this folder was created. @throws ClusterError `cannot_start` */
   async present(): Promise<Configuration> {
     return this.#configuration(presentKey)
   }
@@ -90,7 +85,7 @@ export class LogStorage {
     return orCannotStart(async () => {
       const value = await this.#store.get(row)
       check(value !== undefined, 'the members it began with are missing')
-      return decodeConfiguration(bytes.parse(unseal(value)))
+      return configurationBytes.parse(unseal(value))
     })
   }
 
@@ -106,7 +101,7 @@ export class LogStorage {
   /** @throws ClusterError `cannot_start` if the rows contradict each other */
   async load(state: Rows): Promise<Restored> {
     return orCannotStart(async () => {
-      const [index, term] = place.parse(await this.#sealed(truncatedKey, [0, 0]))
+      const [index, term] = position.parse(await this.#sealed(truncatedKey, [0, 0]))
       this.#truncated = { index, term }
       return this.#load(await readMarker(state))
     })
@@ -130,11 +125,11 @@ export class LogStorage {
     return { hardState: { term, vote, commit }, applied, truncated, lastIndex, terms: runs, configurations: found }
   }
 
-  async #loadRuns(): Promise<Run[]> {
-    const runs: Run[] = []
+  async #loadRuns(): Promise<Position[]> {
+    const runs: Position[] = []
     let known = this.#truncated.term
     for await (const [row, value] of this.#store.rows(prefixRange(terms))) {
-      const run = { index: numberOf(terms, row), term: index.parse(unseal(value)) }
+      const run = { index: numberOf(terms, row), term: uint.parse(unseal(value)) }
       // The first run may continue the term of the removed entries.
       check(run.term > known || (runs.length === 0 && run.term === known), `the term falls at entry ${run.index}`)
       known = run.term
@@ -143,10 +138,10 @@ export class LogStorage {
     return runs
   }
 
-  async #loadConfigurations(): Promise<{ index: number; configuration: Configuration }[]> {
-    const found: { index: number; configuration: Configuration }[] = []
+  async #loadConfigurations(): Promise<IndexedConfiguration[]> {
+    const found: IndexedConfiguration[] = []
     for await (const [row, value] of this.#store.rows(prefixRange(configurations))) {
-      found.push({ index: numberOf(configurations, row), configuration: decodeConfiguration(bytes.parse(unseal(value))) })
+      found.push({ index: numberOf(configurations, row), configuration: configurationBytes.parse(unseal(value)) })
     }
     check(found[0]?.index === 0, 'the members it began with are missing')
     this.#changes = found.slice(1).map(({ index }) => index)
@@ -155,7 +150,7 @@ export class LogStorage {
   }
 
   /** Checks the first entry and the last ones. @returns the index of the last entry */
-  async #verifyEntries(runs: readonly Run[], configured: ReadonlySet<number>): Promise<number> {
+  async #verifyEntries(runs: readonly Position[], configured: ReadonlySet<number>): Promise<number> {
     const range = { ...prefixRange(log), gte: numberKey(log, this.#truncated.index + 1) }
     let first = 0
     for await (const [row] of this.#store.rows(range, { limit: 1 })) first = numberOf(log, row)
@@ -176,7 +171,7 @@ export class LogStorage {
     return last || this.#truncated.index
   }
 
-  /** The rows for what the core wants kept. Write them before the next call. */
+  /** The rows for the core's new entries and hard state. Write them before the next call. */
   writesFor({ entries, hardState }: Pick<Ready, 'entries' | 'hardState'>): WriteOp[] {
     const writes: WriteOp[] = []
     const first = entries[0]
@@ -186,9 +181,7 @@ export class LogStorage {
       this.#writtenBytes += value.length
       writes.push({ type: 'put', key: numberKey(log, entry.index), value })
       if (entry.term !== this.#runs.at(-1)?.term) this.#begin({ index: entry.index, term: entry.term }, writes)
-      if (entry.type === 'configuration') {
-        this.#configure(entry.index, entry.configuration, writes)
-      }
+      if (entry.type === 'configuration') this.#configure(entry.index, entry.configuration, writes)
       this.#lastIndex = entry.index
     }
     if (hardState !== null) writes.push({ type: 'put', key: hardStateKey, value: sealHardState(hardState) })
@@ -205,7 +198,7 @@ export class LogStorage {
     this.#lastIndex = from - 1
   }
 
-  #begin(run: Run, writes: WriteOp[]): void {
+  #begin(run: Position, writes: WriteOp[]): void {
     this.#runs.push(run)
     writes.push({ type: 'put', key: numberKey(terms, run.index), value: seal(run.term) })
   }
@@ -225,12 +218,12 @@ export class LogStorage {
   }
 
   /** The last entry that was removed by compaction. */
-  get truncated(): Run {
+  get truncated(): Position {
     return this.#truncated
   }
 
-  /** The writes that cut the log behind `last`. The rows of the entries themselves are ignored then, and {@link entryDeletions} removes them later. */
-  truncationWrites(last: Run): WriteOp[] {
+  /** The writes that truncate the log up to `last`. The entry rows are ignored from then on; {@link entryDeletions} removes them later. */
+  truncationWrites(last: Position): WriteOp[] {
     const writes: WriteOp[] = [{ type: 'put', key: truncatedKey, value: seal([last.index, last.term]) }]
     const term = this.#runs.findLast(({ index }) => index <= last.index + 1)?.term
     const kept = this.#runs.filter(({ index }) => index > last.index + 1)
@@ -248,24 +241,24 @@ export class LogStorage {
     this.#changes = this.#changes.filter(index => index >= before)
   }
 
-  /** Index of the first entry that has a row, even if it is cut off; one behind the last entry if there is none. */
+  /** Index of the first entry that has a row, even if it is truncated; the last index plus one if there is none. */
   async firstRow(): Promise<number> {
     for await (const [row] of this.#store.rows(prefixRange(log), { limit: 1 })) return numberOf(log, row)
     return this.#lastIndex + 1
   }
 
-  /** Deletions for the rows of entries that are cut off, from `from` to `to`. */
+  /** Deletions for the rows of truncated entries, `from` and `to` included. */
   entryDeletions(from: number, to: number): WriteOp[] {
-    return range(from, to).map(index => ({ type: 'delete', key: numberKey(log, index) }))
+    return Array.from({ length: to - from + 1 }, (_, offset) => ({ type: 'delete', key: numberKey(log, from + offset) }))
   }
 
   /**
-   * The writes that continue the log behind `snapshot`, whose rows are written in the same batch.
+   * The writes that continue the log after `snapshot`, whose rows are written in the same batch.
    *
-   * @param options.lastIndex last entry of the log in the core. If it is behind the snapshot, the later entries on disk stay
+   * @param options.lastIndex last entry of the log in the core. If it is after the snapshot, the later entries on disk stay
    */
   snapshotWrites(
-    { index, term, configuration: placed }: Snapshot,
+    { index, term, configuration: indexed }: Snapshot,
     { lastIndex, hardState }: { readonly lastIndex: number; readonly hardState: HardState }
   ): WriteOp[] {
     const writes: WriteOp[] = []
@@ -277,9 +270,9 @@ export class LogStorage {
       if (change <= index) writes.push({ type: 'delete', key: numberKey(configurations, change) })
       return change > index
     })
-    if (placed.index > 0) {
+    if (indexed.index > 0) {
       const later = this.#changes.splice(0)
-      this.#configure(placed.index, placed.configuration, writes)
+      this.#configure(indexed.index, indexed.configuration, writes)
       this.#changes.push(...later)
     }
     writes.push(...this.truncationWrites({ index, term }))
@@ -332,14 +325,6 @@ export async function orCannotStart<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-function range(from: number, to: number): readonly number[] {
-  return Array.from({ length: Math.max(0, to - from + 1) }, (_, place) => from + place)
-}
-
 function sealHardState({ term, vote, commit }: HardState): Uint8Array {
   return seal([term, vote, commit])
-}
-
-function check(holds: boolean, problem: string): asserts holds {
-  if (!holds) throw new Error(problem)
 }

@@ -1,21 +1,19 @@
 /** Upgrades folders from before format 3. They stored the applied index beside the state, and kept the whole log, which tells the rest. */
-import { z } from 'zod'
+import { uint } from '../../net/endpoint.ts'
 import { key, numberKey, numberOf } from '../../state/keys.ts'
 import type { Rows, WriteOp } from '../../state/store.ts'
 import { unseal } from '../bytes.ts'
-import { decodeConfiguration } from '../codec.ts'
+import { configurationBytes } from '../codec.ts'
 import { appliedWrite, configurationWrite } from './marker.ts'
 import { orCannotStart } from './storage.ts'
 
 const appliedKey = key('m/applied')
-const whole = z.int().nonnegative()
-const bytes = z.custom<Uint8Array>(value => value instanceof Uint8Array)
 
 /** Index of the last applied entry. @throws ClusterError `cannot_start` */
 export function appliedBefore(store: Rows): Promise<number> {
   return orCannotStart(async () => {
     const value = await store.get(appliedKey)
-    return value === undefined ? 0 : whole.parse(unseal(value))
+    return value === undefined ? 0 : uint.parse(unseal(value))
   })
 }
 
@@ -24,11 +22,11 @@ export function markersBefore(store: Rows): Promise<WriteOp[]> {
   return orCannotStart(async () => {
     const applied = await appliedBefore(store)
     const run = await lastUpTo(store, 't/', applied)
-    const placed = await lastUpTo(store, 'g/', applied)
-    if (placed === undefined) throw new Error('the members it began with are missing')
+    const indexed = await lastUpTo(store, 'g/', applied)
+    if (indexed === undefined) throw new Error('the members it began with are missing')
     return [
-      appliedWrite({ index: applied, term: run === undefined ? 0 : whole.parse(run.value) }),
-      configurationWrite(placed.index, decodeConfiguration(bytes.parse(placed.value)))
+      appliedWrite({ index: applied, term: run === undefined ? 0 : uint.parse(run.value) }),
+      configurationWrite(indexed.index, configurationBytes.parse(indexed.value))
     ]
   })
 }

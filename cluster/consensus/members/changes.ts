@@ -1,32 +1,27 @@
 /**
- * Changes of members: joining, renewing name and addresses, getting a vote, removal. Any member takes the request. The leader carries it
- * out, one after the other, and the other members pass it on to the leader.
+ * Membership changes: joining, updating name and addresses, promotion to voter, removal. Any member accepts a request and forwards it to
+ * the leader, which carries them out one at a time.
  */
 
+import { z } from 'zod'
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
+import { parseMultiaddr, parsePeerId } from '../../../src/text/codec.ts'
 import type { PeerId } from '../../../src/types.ts'
+import { bytes, converted, type Decoded, type Endpoint, empty, endpoint, tuple, uint } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
+import { hasMember, hasVoter } from '../../raft/membership.ts'
 import type { Configuration, FollowerProgress } from '../../raft/types.ts'
+import { configurationBytes } from '../codec.ts'
 import type { Driver } from '../driver.ts'
 import type { LogStorage } from '../log/storage.ts'
-import {
-  decodeRequest,
-  encodeRequest,
-  encodeWelcome,
-  type MemberRequest,
-  type Newcomer,
-  withNewcomer,
-  withoutMember,
-  withVoter
-} from './member-codec.ts'
-import { Reach } from './reach.ts'
+import { type Newcomer, withNewcomer, withoutMember, withVoter } from './member-codec.ts'
 import { removedError } from './view.ts'
 
 /** Decides which peers may become members, by what the cluster has agreed. */
 export interface Admissions {
-  /** Uses up the invitation of `peer`. @throws ClusterError `cannot_start` with the reason if it does not admit this peer */
+  /** Redeems the invitation of `peer`. @throws ClusterError `cannot_start` with the reason if it does not admit this peer */
   admit(peer: PeerId, token: Uint8Array, options: Abortable): Promise<void>
   /** The reason why `peer` may not become a member, in a sentence; `undefined` if it may. */
   objection(peer: PeerId, options: { readonly isInvited: boolean }): string | undefined
@@ -42,38 +37,56 @@ export interface MemberChangesParts {
   readonly admissions?: Admissions | undefined
 }
 
-/** Peers with an empty folder call `join` and `admit`; members call the others. */
-export const methods = {
-  join: 'consensus/join',
-  /** Joins with the token of an invitation. Earlier versions do not know this method, and have no invitations. */
-  admit: 'consensus/admit',
-  renew: 'consensus/renew',
-  promote: 'consensus/promote',
-  remove: 'consensus/remove'
-} as const
-type Method = (typeof methods)[keyof typeof methods]
-const forNewcomers: readonly Method[] = [methods.join, methods.admit]
+/** A membership request on its way to the leader. */
+interface MemberRequest {
+  /** How often it was forwarded so far. */
+  readonly hops: number
+  readonly member: Newcomer
+  /** Token of the invitation, if the peer has one. */
+  readonly token?: Uint8Array | undefined
+}
 
-/** Entries that a learner may lack when it gets its vote. It gets them while the vote is being agreed. */
-const promotionLag = 256
-/** Timeout of one request, at the peer that makes it. */
+const fields = [uint, z.string(), z.string().max(256), z.array(z.string().max(512)).max(64)] as const
+const request = converted(z.union([z.tuple(fields), z.tuple([...fields, bytes])]), {
+  decode: ([hops, id, name, addresses, token]): MemberRequest => ({
+    hops,
+    member: { id: parsePeerId(id), name, addresses: addresses.map(parseMultiaddr) },
+    token
+  }),
+  encode: ({ hops, member: { id, name, addresses }, token }) =>
+    token === undefined ? ([hops, id, name, addresses] as const) : ([hops, id, name, addresses, token] as const)
+})
+
+/** The response to a newcomer: the configuration that the log begins with, and the present one, whose members it dials. */
+const welcome = tuple({ clusterId: z.string(), founding: configurationBytes, present: configurationBytes })
+export type Welcome = Decoded<typeof welcome>
+
+/** Timeout of one request, including its retries. */
 export const changeMs = 15_000
+
+/** A peer with an empty folder calls `join`, or `admit` if it has an invitation. */
+export const join = endpoint('consensus/join', { request, response: welcome, timeoutMs: changeMs, isOpen: true })
+export const admit = endpoint('consensus/admit', { request, response: welcome, timeoutMs: changeMs, isOpen: true })
+const renew = endpoint('consensus/renew', { request, response: empty, timeoutMs: null })
+const promote = endpoint('consensus/promote', { request, response: empty, timeoutMs: null })
+const remove = endpoint('consensus/remove', { request, response: empty, timeoutMs: null })
+type Change = Endpoint<MemberRequest, Welcome | null>
+
+/** Entries that a learner may lag behind when it is promoted. It gets them while the promotion is being committed. */
+const promotionLag = 256
 const retryMs = 250
-/**
- * A newcomer's request fails if there is no leader for this time, which is longer than an election. The peer may be cut off from the
- * others, and the newcomer can ask one of those.
- */
+/** A join fails after this time without a leader, which is longer than an election. The newcomer can then ask a better connected peer. */
 const leaderlessMs = 2_000
-/** Pause before a change is tried again that had to wait for another one. */
+/** Pause before a change that had to wait for another one is retried. */
 const pendingMs = 20
 /** Timeout for transferring leadership away from a leader that is to be removed. */
 const transferMs = 2_000
-/** Times that a request may be passed on in search of the leader. */
+/** Times that a request may be forwarded in search of the leader. */
 const hopsMax = 3
 
 export class MemberChanges {
   readonly #parts: MemberChangesParts
-  /** Ends with the latest change: this leader makes one after the other. */
+  /** Resolves with the latest change, so that the leader makes one at a time. */
   #changes: Promise<unknown> = Promise.resolve()
   /** When this peer last transferred leadership because it is to be removed, on the monotonic clock. */
   #transferredMs = Number.NEGATIVE_INFINITY
@@ -83,78 +96,72 @@ export class MemberChanges {
   }
 
   serve(): void {
-    const { rpc } = this.#parts
-    for (const method of Object.values(methods)) {
-      rpc.handle(
-        method,
-        (from, payload, { signal }) => {
-          const request = decodeRequest(payload)
-          this.#requireHonest(from, request)
-          return this.#atLeader(method, request, deadline(changeMs, signal))
-        },
-        { open: forNewcomers.includes(method) }
-      )
+    for (const change of [join, admit, renew, promote, remove] as Change[]) {
+      change.serve(this.#parts.rpc, (request, { from, signal }) => {
+        this.#requireAuthorized(from, request)
+        return this.#atLeader(change, request, deadline(changeMs, signal))
+      })
     }
   }
 
-  /** Adds a learner, or renews its name and addresses. @throws ClusterError `no_leader` */
+  /** Adds a learner, or updates its name and addresses. @throws ClusterError `no_leader` */
   async renew(member: Newcomer, { signal }: Abortable): Promise<void> {
-    await this.#atLeader(methods.renew, { hops: 0, member }, deadline(changeMs, signal), signal)
+    await this.#atLeader(renew, { hops: 0, member }, deadline(changeMs, signal), signal)
   }
 
-  /** Gives a learner its vote. @throws ClusterError `refused` if it is far behind, `no_leader` */
+  /** Promotes a learner to voter. @throws ClusterError `refused` if it is far behind, `no_leader` */
   async promote(member: Newcomer, { signal }: Abortable): Promise<void> {
-    await this.#atLeader(methods.promote, { hops: 0, member }, deadline(changeMs, signal), signal)
+    await this.#atLeader(promote, { hops: 0, member }, deadline(changeMs, signal), signal)
   }
 
   /** Removes a member. @throws ClusterError `refused` for the last voter, `no_leader` */
   async remove(id: PeerId, { signal }: Abortable): Promise<void> {
     const member = { id, name: '', addresses: [] }
-    await this.#atLeader(methods.remove, { hops: 0, member }, deadline(changeMs, signal), signal)
+    await this.#atLeader(remove, { hops: 0, member }, deadline(changeMs, signal), signal)
   }
 
-  /** A peer that is no member may ask only for itself. A member may pass on requests of others. */
-  #requireHonest(from: PeerId, { member }: MemberRequest): void {
+  /** A peer that is not a member may ask only for itself. A member may forward the requests of others. */
+  #requireAuthorized(from: PeerId, { member }: MemberRequest): void {
     if (from === member.id || this.#parts.driver.status().members.some(({ id }) => id === from)) return
     throw new ClusterError({ code: 'not_a_member' }, `peer ${from} is no member and cannot ask for ${member.id}`)
   }
 
-  /** Carries out the request if this peer leads, else passes it on. Repeats that until it is done, or the time is over. */
-  async #atLeader(method: Method, request: MemberRequest, signal: AbortSignal, asked?: AbortSignal): Promise<Uint8Array> {
-    const { driver, rpc, clock } = this.#parts
-    let ledMs = clock.monotonicMs()
+  /** Carries out the request if this peer leads, else forwards it. Retries until it is done or `changeMs` is over. */
+  async #atLeader(change: Change, request: MemberRequest, signal: AbortSignal, callerSignal?: AbortSignal): Promise<Welcome | null> {
+    const { driver, clock } = this.#parts
+    let lastLeaderMs = clock.monotonicMs()
     try {
       for (;;) {
         signal.throwIfAborted()
-        const answer = await this.#attempt(method, request, signal)
+        const answer = await this.#attempt(change, request, signal)
         if (answer !== undefined) return answer
-        if (driver.status().leader !== null) ledMs = clock.monotonicMs()
-        else if (forNewcomers.includes(method) && clock.monotonicMs() - ledMs > leaderlessMs)
-          throw new Reach(rpc, () => driver.status().members).noLeader()
+        if (driver.status().leader !== null) lastLeaderMs = clock.monotonicMs()
+        else if ((change === join || change === admit) && clock.monotonicMs() - lastLeaderMs > leaderlessMs)
+          throw driver.members.reach.noLeader()
         await clock.sleep(retryMs, { signal })
       }
     } catch (error) {
       if (!signal.aborted || error instanceof ClusterError) throw error
-      asked?.throwIfAborted()
+      callerSignal?.throwIfAborted()
       throw noLeader('no leader stayed for long enough to change the members')
     }
   }
 
-  /** @returns `undefined` if it has to be tried again */
-  async #attempt(method: Method, request: MemberRequest, signal: AbortSignal): Promise<Uint8Array | undefined> {
+  /** @returns `undefined` if it has to be retried */
+  async #attempt(change: Change, request: MemberRequest, signal: AbortSignal): Promise<Welcome | null | undefined> {
     const { driver, rpc } = this.#parts
     const { leader, removedAt } = driver.status()
     if (removedAt !== null) {
-      // This peer asked for its own removal, and the answer got lost, because the others end their links to a removed peer.
-      if (method === methods.remove && request.member.id === rpc.self) return new Uint8Array()
+      // This peer asked for its own removal, and the answer was lost, because the others close their links to a removed peer.
+      if (change === remove && request.member.id === rpc.self) return null
       // The caller should ask another peer at once.
       throw removedError(removedAt)
     }
     try {
-      if (leader === rpc.self) return await this.#do(method, request, signal)
+      if (leader === rpc.self) return await this.#execute(change, request, signal)
       const { hops } = request
       if (leader === null || hops >= hopsMax) return undefined
-      return await rpc.call(leader, method, encodeRequest({ ...request, hops: hops + 1 }), { signal })
+      return await change.call(rpc, leader, { ...request, hops: hops + 1 }, { signal })
     } catch (error) {
       // The leader may have changed or stopped during the call, or may be starting. Every request can be repeated.
       const isTemporary = (['no_leader', 'peer_unreachable', 'not_a_member', 'not_ready'] as const).some(code => isFault(error, code))
@@ -163,35 +170,35 @@ export class MemberChanges {
     }
   }
 
-  async #do(method: Method, { member, token }: MemberRequest, signal: AbortSignal): Promise<Uint8Array> {
+  async #execute(change: Change, { member, token }: MemberRequest, signal: AbortSignal): Promise<Welcome | null> {
     const { driver, storage, clusterId } = this.#parts
-    switch (method) {
-      case methods.join:
-      case methods.admit:
+    switch (change) {
+      case join:
+      case admit:
         await this.#join(member, token, signal)
-        return encodeWelcome({ clusterId: clusterId(), founding: await storage.founding(), present: driver.core.configuration })
-      case methods.renew:
+        return { clusterId: clusterId(), founding: await storage.founding(), present: driver.core.configuration }
+      case renew:
         await this.#change(present => {
           this.#requireAdmitted(present, member.id, { isInvited: false })
           return withNewcomer(present, member)
         }, signal)
-        return new Uint8Array()
-      case methods.promote:
+        return null
+      case promote:
         await this.#change(present => {
           this.#requireCaughtUp(member.id)
           return withVoter(present, member.id)
         }, signal)
-        return new Uint8Array()
-      case methods.remove:
+        return null
+      default:
         await this.#remove(member.id, signal)
-        return new Uint8Array()
+        return null
     }
   }
 
   async #join(member: Newcomer, token: Uint8Array | undefined, signal: AbortSignal): Promise<void> {
     const { driver, admissions } = this.#parts
     // If the peer is a member already, it used its invitation before, and the answer got lost.
-    const isInvited = token !== undefined && !includes(driver.core.configuration, member.id)
+    const isInvited = token !== undefined && !hasMember(driver.core.configuration, member.id)
     this.#requireNew(driver.core.configuration, member.id)
     if (isInvited) await admissions?.admit(member.id, token, { signal })
     // The decision has to see every removal that was acknowledged before this request, by whichever peer.
@@ -213,7 +220,8 @@ export class MemberChanges {
     const nowMs = clock.monotonicMs()
     if (id === rpc.self && nowMs - this.#transferredMs > changeMs) {
       this.#transferredMs = nowMs
-      if (await driver.transferLeadership(deadline(transferMs, signal))) throw noLeader('the leader handed over, for it is to be removed')
+      if (await driver.transferLeadership(deadline(transferMs, signal)))
+        throw noLeader('the leader handed over, because it is being removed')
     }
     await this.#change(present => withoutMember(present, id), signal)
   }
@@ -222,15 +230,14 @@ export class MemberChanges {
    * Refuses a peer that is a member already but comes with an empty folder. It may have lost entries that it acknowledged, and with its
    * old name it could help to elect a leader without them (Raft thesis, 11.7.2).
    */
-  #requireNew({ members }: Configuration, id: PeerId): void {
-    const isVoter = members.some(member => member.id === id && member.isVoter)
-    if (!isVoter && (this.#progress(id)?.match ?? 0) === 0) return
-    const way = 'restore its data folder, or give it a new identity and let it join as a new peer'
-    throw new ClusterError({ code: 'cannot_start' }, `peer ${id} is a member already, but comes with an empty data folder: ${way}`)
+  #requireNew(present: Configuration, id: PeerId): void {
+    if (!hasVoter(present, id) && (this.#progress(id)?.match ?? 0) === 0) return
+    const advice = 'restore its data folder, or give it a new identity and let it join as a new peer'
+    throw new ClusterError({ code: 'cannot_start' }, `peer ${id} is a member already, but comes with an empty data folder: ${advice}`)
   }
 
   #requireAdmitted(present: Configuration, id: PeerId, options: { readonly isInvited: boolean }): void {
-    const objection = includes(present, id) ? undefined : this.#parts.admissions?.objection(id, options)
+    const objection = hasMember(present, id) ? undefined : this.#parts.admissions?.objection(id, options)
     if (objection !== undefined) throw new ClusterError({ code: 'cannot_start' }, objection)
   }
 
@@ -245,14 +252,13 @@ export class MemberChanges {
     return this.#parts.driver.core.followers.find(follower => follower.id === id)
   }
 
-  /** Appends one configuration after the other. If another change is under way, it waits and tries again. */
+  /** Appends one configuration at a time. If another change is pending, it waits and retries. */
   #change(next: (present: Configuration) => Configuration | undefined, signal: AbortSignal): Promise<void> {
     const change = this.#changes.then(async () => {
       for (;;) {
         signal.throwIfAborted()
         const { driver, clock } = this.#parts
-        // The note that keeps a removed peer out comes before its removal in the log. So once the latest configuration is applied, the note
-        // is too.
+        // The entry that bans a removed peer precedes its removal in the log. So once the latest configuration is applied, the ban is too.
         if (driver.isBehindMembers) {
           await clock.sleep(pendingMs, { signal })
           continue
@@ -268,10 +274,6 @@ export class MemberChanges {
     this.#changes = change.catch(() => {})
     return change
   }
-}
-
-function includes({ members }: Configuration, id: PeerId): boolean {
-  return members.some(member => member.id === id)
 }
 
 function noLeader(message: string): ClusterError {

@@ -1,6 +1,6 @@
 /**
  * This peer's own membership. A newcomer begins as a learner: it gets the log and has no vote, so adding it never lowers availability.
- * Once it has caught up, it asks for its vote until it has one. It also tells the others a new name or address.
+ * Once it has caught up, it requests its promotion until it is a voter. It also publishes a changed name or address.
  */
 
 import { messageOf } from '../../../src/errors.ts'
@@ -26,7 +26,7 @@ export interface OwnMembershipParts {
   readonly onReady: () => void
 }
 
-/** Pause between two checks, until the membership is settled. */
+/** Pause between two checks, until this peer is a voter with its current name and addresses. */
 const checkMs = 250
 
 export class OwnMembership {
@@ -35,7 +35,7 @@ export class OwnMembership {
   readonly #self: Newcomer
   #isReady = false
   readonly #ready = Promise.withResolvers<void>()
-  #isSettling = false
+  #isRunning = false
 
   constructor(parts: OwnMembershipParts, self: Newcomer) {
     this.#parts = parts
@@ -57,34 +57,34 @@ export class OwnMembership {
     return this.#ready.promise
   }
 
-  /** Gets the vote, and makes name and addresses known, in the background. Also for a peer that was removed and is added again. */
-  settle(): void {
-    if (this.#isSettling) return
-    this.#isSettling = true
+  /** Gets this peer promoted and its name and addresses published, in the background. Also for a peer that was removed and added again. */
+  ensureVoter(): void {
+    if (this.#isRunning) return
+    this.#isRunning = true
     this.#parts.tasks.run('membership', async stop => {
       try {
-        await this.#untilSettled(stop)
+        await this.#retryUntilVoter(stop)
       } finally {
-        this.#isSettling = false
+        this.#isRunning = false
       }
       // The vote may have been lost just after the last check.
-      if (!stop.aborted && this.#parts.driver.status().role === 'learner') this.settle()
+      if (!stop.aborted && this.#parts.driver.status().role === 'learner') this.ensureVoter()
     })
   }
 
-  async #untilSettled(stop: AbortSignal): Promise<void> {
+  async #retryUntilVoter(stop: AbortSignal): Promise<void> {
     while (!stop.aborted) {
       try {
         await this.#parts.clock.sleep(checkMs, { signal: stop })
-        if (await this.#isSettled(stop)) return
+        if (await this.#tryToBecomeVoter(stop)) return
       } catch (error) {
         if (stop.aborted) return
-        this.#parts.log.debug({ reason: messageOf(error) }, 'membership not settled yet')
+        this.#parts.log.debug({ reason: messageOf(error) }, 'not a voter yet')
       }
     }
   }
 
-  async #isSettled(stop: AbortSignal): Promise<boolean> {
+  async #tryToBecomeVoter(stop: AbortSignal): Promise<boolean> {
     const self = this.#self
     const { leader, members } = this.#parts.driver.status()
     const present = members.find(({ id }) => id === self.id)
@@ -93,7 +93,7 @@ export class OwnMembership {
       await this.#parts.changes.renew(self, { signal: stop })
     }
     if (!this.#isReady) await this.#becomeReady(stop)
-    // Only after catching up: while a peer that was a member before reads the log, it finds its old vote there.
+    // Only after catching up: a former member that replays the log would find its old vote there.
     if (this.#hasVote) return true
     await this.#parts.changes.promote(self, { signal: stop })
     return this.#hasVote
@@ -103,10 +103,7 @@ export class OwnMembership {
     return this.#parts.driver.status().members.some(({ id, isVoter }) => id === this.#self.id && isVoter)
   }
 
-  /**
-   * Marks this peer as ready. The read barrier first waits until everything committed before is applied, so that no read finds an empty
-   * state.
-   */
+  /** Marks this peer as ready, after a read barrier, so that no read finds an empty state. */
   async #becomeReady(stop: AbortSignal): Promise<void> {
     await this.#parts.readBarrier({ signal: stop })
     await this.#parts.store.write([this.#parts.storage.readyWrite()], { sync: true })

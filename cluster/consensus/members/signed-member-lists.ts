@@ -1,35 +1,36 @@
 /**
- * Signed lists of members. Each has the signatures of peers that have it in their logs. They prove the present members to a peer that was
- * away, even if it knows none of them: it goes from one list to the next, and at least half of the voters of one list must have signed
- * the next.
+ * Member lists, each signed by the peers that have it in their logs. They prove the current members to a peer that was offline, even if it
+ * knows none of them: it verifies a chain of lists, in which at least half of the voters of one list must have signed the next.
  */
+
 import { createHash } from 'node:crypto'
-import { decode, encode } from 'cborg'
+import { encode } from 'cborg'
 import { z } from 'zod'
-import { ClusterError, messageOf } from '../../../src/errors.ts'
+import { ClusterError } from '../../../src/errors.ts'
+import { bytes, endpoint, pairs, tuple, uint } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
-import { type Placed, sorted } from '../../raft/membership.ts'
+import { sorted } from '../../raft/membership.ts'
 import { majority, voters } from '../../raft/quorum.ts'
-import type { NodeId } from '../../raft/types.ts'
+import type { IndexedConfiguration, NodeId } from '../../raft/types.ts'
 import { numberKey, prefixRange } from '../../state/keys.ts'
 import type { Rows, WriteOp } from '../../state/store.ts'
 import { seal, unseal } from '../bytes.ts'
-import { decodeConfiguration, encodeConfiguration } from '../codec.ts'
+import { configurationBytes, encodeConfiguration } from '../codec.ts'
 
-/** A list of members with its place in the log, and the signatures that confirm both. */
-export interface Voucher extends Placed {
+/** A member list with its log index, and the signatures that confirm both. */
+export interface SignedList extends IndexedConfiguration {
   readonly signatures: ReadonlyMap<NodeId, Uint8Array>
 }
 
-/** Which vouchers a peer wants from another one. */
-export interface Question {
-  /** Only lists behind this entry. */
+/** Which signed lists a peer wants from another one. */
+export interface SignatureRequest {
+  /** Only lists after this index. */
   readonly beyond: number
-  /** The signatures that the asking peer has, by the name of a list: a 1 or a 0 for each member, in the order of ids. */
+  /** The signatures that the caller has, by the name of a list: a 1 or a 0 for each member, in the order of ids. */
   readonly known: ReadonlyMap<string, string>
 }
 
-interface Kept extends Placed {
+interface NamedList extends IndexedConfiguration {
   readonly name: string
   /** The bytes that are signed. */
   readonly statement: Uint8Array
@@ -39,25 +40,29 @@ interface Kept extends Placed {
 const prefix = 'v/'
 /** Lists that are kept. There is one for each change of the voters, and replacing a machine causes two. */
 const listsMax = 256
-/** Approximate limit of one answer. */
+/** Approximate limit of one response. */
 const answerBytesMax = 1 << 20
 /** Bytes of the digest that names a list. */
 const nameBytes = 12
 
-const bytes = z.custom<Uint8Array>(value => value instanceof Uint8Array)
-const index = z.int().nonnegative()
-const voucherShape = z.tuple([index, bytes, z.array(z.tuple([z.string().max(128), bytes])).max(4_096)])
-const rowShape = z.tuple([z.string(), voucherShape])
-const vouchersShape = z.array(voucherShape).max(listsMax)
-const questionShape = z.tuple([z.int().min(-1), z.array(z.tuple([z.string().max(64), z.string().max(4_096)])).max(listsMax)])
+const signedList = tuple({ index: uint, configuration: configurationBytes, signatures: pairs(z.string().max(128), bytes, 4_096) })
+/** The cluster id, and the list. */
+const row = z.tuple([z.string(), signedList])
+
+export const signaturesEndpoint = endpoint('consensus/vouchers', {
+  request: tuple({ beyond: z.int().min(-1), known: pairs(z.string().max(64), z.string().max(4_096), listsMax) }),
+  response: z.array(signedList).max(listsMax),
+  timeoutMs: 3_000,
+  isOpen: true
+})
 
 export class SignedMemberLists {
   readonly #self: NodeId
   readonly #signatures: Rpc['signatures']
-  readonly #kept = new Map<string, Kept>()
-  /** The last list that each member has sent, over a connection that proves its id. Earlier versions do not sign, so this has to do. */
-  readonly #sent = new Map<NodeId, Kept>()
-  /** Signatures of others that were found to be right. */
+  readonly #stored = new Map<string, NamedList>()
+  /** The last list that each member has sent over an authenticated connection. It counts like a signature, which old versions lack. */
+  readonly #sent = new Map<NodeId, NamedList>()
+  /** Signatures of other peers that were verified. */
   readonly #verified = new WeakSet<Uint8Array>()
   #clusterId = ''
 
@@ -70,28 +75,24 @@ export class SignedMemberLists {
   async load(store: Rows, clusterId: string): Promise<void> {
     this.#clusterId = clusterId
     for await (const [, value] of store.rows(prefixRange(prefix))) {
-      const [of, shape] = rowShape.parse(unseal(value))
+      const [of, { signatures, ...indexed }] = row.parse(unseal(value))
       // The folder had another cluster before it was recovered.
       if (of !== clusterId) continue
-      const { signatures, ...placed } = fromShape(shape)
-      const list = this.#named(placed)
-      this.#kept.set(list.name, { ...list, signatures: new Map(signatures) })
+      const list = this.#withName(indexed)
+      this.#stored.set(list.name, { ...list, signatures: new Map(signatures) })
     }
   }
 
-  /**
-   * Signs lists that are on disk in this peer's log. @returns rows to write; if a crash loses them, the lists are signed again at the
-   * start
-   */
-  sign(lists: readonly Placed[]): WriteOp[] {
-    const changed: Kept[] = []
-    for (const placed of lists) {
-      const list = this.#keep(placed)
+  /** Signs lists that are on disk in this peer's log. @returns rows to write; if a crash loses them, the next start signs again */
+  sign(lists: readonly IndexedConfiguration[]): WriteOp[] {
+    const changed: NamedList[] = []
+    for (const indexed of lists) {
+      const list = this.#store(indexed)
       if (list.signatures.has(this.#self)) continue
       list.signatures.set(this.#self, this.#signatures.sign(list.statement))
       changed.push(list)
     }
-    return this.#written(changed)
+    return this.#rowWrites(changed)
   }
 
   /**
@@ -100,40 +101,40 @@ export class SignedMemberLists {
    * @returns rows to write, and whether anything was new
    * @throws ClusterError `invalid` for a wrong signature
    */
-  add(vouchers: readonly Voucher[]): { readonly writes: readonly WriteOp[]; readonly isNew: boolean } {
-    const changed = new Set<Kept>()
-    for (const { signatures, ...placed } of vouchers) {
-      const members = new Set(placed.configuration.members.map(({ id }) => id))
-      const { name, statement } = this.#named(placed)
-      const fresh = [...signatures].filter(([id]) => members.has(id) && !this.#kept.get(name)?.signatures.has(id))
+  add(lists: readonly SignedList[]): { readonly writes: readonly WriteOp[]; readonly isNew: boolean } {
+    const changed = new Set<NamedList>()
+    for (const { signatures, ...indexed } of lists) {
+      const members = new Set(indexed.configuration.members.map(({ id }) => id))
+      const { name, statement } = this.#withName(indexed)
+      const fresh = [...signatures].filter(([id]) => members.has(id) && !this.#stored.get(name)?.signatures.has(id))
       if (!fresh.every(([id, signature]) => this.#signatures.isBy(id, statement, signature)))
-        throw new ClusterError({ code: 'invalid' }, `a list of members as of entry ${placed.index} has a wrong signature`)
+        throw new ClusterError({ code: 'invalid' }, `a list of members as of entry ${indexed.index} has a wrong signature`)
       if (fresh.length === 0) continue
-      const list = this.#keep(placed)
+      const list = this.#store(indexed)
       for (const [id, signature] of fresh) list.signatures.set(id, signature)
       changed.add(list)
     }
-    const writes = this.#written([...changed])
+    const writes = this.#rowWrites([...changed])
     return { writes, isNew: writes.some(({ type }) => type === 'put') }
   }
 
   /** `peer` says that this list is committed. */
-  hear(peer: NodeId, placed: Placed): void {
-    this.#sent.set(peer, this.#named(placed))
+  noteCommitted(peer: NodeId, indexed: IndexedConfiguration): void {
+    this.#sent.set(peer, this.#withName(indexed))
   }
 
-  /** Whether the signature of `peer` under this list is missing here. */
-  lacks(peer: NodeId, placed: Placed): boolean {
-    return this.#kept.get(this.#named(placed).name)?.signatures.has(peer) !== true
+  /** Whether the signature of `peer` for this list is missing here. */
+  lacks(peer: NodeId, indexed: IndexedConfiguration): boolean {
+    return this.#stored.get(this.#withName(indexed).name)?.signatures.has(peer) !== true
   }
 
-  /** Asks for everything that this peer does not have. */
-  get question(): Question {
-    return { beyond: -1, known: new Map([...this.#kept.values()].map(list => [list.name, signersOf(list)])) }
+  /** A request for everything that this peer does not have. */
+  get request(): SignatureRequest {
+    return { beyond: -1, known: new Map([...this.#stored.values()].map(list => [list.name, signersOf(list)])) }
   }
 
-  /** The lists asked for, in the order of the log, as many as fit into one answer. */
-  answer({ beyond, known }: Question): readonly Voucher[] {
+  /** The requested lists in log order, as many as fit into one response. */
+  answer({ beyond, known }: SignatureRequest): readonly SignedList[] {
     const wanted = this.#ordered().filter(list => {
       const theirs = known.get(list.name) ?? ''
       return list.index > beyond && [...signersOf(list)].some((sign, position) => sign === '1' && theirs[position] !== '1')
@@ -147,19 +148,19 @@ export class SignedMemberLists {
   }
 
   /**
-   * The latest list that can be proven to a peer that believes `bases`; `undefined` if there is none.
+   * The latest list that can be proven to a peer that trusts `bases`; `undefined` if there is none.
    *
-   * @param options.beyond only a list behind this entry counts
-   * @param options.more vouchers that may come from a peer that is no member: only right signatures count
+   * @param options.beyond only a list after this index counts
+   * @param options.more lists that may come from a peer that is not a member: only valid signatures count
    */
   proven(
-    bases: readonly Placed[],
-    { beyond, more = [] }: { readonly beyond: number; readonly more?: readonly Voucher[] }
-  ): Placed | undefined {
-    const lists = this.#ordered([...this.#sent.values(), ...more.map(voucher => this.#named(voucher, voucher.signatures))])
-    // All paths are tried: a list may be signed and then replaced by a new leader, and none follows from it.
+    bases: readonly IndexedConfiguration[],
+    { beyond, more = [] }: { readonly beyond: number; readonly more?: readonly SignedList[] }
+  ): IndexedConfiguration | undefined {
+    const lists = this.#ordered([...this.#sent.values(), ...more.map(list => this.#withName(list, list.signatures))])
+    // All paths are tried: a signed list may have been replaced by a new leader, and is then a dead end.
     const reached = [...bases]
-    for (const list of lists) if (reached.some(before => before.index < list.index && this.#isAgreed(list, before))) reached.push(list)
+    for (const list of lists) if (reached.some(before => before.index < list.index && this.#isCommitted(list, before))) reached.push(list)
     const last = reached.reduce((furthest, list) => (list.index > furthest.index ? list : furthest))
     return last.index > beyond ? last : undefined
   }
@@ -169,7 +170,7 @@ export class SignedMemberLists {
    * sent it. More cannot be required: if one vote changed, a majority of the new voters may contain no more of the old ones. In addition,
    * a majority of its own voters must have it, or one of the old voters must have sent it, because only committed lists are sent.
    */
-  #isAgreed(list: Kept, before: Placed): boolean {
+  #isCommitted(list: NamedList, before: IndexedConfiguration): boolean {
     const known = voters(before.configuration)
     const others = known.filter(id => id !== this.#self)
     const hasSent = (id: NodeId) => this.#sent.get(id)?.name === list.name
@@ -179,29 +180,29 @@ export class SignedMemberLists {
     return others.some(hasSent) || own.filter(has).length >= majority(own.length)
   }
 
-  #isSigned({ name, statement, signatures }: Kept, id: NodeId): boolean {
-    if (this.#kept.get(name)?.signatures.has(id)) return true
+  #isSigned({ name, statement, signatures }: NamedList, id: NodeId): boolean {
+    if (this.#stored.get(name)?.signatures.has(id)) return true
     const signature = signatures.get(id)
     if (signature === undefined) return false
-    // Each signature is checked once. Wrong ones are removed.
-    const isRight = this.#verified.has(signature) || this.#signatures.isBy(id, statement, signature)
-    if (isRight) this.#verified.add(signature)
+    // Each signature is verified once. Invalid ones are removed.
+    const isValid = this.#verified.has(signature) || this.#signatures.isBy(id, statement, signature)
+    if (isValid) this.#verified.add(signature)
     else signatures.delete(id)
-    return isRight
+    return isValid
   }
 
-  #ordered(more: readonly Kept[] = []): readonly Kept[] {
-    return [...this.#kept.values(), ...more].toSorted((a, b) => a.index - b.index)
+  #ordered(more: readonly NamedList[] = []): readonly NamedList[] {
+    return [...this.#stored.values(), ...more].toSorted((a, b) => a.index - b.index)
   }
 
-  #keep(placed: Placed): Kept {
-    const list = this.#named(placed)
-    const known = this.#kept.get(list.name)
-    if (known === undefined) this.#kept.set(list.name, list)
+  #store(indexed: IndexedConfiguration): NamedList {
+    const list = this.#withName(indexed)
+    const known = this.#stored.get(list.name)
+    if (known === undefined) this.#stored.set(list.name, list)
     return known ?? list
   }
 
-  #named({ index, configuration }: Placed, signatures: ReadonlyMap<NodeId, Uint8Array> = new Map()): Kept {
+  #withName({ index, configuration }: IndexedConfiguration, signatures: ReadonlyMap<NodeId, Uint8Array> = new Map()): NamedList {
     const members = sorted(configuration)
     const statement = encode(['flotilla members', this.#clusterId, index, encodeConfiguration(members)])
     const name = createHash('sha256')
@@ -211,76 +212,39 @@ export class SignedMemberLists {
     return { index, configuration: members, name, statement, signatures: new Map(signatures) }
   }
 
-  #written(changed: readonly Kept[]): WriteOp[] {
+  #rowWrites(changed: readonly NamedList[]): WriteOp[] {
     if (changed.length === 0) return []
-    const needless = this.#needless()
-    for (const { name } of needless) this.#kept.delete(name)
-    const kept = changed.filter(({ name }) => this.#kept.has(name))
+    const obsolete = this.#obsolete()
+    for (const { name } of obsolete) this.#stored.delete(name)
+    const kept = changed.filter(({ name }) => this.#stored.has(name))
     return [
-      ...kept.map(list => ({ type: 'put' as const, key: rowOf(list), value: seal([this.#clusterId, toShape(list)]) })),
-      ...needless.map(list => ({ type: 'delete' as const, key: rowOf(list) }))
+      ...kept.map(list => ({ type: 'put' as const, key: rowOf(list), value: seal(row.encode([this.#clusterId, list])) })),
+      ...obsolete.map(list => ({ type: 'delete' as const, key: rowOf(list) }))
     ]
   }
 
-  /** Lists that can go: those that prove no more than a later one with the same voters, and the oldest above the limit. */
-  #needless(): readonly Kept[] {
-    const latest = new Map<string, Kept>()
-    const needless: Kept[] = []
-    const needed: Kept[] = []
+  /** Lists that can be deleted: those that prove no more than a later one with the same voters, and the oldest above the limit. */
+  #obsolete(): readonly NamedList[] {
+    const latest = new Map<string, NamedList>()
+    const obsolete: NamedList[] = []
+    const needed: NamedList[] = []
     for (const list of this.#ordered().toReversed()) {
       const ids = voters(list.configuration)
       const later = latest.get(ids.join())
-      if (later !== undefined && [...list.signatures.keys()].every(id => later.signatures.has(id))) needless.push(list)
+      if (later !== undefined && [...list.signatures.keys()].every(id => later.signatures.has(id))) obsolete.push(list)
       else {
         latest.set(ids.join(), list)
         needed.push(list)
       }
     }
-    return [...needless, ...needed.slice(listsMax)]
+    return [...obsolete, ...needed.slice(listsMax)]
   }
 }
 
-export function encodeVouchers(vouchers: readonly Voucher[]): Uint8Array {
-  return encode(vouchers.map(toShape))
-}
-
-/** @throws ClusterError `invalid` */
-export function decodeVouchers(payload: Uint8Array): readonly Voucher[] {
-  return orInvalid(() => vouchersShape.parse(decode(payload)).map(fromShape))
-}
-
-export function encodeQuestion({ beyond, known }: Question): Uint8Array {
-  return encode([beyond, [...known]])
-}
-
-/** @throws ClusterError `invalid` */
-export function decodeQuestion(payload: Uint8Array): Question {
-  return orInvalid(() => {
-    const [beyond, known] = questionShape.parse(decode(payload))
-    return { beyond, known: new Map(known) }
-  })
-}
-
-function signersOf({ configuration, signatures }: Kept): string {
+function signersOf({ configuration, signatures }: NamedList): string {
   return configuration.members.map(({ id }) => (signatures.has(id) ? '1' : '0')).join('')
 }
 
-function rowOf({ index, name }: Kept): Uint8Array {
+function rowOf({ index, name }: NamedList): Uint8Array {
   return numberKey(prefix, index, Buffer.from(name, 'base64url'))
-}
-
-function toShape({ index, configuration, signatures }: Voucher): z.infer<typeof voucherShape> {
-  return [index, encodeConfiguration(configuration), [...signatures]]
-}
-
-function fromShape([index, configuration, signatures]: z.infer<typeof voucherShape>): Voucher {
-  return { index, configuration: decodeConfiguration(configuration), signatures: new Map(signatures) }
-}
-
-function orInvalid<T>(work: () => T): T {
-  try {
-    return work()
-  } catch (error) {
-    throw new ClusterError({ code: 'invalid' }, `not what proves who the members are: ${messageOf(error)}`, { cause: error })
-  }
 }

@@ -1,21 +1,22 @@
 /**
- * The members as this peer sees them: by its own log, and by later lists that others proved to it if its log is behind. From that follow the peers that it
- * listens to, whether it is a member itself, and how many voters it reaches.
+ * The members as this peer sees them: from its own log and, if that is behind, from later lists that other peers proved to it. They decide
+ * which peers it accepts messages from, whether it is a member itself, and how many voters it reaches.
  */
+
 import { ClusterError } from '../../../src/errors.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Rpc } from '../../net/rpc.ts'
-import type { Placed } from '../../raft/membership.ts'
-import type { Configuration, NodeId } from '../../raft/types.ts'
+import { hasMember } from '../../raft/membership.ts'
+import type { Configuration, IndexedConfiguration, NodeId } from '../../raft/types.ts'
 import type { Rows, WriteOp } from '../../state/store.ts'
 import { fromConfiguration, type RaftMember } from './member-codec.ts'
 import { Reach } from './reach.ts'
-import { type Question, SignedMemberLists, type Voucher } from './signed-member-lists.ts'
+import { type SignatureRequest, type SignedList, SignedMemberLists } from './signed-member-lists.ts'
 
 /** What the core knows of its log. */
 export interface KnownLog {
   /** The latest configuration that is known to be committed, then the later ones. Never empty. */
-  readonly configurations: readonly Placed[]
+  readonly configurations: readonly IndexedConfiguration[]
   readonly commit: number
   readonly leader: NodeId | null
 }
@@ -29,27 +30,27 @@ export interface MembersViewParts {
   readonly isStopped: () => boolean
   /** The members changed. */
   readonly onChange: () => void
-  /** This peer was removed, or added again, as others proved to it. */
-  readonly onPlaceChange: () => void
+  /** Other peers proved that this peer was removed, or added again. */
+  readonly onRemovalChange: () => void
 }
 
 export class MembersView {
   readonly reach: Reach
   readonly #parts: MembersViewParts
   readonly #removal: Removal
-  readonly #vouchers: SignedMemberLists
-  /** The latest and the committed configuration at the last call of `follow`. */
-  #followed: Configuration | undefined
-  #followedSettled: Configuration | undefined
+  readonly #signedLists: SignedMemberLists
+  /** The latest and the committed configuration at the last call of `syncWithLog`. */
+  #lastLatest: Configuration | undefined
+  #lastCommitted: Configuration | undefined
   #members: readonly RaftMember[] = []
-  /** The members when this folder was made. A newcomer believes the peer that let it in, until its own log says that it is a member. */
-  #present: Configuration | undefined
+  /** The members when this folder was created. A newcomer trusts the peer that admitted it, until its own log shows it as a member. */
+  #membersAtJoin: Configuration | undefined
   /** The latest list that was proven, while the log is behind it. */
-  #proven: Placed | undefined
+  #proven: IndexedConfiguration | undefined
 
   constructor(parts: MembersViewParts) {
     this.#parts = parts
-    this.#vouchers = new SignedMemberLists(parts.rpc)
+    this.#signedLists = new SignedMemberLists(parts.rpc)
     this.reach = new Reach(parts.rpc, () => this.#members)
     this.#removal = new Removal(parts.rpc.self)
   }
@@ -69,13 +70,13 @@ export class MembersView {
   }
 
   /** The latest configuration that is known to be committed. */
-  get settled(): Placed {
-    return this.#parts.log().configurations[0] as Placed // there is always one
+  get committed(): IndexedConfiguration {
+    return this.#parts.log().configurations[0] as IndexedConfiguration // there is always one
   }
 
   /** @throws Error for a damaged row */
   load(store: Rows, clusterId: string): Promise<void> {
-    return this.#vouchers.load(store, clusterId)
+    return this.#signedLists.load(store, clusterId)
   }
 
   /**
@@ -84,89 +85,89 @@ export class MembersView {
    */
   begin({ present, wasMember }: { readonly present: Configuration; readonly wasMember: boolean }): void {
     if (wasMember) this.#removal.wasMember()
-    else this.#present = present
+    else this.#membersAtJoin = present
   }
 
-  /** Takes over what changed in the log. Cheap if nothing did. */
-  follow(): void {
+  /** Applies what changed in the log. Cheap if nothing did. */
+  syncWithLog(): void {
     const log = this.#parts.log()
     const { configurations, commit } = log
     const latest = configurations.at(-1)
-    const settled = configurations[0]?.configuration
+    const committed = configurations[0]?.configuration
     const isPassed = this.#proven !== undefined && Math.max(commit, latest?.index ?? 0) >= this.#proven.index
-    if (latest === undefined || (latest.configuration === this.#followed && settled === this.#followedSettled && !isPassed)) return
-    this.#followed = latest.configuration
-    this.#followedSettled = settled
+    if (latest === undefined || (latest.configuration === this.#lastLatest && committed === this.#lastCommitted && !isPassed)) return
+    this.#lastLatest = latest.configuration
+    this.#lastCommitted = committed
     this.#members = fromConfiguration(latest.configuration)
     if (isPassed) this.#proven = undefined
-    if (settled !== undefined && includes(settled, this.#parts.rpc.self)) this.#present = undefined
-    this.#listen()
-    this.#removal.follow(log)
+    if (committed !== undefined && hasMember(committed, this.#parts.rpc.self)) this.#membersAtJoin = undefined
+    this.#updateNetworkMembers()
+    this.#removal.syncWithLog(log)
     // A newcomer may hear of its removal before its own log says that it was a member.
-    if (this.#proven && this.#removal.proven(this.#proven)) this.#parts.onPlaceChange()
+    if (this.#proven && this.#removal.proven(this.#proven)) this.#parts.onRemovalChange()
     this.#parts.onChange()
   }
 
   /** Signs configurations that are on disk in this peer's log. */
-  sign(lists: readonly Placed[]): void {
-    this.#parts.writeLater(this.#vouchers.sign(lists))
+  sign(lists: readonly IndexedConfiguration[]): void {
+    this.#parts.writeLater(this.#signedLists.sign(lists))
   }
 
   // ---- what other peers say ----
 
-  /** `peer` says that `placed` is the latest committed configuration. */
-  introduced(peer: PeerId, placed: Placed): void {
-    if (this.#parts.isStopped() || !this.#lists().some(({ configuration }) => includes(configuration, peer))) return
-    this.#vouchers.hear(peer, placed)
+  /** `peer` says that `indexed` is the latest committed configuration. */
+  introduced(peer: PeerId, indexed: IndexedConfiguration): void {
+    if (this.#parts.isStopped() || !this.#lists().some(({ configuration }) => hasMember(configuration, peer))) return
+    this.#signedLists.noteCommitted(peer, indexed)
     this.#prove()
   }
 
   /**
-   * Whether `peer`, which says that `placed` is the latest committed configuration, may have signatures that this peer needs. Without a leader any
+   * Whether `peer`, which says that `indexed` is the latest committed configuration, may have signatures that this peer needs. Without a leader any
    * member may: it may have signed a later list than the one that it knows to be committed.
    */
-  needsSignaturesOf(peer: PeerId, placed: Placed): boolean {
-    if (this.#isMember(peer)) return this.#parts.log().leader === null || this.#vouchers.lacks(peer, placed)
-    return placed.index > this.#provenIndex()
+  needsSignaturesOf(peer: PeerId, indexed: IndexedConfiguration): boolean {
+    if (this.#isMember(peer)) return this.#parts.log().leader === null || this.#signedLists.lacks(peer, indexed)
+    return indexed.index > this.#provenIndex()
   }
 
-  /** What to ask `peer` for: a member for all that it has, to pass it on; a stranger for proof of later lists only. */
-  questionFor(peer: PeerId): Question {
-    return this.#isMember(peer) ? this.#vouchers.question : { beyond: this.#provenIndex(), known: new Map() }
+  /** What to request from `peer`: from a member all that it has, to pass it on; from any other peer only proof of later lists. */
+  signatureRequestFor(peer: PeerId): SignatureRequest {
+    return this.#isMember(peer) ? this.#signedLists.request : { beyond: this.#provenIndex(), known: new Map() }
   }
 
-  /** The answer to such a question from another peer. */
-  answer(question: Question): readonly Voucher[] {
-    return this.#vouchers.answer(question)
+  /** The response to such a request from another peer. */
+  answer(request: SignatureRequest): readonly SignedList[] {
+    return this.#signedLists.answer(request)
   }
 
-  /** Takes over what `peer` answered. @returns whether anything in it was new @throws ClusterError `invalid` for a wrong signature */
-  vouched(peer: PeerId, vouchers: readonly Voucher[]): boolean {
+  /** Adds the response of `peer`. @returns whether anything in it was new @throws ClusterError `invalid` for a wrong signature */
+  addSignedLists(peer: PeerId, lists: readonly SignedList[]): boolean {
     if (this.#parts.isStopped()) return false
     const before = this.#provenIndex()
     let hasNew = false
     if (this.#isMember(peer)) {
-      const { writes, isNew } = this.#vouchers.add(vouchers)
+      const { writes, isNew } = this.#signedLists.add(lists)
       this.#parts.writeLater(writes)
       hasNew = isNew
     }
-    this.#prove(vouchers)
+    this.#prove(lists)
     return hasNew || this.#provenIndex() > before
   }
 
-  /** Members of every list that this peer believes, without this peer. */
-  get believed(): readonly RaftMember[] {
+  /** Members of every list that this peer trusts, without this peer. */
+  get trusted(): readonly RaftMember[] {
     const members = this.#lists().flatMap(({ configuration }) => fromConfiguration(configuration))
     return [...new Map(members.filter(({ id }) => id !== this.#parts.rpc.self).map(member => [member.id, member])).values()]
   }
 
-  /** Looks for a list that is later than those in the log and proven by now, also with `more` vouchers. */
-  #prove(more: readonly Voucher[] = []): void {
-    const proven = this.#vouchers.proven(this.#lists(), { beyond: this.#provenIndex(), more })
+  /** Looks for a proven list that is later than those in the log, also among `more`. */
+  #prove(more: readonly SignedList[] = []): void {
+    const proven = this.#signedLists.proven(this.#lists(), { beyond: this.#provenIndex(), more })
     if (proven === undefined) return
     this.#proven = proven
-    this.#listen()
-    if (this.#removal.proven(proven)) this.#parts.onPlaceChange()
+    this.#updateNetworkMembers()
+    if (this.#removal.proven(proven)) this.#parts.onRemovalChange()
   }
 
   /** Up to this index the peer knows the members: a list that its log does not have up to the commit index was never committed. */
@@ -176,37 +177,37 @@ export class MembersView {
 
   /** Whether `peer` is a member by this peer's own log. */
   #isMember(peer: PeerId): boolean {
-    return this.#parts.log().configurations.some(({ configuration }) => includes(configuration, peer))
+    return this.#parts.log().configurations.some(({ configuration }) => hasMember(configuration, peer))
   }
 
-  /** Listens to the members of every believed list. By its own log alone, a peer that is behind might ignore the leader that could help it. */
-  #listen(): void {
-    this.#parts.rpc.setMembers(this.believed)
+  /** Accepts the members of every trusted list. By its own log alone, a peer that is behind might ignore the leader that could help it. */
+  #updateNetworkMembers(): void {
+    this.#parts.rpc.setMembers(this.trusted)
   }
 
-  /** The lists that this peer believes, in the order of the log. */
-  #lists(): readonly Placed[] {
+  /** The lists that this peer trusts, in log order. */
+  #lists(): readonly IndexedConfiguration[] {
     const { configurations } = this.#parts.log()
     const first = configurations[0]?.index ?? 0
-    const present = this.#present && { index: first, configuration: this.#present }
+    const present = this.#membersAtJoin && { index: first, configuration: this.#membersAtJoin }
     return [...(present ? [present] : []), ...configurations, ...(this.#proven ? [this.#proven] : [])]
   }
 }
 
 /**
- * Whether this peer was removed. Nobody sends the entry that removes a peer to that peer. It learns of it from the others, which it asks if it misses its
- * leader (`introductions.ts`), and believes what they can prove. A removed peer does not campaign, takes no writes, and keeps its data. If it is added
- * again, its log says so.
+ * Whether this peer was removed. The entry that removes a peer is not sent to that peer. It learns of it from the others, which it asks
+ * when it has no leader (`introductions.ts`), and accepts what they can prove. A removed peer does not campaign, takes no writes, and keeps
+ * its data. If it is added again, its log says so.
  */
 class Removal {
   readonly #self: NodeId
-  /** The log of a newcomer begins without it: that is no removal. */
+  /** A newcomer's log begins without the newcomer, which is not a removal. */
   #wasMember = false
-  #latest: Placed | undefined
+  #latest: IndexedConfiguration | undefined
   /** Index of the removal by its own log. */
-  #logged: number | null = null
+  #loggedAt: number | null = null
   /** Index of the removal by a later list, which was proven to this peer. */
-  #heard: number | null = null
+  #provenAt: number | null = null
 
   constructor(self: NodeId) {
     this.#self = self
@@ -219,32 +220,28 @@ class Removal {
 
   /** Index of the entry that removed this peer; `null` for a member, and for a peer that is not a member yet. */
   get at(): number | null {
-    return this.#logged ?? this.#heard
+    return this.#loggedAt ?? this.#provenAt
   }
 
-  follow({ configurations, commit }: Pick<KnownLog, 'configurations' | 'commit'>): void {
-    const [settled] = configurations
+  syncWithLog({ configurations, commit }: Pick<KnownLog, 'configurations' | 'commit'>): void {
+    const [committed] = configurations
     this.#latest = configurations.at(-1)
-    const isMember = configurations.some(({ configuration }) => includes(configuration, this.#self))
+    const isMember = configurations.some(({ configuration }) => hasMember(configuration, this.#self))
     this.#wasMember ||= isMember
-    this.#logged = !isMember && this.#wasMember && settled !== undefined ? settled.index : null
-    if (Math.max(commit, this.#latest?.index ?? 0) >= (this.#heard ?? 0)) this.#heard = null
+    this.#loggedAt = !isMember && this.#wasMember && committed !== undefined ? committed.index : null
+    if (Math.max(commit, this.#latest?.index ?? 0) >= (this.#provenAt ?? 0)) this.#provenAt = null
   }
 
-  /** @param placed a list that was proven to this peer @returns whether it changes anything */
-  proven(placed: Placed): boolean {
-    if (placed.index <= Math.max(this.#latest?.index ?? 0, this.#heard ?? 0)) return false
-    const before = this.#heard
-    if (includes(placed.configuration, this.#self)) this.#heard = null
-    else if (this.#wasMember) this.#heard = placed.index
-    return this.#heard !== before
+  /** @param indexed a list that was proven to this peer @returns whether it changes anything */
+  proven(indexed: IndexedConfiguration): boolean {
+    if (indexed.index <= Math.max(this.#latest?.index ?? 0, this.#provenAt ?? 0)) return false
+    const before = this.#provenAt
+    if (hasMember(indexed.configuration, this.#self)) this.#provenAt = null
+    else if (this.#wasMember) this.#provenAt = indexed.index
+    return this.#provenAt !== before
   }
 }
 
 export function removedError(at: number): ClusterError {
   return new ClusterError({ code: 'not_ready' }, `this peer was removed from the cluster by entry ${at}: ask another peer`)
-}
-
-function includes({ members }: Configuration, peer: NodeId): boolean {
-  return members.some(({ id }) => id === peer)
 }

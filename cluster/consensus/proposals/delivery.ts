@@ -1,14 +1,14 @@
 /**
- * Gives the waiting proposals of this peer to the leader: into its own log if this peer leads, else in one call with everything that
- * waits. It also serves that call.
+ * Delivers the waiting proposals of this peer to the leader: into its own log if this peer leads, else batched into one call, which it
+ * also serves.
  */
-import { decode, encode } from 'cborg'
+
 import { z } from 'zod'
-import { ClusterError, messageOf } from '../../../src/errors.ts'
+import { messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { deadline } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { PeerId } from '../../../src/types.ts'
+import { bytes, endpoint, tuple, typed, uint } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import type { Refusal } from '../../raft/types.ts'
 import type { Proposals, Unsent } from './proposals.ts'
@@ -31,16 +31,18 @@ export interface DeliveryParts {
   readonly wake: () => void
 }
 
-const method = 'consensus/propose'
 /** Limits of one call. */
 const forwarded = { countMax: 1_024, bytesMax: 1 << 20 } as const
 const everything = { countMax: Number.POSITIVE_INFINITY, bytesMax: Number.POSITIVE_INFINITY } as const
-const callMs = 3_000
-/** Pause before a leader is asked again that refused or could not be reached. */
+/** Pause before a leader that refused or could not be reached is called again. */
 const pauseMs = 20
 
-const list = z.array(z.custom<Uint8Array>(value => value instanceof Uint8Array)).max(forwarded.countMax)
-const answer = z.tuple([z.int().nonnegative(), z.string().nullable()])
+const propose = endpoint('consensus/propose', {
+  // Every peer applies what is appended, and one that cannot read an entry stops. So each proposal must have a valid stamp.
+  request: z.array(bytes.check(({ value }) => requireStamp(value))).max(forwarded.countMax),
+  response: tuple({ accepted: uint, refused: typed<Refusal>(z.string()).nullable() }),
+  timeoutMs: 3_000
+})
 
 export class Delivery {
   readonly #parts: DeliveryParts
@@ -53,11 +55,7 @@ export class Delivery {
   }
 
   serve(): void {
-    this.#parts.rpc.handle(method, async (from, payload) => {
-      const proposals = parsed(payload)
-      const { accepted, refused } = this.#parts.accept(proposals, from)
-      return encode([accepted, refused])
-    })
+    propose.serve(this.#parts.rpc, (proposals, { from }) => this.#parts.accept(proposals, from))
   }
 
   /** The leader or the term changed. */
@@ -72,12 +70,10 @@ export class Delivery {
     if (!proposals.hasUnsent) return
     if (leader === rpc.self) {
       const unsent = proposals.takeUnsent(everything)
-      const handing = proposals.handed(unsent)
-      const { accepted } = this.#parts.accept(
-        unsent.map(({ data }) => data),
-        leader
-      )
-      if (accepted < unsent.length) proposals.refused(handing, unsent.slice(accepted))
+      const delivery = proposals.markDelivered(unsent)
+      const batch = unsent.map(({ data }) => data)
+      const { accepted } = this.#parts.accept(batch, leader)
+      if (accepted < unsent.length) proposals.refused(delivery, unsent.slice(accepted))
     } else if (!this.#isForwarding) {
       const unsent = proposals.takeUnsent(forwarded)
       if (unsent.length > 0) void this.#forward(leader, unsent)
@@ -86,51 +82,28 @@ export class Delivery {
 
   /** Sends proposals to the leader, one call at a time. What comes meanwhile leaves with the next call. Never rejects. */
   async #forward(leader: PeerId, unsent: readonly Unsent[]): Promise<void> {
-    const { proposals, log, wake } = this.#parts
+    const { proposals, rpc, clock, log, wake } = this.#parts
     const { signal } = this.#leaderChange
+    // A new leader ends the pause, and is called at once.
+    const pause = () => clock.sleep(pauseMs, { signal }).catch(() => {})
+    const batch = unsent.map(({ data }) => data)
     this.#isForwarding = true
-    const handing = proposals.handed(unsent)
+    const delivery = proposals.markDelivered(unsent)
     try {
-      const { accepted, refused } = await this.#call(leader, unsent, signal)
+      const { accepted, refused } = await propose.call(rpc, leader, batch, { signal })
       if (accepted < unsent.length) {
         log.debug({ leader, accepted, refused }, 'proposals refused by the leader')
-        proposals.refused(handing, unsent.slice(accepted))
-        await this.#pause(signal)
+        proposals.refused(delivery, unsent.slice(accepted))
+        await pause()
       }
     } catch (error) {
       // The leader may have them all the same. Sending them again is safe, because the sessions apply each only once.
       log.debug({ leader, reason: messageOf(error) }, 'proposals not forwarded')
-      await this.#pause(signal)
-      proposals.giveBack(unsent)
+      await pause()
+      proposals.requeue(unsent)
     } finally {
       this.#isForwarding = false
       wake()
     }
-  }
-
-  async #call(leader: PeerId, unsent: readonly Unsent[], signal: AbortSignal): Promise<Acceptance> {
-    const payload = encode(unsent.map(({ data }) => data))
-    const reply = await this.#parts.rpc.call(leader, method, payload, { signal: deadline(callMs, signal) })
-    const [accepted, refused] = answer.parse(decode(reply))
-    return { accepted, refused: refused as Refusal | null }
-  }
-
-  async #pause(signal: AbortSignal): Promise<void> {
-    try {
-      await this.#parts.clock.sleep(pauseMs, { signal })
-    } catch {
-      // The leader changed, so the next one is asked at once.
-    }
-  }
-}
-
-/** Checks that each proposal has a stamp. Every peer applies what is appended, and a peer that cannot read an entry stops. */
-function parsed(payload: Uint8Array): readonly Uint8Array[] {
-  try {
-    const proposals = list.parse(decode(payload))
-    for (const proposal of proposals) requireStamp(proposal)
-    return proposals
-  } catch (error) {
-    throw new ClusterError({ code: 'invalid' }, `not a list of proposals: ${messageOf(error)}`, { cause: error })
   }
 }

@@ -42,10 +42,10 @@ export class Outcomes {
     const number = pageOf(sequence)
     const page = this.#pages.get(number) ?? { results: Array(pageSize).fill(undefined), indexes: Array(pageSize).fill(0), count: 0 }
     this.#pages.set(number, page)
-    const place = sequence % pageSize
-    if (page.results[place] === undefined) page.count++
-    page.results[place] = outcome === 'running' ? null : outcome.result
-    page.indexes[place] = outcome === 'running' ? 0 : outcome.index
+    const offset = sequence % pageSize
+    if (page.results[offset] === undefined) page.count++
+    page.results[offset] = outcome === 'running' ? null : outcome.result
+    page.indexes[offset] = outcome === 'running' ? 0 : outcome.index
   }
 
   /** Forgets the outcomes below `sequence`. None of them may be set again. @returns the pages that were changed */
@@ -55,9 +55,9 @@ export class Outcomes {
       const begin = Math.max(0, this.#first - number * pageSize)
       const end = Math.min(pageSize, sequence - number * pageSize)
       const before = page.count
-      for (let place = begin; place < end; place++) {
-        if (page.results[place] === undefined) continue
-        page.results[place] = undefined
+      for (let offset = begin; offset < end; offset++) {
+        if (page.results[offset] === undefined) continue
+        page.results[offset] = undefined
         page.count--
       }
       if (page.count < before) changed.push(number)
@@ -78,11 +78,11 @@ export class Outcomes {
     if (length === 0) return undefined
     const row = Buffer.allocUnsafe(length)
     let at = 0
-    for (let place = 0; place < pageSize; place++) {
-      const result = results[place]
+    for (let offset = 0; offset < pageSize; offset++) {
+      const result = results[offset]
       if (!result) continue
-      row[at] = place
-      writeNumber(row, indexes[place] ?? 0, at + 1)
+      row[at] = offset
+      writeNumber(row, indexes[offset] ?? 0, at + 1)
       row.writeUInt32BE(result.length, at + 9)
       row.set(result, at + headBytes)
       at += headBytes + result.length

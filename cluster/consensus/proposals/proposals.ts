@@ -7,7 +7,7 @@ import { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Proposed } from '../consensus.ts'
-import { Numbered } from './numbered.ts'
+import { SequenceBuffer } from './sequence-buffer.ts'
 import { type Stamp, stamp } from './sessions.ts'
 
 export interface ProposalLimits {
@@ -25,7 +25,7 @@ export interface Unsent {
 interface Waiting extends Unsent {
   readonly sinceMs: number
   /** Number of the first delivery that was not refused. From then on the proposal may be in a log. 0: it is in none. */
-  handing: number
+  delivery: number
   readonly resolve: (proposed: Proposed) => void
   readonly reject: (error: unknown) => void
   readonly signal: AbortSignal | undefined
@@ -40,11 +40,11 @@ export class Proposals {
   readonly #clock: Clock
   readonly #limits: ProposalLimits
   /** By sequence number, so the oldest comes first. */
-  readonly #waiting = new Numbered<Waiting>()
-  /** Sequence numbers that the current leader has not been sent yet, oldest first. Answered ones stay in the list, and are skipped when their turn comes. */
+  readonly #waiting = new SequenceBuffer<Waiting>()
+  /** Sequence numbers that were not sent to the current leader yet, oldest first. Answered ones stay, and are skipped later. */
   #unsent: number[] = []
   #bytes = 0
-  #handings = 0
+  #deliveries = 0
 
   constructor({ origin, clock }: { readonly origin: string; readonly clock: Clock }, limits: ProposalLimits) {
     this.#origin = origin
@@ -62,7 +62,7 @@ export class Proposals {
     const data = stamp({ origin: this.#origin, sequence, answeredBelow: oldest }, operation)
     const { promise, resolve, reject } = Promise.withResolvers<Proposed>()
     const abort = () => this.#take(sequence)?.reject(signal?.reason)
-    this.#waiting.add({ sequence, data, sinceMs: this.#clock.monotonicMs(), handing: 0, resolve, reject, signal, abort })
+    this.#waiting.add({ sequence, data, sinceMs: this.#clock.monotonicMs(), delivery: 0, resolve, reject, signal, abort })
     this.#bytes += data.length
     this.#unsent.push(sequence)
     // Without a leader nothing is sent, so aborted ones would never be skipped.
@@ -82,7 +82,7 @@ export class Proposals {
 
   /**
    * Takes proposals that the leader has not been sent, oldest first, at least one if there is any. Those that the leader does not take
-   * must come back by `refused` or `giveBack`.
+   * must be returned by `refused` or `requeue`.
    */
   takeUnsent({ countMax, bytesMax }: { readonly countMax: number; readonly bytesMax: number }): readonly Unsent[] {
     const taken: Waiting[] = []
@@ -101,31 +101,28 @@ export class Proposals {
     return taken
   }
 
-  /**
-   * The proposals are about to be sent to a leader, and may be in a log from now on, unless that leader has `refused` them. @returns the
-   * number of this delivery
-   */
-  handed(proposals: readonly Unsent[]): number {
-    const handing = ++this.#handings
+  /** The proposals are about to be sent, and may be in a log from now on, unless `refused`. @returns the number of this delivery */
+  markDelivered(proposals: readonly Unsent[]): number {
+    const delivery = ++this.#deliveries
     for (const { sequence } of proposals) {
       const waiting = this.#waiting.get(sequence)
-      if (waiting?.handing === 0) waiting.handing = handing
+      if (waiting?.delivery === 0) waiting.delivery = delivery
     }
-    return handing
+    return delivery
   }
 
   /** The leader refused these proposals of a delivery. */
-  refused(handing: number, proposals: readonly Unsent[]): void {
+  refused(delivery: number, proposals: readonly Unsent[]): void {
     for (const { sequence } of proposals) {
       const waiting = this.#waiting.get(sequence)
       // If it was delivered before, an earlier leader may still have it in its log.
-      if (waiting?.handing === handing) waiting.handing = 0
+      if (waiting?.delivery === delivery) waiting.delivery = 0
     }
-    this.giveBack(proposals)
+    this.requeue(proposals)
   }
 
   /** The proposals have to be sent again. */
-  giveBack(proposals: readonly Unsent[]): void {
+  requeue(proposals: readonly Unsent[]): void {
     if (proposals.length > 0) this.#unsent = merged(this.#unsent, proposals)
   }
 
@@ -153,16 +150,13 @@ export class Proposals {
     for (;;) {
       const oldest = this.#waiting.get(this.#waiting.first)
       if (oldest === undefined || nowMs - oldest.sinceMs < timeoutMs) return
-      this.#take(oldest.sequence)?.reject(oldest.handing > 0 ? unknown() : noLeader())
+      this.#take(oldest.sequence)?.reject(oldest.delivery > 0 ? unknown() : noLeader())
     }
   }
 
-  /**
-   * Fails all proposals, because this peer stops or was removed. Those that are in no log fail with `error`, the others with
-   * `outcome_unknown`.
-   */
+  /** Fails all proposals, because this peer stops or was removed: with `error` if they are in no log, else with `outcome_unknown`. */
   rejectAll(error: ClusterError): void {
-    for (const { sequence, handing } of this.#waiting.all()) this.#take(sequence)?.reject(handing > 0 ? unknown(error) : error)
+    for (const { sequence, delivery } of this.#waiting.all()) this.#take(sequence)?.reject(delivery > 0 ? unknown(error) : error)
     this.#unsent = []
   }
 

@@ -1,23 +1,20 @@
 /**
- * Applies each operation exactly once, even if it is in the log several times (Raft thesis, 6.3). Every operation carries the start of a
- * peer that proposed it, and a number. The sessions are part of the replicated state. They change only by entries, one after the other,
- * so the result is the same on every peer, and no clock decides what is forgotten.
+ * Applies each operation exactly once, even if it is in the log several times (client sessions; Raft thesis, 6.3). Every operation carries
+ * the id of the process that proposed it, and a sequence number. The sessions are part of the replicated state. They change only by entries,
+ * in order, so the result is the same on every peer, and no clock decides what expires.
  */
 import { key, numberKey, numberOf, prefixRange } from '../../state/keys.ts'
 import type { Rows, WriteOp } from '../../state/store.ts'
-import { cut, readNumber, writeNumber } from '../bytes.ts'
+import { allocate, readNumber, writeNumber } from '../bytes.ts'
 import { type Outcome, Outcomes, pageOf } from './outcomes.ts'
 
-/** What identifies an operation. Each start of a peer has an origin of its own. */
+/** Identifies an operation. Each start of a peer has a new origin. */
 export interface Stamp {
   /** 8 random bytes as hexadecimal text. */
   readonly origin: string
   /** Counts up from 1. */
   readonly sequence: number
-  /**
-   * All operations below this number were answered or given up. Their results are not needed any more, and if one comes again, it is not
-   * applied.
-   */
+  /** Operations below this number were answered or abandoned. Their results can be dropped, and a duplicate of one is not applied. */
   readonly answeredBelow: number
 }
 
@@ -40,7 +37,7 @@ const stampBytes = originBytes + 8 + 8
 
 /** Puts the stamp in front of an operation. */
 export function stamp({ origin, sequence, answeredBelow }: Stamp, operation: Uint8Array): Uint8Array {
-  const data = cut(stampBytes + operation.length)
+  const data = allocate(stampBytes + operation.length)
   data.write(origin, 0, 'hex')
   writeNumber(data, sequence, originBytes)
   writeNumber(data, answeredBelow, originBytes + 8)
@@ -70,10 +67,7 @@ export class Sessions {
   /** Pages that have to be written, by origin. */
   readonly #changed = new Map<string, Set<number>>()
 
-  /**
-   * @param options.max sessions that are remembered. The one that was not used for the longest part of the log is forgotten first. Must
-   *   be the same on all peers
-   */
+  /** @param options.max sessions kept; the least recently used one, by log index, is evicted. Must be the same on all peers */
   constructor({ max = 1_000 }: { readonly max?: number } = {}) {
     this.#sessionsMax = max
   }
@@ -99,7 +93,7 @@ export class Sessions {
     session.used = index
     session.outcomes.set(sequence, 'running')
     this.#sessions.set(origin, session)
-    this.#touch(origin, pageOf(sequence))
+    this.#markChanged(origin, pageOf(sequence))
     this.#forgetAnswered(origin, session, answeredBelow)
     if (this.#sessions.size > this.#sessionsMax) this.#forgetOldest()
     return 'new'
@@ -141,7 +135,7 @@ export class Sessions {
   #forgetAnswered(origin: string, session: Session, answeredBelow: number): void {
     if (answeredBelow <= session.answeredBelow) return
     session.answeredBelow = answeredBelow
-    for (const page of session.outcomes.forgetBelow(answeredBelow)) this.#touch(origin, page)
+    for (const page of session.outcomes.forgetBelow(answeredBelow)) this.#markChanged(origin, page)
   }
 
   #forgetOldest(): void {
@@ -149,13 +143,13 @@ export class Sessions {
     for (const entry of this.#sessions) if (oldest === undefined || entry[1].used < oldest[1].used) oldest = entry
     if (oldest === undefined) return
     const [origin, { outcomes }] = oldest
-    this.#touch(origin, ...outcomes.pages)
+    this.#markChanged(origin, ...outcomes.pages)
     this.#sessions.delete(origin)
   }
 
-  #touch(origin: string, ...touched: readonly number[]): void {
+  #markChanged(origin: string, ...changed: readonly number[]): void {
     const pages = this.#changed.get(origin) ?? new Set()
-    for (const page of touched) pages.add(page)
+    for (const page of changed) pages.add(page)
     this.#changed.set(origin, pages)
   }
 }

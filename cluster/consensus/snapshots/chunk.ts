@@ -1,59 +1,23 @@
 /**
- * The messages of a snapshot transfer. Its rows travel in chunks, each with a checksum over all rows so far, so none can be missing,
- * doubled or out of order. The rows of a chunk are packed into one piece of bytes, because an item of CBOR for each would cost more than
- * reading and storing the row.
+ * The format of a snapshot transfer. Rows travel in chunks, each with a checksum over all rows so far, so none can be missing, duplicated or
+ * out of order. The rows of a chunk are packed into one byte string, because a CBOR item for each would cost more than reading and storing it.
  */
-import { crc32 } from 'node:zlib'
-import { decode, encode } from 'cborg'
+
 import { z } from 'zod'
+import { bytes, type Decoded, endpoint, tuple, uint } from '../../net/endpoint.ts'
 import type { Row } from '../../state/store.ts'
 
-/** Asks for a chunk. `transfer` is empty to begin a new transfer. */
-export interface Question {
-  readonly transfer: string
-  readonly number: number
-}
+/** An empty `transfer` begins a new transfer. */
+const chunkRequest = tuple({ transfer: z.string().max(64), number: uint })
+export type ChunkRequest = Decoded<typeof chunkRequest>
 
-export interface Chunk extends Question {
-  readonly isLast: boolean
-  /** Packed by `packRows`. */
-  readonly rows: Uint8Array
-  /** Over the rows of this chunk and of all earlier ones. */
-  readonly checksum: number
-}
+/** `rows` is packed by `packRows`. `checksum` is the CRC-32 over the rows of this chunk and of all earlier ones. */
+const chunk = tuple({ transfer: z.string().max(64), number: uint, isLast: z.boolean(), rows: bytes, checksum: uint })
+export type Chunk = Decoded<typeof chunk>
 
-export const method = 'consensus/snapshot'
+export const chunkEndpoint = endpoint('consensus/snapshot', { request: chunkRequest, response: chunk, timeoutMs: 15_000 })
 
 const lengthsBytes = 8
-const whole = z.int().nonnegative()
-const bytes = z.custom<Uint8Array>(value => value instanceof Uint8Array)
-const questionShape = z.tuple([z.string().max(64), whole])
-const chunkShape = z.tuple([z.string().max(64), whole, z.boolean(), bytes, whole])
-
-export function encodeQuestion({ transfer, number }: Question): Uint8Array {
-  return encode([transfer, number])
-}
-
-/** @throws Error for bytes that are no question */
-export function decodeQuestion(payload: Uint8Array): Question {
-  const [transfer, number] = questionShape.parse(decode(payload))
-  return { transfer, number }
-}
-
-export function encodeChunk({ transfer, number, isLast, rows, checksum }: Chunk): Uint8Array {
-  return encode([transfer, number, isLast, rows, checksum])
-}
-
-/** @throws Error for bytes that are no chunk */
-export function decodeChunk(payload: Uint8Array): Chunk {
-  const [transfer, number, isLast, rows, checksum] = chunkShape.parse(decode(payload))
-  return { transfer, number, isLast, rows, checksum }
-}
-
-/** @param before checksum of the earlier chunks; 0 for the first one */
-export function checksumOf(rows: Uint8Array, before: number): number {
-  return crc32(rows, before)
-}
 
 /**
  * Each row becomes the length of its key, the length of its value, 4 bytes each, then both. With the lengths, a byte that moves from key

@@ -3,10 +3,11 @@
  * The progress is stored with each chunk, so a restart can continue the transfer. Nothing reads the spare space before the snapshot is
  * complete.
  */
+import { crc32 } from 'node:zlib'
 import { z } from 'zod'
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { deadline, type Tasks } from '../../../src/runtime/lifetime.ts'
+import type { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Rpc } from '../../net/rpc.ts'
@@ -16,10 +17,10 @@ import type { Spaces } from '../../state/spaces.ts'
 import type { Store, WriteOp } from '../../state/store.ts'
 import { seal, unseal } from '../bytes.ts'
 import { readMarker } from '../log/marker.ts'
-import { type Chunk, checksumOf, decodeChunk, encodeQuestion, method, unpackRows } from './chunk.ts'
+import { type Chunk, chunkEndpoint, unpackRows } from './chunk.ts'
 
 export interface ReceiverParts {
-  readonly rpc: Pick<Rpc, 'call'>
+  readonly rpc: Pick<Rpc, 'self' | 'call'>
   readonly store: Store
   readonly state: Spaces
   readonly clock: Clock
@@ -33,7 +34,7 @@ export interface ReceiverParts {
   readonly onFatal: (error: unknown) => void
 }
 
-/** A transfer under way, and the number of the next chunk. */
+/** A transfer in progress, and the number of the next chunk. */
 interface Incoming {
   readonly from: PeerId
   readonly transfer: string
@@ -41,15 +42,14 @@ interface Incoming {
   readonly checksum: number
 }
 
-/** The next chunk, asked for while the last one is being stored. */
-interface Ahead {
-  readonly behind: Incoming
+/** The next chunk, requested while the last one is being stored. */
+interface Prefetch {
+  readonly after: Incoming
   readonly chunk: Promise<Chunk>
 }
 
 const incomingKey = key('m/incoming')
 const shape = z.tuple([z.string(), z.string(), z.int().nonnegative(), z.int().nonnegative()])
-const chunkMs = 15_000
 /** Pause after a chunk that did not come. It doubles with each further failure. */
 const firstPauseMs = 100
 const longestPauseMs = 5_000
@@ -59,7 +59,7 @@ const busyPauseMs = 1_000
 export class SnapshotReceiver {
   readonly #parts: ReceiverParts
   #incoming: Incoming | undefined
-  #ahead: Ahead | undefined
+  #prefetch: Prefetch | undefined
   #complete: Snapshot | undefined
   #isRunning = false
   #receivedBytes = 0
@@ -78,10 +78,10 @@ export class SnapshotReceiver {
     return this.#incoming && this.#receivedBytes
   }
 
-  /** Continues the transfer that was under way when this peer stopped. */
+  /** Resumes the transfer that was in progress when this peer stopped. */
   async load(): Promise<void> {
     const value = await this.#parts.store.get(incomingKey)
-    if (value === undefined) return this.#tidy()
+    if (value === undefined) return this.#clearInBackground()
     const [from, transfer, next, checksum] = shape.parse(unseal(value))
     this.#incoming = { from: from as PeerId, transfer, next, checksum }
     this.#parts.log.info({ peer: from, chunks: next }, 'part of a state is here')
@@ -102,7 +102,7 @@ export class SnapshotReceiver {
   }
 
   /** Deletes the progress. Write it in the batch in which the snapshot replaces the state. */
-  taken(): WriteOp {
+  deleteProgress(): WriteOp {
     return { type: 'delete', key: incomingKey }
   }
 
@@ -110,15 +110,15 @@ export class SnapshotReceiver {
   done(): void {
     this.#complete = undefined
     this.#incoming = undefined
-    this.#tidy()
+    this.#clearInBackground()
   }
 
-  #tidy(): void {
+  #clearInBackground(): void {
     if (this.#isRunning) return
     this.#isRunning = true
     this.#parts.tasks.run('snapshot', async () => {
       try {
-        await this.#forget()
+        await this.#clear()
       } catch (error) {
         this.#parts.onFatal(error)
       } finally {
@@ -150,19 +150,19 @@ export class SnapshotReceiver {
   async #step(from: PeerId, stop: AbortSignal): Promise<boolean> {
     const { state, log } = this.#parts
     const before = this.#incoming
-    const ahead = this.#ahead
-    this.#ahead = undefined
-    if (before === undefined) await this.#forget()
-    const isAsked = before !== undefined && ahead?.behind === before
-    const { transfer, number, isLast, rows, checksum } = await (isAsked ? ahead.chunk : this.#ask(from, before, stop))
+    const prefetch = this.#prefetch
+    this.#prefetch = undefined
+    if (before === undefined) await this.#clear()
+    const isPrefetched = before !== undefined && prefetch?.after === before
+    const { transfer, number, isLast, rows, checksum } = await (isPrefetched ? prefetch.chunk : this.#fetchChunk(from, before, stop))
     if (stop.aborted) return false
-    const behind = { from, transfer, next: number + 1, checksum }
+    const after = { from, transfer, next: number + 1, checksum }
     if (!isLast) {
-      this.#ahead = { behind, chunk: this.#ask(from, behind, stop) }
+      this.#prefetch = { after, chunk: this.#fetchChunk(from, after, stop) }
       // The next step handles its failure.
-      this.#ahead.chunk.catch(() => {})
+      this.#prefetch.chunk.catch(() => {})
     }
-    await this.#keep(rows, behind)
+    await this.#storeChunk(rows, after)
     if (before === undefined) log.info({ peer: from }, 'state is coming in')
     if (!isLast) return false
     this.#complete = await readMarker(state.spare)
@@ -170,12 +170,16 @@ export class SnapshotReceiver {
     return true
   }
 
-  async #ask(from: PeerId, before: Incoming | undefined, stop: AbortSignal): Promise<Chunk> {
-    const question = encodeQuestion({ transfer: before?.transfer ?? '', number: before?.next ?? 0 })
-    return parsed(await this.#parts.rpc.call(from, method, question, { signal: deadline(chunkMs, stop) }), before)
+  /** @throws ClusterError `refused` if the response is not the expected chunk: then the whole transfer has to begin again */
+  async #fetchChunk(from: PeerId, before: Incoming | undefined, stop: AbortSignal): Promise<Chunk> {
+    const request = { transfer: before?.transfer ?? '', number: before?.next ?? 0 }
+    const chunk = await chunkEndpoint.call(this.#parts.rpc, from, request, { signal: stop })
+    const isNext = chunk.number === request.number && (before === undefined || chunk.transfer === before.transfer)
+    if (isNext && crc32(chunk.rows, before?.checksum ?? 0) === chunk.checksum) return chunk
+    throw new ClusterError({ code: 'refused' }, 'a chunk of the state is not the one that comes next, or is damaged')
   }
 
-  async #keep(rows: Uint8Array, incoming: Incoming): Promise<void> {
+  async #storeChunk(rows: Uint8Array, incoming: Incoming): Promise<void> {
     const { store, state } = this.#parts
     const { from, transfer, next, checksum } = incoming
     const puts = unpackRows(rows).map(([key, value]): WriteOp => ({ type: 'put', key, value }))
@@ -186,18 +190,10 @@ export class SnapshotReceiver {
   }
 
   /** Clears the spare space and the progress. */
-  async #forget(): Promise<void> {
+  async #clear(): Promise<void> {
     const { store, state } = this.#parts
     this.#receivedBytes = 0
     await store.write([{ type: 'delete', key: incomingKey }], { sync: false })
     await state.spare.clear()
   }
-}
-
-/** @throws ClusterError `refused` if it is not the expected chunk: then the whole transfer has to begin again */
-function parsed(payload: Uint8Array, before: Incoming | undefined): Chunk {
-  const chunk = decodeChunk(payload)
-  const isNext = chunk.number === (before?.next ?? 0) && (before === undefined || chunk.transfer === before.transfer)
-  if (isNext && checksumOf(chunk.rows, before?.checksum ?? 0) === chunk.checksum) return chunk
-  throw new ClusterError({ code: 'refused' }, 'a chunk of the state is not the one that comes next, or is damaged')
 }

@@ -1,7 +1,6 @@
 /**
- * Snapshots of the state, and compaction, which makes them necessary. It cuts the log, serves snapshots to peers that need removed
- * entries, and fetches one if this peer does. The driver calls `tick` regularly, and `install` between two writes once a snapshot is
- * complete.
+ * Snapshots of the state, and log compaction, which makes them necessary. It serves snapshots to peers that need compacted entries, and
+ * fetches one if this peer does. The driver calls `tick` regularly, and `install` between two writes once a snapshot is complete.
  */
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { logFailures, Tasks } from '../../../src/runtime/lifetime.ts'
@@ -74,29 +73,29 @@ export class Snapshots implements AsyncDisposable {
     return this.#receiver.receivedBytes
   }
 
-  /** Continues transfers, and cuts the log if it is too long. Called regularly. */
+  /** Continues transfers, and compacts the log if it is too long. Called regularly. */
   tick(): void {
     const raft = this.#parts.core()
     if (raft.snapshotFrom !== null) this.#receiver.wake()
     if (this.#source.pinned !== undefined) {
       const { followers, lastIndex } = raft.status()
-      this.#source.tidy({ matchOf: peer => followers.find(({ id }) => id === peer)?.match ?? 0, lastIndex })
+      this.#source.expire({ matchOf: peer => followers.find(({ id }) => id === peer)?.match ?? 0, lastIndex })
     }
     const target = this.#compaction.target()
     if (target <= this.#parts.storage.truncated.index) return
     const last = raft.compact(Math.min(target, this.#source.pinned ?? target))
     if (last === null) return
     this.#parts.writeLater(this.#parts.storage.truncationWrites(last))
-    this.#compaction.forget()
+    this.#compaction.deleteTruncated()
   }
 
   /**
    * Replaces the state by the snapshot, in one batch with the new beginning of the log.
    *
-   * @param taken called with the last applied entry at the moment from which all reads see the new state
+   * @param onInstalled called with the last applied index at the moment from which all reads see the new state
    * @returns false if the snapshot was too old, because this peer has applied more meanwhile
    */
-  async install(taken: (index: number) => void): Promise<boolean> {
+  async install(onInstalled: (index: number) => void): Promise<boolean> {
     const { machine, state, store, storage, sessions, log } = this.#parts
     const snapshot = this.#receiver.complete
     if (snapshot === undefined) return false
@@ -105,13 +104,13 @@ export class Snapshots implements AsyncDisposable {
     const hardState = raft.install(snapshot)
     if (hardState !== null) {
       const { lastIndex } = raft.status()
-      const writes = [...storage.snapshotWrites(snapshot, { lastIndex, hardState }), state.choice(), this.#receiver.taken()]
+      const writes = [...storage.snapshotWrites(snapshot, { lastIndex, hardState }), state.choice(), this.#receiver.deleteProgress()]
       await store.write(writes, { sync: true })
-      // No `await` from here on, so that nobody sees parts of two states.
+      // No `await` from here on, so that no reader sees parts of two states.
       state.exchange()
       for (const adopt of adopters) adopt()
-      taken(snapshot.index)
-      this.#compaction.forget()
+      onInstalled(snapshot.index)
+      this.#compaction.deleteTruncated()
       log.info({ index: snapshot.index, term: snapshot.term }, 'state installed')
     }
     this.#receiver.done()

@@ -4,7 +4,8 @@
  * another peer needs a snapshot.
  */
 
-import { ClusterError, messageOf } from '../../../src/errors.ts'
+import { crc32 } from 'node:zlib'
+import { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { PeerId } from '../../../src/types.ts'
@@ -12,7 +13,7 @@ import type { Rpc } from '../../net/rpc.ts'
 import type { Spaces } from '../../state/spaces.ts'
 import type { Row } from '../../state/store.ts'
 import { readMarker } from '../log/marker.ts'
-import { type Chunk, checksumOf, decodeQuestion, encodeChunk, method, packedSize, packRows, type Question } from './chunk.ts'
+import { type Chunk, type ChunkRequest, chunkEndpoint, packedSize, packRows } from './chunk.ts'
 
 export interface SourceParts {
   readonly rpc: Pick<Rpc, 'handle'>
@@ -35,8 +36,8 @@ export interface SourceLimits extends TransferLimits {
   readonly nearEntries: number
 }
 
-/** If a receiver does not ask for this time, another peer may take its place. */
-const givesWayMs = 3_000
+/** If a receiver does not ask for this time, another peer may preempt its transfer. */
+const preemptAfterMs = 3_000
 
 interface Transfer {
   readonly name: string
@@ -47,13 +48,13 @@ interface Transfer {
   /** Rows that did not fit into the last chunk. */
   left: readonly Row[]
   /** The last two chunks. The answer with the last one may be lost, and a receiver that restarted may not have stored the one before. */
-  given: readonly Chunk[]
+  sent: readonly Chunk[]
   /** The next chunk may be sent at this time, to keep to `bytesPerSecond`. */
   dueMs: number
   usedMs: number
-  /** Last entry that the receiver is known to have, and the fewest entries that it lacked so far. */
+  /** Last entry that the receiver is known to have, and its smallest lag so far, in entries. */
   match: number
-  lackedMin: number
+  lagMin: number
   /** The chunk that is being made. The next one has to wait for it. */
   work: Promise<unknown>
 }
@@ -69,10 +70,10 @@ export class SnapshotSource {
   }
 
   serve(): void {
-    this.#parts.rpc.handle(method, async (from, payload, options) => encodeChunk(await this.#answer(from, parsed(payload), options)))
+    chunkEndpoint.serve(this.#parts.rpc, (request, { from, signal }) => this.#answer(from, request, { signal }))
   }
 
-  /** Entries behind this index must stay in the log, because the receiver of a snapshot needs them; `undefined` if there is no transfer. */
+  /** Entries after this index must stay in the log, because the receiver of a snapshot needs them; `undefined` if there is no transfer. */
   get pinned(): number | undefined {
     return this.#transfer && Math.max(this.#transfer.index, this.#transfer.match)
   }
@@ -84,19 +85,19 @@ export class SnapshotSource {
    * @param log.matchOf the last entry that a follower is known to have
    * @param log.lastIndex of this peer
    */
-  tidy({ matchOf, lastIndex }: { readonly matchOf: (peer: PeerId) => number; readonly lastIndex: number }): void {
+  expire({ matchOf, lastIndex }: { readonly matchOf: (peer: PeerId) => number; readonly lastIndex: number }): void {
     const transfer = this.#transfer
     if (transfer === undefined) return
     transfer.match = matchOf(transfer.to)
-    const lacked = lastIndex - transfer.match
-    const hasState = transfer.given.at(-1)?.isLast === true && transfer.match >= transfer.index
-    // Time counts only while the receiver gets closer. One that never catches up would keep the log from being cut for ever.
-    if (hasState && lacked < transfer.lackedMin) {
-      transfer.lackedMin = lacked
+    const lag = lastIndex - transfer.match
+    const hasState = transfer.sent.at(-1)?.isLast === true && transfer.match >= transfer.index
+    // Only a shrinking lag resets the idle timeout. A receiver that never catches up would otherwise block compaction for ever.
+    if (hasState && lag < transfer.lagMin) {
+      transfer.lagMin = lag
       transfer.usedMs = this.#parts.clock.monotonicMs()
     }
     const isIdle = this.#parts.clock.monotonicMs() - transfer.usedMs > this.#limits.idleMs
-    if (isIdle || (hasState && lacked <= this.#limits.nearEntries)) this.stop()
+    if (isIdle || (hasState && lag <= this.#limits.nearEntries)) this.stop()
   }
 
   stop(): void {
@@ -106,25 +107,25 @@ export class SnapshotSource {
     void transfer?.work.catch(() => {}).then(() => transfer.pages.return?.())
   }
 
-  #used(name: string): void {
+  #markUsed(name: string): void {
     if (this.#transfer?.name === name) this.#transfer.usedMs = this.#parts.clock.monotonicMs()
   }
 
-  async #answer(from: PeerId, question: Question, options: { readonly signal: AbortSignal }): Promise<Chunk> {
-    const transfer = question.transfer === '' ? await this.#begin(from) : this.#transfer
-    if (transfer === undefined || transfer.to !== from || (question.transfer !== '' && transfer.name !== question.transfer))
-      throw new ClusterError({ code: 'refused' }, 'this transfer of the state is over: begin anew')
-    this.#used(transfer.name)
-    const work = transfer.work.catch(() => {}).then(() => this.#chunk(transfer, question.number))
+  async #answer(from: PeerId, request: ChunkRequest, options: { readonly signal: AbortSignal }): Promise<Chunk> {
+    const transfer = request.transfer === '' ? await this.#begin(from) : this.#transfer
+    if (transfer === undefined || transfer.to !== from || (request.transfer !== '' && transfer.name !== request.transfer))
+      throw new ClusterError({ code: 'refused' }, 'this transfer of the state is over: start again')
+    this.#markUsed(transfer.name)
+    const work = transfer.work.catch(() => {}).then(() => this.#chunk(transfer, request.number))
     transfer.work = work
     const chunk = await work
-    await this.#pace(transfer, chunk, options)
-    this.#used(transfer.name)
+    await this.#throttle(transfer, chunk, options)
+    this.#markUsed(transfer.name)
     return chunk
   }
 
   /** Delays a chunk if the earlier ones were sent faster than the limit allows. */
-  async #pace(transfer: Transfer, { rows }: Chunk, options: { readonly signal: AbortSignal }): Promise<void> {
+  async #throttle(transfer: Transfer, { rows }: Chunk, options: { readonly signal: AbortSignal }): Promise<void> {
     const nowMs = this.#parts.clock.monotonicMs()
     const waitMs = transfer.dueMs - nowMs
     transfer.dueMs = Math.max(nowMs, transfer.dueMs) + (1_000 * rows.length) / this.#limits.bytesPerSecond
@@ -136,7 +137,7 @@ export class SnapshotSource {
     const { index } = await readMarker(state)
     if (index === 0) throw new ClusterError({ code: 'not_ready' }, 'this peer has no state yet')
     const other = this.#transfer?.to === to ? undefined : this.#transfer
-    if (other !== undefined && clock.monotonicMs() - other.usedMs < givesWayMs)
+    if (other !== undefined && clock.monotonicMs() - other.usedMs < preemptAfterMs)
       throw new ClusterError({ code: 'overloaded', retryAfterMs: 1_000 }, 'the state is on its way to another peer: ask again')
     this.stop()
     const name = `${random(2 ** 32).toString(16)}-${random(2 ** 32).toString(16)}`
@@ -147,11 +148,11 @@ export class SnapshotSource {
       index,
       pages,
       left: [],
-      given: [],
+      sent: [],
       dueMs: 0,
       usedMs: clock.monotonicMs(),
       match: 0,
-      lackedMin: Infinity,
+      lagMin: Infinity,
       work: Promise.resolve()
     }
     log.info({ peer: to, index }, 'state is being sent')
@@ -159,22 +160,22 @@ export class SnapshotSource {
   }
 
   async #chunk(transfer: Transfer, number: number): Promise<Chunk> {
-    const again = transfer.given.find(chunk => chunk.number === number)
-    if (again !== undefined) return again
-    const last = transfer.given.at(-1)
+    const cached = transfer.sent.find(chunk => chunk.number === number)
+    if (cached !== undefined) return cached
+    const last = transfer.sent.at(-1)
     if (number !== (last?.number ?? -1) + 1 || last?.isLast)
-      throw new ClusterError({ code: 'refused' }, 'chunks are given in order: begin anew')
+      throw new ClusterError({ code: 'refused' }, 'chunks are given in order: start again')
     const { rows, isLast } = await this.#next(transfer)
     const packed = packRows(rows)
-    const checksum = checksumOf(packed, last?.checksum ?? 0)
+    const checksum = crc32(packed, last?.checksum ?? 0)
     const chunk = { transfer: transfer.name, number, isLast, rows: packed, checksum }
-    transfer.given = last === undefined ? [chunk] : [last, chunk]
+    transfer.sent = last === undefined ? [chunk] : [last, chunk]
     return chunk
   }
 
   async #next(transfer: Transfer): Promise<{ readonly rows: readonly Row[]; readonly isLast: boolean }> {
     const rows: Row[] = []
-    for (let room = this.#limits.chunkBytes; room > 0; ) {
+    for (let freeBytes = this.#limits.chunkBytes; freeBytes > 0; ) {
       if (transfer.left.length === 0) {
         const page = await this.#page(transfer)
         if (page === undefined) return { rows, isLast: true }
@@ -182,8 +183,8 @@ export class SnapshotSource {
       }
       const { length } = rows
       for (const row of transfer.left) {
-        room -= packedSize(row)
-        if (room < 0 && rows.length > 0) break
+        freeBytes -= packedSize(row)
+        if (freeBytes < 0 && rows.length > 0) break
         rows.push(row)
       }
       transfer.left = transfer.left.slice(rows.length - length)
@@ -200,13 +201,5 @@ export class SnapshotSource {
       if (this.#transfer === transfer) this.stop()
       throw error
     }
-  }
-}
-
-function parsed(payload: Uint8Array): Question {
-  try {
-    return decodeQuestion(payload)
-  } catch (error) {
-    throw new ClusterError({ code: 'invalid' }, `not a question for the state: ${messageOf(error)}`, { cause: error })
   }
 }

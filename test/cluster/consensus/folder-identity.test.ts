@@ -1,7 +1,13 @@
 /** A folder is read only by the engine that has written it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { clusterIdOf, copyIdentityWrite, folderIdentity, formatVersion, identityWrite } from '../../../cluster/consensus/folder-identity.ts'
+import {
+  clusterIdOf,
+  folderIdentity,
+  formatVersion,
+  identityWrite,
+  mirrorIdentityWrite
+} from '../../../cluster/consensus/folder-identity.ts'
 import type { WriteOp } from '../../../cluster/state/store.ts'
 import { isFault } from '../../../src/errors.ts'
 import { MemoryDisk } from '../../support/memory-store.ts'
@@ -16,7 +22,7 @@ async function folder(...writes: WriteOp[]) {
 }
 
 test('the folder of one engine is refused by the other, with the way on', async () => {
-  const [raft, copy] = [await folder(identityWrite(identity, formatVersion)), await folder(copyIdentityWrite(identity))]
+  const [raft, copy] = [await folder(identityWrite(identity, formatVersion)), await folder(mirrorIdentityWrite(identity))]
   assert.deepEqual([await clusterIdOf(raft, peerId(1), 'raft'), await clusterIdOf(copy, peerId(1), 'etcd')], ['c', 'c'])
   const refused = (words: RegExp) => (error: unknown) => isFault(error, 'cannot_start') && words.test(error.message)
   await assert.rejects(clusterIdOf(copy, peerId(1), 'raft'), refused(/copy of a cluster in etcd.*set it, or start with an empty/))
@@ -26,5 +32,5 @@ test('the folder of one engine is refused by the other, with the way on', async 
 })
 
 test('versions that know only Raft take a copy of etcd for a later format, and not for an empty folder', async () => {
-  assert.ok(Number((await folderIdentity(await folder(copyIdentityWrite(identity))))?.format) > formatVersion)
+  assert.ok(Number((await folderIdentity(await folder(mirrorIdentityWrite(identity))))?.format) > formatVersion)
 })

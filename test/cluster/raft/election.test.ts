@@ -286,7 +286,7 @@ test('a node that was told that it is removed looks for no votes, and gives its 
 
 test('a follower waits longer for a leader at rest, and not for one that had entries lately', () => {
   const follower = () => {
-    const raft = createRaft('a', { founding: three, settings: { patienceTicks: 7 } })
+    const raft = createRaft('a', { founding: three, settings: { idleGraceTicks: 7 } })
     const sign = { from: 'b', to: 'a', term: 1 }
     raft.step({ ...sign, type: 'append', previousIndex: 0, previousTerm: 0, entries: entries([1]), commit: 0 })
     flush(raft)

@@ -5,7 +5,7 @@ import { formatConfig } from '../../../cli/config/file.ts'
 import { parseConfig } from '../../../cli/config/parse.ts'
 import { profiles } from '../../../cli/config/profiles.ts'
 import { Timing } from '../../../cli/daemon/timing.ts'
-import { coreOf } from '../../../cluster/consensus/settings.ts'
+import { createRaft } from '../../../cluster/consensus/settings.ts'
 import type { Raft } from '../../../cluster/raft/raft.ts'
 import type { Message } from '../../../cluster/raft/types.ts'
 import { Random } from '../../sim/random.ts'
@@ -31,7 +31,7 @@ class World {
     this.#pace = new Timing(parseConfig(formatConfig(profiles[profile]), { file: profile, variables: {} }).config).pace
     this.#random = new Random(seed)
     const random = (below: number) => this.#random.below(below)
-    this.#nodes = new Map(ids.map(id => [id, coreOf(id, restored({ founding: configuration([...ids]) }), this.#pace, { random })]))
+    this.#nodes = new Map(ids.map(id => [id, createRaft(id, restored({ founding: configuration([...ids]) }), this.#pace, { random })]))
   }
 
   run(untilMs: number): void {
@@ -90,7 +90,7 @@ test('a pace that is changed while a peer runs holds for the wait that is going 
     { before: 50, after: 10, first: 10, last: 19 }
   ]) {
     const pace = { tickMs: 1, electionMs: before, heartbeatMs: 1 }
-    const raft = coreOf('a', restored({ founding: configuration(['a', 'b', 'c']) }), pace, { random: below => below - 1 })
+    const raft = createRaft('a', restored({ founding: configuration(['a', 'b', 'c']) }), pace, { random: below => below - 1 })
     let ticks = 0
     for (; raft.role === 'follower' && ticks < 100; ticks++) {
       if (ticks === 5) pace.electionMs = after

@@ -78,14 +78,14 @@ test('few writes can be seen at once, many of them once they are in the store, w
     }
   }
   const later = new DeferredWrites(store, error => assert.fail(String(error)))
-  assert.equal(later.write([op]).shown, undefined)
+  assert.equal(later.write([op]).visible, undefined)
   const many = later.write(Array.from({ length: 1_001 }, () => op))
   assert.deepEqual(asked, [true, false])
   let isShown = false
-  const shown = many.shown?.then(() => (isShown = true))
+  const visible = many.visible?.then(() => (isShown = true))
   await new Promise(resolve => setImmediate(resolve))
   assert.equal(isShown, false)
   write.resolve()
-  await shown
+  await visible
   await many.written
 })

@@ -16,10 +16,10 @@ function startWith(log: KnownLog, { wasMember }: { readonly wasMember: boolean }
     writeLater: () => {},
     isStopped: () => false,
     onChange: () => {},
-    onPlaceChange: () => void world.changes++
+    onRemovalChange: () => void world.changes++
   })
   members.begin({ present: configuration(1, 2, 3), wasMember })
-  members.follow()
+  members.syncWithLog()
   return { world, members }
 }
 
@@ -44,6 +44,6 @@ test('a newcomer that heard of its removal before its log showed it as a member 
   for (const peer of [2, 3]) members.introduced(peerId(peer), { index: 20, configuration: configuration(2, 3) })
   assert.equal(members.removedAt, null)
   world.log = logOf(9, 1, 2, 3)
-  members.follow()
+  members.syncWithLog()
   assert.deepEqual([members.removedAt, world.changes], [20, 1])
 })

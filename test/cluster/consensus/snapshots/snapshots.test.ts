@@ -1,7 +1,7 @@
 /** A state goes from one peer to another, over a real store. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decodeChunk, encodeChunk, encodeQuestion, method, packRows, unpackRows } from '../../../../cluster/consensus/snapshots/chunk.ts'
+import { chunkEndpoint, packRows, unpackRows } from '../../../../cluster/consensus/snapshots/chunk.ts'
 import type { SnapshotLimits } from '../../../../cluster/consensus/snapshots/snapshots.ts'
 import { isFault } from '../../../../src/errors.ts'
 import { PinCursor } from '../../../../src/pin-page.ts'
@@ -83,10 +83,12 @@ test('a transfer is one at a time, in order, and a chunk whose answer was lost i
   const leader = await three(peers)
   await pinAll(leader, 0, 100)
   const [one, other] = [1, 2, 3].filter(number => peers.get(number) !== leader).map(number => peers.get(number).id)
-  const handler = peers.network.peer(one ?? leader.id, leader.id)?.methods.get(method)?.handler
+  const handler = peers.network.peer(one ?? leader.id, leader.id)?.methods.get(chunkEndpoint.name)?.handler
   assert.ok(handler && one && other)
   const ask = async (from: typeof one, transfer: string, number: number) =>
-    decodeChunk(await handler(from, encodeQuestion({ transfer, number }), { signal: new AbortController().signal }))
+    chunkEndpoint.response.decode(
+      await handler(from, chunkEndpoint.request.encode({ transfer, number }), { signal: new AbortController().signal })
+    )
   const first = await ask(one, '', 0)
   assert.ok(first.rows.length > 0 && !first.isLast)
   await assert.rejects(ask(other, '', 0), error => isFault(error, 'overloaded'))
@@ -109,17 +111,17 @@ test('chunks that are damaged or missing are never taken for the state: it is fe
   let damaged = 0
   for (const number of [1, 2, 3]) {
     const methods = peers.network.peer(leader.id, peers.get(number).id)?.methods
-    const served = methods?.get(method)
+    const served = methods?.get(chunkEndpoint.name)
     assert.ok(methods && served)
-    methods.set(method, {
+    methods.set(chunkEndpoint.name, {
       ...served,
       handler: async (from, payload, options) => {
-        const chunk = decodeChunk(await served.handler(from, payload, options))
-        if (chunk.number !== 3 || damaged === 3) return encodeChunk(chunk)
+        const chunk = chunkEndpoint.response.decode(await served.handler(from, payload, options))
+        if (chunk.number !== 3 || damaged === 3) return chunkEndpoint.response.encode(chunk)
         damaged++
         const whole = unpackRows(chunk.rows)
         const rows = packRows(damaged === 1 ? whole.slice(1) : whole.map(([key, value]) => [key.map(byte => byte ^ 1), value] as const))
-        return encodeChunk(damaged === 3 ? { ...chunk, number: 4 } : { ...chunk, rows })
+        return chunkEndpoint.response.encode(damaged === 3 ? { ...chunk, number: 4 } : { ...chunk, rows })
       }
     })
   }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { appliedWrite, configurationWrite } from '../../../../cluster/consensus/log/marker.ts'
-import { type Chunk, decodeChunk, encodeQuestion } from '../../../../cluster/consensus/snapshots/chunk.ts'
+import { type Chunk, chunkEndpoint } from '../../../../cluster/consensus/snapshots/chunk.ts'
 import { SnapshotSource } from '../../../../cluster/consensus/snapshots/source.ts'
 import type { CallHandler } from '../../../../cluster/net/rpc.ts'
 import { key } from '../../../../cluster/state/keys.ts'
@@ -49,8 +49,10 @@ class World {
   }
 
   async ask(transfer: string, number: number, by = 2): Promise<Chunk> {
-    const answer = await this.#handler?.(peerId(by), encodeQuestion({ transfer, number }), { signal: new AbortController().signal })
-    return decodeChunk(answer ?? new Uint8Array())
+    const answer = await this.#handler?.(peerId(by), chunkEndpoint.request.encode({ transfer, number }), {
+      signal: new AbortController().signal
+    })
+    return chunkEndpoint.response.decode(answer ?? new Uint8Array())
   }
 
   async send(): Promise<void> {
@@ -58,8 +60,8 @@ class World {
     assert.equal((await this.ask(transfer, 1)).isLast, true)
   }
 
-  tidy(match: number, lastIndex: number): number | undefined {
-    this.source.tidy({ matchOf: () => match, lastIndex })
+  expire(match: number, lastIndex: number): number | undefined {
+    this.source.expire({ matchOf: () => match, lastIndex })
     return this.source.pinned
   }
 }
@@ -88,23 +90,23 @@ test('a state leaves as quickly as is allowed: the time that its receiver takes 
 test('the log behind a state is kept until its receiver has almost caught up, however much was written meanwhile', async () => {
   const world = new World()
   await world.send()
-  assert.equal(world.tidy(0, 50_000), index, 'it has the state, and has not said so yet')
-  assert.equal(world.tidy(index, 51_000), index)
+  assert.equal(world.expire(0, 50_000), index, 'it has the state, and has not said so yet')
+  assert.equal(world.expire(index, 51_000), index)
   for (const match of [10_000, 30_000, 50_000]) {
     world.nowMs += 900
-    assert.equal(world.tidy(match, 52_000), match)
+    assert.equal(world.expire(match, 52_000), match)
   }
-  assert.equal(world.tidy(51_990, 52_000), undefined)
+  assert.equal(world.expire(51_990, 52_000), undefined)
 })
 
 test('who does not gain on the writers loses the log', async () => {
   const world = new World()
   await world.send()
-  assert.equal(world.tidy(1_000, 50_000), 1_000)
+  assert.equal(world.expire(1_000, 50_000), 1_000)
   world.nowMs += 900
-  assert.equal(world.tidy(2_000, 52_000), 2_000)
+  assert.equal(world.expire(2_000, 52_000), 2_000)
   world.nowMs += 900
-  assert.equal(world.tidy(3_000, 54_000), undefined)
+  assert.equal(world.expire(3_000, 54_000), undefined)
 })
 
 test('a transfer goes before that of another peer while it is gone on with; one that stands still gives way', async () => {

@@ -1,8 +1,8 @@
 /** Time of the core while nothing happens. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Rhythm } from '../../../cluster/consensus/rhythm.ts'
-import { Ticks } from '../../../cluster/consensus/ticks.ts'
+import { IdleHeartbeat } from '../../../cluster/consensus/idle-heartbeat.ts'
+import { Ticker } from '../../../cluster/consensus/ticker.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { MemoryNetwork } from '../../support/memory-rpc.ts'
@@ -11,7 +11,7 @@ import { until } from '../../support/until.ts'
 
 const pace = { tickMs: 50, electionMs: 1_000, heartbeatMs: 250 }
 
-function calmWorld() {
+function idleWorld() {
   let nowMs = 0
   let skipped = 0
   let timer: { ms: number; run: () => void } | undefined
@@ -24,10 +24,10 @@ function calmWorld() {
   }
   const core = { skip: (ticks: number) => void (skipped += ticks) }
   const onTick = () => {
-    ticks.begin()
-    ticks.look({ isCalm: true, isTick: true })
+    ticks.beforeTick()
+    ticks.adjust({ isIdle: true, isTick: true })
   }
-  const ticks: Ticks = new Ticks({ clock: clock as Clock, core, onTick, restMs: () => 500 }, pace)
+  const ticks: Ticker = new Ticker({ clock: clock as Clock, core, onTick, idleMs: () => 500 }, pace)
   return {
     ticks,
     get intervalMs() {
@@ -47,7 +47,7 @@ function calmWorld() {
 }
 
 test('while nothing happens the timer is slow, and no tick is lost', () => {
-  const world = calmWorld()
+  const world = idleWorld()
   for (let tick = 0; tick < 20; tick++) {
     assert.equal(world.intervalMs, 50)
     world.pass(50)
@@ -66,12 +66,12 @@ test('while nothing happens the timer is slow, and no tick is lost', () => {
   world.ring()
   assert.equal(world.taken(), 5)
   world.pass(100)
-  world.ticks.look({ isCalm: false, isTick: false })
+  world.ticks.adjust({ isIdle: false, isTick: false })
   assert.deepEqual([world.taken(), world.intervalMs], [2, 50])
 })
 
 test('a pause of the process counts as one interval', () => {
-  const world = calmWorld()
+  const world = idleWorld()
   for (let tick = 0; tick < 20; tick++) world.ring()
   world.pass(60_000)
   world.ring()
@@ -84,16 +84,16 @@ test('a leader at rest gives signs as rarely as all its followers allow, and twi
   const peers = members.map(({ id }) => network.open(id))
   for (const rpc of peers) rpc.setMembers(members.map(({ id }) => ({ id, addresses: [] })))
   const rhythm = (at: number, electionMs: number) => {
-    const made = new Rhythm({ rpc: peers[at]!, members: () => members }, { ...pace, electionMs })
-    made.follow()
+    const made = new IdleHeartbeat({ rpc: peers[at]!, members: () => members }, { ...pace, electionMs })
+    made.start()
     return made
   }
   const leader = rhythm(0, 1_000)
   assert.equal(leader.heartbeatMs, 500)
-  rhythm(1, 2_000).tell(members[0]!.id as PeerId)
+  rhythm(1, 2_000).announceTo(members[0]!.id as PeerId)
   await new Promise(resolve => setImmediate(resolve))
   assert.equal(leader.heartbeatMs, 500, 'the third is of an earlier version')
-  rhythm(2, 700).tell(members[0]!.id as PeerId)
+  rhythm(2, 700).announceTo(members[0]!.id as PeerId)
   await until('all have spoken', () => leader.heartbeatMs === 700)
   network.close(members[2]!.id)
   assert.equal(leader.heartbeatMs, 500)

@@ -1,15 +1,15 @@
 /**
- * Values by ascending number, of which the oldest usually go first.
+ * Values by ascending sequence number, of which the oldest are usually removed first.
  *
- * Not a Map: one that loses entries all the time copies itself again and again, and each copy refers to the next, for iterators. If V8
- * has moved one copy to its old generation, everything that is ever put into the map stays in memory until a full collection.
+ * Not a Map: with constant deletions V8 rehashes its table again and again, and each table refers to the next, for iterators. Once one
+ * table is in the old generation, everything that is ever put into the map stays in memory until a full collection.
  */
-export class Numbered<V extends NonNullable<unknown>> {
+export class SequenceBuffer<V extends NonNullable<unknown>> {
   readonly #values: (V | undefined)[] = []
   /** Number of the first element of the array. */
   #from = 1
   /** Elements at the beginning of the array that were taken. */
-  #gone = 0
+  #removed = 0
   #size = 0
 
   get size(): number {
@@ -23,7 +23,7 @@ export class Numbered<V extends NonNullable<unknown>> {
 
   /** The lowest number that has a value; {@link next} if there is none. */
   get first(): number {
-    return this.#from + this.#gone
+    return this.#from + this.#removed
   }
 
   /** @returns the number of the value: 1, 2, 3, … */
@@ -38,17 +38,17 @@ export class Numbered<V extends NonNullable<unknown>> {
 
   /** Removes a value. @returns the value; `undefined` if it was removed already */
   take(number: number): V | undefined {
-    const place = number - this.#from
-    const value = this.#values[place]
+    const offset = number - this.#from
+    const value = this.#values[offset]
     if (value === undefined) return undefined
-    this.#values[place] = undefined
+    this.#values[offset] = undefined
     this.#size--
-    while (this.#gone < this.#values.length && this.#values[this.#gone] === undefined) this.#gone++
-    // Moving half of the array once for as many values costs next to nothing.
-    if (this.#gone * 2 > this.#values.length) {
-      this.#values.splice(0, this.#gone)
-      this.#from += this.#gone
-      this.#gone = 0
+    while (this.#removed < this.#values.length && this.#values[this.#removed] === undefined) this.#removed++
+    // Moving only when half of the array is unused keeps the amortized cost constant.
+    if (this.#removed * 2 > this.#values.length) {
+      this.#values.splice(0, this.#removed)
+      this.#from += this.#removed
+      this.#removed = 0
     }
     return value
   }

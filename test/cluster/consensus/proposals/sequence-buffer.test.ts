@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Numbered } from '../../../../cluster/consensus/proposals/numbered.ts'
+import { SequenceBuffer } from '../../../../cluster/consensus/proposals/sequence-buffer.ts'
 import fc from '../../../support/fast-check.ts'
 
 test('a value is found by its number until it is taken, whatever goes before it', () => {
   fc.assert(
     fc.property(fc.array(fc.option(fc.nat(40), { freq: 2 }), { maxLength: 200 }), steps => {
-      const numbered = new Numbered<string>()
+      const numbered = new SequenceBuffer<string>()
       const model = new Map<number, string>()
       let next = 1
       for (const taken of steps) {
