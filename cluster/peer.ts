@@ -162,7 +162,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
     clusterId: consensus.status().clusterId,
     pinRequests: () => kubo.pinRequests,
     offer: services => peers.offer(services),
-    serveHttp: accept => network.serveSockets('/libp2p-http', accept, { isForStrangers: true }),
+    serveHttp: accept => network.serveSockets('/libp2p-http', accept, { isOpen: true }),
     async [Symbol.asyncDispose]() {
       if (!owned.disposed) await consensus.handOver({ signal: AbortSignal.timeout(leadershipTransferMs) })
       if (!owned.disposed && hasReportedFatal) await clock.sleep(flushMs)

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto'
 import { ClusterError } from '../src/errors.ts'
 import { systemClock } from '../src/runtime/clock.ts'
 import type { PeerId } from '../src/types.ts'
-import { readSeen, type Seen } from './consensus/etcd/cluster-metadata.ts'
+import { type ClusterMetadata, readMetadata } from './consensus/etcd/cluster-metadata.ts'
 import { folderIdentityOf } from './consensus/folder-identity.ts'
 import { type LogPosition, StoppedLog } from './consensus/log/stopped-log.ts'
 import type { RaftMember } from './consensus/members/member-codec.ts'
@@ -51,7 +51,7 @@ export class StoppedPeer implements AsyncDisposable {
   readonly #settings: StoppedPeerSettings
   #log: StoppedLog | undefined
   /** Set if the folder mirrors etcd, and so has no log. */
-  #metadata: Seen | undefined
+  #metadata: ClusterMetadata | undefined
 
   private constructor({ store, state, pinset }: { store: Store; state: Spaces; pinset: Pinset }, settings: StoppedPeerSettings) {
     this.#store = store
@@ -69,7 +69,7 @@ export class StoppedPeer implements AsyncDisposable {
     await pinset.start()
     const peer = new StoppedPeer({ store, state, pinset }, settings)
     const identity = await folderIdentityOf(store, settings.self.id)
-    if (identity?.engine === 'etcd') peer.#metadata = await readSeen(state, identity.clusterId)
+    if (identity?.engine === 'etcd') peer.#metadata = await readMetadata(state, identity.clusterId)
     else peer.#log = await StoppedLog.open({ store, state, machine: pinset }, settings.self.id)
     await peer.#log?.catchUp()
     opened.move()

@@ -1,7 +1,6 @@
 /**
- * What a peer tells the machines on its network, as records of multicast DNS (RFC 6763): its id, its port and the id of its cluster.
- * Nothing in them depends on the secret of the cluster, so nobody can test guesses of it with them. The service has a name of its own:
- * peers of ipfs-cluster do not look for it.
+ * What a peer announces on its local network, as multicast DNS records (RFC 6763): its id, its port and the id of its cluster. Nothing in
+ * them depends on the secret of the cluster, so they do not help to guess it. The service name differs from that of ipfs-cluster.
  */
 import type { QueryPacket, ResponseOutgoingPacket, ResponsePacket } from 'multicast-dns'
 import { tryPeerId } from '../../src/text/codec.ts'
@@ -15,11 +14,11 @@ export interface Announcement {
   readonly port: number
   /** `null` while the peer belongs to no cluster. */
   readonly clusterId: string | null
-  /** How long it holds. 0 if the peer takes it back, because it stops. */
+  /** The time to live. 0 withdraws the announcement, because the peer stops. */
   readonly seconds: number
 }
 
-/** A packet has one announcement. More are taken only from programs that repeat what several peers said. */
+/** A packet has one announcement. More come only from mDNS repeaters that combine those of several peers. */
 const announcementsMax = 16
 
 type Answer = ResponseOutgoingPacket['answers'][number]
@@ -36,11 +35,11 @@ export function toRecords({ peer, port, clusterId, seconds }: Announcement, addr
   ]
 }
 
-export function isQuestion({ questions = [] }: Pick<QueryPacket, 'questions'>): boolean {
+export function isQuery({ questions = [] }: Pick<QueryPacket, 'questions'>): boolean {
   return questions.some(({ name }) => name.toLowerCase() === service)
 }
 
-/** The announcements in a packet, which anybody on the network can send. What makes no sense is passed over. */
+/** The announcements in a packet, which any host on the network can send. Malformed records are skipped. */
 export function announcementsIn({
   answers = [],
   additionals = []

@@ -1,6 +1,6 @@
 /**
- * Looks around while this peer belongs to a cluster. Members that have moved are found again where they are heard, and other clusters with
- * the same secret are named: people believe that such peers are one cluster, but none copies the pins of the other.
+ * Discovery for a peer that belongs to a cluster. It dials missing members at the addresses that they announce, and reports other clusters
+ * with the same secret: operators take such peers for one cluster, but neither cluster copies the pins of the other.
  */
 
 import { isFault, messageOf } from '../../src/errors.ts'
@@ -21,28 +21,28 @@ export interface DiscoveryParts {
   readonly log: Log
 }
 
-/** What is known of a place where another cluster may be. */
-interface Seen {
+/** The last probe of a target where another cluster may be. */
+interface Probe {
   readonly address: Multiaddr
   readonly isOther: boolean
-  readonly againMs: number
+  readonly nextProbeMs: number
 }
 
-type Found = keyof typeof againMs
+type ProbeResult = keyof typeof nextProbeMs
 
-const roundMs = 2_000
-const askMs = 5_000
-/** When a place is looked at again: one with another cluster, one with nothing to name, and one where nobody answered. */
-const againMs = { other: 60_000, nothing: 600_000, silent: 20_000 } as const
-/** Peers of one place that are asked until one answers. */
+const intervalMs = 2_000
+const probeMs = 5_000
+/** When a target is probed again, by the result: another cluster, nothing to report, or no answer. */
+const nextProbeMs = { other: 60_000, nothing: 600_000, silent: 20_000 } as const
+/** Addresses of one target that are tried until one answers. */
 const triesMax = 4
-/** Dials of one round. */
-const atOnceMax = 16
+/** Dials in one interval. */
+const dialsMax = 16
 
 export class Discovery {
   readonly #parts: DiscoveryParts
   readonly #names: readonly Multiaddr[]
-  #seen: ReadonlyMap<string, Seen> = new Map()
+  #probes: ReadonlyMap<string, Probe> = new Map()
 
   /** @param names addresses of other peers without `/p2p/<id>`, behind which another cluster may be */
   constructor(parts: DiscoveryParts, names: readonly Multiaddr[]) {
@@ -52,69 +52,72 @@ export class Discovery {
 
   /** An address of each other cluster with the secret of this one. */
   get otherClusters(): readonly Multiaddr[] {
-    return [...this.#seen.values()].flatMap(({ address, isOther }) => (isOther ? [address] : []))
+    return [...this.#probes.values()].flatMap(({ address, isOther }) => (isOther ? [address] : []))
   }
 
   async run(signal: AbortSignal): Promise<void> {
     for (;;) {
-      await this.#parts.clock.sleep(roundMs, { signal })
+      await this.#parts.clock.sleep(intervalMs, { signal })
       await Promise.all([this.#findMembers(signal), this.#findClusters(signal)])
     }
   }
 
-  /** A new connection has the link to its peer made at once. */
+  /** Dialling is enough: the network reopens the link to a member as soon as there is a connection. */
   async #findMembers(signal: AbortSignal): Promise<void> {
     const { network, nearby, members, log } = this.#parts
     const missing = new Set(members().filter(peer => peer !== network.self && !network.isConnected(peer)))
-    const found = nearby.heard.filter(({ peer }) => missing.has(peer)).flatMap(({ addresses }) => addresses)
+    const addresses = nearby.heard.filter(({ peer }) => missing.has(peer)).flatMap(({ addresses }) => addresses)
     const dial = async (address: Multiaddr) => {
       await network.dialAny(address, { signal }).catch(error => log.debug({ address, reason: messageOf(error) }, 'member not found'))
     }
-    await Promise.all(found.slice(0, atOnceMax).map(dial))
+    await Promise.all(addresses.slice(0, dialsMax).map(dial))
   }
 
   async #findClusters(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#parts
-    const places = await this.#places(signal)
+    const targets = await this.#targets(signal)
     const nowMs = clock.monotonicMs()
-    const due = [...places].filter(([place]) => (this.#seen.get(place)?.againMs ?? 0) <= nowMs).slice(0, atOnceMax)
-    const looked = await Promise.all(
-      due.map(async ([place, addresses]): Promise<[string, Seen]> => {
-        const { found, address } = await this.#lookAt(addresses, signal)
-        const isOther = found === 'other'
-        if (isOther && !this.#seen.get(place)?.isOther)
+    const due = [...targets].filter(([target]) => (this.#probes.get(target)?.nextProbeMs ?? 0) <= nowMs).slice(0, dialsMax)
+    const probed = await Promise.all(
+      due.map(async ([target, addresses]): Promise<[string, Probe]> => {
+        const { result, address } = await this.#probeAny(addresses, signal)
+        const isOther = result === 'other'
+        if (isOther && !this.#probes.get(target)?.isOther)
           log.warn({ address }, 'another cluster with the same secret is on the network: neither copies the pins of the other')
-        return [place, { address, isOther, againMs: nowMs + againMs[found] }]
+        return [target, { address, isOther, nextProbeMs: nowMs + nextProbeMs[result] }]
       })
     )
-    this.#seen = new Map([...this.#seen, ...looked].filter(([place]) => places.has(place)))
+    this.#probes = new Map([...this.#probes, ...probed].filter(([target]) => targets.has(target)))
   }
 
-  /** The addresses of each cluster that was heard of, and each that is behind a name. */
-  async #places(signal: AbortSignal): Promise<ReadonlyMap<string, readonly Multiaddr[]>> {
+  /** The targets to probe: each other cluster that was announced, with its addresses, and each address that a DNS name resolves to. */
+  async #targets(signal: AbortSignal): Promise<ReadonlyMap<string, readonly Multiaddr[]>> {
     const { network, nearby, clusterId } = this.#parts
     const own = clusterId()
-    const places = new Map<string, readonly Multiaddr[]>()
+    const targets = new Map<string, readonly Multiaddr[]>()
     for (const { clusterId, addresses } of nearby.heard)
-      if (clusterId !== null && clusterId !== own) places.set(clusterId, [...(places.get(clusterId) ?? []), ...addresses])
-    // A name that cannot be resolved now leads nowhere.
+      if (clusterId !== null && clusterId !== own) targets.set(clusterId, [...(targets.get(clusterId) ?? []), ...addresses])
+    // A name that cannot be resolved now is skipped.
     const named = await Promise.all(this.#names.map(name => network.behind(name, { signal }).catch(() => [])))
-    for (const address of named.flat()) places.set(address, [address])
-    return places
+    for (const address of named.flat()) targets.set(address, [address])
+    return targets
   }
 
-  async #lookAt(addresses: readonly Multiaddr[], signal: AbortSignal): Promise<{ readonly found: Found; readonly address: Multiaddr }> {
+  async #probeAny(
+    addresses: readonly Multiaddr[],
+    signal: AbortSignal
+  ): Promise<{ readonly result: ProbeResult; readonly address: Multiaddr }> {
     const tried = addresses.slice(0, triesMax)
     for (const address of tried) {
-      const found = await this.#what(address, { signal })
-      if (found !== 'silent') return { found, address }
+      const result = await this.#probe(address, { signal })
+      if (result !== 'silent') return { result, address }
     }
-    return { found: 'silent', address: tried[0] as Multiaddr } // a place has an address at least
+    return { result: 'silent', address: tried[0] as Multiaddr } // a target has at least one address
   }
 
-  async #what(address: Multiaddr, { signal }: Abortable): Promise<Found> {
+  async #probe(address: Multiaddr, { signal }: Abortable): Promise<ProbeResult> {
     const { network, members } = this.#parts
-    const limit = deadline(askMs, signal)
+    const limit = deadline(probeMs, signal)
     try {
       const peer = await network.dialAny(address, { signal: limit })
       if (!members().includes(peer)) await clusterProbe.call(network, peer, null, { signal: limit })

@@ -14,7 +14,7 @@ import { invalid, messageOf } from '../../src/errors.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
-import type { Rpc } from './rpc.ts'
+import type { CallHandler, Rpc } from './rpc.ts'
 
 /** Converts a message to and from its bytes. `decode` throws if they are malformed. */
 export interface Codec<T> {
@@ -82,11 +82,17 @@ export class Endpoint<Request, Response> {
 
   /** Answers other peers, and this peer's own calls through the same `rpc`. A malformed request is refused as `invalid`. */
   serve(rpc: Pick<Rpc, 'handle'>, handler: Handler<Request, Response>): void {
-    rpc.handle(
-      this.name,
-      async (from, payload, { signal }) => this.response.encode(await handler(this.#decodeRequest(payload), { from, signal })),
-      { open: this.#definition.isOpen ?? false }
-    )
+    const serve: CallHandler = async (from, payload, options) => {
+      // The signal is created on first use, and most handlers do not need it.
+      const context = {
+        from,
+        get signal() {
+          return options.signal
+        }
+      }
+      return this.response.encode(await handler(this.#decodeRequest(payload), context))
+    }
+    rpc.handle(this.name, serve, { open: this.#definition.isOpen ?? false })
     this.#handlers.set(rpc, handler)
   }
 

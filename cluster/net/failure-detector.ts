@@ -1,86 +1,86 @@
 /**
- * Finds peers that are silent. At rest the beats are rare, because most links have a sign of life in each of them anyway, and every question costs both peers a
- * turn. A peer that does not answer has its last beats sooner, so that a frozen one is given up within two seconds.
+ * Detects peers that have stopped answering. Links are checked rarely, because most have traffic in every interval anyway, and each ping
+ * wakes both processes. A suspected peer is checked at a shorter interval, so that a frozen one is dropped within two seconds.
  */
 import { type Clock, everyCoalesced } from '../../src/runtime/clock.ts'
 import type { InboundLink } from './inbound-link.ts'
 import type { LinkKeeper } from './link-keeper.ts'
 
-const beatMs = 500
-const shortBeatMs = 200
-/** FailureDetector without a sign of life after which a link is given up. The peer is asked in all but the first. */
-const silentBeatsMax = 4
-/** With more members than this, each gets only every second beat, or fewer: so the questions of a peer do not grow with their number. */
-export const membersFew = 9
+const tickMs = 500
+const fastTickMs = 200
+/** Ticks without traffic after which a link is dropped. The peer is pinged at all but the first. */
+const silentTicksMax = 4
+/** In a larger cluster each link gets only every second tick, or fewer, so that the rate of pings does not grow with its size. */
+export const smallClusterMax = 9
 /**
- * A beat that comes this much too late says that this process stood still, and nothing about its peers: their answers wait to be read. So it does not count.
- * At most a few in a row: a process that is always busy must give up dead links soon, too, because TCP tries again less and less often on them.
+ * A tick that is this late means that this process was paused, and the answers of its peers may be waiting to be read, so it is ignored.
+ * But only a few in a row: a process that is always busy must also drop dead links soon, because TCP backs off further and further on them.
  */
 const lateMs = 500
-const lateBeatsMax = 2
+const lateTicksMax = 2
 
-export interface Beating {
-  readonly keepers: () => readonly Pick<LinkKeeper, 'beat' | 'clearAway' | 'isSilent'>[]
-  readonly served: () => readonly Pick<InboundLink, 'beat'>[]
+export interface WatchedLinks {
+  readonly keepers: () => readonly Pick<LinkKeeper, 'tick' | 'cleanUp' | 'isSuspected'>[]
+  readonly served: () => readonly Pick<InboundLink, 'tick'>[]
 }
 
 export class FailureDetector implements Disposable {
   readonly #clock: Clock
-  readonly #links: Beating
-  readonly #beats: Disposable
-  #shortBeats: Disposable | undefined
+  readonly #links: WatchedLinks
+  readonly #ticks: Disposable
+  #fastTicks: Disposable | undefined
   #count = 0
-  readonly #delay: Delay
-  #shortDelay: Delay
+  readonly #pauses: PauseDetector
+  #fastPauses: PauseDetector
 
-  constructor(clock: Clock, links: Beating) {
+  constructor(clock: Clock, links: WatchedLinks) {
     this.#clock = clock
     this.#links = links
-    this.#delay = this.#shortDelay = new Delay(clock, beatMs)
-    this.#beats = everyCoalesced(clock, beatMs, () => this.#beat())
+    this.#pauses = this.#fastPauses = new PauseDetector(clock, tickMs)
+    this.#ticks = everyCoalesced(clock, tickMs, () => this.#tick())
   }
 
   [Symbol.dispose](): void {
-    this.#beats[Symbol.dispose]()
-    this.#shortBeats?.[Symbol.dispose]()
+    this.#ticks[Symbol.dispose]()
+    this.#fastTicks?.[Symbol.dispose]()
   }
 
-  #beat(): void {
-    const isLate = this.#delay.isLate()
-    for (const link of this.#links.served()) link.beat()
+  #tick(): void {
+    const isLate = this.#pauses.isLate()
+    for (const link of this.#links.served()) link.tick()
     const keepers = this.#links.keepers()
-    const every = Math.max(1, Math.round(keepers.length / membersFew))
+    const every = Math.max(1, Math.round(keepers.length / smallClusterMax))
     this.#count++
-    for (const [place, keeper] of keepers.entries()) {
-      keeper.clearAway()
-      // Silent ones have the short beats, if there are any.
-      const hasTurn = (this.#count + place) % every === 0 && !(this.#shortBeats && keeper.isSilent)
-      if (!isLate && hasTurn) keeper.beat(silentBeatsMax)
+    for (const [index, keeper] of keepers.entries()) {
+      keeper.cleanUp()
+      // Suspected links are checked by the fast timer, if that runs.
+      const isDue = (this.#count + index) % every === 0 && !(this.#fastTicks && keeper.isSuspected)
+      if (!isLate && isDue) keeper.tick(silentTicksMax)
     }
-    // Among dozens, one is always busy for a second, and all would dial it anew just then.
-    if (every > 1 || this.#shortBeats !== undefined || !this.#isAnyoneSilent) return
-    this.#shortDelay = new Delay(this.#clock, shortBeatMs)
-    this.#shortBeats = this.#clock.every(shortBeatMs, () => this.#shortBeat())
+    // No fast timer in a large cluster: some peer is always busy for a second, and all others would redial it just then.
+    if (every > 1 || this.#fastTicks !== undefined || !this.#isAnySuspected) return
+    this.#fastPauses = new PauseDetector(this.#clock, fastTickMs)
+    this.#fastTicks = this.#clock.every(fastTickMs, () => this.#fastTick())
   }
 
-  #shortBeat(): void {
-    if (!this.#shortDelay.isLate()) for (const keeper of this.#links.keepers()) if (keeper.isSilent) keeper.beat(silentBeatsMax)
-    if (this.#isAnyoneSilent) return
-    this.#shortBeats?.[Symbol.dispose]()
-    this.#shortBeats = undefined
+  #fastTick(): void {
+    if (!this.#fastPauses.isLate()) for (const keeper of this.#links.keepers()) if (keeper.isSuspected) keeper.tick(silentTicksMax)
+    if (this.#isAnySuspected) return
+    this.#fastTicks?.[Symbol.dispose]()
+    this.#fastTicks = undefined
   }
 
-  get #isAnyoneSilent(): boolean {
-    return this.#links.keepers().some(({ isSilent }) => isSilent)
+  get #isAnySuspected(): boolean {
+    return this.#links.keepers().some(({ isSuspected }) => isSuspected)
   }
 }
 
-/** Whether the beats of one timer come late. */
-class Delay {
+/** Detects that a timer fires late because this process was paused. */
+class PauseDetector {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #everyMs: number
   #lastMs: number
-  #lateBeats = 0
+  #lateTicks = 0
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, everyMs: number) {
     this.#clock = clock
@@ -88,12 +88,12 @@ class Delay {
     this.#lastMs = clock.monotonicMs()
   }
 
-  /** Call it once a beat. */
+  /** Call it once a tick. */
   isLate(): boolean {
     const nowMs = this.#clock.monotonicMs()
     const isLate = nowMs - this.#lastMs > this.#everyMs + lateMs
     this.#lastMs = nowMs
-    this.#lateBeats = isLate ? this.#lateBeats + 1 : 0
-    return isLate && this.#lateBeats <= lateBeatsMax
+    this.#lateTicks = isLate ? this.#lateTicks + 1 : 0
+    return isLate && this.#lateTicks <= lateTicksMax
   }
 }

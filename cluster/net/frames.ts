@@ -1,38 +1,35 @@
 /**
- * Frames over one long stream: four bytes of length, then the frame. Frames that are written in one turn of the event loop leave in one
- * piece, which makes many small ones cheap. The queue of waiting frames is bounded, and a reader can make the writer stop.
+ * Length-prefixed frames over one long-lived stream. Frames written in one turn of the event loop are sent in one write, which makes many
+ * small ones cheap. The send queue is bounded, and a slow reader causes backpressure.
  *
- * A frame of length zero is the end. A stream that ends without it was broken: libp2p shows a killed peer as a clean end.
+ * A frame of length zero marks the end. A stream that ends without it was broken: libp2p reports a killed peer as a clean end.
  */
 import type { Stream, StreamMessageEvent } from '@libp2p/interface'
 import { updateWindowByHalves } from './window.ts'
 
 /** A larger frame is not sent, and breaks the stream when it is received. */
 export const frameBytesMax = 16 << 20
-/** Length of the length. Every frame's head begins with this many free bytes. */
+/** Bytes of the length prefix. Every frame header begins with this many bytes, which `send` fills in. */
 export const lengthBytes = 4
 
-/** Bytes handed to the stream in one write: enough to be cheap, and few enough that the other streams of the connection get their turn. */
+/** Bytes in one write to the stream: enough to be cheap, and few enough not to starve the other streams of the connection. */
 const writeBytesMax = 128 << 10
 /** Frames up to this size are always accepted, see `mayBeLarge`. */
 const smallBytes = 64 << 10
 
 export interface FramesHandlers {
-  /**
-   * The frame is a view of memory that nobody writes to again. @throws Error for a frame that makes no sense: the stream is then broken
-   * off
-   */
+  /** The frame is a view of memory that is never written again. @throws Error for a malformed frame, which aborts the stream */
   readonly onFrame: (frame: Buffer) => void
   /** Called once. `isClean`: the other side ended the stream with a frame of length zero. */
   readonly onClose: (reason: string, isClean: boolean) => void
-  /** Called when bytes arrive, or when the other side takes ours: it is alive. */
-  readonly onSignOfLife?: () => void
+  /** Called when bytes arrive, or when the other side has consumed ours: either proves that it is alive. */
+  readonly onActivity?: () => void
 }
 
 export interface FramesSettings {
   /** Bytes that may wait to be sent. One frame may always wait, whatever its size. */
   readonly queueBytesMax: number
-  /** If more bytes than this wait to be sent, nothing is read: a peer that does not take its answers can ask no more questions. */
+  /** If more bytes than this wait to be sent, reading pauses: a peer that does not read its responses cannot make more calls. */
   readonly pauseAboveBytes?: number
   /** Whether the other side may send frames of more than 64 KiB now. Default: it may. */
   readonly mayBeLarge?: () => boolean
@@ -52,7 +49,7 @@ export class Frames {
   #parts: Buffer[] = []
   #partBytes = 0
   /** Length of the frame that is arriving; -1 until it is known. */
-  #wanted = -1
+  #frameLength = -1
 
   constructor(stream: Stream, handlers: FramesHandlers, settings: FramesSettings) {
     this.#stream = stream
@@ -60,16 +57,16 @@ export class Frames {
     this.#settings = settings
     updateWindowByHalves(stream)
     stream.addEventListener('message', ({ data }: StreamMessageEvent) => {
-      handlers.onSignOfLife?.()
+      handlers.onActivity?.()
       for (const chunk of data instanceof Uint8Array ? [data] : data) this.#receive(chunk)
     })
     // Not `onDrain()`: from its second use on it resolves at once (@libp2p/utils 7.4.1).
     stream.addEventListener('drain', () => {
-      handlers.onSignOfLife?.()
+      handlers.onActivity?.()
       this.#isBlocked = false
       this.#flush()
     })
-    stream.addEventListener('remoteCloseWrite', () => this.close('it ended the stream without saying so'))
+    stream.addEventListener('remoteCloseWrite', () => this.close('it ended the stream without the end frame'))
     stream.addEventListener('close', () => this.close('the connection broke'))
   }
 
@@ -83,8 +80,8 @@ export class Frames {
   }
 
   /**
-   * Queues one frame. `payload` must not change until it has left.
-   * @param head with {@link lengthBytes} free bytes in front
+   * Queues one frame. `payload` must not change until it is sent.
+   * @param head begins with {@link lengthBytes} bytes for the length
    * @returns false if the stream is closed, too much waits already, or the frame is too large
    */
   send(head: Buffer, payload?: Uint8Array): boolean {
@@ -98,7 +95,7 @@ export class Frames {
     this.#queuedBytes += size
     if (!this.#isScheduled) {
       this.#isScheduled = true
-      atTheEndOfTheTurn(() => {
+      flushAfterTurn(() => {
         this.#isScheduled = false
         this.#flush()
       })
@@ -117,10 +114,10 @@ export class Frames {
     } catch {
       return // already broken
     }
-    this.#leave()
+    this.#closeGracefully()
   }
 
-  /** Breaks the stream off. Waiting frames are dropped. */
+  /** Aborts the stream. Queued frames are dropped. */
   close(reason: string): void {
     if (this.#isClosed) return
     this.#finish(reason, false)
@@ -136,7 +133,7 @@ export class Frames {
   }
 
   /** Closes the stream once its bytes are sent, after a second at the latest: a frozen peer must not keep this one from stopping. */
-  #leave(): void {
+  #closeGracefully(): void {
     const broken = (error: unknown) => this.#stream.abort(error instanceof Error ? error : new Error('not closed in time'))
     void this.#stream.close({ signal: AbortSignal.timeout(1_000) }).catch(broken)
   }
@@ -192,9 +189,9 @@ export class Frames {
     const bytes = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength)
     let at = 0
     while (!this.#isClosed) {
-      const missing = (this.#wanted === -1 ? lengthBytes : this.#wanted) - this.#partBytes
+      const missing = (this.#frameLength === -1 ? lengthBytes : this.#frameLength) - this.#partBytes
       if (bytes.length - at < missing) {
-        // The pieces are joined once the frame is complete. So a false length claims no memory, and every byte is copied only once.
+        // Joined only once the frame is complete, so a false length allocates no memory, and every byte is copied only once.
         if (at < bytes.length) this.#parts.push(bytes.subarray(at))
         this.#partBytes += bytes.length - at
         return
@@ -204,7 +201,7 @@ export class Frames {
       const whole = this.#parts.length === 0 ? last : Buffer.concat([...this.#parts, last])
       if (this.#parts.length > 0) this.#parts = []
       this.#partBytes = 0
-      if (this.#wanted === -1) this.#begin(whole.readUInt32BE(0))
+      if (this.#frameLength === -1) this.#begin(whole.readUInt32BE(0))
       else this.#take(whole)
     }
   }
@@ -212,33 +209,30 @@ export class Frames {
   #begin(size: number): void {
     if (size === 0) {
       this.#finish('it ended the link', true)
-      this.#leave()
+      this.#closeGracefully()
     } else if (size > frameBytesMax) {
       this.close(`a frame of ${size} bytes is larger than ${frameBytesMax}`)
     } else if (size > smallBytes && this.#settings.mayBeLarge?.() === false) {
-      this.close(`a frame of ${size} bytes from a peer that is no member`)
+      this.close(`a frame of ${size} bytes from a peer that is not a member`)
     } else {
-      this.#wanted = size
+      this.#frameLength = size
     }
   }
 
   #take(frame: Buffer): void {
-    this.#wanted = -1
+    this.#frameLength = -1
     try {
       this.#handlers.onFrame(frame)
     } catch {
-      this.close('a frame that makes no sense')
+      this.close('a malformed frame')
     }
   }
 }
 
 let due: (() => void)[] = []
 
-/**
- * Runs all callbacks of one turn of the event loop one after the other, so that the bytes of several streams can leave the connection in
- * one piece.
- */
-function atTheEndOfTheTurn(flush: () => void): void {
+/** Runs all flushes of one turn of the event loop together, so that the bytes of several streams can share a packet. */
+function flushAfterTurn(flush: () => void): void {
   due.push(flush)
   if (due.length > 1) return
   setImmediate(() => {

@@ -7,17 +7,29 @@ import { ClusterError } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
 import { Frames, frameBytesMax } from './frames.ts'
-import { answerHead, faultFrame, type Hello, helloFrame, kinds, mismatch, pongFrame, readHead, readHello, readNamed } from './link.ts'
+import {
+  answerHead,
+  faultFrame,
+  type Hello,
+  helloFrame,
+  isTimeout,
+  kinds,
+  mismatch,
+  pongFrame,
+  readHead,
+  readHello,
+  readNamed
+} from './link.ts'
 import type { CallHandler, MessageHandler } from './rpc.ts'
 
-/** Limits on the calls of one stream that are under way: their number, and the bytes of their payloads. */
+/** Limits on the running calls of one stream: their number, and the bytes of their payloads. */
 const callsMax = 4_096
 const callBytesMax = 4 * frameBytesMax
-/** Limits on answers that wait to be sent: above the first no more calls are read, above the second the stream is broken off. */
+/** Limits on unsent responses: above the first no more calls are read, above the second the stream is aborted. */
 const answerPauseBytes = 4 << 20
 const answerQueueBytesMax = 8 * frameBytesMax
-/** FailureDetector within which a stream must greet. */
-const greetingBeats = 10
+/** Ticks of the failure detector within which a stream must send its hello. */
+const helloTicks = 10
 
 /** What a peer offers to incoming streams. */
 export interface Services {
@@ -29,6 +41,15 @@ export interface Services {
   closed(link: InboundLink): void
 }
 
+export interface InboundLinkParts {
+  readonly peer: PeerId
+  readonly stream: Stream
+  readonly services: Services
+  readonly log: Log
+  /** Called when the peer sends something. */
+  readonly onActivity: () => void
+}
+
 export class InboundLink {
   readonly peer: PeerId
   readonly #services: Services
@@ -37,35 +58,22 @@ export class InboundLink {
   readonly #running = new Map<number, Running>()
   #runningBytes = 0
   #hello: Hello | undefined
-  #beats = 0
+  #ticks = 0
 
-  constructor({
-    peer,
-    stream,
-    services,
-    log,
-    onSignOfLife
-  }: {
-    peer: PeerId
-    stream: Stream
-    services: Services
-    log: Log
-    /** Called when the peer sends something. */
-    onSignOfLife: () => void
-  }) {
+  constructor({ peer, stream, services, log, onActivity }: InboundLinkParts) {
     this.peer = peer
     this.#services = services
     this.#log = log
     this.#frames = new Frames(
       stream,
-      { onFrame: frame => this.#receive(frame), onClose: (reason, isClean) => this.#closed(reason, isClean), onSignOfLife },
+      { onFrame: frame => this.#receive(frame), onClose: (reason, isClean) => this.#closed(reason, isClean), onActivity },
       { queueBytesMax: answerQueueBytesMax, pauseAboveBytes: answerPauseBytes, mayBeLarge: () => services.isMember(peer) }
     )
   }
 
-  /** Called at a steady pace. Ends a stream that did not greet in time. */
-  beat(): void {
-    if (this.#hello === undefined && this.#beats++ > greetingBeats) this.close('it did not greet')
+  /** Called by the failure detector. Closes a stream whose hello is overdue. */
+  tick(): void {
+    if (this.#hello === undefined && this.#ticks++ > helloTicks) this.close('it sent no hello')
   }
 
   /** Called when this peer has joined a cluster: a caller of another cluster is refused from now on. */
@@ -81,13 +89,13 @@ export class InboundLink {
     this.#frames.close(reason)
   }
 
-  /** @throws Error for a frame that makes no sense: the stream is then broken off */
+  /** @throws Error for a malformed frame, which aborts the stream */
   #receive(frame: Buffer): void {
     const { kind, id, body } = readHead(frame)
-    if (kind !== kinds.hello && this.#hello === undefined) throw new Error('a peer that did not greet')
+    if (kind !== kinds.hello && this.#hello === undefined) throw new Error('a frame before the hello')
     switch (kind) {
       case kinds.hello:
-        this.#greet(readHello(body))
+        this.#handshake(readHello(body))
         break
       case kinds.request:
         this.#run(id, readNamed(body))
@@ -106,8 +114,8 @@ export class InboundLink {
     }
   }
 
-  /** Answers the greeting even if the peers do not fit: each side decides for itself, and gives its own reason. */
-  #greet(hello: Hello): void {
+  /** Answers the hello even if the peers are incompatible: each side decides for itself, and reports its own reason. */
+  #handshake(hello: Hello): void {
     const isFirst = this.#hello === undefined
     this.#hello = hello
     if (isFirst) this.#frames.send(helloFrame(this.#services.hello()))
@@ -118,13 +126,10 @@ export class InboundLink {
     const fault = mismatch(this.peer, hello, this.#services.hello().clusterId)
     if (fault === undefined) return
     this.#services.refused(this.peer, fault.message)
-    this.#frames.end('it does not fit')
+    this.#frames.end('it is incompatible')
   }
 
-  /**
-   * Hands a message to its channel. Messages without a receiver, and those of peers that are not members (yet), are dropped; no sender
-   * relies on them.
-   */
+  /** Passes a message to its channel. It is dropped if there is no receiver or the sender is not a member; no sender relies on delivery. */
   #deliver({ name: channel, payload }: Named): void {
     if (!this.#services.isMember(this.peer)) return
     try {
@@ -166,15 +171,12 @@ export class InboundLink {
     )
   }
 
-  /**
-   * @returns the handler of a call; `undefined` if the call was refused, which the caller was told @throws Error for a number that is in
-   *   use
-   */
+  /** @returns the handler; `undefined` if the call was answered with a fault @throws Error for a call id that is in use */
   #admitted(id: number, name: string, bytes: number): CallHandler | undefined {
     if (this.#running.has(id)) throw new Error('the number of a call that is under way')
     const method = this.#services.method(name)
     const isMember = this.#services.isMember(this.peer)
-    // Strangers get the same answer for every method that they may not call, so they do not learn which ones there are.
+    // Non-members get the same answer for every method that they may not call, so they cannot learn which ones exist.
     if (!isMember && method?.isOpen !== true) {
       this.#fault(id, new ClusterError({ code: 'not_a_member' }, `peer ${this.peer} is not a member of this cluster`))
     } else if (method === undefined) {
@@ -196,11 +198,11 @@ export class InboundLink {
       const message = `the answer to ${name} has ${bytes.length} bytes: peers take at most ${frameBytesMax} bytes at once`
       this.#log.error({ peer: this.peer, method: name, bytes: bytes.length }, 'answer too large')
       this.#fault(id, new ClusterError({ code: 'refused' }, message))
-    } else this.#frames.close('it does not take its answers')
+    } else this.#frames.close('it does not read its responses')
   }
 
   #fault(id: number, error: unknown): void {
-    if (!this.#frames.isClosed && !this.#frames.send(faultFrame(id, error))) this.#frames.close('it does not take its answers')
+    if (!this.#frames.isClosed && !this.#frames.send(faultFrame(id, error))) this.#frames.close('it does not read its responses')
   }
 
   #closed(reason: string, isClean: boolean): void {
@@ -213,7 +215,7 @@ export class InboundLink {
 /** The method or channel that a frame is for, and its payload. */
 type Named = ReturnType<typeof readNamed>
 
-/** A call under way. Its signal is made when a handler first asks for it, because most never do. */
+/** A running call. Its signal is created on first use, because most handlers never need it. */
 class Running {
   #abort: AbortController | undefined
   #reason: Error | undefined
@@ -232,8 +234,4 @@ class Running {
     this.#reason ??= reason
     this.#abort?.abort(this.#reason)
   }
-}
-
-function isTimeout(error: unknown): boolean {
-  return error instanceof DOMException && error.name === 'TimeoutError'
 }

@@ -1,12 +1,12 @@
 /**
- * Keeps the link to one peer up: over an open connection, or else by dialling, or else through another member. If the link is lost, it is
- * made again, at first soon and then less often. A link through another member moves to a direct connection as soon as there is one.
+ * Maintains the link to one peer: over an open connection, or else by dialling, or else relayed through another member. A lost link is
+ * reopened with exponential backoff. A relayed link moves to a direct connection as soon as there is one.
  */
 import type { Connection, Libp2p, PeerId as Libp2pPeerId } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
+import { type Abortable, deadline, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
 import { dialPeer } from './dial.ts'
@@ -15,40 +15,40 @@ import { OutboundLink } from './outbound-link.ts'
 import { bestConnection } from './relay.ts'
 import { relayIn } from './relayed-connection.ts'
 
-/** The protocols of the two streams of a link. The version of the frames is in the greeting. */
+/** The protocols of the two streams of a link. The version of the frames is in the hello. */
 export const protocols = { calls: '/flotilla/calls', messages: '/flotilla/messages' } as const
 
 const linkMs = 4_500
-/** Further time for a connection through another member, if there is no direct one. */
-const throughOthersMs = 2_000
+/** Additional time for a relayed connection, if there is no direct one. */
+const relayMs = 2_000
 /** Timeout for opening the streams on an open connection, which takes two round trips. After that the connection counts as dead. */
 const streamsMs = 2_000
 /**
- * Timeout until the host takes the TCP connection; after that it is dialled again at once. The operating system would repeat its question
- * only after 1, 3 and 7 seconds, and a link should be up about a second after the end of a network failure.
+ * Timeout of the TCP connect, after which the peer is dialled again at once. The operating system would retransmit its SYN only after 1, 3
+ * and 7 seconds, and a link should be up about a second after the end of a network failure.
  */
 const connectMs = 1_000
 /** Times from the beginning of one attempt to the next. */
 const retryMinMs = 100
 const retryMaxMs = 1_000
 /**
- * In a large cluster, attempts wait this much longer for each missing member. Otherwise a dozen absent ones would keep a peer busy, and peers that have lost
- * their links under load would add to it until no handshake ends in time. A member that starts again dials by itself.
+ * In a large cluster, the backoff grows by this much for each missing member. Otherwise a dozen absent ones would keep a peer busy, and
+ * peers that lost their links under load would add to it until no handshake ends in time. A member that restarts dials by itself.
  */
-const crowdMs = 1_000
-const crowdMsMax = 20_000
-/** Time for a newcomer to dial first. */
+const backoffPerMissingMs = 1_000
+const missingBackoffMsMax = 20_000
+/** Time for which a newcomer is expected to dial first. */
 const newcomerMs = 3_000
-/** A link that broke sooner than this counts as a failure, so two peers that refuse each other try less and less often. */
-const steadyMs = 1_000
-/** Pause between two attempts to reach a peer directly while another member passes the link on. */
+/** A link that broke sooner than this counts as a failure, so two peers that refuse each other back off. */
+const stableMs = 1_000
+/** Pause between two attempts to reach a peer directly while the link is relayed. */
 const directMs = 10_000
-/** FailureDetector for which a link that was replaced waits for the answers to its calls. */
-const retiredBeatsMax = 60
-/** FailureDetector after which a link may move to the connection over which the peer has its own link. */
-const joiningBeats = 20
+/** Ticks for which a replaced link waits for the responses to its calls. */
+const retiredTicksMax = 60
+/** Ticks after which a link may move to the connection that the other peer uses for its own link. */
+const mergeTicks = 20
 /** For this time after a failed attempt, calls fail with its reason and do not dial again. */
-const freshMs = 250
+const failureCacheMs = 250
 
 export interface LinkKeeperParts {
   readonly peer: PeerId
@@ -57,34 +57,34 @@ export interface LinkKeeperParts {
   readonly log: Log
   readonly hello: () => Hello
   readonly addresses: () => readonly Multiaddr[]
-  /** Connects to a peer that does not answer directly. @throws ClusterError `peer_unreachable` */
-  readonly reachThroughOthers: (peer: PeerId, signal: AbortSignal) => Promise<Connection>
+  /** Connects through a relay, to a peer that does not answer directly. @throws ClusterError `peer_unreachable` */
+  readonly dialThroughRelay: (peer: PeerId, signal: AbortSignal) => Promise<Connection>
   /** How many members have no link, if the cluster is large; otherwise 0. */
-  readonly crowd: () => number
+  readonly missingMembers: () => number
   readonly onChange: (isUp: boolean) => void
 }
 
 export class LinkKeeper {
   readonly #parts: LinkKeeperParts
-  /** The same object at every use, because it keeps its text, which is dear to make. */
+  /** Kept because the object caches its string form, which is expensive to compute. */
   readonly #peerId: Libp2pPeerId
   readonly #stop = new AbortController()
   #link: OutboundLink | undefined
-  /** What the link goes over. */
+  /** The connection that carries the link. */
   #connection: Connection | undefined
-  /** The member that passes the link on. */
+  /** The member that relays the link. */
   #relay: PeerId | undefined
-  /** Another connection, over which the peer speaks. */
-  #theirs: Connection | undefined
-  /** A connection that the link has left. */
-  #left: Connection | undefined
-  /** FailureDetector since the link was made, or has last tried to move. */
-  #beats = 0
-  /** Links that were replaced, with the beats that they have left. */
+  /** A different connection, on which the peer sends. */
+  #theirConnection: Connection | undefined
+  /** The connection that the link has moved away from. It is closed once it has no streams. */
+  #oldConnection: Connection | undefined
+  /** Ticks since the link was opened, or last tried to move. */
+  #ticks = 0
+  /** Replaced links, with their remaining ticks. */
   readonly #retired = new Map<OutboundLink, number>()
   #attempt: Promise<OutboundLink> | undefined
   #failure: { readonly error: unknown; readonly atMs: number } | undefined
-  #shownReason = ''
+  #loggedReason = ''
   #retryNow = new AbortController()
 
   constructor(parts: LinkKeeperParts) {
@@ -96,29 +96,19 @@ export class LinkKeeper {
     return this.#link
   }
 
-  /** The member that passes the link on. `undefined` if the link is direct, or down. */
+  /** The member that relays the link. `undefined` if the link is direct, or down. */
   get relay(): PeerId | undefined {
     return this.#link && this.#relay
   }
 
-  /**
-   * Returns the link, and makes it if there is none.
-   *
-   * @throws ClusterError with the reason why it cannot be made; `signal.reason` when that is aborted first
-   */
+  /** Returns the link, and opens it if there is none. @throws ClusterError with the reason why it cannot be opened; `signal.reason` */
   async ready({ signal }: Abortable): Promise<OutboundLink> {
     if (this.#link !== undefined) return this.#link
     const { clock } = this.#parts
-    if (this.#attempt === undefined && this.#failure !== undefined && clock.monotonicMs() - this.#failure.atMs < freshMs)
+    if (this.#attempt === undefined && this.#failure !== undefined && clock.monotonicMs() - this.#failure.atMs < failureCacheMs)
       throw this.#failure.error
-    const attempt = this.#try()
-    if (signal === undefined) return attempt
     // The abort of one caller does not stop the attempt, because others may wait for it too.
-    const { promise, reject } = Promise.withResolvers<never>()
-    const abort = () => reject(signal.reason)
-    signal.addEventListener('abort', abort, { once: true })
-    if (signal.aborted) abort()
-    return Promise.race([attempt, promise]).finally(() => signal.removeEventListener('abort', abort))
+    return unlessAborted(this.#attemptOnce(), signal)
   }
 
   /**
@@ -126,25 +116,25 @@ export class LinkKeeper {
    *
    * @param options.isExpected the peer is about to dial this one, so a second connection can be saved
    */
-  async keep({ isExpected = false } = {}): Promise<void> {
+  async maintain({ isExpected = false } = {}): Promise<void> {
     const { clock, log, node, peer } = this.#parts
     let failures = 0
     if (isExpected && bestConnection(node, peer) === undefined) await this.#wait(newcomerMs)
     while (!this.#stop.signal.aborted) {
       const beganMs = clock.monotonicMs()
       try {
-        const link = this.#link ?? (await this.#try())
+        const link = this.#link ?? (await this.#attemptOnce())
         if (this.#relay === undefined) await link.closed
-        else await this.#straighten(link)
-        failures = clock.monotonicMs() - beganMs > steadyMs ? 0 : failures + 1
+        else await this.#upgradeToDirect(link)
+        failures = clock.monotonicMs() - beganMs > stableMs ? 0 : failures + 1
       } catch (error) {
         if (this.#stop.signal.aborted) return
         failures++
         const reason = messageOf(error)
-        log[reason === this.#shownReason ? 'debug' : 'warn']({ peer, reason }, 'peer not reached')
-        this.#shownReason = reason
+        log[reason === this.#loggedReason ? 'debug' : 'warn']({ peer, reason }, 'peer not reached')
+        this.#loggedReason = reason
       }
-      if (failures > 0) await this.#pause(failures, clock.monotonicMs() - beganMs)
+      if (failures > 0) await this.#backOff(failures, clock.monotonicMs() - beganMs)
     }
   }
 
@@ -153,124 +143,121 @@ export class LinkKeeper {
     if (this.#link === undefined || this.#relay !== undefined) this.#retryNow.abort()
   }
 
-  /** The peer has sent something by itself. Over another connection, that does not show that it can be reached over this one. */
-  heard(connection: Connection): void {
-    if (connection === this.#connection) this.#link?.spokenTo()
-    else this.#theirs = connection
+  /** The peer has sent something unprompted. If that came on another connection, it does not prove that this one works. */
+  noteActivity(connection: Connection): void {
+    if (connection === this.#connection) this.#link?.noteUnprompted()
+    else this.#theirConnection = connection
   }
 
-  /** The peer is late with a sign of life. */
-  get isSilent(): boolean {
-    return this.#link?.isSilent === true
+  /** The peer has not answered a ping in time. */
+  get isSuspected(): boolean {
+    return this.#link?.isSuspected === true
   }
 
-  /** Breaks off all connections to a peer that was silent for too many beats. */
-  beat(silentBeatsMax: number): void {
-    if (this.#link?.beat(silentBeatsMax) !== false) return
-    // Including connections that the peer made: they take the same way, and an attempt over a dead one costs seconds. Not closed in good
-    // order, because that would wait for the silent peer.
+  /** Aborts all connections to a peer that was silent for too many ticks. */
+  tick(silentTicksMax: number): void {
+    if (this.#link?.tick(silentTicksMax) !== false) return
+    // Inbound connections too: they use the same route, and an attempt on a dead one costs seconds. A graceful close would wait for the peer.
     for (const connection of this.#parts.node.getConnections(this.#peerId)) connection.abort(new Error('the peer is silent'))
   }
 
-  /** Ends the link in good order, and makes no new one. */
+  /** Closes the link gracefully, and opens no new one. */
   end(reason: string): void {
     this.#stop.abort(unreachablePeer(this.#parts.peer, reason))
     this.#link?.end(reason)
     for (const link of this.#retired.keys()) link.end(reason)
   }
 
-  /** Looks for a direct connection until the link has moved there, or is lost. */
-  async #straighten(link: OutboundLink): Promise<void> {
-    const { node, peer, addresses, clock } = this.#parts
+  /** Tries to move a relayed link to a direct connection, until that succeeds or the link is lost. */
+  async #upgradeToDirect(link: OutboundLink): Promise<void> {
+    const { node, peer, addresses } = this.#parts
     void link.closed.then(() => this.#retryNow.abort())
     while (this.#link === link && !this.#stop.signal.aborted) {
-      this.#retryNow = new AbortController()
-      const signal = AbortSignal.any([this.#stop.signal, this.#retryNow.signal])
-      await clock.sleep(directMs * (0.5 + Math.random() / 2), { signal }).catch(() => {})
+      await this.#wait(directMs)
       if (this.#link !== link || this.#stop.signal.aborted) return
       try {
         const limit = deadline(linkMs, this.#stop.signal)
-        const standing = bestConnection(node, peer)
-        const isDirect = standing !== undefined && relayIn(standing.remoteAddr) === undefined
-        const connection = isDirect ? standing : await dialPeer(node, peer, addresses(), { signal: limit, connectMs })
-        const direct = await this.#greet(connection, this.#parts.hello(), limit)
+        const existing = bestConnection(node, peer)
+        const isDirect = existing !== undefined && relayIn(existing.remoteAddr) === undefined
+        const connection = isDirect ? existing : await dialPeer(node, peer, addresses(), { signal: limit, connectMs })
+        const direct = await this.#handshake(connection, this.#parts.hello(), limit)
         if (!this.#replace(link, direct, connection)) return
       } catch {
-        // Still out of reach. The link that there is goes on.
+        // Still not reachable directly. The relayed link stays.
       }
     }
   }
 
-  /** Ends what a direct link has replaced. Called at intervals. */
-  clearAway(): void {
-    for (const [link, beats] of this.#retired) {
-      if (!link.isIdle && beats > 0) this.#retired.set(link, beats - 1)
+  /** Closes replaced links and connections that are no longer used. Called at every tick. */
+  cleanUp(): void {
+    for (const [link, ticks] of this.#retired) {
+      if (!link.isIdle && ticks > 0) this.#retired.set(link, ticks - 1)
       else {
         this.#retired.delete(link)
-        link.end('a direct link has taken its place')
+        link.end('a direct link has replaced it')
       }
     }
     if (this.#link === undefined || this.#relay !== undefined) return
-    if (++this.#beats >= joiningBeats) this.#joinTheirs(this.#link)
-    if (this.#left?.streams.length === 0) {
-      closeSoon(this.#left)
-      this.#left = undefined
+    if (++this.#ticks >= mergeTicks) this.#moveToTheirConnection(this.#link)
+    if (this.#oldConnection?.streams.length === 0) {
+      closeSoon(this.#oldConnection)
+      this.#oldConnection = undefined
     }
     for (const connection of this.#parts.node.getConnections(this.#peerId)) {
-      // Streams of Kubos, and of links to further members, end by themselves.
+      // Streams between Kubos, and those of links relayed further, end by themselves.
       if (relayIn(connection.remoteAddr) !== undefined && connection.streams.length === 0 && connection.status === 'open')
         closeSoon(connection)
     }
   }
 
   /**
-   * Two peers that dialled each other at the same time have two connections, and would ask for signs of life on both. The one with the greater id moves its link
-   * to the connection of the other.
+   * Two peers that dialled each other at the same time have two connections, and would ping on both. The one with the greater id moves its
+   * link to the connection of the other.
    */
-  #joinTheirs(link: OutboundLink): void {
+  #moveToTheirConnection(link: OutboundLink): void {
     const { node, peer, hello } = this.#parts
-    const [theirs, left] = [this.#theirs, this.#connection]
-    this.#theirs = undefined
-    this.#beats = 0
+    const [theirs, left] = [this.#theirConnection, this.#connection]
+    this.#theirConnection = undefined
+    this.#ticks = 0
     if (theirs?.status !== 'open' || relayIn(theirs.remoteAddr) !== undefined || node.peerId.toString() < peer) return
-    this.#greet(theirs, hello(), deadline(streamsMs, this.#stop.signal)).then(
+    this.#handshake(theirs, hello(), deadline(streamsMs, this.#stop.signal)).then(
       joined => {
-        if (this.#replace(link, joined, theirs)) this.#left = left
+        if (this.#replace(link, joined, theirs)) this.#oldConnection = left
       },
       () => {} // the link stays where it is
     )
   }
 
-  /** Calls under way are still answered over the old link. @returns false if that is not in use any more */
+  /** Running calls are still answered on the old link. @returns false if that is not the current link any more */
   #replace(link: OutboundLink, next: OutboundLink, connection: Connection): boolean {
     if (this.#link !== link || this.#stop.signal.aborted) {
       next.end('not wanted any more')
       return false
     }
-    this.#retired.set(link, retiredBeatsMax)
-    this.#up(next, connection)
+    this.#retired.set(link, retiredTicksMax)
+    this.#useLink(next, connection)
     return true
   }
 
-  async #pause(failures: number, spentMs: number): Promise<void> {
+  async #backOff(failures: number, spentMs: number): Promise<void> {
     const longestMs = Math.max(retryMinMs, Math.min(retryMaxMs, retryMinMs * 2 ** (failures - 1)) - spentMs)
-    const { node, peer, crowd } = this.#parts
+    const { node, peer, missingMembers } = this.#parts
     // The peer may have dialled during the attempt that has failed.
-    const isThere = bestConnection(node, peer) !== undefined
-    await this.#wait(longestMs + (isThere ? 0 : Math.min(crowd() * crowdMs, crowdMsMax)))
+    const isConnected = bestConnection(node, peer) !== undefined
+    await this.#wait(longestMs + (isConnected ? 0 : Math.min(missingMembers() * backoffPerMissingMs, missingBackoffMsMax)))
   }
 
   async #wait(longestMs: number): Promise<void> {
     this.#retryNow = new AbortController()
     const signal = AbortSignal.any([this.#stop.signal, this.#retryNow.signal])
-    // With a random share: two peers that lost each other at the same time should not dial each other at the same time for ever.
+    // With jitter, so that two peers that lost each other do not keep dialling each other at the same moment.
     await this.#parts.clock.sleep(longestMs * (0.5 + Math.random() / 2), { signal }).catch(() => {})
   }
 
-  #try(): Promise<OutboundLink> {
+  #attemptOnce(): Promise<OutboundLink> {
     this.#attempt ??= this.#open()
       .then(
-        ({ link, connection }) => this.#up(link, connection),
+        ({ link, connection }) => this.#useLink(link, connection),
         error => {
           this.#failure = { error, atMs: this.#parts.clock.monotonicMs() }
           throw error
@@ -290,7 +277,7 @@ export class LinkKeeper {
     signal.throwIfAborted()
     const connection = bestConnection(node, peer) ?? (await this.#connect(signal))
     try {
-      return { link: await this.#greet(connection, hello(), deadline(streamsMs, this.#stop.signal)), connection }
+      return { link: await this.#handshake(connection, hello(), deadline(streamsMs, this.#stop.signal)), connection }
     } catch (error) {
       this.#stop.signal.throwIfAborted()
       // A peer that refuses us has answered. After any other failure on an open connection, the next attempt dials a new one.
@@ -303,18 +290,18 @@ export class LinkKeeper {
 
   /** @throws ClusterError with the reason why the peer cannot be reached directly, if it cannot be reached through others either */
   async #connect(signal: AbortSignal): Promise<Connection> {
-    const { peer, node, addresses, reachThroughOthers } = this.#parts
+    const { peer, node, addresses, dialThroughRelay } = this.#parts
     try {
       return await dialPeer(node, peer, addresses(), { signal, connectMs })
     } catch (error) {
       this.#stop.signal.throwIfAborted()
-      return await reachThroughOthers(peer, deadline(throughOthersMs, this.#stop.signal)).catch(() => {
+      return await dialThroughRelay(peer, deadline(relayMs, this.#stop.signal)).catch(() => {
         throw error
       })
     }
   }
 
-  async #greet(connection: Connection, hello: Hello, signal: AbortSignal): Promise<OutboundLink> {
+  async #handshake(connection: Connection, hello: Hello, signal: AbortSignal): Promise<OutboundLink> {
     const opening = [protocols.calls, protocols.messages].map(protocol => connection.newStream(protocol, { signal }))
     try {
       const [calls, messages] = await Promise.all(opening)
@@ -326,7 +313,7 @@ export class LinkKeeper {
     }
   }
 
-  #up(link: OutboundLink, connection: Connection): OutboundLink {
+  #useLink(link: OutboundLink, connection: Connection): OutboundLink {
     const { peer, log, onChange } = this.#parts
     if (this.#stop.signal.aborted) {
       link.end('not wanted any more')
@@ -335,10 +322,10 @@ export class LinkKeeper {
     const isNew = this.#link === undefined
     this.#link = link
     this.#connection = connection
-    this.#beats = 0
+    this.#ticks = 0
     this.#relay = relayIn(connection.remoteAddr)
     this.#failure = undefined
-    this.#shownReason = ''
+    this.#loggedReason = ''
     this.#retryNow.abort()
     log.info({ peer, name: link.hello?.name, ...(this.#relay && { through: this.#relay }) }, 'peer linked')
     void link.closed.then(reason => {
@@ -361,7 +348,7 @@ function isUnsupported(error: unknown): boolean {
 }
 
 function explain(error: unknown): string {
-  if (isUnsupported(error)) return 'it knows the secret, but is no flotilla peer: it does not speak the peer protocol'
+  if (isUnsupported(error)) return 'it knows the secret, but is not a flotilla peer: it does not speak the peer protocol'
   const isLate = error instanceof Error && (error.name === 'TimeoutError' || error.name === 'AbortError')
   if (isLate) return 'it accepts connections, but does not talk'
   // libp2p also throws events, which hold no reason.

@@ -1,4 +1,4 @@
-/** What travels in frames between two peers: greetings, calls with one answer each, messages without one, and signs of life. */
+/** The frames between two peers: hellos, calls with one response each, messages without one, and pings. */
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { ClusterError, messageOf } from '../../src/errors.ts'
@@ -12,12 +12,12 @@ export const kinds = { hello: 0, request: 1, answer: 2, fault: 3, cancel: 4, mes
 /** Version of the frames. Peers of two versions refuse each other. The payloads of calls have their version in the names of the methods. */
 export const protocolVersion = 1
 
-/** The greeting: the first frame in each direction of a stream, sent again by a peer that has joined a cluster meanwhile. */
+/** The first frame in each direction of a stream. A peer sends it again when it has joined a cluster. */
 export interface Hello {
   readonly version: number
   /** `null` while the peer belongs to none. */
   readonly clusterId: string | null
-  /** The peer's name, for people. */
+  /** The peer's name, for display. */
   readonly name: string
 }
 
@@ -29,13 +29,13 @@ export function helloFrame({ version, clusterId, name }: Hello): Buffer {
   return framed(kinds.hello, 0, encode([version, clusterId, name]))
 }
 
-/** @throws Error if it is no greeting */
+/** @throws Error if it is malformed */
 export function readHello(body: Buffer): Hello {
   const [version, clusterId, name] = helloShape.parse(decode(body))
   return { version, clusterId, name }
 }
 
-/** Why two peers cannot work together; `undefined` if they can. A peer without a cluster fits everywhere, because it may want to join. */
+/** Why two peers are incompatible; `undefined` if they are not. A peer without a cluster is accepted by all, as it may want to join. */
 export function mismatch(
   peer: PeerId,
   { version, clusterId }: Pick<Hello, 'version' | 'clusterId'>,
@@ -50,17 +50,17 @@ export function mismatch(
   return new ClusterError({ code: 'wrong_cluster' }, message)
 }
 
-/** Head of a request: the payload follows. */
+/** Header of a request: the payload follows. */
 export function requestHead(id: number, method: string): Buffer {
   return namedHead(kinds.request, id, method)
 }
 
-/** Head of a message: the payload follows. */
+/** Header of a message: the payload follows. */
 export function messageHead(channel: string): Buffer {
   return namedHead(kinds.message, 0, channel)
 }
 
-/** Head of an answer: the payload follows. */
+/** Header of a response: the payload follows. */
 export function answerHead(id: number): Buffer {
   return framed(kinds.answer, id)
 }
@@ -79,15 +79,11 @@ export function pongFrame(): Buffer {
 
 /** An error as a frame. A `ClusterError` keeps its code. Any other error is a bug on this side, and only its message is sent. */
 export function faultFrame(id: number, error: unknown): Buffer {
-  const isTimeout = error instanceof DOMException && error.name === 'TimeoutError'
-  const fault = error instanceof ClusterError ? error.fault : isTimeout ? ({ code: 'timeout' } as const) : undefined
+  const fault = error instanceof ClusterError ? error.fault : isTimeout(error) ? ({ code: 'timeout' } as const) : undefined
   return framed(kinds.fault, id, encode([fault === undefined ? '' : faultToHeader(fault), messageOf(error).slice(0, 4_096)]))
 }
 
-/**
- * The error as it was thrown. A bug on the other side, or a code that this version does not know, becomes a plain Error. @throws Error if
- * it is no error frame
- */
+/** The error as it was thrown. A bug on the other side, or an unknown code, becomes a plain Error. @throws Error if it is malformed */
 export function readFault(body: Buffer, peer: PeerId): Error {
   const [fault, message] = faultShape.parse(decode(body))
   const known = faultFromHeader(fault)
@@ -96,7 +92,7 @@ export function readFault(body: Buffer, peer: PeerId): Error {
 
 export interface Head {
   readonly kind: number
-  /** Number of the call; 0 if the frame belongs to none. */
+  /** Id of the call; 0 if the frame belongs to none. */
   readonly id: number
   readonly body: Buffer
 }
@@ -113,9 +109,13 @@ export function readNamed(body: Buffer): { readonly name: string; readonly paylo
   return { name: body.toString('latin1', 1, end), payload: body.subarray(end) }
 }
 
-/** Whether `name` can name a method or a channel: it is short, and has one byte a character. */
+/** Whether `name` can name a method or a channel: up to 255 printable ASCII characters. */
 export function isName(name: string): boolean {
   return /^[\x21-\x7e]{1,255}$/.test(name)
+}
+
+export function isTimeout(error: unknown): boolean {
+  return error instanceof DOMException && error.name === 'TimeoutError'
 }
 
 export function unreachablePeer(peer: PeerId | null, reason: string, cause?: unknown): ClusterError {

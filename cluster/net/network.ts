@@ -1,6 +1,6 @@
 /**
- * Calls and messages between peers over libp2p. It keeps a link up to every member, and serves incoming links: members may call
- * everything, others only what is open to newcomers. Without the secret of the network nobody gets a link.
+ * Calls and messages between peers over libp2p. It maintains a link to every member, and serves inbound links: members may call every
+ * method, other peers only the open ones. Without the secret of the network, no peer gets a link.
  */
 import assert from 'node:assert/strict'
 import type { Duplex } from 'node:stream'
@@ -12,31 +12,31 @@ import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.t
 import type { Log } from '../../src/runtime/log.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
-import { behind, dial } from './dial.ts'
-import { FailureDetector, membersFew } from './failure-detector.ts'
-import { type Host, type HostSettings, openHost } from './host.ts'
+import { dial, resolveAll } from './dial.ts'
+import { FailureDetector, smallClusterMax } from './failure-detector.ts'
+import { type Host, type HostSettings, hasId, openHost } from './host.ts'
 import { InboundLink, type Services } from './inbound-link.ts'
 import { type Hello, isName, protocolVersion, unreachablePeer } from './link.ts'
 import { LinkKeeper, protocols } from './link-keeper.ts'
-import { bestConnection, Relaying } from './relay.ts'
+import { bestConnection, Relay } from './relay.ts'
 import type { CallHandler, MessageHandler, Rpc } from './rpc.ts'
 import { type Signatures, signaturesOf } from './signatures.ts'
 import { addressOf } from './slots.ts'
 import { StreamSocket } from './stream-socket.ts'
 
 /** Interval at which addresses without an id are tried while a member is missing. */
-const seekMs = 2_000
-/** Addresses behind a name that are tried at the same time. */
-const soughtMax = 64
+const searchMs = 2_000
+/** Resolved addresses of one name that are dialled at the same time. */
+const searchDialsMax = 64
 /** Refused peers whose reason is remembered. */
 const refusalsMax = 1_000
 /** Streams of each protocol on one connection: one in use, and some that are ending. */
 const streamsMax = { maxInboundStreams: 16, maxOutboundStreams: 16 } as const
-/** Sockets over streams: of one connection, and together. */
-const socketsMax = { ofOne: 32, ofAll: 256 } as const
+/** Limits on sockets over streams: per connection, and in total. */
+const socketsMax = { perConnection: 32, total: 256 } as const
 
 export type NetworkSettings = HostSettings & {
-  /** The peer's name, for people, at most 1,000 characters. */
+  /** The peer's name, for display; at most 1,000 characters. */
   readonly name: string
   /** Further addresses of members, in case those that the cluster knows are out of date. `/p2p/<id>` may be missing. */
   readonly bootstrap?: readonly Multiaddr[]
@@ -68,7 +68,7 @@ export class Network implements Rpc, AsyncDisposable {
   #memberHosts: ReadonlySet<string> = new Set()
   #clusterId: string | null = null
   #host: Host | undefined
-  #relaying: Relaying | undefined
+  #relay: Relay | undefined
 
   constructor({ clock, log }: { clock: Clock; log: Log }, settings: NetworkSettings) {
     this.#clock = clock
@@ -109,8 +109,8 @@ export class Network implements Rpc, AsyncDisposable {
         await node.handle([protocols.calls, protocols.messages], accept, streamsMax)
         const isMember = (peer: PeerId) => this.#members.has(peer)
         const linked = () => [...this.#members.keys()].filter(peer => this.isConnected(peer))
-        this.#relaying = new Relaying({ node, upgrader, log: this.#log, isMember, linked, signal: this.#tasks.signal })
-        await this.#relaying.serve()
+        this.#relay = new Relay({ node, upgrader, log: this.#log, isMember, linked, signal: this.#tasks.signal })
+        await this.#relay.serve()
       },
       isMember: address => this.#memberHosts.has(address)
     })
@@ -124,47 +124,47 @@ export class Network implements Rpc, AsyncDisposable {
     const served = () => [...this.#inbound.values()].flatMap(links => [...links])
     this.#resources.use(new FailureDetector(this.#clock, { keepers: () => [...this.#keepers.values()], served }))
     const unnamed = this.#settings.bootstrap?.filter(address => !hasId(address)) ?? []
-    if (unnamed.length > 0) this.#tasks.supervise('seeking members', signal => this.#seek(unnamed, signal), this.#clock)
+    if (unnamed.length > 0) this.#tasks.supervise('seeking members', signal => this.#searchMembers(unnamed, signal), this.#clock)
   }
 
   /** Sets the cluster that this peer belongs to. Peers of other clusters are refused from now on, and their links end. */
   setClusterId(id: string): void {
     if (this.#clusterId === id) return
     this.#clusterId = id
-    for (const { link } of this.#keepers.values()) link?.greet(this.#hello())
+    for (const { link } of this.#keepers.values()) link?.sendHello(this.#hello())
     for (const links of this.#inbound.values()) for (const link of [...links]) link.checkCluster()
   }
 
   /**
    * Changes the secrets of the network: the first is used for dialling, and all are accepted. Links between members stay, even those that
-   * were made with another secret. Strangers have to connect again.
+   * were made with another secret. Other peers have to reconnect.
    */
   useSecrets(secrets: readonly Uint8Array[]): void {
     this.#running().useSecrets(secrets, peer => this.#members.has(peer))
   }
 
   /**
-   * Hands streams of another protocol to `accept` as sockets, until it is disposed of. Members may open them, or, if `isForStrangers`, every
-   * peer that knows the secret. Strangers get none in a network without a secret, because then everybody could.
+   * Passes streams of another protocol to `accept` as sockets, until the result is disposed of. Members may open them or, if `isOpen`, every
+   * peer that knows the secret. An open protocol is not served in a network without a secret, because it would be public.
    */
   async serveSockets(
     protocol: string,
     accept: (socket: Duplex) => void,
-    { isForStrangers = false }: { isForStrangers?: boolean } = {}
+    { isOpen = false }: { isOpen?: boolean } = {}
   ): Promise<AsyncDisposable> {
     const { node } = this.#running()
     const open = new Set<StreamSocket>()
     const onStream = (stream: Stream, connection: Connection) => {
-      if (open.size >= socketsMax.ofAll) return stream.abort(new Error('too many streams are open'))
-      if (!isForStrangers && !this.#members.has(parsePeerId(connection.remotePeer.toString())))
+      if (open.size >= socketsMax.total) return stream.abort(new Error('too many streams are open'))
+      if (!isOpen && !this.#members.has(parsePeerId(connection.remotePeer.toString())))
         return stream.abort(new Error('only members may open these'))
       const socket = new StreamSocket(stream, { remoteAddress: /^\/ip[46]\/([^/]+)/.exec(connection.remoteAddr.toString())?.[1] })
       open.add(socket)
       socket.on('error', () => {}).once('close', () => open.delete(socket))
       accept(socket)
     }
-    const isServed = !isForStrangers || this.#settings.secret !== null
-    const limits = { maxInboundStreams: socketsMax.ofOne, maxOutboundStreams: socketsMax.ofOne }
+    const isServed = !isOpen || this.#settings.secret !== null
+    const limits = { maxInboundStreams: socketsMax.perConnection, maxOutboundStreams: socketsMax.perConnection }
     if (isServed) await node.handle(protocol, onStream, limits)
     return {
       async [Symbol.asyncDispose]() {
@@ -185,8 +185,7 @@ export class Network implements Rpc, AsyncDisposable {
   }
 
   /**
-   * Finds out which peer is at an address, which may lack `/p2p/<id>`. Calls to that peer are possible afterwards: a newcomer joins by
-   * them.
+   * Finds out which peer is at an address, which may lack `/p2p/<id>`. That peer can be called afterwards, which is how a newcomer joins.
    *
    * @throws ClusterError `refused` if waiting will not help: another secret, or another peer than the address says; `peer_unreachable`
    *   otherwise, within five seconds; both with the reason in one sentence
@@ -197,9 +196,9 @@ export class Network implements Rpc, AsyncDisposable {
     return parsePeerId(remotePeer.toString())
   }
 
-  /** The addresses behind a name without a peer id, as {@link behind}. */
+  /** Resolves a DNS address without a peer id, as {@link resolveAll}. */
   behind(address: Multiaddr, options: Abortable = {}): Promise<readonly Multiaddr[]> {
-    return behind(address, options)
+    return resolveAll(address, options)
   }
 
   /** The cluster of a peer that was called lately. `null` if it has none, `undefined` if that is not known. */
@@ -212,7 +211,7 @@ export class Network implements Rpc, AsyncDisposable {
   async call(to: PeerId, method: string, payload: Uint8Array, { signal }: Abortable = {}): Promise<Uint8Array> {
     assert(to !== this.self, 'a peer never calls itself')
     signal?.throwIfAborted()
-    const keeper = this.#keepers.get(to) ?? this.#linkToStranger(to)
+    const keeper = this.#keepers.get(to) ?? this.#linkToNonMember(to)
     const link = keeper.link ?? (await keeper.ready({ signal }))
     return link.call(method, payload, signal)
   }
@@ -235,7 +234,7 @@ export class Network implements Rpc, AsyncDisposable {
     return this.#keepers.get(peer)?.link !== undefined
   }
 
-  /** Members that this peer reaches only through another one, with that one. */
+  /** Members that this peer reaches only through a relay, each with its relay. */
   get relayed(): readonly (readonly [PeerId, PeerId])[] {
     return [...this.#members.keys()].flatMap(peer => {
       const relay = this.#keepers.get(peer)?.relay
@@ -243,9 +242,9 @@ export class Network implements Rpc, AsyncDisposable {
     })
   }
 
-  /** Connections between other members that this peer passes on. */
-  get passedOn(): number {
-    return this.#relaying?.passed ?? 0
+  /** Connections between other members that this peer relays. */
+  get relayedCount(): number {
+    return this.#relay?.relayedCount ?? 0
   }
 
   onConnection(listener: (peer: PeerId, isUp: boolean) => void): Disposable {
@@ -260,7 +259,7 @@ export class Network implements Rpc, AsyncDisposable {
     for (const id of before.keys()) if (!this.#members.has(id)) this.#drop(id)
     for (const { id, addresses } of this.#members.values()) {
       const known = before.get(id)
-      if (known === undefined) this.#keep(id, { isExpected: before.size >= membersFew })
+      if (known === undefined) this.#maintain(id, { isExpected: before.size >= smallClusterMax })
       else if (known.addresses.join() !== addresses.join()) this.#keepers.get(id)?.retryNow()
     }
   }
@@ -282,17 +281,17 @@ export class Network implements Rpc, AsyncDisposable {
     return { version: protocolVersion, clusterId: this.#clusterId, name: this.#settings.name.slice(0, 1_000) }
   }
 
-  /** Keeps up the link to a member. */
-  #keep(peer: PeerId, options: { readonly isExpected: boolean }): void {
-    // There may be a link from before the peer was a member. It is taken over.
+  /** Maintains the link to a member. */
+  #maintain(peer: PeerId, options: { readonly isExpected: boolean }): void {
+    // There may be a link from before the peer was a member. It is reused.
     const keeper = this.#keepers.get(peer) ?? this.#keeper(peer)
     this.#keepers.set(peer, keeper)
-    this.#tasks.run('link', () => keeper.keep(options))
+    this.#tasks.run('link', () => keeper.maintain(options))
     if (keeper.link !== undefined) this.#announce(peer, true)
   }
 
-  /** A link to a peer that is no member, over the open connection and only as long as that lasts. A newcomer joins by it. */
-  #linkToStranger(peer: PeerId): LinkKeeper {
+  /** A link to a peer that is not a member, over the open connection and only as long as that lasts. A newcomer joins by it. */
+  #linkToNonMember(peer: PeerId): LinkKeeper {
     const keeper = this.#keeper(peer)
     this.#keepers.set(peer, keeper)
     void keeper
@@ -313,11 +312,12 @@ export class Network implements Rpc, AsyncDisposable {
       log: this.#log,
       hello: () => this.#hello(),
       addresses: () => this.#addressesOf(peer),
-      reachThroughOthers: async (peer, signal) => {
-        if (this.#relaying === undefined || !this.#members.has(peer)) throw unreachablePeer(peer, 'it is no member')
-        return this.#relaying.reach(peer, signal)
+      dialThroughRelay: async (peer, signal) => {
+        if (this.#relay === undefined || !this.#members.has(peer)) throw unreachablePeer(peer, 'it is not a member')
+        return this.#relay.reach(peer, signal)
       },
-      crowd: () => (this.#members.size > membersFew ? [...this.#members.keys()].filter(peer => !this.isConnected(peer)).length : 0),
+      missingMembers: () =>
+        this.#members.size > smallClusterMax ? [...this.#members.keys()].filter(peer => !this.isConnected(peer)).length : 0,
       onChange: isUp => this.#announce(peer, isUp)
     })
   }
@@ -333,32 +333,29 @@ export class Network implements Rpc, AsyncDisposable {
     for (const listener of this.#listeners) listener(peer, isUp)
   }
 
-  /** Ends the link to a peer that is no member any more, and serves it no longer. */
+  /** Ends the link to a peer that is not a member any more, and stops serving it. */
   #drop(peer: PeerId): void {
     this.#keepers.get(peer)?.end('it is not a member any more')
     this.#keepers.delete(peer)
-    this.#relaying?.forget(peer)
+    this.#relay?.forget(peer)
     for (const link of [...(this.#inbound.get(peer) ?? [])]) link.end('it is not a member any more')
   }
 
-  /** Tries addresses without an id while a member is missing: the member may be there, at a new place. */
-  async #seek(addresses: readonly Multiaddr[], signal: AbortSignal): Promise<void> {
+  /** Dials addresses without an id while a member is missing: it may have moved to one of them. */
+  async #searchMembers(addresses: readonly Multiaddr[], signal: AbortSignal): Promise<void> {
     for (let at = 0; ; at++) {
-      await this.#clock.sleep(seekMs, { signal })
+      await this.#clock.sleep(searchMs, { signal })
       const name = addresses[at % addresses.length]
       const isMissing = [...this.#members.keys()].some(peer => !this.isConnected(peer))
       if (!isMissing || name === undefined) continue
-      const nobody = (address: Multiaddr) => (error: unknown) => this.#log.debug({ address, reason: messageOf(error) }, 'nobody found')
-      // All members may have one name, each at an address of its own.
-      const behindIt = (await this.behind(name, { signal }).catch(nobody(name))) ?? []
-      const connected = new Set(
-        this.#running()
-          .node.getConnections()
-          .map(({ remoteAddr }) => String(remoteAddr).replace(/\/p2p\/.*/, ''))
-      )
-      const fresh = behindIt.filter(address => !connected.has(address)).slice(0, soughtMax)
+      const logFailure = (address: Multiaddr) => (error: unknown) => this.#log.debug({ address, reason: messageOf(error) }, 'no peer found')
+      // All members may share one DNS name, each with its own IP address.
+      const resolved = (await this.behind(name, { signal }).catch(logFailure(name))) ?? []
+      const connections = this.#running().node.getConnections()
+      const connected = new Set(connections.map(({ remoteAddr }) => String(remoteAddr).replace(/\/p2p\/.*/, '')))
+      const fresh = resolved.filter(address => !connected.has(address)).slice(0, searchDialsMax)
       // The new connection makes the keeper of its peer try again at once.
-      await Promise.all(fresh.map(address => this.dialAny(address, { signal }).catch(nobody(address))))
+      await Promise.all(fresh.map(address => this.dialAny(address, { signal }).catch(logFailure(address))))
     }
   }
 
@@ -367,7 +364,7 @@ export class Network implements Rpc, AsyncDisposable {
     return this.#host
   }
 
-  // ---- links of others ----
+  // ---- inbound links ----
 
   #accept(stream: Stream, connection: Connection): void {
     if (this.#tasks.signal.aborted) {
@@ -377,11 +374,11 @@ export class Network implements Rpc, AsyncDisposable {
     const peer = parsePeerId(connection.remotePeer.toString())
     const links = this.#inbound.get(peer) ?? new Set()
     this.#inbound.set(peer, links)
-    const onSignOfLife = () => this.#keepers.get(peer)?.heard(connection)
-    links.add(new InboundLink({ peer, stream, services: this.#services, log: this.#log, onSignOfLife }))
+    const onActivity = () => this.#keepers.get(peer)?.noteActivity(connection)
+    links.add(new InboundLink({ peer, stream, services: this.#services, log: this.#log, onActivity }))
   }
 
-  /** Logs a refusal once for each reason, because a refused peer comes again every two seconds. */
+  /** Logs a refusal once for each reason, because a refused peer retries every two seconds. */
   #refused(peer: PeerId, reason: string): void {
     this.#log[this.#refusals.get(peer) === reason ? 'debug' : 'warn']({ peer, reason }, 'peer refused')
     if (this.#refusals.size >= refusalsMax) this.#refusals.clear()
@@ -404,8 +401,4 @@ function hostsOf(members: readonly Member[]): ReadonlySet<string> {
     }
   }
   return new Set(members.flatMap(({ addresses }) => addresses.flatMap(hostOf)))
-}
-
-function hasId(address: Multiaddr): boolean {
-  return /\/(p2p|ipfs)\/[^/]+$/.test(address)
 }

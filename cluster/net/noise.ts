@@ -1,9 +1,9 @@
 /**
- * js-libp2p's noise without two of its costs. First, its reader notices by a thrown error that no further message has arrived. That is
- * one error with a trace of the stack for each packet, a tenth of the time of a peer with one client. Here an impossible length says the
- * same. Second, it imports the key anew for each large message, which takes longer than to encrypt it. Here the key is imported once.
+ * js-libp2p's noise with two optimizations. First, its reader detects the end of the buffered messages by a thrown error: one stack trace
+ * per packet, a tenth of the CPU time of a peer with one client. Here an impossible length signals the same. Second, it imports the key
+ * again for each large message, which takes longer than encrypting it. Here the key is imported once.
  *
- * It reaches into @libp2p/noise 17 and @libp2p/utils 7. If a later version looks different, connections work as the library makes them.
+ * It patches internals of @libp2p/noise 17 and @libp2p/utils 7. If a later version differs, connections work unpatched.
  *
  * @see https://github.com/libp2p/specs/blob/master/noise/README.md#wire-format
  */
@@ -23,14 +23,14 @@ interface Decoder {
 /** Every message has its length in front, in two bytes, big-endian. */
 const lengthBytes = 2
 /** One more than two bytes can hold, so the reader waits for more bytes. */
-const notThereYet = 1 << 16
+const incompleteLength = 1 << 16
 
 /** Smaller messages are left to the library's own cipher, which is faster for them. */
 const largeBytes = 1_200
 /** Imported keys, by the bytes of the key of one direction of a connection. */
 const imported = new WeakMap<Uint8Array, KeyObject>()
 
-/** The imported key in place of its bytes: the library passes it on to `node:crypto`, which takes both. */
+/** The imported key instead of its bytes: the library passes it on to `node:crypto`, which takes both. */
 function keyOf(bytes: Uint8Array): Uint8Array {
   const key = imported.get(bytes) ?? createSecretKey(bytes)
   imported.set(bytes, key)
@@ -49,22 +49,22 @@ const crypto: typeof defaultCrypto = {
       : nodeCrypto.chaCha20Poly1305Decrypt(data, nonce, more, keyOf(key))
 }
 
-export function quietNoise(): Noise {
+export function patchedNoise(): Noise {
   return components => {
     const encrypter = noise({ crypto })(components)
     const secureInbound = encrypter.secureInbound.bind(encrypter)
     const secureOutbound = encrypter.secureOutbound.bind(encrypter)
     return Object.assign(encrypter, {
-      secureInbound: async (...how: Parameters<typeof secureInbound>) => quieted(await secureInbound(...how)),
-      secureOutbound: async (...how: Parameters<typeof secureOutbound>) => quieted(await secureOutbound(...how))
+      secureInbound: async (...args: Parameters<typeof secureInbound>) => patchDecoder(await secureInbound(...args)),
+      secureOutbound: async (...args: Parameters<typeof secureOutbound>) => patchDecoder(await secureOutbound(...args))
     })
   }
 }
 
-function quieted(secured: Secured): Secured {
+function patchDecoder(secured: Secured): Secured {
   const { decoder } = secured.connection as { decoder?: Partial<Decoder> }
   if (typeof decoder?.lengthDecoder === 'function') {
-    decoder.lengthDecoder = bytes => (bytes.byteLength < lengthBytes ? notThereYet : (bytes.get(0) << 8) | bytes.get(1))
+    decoder.lengthDecoder = bytes => (bytes.byteLength < lengthBytes ? incompleteLength : (bytes.get(0) << 8) | bytes.get(1))
   }
   return secured
 }

@@ -23,10 +23,10 @@ import {
 
 /** Bytes of requests that may wait to be sent: two of the largest. */
 const callQueueBytesMax = 2 * frameBytesMax
-/** Bytes of messages that may wait to be sent. A message that would wait longer is dropped: its sender makes a newer one. */
+/** Bytes of messages that may wait to be sent. Further messages are dropped: their senders produce newer ones. */
 const messageQueueBytesMax = 8 << 20
-/** For so many beats after it has spoken by itself, a peer is expected to do so again. */
-const unaskedBeatsMax = 8
+/** For this many ticks after a peer has sent something unprompted, it is expected to do so again. */
+const unpromptedTicksMax = 8
 
 interface Waiting {
   readonly resolve: (answer: Uint8Array) => void
@@ -45,13 +45,13 @@ export class OutboundLink {
   readonly #messages: Frames
   readonly #waiting = new Map<number, Waiting>()
   readonly #closed = Promise.withResolvers<string>()
-  readonly #greeted = Promise.withResolvers<void>()
-  readonly #greetings = new Set<Frames>()
+  readonly #handshakeDone = Promise.withResolvers<void>()
+  readonly #hellosFrom = new Set<Frames>()
   #hello: Hello | undefined
   #clusterId: string | null
-  #silentBeats = 0
-  /** FailureDetector since the peer has last said something by itself, and how many were between the last two times. */
-  #unasked = { beats: Number.POSITIVE_INFINITY, between: 0 }
+  #silentTicks = 0
+  /** Ticks since the peer last sent something unprompted, and between the last two times that it did. */
+  #unprompted = { ticks: Number.POSITIVE_INFINITY, between: 0 }
   #next = 1
 
   private constructor({ peer, calls, messages }: OutboundLinkParts, clusterId: string | null) {
@@ -59,18 +59,18 @@ export class OutboundLink {
     this.#clusterId = clusterId
     this.#calls = this.#frames(calls, callQueueBytesMax)
     this.#messages = this.#frames(messages, messageQueueBytesMax)
-    // The callers that wait for the greeting handle its failure. There may be none.
-    this.#greeted.promise.catch(() => {})
+    // The callers that wait for the handshake handle its failure. There may be none.
+    this.#handshakeDone.promise.catch(() => {})
   }
 
   /** @throws ClusterError `wrong_cluster`, `refused` for another version of the protocol, `peer_unreachable` */
   static async open(parts: OutboundLinkParts, hello: Hello, signal: AbortSignal): Promise<OutboundLink> {
     const link = new OutboundLink(parts, hello.clusterId)
-    link.greet(hello)
-    const late = () => link.close('it accepts the streams, but does not greet in time')
+    link.sendHello(hello)
+    const late = () => link.close('it accepts the streams, but sends no hello in time')
     if (signal.aborted) late()
     signal.addEventListener('abort', late, { once: true })
-    await link.#greeted.promise.finally(() => signal.removeEventListener('abort', late))
+    await link.#handshakeDone.promise.finally(() => signal.removeEventListener('abort', late))
     return link
   }
 
@@ -79,7 +79,7 @@ export class OutboundLink {
     return this.#closed.promise
   }
 
-  /** The other peer's greeting. */
+  /** The other peer's hello. */
   get hello(): Hello | undefined {
     return this.#hello
   }
@@ -89,8 +89,8 @@ export class OutboundLink {
     return this.#waiting.size === 0
   }
 
-  /** Sends the greeting of this peer: first of all, and again when it has joined a cluster. */
-  greet(hello: Hello): void {
+  /** Sends this peer's hello: as the first frame, and again when it has joined a cluster. */
+  sendHello(hello: Hello): void {
     this.#clusterId = hello.clusterId
     this.#calls.send(helloFrame(hello))
     this.#messages.send(helloFrame(hello))
@@ -118,44 +118,43 @@ export class OutboundLink {
   }
 
   /**
-   * Called at a steady pace. It counts beats and not milliseconds: if this process pauses, that is one late beat, not silence of the
-   * peer.
+   * Called by the failure detector. Silence is counted in ticks, not milliseconds, so a pause of this process is only one late tick.
    *
-   * @returns false if the peer was silent for `silentBeatsMax` beats, or one more if it gives signs by itself, but rarely; the link is broken off then
+   * @returns false if the link was closed, because the peer was silent for `silentTicksMax` ticks (one more if it sends rare heartbeats)
    */
-  beat(silentBeatsMax: number): boolean {
-    // A peer that speaks by itself every second beat is asked a beat later: so only one side of a quiet link asks, and nobody where a leader at rest gives signs.
-    const patience = this.#unasked.between > 1 && this.#unasked.beats < unaskedBeatsMax ? 1 : 0
-    this.#unasked.beats++
-    if (this.#silentBeats++ >= silentBeatsMax + patience) {
+  tick(silentTicksMax: number): boolean {
+    // A peer that sends unprompted every second tick is pinged one tick later. So only one side of a quiet link pings, and none does where an
+    // idle leader sends heartbeats.
+    const extraTicks = this.#unprompted.between > 1 && this.#unprompted.ticks < unpromptedTicksMax ? 1 : 0
+    this.#unprompted.ticks++
+    if (this.#silentTicks++ >= silentTicksMax + extraTicks) {
       this.close('it has stopped answering')
       return false
     }
-    // A peer that has sent something since the last beat is alive. Sent even if messages wait: they ask for no answer, and under load some
-    // wait at every beat.
-    if (this.#silentBeats > 1 + patience) this.#messages.send(pingFrame())
+    // No ping if the peer has sent something since the last tick. Queued messages are no substitute for one: they get no response.
+    if (this.#silentTicks > 1 + extraTicks) this.#messages.send(pingFrame())
     return true
   }
 
-  /** The peer is late with a sign of life. */
-  get isSilent(): boolean {
-    return this.#silentBeats > 2
+  /** The peer has not answered a ping in time. */
+  get isSuspected(): boolean {
+    return this.#silentTicks > 2
   }
 
   /** The peer has sent something over the connection of this link. */
-  heard(): void {
-    this.#silentBeats = 0
+  noteActivity(): void {
+    this.#silentTicks = 0
   }
 
-  /** As {@link heard}, but the peer was not asked. */
-  spokenTo(): void {
-    const { beats } = this.#unasked
+  /** As {@link noteActivity}, for traffic that is not a response. */
+  noteUnprompted(): void {
+    const { ticks } = this.#unprompted
     // Several messages may come together.
-    if (beats > 0) this.#unasked = { beats: 0, between: beats }
-    this.heard()
+    if (ticks > 0) this.#unprompted = { ticks: 0, between: ticks }
+    this.noteActivity()
   }
 
-  /** Ends the link in good order: waiting frames are still sent, and calls without an answer fail. */
+  /** Closes the link gracefully: queued frames are still sent, and unanswered calls fail. */
   end(reason: string): void {
     this.#calls.end(reason)
     this.#messages.end(reason)
@@ -166,15 +165,9 @@ export class OutboundLink {
   }
 
   #frames(stream: Stream, queueBytesMax: number): Frames {
-    const frames: Frames = new Frames(
-      stream,
-      {
-        onFrame: frame => this.#receive(frames, frame),
-        onClose: reason => this.close(reason),
-        onSignOfLife: () => this.heard()
-      },
-      { queueBytesMax }
-    )
+    const onFrame = (frame: Buffer) => this.#receive(frames, frame)
+    const handlers = { onFrame, onClose: (reason: string) => this.close(reason), onActivity: () => this.noteActivity() }
+    const frames: Frames = new Frames(stream, handlers, { queueBytesMax })
     return frames
   }
 
@@ -203,12 +196,12 @@ export class OutboundLink {
     return promise
   }
 
-  /** @throws Error for a frame that makes no sense */
+  /** @throws Error for a malformed frame */
   #receive(frames: Frames, frame: Buffer): void {
     const { kind, id, body } = readHead(frame)
     if (kind === kinds.answer) this.#take(id)?.resolve(body)
     else if (kind === kinds.pong) return
-    else if (kind === kinds.hello) this.#meet(frames, readHello(body))
+    else if (kind === kinds.hello) this.#onHello(frames, readHello(body))
     else if (kind === kinds.fault) {
       // Read first: if that throws, the call is still registered, and fails with the stream.
       const error = readFault(body, this.#peer)
@@ -216,28 +209,28 @@ export class OutboundLink {
     } else throw new Error('a frame of an unknown kind')
   }
 
-  #meet(frames: Frames, hello: Hello): void {
+  #onHello(frames: Frames, hello: Hello): void {
     this.#hello = hello
-    this.#greetings.add(frames)
-    if (this.#check(hello) && this.#greetings.size === 2) this.#greeted.resolve()
+    this.#hellosFrom.add(frames)
+    if (this.#check(hello) && this.#hellosFrom.size === 2) this.#handshakeDone.resolve()
   }
 
-  /** Whether the peers fit. The other side checks too, and the one that finds a difference ends the link. */
+  /** Whether the peers are compatible. The other side checks too, and the one that finds a mismatch ends the link. */
   #check({ version, clusterId }: Hello): boolean {
     const fault = mismatch(this.#peer, { version, clusterId }, this.#clusterId)
-    if (fault !== undefined) this.#fail(fault, 'it does not fit')
+    if (fault !== undefined) this.#fail(fault, 'it is incompatible')
     return fault === undefined
   }
 
   #fail(error: Error, reason: string): void {
-    this.#greeted.reject(error)
+    this.#handshakeDone.reject(error)
     this.#closed.resolve(reason)
     this.#calls.close(reason)
     this.#messages.close(reason)
     for (const id of [...this.#waiting.keys()]) this.#take(id)?.reject(error)
   }
 
-  /** Takes a call off the list. `undefined`: it was given up, and its answer is of no use. */
+  /** Removes a pending call. `undefined`: it was aborted, and its response is not needed. */
   #take(id: number): Waiting | undefined {
     const waiting = this.#waiting.get(id)
     this.#waiting.delete(id)

@@ -14,24 +14,24 @@ import { xsalsa20 } from '@noble/ciphers/salsa.js'
 
 const nonceBytes = 24
 const blockBytes = 64
-/** Bytes of a key stream that are made at once for small packets, because to start the cipher costs more than a packet. */
+/** Bytes of keystream that are precomputed for small packets, because starting the cipher costs more than encrypting a packet. */
 const aheadBytes = 2_048
 /** The cipher counts blocks in 32 bits. */
 const streamBytes = (2 ** 32 - 1) * blockBytes
-/** The first bytes of each side of any libp2p connection, with their length in front. */
-const opening = Buffer.from('\x13/multistream/1.0.0\n')
+/** The multistream-select header: the first bytes that each side of any libp2p connection sends. */
+const header = Buffer.from('\x13/multistream/1.0.0\n')
 
 /** Bytes as libp2p passes them: one piece, or a list of pieces. */
 type Bytes = { readonly byteLength: number } & (Uint8Array | Iterable<Uint8Array>)
 
-/** Progress event of a dial: the other side is known to have another secret than the one it was shown. See dial.ts. */
-export const foreign = 'flotilla:foreign'
+/** Progress event of a dial: the other side is known to have another secret than the one that was tried. See dial.ts. */
+export const wrongSecret = 'flotilla:foreign'
 
-/** Progress event of a dial: there is a connection, and the caller may choose the secret to show. */
+/** Progress event of a dial: TCP is connected, and the caller may choose the secret to try. */
 export class Connected extends Event {
   /** How many secrets this peer has. */
   readonly secrets: number
-  /** Number of the secret that the other side is shown, from 0. */
+  /** Index of the secret to try. */
   choice = 0
 
   constructor(secrets: number) {
@@ -41,12 +41,12 @@ export class Connected extends Event {
 }
 
 /**
- * @param secrets the present ones, each of 32 bytes, at least one. A peer that dials this one may know any of them
- * @param onShown called when the other side of a connection has shown that it knows this secret
+ * @param secrets the current ones, each of 32 bytes, at least one. A peer that dials this one may know any of them
+ * @param onProven called when the other side of a connection has proven that it knows this secret
  */
 export function protector(
   secrets: () => readonly Uint8Array[],
-  onShown: (connection: MessageStream, secret: Uint8Array) => void = () => {}
+  onProven: (connection: MessageStream, secret: Uint8Array) => void = () => {}
 ): () => ConnectionProtector {
   return () => ({
     async protect(connection: MessageStream, options?: AbortOptions & { onProgress?: (event: Event) => void }): Promise<MessageStream> {
@@ -62,7 +62,7 @@ export function protector(
       return new ProtectedStream(
         connection,
         known.map(secret => ({ secret, outgoing: new Keystream(secret, nonce), incoming: new Keystream(secret, theirs.subarray()) })),
-        { onShown: secret => onShown(connection, secret), onForeign: () => options?.onProgress?.(new Event(foreign)) }
+        { onProven: secret => onProven(connection, secret), onWrongSecret: () => options?.onProgress?.(new Event(wrongSecret)) }
       )
     }
   })
@@ -73,7 +73,7 @@ export class Keystream {
   readonly #key: Uint8Array
   readonly #nonce: Uint8Array
   #position: number
-  /** The key stream from the byte `#aheadFrom` on. */
+  /** Precomputed keystream, from byte `#aheadFrom` on. */
   #ahead: Uint8Array = new Uint8Array()
   #aheadFrom = 0
 
@@ -85,12 +85,12 @@ export class Keystream {
   }
 
   /**
-   * @returns `data` combined with the next bytes of the stream; `data` itself does not change
+   * @returns `data` XORed with the next bytes of the keystream; `data` itself does not change
    * @throws Error after 256 GiB, when the cipher's counter ends: the connection then breaks, and the next one has fresh nonces
    */
   apply(data: Bytes): Uint8Array {
     if (data.byteLength <= aheadBytes - blockBytes && this.#position + aheadBytes < streamBytes) return this.#applyAhead(data)
-    // The cipher can only begin at a block. So the used part of a block is filled up, and dropped from the result.
+    // The cipher can only start at a block boundary. So the used part of the block is padded, and dropped from the result.
     const skip = this.#position % blockBytes
     const blocks = new Uint8Array(skip + data.byteLength)
     let at = skip
@@ -121,8 +121,8 @@ export class Keystream {
   }
 }
 
-/** One secret that the other side may know, and the key streams under it. */
-interface Way {
+/** A secret that the other side may know, with its keystreams. */
+interface Candidate {
   readonly secret: Uint8Array
   readonly outgoing: Keystream
   readonly incoming: Keystream
@@ -130,31 +130,28 @@ interface Way {
 
 class ProtectedStream extends AbstractMessageStream {
   readonly #connection: MessageStream
-  readonly #onShown: (secret: Uint8Array) => void
-  readonly #onForeign: () => void
-  /** Secrets that fit the bytes received so far, at least one. Nothing is sent before only one is left. */
-  #ways: readonly Way[]
-  /**
-   * Bytes written in this turn of the event loop, by all streams inside. They leave in one piece, because a packet costs more than its
-   * content.
-   */
-  #said: Uint8Array[] = []
-  #hasRoom = true
-  /** Received bytes of the opening, all of them right. */
-  #opened = 0
+  readonly #onProven: (secret: Uint8Array) => void
+  readonly #onWrongSecret: () => void
+  /** Secrets that match the bytes received so far, at least one. Nothing is sent until only one is left. */
+  #candidates: readonly Candidate[]
+  /** Bytes written in this turn of the event loop by all inner streams. They are sent together, as a packet costs more than its content. */
+  #pending: Uint8Array[] = []
+  #canSendMore = true
+  /** Bytes of the header that were received, all of them correct. */
+  #headerBytes = 0
   #isRefused = false
 
   constructor(
     connection: MessageStream,
-    ways: readonly Way[],
-    { onShown, onForeign }: { onShown: (secret: Uint8Array) => void; onForeign: () => void }
+    candidates: readonly Candidate[],
+    { onProven, onWrongSecret }: { onProven: (secret: Uint8Array) => void; onWrongSecret: () => void }
   ) {
     const { log, inactivityTimeout, maxReadBufferLength, direction } = connection
     super({ log: log.newScope('psk'), inactivityTimeout, maxReadBufferLength, direction })
     this.#connection = connection
-    this.#ways = ways
-    this.#onShown = onShown
-    this.#onForeign = onForeign
+    this.#candidates = candidates
+    this.#onProven = onProven
+    this.#onWrongSecret = onWrongSecret
     connection.addEventListener('message', ({ data }: StreamMessageEvent) => {
       if (this.#isRefused) return
       try {
@@ -164,7 +161,7 @@ class ProtectedStream extends AbstractMessageStream {
       }
     })
     connection.addEventListener('drain', () => {
-      this.#hasRoom = true
+      this.#canSendMore = true
       this.safeDispatchEvent('drain')
     })
     connection.addEventListener('remoteCloseWrite', () => this.onRemoteCloseWrite())
@@ -176,63 +173,65 @@ class ProtectedStream extends AbstractMessageStream {
   }
 
   /**
-   * Holds the opening back until it is complete, because only then the secret is known. Under another secret it is noise, and the first
-   * wrong byte ends the connection. multistream would wait for the rest of the noise.
+   * Holds the header back until it is complete, because only then the secret is known. Under another secret it decrypts to garbage, and the
+   * first wrong byte ends the connection; multistream-select would wait for more.
    */
   #receive(data: Bytes): void {
-    const [way] = this.#ways
-    if (this.#opened === opening.length && way !== undefined) return this.onData(way.incoming.apply(data))
-    const begun = this.#opened
-    const read = this.#ways.map(way => ({ way, bytes: way.incoming.apply(data) })).filter(({ bytes }) => continuesOpening(bytes, begun))
+    const [candidate] = this.#candidates
+    if (this.#headerBytes === header.length && candidate !== undefined) return this.onData(candidate.incoming.apply(data))
+    const offset = this.#headerBytes
+    const read = this.#candidates
+      .map(candidate => ({ candidate, bytes: candidate.incoming.apply(data) }))
+      .filter(({ bytes }) => matchesHeader(bytes, offset))
     const [found] = read
     if (found === undefined) return this.#refuse()
-    this.#ways = read.map(({ way }) => way)
-    this.#opened = Math.min(opening.length, begun + data.byteLength)
-    if (this.#opened < opening.length) return
-    this.#onShown(found.way.secret)
-    this.onData(begun === 0 ? found.bytes : Buffer.concat([opening.subarray(0, begun), found.bytes]))
-    this.#leave()
+    this.#candidates = read.map(({ candidate }) => candidate)
+    this.#headerBytes = Math.min(header.length, offset + data.byteLength)
+    if (this.#headerBytes < header.length) return
+    this.#onProven(found.candidate.secret)
+    this.onData(offset === 0 ? found.bytes : Buffer.concat([header.subarray(0, offset), found.bytes]))
+    this.#flush()
   }
 
   /**
-   * Sends the opening even to a peer that dialled with another secret, as Go's listeners do. To that peer it is noise, and so it learns
-   * the reason. If the connection only ended, this peer could seem to be stopping.
+   * Sends the header even to a peer that dialled with another secret, as Go's listeners do. That peer reads garbage, and so learns the
+   * reason. If the connection only closed, this peer could seem to be stopping.
    */
   #refuse(): void {
     if (this.#isRefused) return
     this.#isRefused = true
-    this.#onForeign()
+    this.#onWrongSecret()
     const error = new Error('the other side has another secret')
-    this.#leave()
-    const [way] = this.#ways
-    if (this.direction === 'inbound' && way !== undefined) this.#connection.send(way.outgoing.apply(opening))
+    this.#flush()
+    const [candidate] = this.#candidates
+    if (this.direction === 'inbound' && candidate !== undefined) this.#connection.send(candidate.outgoing.apply(header))
     this.abort(error)
-    // A reset could overtake the opening.
+    // A reset could overtake the header.
     void this.#connection.close({ signal: AbortSignal.timeout(1_000) }).catch(() => this.#connection.abort(error))
   }
 
   sendData(data: Bytes): SendResult {
-    if (this.#said.length === 0) process.nextTick(() => this.#leave())
-    if (data instanceof Uint8Array) this.#said.push(data)
-    else this.#said.push(...data)
-    return { sentBytes: data.byteLength, canSendMore: this.#hasRoom }
+    if (this.#pending.length === 0) process.nextTick(() => this.#flush())
+    if (data instanceof Uint8Array) this.#pending.push(data)
+    else this.#pending.push(...data)
+    return { sentBytes: data.byteLength, canSendMore: this.#canSendMore }
   }
 
-  #leave(): void {
-    const [way, other] = this.#ways
-    if (this.#said.length === 0 || way === undefined || other !== undefined) return
-    const byteLength = this.#said.reduce((sum, piece) => sum + piece.byteLength, 0)
-    const said = Object.assign(this.#said, { byteLength })
-    this.#said = []
+  #flush(): void {
+    const [candidate, other] = this.#candidates
+    if (this.#pending.length === 0 || candidate === undefined || other !== undefined) return
+    const byteLength = this.#pending.reduce((sum, piece) => sum + piece.byteLength, 0)
+    const pending = Object.assign(this.#pending, { byteLength })
+    this.#pending = []
     try {
-      this.#hasRoom = this.#connection.send(way.outgoing.apply(said))
+      this.#canSendMore = this.#connection.send(candidate.outgoing.apply(pending))
     } catch (error) {
       this.abort(error as Error) // only Errors are thrown there
     }
   }
 
   sendReset(error: Error): void {
-    this.#said = []
+    this.#pending = []
     if (!this.#isRefused) this.#connection.abort(error)
   }
 
@@ -245,13 +244,13 @@ class ProtectedStream extends AbstractMessageStream {
   }
 
   async close(options?: AbortOptions): Promise<void> {
-    this.#leave()
+    this.#flush()
     await this.#connection.close(options)
   }
 }
 
-/** Whether `bytes` continue the opening behind its first `begun` bytes, as far as it goes. */
-function continuesOpening(bytes: Uint8Array, begun: number): boolean {
-  const length = Math.min(bytes.length, opening.length - begun)
-  return opening.subarray(begun, begun + length).equals(bytes.subarray(0, length))
+/** Whether `bytes` match the header from byte `offset` on, as far as both go. */
+function matchesHeader(bytes: Uint8Array, offset: number): boolean {
+  const length = Math.min(bytes.length, header.length - offset)
+  return header.subarray(offset, offset + length).equals(bytes.subarray(0, length))
 }

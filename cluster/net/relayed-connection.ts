@@ -1,27 +1,22 @@
-/** A stream that a relay passes on, in the form in which libp2p encrypts and multiplexes a connection. */
+/** Wraps a relayed stream as a connection, so that libp2p can encrypt and multiplex it. */
 import type { AbortOptions, MessageStreamDirection, Stream, StreamMessageEvent } from '@libp2p/interface'
 import { AbstractMultiaddrConnection, type SendResult } from '@libp2p/utils'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { PeerId } from '../../src/types.ts'
 import { updateWindowByHalves } from './window.ts'
 
-/** The way to a peer. `to` is the peer at the other end. */
-export interface Way {
-  readonly relay: PeerId
-  readonly to: PeerId
-}
-
 export class RelayedConnection extends AbstractMultiaddrConnection {
   readonly #stream: Stream
 
-  constructor(stream: Stream, { relay, to }: Way, direction: MessageStreamDirection) {
+  /** `to` is the peer at the other end. */
+  constructor(stream: Stream, { relay, to }: { relay: PeerId; to: PeerId }, direction: MessageStreamDirection) {
     const remoteAddr = multiaddr(`/p2p/${relay}/p2p-circuit/p2p/${to}`)
     super({ remoteAddr, direction, log: stream.log.newScope('relayed') })
     this.#stream = stream
     updateWindowByHalves(stream)
     stream.addEventListener('message', ({ data }: StreamMessageEvent) => this.onData(data))
     stream.addEventListener('drain', () => this.safeDispatchEvent('drain'))
-    // Like a socket, a connection has no half that stays open.
+    // Like a socket, a connection is never half-open.
     stream.addEventListener('end', () => {
       void stream.close().catch(() => {})
       this.onTransportClosed()

@@ -13,7 +13,7 @@ const lengthBytes = 2
 export interface Signatures {
   /** Signs with the key of this peer. */
   sign(data: Uint8Array): Uint8Array
-  /** @returns false also if `signature` is no signature, or `peer` no peer id */
+  /** @returns false also if `signature` or `peer` is malformed */
   isBy(peer: string, data: Uint8Array, signature: Uint8Array): boolean
 }
 
@@ -21,7 +21,7 @@ export function signaturesOf({ id, privateKey }: PeerIdentity): Signatures {
   const key = peerIdFromString(id).publicKey === undefined ? publicKeyToProtobuf(privateKey.publicKey) : new Uint8Array()
   const head = Buffer.alloc(lengthBytes)
   head.writeUInt16BE(key.length)
-  return { sign: data => Buffer.concat([head, key, atOnce(privateKey.sign(data))]), isBy }
+  return { sign: data => Buffer.concat([head, key, requireSync(privateKey.sign(data))]), isBy }
 }
 
 function isBy(peer: string, data: Uint8Array, signature: Uint8Array): boolean {
@@ -29,14 +29,14 @@ function isBy(peer: string, data: Uint8Array, signature: Uint8Array): boolean {
     const id = peerIdFromString(peer)
     const keyEnd = lengthBytes + new DataView(signature.buffer, signature.byteOffset, lengthBytes).getUint16(0)
     const key = id.publicKey ?? publicKeyFromProtobuf(signature.subarray(lengthBytes, keyEnd))
-    return peerIdFromPublicKey(key).toString() === id.toString() && atOnce(key.verify(data, signature.subarray(keyEnd)))
+    return peerIdFromPublicKey(key).toString() === id.toString() && requireSync(key.verify(data, signature.subarray(keyEnd)))
   } catch {
     return false
   }
 }
 
-/** The result itself: in Node libp2p signs and verifies at once, and returns a promise only in browsers. */
-function atOnce<T>(result: T | Promise<T>): T {
+/** In Node, libp2p signs and verifies synchronously. It returns a promise only in browsers. */
+function requireSync<T>(result: T | Promise<T>): T {
   if (result instanceof Promise) throw new ClusterError({ code: 'cannot_start' }, 'this platform cannot sign: Node is needed')
   return result
 }

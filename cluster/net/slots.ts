@@ -1,35 +1,35 @@
 /**
- * Slots for incoming connections until the other side has shown its identity. A new connection always gets a place. If none is free, the
- * connection that has been silent for longest is closed. So a peer that knows the secret, and shows it within milliseconds, gets in
- * beside any number of silent connections.
+ * Limits inbound connections until the other side has proven its identity. A new connection always gets a slot: if none is free, the
+ * connection that has been silent for longest is evicted. So a peer that proves the secret within milliseconds gets in beside any number of
+ * silent connections.
  */
 
-/** Connections of one address without the secret. After a restart, this many peers behind one address may dial at the same moment. */
-const ofOneAddressMax = 64
-/** Connections without the secret from all addresses where no member is known. */
-const ofStrangersMax = 192
-/** All connections without the secret, and as many with it. */
+/** Connections from one address that have not proven the secret. After a restart, this many peers behind one NAT may dial at once. */
+const perAddressMax = 64
+/** Such connections from all addresses where no member is known. */
+const nonMembersMax = 192
+/** All such connections. As many again may have proven the secret but not their identity. */
 const allMax = 256
 
-interface Waiting {
+interface PendingConnection {
   /** The host, in the form of `addressOf`. */
   readonly address: string
   readonly isMember: boolean
   readonly close: () => void
 }
 
-export interface Place {
-  /** The other side has shown the secret. From now on no connection without the secret can take this place. */
-  shown(): void
-  /** Gives the place back: the other side has shown its identity, or the connection is gone. */
+export interface Slot {
+  /** The other side has proven the secret. From now on no connection without the secret can evict it. */
+  proven(): void
+  /** Releases the slot: the other side has proven its identity, or the connection is gone. */
   free(): void
 }
 
 export class Slots {
   readonly #isMember: (address: string) => boolean
-  /** Connections without the secret, the oldest first, here and below. */
-  readonly #silent = new Set<Waiting>()
-  readonly #shown = new Set<Waiting>()
+  /** Connections that have not proven the secret, and those that have. Both oldest first. */
+  readonly #silent = new Set<PendingConnection>()
+  readonly #proven = new Set<PendingConnection>()
 
   /** @param isMember whether a member is known to be at that address */
   constructor(isMember: (address: string) => boolean) {
@@ -37,43 +37,43 @@ export class Slots {
   }
 
   get taken(): number {
-    return this.#silent.size + this.#shown.size
+    return this.#silent.size + this.#proven.size
   }
 
-  /** @param close ends the connection */
-  take(address: string, close: () => void): Place {
+  /** @param close ends the connection if it is evicted */
+  take(address: string, close: () => void): Slot {
     const waiting = { address, isMember: this.#isMember(address), close }
-    this.#makeRoom(waiting)
+    this.#evictFor(waiting)
     this.#silent.add(waiting)
     return {
-      shown: () => {
+      proven: () => {
         if (!this.#silent.delete(waiting)) return
-        if (this.#shown.size >= allMax) end(this.#shown, firstOfMost([...this.#shown]))
-        this.#shown.add(waiting)
+        if (this.#proven.size >= allMax) evict(this.#proven, oldestOfBusiestAddress([...this.#proven]))
+        this.#proven.add(waiting)
       },
       free: () => {
         this.#silent.delete(waiting)
-        this.#shown.delete(waiting)
+        this.#proven.delete(waiting)
       }
     }
   }
 
-  #makeRoom({ address, isMember }: Waiting): void {
+  #evictFor({ address, isMember }: PendingConnection): void {
     const all = [...this.#silent]
-    const neighbours = all.filter(other => other.address === address)
-    const strangers = all.filter(other => !other.isMember)
-    if (neighbours.length >= ofOneAddressMax) end(this.#silent, neighbours[0])
-    else if (!isMember && strangers.length >= ofStrangersMax) end(this.#silent, firstOfMost(strangers))
-    else if (all.length >= allMax) end(this.#silent, firstOfMost(strangers.length > 0 ? strangers : all))
+    const sameAddress = all.filter(other => other.address === address)
+    const nonMembers = all.filter(other => !other.isMember)
+    if (sameAddress.length >= perAddressMax) evict(this.#silent, sameAddress[0])
+    else if (!isMember && nonMembers.length >= nonMembersMax) evict(this.#silent, oldestOfBusiestAddress(nonMembers))
+    else if (all.length >= allMax) evict(this.#silent, oldestOfBusiestAddress(nonMembers.length > 0 ? nonMembers : all))
   }
 }
 
-function end(places: Set<Waiting>, waiting: Waiting | undefined): void {
-  if (waiting !== undefined && places.delete(waiting)) waiting.close()
+function evict(slots: Set<PendingConnection>, waiting: PendingConnection | undefined): void {
+  if (waiting !== undefined && slots.delete(waiting)) waiting.close()
 }
 
 /** The oldest connection of the address that has the most. */
-function firstOfMost(waiting: readonly Waiting[]): Waiting | undefined {
+function oldestOfBusiestAddress(waiting: readonly PendingConnection[]): PendingConnection | undefined {
   const counts = new Map<string, number>()
   for (const { address } of waiting) counts.set(address, (counts.get(address) ?? 0) + 1)
   const most = Math.max(...counts.values())
@@ -81,8 +81,7 @@ function firstOfMost(waiting: readonly Waiting[]): Waiting | undefined {
 }
 
 /**
- * The part of a multiaddr that stands for one host: an IPv4 address, or the first half of an IPv6 address, because one machine may have
- * all of the other half.
+ * The part of a multiaddr that identifies a host: an IPv4 address, or the /64 prefix of an IPv6 address, which one machine may own.
  *
  * @param bytes of the multiaddr
  * @returns `undefined` for a name

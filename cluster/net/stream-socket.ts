@@ -24,17 +24,17 @@ export class StreamSocket extends Duplex {
       if (stream.readableEnded && stream.readBufferLength === 0) this.#endReading()
     }
     stream.addEventListener('message', ({ data }: StreamMessageEvent) => {
-      let hasRoom = true
-      for (const piece of data instanceof Uint8Array ? [data] : data) hasRoom = this.push(piece)
-      if (!hasRoom && stream.readStatus === 'readable') stream.pause()
+      let wantsMore = true
+      for (const piece of data instanceof Uint8Array ? [data] : data) wantsMore = this.push(piece)
+      if (!wantsMore && stream.readStatus === 'readable') stream.pause()
       endIfEnded()
     })
-    stream.addEventListener('drain', () => this.#goOn())
+    stream.addEventListener('drain', () => this.#completeWrite())
     // Not `remoteCloseWrite`, which comes before the last bytes are read.
     stream.addEventListener('end', () => this.#endReading())
     stream.addEventListener('close', ({ error }) => {
       if (error === undefined) this.#endReading()
-      this.#goOn(error ?? (this.#written && new Error('the other side has closed the stream')))
+      this.#completeWrite(error ?? (this.#written && new Error('the other side has closed the stream')))
       if (error !== undefined) this.destroy()
     })
     // The other side may have ended or refused the stream while it was opened: then there is no event any more.
@@ -61,7 +61,7 @@ export class StreamSocket extends Duplex {
     else this.once('finish', () => this.destroy())
   }
 
-  /** Breaks the stream off in a way that shows the other side that bytes are missing. */
+  /** Resets the stream, so that the other side knows that bytes are missing. */
   resetAndDestroy(): this {
     this.#stream.abort(new Error('given up'))
     return this.destroy()
@@ -77,9 +77,9 @@ export class StreamSocket extends Duplex {
       done(error)
     }
     try {
-      if (this.#stream.send(chunk)) this.#goOn()
+      if (this.#stream.send(chunk)) this.#completeWrite()
     } catch (error) {
-      this.#goOn(error as Error) // only Errors are thrown there
+      this.#completeWrite(error as Error) // only Errors are thrown there
     }
   }
 
@@ -105,7 +105,7 @@ export class StreamSocket extends Duplex {
     done(error)
   }
 
-  #goOn(error?: Error): void {
+  #completeWrite(error?: Error): void {
     const written = this.#written
     this.#written = undefined
     written?.(error)

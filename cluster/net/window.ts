@@ -3,7 +3,7 @@
  * used. On streams of small messages that is a second packet for each, encrypted and sent: a tenth of the time of a peer under load. Here
  * updates wait as in Go.
  *
- * It reaches into @libp2p/yamux 8. If a later version looks different, streams work as the library makes them.
+ * It patches internals of @libp2p/yamux 8. If a later version differs, streams work unpatched.
  *
  * @see https://github.com/hashicorp/yamux/blob/master/spec.md
  */
@@ -21,7 +21,7 @@ interface YamuxStream {
 /** State of an open stream. Before it, an update also carries the flags that open the stream. */
 const established = 3
 
-/** Changes `stream`. Call it once for each. */
+/** Patches `stream`. Call it once for each. */
 export function updateWindowByHalves(stream: Stream): void {
   const inner = stream as unknown as Partial<YamuxStream>
   if (typeof inner.sendWindowUpdate !== 'function' || typeof inner.recvWindow !== 'number' || typeof inner.recvWindowCapacity !== 'number')

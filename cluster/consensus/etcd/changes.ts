@@ -1,6 +1,6 @@
 /**
- * Gets changes agreed by etcd. Each is planned on the copy of this peer, and carried out only if the copy was right. Changes that wait go together, in
- * groups that etcd takes whole or not at all; a few groups are under way at a time. A change is answered once the copy of this peer has it.
+ * Commits changes to etcd with optimistic concurrency. Each is planned on this peer's mirror, and carried out only if what the plan read is
+ * unchanged. Waiting changes are grouped into transactions, a few of which run at a time. A change is answered once the mirror has it.
  */
 import { setImmediate as endOfTurn } from 'node:timers/promises'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
@@ -14,82 +14,82 @@ import { codes, EtcdError } from './etcd-error.ts'
 import { comparisonsOf, Group, stepsOf } from './groups.ts'
 import type { Keys } from './keys.ts'
 import type { Lease } from './lease.ts'
-import type { Transaction, TransactionAnswer } from './messages.ts'
-import type { Copy } from './mirror.ts'
+import type { Transaction, TransactionResponse } from './messages.ts'
+import type { Mirror } from './mirror.ts'
+import { type Change, PendingChanges, unknown } from './pending-changes.ts'
 import type { Reads } from './reads.ts'
 import type { Slot, Slots } from './slots.ts'
 import { isNotRestored, newHead, transact } from './transactions.ts'
-import { type Change, unknown, Waiting } from './waiting.ts'
 
 export interface ChangesParts {
   readonly machine: Pick<RowMachine, 'plan'>
-  readonly copy: Copy
+  readonly mirror: Mirror
   readonly reads: Pick<Reads, 'barrier'>
   readonly slots: Slots
   readonly lease: Pick<Lease, 'id' | 'renewNow'>
   readonly etcd: Pick<EtcdConnection, 'call'>
   readonly keys: Keys
   readonly clock: Clock
-  /** Nothing can be agreed now. */
-  readonly noTouch: () => ClusterError
+  /** The error for callers while nothing can be agreed. */
+  readonly unavailable: () => ClusterError
   /** Called when etcd refuses to store anything, because it is full, and with `false` when it has stored something again. */
   readonly onFull: (isFull: boolean) => void
 }
 
-/** Groups under way. More would wait in etcd, and the plans behind them would be older. */
+/** Transactions in flight. More would queue in etcd, and their plans would be staler. */
 const groupsMax = 6
-/** Bytes of some dozen pins. Fewer wait for the group that is under way, because a transaction costs as much as ten pins in it. */
-const furtherBytes = 2_048
+/** Bytes of a few dozen pins. Fewer wait for the group in flight, because a transaction costs as much as ten pins in it. */
+const concurrentGroupBytes = 2_048
 /** Changes that a group leaves out because they touch the same rows. */
 const leftOutMax = 64
-/** A pause before the same group is sent again, and as much again at random. */
-const againMs = 60
+/** Pause before the same group is sent again; up to as much is added as jitter. */
+const retryMs = 60
 
 export class Changes {
   readonly #parts: ChangesParts
-  readonly #waiting: Waiting
+  readonly #pending: PendingChanges
   readonly #stopping = new AbortController()
   readonly #running = new Set<Promise<void>>()
   /** Slots that no group uses now. */
   #free: Slot[] = []
-  #isGathering = false
+  #isPlanning = false
 
   constructor(parts: ChangesParts, limits: ProposalLimits) {
     this.#parts = parts
-    this.#waiting = new Waiting(parts.clock, limits)
+    this.#pending = new PendingChanges(parts.clock, limits)
   }
 
   propose(data: Uint8Array, options: Abortable): Promise<Proposed> {
     if (this.#stopping.signal.aborted) return Promise.reject(this.#stopping.signal.reason)
-    const answer = this.#waiting.add(data, { ...options, lease: this.#parts.lease.id })
+    const answer = this.#pending.add(data, { ...options, lease: this.#parts.lease.id })
     this.#wake()
     return answer
   }
 
   /** Whether any is not answered yet. */
-  get areOpen(): boolean {
-    return this.#waiting.areOpen
+  get hasPending(): boolean {
+    return this.#pending.hasPending
   }
 
-  /** Fails those that have waited for `timeoutMs`. Call it regularly while some are open. */
+  /** Fails the changes that have waited for `timeoutMs`. Call it regularly while any are pending. */
   expire(timeoutMs: number): void {
-    this.#waiting.expire(timeoutMs, this.#parts.noTouch)
+    this.#pending.expire(timeoutMs, this.#parts.unavailable)
   }
 
   /** Fails all that wait, but takes new ones. */
   rejectAll(error: ClusterError): void {
-    this.#waiting.rejectAll(error)
+    this.#pending.rejectAll(error)
   }
 
   async stop(error: ClusterError): Promise<void> {
     this.#stopping.abort(error)
-    this.#waiting.rejectAll(error)
+    this.#pending.rejectAll(error)
     await Promise.all(this.#running)
   }
 
   #wake(): void {
-    if (this.#isGathering || this.#running.size >= groupsMax || this.#stopping.signal.aborted) return
-    if (!this.#waiting.has(this.#running.size === 0 ? 0 : furtherBytes)) return
+    if (this.#isPlanning || this.#running.size >= groupsMax || this.#stopping.signal.aborted) return
+    if (!this.#pending.has(this.#running.size === 0 ? 0 : concurrentGroupBytes)) return
     const work = this.#work().finally(() => {
       this.#running.delete(work)
       this.#wake()
@@ -99,11 +99,11 @@ export class Changes {
 
   /** Never rejects. */
   async #work(): Promise<void> {
-    this.#isGathering = true
+    this.#isPlanning = true
     // Changes that come in the same turn of the event loop share the group.
     await endOfTurn()
-    const group = await this.#gather()
-    this.#isGathering = false
+    const group = await this.#planGroup()
+    this.#isPlanning = false
     this.#wake()
     if (group.changes.length === 0) return
     let slot: Slot | undefined
@@ -111,16 +111,16 @@ export class Changes {
       slot = await this.#slot()
     } catch (error) {
       if (error instanceof EtcdError && error.isFull) return this.#whileFull(group)
-      if (!this.#isPointless(group, error)) await this.#pause()
-      this.#waiting.giveBack(group.changes)
+      if (!this.#failIfPermanent(group, error)) await this.#pause()
+      this.#pending.requeue(group.changes)
       return
     }
     const { lease } = slot
     if (group.changes.some(change => change.lease !== lease)) {
-      // They were decided before this peer was away for long, so they may be out of date.
-      for (const change of group.changes) if (change.lease !== lease) change.fail(this.#parts.noTouch())
+      // They were decided under a lease that has expired, so they may be stale.
+      for (const change of group.changes) if (change.lease !== lease) change.fail(this.#parts.unavailable())
       this.#free.push(slot)
-      this.#waiting.giveBack(group.changes)
+      this.#pending.requeue(group.changes)
       return
     }
     try {
@@ -138,15 +138,15 @@ export class Changes {
   }
 
   /** Plans what waits, as far as it fits into one group. */
-  async #gather(): Promise<Group> {
-    const { machine, copy } = this.#parts
+  async #planGroup(): Promise<Group> {
+    const { machine, mirror } = this.#parts
     const group = new Group()
     const leftOut: Change[] = []
     while (!group.isFull && leftOut.length < leftOutMax) {
-      const change = this.#waiting.take()
+      const change = this.#pending.take()
       if (change === undefined) break
       try {
-        const plan = await machine.plan(change.data, copy.seen.index + 1)
+        const plan = await machine.plan(change.data, mirror.metadata.index + 1)
         if (plan.writes.length === 0) this.#answerUnchanged(change, plan)
         else if (!group.add(change, plan)) {
           if (group.changes.length === 0)
@@ -157,14 +157,14 @@ export class Changes {
         change.reject(error)
       }
     }
-    this.#waiting.giveBack(leftOut)
+    this.#pending.requeue(leftOut)
     return group
   }
 
-  /** Without a change, etcd cannot say whether the plan was right. So it has to be made on a fresh copy. */
+  /** A plan without writes has no transaction in which etcd could check it. So it has to be made on a mirror that is up to date. */
   #answerUnchanged(change: Change, { result }: Plan): void {
-    const { copy, reads } = this.#parts
-    if (change.isFresh) return change.resolve({ index: copy.seen.index, result })
+    const { mirror, reads } = this.#parts
+    if (change.isFresh) return change.resolve({ index: mirror.metadata.index, result })
     const wait = async () => {
       try {
         await reads.barrier({ signal: this.#stopping.signal })
@@ -172,7 +172,7 @@ export class Changes {
       } catch {
         await this.#pause()
       }
-      this.#waiting.giveBack([change])
+      this.#pending.requeue([change])
       this.#wake()
     }
     void wait()
@@ -180,24 +180,24 @@ export class Changes {
 
   /** @returns whether the slot can be used again */
   async #commit(slot: Slot, group: Group): Promise<boolean> {
-    const { copy, slots, keys, onFull } = this.#parts
+    const { mirror, slots, keys, onFull } = this.#parts
     const { changes, plans } = group
-    const { seen } = copy
+    const { metadata } = mirror
     const transaction: Transaction = {
-      when: [slot.isFree, ...isNotRestored(keys, seen), ...plans.flatMap(({ guards }) => comparisonsOf(guards, keys))],
-      steps: [slot.taken, newHead(keys), ...plans.flatMap(({ writes }) => stepsOf(writes, keys))],
+      when: [slot.isUnchanged, ...isNotRestored(keys, metadata), ...plans.flatMap(({ guards }) => comparisonsOf(guards, keys))],
+      steps: [slot.increment, newHead(keys), ...plans.flatMap(({ writes }) => stepsOf(writes, keys))],
       otherwise: [
         { type: 'range', key: slot.key },
         { type: 'range', key: keys.head }
       ]
     }
-    for (let isUnsure = false; ; ) {
+    for (let mayBeApplied = false; ; ) {
       let isSent = false
       const onSend = () => {
-        // Somebody may have been told that his change will not be made, because it had waited too long.
-        if (!isUnsure && changes.some(({ isOver }) => isOver)) return false
+        // A caller may have been answered that its change will not be made, because it timed out.
+        if (!mayBeApplied && changes.some(({ isSettled }) => isSettled)) return false
         isSent = true
-        // At once, because a caller may be told the outcome before etcd answers.
+        // Set at once, because a caller may time out before etcd answers.
         for (const change of changes) change.isSent = true
         return true
       }
@@ -212,48 +212,48 @@ export class Changes {
           return true
         }
         if (ahead !== 0) {
-          // The lease has ended, so this peer was away for long; or etcd was restored from a backup.
+          // The lease has expired, so this peer was cut off for long; or etcd was restored from a backup.
           this.#free = []
           this.#parts.lease.renewNow()
           for (const change of changes) {
-            change.isSent = isUnsure
-            change.fail(this.#parts.noTouch())
+            change.isSent = mayBeApplied
+            change.fail(this.#parts.unavailable())
           }
           return false
         }
-        // An earlier one that got no answer may still be on its way. It must not be carried out after the next plan.
-        if (isUnsure && !(await slots.burn(slot))) continue
-        if ((head?.writes ?? 0) < seen.heads) await this.#pause()
-        else await copy.reached(head?.changedAt ?? 0, { signal: this.#stopping.signal })
+        // An earlier attempt that got no answer may still be in transit. It must not be carried out after the next plan.
+        if (mayBeApplied && !(await slots.fence(slot))) continue
+        if ((head?.writes ?? 0) < metadata.headVersion) await this.#pause()
+        else await mirror.reached(head?.changedAt ?? 0, { signal: this.#stopping.signal })
         for (const change of changes) {
           change.isSent = false
           change.isFresh = true
         }
-        this.#waiting.giveBack(changes)
+        this.#pending.requeue(changes)
         return true
       } catch (error) {
         if (this.#stopping.signal.aborted) return false
-        if (isSent && !(error instanceof EtcdError && error.isRefusal)) isUnsure = true
-        for (const change of changes) change.isSent = isUnsure
-        if (error instanceof EtcdError && error.isFull && !isUnsure) {
+        if (isSent && !(error instanceof EtcdError && error.isRefusal)) mayBeApplied = true
+        for (const change of changes) change.isSent = mayBeApplied
+        if (error instanceof EtcdError && error.isFull && !mayBeApplied) {
           await this.#whileFull(group)
           return true
         }
-        if (this.#isPointless(group, error)) return !isUnsure
-        if (!isUnsure && changes.some(({ isOver }) => isOver)) {
-          this.#waiting.giveBack(changes)
+        if (this.#failIfPermanent(group, error)) return !mayBeApplied
+        if (!mayBeApplied && changes.some(({ isSettled }) => isSettled)) {
+          this.#pending.requeue(changes)
           return true
         }
-        if (changes.every(({ isOver }) => isOver)) return false
+        if (changes.every(({ isSettled }) => isSettled)) return false
         await this.#pause()
       }
     }
   }
 
-  /** Answers the changes once the copy has them. */
+  /** Answers the changes once the mirror has them. */
   #agreed({ changes, plans }: Group, index: number): void {
     for (const change of changes) change.isSent = true
-    this.#parts.copy.reached(index, { signal: this.#stopping.signal }).then(
+    this.#parts.mirror.reached(index, { signal: this.#stopping.signal }).then(
       () => {
         for (const [at, change] of changes.entries()) change.resolve({ index, result: plans[at]?.result ?? new Uint8Array() })
       },
@@ -271,23 +271,18 @@ export class Changes {
         const plan = plans[at]
         if (plan?.writes.every(({ type }) => type === 'delete')) return this.#remove(change, plan)
         const message = 'etcd is full, so nothing new can be stored; unpinning works. "flotilla health" has the steps that make room'
-        return change.fail(new ClusterError({ code: 'overloaded', retryAfterMs: 30_000 }, message))
+        return change.fail(fullError(message))
       })
     )
   }
 
   /** A deletion cannot write a new head. It deletes a spare key instead, by which others notice it. */
   async #remove(change: Change, { guards, writes, result }: Plan): Promise<void> {
-    const { copy, keys } = this.#parts
-    const { spare, lastSpare } = copy.seen
+    const { mirror, keys } = this.#parts
+    const { spare, lastSpare } = mirror.metadata
     // The last one stays, because the next ones are counted from it.
     if (spare === null || spare === lastSpare)
-      return change.fail(
-        new ClusterError(
-          { code: 'overloaded', retryAfterMs: 30_000 },
-          'etcd is full, and has no spare keys left for removals: make room there first'
-        )
-      )
+      return change.fail(fullError('etcd is full, and has no spare keys left for removals: make room there first'))
     const spareKey = keys.spare(spare)
     const transaction: Transaction = {
       when: [{ key: spareKey, isThere: true }, ...comparisonsOf(guards, keys)],
@@ -298,30 +293,30 @@ export class Changes {
       ]
     }
     const onSend = () => {
-      change.isSent = !change.isOver
+      change.isSent = !change.isSettled
       return change.isSent
     }
     try {
       const { isDone, revision, ranges } = await this.#ask(transaction, { onSend })
       if (isDone) {
-        await copy.reached(revision, { signal: this.#stopping.signal })
+        await mirror.reached(revision, { signal: this.#stopping.signal })
         return change.resolve({ index: revision, result })
       }
-      // Another one has used this key, or the pin was changed.
+      // Another change has used this spare key, or the pin was changed.
       change.isSent = false
       const isSpareGone = ranges[1]?.rows.length === 0
-      if (isSpareGone && copy.seen.spare === spare) await copy.reached(copy.seen.index + 1, { signal: this.#stopping.signal })
-      await copy.reached(ranges[0]?.rows[0]?.changedAt ?? 0, { signal: this.#stopping.signal })
-      this.#waiting.giveBack([change])
+      if (isSpareGone && mirror.metadata.spare === spare) await mirror.reached(mirror.metadata.index + 1, { signal: this.#stopping.signal })
+      await mirror.reached(ranges[0]?.rows[0]?.changedAt ?? 0, { signal: this.#stopping.signal })
+      this.#pending.requeue([change])
     } catch (error) {
-      // A deletion needs no slot, because an index never comes back. But nobody can say then whose deletion it was.
+      // A deletion needs no slot, because a revision never recurs. But after a lost answer it is unknown whose deletion took effect.
       if (error instanceof EtcdError && error.isRefusal) change.isSent = false
       change.fail(new ClusterError({ code: 'no_leader', voters: 0, reached: 0 }, messageOf(error)))
     }
   }
 
-  /** Fails the changes if no repetition can help. @returns whether it did */
-  #isPointless({ changes }: Group, error: unknown): boolean {
+  /** Fails the changes if a retry cannot help. @returns whether it did */
+  #failIfPermanent({ changes }: Group, error: unknown): boolean {
     if (!(error instanceof EtcdError && error.isRefusal)) return false
     if (error.code === codes.invalid && /too large|too many operations/.test(error.message)) {
       const message =
@@ -332,15 +327,19 @@ export class Changes {
     // Without the lease of this peer there are no slots.
     if (error.code !== codes.denied && error.code !== codes.notFound) return false
     if (error.code === codes.notFound) this.#parts.lease.renewNow()
-    for (const change of changes) change.fail(this.#parts.noTouch())
+    for (const change of changes) change.fail(this.#parts.unavailable())
     return true
   }
 
-  #ask(transaction: Transaction, { onSend }: { readonly onSend: () => boolean }): Promise<TransactionAnswer> {
+  #ask(transaction: Transaction, { onSend }: { readonly onSend: () => boolean }): Promise<TransactionResponse> {
     return transact(this.#parts.etcd, transaction, { signal: this.#stopping.signal, onSend })
   }
 
   async #pause(): Promise<void> {
-    await this.#parts.clock.sleep(againMs * (1 + Math.random()), { signal: this.#stopping.signal }).catch(() => {})
+    await this.#parts.clock.sleep(retryMs * (1 + Math.random()), { signal: this.#stopping.signal }).catch(() => {})
   }
+}
+
+function fullError(message: string): ClusterError {
+  return new ClusterError({ code: 'overloaded', retryAfterMs: 30_000 }, message)
 }

@@ -1,8 +1,9 @@
-/** What a peer has seen in etcd apart from the rows of the state: the cluster, its members, and who leads. Small, and kept in memory. */
+/** What the mirror has of etcd apart from the rows of the state: the cluster id, the members and the leader. Small, and kept in memory. */
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { parseMultiaddr, parsePeerId } from '../../../src/text/codec.ts'
 import type { PeerId } from '../../../src/types.ts'
+import { bytes } from '../../net/endpoint.ts'
 import { key } from '../../state/keys.ts'
 import type { AgreedRow } from '../../state/state-machine.ts'
 import type { Rows, WriteOp } from '../../state/store.ts'
@@ -15,30 +16,30 @@ export interface Leader {
   readonly id: PeerId
   /** Revision in which it began to lead. */
   readonly since: number
-  /** Tells which start of that peer leads. 0 if it was read from disk: then it is not this start. */
+  /** Identifies the process of that peer that leads. 0 if it was read from disk: then it is not this process. */
   readonly lease: number
 }
 
-export interface Seen {
-  /** Everything up to this revision is in the copy. 0: there is none yet. */
+export interface ClusterMetadata {
+  /** Everything up to this revision is in the mirror. 0: it is empty. */
   readonly index: number
   /** The value of `head` at that revision. */
   readonly head: Uint8Array
-  /** How often `head` was written until then; 0 if that is not known. Unlike revisions, no option of a restore raises this number. */
-  readonly heads: number
+  /** etcd's version of `head` at that revision; 0 if unknown. Unlike the revision, it cannot be raised by an option of a restore. */
+  readonly headVersion: number
   readonly clusterId: string | null
   readonly members: readonly ClusterMember[]
   readonly leader: Leader | null
   /** The lowest spare key; `null`: none is known. */
   readonly spare: number | null
-  /** The highest one. */
+  /** The highest spare key. */
   readonly lastSpare: number
 }
 
-export const unseen: Seen = {
+export const emptyMetadata: ClusterMetadata = {
   index: 0,
   head: new Uint8Array(),
-  heads: 0,
+  headVersion: 0,
   clusterId: null,
   members: [],
   leader: null,
@@ -72,78 +73,77 @@ function decodeMember(id: PeerId, value: Uint8Array): ClusterMember {
   return { id: parsePeerId(id), name, addresses: addresses.map(parseMultiaddr) }
 }
 
-/** Takes over events in their order. @returns what is seen then, and the rows of the state among the events @throws Error for what cannot be read */
-export function after(
-  before: Seen,
+/** Applies events in order. @returns the new metadata, and the rows of the state among the events @throws Error for an unreadable one */
+export function applyEvents(
+  before: ClusterMetadata,
   events: readonly WatchEvent[],
   { keys, index }: { readonly keys: Keys; readonly index: number }
-): { readonly seen: Seen; readonly rows: readonly AgreedRow[] } {
+): { readonly metadata: ClusterMetadata; readonly rows: readonly AgreedRow[] } {
   const rows: AgreedRow[] = []
-  let seen: Seen = { ...before, index }
-  for (const { key, value, isDeletion, changedAt, madeAt, writes, lease } of events) {
+  let metadata: ClusterMetadata = { ...before, index }
+  for (const { key, value, isDeletion, changedAt, createdAt, writes, lease } of events) {
     const name = keys.nameOf(key)
     switch (name.type) {
       case 'row':
         rows.push({ key: name.row, value: isDeletion ? null : value, index: changedAt })
         break
       case 'head':
-        seen = { ...seen, head: Uint8Array.from(value), heads: writes }
+        metadata = { ...metadata, head: Uint8Array.from(value), headVersion: writes }
         break
       case 'cluster':
-        seen = { ...seen, clusterId: isDeletion ? null : decodeCluster(value) }
+        metadata = { ...metadata, clusterId: isDeletion ? null : decodeCluster(value) }
         break
       case 'leader':
-        seen = { ...seen, leader: isDeletion ? null : { id: Buffer.from(value).toString() as PeerId, since: madeAt, lease } }
+        metadata = { ...metadata, leader: isDeletion ? null : { id: Buffer.from(value).toString() as PeerId, since: createdAt, lease } }
         break
       case 'member': {
-        const others = seen.members.filter(({ id }) => id !== name.id)
+        const others = metadata.members.filter(({ id }) => id !== name.id)
         const members = isDeletion ? others : [...others, decodeMember(name.id, value)].sort((a, b) => (a.id < b.id ? -1 : 1))
-        seen = { ...seen, members }
+        metadata = { ...metadata, members }
         break
       }
       case 'spare':
         // They are deleted from below, and added above.
-        seen = isDeletion
-          ? { ...seen, spare: name.number < seen.lastSpare ? Math.max(seen.spare ?? 0, name.number + 1) : null }
-          : { ...seen, spare: seen.spare ?? name.number, lastSpare: Math.max(seen.lastSpare, name.number) }
+        metadata = isDeletion
+          ? { ...metadata, spare: name.number < metadata.lastSpare ? Math.max(metadata.spare ?? 0, name.number + 1) : null }
+          : { ...metadata, spare: metadata.spare ?? name.number, lastSpare: Math.max(metadata.lastSpare, name.number) }
     }
   }
-  return { seen, rows }
+  return { metadata, rows }
 }
 
 // ---- on disk ----
 
-const placeKey = key('p/revision')
+const positionKey = key('p/revision')
 const membersKey = key('p/members')
-const bytes = z.custom<Uint8Array>(value => value instanceof Uint8Array)
-const placeShape = z.tuple([z.number(), bytes, z.number().nullable(), z.number(), z.string().nullable(), z.number(), z.number().optional()])
+const positionShape = z.tuple([
+  z.number(),
+  bytes,
+  z.number().nullable(),
+  z.number(),
+  z.string().nullable(),
+  z.number(),
+  z.number().optional()
+])
 const membersShape = z.array(z.tuple([z.string(), bytes]))
 
 /** Rows of the state for what has changed. */
-export function seenWrites(before: Seen | null, { index, head, heads, members, spare, lastSpare, leader }: Seen): readonly WriteOp[] {
-  const place: WriteOp = {
-    type: 'put',
-    key: placeKey,
-    value: seal([index, head, spare, lastSpare, leader?.id ?? null, leader?.since ?? 0, heads])
-  }
-  if (before?.members === members) return [place]
-  return [place, { type: 'put', key: membersKey, value: seal(members.map(member => [member.id, encodeMember(member)])) }]
+export function metadataWrites(
+  before: ClusterMetadata | null,
+  { index, head, headVersion, members, spare, lastSpare, leader }: ClusterMetadata
+): readonly WriteOp[] {
+  const value = seal([index, head, spare, lastSpare, leader?.id ?? null, leader?.since ?? 0, headVersion])
+  const position: WriteOp = { type: 'put', key: positionKey, value }
+  if (before?.members === members) return [position]
+  return [position, { type: 'put', key: membersKey, value: seal(members.map(member => [member.id, encodeMember(member)])) }]
 }
 
 /** @throws Error for a damaged row */
-export async function readSeen(state: Pick<Rows, 'get'>, clusterId: string | null): Promise<Seen> {
-  const [place, members] = await Promise.all([state.get(placeKey), state.get(membersKey)])
-  if (place === undefined || members === undefined) return { ...unseen, clusterId }
-  const [index, head, spare, lastSpare, leader, since, heads = 0] = placeShape.parse(unseal(place))
+export async function readMetadata(state: Pick<Rows, 'get'>, clusterId: string | null): Promise<ClusterMetadata> {
+  const [position, members] = await Promise.all([state.get(positionKey), state.get(membersKey)])
+  if (position === undefined || members === undefined) return { ...emptyMetadata, clusterId }
+  const [index, head, spare, lastSpare, leaderId, since, headVersion = 0] = positionShape.parse(unseal(position))
   const known = membersShape.parse(unseal(members)).map(([id, value]) => decodeMember(id as PeerId, value))
-  return {
-    index,
-    head,
-    heads,
-    clusterId,
-    members: known,
-    leader: leader === null ? null : { id: leader as PeerId, since, lease: 0 },
-    spare,
-    lastSpare
-  }
+  const leader = leaderId === null ? null : { id: leaderId as PeerId, since, lease: 0 }
+  return { index, head, headVersion, clusterId, members: known, leader, spare, lastSpare }
 }

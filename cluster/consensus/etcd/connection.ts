@@ -1,7 +1,7 @@
 /**
- * gRPC to etcd over one HTTP/2 connection at a time. After every fault that is not an answer of etcd, and after an answer that this member cannot
- * serve, the next call opens another connection, to the next endpoint. With TLS 1.3, a refused certificate ends the calls, but not the connection.
- * Certificates are read for each connection, so new files need no restart.
+ * gRPC to etcd over one HTTP/2 connection at a time. After a transport failure, or an answer that this member cannot serve the call, the next
+ * call connects to the next endpoint. With TLS 1.3, a refused certificate fails the calls but not the connection. Certificates are read for
+ * each connection, so new files need no restart.
  */
 import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
@@ -14,6 +14,12 @@ import { Frames, framed } from './frames.ts'
 import { loginRequest, readLogin } from './messages.ts'
 import type { EtcdSettings } from './settings.ts'
 
+export interface CallOptions extends Abortable {
+  readonly timeoutMs?: number
+  /** Called just before the request is sent. If it returns `false`, it is not sent. */
+  readonly onSend?: () => boolean
+}
+
 interface Session {
   readonly http: ClientHttp2Session
   readonly endpoint: string
@@ -21,7 +27,7 @@ interface Session {
   readonly attempt: number
   /** Why it ended. */
   failure: unknown
-  /** This peer has given it up, so its end is no fault of the member. */
+  /** This peer has closed it, so its end is not the fault of the member. */
   isRetired: boolean
   /** The certificate of this peer has expired. Go answers that with the same alert as to any bad one. */
   readonly isExpired: boolean
@@ -32,30 +38,30 @@ interface Call {
   readonly session: Session
   /** Resolves when nothing more comes. @throws EtcdError */
   readonly end: Promise<void>
-  /** Gives the call up. That is no fault of the member. */
+  /** Cancels the call. That is not the fault of the member. */
   readonly stop: () => void
 }
 
-/** Time for a connection, and for an answer. Long enough for a busy disk, and short enough for clients that wait while etcd chooses a leader. */
+/** Timeouts of a connection and of a response. Long enough for a busy disk, and short enough for clients that wait during an election. */
 const connectMs = 1_500
 const answerMs = 3_000
-/** Calls that are under way at a failover get this long for their answer. A refusal tells their callers more than a cut connection. */
+/** Calls in flight at a failover get this long for their response. A refusal tells their callers more than a closed connection. */
 const drainMs = 200
 const login = '/etcdserverpb.Auth/Authenticate'
-/** Code of HTTP/2 for a stream that nobody needs any more. */
+/** The HTTP/2 error code CANCEL. */
 const cancel = 8
-/** Flow control, in bytes. With the defaults, a list would wait for every 64 KiB. */
+/** Flow control window. With the default, a listing would wait after every 64 KiB. */
 const windowBytes = 8 << 20
 
 export class EtcdConnection implements Disposable {
   readonly #settings: EtcdSettings
   readonly #endpoints: Endpoints
   readonly #failovers: Disposable
-  /** For the next call. */
+  /** The session for the next call. */
   #session: Promise<Session> | undefined
-  /** The same one, also while it connects. */
+  /** The same session, also while it connects. */
   #current: Session | undefined
-  /** Of the user. Each connection uses the last one. */
+  /** The user's auth token, shared by all connections. */
   #token: Promise<string> | undefined
   #isClosed = false
 
@@ -67,28 +73,19 @@ export class EtcdConnection implements Disposable {
     })
   }
 
-  /**
-   * One question with one answer.
-   *
-   * @param options.onSend called when etcd may get the request from now on. If it returns `false`, the request is not sent
-   * @throws EtcdError; `signal.reason`
-   */
-  async call(
-    path: string,
-    request: Uint8Array,
-    { timeoutMs = answerMs, signal, onSend }: { readonly timeoutMs?: number; readonly onSend?: () => boolean } & Abortable = {}
-  ): Promise<Uint8Array> {
+  /** A unary call. @throws EtcdError; `signal.reason` */
+  async call(path: string, request: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
     const token = path === login ? undefined : await this.#login()
     try {
-      return await this.#ask(path, request, { timeoutMs, signal, onSend, token })
+      return await this.#send(path, request, { ...options, token })
     } catch (error) {
-      if (!(error instanceof EtcdError && error.isOldLogin) || path === login) throw error
+      if (!(error instanceof EtcdError && error.isTokenExpired) || path === login) throw error
       this.#token = undefined
-      return this.#ask(path, request, { timeoutMs, signal, onSend, token: await this.#login() })
+      return this.#send(path, request, { ...options, token: await this.#login() })
     }
   }
 
-  /** Sends one message, and yields those that come, as many at a time as are there. Ends only with an error. They wait while the caller does. @throws EtcdError */
+  /** Sends one message, and yields the responses in batches, with backpressure. Ends only with an error. @throws EtcdError */
   async *watch(path: string, request: Uint8Array, { signal }: Abortable = {}): AsyncIterable<readonly Uint8Array[]> {
     const call = await this.#open(path, await this.#login(), signal)
     try {
@@ -99,26 +96,22 @@ export class EtcdConnection implements Disposable {
       throw new EtcdError('etcd has ended the watch', { endpoint: call.session.endpoint })
     } catch (error) {
       signal?.throwIfAborted()
-      // The end knows the answer of etcd, if there was one. The stream knows only that it was cut.
-      const told = call.stream.destroyed
-        ? await call.end.then(
-            () => error,
-            reason => reason
-          )
-        : error
-      if (told instanceof EtcdError && told.isOldLogin) this.#token = undefined
-      throw told
+      // `end` has the status from etcd, if there was one. The stream knows only that it was closed.
+      const cause = call.stream.destroyed ? await call.end.catch(reason => reason) : undefined
+      const failure = cause ?? error
+      if (failure instanceof EtcdError && failure.isTokenExpired) this.#token = undefined
+      throw failure
     } finally {
       call.stop()
     }
   }
 
-  /** Ends the calls that are under way, unless they are answered at once. The next one opens another connection, to the same member. */
+  /** Closes the connection after a short grace period for calls in flight. The next call reconnects to the same member. */
   retire(): void {
     if (this.#current !== undefined) this.#drain(this.#current)
   }
 
-  /** As {@link retire}, without waiting for any answer. */
+  /** As {@link retire}, without the grace period. */
   renew(): void {
     const session = this.#current
     if (session === undefined) return
@@ -133,16 +126,8 @@ export class EtcdConnection implements Disposable {
     this.renew()
   }
 
-  async #ask(
-    path: string,
-    request: Uint8Array,
-    {
-      timeoutMs,
-      signal,
-      onSend,
-      token
-    }: { readonly timeoutMs: number; readonly onSend: (() => boolean) | undefined; readonly token: string | undefined } & Abortable
-  ): Promise<Uint8Array> {
+  async #send(path: string, request: Uint8Array, options: CallOptions & { readonly token: string | undefined }): Promise<Uint8Array> {
+    const { timeoutMs = answerMs, signal, onSend, token } = options
     const { stream, session, end, stop } = await this.#open(path, token, signal)
     const frames = new Frames()
     let answer: Uint8Array | undefined
@@ -156,7 +141,7 @@ export class EtcdConnection implements Disposable {
     try {
       if (onSend?.() === false) {
         stop()
-        throw new EtcdError('nobody waits for this any more', { endpoint: session.endpoint, isRefusal: true })
+        throw new EtcdError('the caller has given up', { endpoint: session.endpoint, isRefusal: true })
       }
       stream.end(framed(request))
       await end
@@ -180,7 +165,7 @@ export class EtcdConnection implements Disposable {
       ':path': path,
       'content-type': 'application/grpc',
       te: 'trailers',
-      // A member that is cut off from the others says so, and does not let the caller wait.
+      // A member without a leader then fails the call at once, instead of letting it wait.
       hasleader: 'true',
       ...(token && { token })
     }
@@ -201,12 +186,12 @@ export class EtcdConnection implements Disposable {
       let status: string | undefined
       let message = ''
       let failure: unknown
-      const look = (headers: IncomingHttpHeaders) => {
+      const readStatus = (headers: IncomingHttpHeaders) => {
         status ??= headers['grpc-status']?.toString()
         message ||= decoded(headers['grpc-message']?.toString() ?? '')
       }
-      stream.on('response', look)
-      stream.on('trailers', look)
+      stream.on('response', readStatus)
+      stream.on('trailers', readStatus)
       stream.on('error', error => {
         failure = error
       })
@@ -215,7 +200,7 @@ export class EtcdConnection implements Disposable {
         if (status === '0') return resolve()
         if (status !== undefined) {
           const error = new EtcdError(message, { code: Number(status), isRefusal: isRefusal(Number(status), message), endpoint })
-          if (error.isOfMember) {
+          if (error.isMemberSpecific) {
             this.#drain(session)
             this.#endpoints.failOver(session.attempt)
           }
@@ -223,10 +208,10 @@ export class EtcdConnection implements Disposable {
         }
         if (!isCanceled) this.#drop(session, failure)
         const cause = session.failure ?? failure
-        reject(new EtcdError(saidBy(session, cause, 'the connection was cut'), { endpoint, cause }))
+        reject(new EtcdError(describeFailure(session, cause, 'the connection was cut'), { endpoint, cause }))
       })
     })
-    // Whoever gave up waiting does not hear of it.
+    // The caller may have stopped waiting.
     end.catch(() => {})
     return { stream, session, end, stop }
   }
@@ -279,14 +264,8 @@ export class EtcdConnection implements Disposable {
       ...(cert && { cert }),
       ...(key && { key })
     })
-    const session: Session = {
-      http,
-      endpoint,
-      attempt,
-      failure: undefined,
-      isRetired: false,
-      isExpired: cert !== undefined && hasExpired(cert)
-    }
+    const isExpired = cert !== undefined && hasExpired(cert)
+    const session: Session = { http, endpoint, attempt, failure: undefined, isRetired: false, isExpired }
     this.#current = session
     http.on('error', error => {
       session.failure ??= error
@@ -303,14 +282,14 @@ export class EtcdConnection implements Disposable {
         const cause = session.failure
         // A server without TLS closes the connection, or resets it if it has not read all of the handshake. Node.js explains only the first.
         const isReset = endpoint.startsWith('https:') && (cause as NodeJS.ErrnoException | undefined)?.code === 'ECONNRESET'
-        const said = isReset
+        const reason = isReset
           ? 'disconnected before secure TLS was established'
-          : saidBy(session, cause, `no connection within ${connectMs} ms`)
-        reject(new EtcdError(said, { endpoint, cause }))
+          : describeFailure(session, cause, `no connection within ${connectMs} ms`)
+        reject(new EtcdError(reason, { endpoint, cause }))
       }
       const timer = setTimeout(() => http.destroy(), connectMs)
       http.once('connect', () => {
-        // Node.js says so also of a connection that was given up meanwhile. Its end follows.
+        // Node.js also emits this for a connection that was destroyed meanwhile. Its `close` follows.
         if (http.destroyed) return
         clearTimeout(timer)
         http.off('close', fail)
@@ -338,7 +317,7 @@ export class EtcdConnection implements Disposable {
     if (this.#token !== undefined) return this.#token
     const token = this.call(login, loginRequest({ user, password: password?.reveal() ?? '' })).then(readLogin, error => {
       if (this.#token === token) this.#token = undefined
-      // Then nobody needs a token.
+      // Then no token is needed.
       if (error instanceof EtcdError && /authentication is not enabled/.test(error.message)) return ''
       throw error
     })
@@ -351,7 +330,7 @@ function stopping(): EtcdError {
   return new EtcdError('this peer stops', { endpoint: '' })
 }
 
-function saidBy({ isExpired }: Session, cause: unknown, otherwise: string): string {
+function describeFailure({ isExpired }: Session, cause: unknown, otherwise: string): string {
   if (cause === undefined) return otherwise
   return isExpired ? `alert certificate expired: ${messageOf(cause)}` : messageOf(cause)
 }
@@ -365,7 +344,7 @@ function hasExpired(pem: Buffer): boolean {
   }
 }
 
-/** Codes with which etcd may also answer if it does not know whether the call was carried out. */
+/** Whether the call was certainly not carried out. With CANCELLED (1), UNKNOWN (2), INTERNAL (13) and timeouts, it may have been. */
 function isRefusal(code: number, message: string): boolean {
   if (code === codes.unavailable) return /no leader|not capable|unhealthy|for learner/.test(message)
   return code !== codes.timeout && code !== 1 && code !== 2 && code !== 13

@@ -1,25 +1,25 @@
-/** Whether this peer is in touch with etcd, for how long clients wait if not, and what people are told. */
+/** Whether this peer can use etcd, how long clients wait if it cannot, and the explanation for operators. */
 import { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Outage } from '../consensus.ts'
-import { EtcdError, whyNoAnswer } from './etcd-error.ts'
-import { UnfitError } from './mirror.ts'
+import { EtcdError, explainFailure } from './etcd-error.ts'
+import { IncompatibleStateError } from './mirror.ts'
 import type { EtcdSettings } from './settings.ts'
 import { WatchGapError } from './watch-gaps.ts'
 
-/** Without any answer for so long, this peer is cut off. A choice of a new leader in etcd is no such silence: then its members answer. */
+/** After this time without any response, this peer is cut off. An election in etcd does not count: its members respond meanwhile. */
 const cutOffMs = 1_500
-/** Refusals for longer than this are no election, and do not end by themselves. */
+/** Refusals for longer than this are not an election, and will not end by themselves. */
 const electionMs = 10_000
 
 export class Connectivity {
   readonly #settings: EtcdSettings
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #onChange: () => void
-  #lookError: unknown = null
-  #followError: unknown = null
+  #readError: unknown = null
+  #watchError: unknown = null
   #cutOffSinceMs: number | null = null
-  /** Reads without an answer since the last one with. Each has gone to the next endpoint. */
+  /** Consecutive reads without a response. Each has gone to the next endpoint. */
   #silentReads = 0
   #failingSinceMs: number | null = null
   #hasCaughtUp = false
@@ -30,87 +30,75 @@ export class Connectivity {
     this.#onChange = onChange
   }
 
-  get isIn(): boolean {
-    return this.#hasCaughtUp && this.#lookError === null && this.#followError === null
+  get isConnected(): boolean {
+    return this.#hasCaughtUp && this.#readError === null && this.#watchError === null
   }
 
   get hasCaughtUp(): boolean {
     return this.#hasCaughtUp
   }
 
-  /** @param error of the last small read, or `null` */
-  looked(error: unknown): void {
+  /** @param error of the last read of the head, or `null` */
+  noteRead(error: unknown): void {
     const isSilent = error !== null && !(error instanceof EtcdError && error.isRefusal)
     const nowMs = this.#clock.monotonicMs()
     this.#cutOffSinceMs = isSilent ? (this.#cutOffSinceMs ?? nowMs) : null
     this.#failingSinceMs = error === null ? null : (this.#failingSinceMs ?? nowMs)
     this.#silentReads = isSilent ? this.#silentReads + 1 : 0
-    // While the peer goes round the members, the answer of one says more than the silence of another.
-    if (isSilent && this.#lookError !== null && !this.#areAllSilent) return
-    this.#change(() => {
-      this.#lookError = error
-    })
+    // While the peer fails over from member to member, the error of one says more than the silence of another.
+    if (isSilent && this.#readError !== null && !this.#areAllSilent) return
+    this.#change(() => (this.#readError = error))
   }
 
-  /** One round is not enough: each member is silent until it has noticed that the leader is lost. */
+  /** One read per endpoint is not enough: each member is silent until it has noticed that the leader is lost. */
   get #areAllSilent(): boolean {
     return this.#silentReads > this.#settings.endpoints.length
   }
 
   /** @param error that has ended the watch, or `null` while it goes on */
-  followed(error: unknown): void {
-    this.#change(() => {
-      this.#followError = error
-    })
+  noteWatch(error: unknown): void {
+    this.#change(() => (this.#watchError = error))
   }
 
   caughtUp(): void {
-    this.#change(() => {
-      this.#hasCaughtUp = true
-    })
+    this.#change(() => (this.#hasCaughtUp = true))
   }
 
   /** How long a change or a read may wait. */
-  patienceMs(timeoutMs: number): number {
+  proposalTimeoutMs(timeoutMs: number): number {
     const isCutOff = this.#cutOffSinceMs !== null && this.#clock.monotonicMs() - this.#cutOffSinceMs >= cutOffMs
     return isCutOff && this.#areAllSilent ? Math.min(cutOffMs, timeoutMs) : timeoutMs
   }
 
   /** @param receivedBytes of the state, if it is being read */
   outage(receivedBytes: number | undefined): Outage {
-    const rest = { missing: [] }
-    if (this.#followError instanceof UnfitError) {
-      const why = this.#followError.message
-      return { what: 'This peer does not follow etcd', until: 'it can follow etcd', why, isMending: false, ...rest }
+    if (this.#watchError instanceof IncompatibleStateError) {
+      const why = this.#watchError.message
+      return { what: 'This peer does not follow etcd', until: 'it can follow etcd', why, isMending: false, missing: [] }
     }
-    const error = this.#lookError ?? this.#followError
+    const error = this.#readError ?? this.#watchError
     if (error !== null) {
-      const why = error instanceof WatchGapError ? `${error.message}, so this peer asks again` : whyNoAnswer(error, this.#settings)
+      const why = error instanceof WatchGapError ? `${error.message}, so this peer asks again` : explainFailure(error, this.#settings)
       const isBrief = this.#clock.monotonicMs() - (this.#failingSinceMs ?? Number.POSITIVE_INFINITY) < electionMs
-      return {
-        what: 'etcd cannot be used',
-        until: 'etcd can be used',
-        why,
-        isMending: error instanceof WatchGapError || (error instanceof EtcdError && error.isRefusal && isBrief),
-        ...rest
-      }
+      const isMending = error instanceof WatchGapError || (error instanceof EtcdError && error.isRefusal && isBrief)
+      return { what: 'etcd cannot be used', until: 'etcd can be used', why, isMending, missing: [] }
     }
     const why = receivedBytes === undefined ? 'it has just started' : `${(receivedBytes / 2 ** 20).toFixed(1)} MiB so far`
-    return { what: 'This peer reads the state from etcd', until: 'it has read the state from etcd', why, isMending: true, ...rest }
+    return { what: 'This peer reads the state from etcd', until: 'it has read the state from etcd', why, isMending: true, missing: [] }
   }
 
-  noTouch(): ClusterError {
+  unavailable(): ClusterError {
     const { what, why } = this.outage(undefined)
     return new ClusterError(
       { code: 'no_leader', voters: 0, reached: 0 },
-      this.isIn ? 'this peer was away from etcd for a while: try again' : `${what}: ${why}`
+      this.isConnected ? 'this peer was away from etcd for a while: try again' : `${what}: ${why}`
     )
   }
 
   #change(change: () => void): void {
-    const before = this.isIn
-    const errorBefore = this.#followError
+    const before = this.isConnected
+    const errorBefore = this.#watchError
     change()
-    if (before !== this.isIn || (this.#followError === null) !== (errorBefore === null)) this.#onChange()
+    if (before !== this.isConnected || (this.#watchError === null) !== (errorBefore === null)) this.#onChange()
   }
 }

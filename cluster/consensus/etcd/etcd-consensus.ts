@@ -1,6 +1,6 @@
 /**
- * Consensus by etcd. etcd keeps what is agreed, one key for each pin, and this peer has a copy of it. Peers come and go without votes: a peer needs etcd
- * and the secret, and nothing of the other peers.
+ * Consensus by etcd. etcd stores what is agreed, one key for each pin, and this peer has a mirror of it. Peers join and leave without votes:
+ * a peer needs only etcd and the secret.
  */
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
@@ -20,13 +20,13 @@ import { Changes } from './changes.ts'
 import { EtcdConnection } from './connection.ts'
 import { Connectivity } from './connectivity.ts'
 import { Endpoints } from './endpoints.ts'
-import { isMistake, whyNoAnswer } from './etcd-error.ts'
+import { explainFailure, isMisconfiguration } from './etcd-error.ts'
 import { Keys } from './keys.ts'
 import { Leadership } from './leadership.ts'
 import { Lease } from './lease.ts'
 import { MemberProbes } from './member-probes.ts'
 import { Membership } from './membership.ts'
-import { Copy, UnfitError } from './mirror.ts'
+import { IncompatibleStateError, Mirror } from './mirror.ts'
 import { Reads } from './reads.ts'
 import type { EtcdSettings } from './settings.ts'
 import { Slots } from './slots.ts'
@@ -54,28 +54,28 @@ export interface EtcdConsensusSettings {
   readonly self: ClusterMember
 }
 
-/** Time between two looks for changes that have waited too long. */
+/** Interval at which changes are checked for their timeout. */
 const expireMs = 100
-/** Pause before the watch begins anew, and before that if somebody has to mend something first. */
-const againMs = 200
-const mendingMs = 5_000
-/** A peer that has caught up waits so long for its lease. */
+/** Pause before the watch is restarted, and the longer one if an operator has to repair something first. */
+const retryMs = 200
+const repairWaitMs = 5_000
+/** A peer that has caught up waits this long for its lease. */
 const leaseWaitMs = 2_000
 
 export class EtcdConsensus implements Consensus {
   readonly #parts: EtcdConsensusParts
   readonly #settings: EtcdConsensusSettings
   readonly #tasks: Tasks
-  /** Changes and leases have a connection of their own, so that they do not wait behind a list or a watch. Both go to the same member. */
+  /** Changes and leases have their own connection, so that they do not wait behind a listing or a watch. Both go to the same member. */
   readonly #etcd: EtcdConnection
   readonly #watching: EtcdConnection
-  readonly #copy: Copy
+  readonly #mirror: Mirror
   readonly #reads: Reads
   readonly #lease: Lease
   readonly #changes: Changes
   readonly #leadership: Leadership
   readonly #membership: Membership
-  readonly #touch: Connectivity
+  readonly #connectivity: Connectivity
   readonly #endpoints: Endpoints
   readonly #probes: MemberProbes
   readonly #listeners = new Set<(status: ConsensusStatus) => void>()
@@ -102,32 +102,24 @@ export class EtcdConsensus implements Consensus {
       this.#isFull = isFull
     }
     this.#probes = new MemberProbes({ keys, clock, onFull }, settings.etcd)
-    this.#touch = new Connectivity(settings.etcd, { clock, onChange })
+    this.#connectivity = new Connectivity(settings.etcd, { clock, onChange })
     const shared = { ...parts, etcd: this.#etcd, keys }
-    this.#copy = new Copy({ ...shared, etcd: this.#watching, onChange, onFollowing: () => this.#touch.followed(null) })
+    this.#mirror = new Mirror({ ...shared, etcd: this.#watching, onChange, onWatchApplied: () => this.#connectivity.noteWatch(null) })
     this.#reads = new Reads({
       ...shared,
       etcd: this.#watching,
-      copy: this.#copy,
-      onLook: error => this.#touch.looked(error),
-      // etcd never answers a call that it has passed on to a lost leader. It is sent again now, and not after its timeout.
+      mirror: this.#mirror,
+      onRead: error => this.#connectivity.noteRead(error),
+      // etcd never answers a call that it has forwarded to a lost leader. It is retried now, and not after its timeout.
       onElection: () => this.#etcd.retire()
     })
     this.#lease = new Lease(shared, { seconds: Math.ceil(settings.etcd.leaseMs / 1_000) })
     const slots = new Slots({ ...shared, lease: this.#lease })
-    const copied = { ...shared, copy: this.#copy, reads: this.#reads }
-    this.#changes = new Changes(
-      {
-        ...copied,
-        slots,
-        lease: this.#lease,
-        noTouch: () => this.#touch.noTouch(),
-        onFull
-      },
-      settings.proposals
-    )
-    this.#leadership = new Leadership({ ...copied, self: rpc.self, lease: this.#lease, isAble: () => this.isReady, onChange })
-    this.#membership = new Membership(copied, settings.self)
+    const mirrored = { ...shared, mirror: this.#mirror, reads: this.#reads }
+    const unavailable = () => this.#connectivity.unavailable()
+    this.#changes = new Changes({ ...mirrored, slots, lease: this.#lease, unavailable, onFull }, settings.proposals)
+    this.#leadership = new Leadership({ ...mirrored, self: rpc.self, lease: this.#lease, isEligible: () => this.isReady, onChange })
+    this.#membership = new Membership(mirrored, settings.self)
   }
 
   /**
@@ -137,29 +129,25 @@ export class EtcdConsensus implements Consensus {
    * @param options.onWait called with the reason, in one sentence, while etcd cannot be used
    * @throws ClusterError `cannot_start` if the folder does not fit, or if waiting cannot help; `signal.reason`
    */
-  async start({
-    token,
-    onWait = () => {},
-    signal
-  }: {
-    readonly token?: Uint8Array | undefined
-    readonly onWait?: ((reason: string) => void) | undefined
-  } & Abortable = {}): Promise<void> {
+  async start(
+    options: { token?: Uint8Array | undefined; onWait?: ((reason: string) => void) | undefined } & Abortable = {}
+  ): Promise<void> {
+    const { token, onWait = () => {}, signal } = options
     const { store, rpc } = this.#parts
     const known = await clusterIdOf(store, rpc.self, 'etcd')
-    await this.#copy.load(known ?? null)
-    this.#clusterId = known ?? (await this.#once(options => this.#membership.cluster(options), { onWait, signal }))
-    this.#copy.joins(this.#clusterId)
+    await this.#mirror.load(known ?? null)
+    this.#clusterId = known ?? (await this.#retry(options => this.#membership.cluster(options), { onWait, signal }))
+    this.#mirror.setClusterId(this.#clusterId)
     this.#wasMember = known !== undefined
     this.#changed()
     this.#tasks.run('etcd lease', stop => this.#lease.run(stop))
-    this.#tasks.run('etcd copy', stop => this.#follow(stop))
+    this.#tasks.run('etcd mirror', stop => this.#keepMirroring(stop))
     this.#tasks.run('etcd reads', stop => this.#reads.run(stop))
     this.#tasks.run('etcd leadership', stop => this.#leadership.run(stop))
-    this.#tasks.run('etcd membership', stop => this.#settle(stop))
+    this.#tasks.run('etcd membership', stop => this.#catchUpAndRenew(stop))
     this.#tasks.run('etcd probes', stop => this.#probes.run(stop))
     if (known === undefined) {
-      await this.#once(options => this.#membership.join({ token, ...options }), { onWait, signal })
+      await this.#retry(options => this.#membership.join({ token, ...options }), { onWait, signal })
       await store.write([mirrorIdentityWrite({ clusterId: this.#clusterId, nodeId: rpc.self })], { sync: true })
       this.#wasMember = true
       this.#changed()
@@ -168,7 +156,7 @@ export class EtcdConsensus implements Consensus {
 
   propose(data: Uint8Array, options: Abortable = {}): Promise<Proposed> {
     if (this.#removedAt !== null) return Promise.reject(removedError(this.#removedAt))
-    if (this.#copy.seen.index === 0) {
+    if (this.#mirror.metadata.index === 0) {
       return Promise.reject(new ClusterError({ code: 'not_ready' }, 'this peer is joining and has no state yet: ask another one'))
     }
     if (!this.#isExpiring) this.#tasks.run('etcd timeouts', stop => this.#expire(stop))
@@ -180,8 +168,8 @@ export class EtcdConsensus implements Consensus {
     const beganMs = clock.monotonicMs()
     for (;;) {
       if (this.#removedAt !== null) throw removedError(this.#removedAt)
-      const waitMs = this.#touch.patienceMs(this.#settings.proposals.timeoutMs) - (clock.monotonicMs() - beganMs)
-      if (waitMs <= 0 || this.#isStopped) throw this.#touch.noTouch()
+      const waitMs = this.#connectivity.proposalTimeoutMs(this.#settings.proposals.timeoutMs) - (clock.monotonicMs() - beganMs)
+      if (waitMs <= 0 || this.#isStopped) throw this.#connectivity.unavailable()
       try {
         // In short steps, because this peer may notice meanwhile that it is cut off.
         return await this.#reads.barrier({ signal: deadline(Math.min(waitMs, 500), signal) })
@@ -197,10 +185,10 @@ export class EtcdConsensus implements Consensus {
     if (objection) throw new ClusterError({ code: 'refused' }, objection.reason)
     const limit = deadline(this.#settings.proposals.timeoutMs, signal)
     try {
-      await this.#once(options => this.#membership.remove(id, options), { signal: limit })
+      await this.#retry(options => this.#membership.remove(id, options), { signal: limit })
     } catch (error) {
       signal?.throwIfAborted()
-      throw error instanceof ClusterError ? error : this.#touch.noTouch()
+      throw error instanceof ClusterError ? error : this.#connectivity.unavailable()
     }
   }
 
@@ -211,7 +199,7 @@ export class EtcdConsensus implements Consensus {
   }
 
   outage(): Outage {
-    return this.#touch.outage(this.#copy.receivedBytes)
+    return this.#connectivity.outage(this.#mirror.receivedBytes)
   }
 
   handOver(options: { readonly signal: AbortSignal }): Promise<void> {
@@ -221,21 +209,21 @@ export class EtcdConsensus implements Consensus {
   async caughtUp({ withinMs, signal }: { readonly withinMs: number } & Abortable): Promise<void> {
     const { clock } = this.#parts
     const endMs = clock.monotonicMs() + withinMs
-    while (!this.#touch.hasCaughtUp && clock.monotonicMs() < endMs) await clock.sleep(20, { signal })
+    while (!this.#connectivity.hasCaughtUp && clock.monotonicMs() < endMs) await clock.sleep(20, { signal })
   }
 
   status(): ConsensusStatus {
-    const { seen, receivedBytes } = this.#copy
-    const { isIn } = this.#touch
+    const { metadata, receivedBytes } = this.#mirror
+    const { isConnected } = this.#connectivity
     return {
       clusterId: this.#clusterId,
       role: this.#leadership.isLeader ? 'leader' : 'follower',
-      leader: isIn && this.#removedAt === null ? this.#leadership.leader : null,
-      tenure: seen.leader?.since ?? 0,
-      isInTouch: isIn,
+      leader: isConnected && this.#removedAt === null ? this.#leadership.leader : null,
+      tenure: metadata.leader?.since ?? 0,
+      isInTouch: isConnected,
       agreed: this.#reads.agreed,
-      applied: seen.index,
-      members: seen.members,
+      applied: metadata.index,
+      members: metadata.members,
       deciders: [],
       removedAt: this.#removedAt,
       receivedBytes,
@@ -247,14 +235,16 @@ export class EtcdConsensus implements Consensus {
 
   etcdMembers(): readonly EtcdMember[] {
     const { current } = this.#endpoints
-    // Without etcd as a whole, no member is to blame. And the member that serves this peer works, whatever its last probe has found.
+    // If etcd as a whole is down, no member is to blame. And the member that serves this peer works, whatever its last probe found.
     return this.#probes.members.map(({ fault, reason, ...member }) =>
-      fault === undefined || !this.#touch.isIn || member.endpoint === current ? member : { ...member, fault, ...(reason && { reason }) }
+      fault === undefined || !this.#connectivity.isConnected || member.endpoint === current
+        ? member
+        : { ...member, fault, ...(reason && { reason }) }
     )
   }
 
   get members(): readonly ClusterMember[] {
-    return this.#copy.seen.members
+    return this.#mirror.metadata.members
   }
 
   get timekeepers(): readonly PeerId[] {
@@ -267,7 +257,7 @@ export class EtcdConsensus implements Consensus {
   }
 
   get isReady(): boolean {
-    return this.#wasMember && this.#touch.hasCaughtUp && this.#removedAt === null
+    return this.#wasMember && this.#connectivity.hasCaughtUp && this.#removedAt === null
   }
 
   onChange(listener: (status: ConsensusStatus) => void): Disposable {
@@ -280,7 +270,7 @@ export class EtcdConsensus implements Consensus {
     this.#isStopped = true
     await this.#changes.stop(new ClusterError({ code: 'not_ready' }, 'this peer is stopping: ask another one'))
     const tasks = this.#tasks[Symbol.asyncDispose]()
-    // Nobody waits for answers that are still on their way.
+    // Responses that are still in transit are not needed.
     this.#watching[Symbol.dispose]()
     this.#etcd.renew()
     await tasks
@@ -295,59 +285,61 @@ export class EtcdConsensus implements Consensus {
     this.#isExpiring = true
     do {
       await this.#parts.clock.sleep(expireMs, { signal: stop })
-      this.#changes.expire(this.#touch.patienceMs(this.#settings.proposals.timeoutMs))
-    } while (this.#changes.areOpen)
+      this.#changes.expire(this.#connectivity.proposalTimeoutMs(this.#settings.proposals.timeoutMs))
+    } while (this.#changes.hasPending)
     this.#isExpiring = false
   }
 
-  async #follow(stop: AbortSignal): Promise<void> {
+  async #keepMirroring(stop: AbortSignal): Promise<void> {
     const { clock, log, onFatal } = this.#parts
     while (!stop.aborted) {
       try {
-        await this.#copy.follow({ signal: stop })
+        await this.#mirror.run({ signal: stop })
       } catch (error) {
         if (stop.aborted) return
         if (isFault(error, 'storage_failed')) return onFatal(error)
         if (error instanceof WatchGapError) log.warn({ reason: error.message }, 'the watch of etcd has lost events: they are read again')
-        else log.info({ reason: messageOf(error) }, 'etcd is not followed now')
-        this.#touch.followed(error)
-        await clock.sleep(error instanceof UnfitError ? mendingMs : againMs * (0.5 + Math.random()), { signal: stop }).catch(() => {})
+        else log.info({ reason: messageOf(error) }, 'the watch of etcd has ended')
+        this.#connectivity.noteWatch(error)
+        await clock
+          .sleep(error instanceof IncompatibleStateError ? repairWaitMs : retryMs * (0.5 + Math.random()), { signal: stop })
+          .catch(() => {})
       }
     }
   }
 
   /** Catches up once, and then keeps name and addresses up to date. */
-  async #settle(stop: AbortSignal): Promise<void> {
+  async #catchUpAndRenew(stop: AbortSignal): Promise<void> {
     const { clock } = this.#parts
     for (;;) {
       try {
         await this.#reads.barrier({ signal: stop })
         // Without a lease, the first change would be refused. A full etcd gives none, and then removals need none.
         for (let waitedMs = 0; this.#lease.id === null && waitedMs < leaseWaitMs; waitedMs += 20) await clock.sleep(20, { signal: stop })
-        this.#touch.caughtUp()
+        this.#connectivity.caughtUp()
         await this.#membership.renew({ signal: stop })
         return
       } catch {
-        await clock.sleep(againMs, { signal: stop })
+        await clock.sleep(retryMs, { signal: stop })
       }
     }
   }
 
   #changed(): void {
-    const { members, index } = this.#copy.seen
+    const { members, index } = this.#mirror.metadata
     const { rpc } = this.#parts
     const isMember = members.some(({ id }) => id === rpc.self)
     if (this.#wasMember && index > 0 && !isMember) {
       this.#removedAt ??= index
       this.#changes.rejectAll(removedError(this.#removedAt))
     } else this.#removedAt = null
-    this.#leadership.look()
+    this.#leadership.wake()
     rpc.setMembers(members.filter(({ id }) => id !== rpc.self))
     for (const listener of this.#listeners) listener(this.status())
   }
 
   /** Repeats `work` until etcd has answered. @throws ClusterError `cannot_start` if waiting cannot help */
-  async #once<T>(
+  async #retry<T>(
     work: (options: Abortable) => Promise<T>,
     { onWait = () => {}, signal }: { onWait?: (reason: string) => void } & Abortable
   ): Promise<T> {
@@ -358,11 +350,11 @@ export class EtcdConsensus implements Consensus {
       } catch (error) {
         signal?.throwIfAborted()
         if (error instanceof ClusterError && !isFault(error, 'no_leader') && !isFault(error, 'outcome_unknown')) throw error
-        const reason = whyNoAnswer(error, this.#settings.etcd)
-        if (isMistake(error)) throw new ClusterError({ code: 'cannot_start' }, reason, { cause: error })
+        const reason = explainFailure(error, this.#settings.etcd)
+        if (isMisconfiguration(error)) throw new ClusterError({ code: 'cannot_start' }, reason, { cause: error })
         onWait(reason)
         if (round % 50 === 0) log.warn({ reason }, 'waiting for etcd')
-        await clock.sleep(againMs, { signal })
+        await clock.sleep(retryMs, { signal })
       }
     }
   }

@@ -1,4 +1,4 @@
-/** What can go wrong with etcd, told apart by the code of gRPC, and the sentence that people get: the cause, and what helps. */
+/** Errors of etcd, distinguished by their gRPC status, and the sentences for operators: the cause, and the remedy. */
 import { messageOf } from '../../../src/errors.ts'
 import type { EtcdSettings } from './settings.ts'
 
@@ -23,15 +23,8 @@ export class EtcdError extends Error {
   readonly isRefusal: boolean
   readonly endpoint: string
 
-  constructor(
-    message: string,
-    {
-      code = codes.unavailable,
-      isRefusal = false,
-      endpoint,
-      cause
-    }: { code?: number; isRefusal?: boolean; endpoint: string; cause?: unknown }
-  ) {
+  constructor(message: string, options: { code?: number; isRefusal?: boolean; endpoint: string; cause?: unknown }) {
+    const { code = codes.unavailable, isRefusal = false, endpoint, cause } = options
     super(message, { cause })
     this.code = code
     this.isRefusal = isRefusal
@@ -48,28 +41,28 @@ export class EtcdError extends Error {
     return this.code === codes.unavailable && /no leader/.test(this.message)
   }
 
-  /** The member has no vote yet, and serves nothing. The code is `unavailable` up to etcd 3.5, and `precondition` since 3.6. */
+  /** The member is a learner, which serves nothing. The code is `unavailable` up to etcd 3.5, and `precondition` since 3.6. */
   get isFromLearner(): boolean {
     return /not supported for learner/.test(this.message)
   }
 
-  /** Another member may answer better. */
-  get isOfMember(): boolean {
+  /** The error is specific to this member: another one may serve the call. */
+  get isMemberSpecific(): boolean {
     return this.code === codes.unavailable || this.isFromLearner || /not capable/.test(this.message)
   }
 
-  /** The revision that was asked for is gone, or has never been. */
+  /** The requested revision is compacted, or in the future. */
   get isOutOfHistory(): boolean {
     return this.code === codes.outOfRange
   }
 
-  /** The revision that was asked for has never been. */
+  /** The requested revision is in the future. */
   get isAheadOfHistory(): boolean {
     return this.isOutOfHistory && /future/.test(this.message)
   }
 
   /** The login has to be repeated. */
-  get isOldLogin(): boolean {
+  get isTokenExpired(): boolean {
     return (this.code === codes.unauthenticated && /token/.test(this.message)) || /auth store is old/.test(this.message)
   }
 }
@@ -114,15 +107,15 @@ function reasons({ user, prefix, caFile, certFile }: EtcdSettings, endpoint: str
   ]
 }
 
-/** A sentence without a capital and a full stop. */
-export function whyNoAnswer(error: unknown, settings: EtcdSettings): string {
+/** The cause and the remedy, as a sentence without a capital and a full stop. */
+export function explainFailure(error: unknown, settings: EtcdSettings): string {
   return (
     knownReason(error, settings) ??
     `etcd does not answer at ${endpointOf(error, settings)} (${messageOf(error)}): start it, or correct consensus.etcd.endpoints`
   )
 }
 
-/** As {@link whyNoAnswer}; `undefined` if nothing is known but that there is no answer. */
+/** As {@link explainFailure}; `undefined` if only the lack of an answer is known. */
 export function knownReason(error: unknown, settings: EtcdSettings): string | undefined {
   const said = error instanceof EtcdError && error.cause !== undefined ? `${error.message} ${messageOf(error.cause)}` : messageOf(error)
   return reasons(settings, endpointOf(error, settings)).find(([pattern]) => pattern.test(said))?.[1]
@@ -132,7 +125,7 @@ function endpointOf(error: unknown, settings: EtcdSettings): string {
   return error instanceof EtcdError ? error.endpoint : settings.endpoints.join(', ')
 }
 
-/** Waiting does not help: the settings of this peer, or the rights in etcd, have to be changed. */
-export function isMistake(error: unknown): boolean {
+/** Waiting does not help: the settings of this peer, or the permissions in etcd, have to be changed. */
+export function isMisconfiguration(error: unknown): boolean {
   return error instanceof EtcdError && /authentication failed|user name is empty|permission denied/.test(error.message)
 }

@@ -1,4 +1,4 @@
-/** Messages of gRPC in a stream of bytes: each has five bytes in front, a zero and its length. */
+/** The framing of gRPC: each message has a five-byte header, a zero (not compressed) and its length. */
 
 const headBytes = 5
 
@@ -10,19 +10,19 @@ export function framed(message: Uint8Array): Uint8Array {
   return frame
 }
 
-/** Cuts what arrives into messages. */
+/** Splits a stream of bytes into messages. */
 export class Frames {
   #parts: Buffer[] = []
   #length = 0
   #needed = headBytes
 
-  /** @returns the messages that are whole now */
+  /** @returns the messages that are complete now */
   add(bytes: Buffer): readonly Uint8Array[] {
     const messages: Uint8Array[] = []
     this.#parts.push(bytes)
     this.#length += bytes.length
     while (this.#length >= this.#needed) {
-      // Joined only once a message is whole: to join after each piece would copy a long one hundreds of times.
+      // Joined only once a message is complete: joining after each piece would copy a long one hundreds of times.
       const all = this.#parts.length === 1 ? (this.#parts[0] as Buffer) : Buffer.concat(this.#parts)
       this.#parts = [all]
       this.#needed = headBytes + all.readUInt32BE(1)

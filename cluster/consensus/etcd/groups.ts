@@ -3,7 +3,7 @@ import type { Guard, Plan } from '../../state/state-machine.ts'
 import type { WriteOp } from '../../state/store.ts'
 import type { Keys } from './keys.ts'
 import type { Comparison, Step } from './messages.ts'
-import type { Change } from './waiting.ts'
+import type { Change } from './pending-changes.ts'
 
 /** Operations and comparisons in one transaction. The default of etcd (`--max-txn-ops`). */
 const stepsMax = 128
@@ -26,15 +26,15 @@ export class Group {
     const { guards, writes } = plan
     const names = new Set([...guards, ...writes].map(({ key }) => nameOf(key)))
     const bytes = writes.reduce((sum, write) => sum + write.key.length + (write.type === 'put' ? write.value.length : 0), 0)
-    const hasRoom = () =>
+    const fits = () =>
       this.#comparisons + guards.length <= stepsMax - ownSteps &&
       this.#steps + writes.length <= stepsMax - ownSteps &&
       (this.changes.length === 0 || this.#bytes + bytes <= bytesMax)
-    if (!hasRoom()) {
+    if (!fits()) {
       this.#isFull = this.changes.length > 0
       return false
     }
-    // etcd refuses a key that is written twice. A row that another change only reads may not be what that change has read.
+    // etcd refuses a key that is written twice. And a write of one change could invalidate what another one has read.
     if ([...names].some(name => this.#keys.has(name))) return false
     for (const name of names) this.#keys.add(name)
     this.#comparisons += guards.length
@@ -42,11 +42,11 @@ export class Group {
     this.#bytes += bytes
     this.changes.push(change)
     this.plans.push(plan)
-    this.#isFull = !hasRoom()
+    this.#isFull = !fits()
     return true
   }
 
-  /** Whether there is no room for another plan like the last one. A plan that is left out has to be made again, which is slow for an import. */
+  /** Whether another plan like the last one would not fit. A plan that is left out has to be made again, which slows down an import. */
   get isFull(): boolean {
     return this.#isFull
   }

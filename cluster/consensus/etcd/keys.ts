@@ -1,18 +1,18 @@
 /**
- * The keys of a cluster in etcd, behind the prefix of `consensus.etcd.prefix`. Every peer watches those that begin with `state/`.
+ * The keys of a cluster in etcd, under `consensus.etcd.prefix`. Every peer watches those that begin with `state/`.
  *
  * | key | value |
  * |---|---|
  * | `state/cluster` | id of the cluster, and the format of all this |
  * | `state/head` | random bytes, new with each change of anything here, apart from deletions while etcd is full |
  * | `state/leader` | id of the leader; under its lease |
- * | `state/member/` id | name and addresses of a member; it has no lease, because a member stays one while it is away |
+ * | `state/member/` id | name and addresses of a member; it has no lease, because an offline peer stays a member |
  * | `state/row/` row | a row of the agreed state, with a key of `cluster/state/keys.ts`: one for each pin |
  * | `state/spare/` number | nothing: one is deleted with each change while etcd is full, which stands for a new head |
- * | `slot/` start of a peer, number | a number that counts transactions; under the lease of that peer |
+ * | `slot/` process id, number | a counter of transactions; under the lease of that process |
  */
 import type { PeerId } from '../../../src/types.ts'
-import { behind } from './messages.ts'
+import { prefixEnd } from './messages.ts'
 
 export type Name =
   | { readonly type: 'cluster' | 'head' | 'leader' }
@@ -35,7 +35,7 @@ export class Keys {
   constructor(prefix: string) {
     this.#prefix = prefix
     const key = Buffer.from(`${prefix}state/`)
-    this.watched = { key, end: behind(key) }
+    this.watched = { key, end: prefixEnd(key) }
     this.#watchedLength = key.length
     this.cluster = Buffer.from(`${prefix}state/cluster`)
     this.head = Buffer.from(`${prefix}state/head`)
@@ -59,7 +59,7 @@ export class Keys {
     return Buffer.from(`${this.#prefix}slot/${origin}/${number}`)
   }
 
-  /** What a watched key names. @throws Error for a key of a later version */
+  /** Parses a watched key. @throws Error for a key of a later version */
   nameOf(key: Uint8Array): Name {
     const rest = key.subarray(this.#watchedLength)
     const text = Buffer.from(rest.subarray(0, 200)).toString('latin1')

@@ -1,6 +1,6 @@
 /**
- * One member leads: it does for all what one peer has to do. Its key in etcd is under the lease of its process, so another one follows if it is silent.
- * Every change of a peer needs its lease too (`slots.ts`), so a former leader that wakes up changes nothing.
+ * Elects the member that runs the cluster-wide tasks. The leader's key is under the lease of its process, so another peer takes over if it
+ * falls silent. Every change needs the peer's lease too (`slots.ts`), which fences off a former leader that wakes up.
  */
 import { messageOf } from '../../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../../src/runtime/clock.ts'
@@ -11,33 +11,33 @@ import type { EtcdConnection } from './connection.ts'
 import type { Keys } from './keys.ts'
 import type { Lease } from './lease.ts'
 import type { Comparison, Step } from './messages.ts'
-import type { Copy } from './mirror.ts'
+import type { Mirror } from './mirror.ts'
 import { isNotRestored, newHead, transact } from './transactions.ts'
 
 export interface LeadershipParts {
   readonly self: PeerId
   readonly etcd: Pick<EtcdConnection, 'call'>
-  readonly copy: Copy
+  readonly mirror: Mirror
   readonly keys: Keys
   readonly lease: Pick<Lease, 'id'>
   readonly clock: Clock
   readonly log: Log
   /** Whether this peer may lead. */
-  readonly isAble: () => boolean
-  /** It leads now, or no more. */
+  readonly isEligible: () => boolean
+  /** Called when this peer has gained or lost the leadership. */
   readonly onChange: () => void
 }
 
-/** Time between two looks while there is something to do, and otherwise. */
-const lookMs = 200
-const restMs = 2_000
-/** Peers that notice at the same moment that nobody leads do not all try at once. */
-const spreadMs = 200
-/** In a quiet cluster the head is renewed, so that the revision of the copies stays in the history that etcd keeps. */
-const quietMs = 60_000
+/** Interval of the checks while there is something to do, and otherwise. */
+const pollMs = 200
+const idleMs = 2_000
+/** Jitter, so that peers that notice a vacancy at the same moment do not all campaign at once. */
+const jitterMs = 200
+/** In an idle cluster the head is rewritten after this time, so that etcd does not compact the revision of the mirrors. */
+const headRefreshMs = 60_000
 /** Spare keys that there should be, and how many are made at a time. */
 const spares = 1_000
-const sparesAtOnce = 100
+const sparesPerTransaction = 100
 
 export class Leadership {
   readonly #parts: LeadershipParts
@@ -51,25 +51,25 @@ export class Leadership {
     this.#parts = parts
   }
 
-  /** Read from the copy, because the answer to the election may have been lost. */
+  /** Read from the mirror, because the response to the election may have been lost. */
   get isLeader(): boolean {
-    const { copy, lease } = this.#parts
-    return copy.seen.leader?.lease === lease.id
+    const { mirror, lease } = this.#parts
+    return mirror.metadata.leader?.lease === lease.id
   }
 
-  /** `null` if nobody leads: also if the key is still that of an earlier start of this peer. */
+  /** `null` if no peer leads, and also if the key is still that of an earlier process of this peer. */
   get leader(): PeerId | null {
-    const { copy, self } = this.#parts
-    const id = copy.seen.leader?.id ?? null
+    const { mirror, self } = this.#parts
+    const id = mirror.metadata.leader?.id ?? null
     return id === self && !this.isLeader ? null : id
   }
 
   async run(stop: AbortSignal): Promise<void> {
-    const { clock, copy, log, onChange } = this.#parts
+    const { clock, mirror, log, onChange } = this.#parts
     for (;;) {
       try {
-        if (this.#isVacant) await this.#lead(stop)
-        else if (this.isLeader) await this.#tend(stop)
+        if (this.#isVacant) await this.#campaign(stop)
+        else if (this.isLeader) await this.#maintain(stop)
       } catch (error) {
         stop.throwIfAborted()
         log.debug({ reason: messageOf(error) }, 'cannot lead yet')
@@ -78,27 +78,24 @@ export class Leadership {
         this.#wasLeader = this.isLeader
         onChange()
       }
-      const isBusy = copy.seen.leader === null || (this.isLeader && this.#lacksSpares)
+      const isBusy = mirror.metadata.leader === null || (this.isLeader && this.#lacksSpares)
       const woken = new Promise<void>(resolve => (this.#wake = resolve))
-      await sleepUnlessWoken(clock, isBusy ? lookMs : restMs, { woken, signal: stop })
+      await sleepUnlessWoken(clock, isBusy ? pollMs : idleMs, { woken, signal: stop })
     }
   }
 
-  /** Call it if the copy may name another leader. */
-  look(): void {
+  /** Call it if the mirror may name another leader. */
+  wake(): void {
     this.#wake()
   }
 
-  /** Has another peer lead. Returns once one does, or when `signal` aborts. */
+  /** Resigns. Returns once another peer leads, or when `signal` aborts. */
   async handOver({ signal }: { readonly signal: AbortSignal }): Promise<void> {
-    const { keys, copy, clock, self } = this.#parts
+    const { keys, mirror, clock, self } = this.#parts
     this.#isEnding = true
-    if (!this.isLeader || copy.seen.members.every(({ id }) => id === self)) return
+    if (!this.isLeader || mirror.metadata.members.every(({ id }) => id === self)) return
     try {
-      await transact(this.#parts.etcd, {
-        when: this.#isStillLeader,
-        steps: [{ type: 'delete', key: keys.leader }, newHead(keys)]
-      })
+      await transact(this.#parts.etcd, { when: this.#isStillLeader, steps: [{ type: 'delete', key: keys.leader }, newHead(keys)] })
       while (this.leader === null) await clock.sleep(20, { signal })
     } catch {
       // Then the others notice when the lease ends.
@@ -106,47 +103,44 @@ export class Leadership {
   }
 
   get #isStillLeader(): readonly Comparison[] {
-    const { keys, copy } = this.#parts
-    return [{ key: keys.leader, madeAt: copy.seen.leader?.since ?? 0 }, ...isNotRestored(keys, copy.seen)]
+    const { keys, mirror } = this.#parts
+    return [{ key: keys.leader, createdAt: mirror.metadata.leader?.since ?? 0 }, ...isNotRestored(keys, mirror.metadata)]
   }
 
   get #lacksSpares(): boolean {
-    const { spare, lastSpare } = this.#parts.copy.seen
+    const { spare, lastSpare } = this.#parts.mirror.metadata
     return (spare === null ? 0 : lastSpare - spare + 1) < spares
   }
 
   get #isVacant(): boolean {
-    const { copy, lease, isAble } = this.#parts
-    return copy.seen.leader === null && lease.id !== null && isAble() && !this.#isEnding
+    const { mirror, lease, isEligible } = this.#parts
+    return mirror.metadata.leader === null && lease.id !== null && isEligible() && !this.#isEnding
   }
 
-  async #lead(stop: AbortSignal): Promise<void> {
-    const { keys, copy, lease, self, clock } = this.#parts
-    await clock.sleep(spreadMs * Math.random(), { signal: stop })
+  async #campaign(stop: AbortSignal): Promise<void> {
+    const { keys, mirror, lease, self, clock } = this.#parts
+    await clock.sleep(jitterMs * Math.random(), { signal: stop })
     if (!this.#isVacant || lease.id === null) return
     const put: Step = { type: 'put', key: keys.leader, value: Buffer.from(self), lease: lease.id }
     const { isDone, revision } = await transact(this.#parts.etcd, {
-      when: [{ key: keys.leader, changedAt: 0 }, ...isNotRestored(keys, copy.seen)],
+      when: [{ key: keys.leader, changedAt: 0 }, ...isNotRestored(keys, mirror.metadata)],
       steps: [put, newHead(keys)]
     })
-    if (isDone) await copy.reached(revision, { signal: deadline(restMs, stop) })
+    if (isDone) await mirror.reached(revision, { signal: deadline(idleMs, stop) })
   }
 
-  async #tend(stop: AbortSignal): Promise<void> {
-    const { copy, keys, clock } = this.#parts
-    const { head, lastSpare } = copy.seen
+  async #maintain(stop: AbortSignal): Promise<void> {
+    const { mirror, keys, clock } = this.#parts
+    const { head, lastSpare } = mirror.metadata
     if (Buffer.compare(head, this.#head) !== 0) {
       this.#head = head
       this.#headMs = clock.monotonicMs()
     }
     const isFew = this.#lacksSpares
-    if (!isFew && clock.monotonicMs() - this.#headMs < quietMs) return
-    const made = isFew ? Array.from({ length: sparesAtOnce }, (_, at) => keys.spare(lastSpare + 1 + at)) : []
+    if (!isFew && clock.monotonicMs() - this.#headMs < headRefreshMs) return
+    const made = isFew ? Array.from({ length: sparesPerTransaction }, (_, at) => keys.spare(lastSpare + 1 + at)) : []
     const puts = made.map((key): Step => ({ type: 'put', key, value: new Uint8Array() }))
-    const { isDone, revision } = await transact(this.#parts.etcd, {
-      when: this.#isStillLeader,
-      steps: [...puts, newHead(keys)]
-    })
-    if (isDone) await copy.reached(revision, { signal: deadline(quietMs, stop) })
+    const { isDone, revision } = await transact(this.#parts.etcd, { when: this.#isStillLeader, steps: [...puts, newHead(keys)] })
+    if (isDone) await mirror.reached(revision, { signal: deadline(headRefreshMs, stop) })
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The lease of this start of this peer in etcd. Its slots, and the leader's key, end with it. So a peer that was paused for longer can neither lead nor
- * change anything with what it had decided before.
+ * The lease of this process in etcd. Its slots, and the leader's key, expire with it. So a peer that was paused for longer can neither lead
+ * nor commit what it had decided before.
  */
 import { messageOf } from '../../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../../src/runtime/clock.ts'
@@ -17,9 +17,9 @@ export interface LeaseParts {
 }
 
 const method = (verb: 'Grant' | 'Revoke' | 'KeepAlive') => `/etcdserverpb.Lease/Lease${verb}`
-/** Renewals in the time of one lease. */
+/** Keep-alives within the time to live. */
 const renewals = 4
-const againMs = 500
+const retryMs = 500
 
 export class Lease {
   readonly #parts: LeaseParts
@@ -29,18 +29,18 @@ export class Lease {
   #failure: unknown
   #wake = () => {}
 
-  /** @param options.seconds that etcd waits for a sign of life */
+  /** @param options.seconds the time to live */
   constructor(parts: LeaseParts, { seconds }: { readonly seconds: number }) {
     this.#parts = parts
     this.#seconds = seconds
   }
 
-  /** `null` if etcd may have ended it. */
+  /** `null` if it may have expired. */
   get id(): number | null {
     return this.#parts.clock.monotonicMs() < this.#endMs ? this.#id : null
   }
 
-  /** Why there is none. */
+  /** Why there is no lease. */
   get failure(): unknown {
     return this.#failure
   }
@@ -58,7 +58,7 @@ export class Lease {
         if (stop.aborted) return
         this.#failure = error
         log.debug({ reason: messageOf(error) }, 'lease not renewed yet')
-        await clock.sleep(againMs, { signal: stop }).catch(() => {})
+        await clock.sleep(retryMs, { signal: stop }).catch(() => {})
       }
     }
   }
@@ -71,7 +71,7 @@ export class Lease {
     this.#wake()
   }
 
-  /** Ends it now, so that others need not wait. */
+  /** Revokes it, so that other peers need not wait for it to expire. */
   async end(): Promise<void> {
     const id = this.#id
     this.#endMs = Number.NEGATIVE_INFINITY
@@ -81,7 +81,7 @@ export class Lease {
 
   async #renew(): Promise<void> {
     const { etcd, clock, random } = this.#parts
-    // Counted from the question, because etcd may have begun to count then.
+    // Counted from the request, because etcd may have started its timer then.
     const askedMs = clock.monotonicMs()
     const known = this.#id
     const id = known ?? 1 + random(2 ** 47)

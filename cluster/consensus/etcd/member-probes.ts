@@ -1,6 +1,6 @@
 /**
- * Asks each endpoint regularly whether it works, which version it has, and whether etcd is full. A peer fails over without these answers; they are for
- * people, who would not notice a bad member until a second one fails.
+ * Probes each endpoint regularly: whether it works, its version, and whether etcd is full. Failover does not depend on the results. They
+ * are for operators, who would otherwise not notice a bad member until a second one fails.
  */
 import { messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
@@ -23,7 +23,7 @@ const statusMethod = '/etcdserverpb.Maintenance/Status'
 const alarmMethod = '/etcdserverpb.Maintenance/Alarm'
 /** Time between two probes of a member, and after one that failed. */
 const probeMs = 5_000
-const againMs = 1_000
+const retryMs = 1_000
 /** A member is reported once it has failed for so long, because all members fail during an election. */
 const failingMs = 4_000
 /** Unlike the status, the list of alarms is an entry in the Raft log of etcd, so it is asked for rarely. */
@@ -57,7 +57,7 @@ export class MemberProbes {
     let failingSinceMs: number | undefined
     for (;;) {
       try {
-        // A linearizable read: a member whose disk hangs still answers the question for its status.
+        // A linearizable read, because a member whose disk hangs still answers a status request.
         await etcd.call(rangeMethod, rangeRequest({ key: keys.head }), { signal })
         const version = await this.#status(etcd, signal)
         this.#members.set(endpoint, { endpoint, ...(version !== undefined && { version }) })
@@ -71,11 +71,11 @@ export class MemberProbes {
           this.#members.set(endpoint, { endpoint, ...(version !== undefined && { version }), ...fault })
         }
       }
-      await clock.sleep(failingSinceMs === undefined ? probeMs : againMs, { signal })
+      await clock.sleep(failingSinceMs === undefined ? probeMs : retryMs, { signal })
     }
   }
 
-  /** @returns the version; `undefined` if the user may not ask: etcd 3.6.0 to 3.6.11 tell only root */
+  /** @returns the version; `undefined` without the permission: in etcd 3.6.0 to 3.6.11 only root has it */
   async #status(etcd: EtcdConnection, signal: AbortSignal): Promise<string | undefined> {
     const { clock, onFull } = this.#parts
     try {
@@ -87,7 +87,7 @@ export class MemberProbes {
     }
     if (clock.monotonicMs() < this.#nextAlarmMs) return undefined
     this.#nextAlarmMs = clock.monotonicMs() + alarmMs
-    // Without the right to ask for this either, changes still tell it.
+    // Without the permission for this either, a refused change still shows that etcd is full.
     const alarms = await etcd.call(alarmMethod, emptyRequest, { signal }).catch(() => undefined)
     if (alarms) onFull(readAlarms(alarms))
     return undefined

@@ -1,6 +1,6 @@
 /**
- * Who belongs to the cluster in etcd. A peer makes its own key once nothing speaks against it, and renews its name and addresses there. Only a removal
- * deletes the key: however long a member is away, it stays one.
+ * The members of the cluster in etcd. A peer creates its own key if it is admitted, and updates its name and addresses there. Only a
+ * removal deletes the key: however long a member is offline, it stays one.
  */
 import { randomBytes } from 'node:crypto'
 import { cannotStart } from '../../../src/errors.ts'
@@ -14,20 +14,19 @@ import { decodeCluster, encodeCluster, encodeMember } from './cluster-metadata.t
 import type { EtcdConnection } from './connection.ts'
 import type { Keys } from './keys.ts'
 import { rangeRequest, readRange, type Step } from './messages.ts'
-import type { Copy } from './mirror.ts'
+import { type Mirror, rangeMethod } from './mirror.ts'
 import type { Reads } from './reads.ts'
 import { newHead, transact } from './transactions.ts'
 
 export interface MembershipParts {
   readonly etcd: Pick<EtcdConnection, 'call'>
-  readonly copy: Copy
+  readonly mirror: Mirror
   readonly reads: Pick<Reads, 'barrier'>
   readonly keys: Keys
   readonly clock: Clock
   readonly admissions?: Admissions | undefined
 }
 
-const rangeMethod = '/etcdserverpb.KV/Range'
 /** For removals while etcd is full. The leader adds more. */
 const firstSpares = 100
 
@@ -45,33 +44,24 @@ export class Membership {
   async cluster(options: Abortable): Promise<string> {
     const { etcd, keys } = this.#parts
     const id = randomBytes(16).toString('hex')
-    const spares = Array.from(
-      { length: firstSpares },
-      (_, number): Step => ({ type: 'put', key: keys.spare(number), value: new Uint8Array() })
-    )
-    const { isDone } = await transact(
-      this.#parts.etcd,
-      {
-        when: [{ key: keys.cluster, changedAt: 0 }],
-        steps: [{ type: 'put', key: keys.cluster, value: encodeCluster(id) }, newHead(keys), ...spares]
-      },
-      options
-    )
+    const spares = Array.from({ length: firstSpares }, (_, at): Step => ({ type: 'put', key: keys.spare(at), value: new Uint8Array() }))
+    const steps: Step[] = [{ type: 'put', key: keys.cluster, value: encodeCluster(id) }, newHead(keys), ...spares]
+    const { isDone } = await transact(etcd, { when: [{ key: keys.cluster, changedAt: 0 }], steps }, options)
     if (isDone) return id
     const found = readRange(await etcd.call(rangeMethod, rangeRequest({ key: keys.cluster }), options)).rows[0]
     return found === undefined ? this.cluster(options) : decodeCluster(found.value)
   }
 
   /**
-   * Makes this peer a member. Its copy has to be there.
+   * Makes this peer a member. Its mirror must be running.
    *
    * @param options.token of the invitation, if there is one
    * @throws ClusterError `cannot_start` if it may not become one; EtcdError
    */
   async join({ token, signal }: { readonly token?: Uint8Array | undefined } & Abortable): Promise<void> {
-    const { etcd, copy, reads, keys, admissions } = this.#parts
+    const { etcd, mirror, reads, keys, admissions } = this.#parts
     const { id } = this.#self
-    const isMember = () => copy.seen.members.some(member => member.id === id)
+    const isMember = () => mirror.metadata.members.some(member => member.id === id)
     await reads.barrier({ signal })
     if (token !== undefined && !isMember()) await admissions?.admit(id, token, { signal })
     while (!isMember()) {
@@ -83,28 +73,25 @@ export class Membership {
       // A removal that is agreed meanwhile changes the stamp.
       const when = [{ key: stamp, changedAt: found?.changedAt ?? 0 }]
       const { isDone, revision } = await transact(this.#parts.etcd, { when, steps: [this.#own, newHead(keys)] }, { signal })
-      if (isDone) await copy.reached(revision, { signal })
+      if (isDone) await mirror.reached(revision, { signal })
     }
   }
 
-  /** Tells the others a new name or address of this member. */
+  /** Publishes a changed name or address of this member. */
   async renew(options: Abortable): Promise<void> {
-    const { copy, keys } = this.#parts
+    const { mirror, keys } = this.#parts
     const { id, name, addresses } = this.#self
-    const known = copy.seen.members.find(member => member.id === id)
+    const known = mirror.metadata.members.find(member => member.id === id)
     if (known === undefined || (known.name === name && known.addresses.join() === addresses.join())) return
     await transact(this.#parts.etcd, { when: [{ key: keys.member(id), isThere: true }], steps: [this.#own, newHead(keys)] }, options)
   }
 
   async remove(id: PeerId, { signal }: Abortable): Promise<void> {
-    const { copy, reads, keys } = this.#parts
+    const { mirror, reads, keys } = this.#parts
     const key = keys.member(id)
-    const { isDone, revision } = await transact(
-      this.#parts.etcd,
-      { when: [{ key, isThere: true }], steps: [{ type: 'delete', key }, newHead(keys)] },
-      { signal }
-    )
-    if (isDone) await copy.reached(revision, { signal })
+    const steps: Step[] = [{ type: 'delete', key }, newHead(keys)]
+    const { isDone, revision } = await transact(this.#parts.etcd, { when: [{ key, isThere: true }], steps }, { signal })
+    if (isDone) await mirror.reached(revision, { signal })
     else await reads.barrier({ signal })
   }
 

@@ -10,28 +10,28 @@ export interface KeyValue {
   readonly value: Uint8Array
   /** Revision of the last change. */
   readonly changedAt: number
-  /** Revision in which the key was made. */
-  readonly madeAt: number
-  /** How often it was written since. etcd calls this the version. */
+  /** Revision in which the key was created. */
+  readonly createdAt: number
+  /** How often it was written since it was created: the version, in the terms of etcd. */
   readonly writes: number
-  /** The lease with which it ends; 0 if there is none. */
+  /** The lease with which it expires; 0 if there is none. */
   readonly lease: number
 }
 
 export interface RangeRequest {
   readonly key: Uint8Array
-  /** The first key behind the range. Without it, the range is one key. */
+  /** The end of the range, exclusive. Without it, the range is one key. */
   readonly end?: Uint8Array
   readonly limit?: number
   /** Reads the past. Default: the present. */
   readonly revision?: number
 }
 
-export interface RangeAnswer {
+export interface RangeResponse {
   /** Of the whole store when it was read. */
   readonly revision: number
   readonly rows: readonly KeyValue[]
-  /** There are more rows behind the limit. */
+  /** There are more rows beyond the limit. */
   readonly hasMore: boolean
 }
 
@@ -39,7 +39,7 @@ export interface RangeAnswer {
 export type Comparison =
   /** 0: the key is missing. */
   | { readonly key: Uint8Array; readonly changedAt: number }
-  | { readonly key: Uint8Array; readonly madeAt: number }
+  | { readonly key: Uint8Array; readonly createdAt: number }
   /** Never true for a missing key. */
   | { readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly key: Uint8Array; readonly isThere: true }
@@ -56,23 +56,23 @@ export interface Transaction {
   readonly otherwise?: readonly Step[]
 }
 
-export interface TransactionAnswer {
+export interface TransactionResponse {
   readonly revision: number
-  /** Of Raft in etcd: grows with each election. */
+  /** etcd's Raft term, which grows with each election. */
   readonly term: number
   readonly isDone: boolean
   /** Of the ranges that were asked for, in order. */
-  readonly ranges: readonly RangeAnswer[]
+  readonly ranges: readonly RangeResponse[]
 }
 
-export interface WatchAnswer {
+export interface WatchResponse {
   readonly revision: number
   readonly isCanceled: boolean
   readonly reason: string
-  /** The revisions before this one are gone. 0: the watch can go on. */
+  /** The revisions before this one are compacted. 0: the watch can continue. */
   readonly compactedAt: number
   /** More events of the same revisions follow in the next message. */
-  readonly isPart: boolean
+  readonly isFragment: boolean
   readonly events: readonly WatchEvent[]
 }
 
@@ -80,8 +80,8 @@ export interface WatchEvent extends KeyValue {
   readonly isDeletion: boolean
 }
 
-/** The first key behind all that begin with `prefix`. */
-export function behind(prefix: Uint8Array): Uint8Array {
+/** The first key after all that begin with `prefix`. */
+export function prefixEnd(prefix: Uint8Array): Uint8Array {
   const end = Buffer.from(prefix)
   end[end.length - 1] = (end[end.length - 1] ?? 0) + 1
   return end
@@ -106,13 +106,13 @@ export function transactionRequest({ when, steps, otherwise = [] }: Transaction)
 }
 
 const [equal, greater] = [0, 1]
-const [version, madeAt, changedAt, value] = [0, 1, 2, 3]
+const [version, createdAt, changedAt, value] = [0, 1, 2, 3]
 
 function writeComparison(message: MessageWriter, one: Comparison): void {
   const write = (result: number, target: number) => message.number(1, result).number(2, target).data(3, one.key)
   if ('isThere' in one) write(greater, version).number(4, 0)
   else if ('writesMin' in one) write(greater, version).number(4, one.writesMin - 1)
-  else if ('madeAt' in one) write(equal, madeAt).number(5, one.madeAt)
+  else if ('createdAt' in one) write(equal, createdAt).number(5, one.createdAt)
   else if ('changedAt' in one) write(equal, changedAt).number(6, one.changedAt)
   else write(equal, value).data(7, one.value)
 }
@@ -133,17 +133,9 @@ function writeStep(message: MessageWriter, step: Step): void {
   }
 }
 
-export function watchRequest({
-  key,
-  end,
-  from
-}: {
-  readonly key: Uint8Array
-  readonly end: Uint8Array
-  readonly from: number
-}): Uint8Array {
-  const parts = 8
-  return new MessageWriter().message(1, create => create.data(1, key).data(2, end).number(3, from).flag(parts, true)).bytes
+export function watchRequest({ key, end, from }: { key: Uint8Array; end: Uint8Array; from: number }): Uint8Array {
+  const fragment = 8
+  return new MessageWriter().message(1, create => create.data(1, key).data(2, end).number(3, from).flag(fragment, true)).bytes
 }
 
 export function grantRequest({ id, seconds }: { readonly id: number; readonly seconds: number }): Uint8Array {
@@ -162,9 +154,9 @@ export function loginRequest({ user, password }: { readonly user: string; readon
 /** Asks for the status of a member, or which alarms are raised. */
 export const emptyRequest = new Uint8Array()
 
-// ---- answers ----
+// ---- responses ----
 
-export function readRange(message: Uint8Array): RangeAnswer {
+export function readRange(message: Uint8Array): RangeResponse {
   const rows: KeyValue[] = []
   let revision = 0
   let hasMore = false
@@ -176,8 +168,8 @@ export function readRange(message: Uint8Array): RangeAnswer {
   return { revision, rows, hasMore }
 }
 
-export function readTransaction(message: Uint8Array): TransactionAnswer {
-  const ranges: RangeAnswer[] = []
+export function readTransaction(message: Uint8Array): TransactionResponse {
+  const ranges: RangeResponse[] = []
   let header = { revision: 0, term: 0 }
   let isDone = false
   readMessage(message, (field, number, bytes) => {
@@ -188,15 +180,15 @@ export function readTransaction(message: Uint8Array): TransactionAnswer {
   return { ...header, isDone, ranges }
 }
 
-export function readWatch(message: Uint8Array): WatchAnswer {
+export function readWatch(message: Uint8Array): WatchResponse {
   const events: WatchEvent[] = []
-  const found = { revision: 0, isCanceled: false, reason: '', compactedAt: 0, isPart: false }
+  const found = { revision: 0, isCanceled: false, reason: '', compactedAt: 0, isFragment: false }
   readMessage(message, (field, number, bytes) => {
     if (field === 1) found.revision = readHeader(bytes).revision
     else if (field === 4) found.isCanceled = number !== 0
     else if (field === 5) found.compactedAt = number
     else if (field === 6) found.reason = Buffer.from(bytes).toString()
-    else if (field === 7) found.isPart = number !== 0
+    else if (field === 7) found.isFragment = number !== 0
     else if (field === 11) events.push(readEvent(bytes))
   })
   return { ...found, events }
@@ -246,21 +238,21 @@ function readHeader(message: Uint8Array): { revision: number; term: number } {
 
 function readKeyValue(message: Uint8Array): KeyValue {
   let [key, value]: [Uint8Array, Uint8Array] = [empty, empty]
-  let [madeAt, changedAt, writes, lease] = [0, 0, 0, 0]
+  let [createdAt, changedAt, writes, lease] = [0, 0, 0, 0]
   readMessage(message, (field, number, bytes) => {
     if (field === 1) key = bytes
-    else if (field === 2) madeAt = number
+    else if (field === 2) createdAt = number
     else if (field === 3) changedAt = number
     else if (field === 4) writes = number
     else if (field === 5) value = bytes
     else if (field === 6) lease = number
   })
-  return { key, value, madeAt, changedAt, writes, lease }
+  return { key, value, createdAt, changedAt, writes, lease }
 }
 
 function readEvent(message: Uint8Array): WatchEvent {
   let isDeletion = false
-  let row: KeyValue = { key: empty, value: empty, madeAt: 0, changedAt: 0, writes: 0, lease: 0 }
+  let row: KeyValue = { key: empty, value: empty, createdAt: 0, changedAt: 0, writes: 0, lease: 0 }
   readMessage(message, (field, number, bytes) => {
     if (field === 1) isDeletion = number !== 0
     else if (field === 2) row = readKeyValue(bytes)

@@ -1,11 +1,11 @@
 /**
- * The ranges by which all keys are listed, a page at a time. etcd walks through the whole range of a request, whatever its limit is, and holds up changes
- * meanwhile. So each range ends about where its page is expected to end, judging by the last one. A wrong guess costs time, and no key.
+ * The ranges for listing all keys page by page. etcd scans the whole range of a request, whatever its limit is, and blocks changes meanwhile.
+ * So each range ends about where its page is expected to end, extrapolated from the last one. A wrong guess costs time, but misses no key.
  */
 
 export interface KeyRange {
   readonly key: Uint8Array
-  /** The first key behind it. */
+  /** Exclusive. */
   readonly end: Uint8Array
 }
 
@@ -15,7 +15,7 @@ export interface Page {
 }
 
 /** A range should have this many times the keys of a page. */
-const reach = 2n
+const rangeFactor = 2n
 
 /**
  * @param options.limit rows that the next page may have
@@ -31,12 +31,7 @@ export function nextRange(
   // A range with few keys is a gap between kinds of keys, of any width.
   if (first === undefined || last === undefined || rows.length < 2 || (!hasMore && 8 * rows.length < limit)) return { key, end: whole.end }
   const bytes = Math.max(key.length, first.length, last.length, whole.end.length)
-  const numberOf = (of: Uint8Array) =>
-    BigInt(
-      `0x${Buffer.from(of)
-        .toString('hex')
-        .padEnd(2 * bytes, '0')}`
-    )
-  const end = numberOf(key) + 1n + (reach * BigInt(limit) * (numberOf(last) - numberOf(first))) / BigInt(rows.length)
+  const numberOf = (of: Uint8Array) => BigInt(`0x${Buffer.concat([of], bytes).toString('hex')}`)
+  const end = numberOf(key) + 1n + (rangeFactor * BigInt(limit) * (numberOf(last) - numberOf(first))) / BigInt(rows.length)
   return { key, end: end >= numberOf(whole.end) ? whole.end : Buffer.from(end.toString(16).padStart(2 * bytes, '0'), 'hex') }
 }

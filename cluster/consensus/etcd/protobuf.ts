@@ -62,11 +62,11 @@ export class MessageWriter {
 const nothing = new Uint8Array()
 
 /**
- * Calls `see` with each field of a message. `value` is 0 for bytes, and `bytes` is empty for numbers. Numbers above 2^53 lose their last digits.
+ * Calls `onField` for each field of a message. `value` is 0 for bytes, and `bytes` is empty for numbers. Numbers above 2^53 lose precision.
  *
  * @throws Error if the message is cut off
  */
-export function readMessage(message: Uint8Array, see: (field: number, value: number, bytes: Uint8Array) => void): void {
+export function readMessage(message: Uint8Array, onField: (field: number, value: number, bytes: Uint8Array) => void): void {
   let at = 0
   const varint = (): number => {
     let value = 0
@@ -81,11 +81,11 @@ export function readMessage(message: Uint8Array, see: (field: number, value: num
     const tag = varint()
     const field = Math.floor(tag / 8)
     const kind = tag & 7
-    if (kind === numberField) see(field, varint(), nothing)
+    if (kind === numberField) onField(field, varint(), nothing)
     else if (kind === bytesField) {
       const length = varint()
       if (at + length > message.length) throw new Error('a message of etcd is cut off')
-      see(field, 0, message.subarray(at, at + length))
+      onField(field, 0, message.subarray(at, at + length))
       at += length
     } else if (kind === 1) at += 8
     else if (kind === 5) at += 4

@@ -14,6 +14,6 @@ export interface EtcdSettings {
   /** Empty if etcd has no users. */
   readonly user: string
   readonly password: Secret<string> | null
-  /** After this silence, etcd ends what a peer has there for as long as it runs. */
+  /** Time to live of a peer's lease. */
   readonly leaseMs: number
 }

@@ -1,8 +1,8 @@
 /**
- * Slots make a repeated transaction harmless: each holds a number that the transaction requires, and raises by one. If the answer is lost, the number
- * tells whether it was carried out. Guards alone could not: a pin that was removed meanwhile looks as if it had never been made.
+ * Slots make transactions idempotent: each holds a counter that the transaction compares and increments. If the response is lost, the counter
+ * shows whether it was carried out. Guards alone could not: a pin that was removed meanwhile looks as if it had never been made.
  *
- * A slot is made before it is used, and is gone with the lease of this peer. Then nothing that was sent with it can be carried out any more.
+ * A slot is created before it is used, and expires with the lease of this peer. Then nothing that was sent with it can be carried out.
  */
 import { randomBytes } from 'node:crypto'
 import type { EtcdConnection } from './connection.ts'
@@ -22,12 +22,12 @@ export class Slot {
     this.lease = lease
   }
 
-  /** Whether the next transaction can still be carried out. */
-  get isFree(): Comparison {
+  /** True until the next transaction of this slot is carried out. */
+  get isUnchanged(): Comparison {
     return { key: this.key, value: encoded(this.number) }
   }
 
-  get taken(): Step {
+  get increment(): Step {
     return { type: 'put', key: this.key, value: encoded(this.number + 1), lease: this.lease }
   }
 
@@ -72,9 +72,9 @@ export class Slots {
     }
   }
 
-  /** Uses up the next number, so that whatever was sent with it cannot be carried out any more. @returns false if it was carried out, or the slot is gone */
-  async burn(slot: Slot): Promise<boolean> {
-    const { isDone } = await transact(this.#parts.etcd, { when: [slot.isFree], steps: [slot.taken] })
+  /** Increments the counter, so that a transaction still in transit fails. @returns false if that was carried out, or the slot is gone */
+  async fence(slot: Slot): Promise<boolean> {
+    const { isDone } = await transact(this.#parts.etcd, { when: [slot.isUnchanged], steps: [slot.increment] })
     if (isDone) slot.number++
     return isDone
   }

@@ -1,8 +1,8 @@
 /** Transactions of etcd, and the head that each of them renews. */
 import { randomBytes } from 'node:crypto'
-import type { EtcdConnection } from './connection.ts'
+import type { CallOptions, EtcdConnection } from './connection.ts'
 import type { Keys } from './keys.ts'
-import { type Comparison, readTransaction, type Step, type Transaction, type TransactionAnswer, transactionRequest } from './messages.ts'
+import { type Comparison, readTransaction, type Step, type Transaction, type TransactionResponse, transactionRequest } from './messages.ts'
 
 const method = '/etcdserverpb.KV/Txn'
 
@@ -10,8 +10,8 @@ const method = '/etcdserverpb.KV/Txn'
 export async function transact(
   etcd: Pick<EtcdConnection, 'call'>,
   transaction: Transaction,
-  options?: Parameters<EtcdConnection['call']>[2]
-): Promise<TransactionAnswer> {
+  options?: CallOptions
+): Promise<TransactionResponse> {
   return readTransaction(await etcd.call(method, transactionRequest(transaction), options))
 }
 
@@ -20,7 +20,7 @@ export function newHead({ head }: Pick<Keys, 'head'>): Step {
   return { type: 'put', key: head, value: randomBytes(8) }
 }
 
-/** Fails in an etcd that has fewer changes than the copy. It was restored, and new changes would hide that. */
-export function isNotRestored({ head }: Pick<Keys, 'head'>, { heads }: { readonly heads: number }): readonly Comparison[] {
-  return heads === 0 ? [] : [{ key: head, writesMin: heads }]
+/** Fails in an etcd that has fewer changes than the mirror. It was restored, and new changes would hide that. */
+export function isNotRestored({ head }: Pick<Keys, 'head'>, { headVersion }: { readonly headVersion: number }): readonly Comparison[] {
+  return headVersion === 0 ? [] : [{ key: head, writesMin: headVersion }]
 }

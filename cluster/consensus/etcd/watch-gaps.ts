@@ -1,16 +1,16 @@
 /**
- * Notices that a watch has lost events, as those of etcd before 3.4.36 and 3.5.18 can around a compaction. The copy then takes nothing of what came
- * after the loss, so it is always right as of its revision.
+ * Detects that a watch has lost events, as those of etcd before 3.4.36 and 3.5.18 can around a compaction. The mirror then applies nothing
+ * that came after the loss, so it is always correct as of its revision.
  *
  * @see https://github.com/etcd-io/etcd/pull/17612 all events between a slow watch and a compaction
  * @see https://github.com/etcd-io/etcd/pull/19249 the deletions of the compacted revision itself
  */
 
-import type { Seen } from './cluster-metadata.ts'
+import type { ClusterMetadata } from './cluster-metadata.ts'
 import type { Keys } from './keys.ts'
 import type { WatchEvent } from './messages.ts'
 
-/** The watch has to begin again, from the revision of the copy. */
+/** The watch has to be restarted from the mirror's revision. */
 export class WatchGapError extends Error {}
 
 /**
@@ -18,12 +18,16 @@ export class WatchGapError extends Error {}
  *
  * @throws WatchGapError
  */
-export function requireNoGap({ heads, spare }: Pick<Seen, 'heads' | 'spare'>, events: readonly WatchEvent[], keys: Keys): void {
+export function requireNoGap(
+  { headVersion, spare }: Pick<ClusterMetadata, 'headVersion' | 'spare'>,
+  events: readonly WatchEvent[],
+  keys: Keys
+): void {
   for (const { key, writes, isDeletion, changedAt } of events) {
     if (Buffer.compare(key, keys.head) === 0) {
-      if (!isDeletion && heads !== 0 && writes !== heads + 1)
-        throw new WatchGapError(`write ${writes} of the head follows write ${heads}, at revision ${changedAt}`)
-      heads = writes
+      if (!isDeletion && headVersion !== 0 && writes !== headVersion + 1)
+        throw new WatchGapError(`write ${writes} of the head follows write ${headVersion}, at revision ${changedAt}`)
+      headVersion = writes
     } else if (isDeletion && spare !== null) {
       const name = keys.nameOf(key)
       if (name.type !== 'spare') continue
@@ -35,7 +39,7 @@ export function requireNoGap({ heads, spare }: Pick<Seen, 'heads' | 'spare'>, ev
 
 const firstStallMs = 2_000
 
-/** Notices a watch that stays silent although etcd is ahead of the copy. If the last events are lost, no later one shows the gap. */
+/** Detects a watch that stays silent although etcd is ahead of the mirror. If the last events are lost, no later one shows the gap. */
 export class StallDetector {
   #behindSinceMs: number | undefined
   #limitMs = firstStallMs
@@ -45,7 +49,7 @@ export class StallDetector {
     this.#behindSinceMs = undefined
   }
 
-  /** Call it with each read of etcd while the copy waits for the watch. */
+  /** Call it with each read of etcd while the mirror waits for the watch. */
   isStalled({ isBehind, nowMs }: { readonly isBehind: boolean; readonly nowMs: number }): boolean {
     if (!isBehind) {
       this.#behindSinceMs = undefined

@@ -173,7 +173,7 @@ function merged(unsent: readonly number[], proposals: readonly Unsent[]): number
   return [...new Set([...proposals.map(({ sequence }) => sequence), ...unsent])].sort((a, b) => a - b)
 }
 
-function overloaded(): ClusterError {
+export function overloaded(): ClusterError {
   return new ClusterError({ code: 'overloaded', retryAfterMs: 1_000 }, 'too many changes wait to be agreed: ask again in a second')
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { announcementsIn, isQuestion, service, toRecords } from '../../../cluster/discovery/announcement.ts'
-import { placesFor } from '../../../cluster/discovery/neighbourhood.ts'
+import { announcementsIn, isQuery, service, toRecords } from '../../../cluster/discovery/announcement.ts'
+import { localNetworks } from '../../../cluster/discovery/neighbourhood.ts'
 import type { Multiaddr } from '../../../src/types.ts'
 import fc from '../../support/fast-check.ts'
 import { peerId } from '../../support/newcomer.ts'
@@ -12,8 +12,8 @@ type Answers = NonNullable<Parameters<typeof announcementsIn>[0]['answers']>
 test('what a peer says is what others read', () => {
   for (const announcement of [told, { ...told, clusterId: null }, { ...told, seconds: 0 }])
     assert.deepEqual(announcementsIn({ answers: [...toRecords(announcement, '10.0.0.1')] }), [announcement])
-  assert.ok(isQuestion({ questions: [{ name: service, type: 'PTR' }] }))
-  assert.ok(!isQuestion({ questions: [{ name: '_ipfs-cluster-discovery._udp.local', type: 'PTR' }] }))
+  assert.ok(isQuery({ questions: [{ name: service, type: 'PTR' }] }))
+  assert.ok(!isQuery({ questions: [{ name: '_ipfs-cluster-discovery._udp.local', type: 'PTR' }] }))
 })
 
 test('what other programs say on the network is passed over', () => {
@@ -36,7 +36,7 @@ test('what other programs say on the network is passed over', () => {
 })
 
 test('only private networks on which the peer listens are used, and none if it listens on or announces loopback alone', () => {
-  const card = (address: string, internal = false) => ({
+  const entry = (address: string, internal = false) => ({
     address,
     netmask: '255.255.255.0',
     family: 'IPv4' as const,
@@ -44,18 +44,23 @@ test('only private networks on which the peer listens are used, and none if it l
     internal,
     cidr: null
   })
-  const cards = { lo: [card('127.0.0.1', true)], eth0: [card('192.168.1.5')], docker0: [card('172.17.0.1')], eth1: [card('203.0.113.9')] }
+  const interfaces = {
+    lo: [entry('127.0.0.1', true)],
+    eth0: [entry('192.168.1.5')],
+    docker0: [entry('172.17.0.1')],
+    eth1: [entry('203.0.113.9')]
+  }
   const at = (...hosts: string[]) => hosts.map(host => `/ip4/${host}/tcp/9096` as Multiaddr)
   const used = (listened: readonly Multiaddr[], announce: readonly Multiaddr[] = []) =>
-    placesFor(listened, announce, cards).map(({ address }) => address)
+    localNetworks(listened, announce, interfaces).map(({ address }) => address)
   const everywhere = at('127.0.0.1', '192.168.1.5', '172.17.0.1', '203.0.113.9')
   assert.deepEqual(used(everywhere), ['192.168.1.5', '172.17.0.1'])
   assert.deepEqual(used(at('127.0.0.1')), [])
   assert.deepEqual(used(everywhere, at('127.0.0.1')), [])
   assert.deepEqual(used(everywhere, ['/dns4/peer-1/tcp/9096' as Multiaddr]), ['192.168.1.5', '172.17.0.1'])
-  const [place] = placesFor(everywhere, [], cards)
+  const [local] = localNetworks(everywhere, [], interfaces)
   assert.deepEqual(
-    ['192.168.1.77', '192.168.2.77'].map(other => place?.has(other)),
+    ['192.168.1.77', '192.168.2.77'].map(other => local?.has(other)),
     [true, false]
   )
 })

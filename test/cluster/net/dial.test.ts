@@ -17,8 +17,8 @@ const says = (pattern: RegExp) => (error: unknown) => isFault(error, 'peer_unrea
 /** Waiting will not help. */
 const insists = (pattern: RegExp) => (error: unknown) => isFault(error, 'refused') && pattern.test(error.message)
 const hanging = /something listens there, but does not finish the handshake within 4 s/
-const broken = /something listens there, but breaks off the handshake: it is stopping, or is no flotilla peer/
-const foreign = /something listens there, but no peer of this network: it has another secret, or is no flotilla peer/
+const broken = /something listens there, but breaks off the handshake: it is stopping, or is not a flotilla peer/
+const foreign = /something listens there, but no peer of this network: it has another secret, or is not a flotilla peer/
 
 async function server(onSocket: (socket: Socket) => void): Promise<AsyncDisposable & { readonly port: number }> {
   const sockets = new Set<Socket>()
@@ -97,7 +97,7 @@ test('an old /ipfs/<id> address works, and addresses that are none or not TCP ar
   await assert.rejects(a.dialAny(at('/nonsense/x')), says(/not an address/))
 })
 
-test('a libp2p node with the secret that is no flotilla peer', async () => {
+test('a libp2p node with the secret that is not a flotilla peer', async () => {
   await using a = await openNetwork()
   const identity = await createIdentity()
   const stranger = await openHost({ identity, secret, listen: [loopback], announce: [] }, { log: silent })

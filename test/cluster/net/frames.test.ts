@@ -163,7 +163,7 @@ test('a serving end survives any bytes: it serves, or breaks the stream off', { 
         peer,
         stream,
         log: silent,
-        onSignOfLife: () => {},
+        onActivity: () => {},
         services: {
           hello: () => hello,
           isMember: () => true,
@@ -272,9 +272,9 @@ async function openLink() {
 test('a silent peer is asked for a sign of life at every beat, also if messages are always about to leave', async () => {
   const { link, farMessages } = await openLink()
   const { seen } = reading(farMessages)
-  for (let beat = 1; beat <= 5; beat++) {
+  for (let tick = 1; tick <= 5; tick++) {
     link.message('raft', Buffer.from('x'))
-    assert.ok(link.beat(5))
+    assert.ok(link.tick(5))
   }
   // It has just greeted, so the first beat asks nothing.
   await until('four questions', () => seen.filter(frame => frame[0] === kinds.ping).length === 4)
@@ -283,11 +283,11 @@ test('a silent peer is asked for a sign of life at every beat, also if messages 
 test('a peer that sends something of its own is not asked', async () => {
   const { link, farMessages } = await openLink()
   const { seen } = reading(farMessages)
-  for (let beat = 1; beat <= 9; beat++) {
-    link.heard()
-    assert.ok(link.beat(5))
+  for (let tick = 1; tick <= 9; tick++) {
+    link.noteActivity()
+    assert.ok(link.tick(5))
   }
-  link.beat(5)
+  link.tick(5)
   await until('a question', () => seen.some(frame => frame[0] === kinds.ping))
   assert.equal(seen.filter(frame => frame[0] === kinds.ping).length, 1)
 })
@@ -296,16 +296,16 @@ test('a link is given up after five beats of silence and not before, and any sig
   const { link, far, farMessages } = await openLink()
   const { seen } = reading(farMessages)
   await until('the greeting', () => seen.some(frame => frame[0] === kinds.hello))
-  for (let beat = 1; beat <= 4; beat++) {
-    assert.ok(link.beat(5))
-    await until('a question', () => seen.filter(frame => frame[0] === kinds.ping).length === beat - 1)
+  for (let tick = 1; tick <= 4; tick++) {
+    assert.ok(link.tick(5))
+    await until('a question', () => seen.filter(frame => frame[0] === kinds.ping).length === tick - 1)
   }
   const call = link.call('echo', Buffer.from('x'), undefined)
   far.send(framed(answerHead(1)))
   await call
-  for (let beat = 1; beat <= 5; beat++) assert.ok(link.beat(5), `beat ${beat}`)
+  for (let tick = 1; tick <= 5; tick++) assert.ok(link.tick(5), `beat ${tick}`)
   const lost = assert.rejects(link.call('echo', Buffer.from('x'), undefined), /has stopped answering/)
-  assert.equal(link.beat(5), false)
+  assert.equal(link.tick(5), false)
   await lost
   assert.equal(await link.closed, 'it has stopped answering')
 })

@@ -70,7 +70,7 @@ test('a link moves to a direct connection without a break, and calls under way a
   answer.resolve(Buffer.from('late'))
   assert.equal(Buffer.from(await call).toString(), 'late')
   assert.deepEqual(changes, [])
-  await until('the server passes nothing on any more', () => server.passedOn === 0)
+  await until('the server passes nothing on any more', () => server.relayedCount === 0)
   await ann.call(bob.self, 'echo', nothing)
   await bob.call(ann.self, 'echo', nothing)
 })

@@ -29,7 +29,7 @@ async function open(listener: RequestListener) {
         socket.once('close', () => sockets.delete(socket as StreamSocket))
         server.emit('connection', socket)
       },
-      { isForStrangers: true }
+      { isOpen: true }
     )
   )
   const nodes: { stop(): void | Promise<void> }[] = []
@@ -128,7 +128,7 @@ test('one connection has a bounded number of streams, all together too, and none
 
 test('a network without a secret serves nobody in this way', async () => {
   await using open = await openNetwork({ secret: null })
-  await open.serveSockets(protocol, () => assert.fail('nobody may come'), { isForStrangers: true })
+  await open.serveSockets(protocol, () => assert.fail('nobody may come'), { isOpen: true })
   const { node } = await openHost({ identity: await createIdentity(), secret: null, listen: [loopback], announce: [] }, { log: silent })
   try {
     const connection = await node.dial(multiaddr(placeOf(open).address))

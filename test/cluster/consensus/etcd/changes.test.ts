@@ -24,7 +24,7 @@ function world(reach: () => Promise<void>, rows = 1) {
         return { guards: [], writes, result: data }
       }
     },
-    copy: { seen: { index: 1, heads: 1 }, reached: async () => {} },
+    mirror: { seen: { index: 1, headVersion: 1 }, reached: async () => {} },
     reads: { barrier: async () => {} },
     slots: { make: async () => new Slot(Buffer.from('slot'), 1) },
     lease: { id: 1 },
@@ -38,7 +38,7 @@ function world(reach: () => Promise<void>, rows = 1) {
     },
     keys: new Keys('test/'),
     clock: { monotonicMs: () => time.ms, sleep: (ms: number) => sleep(ms) },
-    noTouch: () => new ClusterError({ code: 'no_leader', voters: 1, reached: 0 }, 'no answer from etcd'),
+    unavailable: () => new ClusterError({ code: 'no_leader', voters: 1, reached: 0 }, 'no answer from etcd'),
     onFull: () => {}
   } as unknown as ChangesParts
   const changes = new Changes(parts, { countMax: 100, bytesMax: 1_000, timeoutMs: 1_000 })

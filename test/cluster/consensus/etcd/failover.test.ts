@@ -43,11 +43,11 @@ async function survives(fault: MemberFault, pick: (leader: number) => readonly n
     const leading = () => all.find(({ consensus }) => consensus.status().role === 'leader')?.consensus.status().tenure
     await until('all are ready', () => all.every(({ consensus }) => consensus.isReady) && leading(), timeoutMs)
     const tenure = leading()
-    let isOver = false
+    let isSettled = false
     // No pin may fail, so the clients do not try again.
     const clients = Promise.all(
       [...all, ...all].map(async peer => {
-        while (!isOver) {
+        while (!isSettled) {
           await pin(peer, `pin ${++pins}`)
           await new Promise(resolve => setTimeout(resolve, 20))
         }
@@ -56,7 +56,7 @@ async function survives(fault: MemberFault, pick: (leader: number) => readonly n
     const heal = await servers.fail(bad, fault)
     const expected = `${servers.endpoints[bad]} ${fault === 'cut off' ? 'no-leader' : 'unusable'}`
     const named = until('each peer names the member', () => all.every(peer => faultsOf(peer) === expected), timeoutMs)
-    await Promise.all([clients, named.finally(() => (isOver = true))])
+    await Promise.all([clients, named.finally(() => (isSettled = true))])
     // One that begins with the bad member. If that is cut off, it now refuses at once, so no timeout moves the peer on.
     const late = await peers.start(4, { etcd, firstEndpoint: bad, timeoutMs, signal: AbortSignal.timeout(timeoutMs) })
     await until('the late one is ready', () => late.consensus.isReady, timeoutMs)

@@ -111,10 +111,10 @@ test('a lagging watch that has lost only the deletions of a compacted revision i
 test('removals in a full etcd write no head: a gap in the spare keys shows that one is lost', () => {
   const keys = new Keys('test/')
   const deleted = (number: number) => {
-    return { key: keys.spare(number), value: new Uint8Array(), isDeletion: true, changedAt: 9, madeAt: 0, writes: 0, lease: 0 }
+    return { key: keys.spare(number), value: new Uint8Array(), isDeletion: true, changedAt: 9, createdAt: 0, writes: 0, lease: 0 }
   }
-  requireNoGap({ heads: 3, spare: 5 }, [deleted(5), deleted(6)], keys)
-  assert.throws(() => requireNoGap({ heads: 3, spare: 5 }, [deleted(5), deleted(7)], keys), WatchGapError)
+  requireNoGap({ headVersion: 3, spare: 5 }, [deleted(5), deleted(6)], keys)
+  assert.throws(() => requireNoGap({ headVersion: 3, spare: 5 }, [deleted(5), deleted(7)], keys), WatchGapError)
 })
 
 test('a watch that needs long for its backlog gets more time with each attempt', () => {

@@ -1,6 +1,6 @@
 /**
- * A backup of etcd lacks what was agreed after it was made. The peers have that in their copies, so they put it back before they follow a restored etcd:
- * otherwise their Kubos would drop the content of these pins. All peers do so at the same time, and each row is put back once.
+ * A backup of etcd lacks what was agreed after it was made. The peers have that in their mirrors, so they write it back before they mirror a
+ * restored etcd: otherwise their Kubos would drop the content of these pins. All peers do so at the same time; each row is written once.
  */
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { WriteOp } from '../../state/store.ts'
@@ -15,8 +15,8 @@ type Put = WriteOp & { readonly type: 'put' }
 const rowsMax = 100
 const bytesMax = 512 << 10
 
-/** @returns how many rows were put back by this peer @throws EtcdError */
-export async function putBack(
+/** @returns how many rows this peer has written back @throws EtcdError */
+export async function restoreMissing(
   missing: AsyncIterable<readonly Put[]>,
   { etcd, keys, signal }: { readonly etcd: Pick<EtcdConnection, 'call'>; readonly keys: Keys } & Abortable
 ): Promise<number> {
@@ -32,7 +32,7 @@ export async function putBack(
         }
         const { isDone, ranges } = await transact(etcd, transaction, { signal })
         if (isDone) count += left.length
-        // Another peer has put some of them back.
+        // After a failed comparison: another peer has written some of them.
         left = isDone ? [] : left.filter((_, at) => ranges[at]?.rows.length === 0)
       }
     }

@@ -10,8 +10,8 @@ test('changes keep waiting while each member is silent once, as after the loss o
   const touch = new Connectivity(settings, { clock: { monotonicMs: () => nowMs }, onChange: () => {} })
   const timeouts = [...endpoints, 'http://a'].map(endpoint => {
     nowMs += 1_000
-    touch.looked(new EtcdError('no answer within 1000 ms', { endpoint }))
-    return touch.patienceMs(10_000)
+    touch.noteRead(new EtcdError('no answer within 1000 ms', { endpoint }))
+    return touch.proposalTimeoutMs(10_000)
   })
   assert.deepEqual(timeouts, [10_000, 10_000, 10_000, 1_500])
 })

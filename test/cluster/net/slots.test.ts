@@ -53,10 +53,10 @@ test('whoever does not show the secret in time is let go', async () => {
 })
 
 test('one address has a bounded number of places, and who was silent for longest makes room', () => {
-  const places = new Slots(() => false)
+  const slots = new Slots(() => false)
   const closed: number[] = []
-  for (let number = 0; number < 100; number++) places.take('one', () => closed.push(number))
-  assert.equal(places.taken, 64)
+  for (let number = 0; number < 100; number++) slots.take('one', () => closed.push(number))
+  assert.equal(slots.taken, 64)
   assert.deepEqual(
     closed,
     Array.from({ length: 36 }, (_, number) => number)
@@ -64,11 +64,11 @@ test('one address has a bounded number of places, and who was silent for longest
 })
 
 test('many addresses together leave places for members, and a member gets one even then', () => {
-  const places = new Slots(address => address.startsWith('member'))
+  const slots = new Slots(address => address.startsWith('member'))
   const closed: string[] = []
-  const take = (address: string) => places.take(address, () => closed.push(address))
+  const take = (address: string) => slots.take(address, () => closed.push(address))
   for (let number = 0; number < 1_000; number++) take(`stranger ${number}`)
-  assert.equal(places.taken, 192)
+  assert.equal(slots.taken, 192)
   closed.length = 0
   for (let number = 0; number < 64; number++) take(`member ${number}`)
   assert.deepEqual(closed, [], 'they had places of their own')
@@ -76,20 +76,20 @@ test('many addresses together leave places for members, and a member gets one ev
   assert.equal(closed.length, 1)
   assert.match(closed[0] ?? '', /^stranger/)
   last.free()
-  assert.equal(places.taken, 255)
+  assert.equal(slots.taken, 255)
 })
 
 test('a connection whose other side has shown the secret does not go for silent ones', () => {
-  const places = new Slots(() => false)
+  const slots = new Slots(() => false)
   let isClosed = false
-  const place = places.take('one', () => {
+  const slot = slots.take('one', () => {
     isClosed = true
   })
-  place.shown()
-  for (let number = 0; number < 1_000; number++) places.take('one', () => {})
+  slot.proven()
+  for (let number = 0; number < 1_000; number++) slots.take('one', () => {})
   assert.equal(isClosed, false)
-  place.free()
-  assert.equal(places.taken, 64)
+  slot.free()
+  assert.equal(slots.taken, 64)
 })
 
 test('an address is that of a host: all of an IPv6 network are one', () => {

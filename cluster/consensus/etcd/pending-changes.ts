@@ -3,20 +3,20 @@ import { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Proposed } from '../consensus.ts'
-import type { ProposalLimits } from '../proposals/proposals.ts'
+import { overloaded, type ProposalLimits } from '../proposals/proposals.ts'
 
 export class Change {
   readonly data: Uint8Array
   readonly sinceMs: number
-  /** Of this peer when the change was asked for; `null` if there was none. */
+  /** The lease of this peer when the change was proposed; `null` if there was none. */
   readonly lease: number | null
-  /** The copy had everything that was agreed when the change was asked for, so also a plan without a change is right. */
+  /** The mirror has everything that was agreed before the change was proposed, so even a plan without writes is correct. */
   isFresh = false
   /** It was sent to etcd, which may have carried it out. */
   isSent = false
   readonly #settle: PromiseWithResolvers<Proposed>
   readonly #end: () => void
-  #isOver = false
+  #isSettled = false
 
   constructor(
     { data, sinceMs, lease }: Pick<Change, 'data' | 'sinceMs' | 'lease'>,
@@ -30,32 +30,32 @@ export class Change {
   }
 
   /** The caller has its answer. */
-  get isOver(): boolean {
-    return this.#isOver
+  get isSettled(): boolean {
+    return this.#isSettled
   }
 
   resolve(proposed: Proposed): void {
-    if (this.#over()) this.#settle.resolve(proposed)
+    if (this.#markSettled()) this.#settle.resolve(proposed)
   }
 
   reject(error: unknown): void {
-    if (this.#over()) this.#settle.reject(error)
+    if (this.#markSettled()) this.#settle.reject(error)
   }
 
-  /** @param error if etcd has certainly not carried it out */
+  /** @param error used if etcd has certainly not carried it out; otherwise the caller gets `outcome_unknown` */
   fail(error: ClusterError): void {
     this.reject(this.isSent ? unknown(error) : error)
   }
 
-  #over(): boolean {
-    if (this.#isOver) return false
-    this.#isOver = true
+  #markSettled(): boolean {
+    if (this.#isSettled) return false
+    this.#isSettled = true
     this.#end()
     return true
   }
 }
 
-export class Waiting {
+export class PendingChanges {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #limits: ProposalLimits
   /** In the order in which they came. */
@@ -73,10 +73,7 @@ export class Waiting {
     if (signal?.aborted) return Promise.reject(signal.reason)
     const { countMax, bytesMax } = this.#limits
     // A single one always fits. Otherwise one above the limit could never be made.
-    if (this.#open.size >= countMax || (this.#bytes > 0 && this.#bytes + data.length > bytesMax)) {
-      const message = 'too many changes wait to be agreed: ask again in a second'
-      return Promise.reject(new ClusterError({ code: 'overloaded', retryAfterMs: 1_000 }, message))
-    }
+    if (this.#open.size >= countMax || (this.#bytes > 0 && this.#bytes + data.length > bytesMax)) return Promise.reject(overloaded())
     const settle = Promise.withResolvers<Proposed>()
     const abort = () => change.reject(signal?.reason)
     const end = () => {
@@ -94,23 +91,23 @@ export class Waiting {
 
   /** The next one to be planned. */
   take(): Change | undefined {
-    for (let change = this.#queue.shift(); change !== undefined; change = this.#queue.shift()) if (!change.isOver) return change
+    for (let change = this.#queue.shift(); change !== undefined; change = this.#queue.shift()) if (!change.isSettled) return change
     return undefined
   }
 
-  get areOpen(): boolean {
+  get hasPending(): boolean {
     return this.#open.size > 0
   }
 
-  /** Whether some wait to be planned, with at least so many bytes together. */
+  /** Whether the changes that wait to be planned have at least this many bytes together. */
   has(bytes: number): boolean {
     let sum = 0
     return this.#queue.some(({ data }) => (sum += data.length) >= bytes)
   }
 
   /** These are planned again, before all others. */
-  giveBack(changes: readonly Change[]): void {
-    this.#queue = [...changes.filter(({ isOver }) => !isOver), ...this.#queue]
+  requeue(changes: readonly Change[]): void {
+    this.#queue = [...changes.filter(({ isSettled }) => !isSettled), ...this.#queue]
   }
 
   /** Fails those that have waited for `timeoutMs`. */

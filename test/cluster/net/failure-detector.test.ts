@@ -15,13 +15,13 @@ function silentWorld() {
       return { [Symbol.dispose]: () => timers.delete(ms) }
     }
   }
-  let beats = 0
+  let ticks = 0
   const keeper = {
-    get isSilent() {
-      return beats > 2
+    get isSuspected() {
+      return ticks > 2
     },
-    beat: () => void beats++,
-    clearAway: () => {}
+    tick: () => void ticks++,
+    cleanUp: () => {}
   }
   const made = new FailureDetector(clock as unknown as Clock, { keepers: () => [keeper], served: () => [] })
   return {
@@ -31,9 +31,9 @@ function silentWorld() {
     ring(ms: number, lateMs = 0) {
       nowMs += ms + lateMs
       timers.get(ms)?.()
-      return beats
+      return ticks
     },
-    answer: () => void (beats = 0)
+    answer: () => void (ticks = 0)
   }
 }
 
@@ -53,7 +53,7 @@ test('a silent peer has its last beats sooner, and the others none of them', () 
 
 test('late beats of a busy process say nothing about its peers, unless it is always late', () => {
   const world = silentWorld()
-  for (let beat = 0; beat < 2; beat++) assert.equal(world.ring(500, 600), 0)
+  for (let tick = 0; tick < 2; tick++) assert.equal(world.ring(500, 600), 0)
   assert.equal(world.ring(500, 600), 1)
   assert.equal(world.ring(500), 2)
   assert.equal(world.ring(500, 600), 2)
