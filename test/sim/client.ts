@@ -1,4 +1,4 @@
-/** Clients of all peers: what they were told must be true, and they must be told something. */
+/** Clients of all peers: every answer must be true, and every request must get one. */
 
 import { isFault } from '../../src/errors.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
@@ -76,7 +76,7 @@ export class Clients {
     })
   }
 
-  /** Tells the others another address of `peer`, through any peer. */
+  /** Publishes another address of `peer`, through any peer. */
   renew({ id, name }: SimPeer): void {
     const through = this.#random.any(this.#world.running())
     const address = parseMultiaddr(`/ip4/127.0.0.1/tcp/${this.#random.between(2_000, 9_000)}/p2p/${id}`)

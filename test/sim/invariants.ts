@@ -261,7 +261,7 @@ export class Invariants {
     check(isCommitted, 'I18 only committed is applied', `${peer.name} applied ${to}`)
   }
 
-  /** The state of another peer takes the place of this peer's. */
+  /** The state of another peer replaces this peer's. */
   installed(peer: Watched, { index, term, configuration }: Snapshot): void {
     const record = this.#recordOf(peer)
     const agreed = this.#committed[index - 1]

@@ -20,7 +20,7 @@ export function lie(world: World): void {
   if (liar === undefined || world.invariants.wasHalf(liar.id)) return
   for (const listener of world.running()) {
     if (listener === liar) continue
-    // Once without the listener, so that it would stand by, and once with somebody who was never a member.
+    // Once without the listener, so that it would stand by, and once with a peer that was never a member.
     const members = [toMember(newcomer(Number(liar.name.slice(1))), true), toMember(newcomer(99), true)]
     if (world.random.chance(0.3)) members.push(toMember(newcomer(Number(listener.name.slice(1))), true))
     world.count('lied to')

@@ -110,7 +110,7 @@ export class SimMachine implements StateMachine {
     this.#history.found(this.#name, this.count, this.digest, applied)
   }
 
-  /** Another state takes the place of this one: it must be the whole of what others had at that place. */
+  /** Another state replaces this one: it must be the whole of what others had at that index. */
   async adopt(state: Rows): Promise<() => void> {
     const found = await this.#read(state)
     const { index } = await readMarker(state)

@@ -26,7 +26,7 @@ export interface Endpoint {
   connection(peer: PeerId, isUp: boolean): void
 }
 
-/** After a crash the other side is told by its system; after a cut it has to find out. */
+/** After a crash the other side gets a reset; after a cut it has to find out. */
 const resetMax = 20
 const silenceMax = 1_500
 const dialMax = 300

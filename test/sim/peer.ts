@@ -161,7 +161,7 @@ export class SimPeer implements Endpoint {
     const world = this.#world
     const run = (work: () => void): void => {
       if (life.isOver) return
-      // Held work looks again: the process may be killed or paused anew before its turn comes.
+      // Held work checks again: the process may be killed or paused once more before it runs.
       if (this.#held !== null) this.#held.push(() => run(work))
       else work()
     }

@@ -32,7 +32,7 @@ export const troubles = [
 ] as const
 export type Trouble = (typeof troubles)[number]
 
-/** Subsets of the troubles, to look at one kind closely. */
+/** Subsets of the troubles, to examine one kind closely. */
 export const profiles: Readonly<Record<string, readonly Trouble[]>> = {
   all: troubles,
   calm: [],

@@ -46,7 +46,7 @@ export class SimRpc implements Rpc {
     const { network, now } = this.#world
     const bytes = payload.slice()
     return new Promise((resolve, reject) => {
-      // Whoever is dead waits for ever.
+      // A dead process waits for ever.
       if (this.#life.isOver) return
       if (signal?.aborted) return reject(signal.reason)
       const unreachable = () => new ClusterError({ code: 'peer_unreachable', peer: to }, `${to} does not answer`)

@@ -36,7 +36,7 @@ export class LeadershipTransfers {
     check(++begun.ticks < electionMs / tickMs, 'leadership transfer', `${peer.name} takes nothing for longer than an election timeout`)
   }
 
-  /** The successor is told to campaign. */
+  /** The successor is asked to campaign. */
   sent(
     { name }: Watched,
     { index, term }: Extract<Message, { type: 'timeout_now' }>,

@@ -153,7 +153,7 @@ function changed(leader: SimPeer, world: World): Configuration['members'] | unde
   const { peers, random } = world
   const { configuration, followers } = leader.core.status()
   const { members } = configuration
-  // Whoever has a log keeps its promises: one that has none may not be given a vote.
+  // A peer that has a log keeps its promises: one that has none may not be given a vote.
   const hasLog = (id: string) => (peers.get(id as PeerId)?.disk.durable.lastIndex ?? 0) > 0
   const learner = random.any(
     members.filter(({ id, isVoter }) => !isVoter && followers.some(({ id: other, match }) => other === id && match > 0))

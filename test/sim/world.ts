@@ -75,7 +75,7 @@ export class World implements RpcWorld {
   readonly clients: Clients
   readonly peers = new Map<PeerId, SimPeer>()
   isCalm = false
-  /** Everything is healed and agreed: whoever was removed knows it. */
+  /** Everything is healed and agreed: every removed peer knows it. */
   isSteady = false
   readonly #seed: number
   #healedMs = 0
@@ -118,7 +118,7 @@ export class World implements RpcWorld {
       await this.#until(this.plan.lengthMs)
       this.#heal()
       healedMs = await this.#settle()
-      // What was asked for by somebody who died since may still change the members, and one that is to go keeps no leadership: then once more.
+      // What was asked for by a peer that has died since may still change the members, and one that is to go keeps no leadership: then once more.
       while (!(await this.#handOver())) await this.#settle()
       await this.#stay()
       this.clients.requireAnswered()
@@ -342,7 +342,7 @@ export class World implements RpcWorld {
     const lengthMs = steadyMs * this.plan.clockSkew
     await this.#until(this.now + lengthMs)
     const term = leaderOf(this.peers)?.core.term
-    // A leader at rest whose clock is slow beats too late for a follower whose clock is fast, where both are as far off as they get here.
+    // An idle leader whose clock is slow sends heartbeats too late for a follower whose clock is fast, where both are as far off as they get here.
     const { clockSkew } = this.plan
     const isHeardInTime = electionMs * clockSkew < (1.75 * electionMs) / clockSkew
     if (term !== before.term && isHeardInTime)

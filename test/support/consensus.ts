@@ -36,6 +36,8 @@ export class TestPeers implements AsyncDisposable {
   /** Whether new peers need an invitation. */
   invitesOnly = false
   nowMs = 1_000_000
+  /** For peers that are started from now on. */
+  proposalTimeoutMs = 5_000
   readonly #folder: string
 
   private constructor(folder: string) {
@@ -111,7 +113,7 @@ export class TestPeers implements AsyncDisposable {
       },
       {
         pace: { tickMs: 10, electionMs: 150, heartbeatMs: 30 },
-        proposals: { timeoutMs: 5_000, countMax: 5_000, bytesMax: 16 << 20 },
+        proposals: { timeoutMs: this.proposalTimeoutMs, countMax: 5_000, bytesMax: 16 << 20 },
         snapshots: { log: longLog, transfer: { chunkBytes: 1_000, bytesPerSecond: 1e9, idleMs: 1_000 }, ...snapshots },
         self: newcomer(number)
       }
@@ -124,7 +126,7 @@ export class TestPeers implements AsyncDisposable {
     try {
       await consensus.start(beginning, { signal })
     } catch (error) {
-      // The test keeps a store that it provided, to look at it.
+      // The test keeps a store that it provided, to inspect it.
       if (store === undefined) await end()
       throw error
     }

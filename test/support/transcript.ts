@@ -60,7 +60,7 @@ export class Transcript {
   }
 }
 
-/** The type as in `cluster/raft/types.ts`, then what is in the message. Entries and places in the log are written as index/term. */
+/** The type as in `cluster/raft/types.ts`, then what is in the message. Entries and positions in the log are written as index/term. */
 function textOf(message: Message): string {
   const { type, term } = message
   const say = (text: string) => `${type.padEnd(16)}term ${term}${text && `, ${text}`}`

@@ -62,7 +62,7 @@ const welcome = tuple({ clusterId: z.string(), founding: configurationBytes, pre
 export type Welcome = Decoded<typeof welcome>
 
 /** Timeout of one request, including its retries. */
-export const changeMs = 15_000
+const changeMs = 15_000
 
 /** A peer with an empty folder calls `join`, or `admit` if it has an invitation. */
 export const join = endpoint('consensus/join', { request, response: welcome, timeoutMs: changeMs, isOpen: true })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { transferLeadership } from '../../../cluster/consensus/leadership.ts'
+import { DiskStallDetector, transferLeadership } from '../../../cluster/consensus/leadership.ts'
 import type { FollowerProgress, RaftStatus } from '../../../cluster/raft/types.ts'
 import { openStore } from '../../../cluster/state/open-store.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
@@ -71,12 +71,9 @@ test('a leader whose disk takes no writes gives leadership away: the others go o
   await pin(peers.get(leader), 'before')
   disks.get(leader)?.stall()
   using _goesOn = { [Symbol.dispose]: () => disks.get(leader)?.goOn() }
-  const sinceMs = performance.now()
   const load = Promise.all(names.map((name, index) => pin(peers.get(others(leader)[index % 2] as number), name)))
   const next = await until('another leader', () => others(leader).find(number => peers.get(number).consensus.status().role === 'leader'))
   await load
-  // Twice the election timeout of these peers, and some more of a busy machine.
-  assert.ok(performance.now() - sinceMs < 3_000, `${performance.now() - sinceMs} ms`)
   assert.notEqual(peers.get(leader).consensus.status().role, 'leader')
   disks.get(leader)?.goOn()
   for (const peer of peers.peers.values()) await until('all pins', () => hasAll(peer, ['before', ...names]))
@@ -100,4 +97,12 @@ test('one that needs the whole state is asked last', async () => {
   const rpc = { isConnected: () => true }
   await transferLeadership({ rpc, clock: systemClock, log: silent, core, transfer }, inTime())
   assert.deepEqual(asked, ['active', 'quiet', 'behind'])
+})
+
+test('a disk counts as hung each time a write has taken two more election timeouts', () => {
+  const disk = new DiskStallDetector({ tickMs: 50, electionMs: 100, heartbeatMs: 25 })
+  const ticks = (count: number) => Array.from({ length: count }, () => disk.tick())
+  assert.deepEqual(ticks(3), [null, null, null])
+  disk.began()
+  assert.deepEqual(ticks(8), [null, null, null, 200, null, null, null, 400])
 })

@@ -78,7 +78,7 @@ test('a pause of the process counts as one interval', () => {
   assert.equal(world.taken(), 9)
 })
 
-test('a leader at rest gives signs as rarely as all its followers allow, and twice as often to those who say nothing', async () => {
+test('an idle leader sends heartbeats as rarely as all its followers allow, and twice as often if one announces no timeout', async () => {
   const network = new MemoryNetwork()
   const members = [1, 2, 3].map(number => ({ id: peerId(number) }))
   const peers = members.map(({ id }) => network.open(id))

@@ -48,7 +48,7 @@ test('a message that says as much makes it superfluous, one that says less does 
   assert.deepEqual(await wait(), [['c', 2]])
 })
 
-test('a peer whose client waits is told at once, until it was told', async () => {
+test('a peer whose client waits gets commit notices at once, until it has the one for its entry', async () => {
   const { kept, wait } = open()
   kept.await('b', 5)
   assert.deepEqual(kept.delayCommits([news('b', 4)]), [news('b', 4)])

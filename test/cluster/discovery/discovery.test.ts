@@ -53,7 +53,7 @@ async function look(rounds: number, hears: (round: number) => readonly Neighbour
   return { dialled, warnings, others: lookout.otherClusters }
 }
 
-test('another cluster with the secret is named once, by one of its peers; strangers are asked once, and members only if they are missed', async () => {
+test('another cluster with the secret is named once, by one of its peers; other peers are probed once, and members only if they are missing', async () => {
   const all = [heard(2, 'own'), heard(4, 'other'), heard(5, 'other'), heard(6, 'strange'), heard(7, 'strange'), heard(8, null)]
   const { dialled, warnings, others } = await look(10, () => all)
   assert.deepEqual(dialled, ['p4', 'p6'])

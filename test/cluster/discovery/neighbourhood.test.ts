@@ -5,7 +5,7 @@ import type { PeerId } from '../../../src/types.ts'
 
 const announced = (peer: string) => ({ peer: peer as PeerId, port: 9096, clusterId: null, seconds: 120 })
 
-test('a host that claims to be many peers does not crowd out those of other hosts, and has room again when they are out of date', () => {
+test('a host that claims to be many peers does not crowd out those of other hosts, and is heard again when they have expired', () => {
   const cache = new AnnouncementCache()
   for (let number = 0; number < 1_000; number++) cache.add(announced(`invented-${number}`), { from: '10.0.0.66', nowMs: number })
   cache.add(announced('real'), { from: '10.0.0.2', nowMs: 1_000 })

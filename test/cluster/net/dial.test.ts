@@ -47,20 +47,20 @@ test('a name that does not exist', async () => {
   await assert.rejects(a.dialAny(at('/dns4/no-such-host.invalid/tcp/9096')), says(/name cannot be resolved/))
 })
 
-test('a name is resolved anew by the system, and dialled', async () => {
+test('a name is resolved by the system, and dialled', async () => {
   await using a = await openNetwork()
   await using b = await openNetwork()
   assert.equal(await a.dialAny(at(`/dns4/localhost/tcp/${placeOf(b).port}`)), b.self)
 })
 
-test('another secret is told on the dialling side, one without a secret from a peer that stops is not told apart', async () => {
+test('another secret is reported on the dialling side; a peer without a secret cannot be distinguished from one that stops', async () => {
   await using a = await openNetwork()
   await using other = await openNetwork({ secret: randomBytes(32) })
   await using open = await openNetwork({ secret: null })
   // Every time, whatever the noise looks like to the other side: some of it reads as the beginning of a long message.
   for (let round = 0; round < 20; round++) await assert.rejects(other.dialAny(placeOf(a).address), insists(foreign))
   await assert.rejects(open.dialAny(placeOf(a).address), says(/something listens there/))
-  // A peer without a secret cannot tell noise from a slow beginning.
+  // A peer without a secret cannot distinguish garbage from a slow handshake.
   await assert.rejects(a.dialAny(placeOf(open).address), says(/something listens there/))
   await using second = await openNetwork({ secret: null })
   assert.equal(await open.dialAny(placeOf(second).bare), second.self)
@@ -88,7 +88,7 @@ test('another peer at the address is named, and this peer itself is recognised',
   await assert.rejects(a.call(id, 'echo', new Uint8Array()), says(/another peer answers there/))
 })
 
-test('an old /ipfs/<id> address works, and addresses that are none or not TCP are told so', async () => {
+test('an old /ipfs/<id> address works, and malformed addresses and those without TCP are explained', async () => {
   await using a = await openNetwork()
   await using b = await openNetwork()
   assert.equal(await a.dialAny(at(`${placeOf(b).bare}/ipfs/${b.self}`)), b.self)
@@ -103,7 +103,7 @@ test('a libp2p node with the secret that is not a flotilla peer', async () => {
   const stranger = await openHost({ identity, secret, listen: [loopback], announce: [] }, { log: silent })
   try {
     a.setMembers([{ id: identity.id, addresses: stranger.addresses() }])
-    await assert.rejects(a.call(identity.id, 'echo', new Uint8Array()), says(/no flotilla peer: it does not speak the peer protocol/))
+    await assert.rejects(a.call(identity.id, 'echo', new Uint8Array()), says(/not a flotilla peer: it does not speak the peer protocol/))
   } finally {
     await stranger.node.stop()
   }
@@ -137,7 +137,7 @@ test('the QUIC address of a configuration of ipfs-cluster is passed over with a 
   assert.match(lines.join(''), /udp\/9096\/quic.*over TCP only/)
 })
 
-test('announced addresses are told instead of those listened on, each with the id', async () => {
+test('announced addresses are given out instead of those listened on, each with the id', async () => {
   await using a = await openNetwork({ announce: [at('/dns4/peer-1/tcp/9096')] })
   await using b = await openNetwork()
   assert.deepEqual(a.addresses, [`/dns4/peer-1/tcp/9096/p2p/${a.self}`])

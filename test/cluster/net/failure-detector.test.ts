@@ -1,10 +1,10 @@
-/** FailureDetector on a clock that the test moves. */
+/** The failure detector, with timers that the test fires. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FailureDetector } from '../../../cluster/net/failure-detector.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 
-/** One link whose peer is silent: it is late with its third beat, as the real ones. */
+/** One link whose peer is silent: it is suspected from its third tick on, as the real ones. */
 function silentWorld() {
   let nowMs = 0
   const timers = new Map<number, () => void>()
@@ -27,7 +27,7 @@ function silentWorld() {
   return {
     made,
     timers,
-    /** One beat of a timer. @returns the beats that have counted so far */
+    /** One tick of a timer. @returns the ticks that have counted so far */
     ring(ms: number, lateMs = 0) {
       nowMs += ms + lateMs
       timers.get(ms)?.()
@@ -37,13 +37,13 @@ function silentWorld() {
   }
 }
 
-test('a silent peer has its last beats sooner, and the others none of them', () => {
+test('a suspected peer is checked by the fast timer only, which stops when it answers', () => {
   const world = silentWorld()
   assert.deepEqual([world.ring(500), world.ring(500)], [1, 2])
   assert.equal(world.timers.size, 1)
   assert.equal(world.ring(500), 3)
   assert.equal(world.ring(200), 4)
-  assert.equal(world.ring(500), 4, 'a slow beat is not for it now')
+  assert.equal(world.ring(500), 4, 'the slow timer skips it now')
   world.answer()
   world.ring(200)
   assert.deepEqual([...world.timers.keys()], [500])
@@ -51,7 +51,7 @@ test('a silent peer has its last beats sooner, and the others none of them', () 
   assert.equal(world.timers.size, 0)
 })
 
-test('late beats of a busy process say nothing about its peers, unless it is always late', () => {
+test('late ticks of a busy process say nothing about its peers, unless it is always late', () => {
   const world = silentWorld()
   for (let tick = 0; tick < 2; tick++) assert.equal(world.ring(500, 600), 0)
   assert.equal(world.ring(500, 600), 1)

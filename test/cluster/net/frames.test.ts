@@ -130,7 +130,7 @@ test('a length beyond the limit breaks the stream, and claims no memory', async 
   assert.match(receiver.ends[0]?.reason ?? '', /larger than/)
 })
 
-test('the queue has a bound: a frame too many is refused, and room is made by sending', async () => {
+test('the queue has a bound: a frame too many is refused, and sending frees space', async () => {
   const [near, far] = await streamPair()
   const { frames } = reading(near, { queueBytesMax: 1 << 20 })
   const { seen } = reading(far)
@@ -269,14 +269,14 @@ async function openLink() {
   return { link: await opening, far, farMessages }
 }
 
-test('a silent peer is asked for a sign of life at every beat, also if messages are always about to leave', async () => {
+test('a silent peer is pinged at every tick, also if messages are always about to leave', async () => {
   const { link, farMessages } = await openLink()
   const { seen } = reading(farMessages)
   for (let tick = 1; tick <= 5; tick++) {
     link.message('raft', Buffer.from('x'))
     assert.ok(link.tick(5))
   }
-  // It has just greeted, so the first beat asks nothing.
+  // It has just sent its hello, so the first tick sends no ping.
   await until('four questions', () => seen.filter(frame => frame[0] === kinds.ping).length === 4)
 })
 
@@ -292,7 +292,7 @@ test('a peer that sends something of its own is not asked', async () => {
   assert.equal(seen.filter(frame => frame[0] === kinds.ping).length, 1)
 })
 
-test('a link is given up after five beats of silence and not before, and any sign of life begins them anew', async () => {
+test('a link is given up after five silent ticks and not before, and any traffic resets the count', async () => {
   const { link, far, farMessages } = await openLink()
   const { seen } = reading(farMessages)
   await until('the greeting', () => seen.some(frame => frame[0] === kinds.hello))

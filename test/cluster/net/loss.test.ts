@@ -48,7 +48,7 @@ async function neighbour(
   }
 }
 
-test('a call ends with a fault as soon as its peer is killed, and the loss is told once', async () => {
+test('a call ends with a fault as soon as its peer is killed, and the loss is reported once', async () => {
   await using a = await openNetwork()
   await using b = await neighbour(a)
   const changes: boolean[] = []
@@ -65,7 +65,7 @@ test('a call ends with a fault as soon as its peer is killed, and the loss is to
   )
 })
 
-test('a cut that nobody is told of is noticed on both sides, and after its heal the peers link again by themselves', async () => {
+test('a silent partition is noticed on both sides, and after its heal the peers link again by themselves', async () => {
   await using a = await openNetwork()
   await using b = await openNetwork()
   await using wire = new Relay()
@@ -81,7 +81,7 @@ test('a cut that nobody is told of is noticed on both sides, and after its heal 
     await Promise.all(calls.map(call => assert.rejects(call, isUnreachable)))
     assert.ok(!a.isConnected(b.self) && !b.isConnected(a.self))
     cut.heal()
-    // A link of before the cut may be up for a moment more, until its own beats are counted.
+    // A link of before the cut may be up for a moment more, until its own ticks are counted.
     const works = (one: Network, other: Network) =>
       one.call(other.self, 'echo', nothing).then(
         () => one.isConnected(other.self),
@@ -91,7 +91,7 @@ test('a cut that nobody is told of is noticed on both sides, and after its heal 
   }
 })
 
-test('a host that does not take connections is asked anew after a second, and given time where a person waits', async () => {
+test('a host that does not take connections is dialled again after a second, and given time where a person waits', async () => {
   await using a = await openNetwork()
   await using host = await unresponsiveHost()
   const { id } = await createIdentity()
@@ -180,7 +180,7 @@ test('among thirty members each is asked less often, and a frozen one is still n
   b.child.kill('SIGSTOP')
   const since = beats
   await until('it is noticed', () => !a.isConnected(b.id))
-  // It has a turn at every third beat. It is given up at the third turn at the earliest, and at the seventh if an answer was on its way.
+  // It is checked at every third tick. It is given up at the third check at the earliest, and at the seventh if an answer was on its way.
   assert.ok(beats - since > 6 && beats - since <= 21, `after ${beats - since} beats`)
 })
 
@@ -255,7 +255,7 @@ test('a member whose known addresses are all out of date is found through a boot
   }
 })
 
-test('of several addresses one that works is enough, and dead ones cost little', async () => {
+test('of several addresses one that works is enough, even after dead ones', async () => {
   await using a = await openNetwork()
   await using b = await openNetwork()
   const { bare } = placeOf(b)

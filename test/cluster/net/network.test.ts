@@ -180,7 +180,7 @@ test('a call that is under way ends when its caller is removed, on both sides', 
   await cancelled.promise
 })
 
-test('a stranger cannot send large frames', async () => {
+test('a non-member cannot send large frames', async () => {
   await using a = await openNetwork()
   await using guest = await openNetwork()
   await guest.dialAny(placeOf(a).address)

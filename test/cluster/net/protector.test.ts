@@ -46,7 +46,7 @@ test('however the bytes are cut, and into whatever lists, the same comes out, an
   assert.deepEqual(data, before)
 })
 
-test('it is right far out, and ends after 256 GiB instead of beginning anew', () => {
+test('it is right far out, and ends after 256 GiB instead of repeating', () => {
   const key = counting(0, 32)
   const nonce = counting(100, 24)
   const far = new Keystream(key, nonce, 64 * (2 ** 31 + 5) + 3).apply(new Uint8Array(32))

@@ -25,7 +25,7 @@ test('a peer with two secrets takes both from others, and no third', async () =>
   await assert.rejects(stranger.dialAny(placeOf(peer).address), error => isFault(error, 'refused') && /another secret/.test(error.message))
 })
 
-test('it reaches peers that know one of them, and tells a third one apart', async () => {
+test('it reaches peers that know one of them, and recognizes a third one as wrong', async () => {
   await using peer = await openNetwork({ secret: after, otherSecrets: [before] })
   for (const secret of [before, after]) {
     await using other = await openNetwork({ secret })
@@ -68,7 +68,7 @@ test('a listener that speaks first is understood', async () => {
   server.close()
 })
 
-test('when a secret ends, strangers that came in by it have to go, links between members stay, and nobody gets in by it', async () => {
+test('when a secret ends, non-members that connected with it are disconnected, links between members stay, and no peer can connect with it', async () => {
   await using a = await openNetwork({ secret: before })
   await using b = await openNetwork({ secret: before })
   await using guest = await openNetwork({ secret: before })

@@ -15,7 +15,7 @@ import { until } from '../../support/until.ts'
 const protocol = '/libp2p-http'
 const hash = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex')
 
-/** A peer that serves HTTP on such streams, and a stranger with the secret. */
+/** A peer that serves HTTP on such streams, and a non-member with the secret. */
 async function open(listener: RequestListener) {
   await using opened = new AsyncDisposableStack()
   const network = opened.use(await openNetwork())
@@ -107,7 +107,7 @@ test('what a client does not take is not held in memory, and its leaving ends th
   await ended.promise
 })
 
-test('one connection has a bounded number of streams, all together too, and none is served when the door is closed', async () => {
+test('one connection has a bounded number of streams, all together too, and none is served after the server has stopped', async () => {
   await using world = await open((_request, response) => response.end())
   const held: StreamSocket[] = []
   const hold = async (from?: Awaited<ReturnType<typeof world.guest>>) => {
@@ -138,7 +138,7 @@ test('a network without a secret serves nobody in this way', async () => {
   }
 })
 
-test('sockets for members are refused to strangers who know the secret, and reach a member', async () => {
+test('sockets for members are refused to non-members that know the secret, and reach a member', async () => {
   await using network = await openNetwork()
   await using member = await openNetwork()
   introduce(network, member)

@@ -5,7 +5,7 @@ import { updateWindowByHalves } from '../../../cluster/net/window.ts'
 import { openHostPair } from '../../support/host-pair.ts'
 import { until } from '../../support/until.ts'
 
-/** Sends `count` pieces of `bytes`, and tells how many window updates they caused. */
+/** Sends `count` pieces of `bytes`, and returns how many window updates they caused. */
 async function updatesFor(count: number, bytes: number, treat: (stream: Stream) => void): Promise<number> {
   let received = 0
   let updates = 0

@@ -68,7 +68,7 @@ test('E4: peers that do not hear the leader disturb nobody who does', () => {
   assert.equal(group.raft('p3').status().term, 1)
 })
 
-test('E5: a leader that reaches only one peer makes room for one that reaches all', () => {
+test('E5: a leader that reaches only one peer steps down for one that reaches all', () => {
   const group = new Group(configuration(['l', 'p', 'q', 'r', 'x']))
   group.elect('l')
   group.cut((from, to) => from !== 'x' && to !== 'x')
@@ -78,7 +78,7 @@ test('E5: a leader that reaches only one peer makes room for one that reaches al
   assert.ok(group.raft('x').status().commit >= index)
 })
 
-test('E7: whoever looks for votes has no leader, and votes of an earlier round do not count', () => {
+test('E7: a candidate has no leader, and votes of an earlier round do not count', () => {
   const a = createRaft('a', { founding: configuration(['a', 'b', 'c', 'd', 'e']) })
   a.step({ type: 'heartbeat', from: 'b', to: 'a', term: 1, commit: 0, token: 0 })
   a.campaign()
@@ -120,7 +120,7 @@ test('E8: a single voter leads only after its own vote is on disk', () => {
   assert.equal(a.status().role, 'leader')
 })
 
-test('E9: to be told to campaign again raises no term and unseats no leader', () => {
+test('E9: a repeated call to campaign raises no term and unseats no leader', () => {
   const a = createRaft('a', { founding: three })
   for (let times = 0; times < 5; times++) a.campaign()
   assert.deepEqual([a.status().role, a.status().term], ['pre_candidate', 0])
@@ -135,7 +135,7 @@ test('E9: to be told to campaign again raises no term and unseats no leader', ()
   assert.deepEqual([alone.status().role, alone.status().term], ['leader', 1])
 })
 
-test('E10: a peer that hears nothing looks for votes within two timeouts, every time after a newly drawn one', () => {
+test('E10: a peer that hears nothing campaigns within two timeouts, each time after a new random one', () => {
   const draws = [9, 0, 4, 2, 7]
   const a = createRaft('a', { founding: three, settings: { random: below => (draws.shift() ?? 0) % below } })
   const waits: number[] = []
@@ -190,7 +190,7 @@ test('E14: an old removal in the log does not keep out a peer that was added aga
   assert.equal(a.status().role, 'pre_candidate')
 })
 
-test('a peer whose removal was committed before it restarted looks for no votes, one whose removal is open does', () => {
+test('a peer whose removal was committed before it restarted does not campaign, one whose removal is uncommitted does', () => {
   const removal = { index: 1, term: 1, type: 'configuration', configuration: configuration(['b', 'c']) } as const
   for (const commit of [0, 1]) {
     const a = createRaft('a', { founding: three, log: [removal], hardState: { commit } })
@@ -232,7 +232,7 @@ test('a vote leaves only with the write that keeps it, and is the same after a r
   assert.equal(single(flush(again), 'vote_reply').rejected, true)
 })
 
-test('a follower is loyal for one election timeout, and at once free when it is told that the leader is gone', () => {
+test('a follower ignores candidates for one election timeout, but not once it has forgotten its leader', () => {
   const c = createRaft('c', { founding: three, settings: { random: () => 9 } })
   c.step({ type: 'heartbeat', from: 'a', to: 'c', term: 1, commit: 0, token: 0 })
   flush(c)
@@ -273,7 +273,7 @@ test('a learner that hears its leader no more has none', () => {
   assert.deepEqual([learner.leader, learner.role, learner.term], [null, 'follower', 1])
 })
 
-test('a node that was told that it is removed looks for no votes, and gives its own once it has not heard its leader for long', () => {
+test('a node that knows it was removed does not campaign, and votes once it has not heard its leader for long', () => {
   const c = createRaft('c', { founding: three })
   c.step({ type: 'heartbeat', from: 'a', to: 'c', term: 1, commit: 0, token: 0 })
   flush(c)
@@ -284,7 +284,7 @@ test('a node that was told that it is removed looks for no votes, and gives its 
   assert.equal(single(flush(c), 'vote_reply').rejected, false)
 })
 
-test('a follower waits longer for a leader at rest, and not for one that had entries lately', () => {
+test('a follower waits longer for an idle leader, and not for one that sent entries recently', () => {
   const follower = () => {
     const raft = createRaft('a', { founding: three, settings: { idleGraceTicks: 7 } })
     const sign = { from: 'b', to: 'a', term: 1 }

@@ -54,7 +54,7 @@ test('the voters elect without them, and they catch up when they are heard again
   group.run()
   assert.equal(group.raft(next).released().length, 1)
   group.heal()
-  // A follower that is behind takes as much with every sign of life as its window holds.
+  // A follower that is behind takes as much with every heartbeat as its window holds.
   group.tick(10)
   for (const id of learners) assert.equal(group.member(id).applied, last, id)
 })

@@ -42,7 +42,7 @@ for (const [reached, means] of [
   [['d'], 'the one that got its vote last'],
   [['c', 'd'], 'both of them']
 ] as const) {
-  test(`M3: while a majority of the voters of before and of after a change is up, somebody wins: the change has reached ${means}`, () => {
+  test(`M3: while a majority of the voters of before and of after a change is up, a candidate wins: the change has reached ${means}`, () => {
     const group = new Group(configuration(['a', 'b', 'c'], ['d']))
     group.elect('a')
     group.isolate('b')
@@ -53,7 +53,7 @@ for (const [reached, means] of [
     group.propose('a', 'behind the change')
     group.stop('a')
     group.heal()
-    // The timers of the test fall together again and again where nobody can win; a few rounds are enough where somebody can.
+    // The timers of the test fall together again and again where no candidate can win; a few rounds are enough where one can.
     group.tick(8 * electionTicks)
     const leader = ['b', 'c', 'd'].find(id => group.raft(id).status().role === 'leader')
     assert.ok(leader, 'somebody leads')
@@ -128,7 +128,7 @@ test('M8: entries are counted by the voters of now alone, and two votes never ch
   assert.throws(() => committed(three, swapped, []), /one vote changes at a time/)
 })
 
-test('M12: a learner never looks for votes, however long it hears nothing', () => {
+test('M12: a learner never campaigns, however long it hears nothing', () => {
   const learner = createRaft('d', { founding: configuration(['a', 'b', 'c'], ['d']), log: entries([1, 1]) })
   for (let tick = 0; tick < 10 * electionTicks; tick++) learner.tick()
   learner.campaign()

@@ -156,7 +156,7 @@ test('R7: four voters need three', () => {
   assert.equal(a.released().length, 1)
 })
 
-test('R9: whoever does not lead refuses a read, and one that is deposed forgets what it was asked', () => {
+test('R9: a node that does not lead refuses a read, and one that is deposed forgets what it was asked', () => {
   const a = leader()
   a.read(1)
   const round = roundOf(a)

@@ -40,7 +40,7 @@ function snapshot(index: number, term: number, at = 0): Snapshot {
 
 const progress = (a: Raft, id = 'c') => a.status().followers.find(follower => follower.id === id)
 
-test('a follower behind the log is told once, and again with every sign of life: nothing else goes to it', () => {
+test('a follower behind the log is offered a snapshot once, and again at every heartbeat reply: nothing else goes to it', () => {
   const a = leaderWithoutTheBeginning()
   const told = single(flush(a), 'snapshot', 'c')
   assert.equal(told.index, 5)
@@ -81,7 +81,7 @@ test('S3: a follower whose log is nearly current recovers by entries, though the
   )
 })
 
-test('S4: a state takes the place of entries that contradict it, and leaves those that go on from it', () => {
+test('S4: a snapshot replaces entries that contradict it, and leaves those that go on from it', () => {
   const b = createRaft('b', { founding: three, log: entries([1, 1, 1, 2, 2]) })
   assert.deepEqual(b.install(snapshot(4, 2)), { term: 2, vote: null, commit: 4 })
   assert.deepEqual([b.status().lastIndex, b.status().commit, b.termAt(4), b.termAt(5), b.termAt(3)], [5, 4, 2, 2, undefined])
@@ -126,14 +126,14 @@ test('S8: a state comes between two writes, and is acknowledged behind the next 
   assert.equal(single(afterPersist, 'append_reply', 'a').index, 12)
 })
 
-test('S10: a lost announcement or link ends nothing: the follower is told again, and goes on where it is', () => {
+test('S10: a lost announcement or link ends nothing: the snapshot is offered again, and goes on where it is', () => {
   const a = leaderWithoutTheBeginning()
   flush(a)
   a.unreachable('c')
   assert.deepEqual([progress(a)?.state, only(flush(a), 'snapshot', 'c')], ['snapshot', []])
   a.step({ type: 'heartbeat_reply', from: 'c', to: 'a', term: a.term, token: 0 })
   assert.equal(only(flush(a), 'snapshot', 'c').length, 1)
-  // A state older than the log's beginning is not enough: told again, from the right place.
+  // A state older than the log's beginning is not enough: it is offered again, from the right index.
   acknowledge(a, 'c', 3)
   assert.deepEqual([single(flush(a), 'snapshot', 'c').index, progress(a)?.match, progress(a)?.next], [5, 3, 4])
 })

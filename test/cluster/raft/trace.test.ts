@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { TraceEvent } from '../../../cluster/raft/types.ts'
 import { configuration, Group } from '../../support/raft.ts'
 
-test('an election, a proposal and a change of members are told in the words of etcd/raft, in their order', () => {
+test('an election, a proposal and a change of members are traced as the events of etcd/raft, in their order', () => {
   const events: TraceEvent[] = []
   const settings = { trace: (event: TraceEvent) => events.push(event) }
   const group = new Group(configuration(['a', 'b', 'c']), { a: { settings }, b: { settings } })

@@ -1,6 +1,6 @@
 /**
  * What nodes say to each other, as text to read: `transcripts/*.txt`. They are compared with what the core does now; after a change that is meant,
- * `FLOTILLA_WRITE_TRANSCRIPTS=1 node --test test/cluster/raft/transcripts.test.ts` writes them anew.
+ * `FLOTILLA_WRITE_TRANSCRIPTS=1 node --test test/cluster/raft/transcripts.test.ts` rewrites them.
  */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'

@@ -16,7 +16,7 @@ import { until } from '../../../support/until.ts'
 const run = promisify(execFile)
 const cannotStart = (words: RegExp) => (error: unknown) => isFault(error, 'cannot_start') && words.test(error.message)
 
-test('a wrong password, no user and a missing right are told apart; the password is in no message', { skip: withoutEtcd }, async () => {
+test('a wrong password, no user and a missing right are distinguished; the password is in no message', { skip: withoutEtcd }, async () => {
   await using peers = await EtcdPeers.open()
   const { servers } = peers
   const root = ['--user', 'root:r00t']
@@ -88,7 +88,7 @@ async function certificates(folder: string) {
   }
 }
 
-test('a missing and an expired certificate are told; one that is replaced on disk is used without a restart', {
+test('a missing and an expired certificate are reported; one that is replaced on disk is used without a restart', {
   skip: withoutEtcd
 }, async () => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-certificates-'))
@@ -137,7 +137,7 @@ test('a missing and an expired certificate are told; one that is replaced on dis
   await consensus.readBarrier()
 })
 
-test('an etcd without TLS is told from one that is away', { skip: withoutEtcd }, async () => {
+test('an etcd without TLS is distinguished from one that is down', { skip: withoutEtcd }, async () => {
   await using servers = await EtcdServers.start()
   await using peers = await EtcdPeers.open()
   const said = async (endpoint: string) => {

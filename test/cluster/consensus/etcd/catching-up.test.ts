@@ -1,4 +1,4 @@
-/** Copies of etcd that were away, and etcds that have lost their history, their keys or their room. */
+/** Mirrors that were offline, and etcds that have lost their history or their keys, or are full. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decodeResult, encodeOperation, type PinOperation } from '../../../../cluster/state/operations.ts'
@@ -26,7 +26,7 @@ async function pin(peer: EtcdPeer, name: string, metadata: Record<string, string
 
 const equal = (peers: EtcdPeers) => () => new Set([...peers.peers.values()].map(({ pinset }) => pinset.hash)).size === 1
 
-test('a pin whose answer was lost, and which somebody removed meanwhile, is not made again', { skip }, async () => {
+test('a pin whose answer was lost, and which another client removed meanwhile, is not made again', { skip }, async () => {
   await using peers = await EtcdPeers.open()
   await using relay = new Relay()
   let isMute = false
@@ -67,7 +67,7 @@ test('a peer that was away while etcd has forgotten the time between has all aga
   assert.equal(await pinset.get(inline('removed meanwhile')), undefined)
 })
 
-test('a peer that has read everything anew follows etcd while it still deletes its old pins', { skip }, async t => {
+test('a peer that has listed everything again watches etcd while it still deletes its old pins', { skip }, async t => {
   await using peers = await EtcdPeers.open()
   const [first, away] = [await peers.start(1), await peers.start(2)]
   await pin(away, 'old')
@@ -132,7 +132,7 @@ test('pins are put back also if the restored etcd has higher revisions, and has 
   assert.deepEqual([pinset.count, pinset.hash], [3, again.pinset.hash])
 })
 
-test('keys that somebody deletes from etcd unpin nothing, and the reason is told', { skip }, async () => {
+test('keys that are deleted from etcd by hand unpin nothing, and the reason is reported', { skip }, async () => {
   await using peers = await EtcdPeers.open()
   const peer = await peers.start(1)
   await pin(peer, 'kept')
@@ -161,7 +161,7 @@ test('pins are put back if etcd is restored because its keys were deleted', { sk
   assert.ok(await peer.pinset.get(inline('after the backup')))
 })
 
-test('what this version cannot read in etcd is told, changes nothing, and is forgotten once it is gone', { skip }, async () => {
+test('what this version cannot read in etcd is reported, changes nothing, and is forgotten once it is gone', { skip }, async () => {
   await using peers = await EtcdPeers.open()
   const peer = await peers.start(1)
   await pin(peer, 'kept')

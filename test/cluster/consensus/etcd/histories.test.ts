@@ -71,7 +71,7 @@ async function load(peers: EtcdPeers, stop: AbortSignal): Promise<{ operations: 
   return { operations, answered }
 }
 
-/** Runs clients while `harm` is done, and checks what they saw, and that all copies are equal in the end. */
+/** Runs clients while `harm` is done, and checks what they saw, and that all mirrors are equal in the end. */
 async function survives(peers: EtcdPeers, harm: () => Promise<void>): Promise<void> {
   const stop = new AbortController()
   const seen = load(peers, stop.signal)

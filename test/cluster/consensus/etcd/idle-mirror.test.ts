@@ -1,4 +1,4 @@
-/** Others write to the same etcd, and it compacts, while no pin changes. To read millions of pins anew would hold up all changes. */
+/** Others write to the same etcd, and it compacts, while no pin changes. Listing millions of pins again would hold up all changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Leadership } from '../../../../cluster/consensus/etcd/leadership.ts'
@@ -13,7 +13,7 @@ async function pin({ consensus }: EtcdPeer, name: string): Promise<number> {
   return (await consensus.propose(encodeOperation({ type: 'pin', pin: { ...examplePin, cid: inline(name), name }, basedOn: 0 }))).index
 }
 
-test('a copy whose revision is compacted goes on without a list if nothing has changed since', { skip: withoutEtcd }, async t => {
+test('a mirror whose revision is compacted continues without a listing if nothing has changed since', { skip: withoutEtcd }, async t => {
   await using peers = await EtcdPeers.open()
   const writer = await peers.start(1)
   await until('all spare keys are made', () => peers.servers.ctl('get', 'flotilla/state/spare/000000999'))

@@ -8,7 +8,7 @@ import fc from '../../../support/fast-check.ts'
 
 const whole = { key: Buffer.from('p/'), end: Buffer.from('p0') }
 
-/** Lists as etcd answers. `walked` are the keys that it has to look at. */
+/** Lists as etcd answers. `walked` are the keys that it has to scan. */
 function listed(names: readonly Uint8Array[], limit: number) {
   const keys = names.map(name => Buffer.concat([whole.key, name])).sort(Buffer.compare)
   const found: Buffer[] = []
@@ -40,7 +40,7 @@ test('every key is listed once and in order, whatever the keys are', () => {
   )
 })
 
-test('etcd looks at the keys of pins a few times, and not once for each page', () => {
+test('etcd scans the keys of pins a few times, and not once for each page', () => {
   const cids = Array.from({ length: 10_000 }, (_, number) => (number % 10 === 0 ? inline(`pin ${number}`) : testCid(number)))
   const { walked, calls } = listed(cids.map(cidBytes), 100)
   assert.ok(walked < 12 * cids.length && calls < 150, `${walked} keys in ${calls} calls`)

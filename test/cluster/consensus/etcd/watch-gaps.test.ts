@@ -1,4 +1,4 @@
-/** Watches that lose events. The copy of the peer has to end up right, and must not put back what was removed. */
+/** Watches that lose events. The mirror of the peer has to end up right, and must not put back what was removed. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { EtcdConnection } from '../../../../cluster/consensus/etcd/connection.ts'

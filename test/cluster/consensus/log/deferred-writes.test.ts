@@ -59,7 +59,7 @@ test('one that is waited for does not wait for the next batch of the log', async
   assert.equal(batches, 2)
 })
 
-test('a write that fails is told to the owner, not to whoever asked', async () => {
+test('a write that fails is reported to the owner, not to the caller', async () => {
   const failures: unknown[] = []
   const broken = new Error('broken')
   const later = new DeferredWrites({ write: () => Promise.reject(broken) }, error => failures.push(error))

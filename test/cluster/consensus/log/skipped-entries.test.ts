@@ -11,7 +11,7 @@ import { pin, pinAll } from '../../../support/consensus-pins.ts'
 import { examplePin } from '../../../support/pins.ts'
 import { until } from '../../../support/until.ts'
 
-test('a damaged entry stops nobody; also who gets the state instead of the log, and who starts again, tells of it', async () => {
+test('a damaged entry stops no peer; it is also reported after a snapshot and after a restart', async () => {
   await using peers = await TestPeers.open()
   const snapshots = { log: { entriesMax: 20, bytesMax: 1e9, ageMsMax: 1e9 } }
   await Promise.all([1, 2, 3].map(number => peers.start(number, peers.found(1, 2, 3), { snapshots })))

@@ -21,7 +21,7 @@ const voters = (peers: TestPeers, number: number) =>
     .consensus.status()
     .members.filter(({ isVoter }) => isVoter).length
 
-/** Takes the place of another peer, which ends for good. */
+/** Replaces another peer, which ends for good. */
 async function replace(peers: TestPeers, old: number, next: number, through: number): Promise<void> {
   const count = voters(peers, through)
   await peers.start(next, peers.join(through))

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { changeMs } from '../../../../cluster/consensus/members/changes.ts'
 import { openStore } from '../../../../cluster/state/open-store.ts'
 import { isFault } from '../../../../src/errors.ts'
 import { TestPeers } from '../../../support/consensus.ts'
@@ -28,7 +27,7 @@ test('peers that come back one by one wait for each other, and go on once a majo
   assert.deepEqual(peers.fatal, [])
 })
 
-test('a newcomer that comes while nobody leads waits, and is let in once somebody does', async () => {
+test('a newcomer that comes while there is no leader waits, and is admitted once there is one', async () => {
   await using peers = await TestPeers.open()
   await three(peers)
   await peers.get(2).kill()
@@ -53,9 +52,10 @@ test('a newcomer that first meets a peer without a leader is let in by the next 
   const [cutOff, other] = [1, 2, 3].filter(number => number !== peers.leader()) as [number, number]
   for (const number of [1, 2, 3]) if (number !== cutOff) peers.network.cut(peers.get(cutOff).id, peers.get(number).id)
   await until('it has noticed', () => peers.get(cutOff).consensus.status().leader === null)
-  const beganMs = performance.now()
-  await peers.start(4, peers.join(cutOff, other))
-  assert.ok(performance.now() - beganMs < changeMs / 2)
+  const refusals: string[] = []
+  await peers.start(4, { ...peers.join(cutOff, other), onRefused: reason => refusals.push(reason) })
+  // A refusal at the timeout of the request would have another reason.
+  assert.match(refusals[0] ?? '', /^no leader: 1 of 3 voters are reached/)
 })
 
 test('a peer that was a member before gets its vote again, though it first reads of the one it had', async () => {
@@ -70,7 +70,7 @@ test('a peer that was a member before gets its vote again, though it first reads
   await rm(peers.folderOf(gone), { recursive: true })
   const store = await openStore(peers.folderOf(gone), { engine: 'leveldb' })
   const write = store.write.bind(store)
-  // A disk so slow that it looks at itself while it still reads.
+  // A disk so slow that the peer checks its membership while it still replays the log.
   store.write = async (...words) => {
     await sleep(400)
     await write(...words)
@@ -98,7 +98,7 @@ test('a peer that was added and never comes costs no majority, and can be taken 
   assert.equal(founder.consensus.status().members.length, 1)
 })
 
-test('a peer that lost its data is not let in under its old name, and is told how to come back', async () => {
+test('a peer that lost its data is not let in under its old name, and the error says how to come back', async () => {
   await using peers = await TestPeers.open()
   await three(peers)
   await pin(peers.get(1), 'acknowledged')

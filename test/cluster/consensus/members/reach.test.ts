@@ -28,7 +28,7 @@ describe('how long a client waits', () => {
     assert.ok(reach({ voters: 2, connected: [3] }).proposalTimeoutMs(null, 10_000) < 2_000)
   })
 
-  test('at a leader that lost its followers not even two seconds; where somebody else leads, as long as it may', () => {
+  test('at a leader that lost its followers not even two seconds; where another peer leads, as long as it may', () => {
     const alone = reach({ voters: 3, connected: [] })
     assert.ok(alone.proposalTimeoutMs(peerId(1), 10_000) < 2_000)
     assert.equal(alone.proposalTimeoutMs(peerId(2), 10_000), 10_000)
@@ -36,7 +36,7 @@ describe('how long a client waits', () => {
 
   test('never longer than it may', () => assert.equal(reach({ voters: 3, connected: [] }).proposalTimeoutMs(null, 300), 300))
 
-  test('and is told who is missing', () => {
+  test('and the error names who is missing', () => {
     const error = reach({ voters: 3, connected: [2] }).noLeader()
     assert.ok(isFault(error, 'no_leader'))
     assert.deepEqual(error.fault, { code: 'no_leader', voters: 3, reached: 2 })

@@ -57,7 +57,7 @@ test('a follower that was away for long gets the state, and what it remembered o
   let replaced = 0
   using _ = back.pinset.onReplaced(() => replaced++)
   while (back.pinset.count < 200) {
-    // What is read while the state takes its place is of the old one or of the new one.
+    // What is read while the snapshot is installed is from the old one or of the new one.
     const [known, byCid, byTime, paged] = await Promise.all([
       back.pinset.get(testCid('pin 5')),
       collect(back.pinset.list()),
@@ -103,7 +103,7 @@ test('a transfer is one at a time, in order, and a chunk whose answer was lost i
   await until('the transfer is over', () => ask(other, '', 0).catch(() => undefined))
 })
 
-test('chunks that are damaged or missing are never taken for the state: it is fetched anew', async () => {
+test('chunks that are damaged or missing are never taken for the state: it is fetched again', async () => {
   await using peers = await TestPeers.open()
   const leader = await three(peers)
   await pinAll(leader, 0, 300)

@@ -66,7 +66,7 @@ class World {
   }
 }
 
-test('a state that cannot be read to its end is begun anew, not handed over as if it were whole', async () => {
+test('a state that cannot be read to its end is restarted, not handed over as if it were whole', async () => {
   const world = new World()
   world.failures = 1
   const { transfer } = await world.ask('', 0)
