@@ -7,7 +7,7 @@ import { decodeConfiguration, decodeEntry, decodeMessage, encodeMessage } from '
 import { join } from '../../cluster/consensus/members/changes.ts'
 import { signaturesEndpoint } from '../../cluster/consensus/members/signed-member-lists.ts'
 import { decodeReport } from '../../cluster/health/report.ts'
-import { type Endpoint, endpoints } from '../../cluster/net/endpoint.ts'
+import { type Endpoint, empty, endpoints } from '../../cluster/net/endpoint.ts'
 import { readFault, readHello, readNamed } from '../../cluster/net/link.ts'
 import type { CallHandler } from '../../cluster/net/rpc.ts'
 import fc from '../support/fast-check.ts'
@@ -22,10 +22,11 @@ for (const file of readdirSync(source, { recursive: true, encoding: 'utf8' }).fi
 }
 
 const parsers: readonly (readonly [string, (bytes: Buffer) => unknown])[] = [
-  ...endpoints.flatMap(({ name, request, response }) => [
-    [`request of ${name}`, (bytes: Buffer) => request.decode(bytes)] as const,
-    [`response of ${name}`, (bytes: Buffer) => response.decode(bytes)] as const
-  ]),
+  ...endpoints.flatMap(({ name, request, response }) =>
+    Object.entries({ request, response })
+      .filter(([, codec]) => codec !== empty)
+      .map(([part, codec]) => [`${part} of ${name}`, codec.decode] as const)
+  ),
   ...Object.entries<(bytes: Buffer) => unknown>({
     greeting: readHello,
     fault: bytes => readFault(bytes, peerId(1)),
@@ -39,7 +40,7 @@ const parsers: readonly (readonly [string, (bytes: Buffer) => unknown])[] = [
 
 test('the endpoints of all folders are among the decoders', () => {
   const names = endpoints.map(({ name }) => name)
-  for (const name of ['consensus/join', 'peer/id', 'events/list', 'repo/size', 'publishing/followers'])
+  for (const name of ['consensus/join', 'peer/id', 'events/list', 'repo/size', 'pins/copy', 'publishing/followers'])
     assert.ok(names.includes(name), name)
 })
 

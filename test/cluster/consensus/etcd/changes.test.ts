@@ -24,7 +24,7 @@ function world(reach: () => Promise<void>, rows = 1) {
         return { guards: [], writes, result: data }
       }
     },
-    mirror: { seen: { index: 1, headVersion: 1 }, reached: async () => {} },
+    mirror: { metadata: { index: 1, headVersion: 1 }, reached: async () => {} },
     reads: { barrier: async () => {} },
     slots: { make: async () => new Slot(Buffer.from('slot'), 1) },
     lease: { id: 1 },
