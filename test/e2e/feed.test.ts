@@ -8,7 +8,7 @@ import { inline } from '../support/cids.ts'
 import { DaemonWorld } from '../support/daemon-world.ts'
 import { FeedCopy } from '../support/feed-copy.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
-import { checkout, isKnown, releases } from '../support/releases.ts'
+import { isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -132,8 +132,7 @@ test('beside peers of version 0.1.0, the feed reports the pins, and names the pe
   timeout: 240_000,
   skip: unknown
 }, async () => {
-  await using earlier = await checkout(releases['0.1.0'])
-  await using cluster = await LocalCluster.start({ program: earlier.program })
+  await using cluster = await LocalCluster.start({ program: await releasedProgram(releases['0.1.0']) })
   await cluster.kill(2, 'SIGTERM')
   cluster.restart(2)
   await using client = new FlotillaClient({ address: [0, 2].map(number => cluster.peer(number).rest) })

@@ -90,8 +90,9 @@ for (const [file, scripts, maxBytes] of [
     await copy(client, kubos[2] as Shell, kubos)
     for (const kubo of kubos) assert.equal(JSON.parse(await kubo('ipfs repo stat --size-only --enc=json')).StorageMax, maxBytes)
     const { problemDetails } = await client.overview()
+    // "Nearly full" depends on the disk of the machine that runs the test.
     assert.deepEqual(
-      problemDetails?.filter(({ code }) => code.startsWith('kubo')),
+      problemDetails?.filter(({ code }) => code.startsWith('kubo') && code !== 'kubo-nearly-full'),
       []
     )
   })

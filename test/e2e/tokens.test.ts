@@ -10,7 +10,7 @@ import { FlotillaClient } from '../../src/client.ts'
 import { isFault } from '../../src/errors.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
-import { checkout, isKnown, releases } from '../support/releases.ts'
+import { isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { until } from '../support/until.ts'
 
 const run = promisify(execFile)
@@ -110,8 +110,7 @@ test('while a member runs version 0.1.0, no token is made, and the refusal names
   timeout: 300_000,
   skip: reason
 }, async () => {
-  await using earlier = await checkout(releases['0.1.0'])
-  await using cluster = await LocalCluster.start({ peers: 2, program: earlier.program })
+  await using cluster = await LocalCluster.start({ peers: 2, program: await releasedProgram(releases['0.1.0']) })
   await cluster.terminate(0)
   cluster.restart(0)
   await using client = cluster.client(0)

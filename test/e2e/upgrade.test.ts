@@ -11,14 +11,13 @@ import type { Cid } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { checkDuration } from '../support/long-run.ts'
-import { checkout, isKnown, released, releases } from '../support/releases.ts'
+import { isKnown, released, releasedProgram, releases } from '../support/releases.ts'
 import { until } from '../support/until.ts'
 
 const reason = (await isKnown(released)) ? false : `the released commit ${released} is not in this clone`
 
 test('peer by peer, under load: all goes on, nothing is lost, and every copy is there', { timeout: 300_000, skip: reason }, async () => {
-  await using earlier = await checkout(released)
-  await using cluster = await LocalCluster.start({ program: earlier.program })
+  await using cluster = await LocalCluster.start({ program: await releasedProgram(released) })
   const wanted = new Set<Cid>()
   let down: number | null = null
   let hasEnded = false

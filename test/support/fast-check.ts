@@ -7,10 +7,8 @@ fc.configureGlobal({ seed: testSeed() })
 export * from 'fast-check'
 export * as default from './fast-check.ts'
 
-/** Replaces the `assert` of the line above. The cast restores its overloads for synchronous and asynchronous properties. */
-export const assert = (<T>(property: fc.IRawProperty<T>, { numRuns = 100, ...parameters }: fc.Parameters<T> = {}) =>
-  fc.assert(property, {
-    ...parameters,
-    numRuns: numRuns * runsFactor,
-    ...(givenSeed !== undefined && { seed: givenSeed })
-  })) as typeof fc.assert
+/** Replaces the `assert` of fast-check. A proxy keeps its overloads for synchronous and asynchronous properties. */
+export const assert: typeof fc.assert = new Proxy(fc.assert, {
+  apply: (original, _this, [property, { numRuns = 100, ...parameters } = {}]) =>
+    original(property, { ...parameters, numRuns: numRuns * runsFactor, ...(givenSeed !== undefined && { seed: givenSeed }) })
+})

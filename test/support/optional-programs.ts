@@ -4,14 +4,14 @@
  */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { access, mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import manifest from '../../package.json' with { type: 'json' }
 
 const run = promisify(execFile)
-const cache = join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'flotilla')
+export const cache = join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'flotilla')
 const rocksDbVersion = manifest.peerDependencies.rocksdb
 const ipfsClusterVersion = '1.1.6'
 
@@ -62,13 +62,14 @@ async function buildIpfsCluster(folder: string): Promise<void> {
 }
 
 /** Builds in a temporary folder and renames it, so that an interrupted build is never taken for a finished one. */
-async function install({ folder, build }: (typeof optionalPrograms)['rocksdb']): Promise<void> {
+export async function buildOnce(folder: string, build: (folder: string) => Promise<void>): Promise<void> {
   if (existsSync(folder)) return
   await mkdir(dirname(folder), { recursive: true })
   const temporary = await mkdtemp(`${folder}-`)
   try {
     await build(temporary)
-    await rename(temporary, folder)
+    // If another process was faster, its folder is used.
+    await rename(temporary, folder).catch(() => access(folder))
   } finally {
     await rm(temporary, { recursive: true, force: true })
   }
@@ -77,5 +78,5 @@ async function install({ folder, build }: (typeof optionalPrograms)['rocksdb']):
 if (import.meta.main) {
   const [, program] = Object.entries(optionalPrograms).find(([name]) => name === process.argv[2]) ?? []
   if (program === undefined) throw new Error(`expected one of: ${Object.keys(optionalPrograms).join(', ')}`)
-  await install(program)
+  await buildOnce(program.folder, program.build)
 }

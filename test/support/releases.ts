@@ -1,9 +1,10 @@
-/** A checkout of an earlier commit, which runs beside this one. */
+/** Earlier releases and commits, which run beside this one. */
 import { execFile } from 'node:child_process'
 import { mkdtemp, readFile, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
+import { buildOnce, cache } from './optional-programs.ts'
 
 const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../..')
@@ -30,7 +31,17 @@ export async function isKnown(commit: string): Promise<boolean> {
   )
 }
 
-/** @param options.withTools also what is needed to compile it */
+/** The path of `bin.js` of a release. It is installed once, and kept in the cache beside Kubo. */
+export async function releasedProgram(commit: (typeof releases)[keyof typeof releases]): Promise<string> {
+  const cached = join(cache, 'releases', commit)
+  await buildOnce(cached, async folder => {
+    await run('bash', ['-o', 'pipefail', '-c', 'git archive "$0" | tar -x -C "$1"', commit, folder], { cwd: root })
+    await run('npm', ['ci', '--ignore-scripts', '--omit=dev'], { cwd: folder })
+  })
+  return join(cached, 'cli/bin.js')
+}
+
+/** A temporary checkout of any commit. @param options.withTools also what is needed to compile it */
 export async function checkout(commit: string, { withTools = false }: { readonly withTools?: boolean } = {}): Promise<Checkout> {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-earlier-'))
   const remove = async () => {
