@@ -7,8 +7,9 @@ fc.configureGlobal({ seed: testSeed() })
 export * from 'fast-check'
 export * as default from './fast-check.ts'
 
-/** Replaces the `assert` of fast-check. A proxy keeps its overloads for synchronous and asynchronous properties. */
-export const assert: typeof fc.assert = new Proxy(fc.assert, {
-  apply: (original, _this, [property, { numRuns = 100, ...parameters } = {}]) =>
-    original(property, { ...parameters, numRuns: numRuns * runsFactor, ...(givenSeed !== undefined && { seed: givenSeed }) })
-})
+/** Replaces the `assert` of fast-check. */
+export function assert<T>(property: fc.IProperty<T>, parameters?: fc.Parameters<T>): void
+export function assert<T>(property: fc.IAsyncProperty<T>, parameters?: fc.Parameters<T>): Promise<void>
+export function assert<T>(property: fc.IRawProperty<T>, { numRuns = 100, ...parameters }: fc.Parameters<T> = {}): unknown {
+  return fc.assert(property, { ...parameters, numRuns: numRuns * runsFactor, ...(givenSeed !== undefined && { seed: givenSeed }) })
+}

@@ -16,14 +16,14 @@ interface OldNode {
 }
 
 export async function oldestNode(): Promise<OldNode> {
-  const { engines } = JSON.parse(await readFile(resolve(import.meta.'../../package.json'), 'utf8'))
+  const { engines } = JSON.parse(await readFile(resolve(import.meta.dirname, '../../package.json'), 'utf8'))
   const version = `${/^>=(\d+\.\d+)$/.exec(engines.node)?.[1]}.0`
   const cached = join(cache, 'node', version)
   const path = join(cached, 'node_modules/node/bin/node')
   try {
     await buildOnce(cached, async folder => {
- await run('npm', ['install', '--prefix', folder, '--no-audit', '--no-fund', `node@${version}`], { timeout: 120_000 })
-})
+      await run('npm', ['install', '--prefix', folder, '--no-audit', '--no-fund', `node@${version}`], { timeout: 120_000 })
+    })
     const { stdout } = await run(path, ['--version'])
     if (stdout.trim() !== `v${version}`) throw new Error(`${path} is Node ${stdout.trim()}`)
     return { version, program: { path } }
