@@ -149,3 +149,8 @@ export class ProgressLines implements Disposable {
     return this.#shown === 0 ? '' : `\x1b[${this.#shown}A\x1b[J`
   }
 }
+
+/** The role for a table. JSON has Raft's `follower`, but to users a follower is a volunteer outside the cluster. With etcd no peer votes. */
+export function roleOf({ role, isVoter }: { readonly role: string; readonly isVoter: boolean }): string {
+  return role !== 'follower' ? role : isVoter ? 'voter' : 'member'
+}

@@ -145,10 +145,9 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   tasks.supervise('lost pins', stop => copies.lost.run(stop), clock)
   tasks.supervise('activity', stop => activity.run(stop), clock)
   tasks.supervise('short pins', stop => health.shortPins.run(stop), clock)
-  tasks.supervise('old idempotency keys', stop => pins.changes.forget(stop), clock)
   tasks.supervise('upkeep', stop => upkeep.upkeep.run(stop), clock)
   tasks.supervise('copies', stop => upkeep.repinner.run(stop), clock)
-  tasks.spawn(clock, health.disk.worker, health.episodes.worker, ...publishing.workers)
+  tasks.spawn(clock, health.disk.worker, health.episodes.worker, pins.changes.worker, ...publishing.workers)
   if (notices) tasks.supervise('notices', stop => notices.run(stop), clock)
   tasks.supervise('expiry', stop => upkeep.upkeep.expire(stop, { intervalMs: settings.expiryIntervalMs }), clock)
 
@@ -183,6 +182,6 @@ function taskFailureHandler(name: string, { log, emit }: { log: Log; emit: EmitE
 /** Why this peer stops, as the other peers' health will show it. */
 function stopReasonOf(error: unknown, folder: string): string {
   return diskFaultOf(error) === 'full'
-    ? `the disk of ${folder} is full, or a quota is used up. It comes back by itself when there is room`
+    ? `the disk of ${folder} is full, or a quota is used up. It comes back by itself when there is free space`
     : messageOf(error)
 }

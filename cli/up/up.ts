@@ -19,7 +19,7 @@ import type { CommonOptions } from '../connection.ts'
 import { makePrivateFolder } from '../files.ts'
 import { lockFolder } from '../folder/lock.ts'
 import { exists, identityOf, initFolder } from '../folder/peer-folder.ts'
-import { counted, noteLine, printJson, printLine, printLines, tableOf } from '../output.ts'
+import { counted, noteLine, printJson, printLine, printLines, roleOf, tableOf } from '../output.ts'
 import { openInBrowser } from './browser.ts'
 import { type Consensus, consensusOf, endpointOf, startEtcd } from './etcd.ts'
 import { kuboIsUp } from './local-kubo.ts'
@@ -98,6 +98,7 @@ interface Ready {
   readonly kubo: string | null
   readonly id: PeerId
   readonly role: string
+  readonly isVoter: boolean
   readonly pid: number
   /** `null` if an earlier version made the folder. */
   readonly gateway: string | null
@@ -258,7 +259,14 @@ async function whenReady(
     const isReady = overview !== undefined && overview.leader !== null && isWhole && own?.kuboError === ''
     if (isReady && overview.peers.every(({ role }) => role !== 'unreachable')) {
       const { gateway } = (await loadConfig(configFileOf(layout.folder), {})).config.api
-      return { layout, id, role: own.role, pid: child?.pid ?? 0, gateway: gateway && `http://127.0.0.1:${layout.gateway}` }
+      return {
+        layout,
+        id,
+        role: own.role,
+        isVoter: own.isVoter,
+        pid: child?.pid ?? 0,
+        gateway: gateway && `http://127.0.0.1:${layout.gateway}`
+      }
     }
     await new Promise(done => setTimeout(done, 50))
   }
@@ -290,9 +298,9 @@ function announce(ready: readonly Ready[], { json }: UpOptions): void {
     }))
     return printJson({ event: 'ready', peers })
   }
-  const rows = ready.map(({ layout, kubo, role, gateway }) => [
+  const rows = ready.map(({ layout, kubo, role, isVoter, gateway }) => [
     nameOf(layout, kubo),
-    role,
+    roleOf({ role, isVoter }),
     ...[layout.rest, layout.proxy, gateway === null ? null : layout.gateway, layout.kubo.rpc].map(port =>
       port === null ? '' : `127.0.0.1:${port}`
     ),

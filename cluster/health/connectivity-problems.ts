@@ -8,7 +8,7 @@ import { type DetectedProblem, detected, type ReportOf } from './problem.ts'
 const missedMs = 10_000
 
 const adviceForKubos = 'one must reach the swarm port of the other (4001 unless Addresses.Swarm says otherwise)'
-const adviceForPeers = 'let one of them take connections from the other (cluster.listen_multiaddress, port 9096 by default)'
+const adviceForPeers = 'let one of them accept connections from the other (cluster.listen_multiaddress, port 9096 by default)'
 
 export function connectivityProblems(peers: readonly PeerHealth[], reportOf: ReportOf): DetectedProblem[] {
   // A peer that this one cannot reach is a separate problem, and its last report may be stale.

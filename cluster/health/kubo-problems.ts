@@ -42,8 +42,8 @@ export const refusedScrub: PeerCheck = ({ id, name }, { inspectionError: error }
   return detected(
     'pin-checks-refused',
     ofPeer(id, 'later'),
-    `${name}: whether its pins are whole cannot be checked: ${error.replace(/\.$/, '')}`,
-    'Allow /api/v0/dag/stat and /api/v0/block/stat to the secret of this peer (API.Authorizations), and let a proxy in front of Kubo wait for their answers',
+    `${name}: its pins cannot be verified: ${error.replace(/\.$/, '')}`,
+    'Allow /api/v0/dag/stat and /api/v0/block/stat for the secret of this peer (API.Authorizations), and raise the timeout of any proxy in front of Kubo',
     'Until then, copies that move to this peer also stay where they were'
   )
 }

@@ -105,13 +105,13 @@ function differingStates(peers: Peers, { self, differs }: Observed): DetectedPro
       detected(
         code,
         ofPeer(self, 'act', { index }),
-        `${own} has another state than ${names} at index ${index}, so its state is wrong`,
+        `${own} has a different state from ${names} at index ${index}, so its state is wrong`,
         remedy
       )
     ]
   }
   return diverged.map(({ id, name, index }) => {
-    const what = `${name} has another state than ${own} at index ${index}, although both have applied the same changes`
+    const what = `${name} has a different state from ${own} at index ${index}, although both have applied the same changes`
     return detected(code, ofPeer(id, 'act', { index }), what, remedy)
   })
 }
@@ -127,9 +127,9 @@ function pinsNowhere(peers: Peers, reportOf: ReportOf): DetectedProblem[] {
   if (named.length === 0) return []
   const silent = peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '').map(({ name }) => name)
   const where = silent.length === 0 ? 'no peer' : `no peer that answers (${silent.join(', ')} may have ${count === 1 ? 'it' : 'them'})`
-  const what = `${count} ${count === 1 ? 'pin is' : 'pins are'} whole on ${where}: ${namesOf(named, count)}`
+  const what = `${count} ${count === 1 ? 'pin is' : 'pins are'} complete on ${where}: ${namesOf(named, count)}`
   const advice =
-    'Kubos have lost blocks or their repositories: start one that still has the content, keep the old repositories, and collect no garbage until then'
+    'Kubos have lost blocks or their repositories: start a Kubo that still has the content. Until then, keep the old repositories and do not collect garbage'
   return [detected('pins-lost-everywhere', { urgency: 'act', peers: present.map(({ id }) => id), figures: { pins: count } }, what, advice)]
 }
 
@@ -204,7 +204,7 @@ const failedPins: PeerCheck = ({ id, name, failed, freeBytes }, report) => {
   const problems: DetectedProblem[] = []
   if (failed > 0) {
     const what = `${name}: ${failed} ${failed === 1 ? 'pin' : 'pins'} failed and will be tried again`
-    const advice = ['"flotilla status --filter error" says which and why', '"flotilla pin recover <cid>" tries at once']
+    const advice = ['"flotilla status --filter error" says which and why', '"flotilla pin recover <cid>" retries now']
     problems.push(detected('pins-failed', ofPeer(id, 'mending', { pins: failed }), what, ...advice))
   }
   if (freeBytes === 0) problems.push(fullKubo({ id, name }, report.kuboDiskBytes))
@@ -221,19 +221,19 @@ function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, diskBytes: numb
       adviceForSpace
     )
   const what = `${name}: the disk of its Kubo is full, ${Math.floor(diskBytes / 2 ** 20)} MiB are left, so it takes no new pins`
-  const advice = ['make room on the disk, add a peer, or remove pins', adviceForOtherDisk]
+  const advice = ['free up disk space, add a peer, or remove pins', adviceForOtherDisk]
   return detected('kubo-full', ofPeer(id, 'act', { free_bytes: diskBytes }), what, ...advice)
 }
 
 const adviceForOtherDisk = 'If its blocks are on another disk than $IPFS_PATH, set flotilla.check_kubo_disk to false'
-const adviceForSpace = 'raise that limit if its disk has room, add a peer, or remove pins'
+const adviceForSpace = 'raise that limit if its disk has free space, add a peer, or remove pins'
 
 /** Kubo was emptied, replaced or damaged, and has not fetched all its pins again yet. */
 const lostPins: PeerCheck = ({ id, name, kuboError }, { lost }) => {
   const count = (lost?.count ?? 0) - (lost?.unreadable ?? 0)
   if (kuboError !== '' || count <= 0) return []
   const [pins, them] = count === 1 ? ['pin', 'it'] : ['pins', 'them']
-  const what = `${name}: its Kubo has lost ${count} ${pins}, wholly or in part, and is getting ${them} again`
+  const what = `${name}: its Kubo has lost ${count} ${pins}, wholly or in part, and is fetching ${them} again`
   return detected('pins-lost', ofPeer(id, 'mending', { pins: count }), what, 'Until then, leave the Kubos of the other peers as they are')
 }
 
@@ -252,7 +252,7 @@ const brokenIpfsProxy: PeerCheck = ({ id, name }, { doorError: error }) => {
 const brokenGateway: PeerCheck = ({ id, name, kuboError }, { gatewayError }) => {
   // If all of Kubo is down, another problem says so.
   if (kuboError !== '' || !gatewayError) return []
-  const what = `${name}: its gateway shows nothing, because ${lowerFirst(gatewayError)}`
+  const what = `${name}: its gateway is down, because ${lowerFirst(gatewayError)}`
   return detected('gateway-broken', ofPeer(id, 'act'), what, `Start it, or ${gatewayAdvice}`)
 }
 
@@ -261,15 +261,15 @@ function undeliveredNotices(answering: Peers, reportOf: ReportOf): DetectedProbl
   const senders = answering.filter(({ id }) => reportOf(id)?.notices !== undefined)
   const errors = senders.flatMap(({ id }) => reportOf(id)?.notices?.error ?? [])
   if (errors.length === 0 || errors.length < senders.length) return []
-  const what = `Nobody is told of problems, because the receiver of ${senders.map(({ name }) => name).join(', ')} ${errors[0]}`
-  const advice = ['Correct flotilla.notify_url, or mend the receiver', '"flotilla health --notify" tries it']
+  const what = `Notifications are not delivered, because the receiver of ${senders.map(({ name }) => name).join(', ')} ${errors[0]}`
+  const advice = ['Correct flotilla.notify_url, or fix the receiver', '"flotilla health --notify" tries it']
   return [detected('notices-undelivered', { urgency: 'act', peers: senders.map(({ id }) => id) }, what, ...advice)]
 }
 
 const uncaughtError: PeerCheck = ({ id, name }, { strayError }) => {
   if (strayError === undefined) return []
   const advice = ['Its log has the details: please report it', 'This message disappears after an hour']
-  return detected('unexpected-error', ofPeer(id, 'later'), `${name} had an unexpected error, and went on: ${strayError}`, ...advice)
+  return detected('unexpected-error', ofPeer(id, 'later'), `${name} had an unexpected error, and kept running: ${strayError}`, ...advice)
 }
 
 const nearlyFullDisk: PeerCheck = ({ id, name }, { scarceBytes: bytes }) => {
@@ -279,7 +279,7 @@ const nearlyFullDisk: PeerCheck = ({ id, name }, { scarceBytes: bytes }) => {
     'disk-nearly-full',
     ofPeer(id, 'act', { free_bytes: bytes }),
     what,
-    'The peer stops when nothing is left: make room there'
+    'The peer stops when the disk is full: free up space there'
   )
 }
 
@@ -296,7 +296,7 @@ const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, { maxBytes }) => {
 function secrets({ isOpen, isReplacing, otherClusters = [] }: Observed): DetectedProblem[] {
   const problems: DetectedProblem[] = []
   if (isOpen) {
-    const what = 'cluster.secret is empty, so anybody who reaches a peer can become a member'
+    const what = 'cluster.secret is empty, so anyone who can reach a peer can become a member'
     const remedy = 'stop all peers, and start them with one CLUSTER_SECRET of 64 hexadecimal digits ("openssl rand -hex 32")'
     problems.push(detected('no-secret', { urgency: 'act' }, what, remedy))
   }
@@ -307,7 +307,7 @@ function secrets({ isOpen, isReplacing, otherClusters = [] }: Observed): Detecte
   if (otherClusters.length > 0) {
     const what = `Another cluster with the same secret is at ${otherClusters.slice(0, namedPeersMax).join(' and ')}, and neither copies the pins of the other`
     const advice = [
-      'To make them one: "flotilla state export" on one of them, stop all its peers, move their "data" folders aside, start them, and import',
+      'To merge them: "flotilla state export" on one of them, stop all its peers, move their "data" folders aside, start them, and import',
       'To keep both: "flotilla secret replace" on one'
     ]
     problems.push(detected('other-cluster', { urgency: 'act', figures: { clusters: otherClusters.length } }, what, ...advice))
@@ -318,7 +318,7 @@ function secrets({ isOpen, isReplacing, otherClusters = [] }: Observed): Detecte
 /** A member whose version predates tokens. It can join after the first token was created. */
 const withoutTokens: PeerCheck = ({ id, name }, { version, features }) => {
   if (features?.includes('tokens')) return []
-  const what = `${name} has version ${version}, which does not know the tokens of this cluster, so it refuses their holders`
+  const what = `${name} has version ${version}, which does not know the tokens of this cluster, so it refuses them`
   return detected('tokens-unknown', ofPeer(id, 'act'), what, 'upgrade it')
 }
 
@@ -338,7 +338,9 @@ function shortPins(short: Report['short']): DetectedProblem[] {
   if (short === undefined || short.count === 0) return []
   const { count, named } = short
   const what = `${count} ${count === 1 ? 'pin has fewer holders than its' : 'pins have fewer holders than their'} minimum (${namesOf(named, count)})`
-  return [detected('too-few-peers-for-pins', { urgency: 'act', figures: { pins: count } }, what, 'add a peer, or make room in the Kubos')]
+  return [
+    detected('too-few-peers-for-pins', { urgency: 'act', figures: { pins: count } }, what, 'add a peer, or free up space in the Kubos')
+  ]
 }
 
 /** Pins of drained or lost peers that no other peer can take. */
@@ -346,7 +348,7 @@ function stuckPins(stuck: NonNullable<Report['restoring']>['stuck']): DetectedPr
   if (stuck === undefined) return []
   const { count, named } = stuck
   const what = `${count} ${count === 1 ? 'pin' : 'pins'} (${namesOf(named, count)}) cannot move away from drained or lost peers, because no other peer can take ${count === 1 ? 'it' : 'them'}`
-  return [detected('pins-cannot-move', { urgency: 'act', figures: { pins: count } }, what, 'add a peer, or make room in the Kubos')]
+  return [detected('pins-cannot-move', { urgency: 'act', figures: { pins: count } }, what, 'add a peer, or free up space in the Kubos')]
 }
 
 function lowerFirst(text: string): string {

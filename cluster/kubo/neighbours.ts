@@ -108,18 +108,15 @@ export class Neighbours implements AsyncDisposable {
   }
 
   start(): void {
-    this.#tasks.supervise('neighbours', stop => this.#run(stop), this.#parts.clock)
+    this.#tasks.spawn(this.#parts.clock, { name: 'neighbours', intervalMs: tickMs, work: signal => this.#tick(signal) })
   }
 
-  async #run(stop: AbortSignal): Promise<void> {
-    for (;;) {
-      const hasChanged = this.#readReports()
-      if (this.#known.size > 0 && (hasChanged || this.#nowMs >= this.#pollAtMs)) await this.#poll(stop)
-      // A connection that is made later gets all requests for blocks that are open.
-      if (this.#isKuboUp && !this.#isPeered) await this.#updatePeerings(stop)
-      if (this.#isKuboUp) this.#dial()
-      await this.#parts.clock.sleep(tickMs, { signal: stop })
-    }
+  async #tick(stop: AbortSignal): Promise<void> {
+    const hasChanged = this.#readReports()
+    if (this.#known.size > 0 && (hasChanged || this.#nowMs >= this.#pollAtMs)) await this.#poll(stop)
+    // A connection that is made later gets all requests for blocks that are open.
+    if (this.#isKuboUp && !this.#isPeered) await this.#updatePeerings(stop)
+    if (this.#isKuboUp) this.#dial()
   }
 
   /** Members whose Kubos answer, but have had no connection to this one for `reportAfterMs`. */

@@ -10,6 +10,7 @@ import type { Signed } from '../../src/api.ts'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Worker } from '../../src/runtime/worker.ts'
 import type { Author, ChangeOutcome, Cid, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import { type CallPart, callChangesMax, hashBytes, isDone } from '../state/calls.ts'
@@ -58,6 +59,7 @@ interface Context extends Abortable {
 }
 
 export class ManyChanges {
+  readonly worker: Worker = { name: 'old idempotency keys', intervalMs: forgetMs, isDelayed: true, work: signal => this.#forget(signal) }
   readonly #parts: ManyChangesParts
 
   constructor(parts: ManyChangesParts) {
@@ -215,17 +217,14 @@ export class ManyChanges {
   }
 
   /** On the leader, removes expired idempotency keys every hour. */
-  async forget(stop: AbortSignal): Promise<void> {
-    const { pinset, consensus, isLeader, agreedTimeMs, clock } = this.#parts
-    for (;;) {
-      await clock.sleep(forgetMs, { signal: stop })
-      const nowMs = agreedTimeMs()
-      if (!isLeader() || nowMs === null) continue
-      const ids: Uint8Array[] = []
-      for await (const id of pinset.callsBefore(nowMs - keyLifetimeMs)) if (ids.push(id) === forgottenMax) break
-      // If it fails, the next run finds them.
-      if (ids.length > 0) await consensus.propose(encodeOperation({ type: 'forget', ids }), { signal: stop }).catch(() => {})
-    }
+  async #forget(signal: AbortSignal): Promise<void> {
+    const { pinset, consensus, isLeader, agreedTimeMs } = this.#parts
+    const nowMs = agreedTimeMs()
+    if (!isLeader() || nowMs === null) return
+    const ids: Uint8Array[] = []
+    for await (const id of pinset.callsBefore(nowMs - keyLifetimeMs)) if (ids.push(id) === forgottenMax) break
+    // If it fails, the next run finds them.
+    if (ids.length > 0) await consensus.propose(encodeOperation({ type: 'forget', ids }), { signal }).catch(() => {})
   }
 }
 

@@ -6,12 +6,12 @@ groups:
       - alert: FlotillaRemoved
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="removed"}) > 120
         annotations:
-          summary: 'A peer runs that was removed from the cluster{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'A peer that was removed from the cluster is still running{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaNotReady
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="not-ready"}) > 120
         annotations:
-          summary: 'A peer cannot serve yet{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'A peer is not ready{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaNoLeader
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="no-leader"}) > 120
@@ -21,7 +21,7 @@ groups:
       - alert: FlotillaStateDiffers
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="state-differs"}) > 120
         annotations:
-          summary: 'A peer has another state than the others{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'The state of a peer has diverged from the others{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaLogEntrySkipped
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="log-entry-skipped"}) > 120
@@ -36,12 +36,12 @@ groups:
       - alert: FlotillaEtcdMemberUnusable
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="etcd-member-unusable"}) > 120
         annotations:
-          summary: 'A member of etcd cannot be used{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'An etcd member is unusable{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaEtcdUnsupported
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="etcd-unsupported"}) > 120
         annotations:
-          summary: 'etcd has a version that is not supported{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'The version of etcd is not supported{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaPeerUnreachable
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="peer-unreachable"}) > 120
@@ -51,12 +51,12 @@ groups:
       - alert: FlotillaPeersNotConnected
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="peers-not-connected"}) > 120
         annotations:
-          summary: 'Peers do not reach each other{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'Peers cannot reach each other{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaPeersRelayed
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="peers-relayed"}) > 120
         annotations:
-          summary: 'Peers reach each other only through a third one{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'Peers are connected only through a relay{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaKuboUnreachable
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-unreachable"}) > 120
@@ -71,27 +71,27 @@ groups:
       - alert: FlotillaKuboNearlyFull
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-nearly-full"}) > 120
         annotations:
-          summary: 'A Kubo will be full soon{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'A Kubo is nearly full{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaKuboShared
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-shared"}) > 120
         annotations:
-          summary: 'Peers have the same Kubo, so their copies count as one{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'Peers share a Kubo, so their copies count as one{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaKuboOutdated
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-outdated"}) > 120
         annotations:
-          summary: 'A Kubo is older than flotilla needs for all its features{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'A Kubo is too old for some features{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaKuboServesNoBlocks
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-serves-no-blocks"}) > 120
         annotations:
-          summary: 'A Kubo is configured to send no blocks to others{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'A Kubo is configured not to serve blocks{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaKubosNotConnected
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubos-not-connected"}) > 120
         annotations:
-          summary: 'Kubos have no connection to each other{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'Kubos are not connected to each other{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaKubosRelayed
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubos-relayed"}) > 120
@@ -101,17 +101,17 @@ groups:
       - alert: FlotillaDiskNearlyFull
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="disk-nearly-full"}) > 120
         annotations:
-          summary: 'The disk of a peer will be full soon{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'The disk of a peer is nearly full{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaPinsFailed
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-failed"}) > 120
         annotations:
-          summary: 'Pins have failed, and are tried again{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'Pins have failed, and will be retried{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaPinsLost
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-lost"}) > 120
         annotations:
-          summary: 'A Kubo has lost pins, and is getting them again{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'A Kubo has lost pins, and is fetching them again{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaPinsUnreadable
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-unreadable"}) > 120
@@ -121,7 +121,7 @@ groups:
       - alert: FlotillaPinsLostEverywhere
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-lost-everywhere"}) > 120
         annotations:
-          summary: 'No peer has all blocks of some pins{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'Some pins have no complete copy on any peer{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaPinsCannotMove
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-cannot-move"}) > 120
@@ -131,12 +131,12 @@ groups:
       - alert: FlotillaPinsNotImported
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-not-imported"}) > 120
         annotations:
-          summary: 'The pins of ipfs-cluster are not taken over yet{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'The pins of ipfs-cluster have not been imported yet{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaPinChecksRefused
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pin-checks-refused"}) > 120
         annotations:
-          summary: 'A Kubo does not let its pins be checked{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'The pins in a Kubo cannot be verified{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaTooFewPeersForPins
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="too-few-peers-for-pins"}) > 120
@@ -151,17 +151,17 @@ groups:
       - alert: FlotillaGatewayBroken
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="gateway-broken"}) > 120
         annotations:
-          summary: 'A gateway shows nothing{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'A gateway is down{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaUnexpectedError
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="unexpected-error"}) > 120
         annotations:
-          summary: 'A peer had an unexpected error, and went on{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'A peer had an unexpected error, and kept running{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaNoSecret
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="no-secret"}) > 120
         annotations:
-          summary: 'The network has no secret, so anybody can join{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'The network has no secret, so anyone can join{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaTwoSecrets
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="two-secrets"}) > 120
@@ -176,12 +176,12 @@ groups:
       - alert: FlotillaTokensUnknown
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="tokens-unknown"}) > 120
         annotations:
-          summary: 'A peer has a version that does not know the tokens of the cluster{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'The version of a peer does not support tokens{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaNoticesUndelivered
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="notices-undelivered"}) > 120
         annotations:
-          summary: 'Messages about problems do not arrive{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'Notifications cannot be delivered{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaProblem
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|not-ready|no-leader|state-differs|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|peer-unreachable|peers-not-connected|peers-relayed|kubo-unreachable|kubo-full|kubo-nearly-full|kubo-shared|kubo-outdated|kubo-serves-no-blocks|kubos-not-connected|kubos-relayed|disk-nearly-full|pins-failed|pins-lost|pins-unreadable|pins-lost-everywhere|pins-cannot-move|pins-not-imported|pin-checks-refused|too-few-peers-for-pins|ipfs-proxy-broken|gateway-broken|unexpected-error|no-secret|two-secrets|other-cluster|tokens-unknown|notices-undelivered"}) > 120

@@ -127,7 +127,7 @@ const stoppedFolders = JSON.parse(readFileSync(resolve(import.meta.dirname, '../
 >
 
 for (const [format, { peer, rows }] of Object.entries(stoppedFolders)) {
-  test(`a folder that an entry has stopped which nobody can read can be used again (format ${format})`, async () => {
+  test(`a folder that was stopped by an unreadable entry can be used again (format ${format})`, async () => {
     await using peers = await TestPeers.open()
     const settings = {
       self: { id: peer, name: '' },

@@ -153,6 +153,6 @@ test('a Kubo that does not let its peer check for missing blocks has no damaged 
   await client.recover(cid)
   assert.equal((await copyOf(daemon, cid))?.status, 'pinned')
   await until('health names it', async () =>
-    /whether its pins are whole cannot be checked: .*\/api\/v0\/dag\/stat/.test((await client.overview()).problems.join())
+    /its pins cannot be verified: .*\/api\/v0\/dag\/stat/.test((await client.overview()).problems.join())
   )
 })

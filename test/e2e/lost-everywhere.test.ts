@@ -49,12 +49,12 @@ test('a pin that no peer has whole any more is named at once, and before that th
     'the pin is named',
     async () => {
       const text = await problems()
-      return /whole on no peer: /.test(text) ? text : undefined
+      return /complete on no peer: /.test(text) ? text : undefined
     },
     30_000
   )
   console.log(`named after ${Math.round(performance.now() - backMs)} ms:\n${message}`)
-  assert.ok(message.startsWith(`1 pin is whole on no peer: ${cid}.`))
+  assert.ok(message.startsWith(`1 pin is complete on no peer: ${cid}.`))
   assert.deepEqual(await world.holders(cid), [])
 
   // What is left of it may be all there is, so no Kubo that has a part collects anything.

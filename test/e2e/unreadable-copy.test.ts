@@ -43,7 +43,7 @@ test('a copy that Kubo cannot read does not replace a good one, health names it,
   await until('the copy has failed', async () => (await copy())?.status === 'pin_error', 30_000)
   assert.match((await copy())?.error ?? '', /^Kubo cannot read its blocks: .*no such file/)
   await until('health names it', async () => /peer-0: its Kubo cannot read 1 pin/.test((await client.overview()).problems.join()))
-  assert.doesNotMatch((await client.overview()).problems.join(), /is getting it again/)
+  assert.doesNotMatch((await client.overview()).problems.join(), /is fetching it again/)
   await collect(client.collectGarbage())
   assert.deepEqual([await isReadable(0), await isReadable(1)], [false, true])
 

@@ -384,7 +384,7 @@ export class LargeCluster extends MemoryCluster {
         ...{ id: 'kubo-nearly-full-1', code: 'kubo-nearly-full', urgency: 'later', since: this.#nowMs - hourMs, peers: [plover] },
         figures: { free_bytes: 212 * GB, max_bytes: 4_000 * GB },
         text: 'plover: its Kubo will be full soon, 5 % of Datastore.StorageMax are free.',
-        help: [{ text: 'Raise that limit if its disk has room, add a peer, or remove pins.' }]
+        help: [{ text: 'Raise that limit if its disk has free space, add a peer, or remove pins.' }]
       },
       {
         ...{ id: 'pins-failed-1', code: 'pins-failed', urgency: 'mending', since: this.#nowMs - hourMs, peers: [egret] },

@@ -24,7 +24,7 @@ import {
 } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
-import { counted, momentOf, printJson, printLine, printLines, roughly, sizeOf, tableOf } from '../../output.ts'
+import { counted, momentOf, printJson, printLine, printLines, roleOf, roughly, sizeOf, tableOf } from '../../output.ts'
 import { copiesOutside, outsideCopies } from '../follower-copies.ts'
 import { restrictedNote, restrictedProblems } from '../health/restricted-view.ts'
 import { noteOtherVersion } from './other-version.ts'
@@ -192,7 +192,7 @@ function byName(one: PeerHealth, other: PeerHealth): number {
 }
 
 function peerRow(peer: PeerHealth): readonly (string | number)[] {
-  const state = peer.role === 'unreachable' ? `silent ${roughly(peer.silentMs)}` : peer.role
+  const state = peer.role === 'unreachable' ? `silent ${roughly(peer.silentMs)}` : roleOf(peer)
   const role = peer.duty === undefined || peer.duty === 'full' ? state : `${state}, ${peer.duty}`
   const { queued, pinning, pinned, failed } = peer
   // The last known counts of a silent peer would look like current ones.

@@ -56,7 +56,7 @@ test('a pin with less than half of the old one is no new version, whatever size 
   }
 })
 
-test('a version whose new blocks do not fit is taken when there is more room', async () => {
+test('a version whose new blocks do not fit is taken when there is more space', async () => {
   const { folder, find, state } = world()
   const next = folder(files(40, 100))
   assert.equal(await find(next, 5_000), undefined)

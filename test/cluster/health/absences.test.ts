@@ -6,7 +6,7 @@ import type { PeerId } from '../../../src/types.ts'
 
 const [a, b, c] = ['a', 'b', 'c'] as unknown as readonly [PeerId, PeerId, PeerId]
 
-/** What `a` makes of the words of others, 100 s after its start. */
+/** What `a` concludes from the reports of others, 100 s after its start. */
 function awayMs(
   words: Partial<Record<string, { ageMs: number; away?: Report['away']; kuboGoneMs?: number }>>,
   connected: readonly PeerId[],
@@ -30,14 +30,14 @@ function awayMs(
   return absences.of(asked)
 }
 
-test('a member is away for as long as nobody has heard of it', () => {
+test('a member is absent for as long as no peer has had a report from it', () => {
   assert.equal(awayMs({ c: { ageMs: 1 } }, [b, c]), 0)
   assert.equal(awayMs({ b: { ageMs: 0, away: [[c, 50_000, true]] }, c: { ageMs: 60_000 } }, [b]), 50_000)
   assert.equal(awayMs({ b: { ageMs: 0, away: [] }, c: { ageMs: 60_000 } }, [b]), 0, 'others reach it')
   assert.equal(awayMs({ b: { ageMs: 0 }, c: { ageMs: 60_000 } }, [b]), 60_000, 'an older version does not say')
 })
 
-test('who has just started believes those who have heard of it, and else counts from the earliest start', () => {
+test('a restarted peer prefers peers that have had a report, and otherwise counts from the earliest start', () => {
   assert.equal(awayMs({ b: { ageMs: 0, away: [[c, 900_000, true]] } }, [b]), 900_000)
   assert.equal(awayMs({ b: { ageMs: 0, away: [[c, 300_000, false]] } }, [b]), 300_000)
   assert.equal(awayMs({}, []), 100_000)

@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { Activity } from '../../../cluster/health/activity.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
-import { systemClock } from '../../../src/runtime/clock.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import type { PeerId } from '../../../src/types.ts'
+import { ManualClock } from '../../support/manual-clock.ts'
 import { MemoryNetwork } from '../../support/memory-rpc.ts'
 import { examplePin } from '../../support/pins.ts'
 
@@ -20,7 +20,8 @@ const nowMs = 20_000 * day
 class Counting implements AsyncDisposable {
   arrived = 0
   readonly activity: Activity
-  #hear: (changes: readonly PinChange[]) => void = () => {}
+  #listener: (changes: readonly PinChange[]) => void = () => {}
+  readonly #subscribed = Promise.withResolvers<void>()
   readonly #stop = new AbortController()
   #running: Promise<void> = Promise.resolve()
 
@@ -31,14 +32,15 @@ class Counting implements AsyncDisposable {
       rpc,
       members: () => ids,
       pinset: {
-        onChange: hear => {
-          this.#hear = hear
+        onChange: listener => {
+          this.#listener = listener
+          this.#subscribed.resolve()
           return { [Symbol.dispose]() {} }
         }
       },
       arrived: () => this.arrived,
       folder,
-      clock: { ...systemClock, wallMs: () => nowMs },
+      clock: new ManualClock({ wallMs: nowMs }),
       log
     })
     this.activity.start()
@@ -46,13 +48,13 @@ class Counting implements AsyncDisposable {
 
   async run(): Promise<void> {
     this.#running = this.activity.run(this.#stop.signal).catch(() => {})
-    await new Promise(resolve => setTimeout(resolve, 50))
+    await this.#subscribed.promise
   }
 
   /** @param ago when each pin was asked for */
   add(...ago: readonly number[]): void {
-    this.#hear(ago.map(ms => ({ before: undefined, after: { ...examplePin, timestamp: nowMs - ms } }) as unknown as PinChange))
-    this.#hear([{ before: examplePin, after: examplePin } as unknown as PinChange])
+    this.#listener(ago.map(ms => ({ before: undefined, after: { ...examplePin, timestamp: nowMs - ms } }) as unknown as PinChange))
+    this.#listener([{ before: examplePin, after: examplePin } as unknown as PinChange])
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -82,7 +84,7 @@ test('new pins count once and copies add up, also after restarts, and while a pe
       await a.activity.all()
     }
     network.close(ids[1])
-    assert.equal((await a.activity.all()).at(-1)?.copies, 7, 'the last word of a peer counts while it is away')
+    assert.equal((await a.activity.all()).at(-1)?.copies, 7, 'the last response of a peer is used while it is unreachable')
     await using again = new Counting(network, ids[1], folders[1])
     await again.run()
     again.arrived = 1

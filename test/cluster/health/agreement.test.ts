@@ -46,7 +46,7 @@ function agreement(hashes: Readonly<Record<number, string>>) {
   return { errors, agreement: new Agreement({ applied: () => 10, hashAt: index => hashes[index], log }) }
 }
 
-test('a peer that says another hash of the same index differs, until it says the right one; it is told once', () => {
+test('a peer that reports another hash for the same index differs until it reports the right one; this is logged once', () => {
   const { agreement: compared, errors } = agreement({ 8: '1:aa', 10: '1:bb' })
   compared.compare(b, { applied: 8, stateHash: '1:aa' })
   assert.equal(compared.differs(b), undefined)

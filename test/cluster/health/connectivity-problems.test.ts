@@ -6,32 +6,35 @@ import type { PeerHealth, PeerId } from '../../../src/types.ts'
 
 const peer = (name: string, role: PeerHealth['role'] = 'follower') => ({ id: `id-${name}`, name, role }) as PeerHealth
 const all = ['ann', 'bob', 'carl', 'server'].map(name => peer(name))
-const told = (reports: Record<string, Partial<Report>>, peers = all) =>
+const sentencesOf = (reports: Record<string, Partial<Report>>, peers = all) =>
   connectivityProblems(peers, (id: PeerId) => reports[id] as Report | undefined).map(({ sentences }) => sentences)
 
 test('a pair is named once, though both ends report it, with the peer between them', () => {
-  const [sentence, ...more] = told({ 'id-ann': { relayed: [['id-bob', 'id-server']] }, 'id-bob': { relayed: [['id-ann', 'id-server']] } })
+  const [sentence, ...more] = sentencesOf({
+    'id-ann': { relayed: [['id-bob', 'id-server']] },
+    'id-bob': { relayed: [['id-ann', 'id-server']] }
+  })
   assert.match(sentence ?? '', /^ann and bob do not reach each other directly, and are connected through server: let one of them/)
   assert.deepEqual(more, [])
 })
 
 test('a pair whose ends have chosen two members between them is named once, with both', () => {
-  const sentences = told({ 'id-ann': { relayed: [['id-bob', 'id-server']] }, 'id-bob': { relayed: [['id-ann', 'id-carl']] } })
+  const sentences = sentencesOf({ 'id-ann': { relayed: [['id-bob', 'id-server']] }, 'id-bob': { relayed: [['id-ann', 'id-carl']] } })
   assert.equal(sentences.length, 1)
   assert.match(sentences[0] ?? '', /^ann and bob .* through carl and server: /)
 })
 
-test('a pair without any way is named, but not while a link may just be made again, nor beside a peer that does not answer', () => {
+test('a pair without any route is named, but not while it may just be reconnecting, nor with a peer that does not answer', () => {
   const away: Report['away'] = [['id-carl', 12_000, true]]
-  assert.match(told({ 'id-ann': { away } }).join(), /^ann and carl do not reach each other, and no other peer reaches both/)
-  assert.deepEqual(told({ 'id-ann': { away: [['id-carl', 900, true]] } }), [])
-  assert.deepEqual(told({ 'id-ann': { away } }, [peer('ann'), peer('carl', 'unreachable')]), [])
+  assert.match(sentencesOf({ 'id-ann': { away } }).join(), /^ann and carl do not reach each other, and no other peer reaches both/)
+  assert.deepEqual(sentencesOf({ 'id-ann': { away: [['id-carl', 900, true]] } }), [])
+  assert.deepEqual(sentencesOf({ 'id-ann': { away } }, [peer('ann'), peer('carl', 'unreachable')]), [])
 })
 
 test('of many pairs the first few are named, and the others counted', () => {
   const homes = Array.from({ length: 6 }, (_, at) => peer(`home-${at}`))
   const relayed: Report['relayed'] = homes.slice(1).map(({ id }) => [id, 'id-server'])
-  const [sentence] = told({ 'id-home-0': { relayed } }, [...homes, peer('server')])
+  const [sentence] = sentencesOf({ 'id-home-0': { relayed } }, [...homes, peer('server')])
   assert.match(
     sentence ?? '',
     /^home-0 and home-1, .*home-0 and home-4, 1 more pair do not reach each other directly, and are connected through server/
@@ -39,5 +42,8 @@ test('of many pairs the first few are named, and the others counted', () => {
 })
 
 test('Kubos that are connected only through the peers are named', () => {
-  assert.match(told({ 'id-bob': { kubosThroughPeers: ['id-ann', 'gone'] } }).join(), /^The Kubos of ann and bob are connected only through/)
+  assert.match(
+    sentencesOf({ 'id-bob': { kubosThroughPeers: ['id-ann', 'gone'] } }).join(),
+    /^The Kubos of ann and bob are connected only through/
+  )
 })

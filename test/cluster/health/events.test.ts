@@ -31,13 +31,14 @@ function peersOf(network: MemoryNetwork): Map<PeerId, Events> {
   )
 }
 
-test('what all peers tell comes in the order of time, and new events follow', async () => {
+test('the events of all peers come in the order of time, and then new ones are streamed', async () => {
   const network = new MemoryNetwork()
   const peers = peersOf(network)
   const [a, b] = [peers.get(ids[0] as PeerId), peers.get(ids[1] as PeerId)]
   assert.ok(a && b)
   a.emit('first', 'one')
-  await new Promise(resolve => setTimeout(resolve, 5))
+  const firstMs = Date.now()
+  await until('the next millisecond', () => Date.now() > firstMs)
   b.emit('second', 'two', { kind: 'alert_begins' })
   // One that does not answer is left out.
   network.close(ids[2] as PeerId)
@@ -104,13 +105,13 @@ test('events survive a restart and a damaged file, and a disk that takes nothing
     const first = start()
     first.events.emit('one', 'one', { kind: 'alert_begins', problem })
     first.events.emit('two', 'two')
-    const told = await collect(first.events.all())
+    const emitted = await collect(first.events.all())
     await first.file[Symbol.asyncDispose]()
     await appendFile(join(folder, 'events.jsonl'), '{"number":1,"text":"cut o')
     const second = start()
     second.events.emit('three', 'three')
     const after = await collect(second.events.all())
-    assert.deepEqual(after.slice(0, 2), told)
+    assert.deepEqual(after.slice(0, 2), emitted)
     assert.deepEqual(
       after.map(({ text }) => text),
       ['one', 'two', 'three']
@@ -156,11 +157,11 @@ test('peers of the first version and of this one read the events of each other',
   a.emit('new', 'of the new peer', { author: { name: 'ann', address: '' } })
   const old = network.open(ids[1] as PeerId)
   old.setMembers(ids.map(id => ({ id })))
-  const told = [[1_000, 'alert_begins', 'of the old peer']]
+  const emitted = [[1_000, 'alert_begins', 'of the old peer']]
   old.handle('events/read', async (_from, payload) => {
     const [run, after, isWaiting] = earlier.query.parse(decode(payload))
-    for (let tries = 0; isWaiting && told.length <= after && tries < 50; tries++) await new Promise(resolve => setTimeout(resolve, 5))
-    return encode(['its run', told.length, told.slice(run === 'its run' ? after : 0)])
+    for (let tries = 0; isWaiting && emitted.length <= after && tries < 50; tries++) await new Promise(resolve => setTimeout(resolve, 5))
+    return encode(['its run', emitted.length, emitted.slice(run === 'its run' ? after : 0)])
   })
   old.handle('events/list', async () => {
     throw new ClusterError({ code: 'not_ready' }, 'the peer does not serve events/list')
@@ -171,7 +172,7 @@ test('peers of the first version and of this one read the events of each other',
     for await (const { text } of a.all({ follow: true, signal: end.signal })) seen.push(text)
   })()
   await until('both', () => seen.length === 2)
-  told.push([2_000, 'decision', 'later'])
+  emitted.push([2_000, 'decision', 'later'])
   await until('the next one', () => seen.length === 3)
   end.abort(new Error('enough'))
   await assert.rejects(following, /enough/)

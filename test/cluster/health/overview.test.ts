@@ -82,12 +82,12 @@ function observed({
   }
 }
 
-function look(circumstances: Circumstances = {}) {
+function overviewOf(circumstances: Circumstances = {}) {
   return overview(observed(circumstances))
 }
 
 test('Kubos that have lost pins are named until they are full again, and first the pins that are whole nowhere', () => {
-  const { problems } = look({
+  const { problems } = overviewOf({
     reports: {
       [a]: report({ lost: { count: 1 } }),
       [b]: report({ lost: { count: 7, nowhere: { count: 5, named: ['x', 'y'] } } }),
@@ -95,14 +95,17 @@ test('Kubos that have lost pins are named until they are full again, and first t
     }
   })
   assert.equal(problems.length, 4)
-  assert.match(problems[0] ?? '', /^5 pins are whole on no peer: x, y, z, \.\.\.\. /)
-  assert.match(problems[1] ?? '', /^peer-a: its Kubo has lost 1 pin, wholly or in part, and is getting it again/)
+  assert.match(problems[0] ?? '', /^5 pins are complete on no peer: x, y, z, \.\.\.\. /)
+  assert.match(problems[1] ?? '', /^peer-a: its Kubo has lost 1 pin, wholly or in part, and is fetching it again/)
   const lostShare = (share: number) => report({ lost: { count: 5, nowhere: { count: 5, share, named: ['x'] } } })
-  assert.match(look({ reports: { [b]: lostShare(5), [c]: lostShare(3) } }).problems[0] ?? '', /^8 pins /)
+  assert.match(overviewOf({ reports: { [b]: lostShare(5), [c]: lostShare(3) } }).problems[0] ?? '', /^8 pins /)
   const reports = { [b]: report({ lost: { count: 1, nowhere: { count: 1, named: ['x'] } } }) }
-  assert.match(look({ reports, connected: [b] }).problems[0] ?? '', /^1 pin is whole on no peer that answers \(peer-c may have it\): x\. /)
+  assert.match(
+    overviewOf({ reports, connected: [b] }).problems[0] ?? '',
+    /^1 pin is complete on no peer that answers \(peer-c may have it\): x\. /
+  )
   // What a silent peer said last is out of date.
-  assert.doesNotMatch(look({ reports, connected: [c] }).problems.join(), /whole on/)
+  assert.doesNotMatch(overviewOf({ reports, connected: [c] }).problems.join(), /complete on/)
 })
 
 test('a peer that does not know the tokens of the cluster is named', () => {
@@ -111,20 +114,20 @@ test('a peer that does not know the tokens of the cluster is named', () => {
     [b]: report({ features: ['tokens'] }),
     [c]: report({ version: '0.1.0', features: ['machines'] })
   }
-  assert.deepEqual(look({ reports }).problems, [])
+  assert.deepEqual(overviewOf({ reports }).problems, [])
   assert.match(
-    look({ reports, hasTokens: true }).problems.join(),
+    overviewOf({ reports, hasTokens: true }).problems.join(),
     /^peer-c has version 0\.1\.0, which does not know the tokens .*: upgrade it\.$/
   )
 })
 
-test('pins that are left in the folder are told of as long as the cluster has none', () => {
-  assert.deepEqual(look({ wayToPins: 'import them' }).problems, [])
-  assert.deepEqual(look({ wayToPins: 'import them', count: 0 }).problems, ['import them'])
+test('pins that are left in the folder are reported as long as the cluster has none', () => {
+  assert.deepEqual(overviewOf({ wayToPins: 'import them' }).problems, [])
+  assert.deepEqual(overviewOf({ wayToPins: 'import them', count: 0 }).problems, ['import them'])
 })
 
 test('a healthy cluster has no problems, and says who leads and who lags', () => {
-  const seen = look()
+  const seen = overviewOf()
   assert.deepEqual(seen.problems, [])
   assert.deepEqual(
     seen.peers.map(({ role, lagEntries }) => [role, lagEntries]),
@@ -139,7 +142,7 @@ test('a healthy cluster has no problems, and says who leads and who lags', () =>
 
 test('what is wrong is said in sentences, the worst first', () => {
   const counts = { queued: 3, pinning: 0, failed: 2, unpinning: 0, pinned: 5 }
-  const { problems } = look({
+  const { problems } = overviewOf({
     connected: [b],
     ageMs: 65_000,
     status: { leader: null, isInTouch: false, role: 'candidate' },
@@ -149,8 +152,8 @@ test('what is wrong is said in sentences, the worst first', () => {
     'There is no leader, so pins cannot be changed: 2 of 3 voters are reached, not reached: peer-c. An election is under way. Reads still work, but may be out of date.',
     'peer-c does not answer peer-a for 65 s. It catches up when it is back.',
     'peer-b: pins wait, because Kubo does not answer at /ip4/127.0.0.1/tcp/5001: refused. Start it, or correct ipfs_connector.ipfshttp.node_multiaddress in service.json.',
-    'peer-b: 2 pins failed and will be tried again: "flotilla status --filter error" says which and why, "flotilla pin recover <cid>" tries at once.',
-    'peer-b: its Kubo is full (Datastore.StorageMax), so it takes no new pins: raise that limit if its disk has room, add a peer, or remove pins.'
+    'peer-b: 2 pins failed and will be tried again: "flotilla status --filter error" says which and why, "flotilla pin recover <cid>" retries now.',
+    'peer-b: its Kubo is full (Datastore.StorageMax), so it takes no new pins: raise that limit if its disk has free space, add a peer, or remove pins.'
   ])
 })
 
@@ -165,14 +168,14 @@ test('each problem has a code, and says what it is about, whatever its sentence 
   assert.deepEqual(found('a proxy in front of it answers with status 502', 99_000), expected)
 })
 
-test('what the state has to tell comes before what only waits', () => {
-  const { problems } = look({ connected: [b], status: { problems: ['Entry 4 of the log cannot be read.'] } })
+test('problems of the state rank above pins that only wait', () => {
+  const { problems } = overviewOf({ connected: [b], status: { problems: ['Entry 4 of the log cannot be read.'] } })
   assert.deepEqual(problems[0], 'Entry 4 of the log cannot be read.')
   assert.equal(problems.length, 2)
 })
 
 test('without a quorum the sentence counts, and a peer that is not reached adds no copies', () => {
-  const seen = look({ connected: [], status: { leader: null, isInTouch: false, role: 'candidate' } })
+  const seen = overviewOf({ connected: [], status: { leader: null, isInTouch: false, role: 'candidate' } })
   assert.match(seen.problems[0] ?? '', /1 of 3 voters are reached, 2 are needed/)
   assert.deepEqual(seen.copies, { pinned: 5 })
   assert.equal(seen.peers[1]?.freeBytes, null)
@@ -180,43 +183,43 @@ test('without a quorum the sentence counts, and a peer that is not reached adds 
 
 test('a peer that cannot serve says why first, and nothing that contradicts it', () => {
   const why = 'This peer is catching up: 3 of 12 changes are here.'
-  assert.deepEqual(look({ status: { isReady: false, role: 'learner' } }).problems, [why])
-  assert.deepEqual(look({ status: { isReady: false, leader: null, isInTouch: false } }).problems, [why])
-  assert.deepEqual(look({ connected: [], status: { isReady: false, removedAt: 7 } }).problems, [why])
+  assert.deepEqual(overviewOf({ status: { isReady: false, role: 'learner' } }).problems, [why])
+  assert.deepEqual(overviewOf({ status: { isReady: false, leader: null, isInTouch: false } }).problems, [why])
+  assert.deepEqual(overviewOf({ connected: [], status: { isReady: false, removedAt: 7 } }).problems, [why])
 })
 
 test('a peer that had to stop is named with the reason that it gave', () => {
-  const full = 'the disk of /data is full, or a quota is used up. It comes back by itself when there is room'
-  const [problem] = look({ connected: [c], reports: { [b]: report({ end: full }) }, ageMs: 3_000 }).problems
+  const full = 'the disk of /data is full, or a quota is used up. It comes back by itself when there is free space'
+  const [problem] = overviewOf({ connected: [c], reports: { [b]: report({ end: full }) }, ageMs: 3_000 }).problems
   assert.match(problem ?? '', /^peer-b does not answer peer-a for 3 s, because it had to stop: the disk of \/data is full/)
 })
 
-test('an error that nobody has caught is named with its peer', () => {
+test('an uncaught error is named with its peer', () => {
   assert.match(
-    look({ reports: { [b]: report({ strayError: 'read ECONNRESET' }) } }).problems[0] ?? '',
+    overviewOf({ reports: { [b]: report({ strayError: 'read ECONNRESET' }) } }).problems[0] ?? '',
     /^peer-b had an unexpected error, .*: read ECONNRESET\./
   )
 })
 
 test('a peer with another state is named before everything else, and where most differ, this one is', () => {
-  assert.match(look({ differing: { [b]: 9 } }).problems[0] ?? '', /^peer-b has another state than peer-a at index 9, .*: stop it/)
+  assert.match(overviewOf({ differing: { [b]: 9 } }).problems[0] ?? '', /^peer-b has a different state from peer-a at index 9, .*: stop it/)
   assert.match(
-    look({ differing: { [b]: 9, [c]: 10 } }).problems[0] ?? '',
-    /^peer-a has another state than peer-b and peer-c .* its state is wrong/
+    overviewOf({ differing: { [b]: 9, [c]: 10 } }).problems[0] ?? '',
+    /^peer-a has a different state from peer-b and peer-c .* its state is wrong/
   )
-  assert.equal(look().peers[1]?.stateHash, '1:0')
+  assert.equal(overviewOf().peers[1]?.stateHash, '1:0')
 })
 
 test('Kubos without a connection are named once a pair, unless one of them is known to be gone', () => {
   const apart = (kubosMissed: PeerId[], changes: Partial<Report> = {}) => report({ kubosMissed, ...changes })
-  const { problems } = look({ reports: { a: apart([b]), b: apart([a, c]), c: apart([b]) } })
+  const { problems } = overviewOf({ reports: { a: apart([b]), b: apart([a, c]), c: apart([b]) } })
   assert.equal(problems.length, 1)
   assert.match(problems[0] ?? '', /^peer-b: its Kubo has no connection to the Kubo of peer-a, peer-c, so .*swarm port/)
-  const gone = look({ reports: { a: apart([b]), b: apart([a], { kuboError: 'Kubo does not answer' }) } })
+  const gone = overviewOf({ reports: { a: apart([b]), b: apart([a], { kuboError: 'Kubo does not answer' }) } })
   assert.equal(gone.problems.length, 1)
   assert.match(gone.problems[0] ?? '', /^peer-b: pins wait, because Kubo does not answer\. /)
-  assert.equal(look({ connected: [b], reports: { a: apart([c]) } }).problems.length, 1)
-  assert.deepEqual(look({ reports: { a: apart(['d' as PeerId]) } }).problems, [])
+  assert.equal(overviewOf({ connected: [b], reports: { a: apart([c]) } }).problems.length, 1)
+  assert.deepEqual(overviewOf({ reports: { a: apart(['d' as PeerId]) } }).problems, [])
 })
 
 test('members with one Kubo, and pins with too few members, are named', () => {
@@ -225,34 +228,34 @@ test('members with one Kubo, and pins with too few members, are named', () => {
     [b]: report({ ipfsId: 'same' }),
     [c]: report({ ipfsId: 'own' })
   }
-  assert.deepEqual(look({ reports }).problems, [
+  assert.deepEqual(overviewOf({ reports }).problems, [
     'peer-a and peer-b have the same Kubo, so their copies count as one: give each a Kubo of its own (node_multiaddress in service.json).',
-    '2 pins have fewer holders than their minimum (x, ...): add a peer, or make room in the Kubos.'
+    '2 pins have fewer holders than their minimum (x, ...): add a peer, or free up space in the Kubos.'
   ])
 })
 
-test('a door without its Kubo is named with the setting, unless its peer is silent', () => {
+test('an IPFS proxy without its Kubo is named with the setting, unless its peer is silent', () => {
   const reports = { [b]: report({ doorError: 'Kubo does not answer at http://127.0.0.1:5001' }) }
-  const { problems } = look({ reports })
+  const { problems } = overviewOf({ reports })
   assert.equal(problems.length, 1)
   assert.match(
     problems[0] ?? '',
     /^peer-b: calls through its IPFS proxy fail, because Kubo does not answer at .*5001\. Correct api\.ipfsproxy\.node_multiaddress/
   )
-  assert.equal(look({ reports, connected: [c] }).problems.length, 1)
+  assert.equal(overviewOf({ reports, connected: [c] }).problems.length, 1)
 })
 
 test('a gateway with nothing behind it is named with the setting, unless its Kubo is gone altogether', () => {
   const gatewayError = 'no gateway of Kubo answers at http://127.0.0.1:8080: connect ECONNREFUSED'
   assert.match(
-    look({ reports: { [b]: report({ gatewayError }) } }).problems.join(),
-    /^peer-b: its gateway shows nothing, because no gateway of Kubo answers at .*8080: .*\. Start it, or set api\.gateway\.node_multiaddress in service\.json to [^.]*Addresses\.Gateway" prints; [^.]*\.$/
+    overviewOf({ reports: { [b]: report({ gatewayError }) } }).problems.join(),
+    /^peer-b: its gateway is down, because no gateway of Kubo answers at .*8080: .*\. Start it, or set api\.gateway\.node_multiaddress in service\.json to [^.]*Addresses\.Gateway" prints; [^.]*\.$/
   )
-  assert.doesNotMatch(look({ reports: { [b]: report({ gatewayError, kuboError: 'Kubo is away' }) } }).problems.join(), /gateway/)
+  assert.doesNotMatch(overviewOf({ reports: { [b]: report({ gatewayError, kuboError: 'Kubo is away' }) } }).problems.join(), /gateway/)
 })
 
-test('a Kubo with less than a tenth of its room is named before it is full', () => {
-  const withFree = (freeBytes: number) => look({ reports: { [b]: report({ freeBytes, maxBytes: 1_000 }) } }).problems
+test('a Kubo with less than a tenth of its space left is named before it is full', () => {
+  const withFree = (freeBytes: number) => overviewOf({ reports: { [b]: report({ freeBytes, maxBytes: 1_000 }) } }).problems
   assert.deepEqual(withFree(100), [])
   assert.match(withFree(99).join(), /^peer-b: its Kubo will be full soon, 9 % of Datastore\.StorageMax are free: raise that limit/)
   assert.match(withFree(0).join(), /^peer-b: its Kubo is full [^/]*$/)
@@ -261,29 +264,29 @@ test('a Kubo with less than a tenth of its room is named before it is full', () 
 test('a peer whose own disk will be full soon is named, while it answers', () => {
   const reports = { [b]: report({ scarceBytes: 300 * 2 ** 20 }) }
   assert.match(
-    look({ reports }).problems.join(),
-    /^peer-b: the disk of its data folder will be full soon, 300 MiB are free\..* make room there\.$/
+    overviewOf({ reports }).problems.join(),
+    /^peer-b: the disk of its data folder will be full soon, 300 MiB are free\..* free up space there\.$/
   )
-  assert.doesNotMatch(look({ reports, connected: [c] }).problems.join(), /disk/)
+  assert.doesNotMatch(overviewOf({ reports, connected: [c] }).problems.join(), /disk/)
 })
 
-test('a network without a secret is told, with the way to close it', () => {
-  const { problems } = look({ isOpen: true })
+test('a network without a secret is reported, with advice', () => {
+  const { problems } = overviewOf({ isOpen: true })
   assert.equal(problems.length, 1)
-  assert.match(problems[0] ?? '', /^cluster\.secret is empty, so anybody who reaches a peer can become a member: .*CLUSTER_SECRET/)
+  assert.match(problems[0] ?? '', /^cluster\.secret is empty, so anyone who can reach a peer can become a member: .*CLUSTER_SECRET/)
 })
 
-test('of a peer that is away it is told when its copies come back on others, or why they do not', () => {
-  const told = (restoring: Report['restoring'], awayMs: number) =>
-    look({ connected: [b], awayMs, reports: { a: report({ restoring }) } }).problems.find(problem => problem.startsWith('peer-c'))
+test('the problem of an absent peer says when its pins are copied to others, or why they are not', () => {
+  const sentencesOf = (restoring: Report['restoring'], awayMs: number) =>
+    overviewOf({ connected: [b], awayMs, reports: { a: report({ restoring }) } }).problems.find(problem => problem.startsWith('peer-c'))
   const waiting = { delayMs: 600_000, lost: [], moved: 0, running: 0 }
-  assert.match(told(waiting, 60_000) ?? '', /Pins that have too few copies without it are copied to other peers in 9m0s\.$/)
+  assert.match(sentencesOf(waiting, 60_000) ?? '', /Pins that have too few copies without it are copied to other peers in 9m0s\.$/)
   assert.match(
-    told({ ...waiting, lost: [c], moved: 7, running: 2 }, 700_000) ?? '',
+    sentencesOf({ ...waiting, lost: [c], moved: 7, running: 2 }, 700_000) ?? '',
     /other peers now: 7 so far, 2 of them are not complete yet\.$/
   )
   assert.match(
-    told({ ...waiting, delayMs: null }, 60_000) ?? '',
+    sentencesOf({ ...waiting, delayMs: null }, 60_000) ?? '',
     /Its pins are not copied to other peers, because cluster\.disable_repinning is set\.$/
   )
 })

@@ -36,7 +36,7 @@ test('an operation of a feature is proposed only if every member has said that i
     refusal({ b: current }),
     'peers can be invited one by one once every member has a version that knows of it: start or remove c, which did not answer since this peer started'
   )
-  assert.equal(refusal({ b: current }, true), '', 'whoever was a member when it came into use knew it')
+  assert.equal(refusal({ b: current }, true), '', 'every member knew it when it came into use')
   assert.match(refusal({ b: { version: '0.1.0' } }, true), /upgrade peer b \(0\.1\.0\)$/)
 })
 

@@ -134,7 +134,7 @@ async function founders(
   return (await scheduler.waitFor(Promise.all(outcomes))).flat()
 }
 
-test('one founds and all others join, whoever knows whom, and in whatever order they start and hear of each other', async () => {
+test('one founds and all others join, whichever peers know each other, and in whatever order they start and discover each other', async () => {
   await fc.assert(
     fc.asyncProperty(fc.scheduler(), someOf(5), fc.array(fc.tuple(fc.nat(4), fc.nat(4))), async (scheduler, ring, more) => {
       const world = new World(what => scheduler.schedule(Promise.resolve(), what))
@@ -152,7 +152,7 @@ test('one founds and all others join, whoever knows whom, and in whatever order 
   )
 })
 
-test('peers that only hear of each other form one cluster, whoever hears whom first', async () => {
+test('peers that know each other only by mDNS form one cluster, in any order of discovery', async () => {
   await fc.assert(
     fc.asyncProperty(fc.scheduler(), someOf(5), async (scheduler, numbers) => {
       const world = new World(what => scheduler.schedule(Promise.resolve(), what))
@@ -167,17 +167,17 @@ test('peers that only hear of each other form one cluster, whoever hears whom fi
   )
 })
 
-test('peers behind one name form one cluster, also if they are told to join through it, and it leads to each only later', async () => {
+test('peers behind one name form one cluster, also if they are asked to join through it, and it leads to each only later', async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.scheduler(),
       someOf(4),
       fc.array(fc.boolean(), { minLength: 5, maxLength: 5 }),
-      async (scheduler, numbers, told) => {
+      async (scheduler, numbers, asked) => {
         const world = new World(what => scheduler.schedule(Promise.resolve(), what))
         for (const number of numbers)
           void scheduler.schedule(Promise.resolve(), `the name leads to p${number}`).then(() => world.named.add(number))
-        const found = await founders(scheduler, numbers, number => world.peer(number, [name], { isAskedToJoin: told[number] === true }))
+        const found = await founders(scheduler, numbers, number => world.peer(number, [name], { isAskedToJoin: asked[number] === true }))
         assert.equal(found.length, 1, `founders: ${found}`)
       }
     ),
@@ -197,7 +197,7 @@ test('a peer joins the one that has a cluster, also if only others know it', asy
   }
 })
 
-test('a founder that nobody can dial, such as one behind NAT, is joined over the connection that it made', async () => {
+test('a founder that cannot be dialled, such as one behind NAT, is joined over the connection that it made', async () => {
   const world = new World(() => new Promise(setImmediate))
   world.hidden.add(1)
   const founded = world.peer(1, [2]).decide()
@@ -227,24 +227,24 @@ test('a peer joins members of earlier versions, also if they count it as one of 
   }
 })
 
-test('one that was told whom to join founds nothing, and lets the other one found', async () => {
+test('a peer that was asked to join founds nothing, and lets the other one found', async () => {
   const world = new World(() => new Promise(setImmediate))
   const joined = world.peer(1, [2], { isAskedToJoin: true }).decide()
   assert.equal(await world.peer(2, [1]).decide(), 'found')
   assert.equal(await joined, 'join')
 })
 
-test('one that was told to join itself, and nobody else, has been given the wrong address, and founds nothing', async () => {
+test('a peer that was asked to join only itself has been given the wrong address, and founds nothing', async () => {
   const stop = new AbortController()
   const world = new World(() => new Promise(setImmediate))
   const waiting = world.peer(1, [bareAddressOf(1)], { isAskedToJoin: true }).decide({ signal: stop.signal })
   for (let turn = 0; turn < 100; turn++) await new Promise(setImmediate)
   assert.match(world.waits.get(idOf(1)) ?? '', /that of this peer itself/)
   stop.abort(new Error('told to stop'))
-  await assert.rejects(waiting, /told to stop/)
+  await assert.rejects(waiting, /asked to stop/)
 })
 
-test('while one is missing nobody founds a cluster, and the log says once whom it waits for and what to do', async () => {
+test('while one peer is missing no cluster is founded, and the log says once whom it waits for and what to do', async () => {
   const stop = new AbortController()
   const world = new World(async () => new Promise(setImmediate))
   const waiting = world.peer(1, [2, 3]).decide({ signal: stop.signal })
@@ -252,16 +252,16 @@ test('while one is missing nobody founds a cluster, and the log says once whom i
   while (world.warnings.length < 2) await new Promise(setImmediate)
   assert.match(world.warnings[0]?.reason ?? '', /10\.0\.0\.3.*nobody.*--bootstrap ADDRESS/)
   stop.abort(new Error('told to stop'))
-  await assert.rejects(waiting, /told to stop/)
+  await assert.rejects(waiting, /asked to stop/)
 })
 
-test('strangers on the network, and what only claims to be a peer, keep nobody from founding a cluster', async () => {
+test('peers with another secret, and hosts that only claim to be peers, do not block founding', async () => {
   const world = new World()
   world.strangers.add(7)
   assert.equal(await world.peer(1, [], { hears: () => [7, 8] }).decide(), 'found')
 })
 
-test('a machine that claims to be a new peer again and again keeps nobody from founding a cluster for longer than one that is silent', async () => {
+test('a machine that claims to be a new peer again and again blocks founding no longer than one that is silent', async () => {
   let pauses = 0
   const world = new World(async what => {
     if (what === 'a pause') assert.ok(++pauses < 60, 'half a minute is over')
@@ -292,7 +292,7 @@ test('a peer that the configuration names by its identity is waited for, however
   })
   const peer = world.peer(2, [1])
   await world.handlers.get(idOf(2))?.get('joining/meet')?.(idOf(1), encode([addressOf(1)]), { signal })
-  await assert.rejects(peer.decide({ signal: stop.signal }), /told to stop/)
+  await assert.rejects(peer.decide({ signal: stop.signal }), /asked to stop/)
 })
 
 test('if the only member is gone before it has let a peer in, that one decides anew', async () => {
@@ -306,7 +306,7 @@ test('if the only member is gone before it has let a peer in, that one decides a
   assert.equal(await peer.decide(), 'found')
 })
 
-test('a peer that hears two clusters with its secret joins neither until somebody says which', async () => {
+test('a peer that discovers two clusters with its secret joins neither until the operator chooses', async () => {
   const stop = new AbortController()
   const world = new World(() => new Promise(setImmediate))
   world.member(2, 'two')
@@ -315,6 +315,6 @@ test('a peer that hears two clusters with its secret joins neither until somebod
   while (!world.waits.has(idOf(1))) await new Promise(setImmediate)
   assert.match(world.waits.get(idOf(1)) ?? '', /two at .*10\.0\.0\.2.* and three at .*10\.0\.0\.3.*--bootstrap ADDRESS/)
   stop.abort(new Error('told to stop'))
-  await assert.rejects(waiting, /told to stop/)
+  await assert.rejects(waiting, /asked to stop/)
   assert.equal(await world.peer(4, [3], { hears: () => [2, 3] }).decide(), 'join', 'an operator has named one of them')
 })

@@ -52,7 +52,7 @@ test('a removed peer stays out with the secret alone, through every member and u
   assert.deepEqual(peers.fatal, [])
 })
 
-test('whoever left by itself comes back with the secret, unless it is removed after that', async () => {
+test('a peer that left voluntarily comes back with the secret, unless it is removed after that', async () => {
   await using peers = await TestPeers.open()
   await three(peers)
   const gone = followerOf(peers)
@@ -105,7 +105,7 @@ test('an invitation that is over, revoked or for another peer lets nobody in', a
   assert.equal(founder.consensus.members.length, 1)
 })
 
-test('where invitations are asked for, the secret alone lets nobody in, by whatever way', async () => {
+test('where invitations are required, the secret alone admits no peer, by any route', async () => {
   await using peers = await TestPeers.open()
   const founder = await peers.start(1, peers.found(1))
   peers.invitesOnly = true

@@ -35,7 +35,7 @@ test('the only peer whose Kubo has a pin stays, whatever the records of others c
   )
 })
 
-test('a copy that nobody else has yet counts, also if others are to hold the pin', async () => {
+test('a copy that no other peer has yet counts, also if others are to hold the pin', async () => {
   await using members = await Members.open()
   const third = members.get(3)
   await members.get(1).pins.pin(cid, { userAllocations: [members.get(1).id] })
@@ -135,14 +135,14 @@ function voters({ connected, all = ['a', 'b', 'c'] }: { connected: readonly stri
 
 const [a, b, c] = ['a', 'b', 'c'] as unknown as readonly [PeerId, PeerId, PeerId]
 
-test('a peer is marked, and kept out, before it is removed; whoever is no member is kept out, and that is no mistake', async () => {
+test('a peer is marked, and kept out, before it is removed; a non-member is kept out too, without an error', async () => {
   const { removal, done } = voters({ connected: ['b', 'c'] })
   await removal.remove('d' as PeerId)
   assert.deepEqual(done.splice(0), ['excluded d'])
   await removal.remove(c)
   assert.deepEqual(done.splice(0), ['marked', 'excluded c', 'removed c', 'unmarked'])
   await removal.leave()
-  assert.deepEqual(done, ['marked', 'removed a', 'unmarked', 'left'], 'whoever leaves by itself may come back')
+  assert.deepEqual(done, ['marked', 'removed a', 'unmarked', 'left'], 'a peer that leaves voluntarily may come back')
 })
 
 test('without a majority among those who are left it takes force, unless it is the peer that is missing', async () => {

@@ -1,4 +1,4 @@
-/** The secret of a network is replaced: peers in memory, whose calls are late, get lost, or are answered to nobody. */
+/** The secret of a network is replaced: peers in memory, whose calls are late, get lost, or lose their responses. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Consensus } from '../../../cluster/consensus/consensus.ts'
@@ -161,7 +161,7 @@ test('one that is lost in the middle keeps both valid, and the next call ends th
   await b.secrets.replace()
   const [one = '', ...others] = knownTo(world)
   assert.deepEqual(others, [one, one])
-  assert.notEqual(one, half, 'whoever has left meanwhile may know the secret that was half-way')
+  assert.notEqual(one, half, 'a peer that has left meanwhile may know the secret that was half-way')
 })
 
 test('the old one may stay valid for a while, and a peer that joins with it meanwhile gets the new one', async () => {
@@ -182,7 +182,7 @@ test('whoever replaces it in the same moment, and whatever is late, lost or give
     fc.asyncProperty(
       fc.scheduler(),
       fc.infiniteStream(fc.integer({ min: 0, max: 9 })),
-      fc.array(fc.record({ peer: fc.integer({ min: 0, max: 2 }), keepOld: fc.boolean(), patience: fc.integer({ min: 0, max: 60 }) }), {
+      fc.array(fc.record({ peer: fc.integer({ min: 0, max: 2 }), keepOld: fc.boolean(), abortAt: fc.integer({ min: 0, max: 60 }) }), {
         minLength: 1,
         maxLength: 4
       }),
@@ -199,10 +199,10 @@ test('whoever replaces it in the same moment, and whatever is late, lost or give
             if (luck.next().value === 0) throw new ClusterError({ code: 'peer_unreachable', peer: null }, 'lost')
           }
         })
-        const outcomes = calls.map(({ peer, keepOld, patience }) => {
+        const outcomes = calls.map(({ peer, keepOld, abortAt }) => {
           const abort = new AbortController()
           // Some are never given up.
-          if (patience < 50) givenUp.push({ at: patience, abort })
+          if (abortAt < 50) givenUp.push({ at: abortAt, abort })
           return world.peers[peer]!.secrets.replace({ keepOld, signal: abort.signal }).catch(error => error)
         })
         await scheduler.waitFor(Promise.all(outcomes))

@@ -46,7 +46,7 @@ function listOf(count: number, { bits = 2, change = (pins: Pin[], _index: number
 }
 type Pin = { cid: Cid; size: number; name: string; cidHash: Buffer }
 
-test('a list has each pin at the place of its hash, and a changed list is read in part', async () => {
+test('a list orders its pins by hash, and a changed list is read in part', async () => {
   const made = listOf(500)
   const list = await PinList.read(made.root, { block: made.block, slicer })
   assert.deepEqual([list.count, list.bytes, list.fetched], [500, (500 * 501) / 2, 5])
@@ -89,7 +89,7 @@ test('damaged blocks end as an error, and never as another list', () => {
   const rootBlock = blocks.get(root) ?? new Uint8Array()
   const shard = blocks.get(decodeRoot(rootBlock).shards[0]?.link ?? root) ?? new Uint8Array()
   const damage = fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 })), { minLength: 1, maxLength: 3 })
-  const property = fc.property(damage, changes => {
+  const check = (changes: readonly (readonly [number, number])[]) => {
     for (const block of [rootBlock, shard]) {
       const bytes = Uint8Array.from(block)
       for (const [at, byte] of changes) bytes[at % bytes.length] = byte
@@ -100,8 +100,8 @@ test('damaged blocks end as an error, and never as another list', () => {
         assert.ok(error instanceof Error && error.name !== 'AssertionError', String(error))
       }
     }
-  })
-  fc.assert(property, { seed: 5, numRuns: 300 })
+  }
+  fc.assert(fc.property(damage, check), { seed: 5, numRuns: 300 })
   assert.throws(() => decodeShard(new Uint8Array(1 << 20).fill(0x81), { index: 0, bits: 0 }))
 })
 

@@ -1,4 +1,4 @@
-/** Who keeps what, with the numbers that a community has. `bench/followers.ts` has ten thousand followers. */
+/** Which follower holds which pin, at the scale of a small community. `bench/followers.ts` has ten thousand followers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { budget, headroomsOf, levelOf, Round } from '../../../cluster/published/share.ts'
@@ -76,14 +76,14 @@ class World {
           this.copies[at] = (this.copies[at] ?? 0) + 1
           this.fetched += this.sizes[at] ?? 0
         }
-        assert.ok(this.bytesOf(follower) <= space, 'nobody gives more than he has offered')
+        assert.ok(this.bytesOf(follower) <= space, 'no follower holds more than it has offered')
         follower.headroom = decision.headroomOf({ space, used: this.bytesOf(follower), pins: held })
       }
     }
   }
 }
 
-/** Room for 3.5 copies. */
+/** Space for 3.5 copies. */
 function tenFollowers(seed: number): World {
   const world = new World(seed, 5_000)
   const weights = Array.from({ length: 10 }, (_, number) => 10 ** (number / 9))
@@ -92,7 +92,7 @@ function tenFollowers(seed: number): World {
   return world
 }
 
-test('pins that have left the list do not keep new ones away while there is room', () => {
+test('pins that have left the list do not block new ones while there is space', () => {
   const sizes = new Float64Array(100).fill(1_000)
   const round = new Round(
     { sizes, hashes: new Float64Array(100), total: 100_000 },
@@ -103,7 +103,7 @@ test('pins that have left the list do not keep new ones away while there is room
   assert.equal(round.choose(own, () => 0.5).taken.length, 50)
 })
 
-test('whoever has space for the whole list takes all of it at once', () => {
+test('a follower with space for the whole list takes all of it at once', () => {
   const world = new World(1, 1_000)
   for (let number = 0; number < 3; number++) world.join(20 * world.total)
   world.run(1)
@@ -113,13 +113,13 @@ test('whoever has space for the whole list takes all of it at once', () => {
   )
 })
 
-test('he does so also by an announcement that does not know him yet', () => {
+test('it does so even if the announcement predates it', () => {
   const pins = { sizes: new Float64Array(100).fill(10), hashes: new Float64Array(100), total: 1_000 }
   const round = new Round(pins, { level: 0, headrooms: headroomsOf([]), copies: new Uint8Array(100) })
   assert.equal(round.choose({ space: 1e6, used: 0, pins: [], has: () => false, bytesMax: 1e5 }, () => 0.5).taken.length, 100)
 })
 
-test('no pin stays short of copies because those who have room have it already', () => {
+test('no pin stays short of copies because the followers with headroom already have it', () => {
   for (const seed of [1, 2, 3]) {
     const world = tenFollowers(seed)
     world.run(40, { isInTurn: true })

@@ -16,7 +16,7 @@ const hourMs = 3_600_000
 const nowMs = 100 * 24 * hourMs
 const key = new SigningKey(SigningKey.newSeed())
 
-test('copies of a follower who is silent for an hour are not shown, and others still rely on them', async () => {
+test('copies of a follower that is silent for an hour are not shown, and others still rely on them', async () => {
   const pins = [1, 2, 3]
     .map(number => ({ cid: testCid(number), size: 1_000, name: '', cidHash: hashOfCid(cidBytes(testCid(number))) }))
     .sort((one, other) => Buffer.compare(one.cidHash, other.cidHash))

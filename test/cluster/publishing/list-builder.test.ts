@@ -73,7 +73,7 @@ for (const code of ['kubo_unreachable', 'timeout'] as const)
     assert.equal((await lists.build(600)).count, 600)
   })
 
-test('the making of a list tells how far it is', async () => {
+test('a full build reports its progress', async () => {
   const lists = new Lists()
   await lists.build(6_000)
   const done = lists.progress.map(({ done }) => done)

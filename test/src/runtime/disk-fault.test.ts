@@ -6,7 +6,7 @@ import { diskFaultOf, reasonOfWrite } from '../../../src/runtime/disk-fault.ts'
 
 const withCode = (code: string) => Object.assign(new Error('write failed'), { code })
 
-test('a full disk is known by code or by the words of the C library, and a quota or a size limit is a full disk, too', () => {
+test('a full disk is known by code or by the message of the C library, and a quota or a size limit is a full disk, too', () => {
   for (const code of ['ENOSPC', 'EDQUOT', 'EFBIG']) assert.equal(diskFaultOf(withCode(code)), 'full')
   for (const words of [
     'IO error: /data/000003.log: No space left on device',
