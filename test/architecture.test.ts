@@ -119,6 +119,15 @@ test('each dependency has one owner', () => {
   assert.deepEqual(wrong, [])
 })
 
+test('calls between peers are made and served only through endpoints', () => {
+  // The client of Kubo's API is also called `rpc`, but takes an object.
+  const direct = /\b(rpc|network)\.(call|handle)\((?!\s*\{)/
+  assert.deepEqual(
+    modules.filter(({ path, text }) => path.startsWith('cluster/') && direct.test(text)).map(({ path }) => path),
+    ['cluster/net/endpoint.ts']
+  )
+})
+
 test('the environment is read in one place, and the exit code is set in one place', () => {
   const users = (what: RegExp, owner: RegExp) =>
     modules.filter(({ path, text }) => what.test(text) && !owner.test(path)).map(({ path }) => path)
