@@ -83,7 +83,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'removes-a-peer-with-the-only-copy',
     file: 'peers/removal',
-    line: 'await this.#handOn(peer, { signal })',
+    line: 'await this.#awaitCopies(peer, { signal })',
     wrong: 'null'
   },
   {
