@@ -1,4 +1,4 @@
-/** Opens the servers of a peer: the REST API, the IPFS proxy, the pinning service, the gateway, and the metrics. If one fails, none stays open. */
+/** Opens the servers of a peer: REST API, IPFS proxy, pinning service, gateway and metrics. If one fails, none stays open. */
 import type { Access, ClusterApi } from '../src/api.ts'
 import { messageOf } from '../src/errors.ts'
 import type { Log } from '../src/runtime/log.ts'
@@ -23,7 +23,7 @@ interface ServersSettings {
 }
 
 interface PinningSettings extends ApiServerSettings {
-  /** The port is the default and not a choice of the owner. Several peers of one machine may then have the same port. */
+  /** The port is the default, not the operator's choice. Several peers on one machine may then want the same port. */
   readonly isByDefault: boolean
 }
 
@@ -38,7 +38,7 @@ interface Servers extends AsyncDisposable {
 
 interface ServersParts extends Pick<RestParts, 'serveHttp'>, Pick<MetricsParts, 'pinRequests'> {
   readonly api: ClusterApi
-  /** Decides who may do what. Without it, everybody who passes a port may do everything. */
+  /** Authorizes callers. Without it, every authenticated caller may do everything. */
   readonly access?: Access | undefined
   readonly log: Log
 }
@@ -49,13 +49,13 @@ export async function openServers({ api, access, log, serveHttp, pinRequests }: 
   // prom-client is loaded only if the metrics are served.
   const metrics = settings.metrics ? new (await import('./metrics/metrics.ts')).Metrics({ api, pinRequests }) : undefined
   const served = { api, access, log, metrics }
-  const figures: OpenServer | null = opened.use(
+  const metricsServer: OpenServer | null = opened.use(
     settings.metrics && metrics ? await openMetricsServer({ metrics, log }, settings.metrics) : null
   )
   const rest: OpenServer | null = opened.use(settings.rest && (await openRestServer({ ...served, serveHttp }, settings.rest)))
   const kubo: OpenServer | null = opened.use(settings.kubo && (await openIpfsProxy(served, settings.kubo)))
   const gateway: OpenServer | null = opened.use(settings.gateway && (await openGatewayServer(served, settings.gateway)))
-  const pinning: OpenServer | null = opened.use(settings.pinning && (await openedIfFree(served, settings.pinning)))
+  const pinning: OpenServer | null = opened.use(settings.pinning && (await openPinningIfPortIsFree(served, settings.pinning)))
   const owned = opened.move()
   return {
     rest: rest?.addresses ?? [],
@@ -63,20 +63,24 @@ export async function openServers({ api, access, log, serveHttp, pinRequests }: 
     gateway: gateway?.addresses ?? [],
     pinning: pinning?.addresses ?? [],
     services: {
-      ...servedBy('rest', rest, settings.rest),
-      ...servedBy('proxy', kubo),
-      ...servedBy('pinning', pinning, settings.pinning),
-      ...servedBy('gateway', gateway, settings.gateway),
-      ...servedBy('metrics', figures)
+      ...serviceEntry('rest', rest, settings.rest),
+      ...serviceEntry('proxy', kubo),
+      ...serviceEntry('pinning', pinning, settings.pinning),
+      ...serviceEntry('gateway', gateway, settings.gateway),
+      ...serviceEntry('metrics', metricsServer)
     },
     [Symbol.asyncDispose]: () => owned.disposeAsync()
   }
 }
 
-function servedBy(name: ServiceName, server: OpenServer | null, settings?: Pick<ApiServerSettings, 'certificate'> | null): PeerServices {
+function serviceEntry(
+  name: ServiceName,
+  server: OpenServer | null,
+  settings?: Pick<ApiServerSettings, 'certificate'> | null
+): PeerServices {
   if (server === null) return {}
-  const end = settings?.certificate ? '/https' : ''
-  return { [name]: server.addresses.map(address => parseMultiaddr(/\/(https|http)$/.test(address) ? address : `${address}${end}`)) }
+  const suffix = settings?.certificate ? '/https' : ''
+  return { [name]: server.addresses.map(address => parseMultiaddr(/\/(https|http)$/.test(address) ? address : `${address}${suffix}`)) }
 }
 
 /**
@@ -95,7 +99,10 @@ export async function openStartupServers(
 }
 
 /** A default port that another program uses does not stop the peer from starting: it runs without this server. */
-async function openedIfFree(parts: Parameters<typeof openPinningServer>[0], settings: PinningSettings): Promise<OpenServer | null> {
+async function openPinningIfPortIsFree(
+  parts: Parameters<typeof openPinningServer>[0],
+  settings: PinningSettings
+): Promise<OpenServer | null> {
   try {
     return await openPinningServer(parts, settings)
   } catch (error) {

@@ -1,12 +1,10 @@
-/**
- * The gateways of Kubo that can answer: that of this peer, and others for the time in which it does not. They are checked only while there are requests.
- */
+/** The Kubo gateways to proxy to: this peer's, and fallbacks for while it is down. Health checks run only while there are requests. */
 
 import { findGateway } from '../../src/kubo/gateway.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 
-/** Minimum time between two checks of a gateway that does not answer. */
-const checkMs = 5_000
+/** Minimum time between two health checks of a gateway that is down. */
+const recheckMs = 5_000
 
 export class KuboGateways implements Disposable {
   readonly #all: readonly KuboGateway[]
@@ -19,8 +17,8 @@ export class KuboGateways implements Disposable {
 
   /** Gateways that answered the last check or request come first. */
   inOrder(): readonly KuboGateway[] {
-    for (const gateway of this.#all) gateway.checkIfSilent()
-    return this.#all.toSorted((a, b) => Number(a.isSilent) - Number(b.isSilent))
+    for (const gateway of this.#all) gateway.recheckIfDown()
+    return this.#all.toSorted((a, b) => Number(a.isDown) - Number(b.isDown))
   }
 
   /** The gateway of this peer; empty if there is none. */
@@ -39,49 +37,51 @@ export class KuboGateway {
   readonly target: { readonly protocol: string; readonly host: string; readonly port: number; readonly socketPath?: string }
   readonly #address: string
   readonly #closing: AbortSignal
-  #isSilent = false
-  #lookedMs = 0
-  #look: Promise<boolean> | undefined
+  #isDown = false
+  #checkedAtMs = 0
+  #pendingCheck: Promise<boolean> | undefined
 
   constructor(address: string, closing: AbortSignal) {
-    const place = socketAddressOf(address)
+    const socketAddress = socketAddressOf(address)
     this.#address = address
     this.#closing = closing
-    this.url = urlOf(place)
-    const protocol = place.tls ? 'https:' : 'http:'
+    this.url = urlOf(socketAddress)
+    const protocol = socketAddress.tls ? 'https:' : 'http:'
     this.target =
-      'path' in place ? { protocol, host: 'localhost', port: 80, socketPath: place.path } : { protocol, host: place.host, port: place.port }
+      'path' in socketAddress
+        ? { protocol, host: 'localhost', port: 80, socketPath: socketAddress.path }
+        : { protocol, host: socketAddress.host, port: socketAddress.port }
   }
 
-  /** Whether the last request or check had no answer. */
-  get isSilent(): boolean {
-    return this.#isSilent
+  /** Whether the last request or health check got no response. */
+  get isDown(): boolean {
+    return this.#isDown
   }
 
   /** Call when a request had no answer. */
-  failed(): void {
-    this.#isSilent = true
-    this.#lookedMs = performance.now()
+  markDown(): void {
+    this.#isDown = true
+    this.#checkedAtMs = performance.now()
   }
 
-  /** Starts a check if the gateway did not answer and the last check is old enough. */
-  checkIfSilent(): void {
-    if (this.#isSilent && performance.now() - this.#lookedMs > checkMs) void this.isThere()
+  /** Starts a health check if the gateway is down and the last check is old enough. */
+  recheckIfDown(): void {
+    if (this.#isDown && performance.now() - this.#checkedAtMs > recheckMs) void this.checkHealth()
   }
 
-  /** Concurrent callers share one check. A gateway that does not answer within 3 s counts as silent. */
-  isThere(): Promise<boolean> {
-    this.#look ??= findGateway(this.#address, { signal: this.#closing }).then(
-      () => this.#seen(true),
-      () => this.#seen(false)
+  /** Concurrent callers share one health check. A gateway that does not respond within 3 s counts as down. */
+  checkHealth(): Promise<boolean> {
+    this.#pendingCheck ??= findGateway(this.#address, { signal: this.#closing }).then(
+      () => this.#recordCheck(true),
+      () => this.#recordCheck(false)
     )
-    return this.#look
+    return this.#pendingCheck
   }
 
-  #seen(isThere: boolean): boolean {
-    this.#look = undefined
-    this.#isSilent = !isThere
-    this.#lookedMs = performance.now()
-    return isThere
+  #recordCheck(isUp: boolean): boolean {
+    this.#pendingCheck = undefined
+    this.#isDown = !isUp
+    this.#checkedAtMs = performance.now()
+    return isUp
   }
 }

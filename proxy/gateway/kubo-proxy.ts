@@ -1,6 +1,6 @@
 /**
  * Sends a client's request to a gateway of Kubo, and the response back. http-proxy makes the request. The response is written here, because http-proxy
- * loses trailers, reads on for clients that have left, and lets the client wait if Kubo breaks off.
+ * loses trailers, keeps reading for clients that have left, and leaves the client waiting if Kubo aborts.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
@@ -23,8 +23,8 @@ interface PendingRequest {
   readonly resolve: (answer: IncomingMessage) => void
 }
 
-/** Limit without data. Longer than Kubo's own, which gives up after 30 s without a block. */
-const silenceMs = 120_000
+/** Idle timeout. Longer than Kubo's own, which gives up after 30 s without a block. */
+const idleTimeoutMs = 120_000
 /** Headers about one connection, which are not passed on: RFC 9110, section 7.6.1. */
 const hopByHop = /^(connection|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade)$/i
 
@@ -51,7 +51,7 @@ export class KuboProxy {
     old._extend = Object.assign
     try {
       const { default: library } = await import('http-proxy')
-      return new KuboProxy(library.createProxyServer({ selfHandleResponse: true, toProxy: true, proxyTimeout: silenceMs }))
+      return new KuboProxy(library.createProxyServer({ selfHandleResponse: true, toProxy: true, proxyTimeout: idleTimeoutMs }))
     } finally {
       old._extend = _extend
     }
@@ -64,7 +64,7 @@ export class KuboProxy {
       signal.addEventListener('abort', () => reject(signal.reason), { once: true })
       this.#pending.set(request, { signal, resolve })
       // Requests for content need no body. Without one they can be sent again to another gateway.
-      const options = { target: { ...gateway.target }, headers: { ...headers }, buffer: Readable.from([]), timeout: silenceMs + 5_000 }
+      const options = { target: { ...gateway.target }, headers: { ...headers }, buffer: Readable.from([]), timeout: idleTimeoutMs + 5_000 }
       this.#proxy.web(request, response, options, reject)
     })
   }

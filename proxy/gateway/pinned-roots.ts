@@ -44,12 +44,12 @@ export class PinnedRoots {
 
 /** The root is part of the host name, `<cid>.ipfs.<domain>`, or of the path. */
 function rootOf({ url = '', headers }: Pick<IncomingMessage, 'url' | 'headers'>): string | undefined {
-  const [, name] = /^([^.]+)\.ipfs\./i.exec(shownHost(headers)) ?? []
+  const [, name] = /^([^.]+)\.ipfs\./i.exec(effectiveHost(headers)) ?? []
   return name ?? /^\/+ipfs\/+([^/?]+)/.exec(url)?.[1]
 }
 
 /** The host that Kubo uses: a reverse proxy may have replaced the `Host` header. */
-export function shownHost({ host = '', 'x-forwarded-host': forwarded }: IncomingHttpHeaders): string {
+export function effectiveHost({ host = '', 'x-forwarded-host': forwarded }: IncomingHttpHeaders): string {
   return String(forwarded ?? '') || host
 }
 

@@ -1,4 +1,4 @@
-/** The read-only gateway: `/ipfs` and `/ipns` for browsers. It has a port of its own, and so an origin of its own, because pages of strangers run on it. */
+/** The read-only gateway: `/ipfs` and `/ipns` for browsers. It has its own port, and so its own origin, because untrusted pages run on it. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { FastifyReply } from 'fastify'
 import type { ClusterApi } from '../../src/api.ts'
@@ -6,12 +6,13 @@ import { ClusterError, messageOf } from '../../src/errors.ts'
 import { gatewayAdvice } from '../../src/kubo/gateway.ts'
 import { type ApiServerParts, type ApiServerSettings, openApiServer } from '../http/api-server.ts'
 import { defaultCors } from '../http/cors.ts'
+import { disconnectSignal } from '../http/paths.ts'
 import { refuse, sendError, textErrors } from '../http/reply.ts'
 import type { OpenServer } from '../http/server.ts'
 import { addFollowers } from './followers.ts'
 import { type KuboGateway, KuboGateways } from './kubo-gateways.ts'
 import { KuboProxy, removeHeaders, sendResponse } from './kubo-proxy.ts'
-import { PinnedRoots, shownHost } from './pinned-roots.ts'
+import { effectiveHost, PinnedRoots } from './pinned-roots.ts'
 
 export interface GatewaySettings extends Pick<ApiServerSettings, 'listen' | 'certificate' | 'basicAuth' | 'closeTimeoutMs'> {
   /** Multiaddresses of Kubo's gateways. The first is that of this peer. The others are used while it does not answer. */
@@ -35,11 +36,11 @@ const limits = {
 }
 /** Maximum of concurrent requests to Kubo. */
 const requestsMax = 256
-/** After this time without a response the gateway is checked, if there is another one. */
-const checkMs = 3_000
-/** Marks a request to the gateway of another peer. That peer then asks only its own Kubo, so requests cannot go round in a circle. */
-const substituteHeader = 'x-flotilla-stands-in'
-const reading = ['GET', 'HEAD', 'OPTIONS']
+/** While a request has no response, its gateway gets a health check at this interval, if there is a fallback. */
+const healthCheckMs = 3_000
+/** Marks a request that failed over to another peer's gateway. That peer then asks only its own Kubo, so requests cannot loop. */
+const failoverHeader = 'x-flotilla-stands-in'
+const readMethods = ['GET', 'HEAD', 'OPTIONS']
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
 export async function openGatewayServer(parts: GatewayParts, settings: GatewaySettings): Promise<OpenServer> {
@@ -49,8 +50,6 @@ export async function openGatewayServer(parts: GatewayParts, settings: GatewaySe
     section: 'api.gateway',
     listenSetting: 'api.gateway.http_listen_multiaddress',
     errors: textErrors,
-    openPaths: [],
-    hasTokens: false,
     isForPages: true
   } as const
   const gateway = new Gateway(await KuboProxy.load(), parts, settings)
@@ -82,8 +81,8 @@ class Gateway implements Disposable {
   async serve(reply: FastifyReply): Promise<void> {
     const { raw: request } = reply.request
     const response = reply.raw
-    if (!reading.includes(request.method ?? '')) {
-      response.setHeader('Allow', reading.join(', '))
+    if (!readMethods.includes(request.method ?? '')) {
+      response.setHeader('Allow', readMethods.join(', '))
       return refuse(reply, textErrors, 405, 'this gateway is for reading: nothing can be changed here')
     }
     if (!isContent(request)) return refuse(reply, textErrors, 404, 'this gateway shows /ipfs/<cid> and /ipns/<name>, and nothing else')
@@ -91,20 +90,16 @@ class Gateway implements Disposable {
       response.setHeader('Retry-After', '1')
       return refuse(reply, textErrors, 503, `this gateway is busy with ${requestsMax} other requests: ask again shortly`)
     }
-    const gone = new AbortController()
     this.#requests++
-    response.once('close', () => {
-      this.#requests--
-      if (!response.writableFinished) gone.abort(new Error('the client is gone'))
-    })
+    response.once('close', () => this.#requests--)
     try {
-      await this.#show(reply, gone.signal)
+      await this.#forward(reply, disconnectSignal(response))
     } catch (error) {
       sendError(reply, error, textErrors)
     }
   }
 
-  async #show(reply: FastifyReply, signal: AbortSignal): Promise<void> {
+  async #forward(reply: FastifyReply, signal: AbortSignal): Promise<void> {
     const { raw: request } = reply.request
     const isPreflight = request.method === 'OPTIONS'
     if (this.#pinned && !isPreflight && !(await this.#pinned.mayAsk(request, { signal }))) return refuse(reply, textErrors, 403, notPinned)
@@ -119,15 +114,15 @@ class Gateway implements Disposable {
 
   /** The response of the first gateway that answers. */
   async #answer(request: IncomingMessage, response: ServerResponse, signal: AbortSignal): Promise<IncomingMessage> {
-    const kubos = request.headers[substituteHeader] === undefined ? this.#kubos.inOrder() : this.#kubos.own
+    const kubos = request.headers[failoverHeader] === undefined ? this.#kubos.inOrder() : this.#kubos.own
     removeHeaders(request, { hasUsers: this.#hasUsers })
     const failures: string[] = []
     for (const gateway of kubos) {
       try {
-        return await this.#ask(gateway, { request, response, signal, isAlone: kubos.length === 1 })
+        return await this.#ask(gateway, { request, response, signal, isOnlyGateway: kubos.length === 1 })
       } catch (error) {
         signal.throwIfAborted()
-        gateway.failed()
+        gateway.markDown()
         failures.push(`${gateway.url} (${messageOf(error)})`)
       }
     }
@@ -135,27 +130,32 @@ class Gateway implements Disposable {
     throw new ClusterError({ code: 'kubo_unreachable' }, `no gateway of Kubo answers at ${where}: start Kubo, or ${gatewayAdvice}`)
   }
 
-  /** Aborts the request if the gateway does not answer a check and there is another one. */
+  /** Aborts the request if the gateway fails a health check and there is a fallback. */
   async #ask(
     gateway: KuboGateway,
-    { request, response, signal, isAlone }: { request: IncomingMessage; response: ServerResponse; signal: AbortSignal; isAlone: boolean }
+    {
+      request,
+      response,
+      signal,
+      isOnlyGateway
+    }: { request: IncomingMessage; response: ServerResponse; signal: AbortSignal; isOnlyGateway: boolean }
   ): Promise<IncomingMessage> {
-    const silent = new AbortController()
+    const unhealthy = new AbortController()
     let isOver = false
-    const doubt = async () => {
-      if (!(await gateway.isThere()) && !isOver) silent.abort(new Error('it says nothing'))
+    const check = async () => {
+      if (!(await gateway.checkHealth()) && !isOver) unhealthy.abort(new Error('it does not respond'))
     }
-    const looks = isAlone ? undefined : setInterval(() => void doubt(), checkMs)
+    const checkTimer = isOnlyGateway ? undefined : setInterval(() => void check(), healthCheckMs)
     const headers = {
-      ...(gateway !== this.#kubos.own[0] && { [substituteHeader]: 'yes' }),
+      ...(gateway !== this.#kubos.own[0] && { [failoverHeader]: 'yes' }),
       // Kubo redirects browsers to a host for each root, with the scheme that this header names.
       ...('encrypted' in request.socket && request.headers['x-forwarded-proto'] === undefined && { 'x-forwarded-proto': 'https' })
     }
     try {
-      return await this.#proxy.send({ request, response, gateway, headers, signal: AbortSignal.any([signal, silent.signal]) })
+      return await this.#proxy.send({ request, response, gateway, headers, signal: AbortSignal.any([signal, unhealthy.signal]) })
     } finally {
       isOver = true
-      clearInterval(looks)
+      clearInterval(checkTimer)
     }
   }
 }
@@ -169,6 +169,6 @@ const notPinned =
  */
 function isContent({ url = '', headers }: IncomingMessage): boolean {
   if (/^\/ip[fn]s\//.test(url)) return true
-  const [, rest = ''] = /^[^/]+\.ip[fn]s\.(.+)$/i.exec(shownHost(headers)) ?? []
+  const [, rest = ''] = /^[^/]+\.ip[fn]s\.(.+)$/i.exec(effectiveHost(headers)) ?? []
   return /^localhost(:\d+)?$/i.test(rest) || (rest !== '' && !/^\/+(p|%70)(2|%32)(p|%70)(\/|%2f)/i.test(url))
 }

@@ -1,12 +1,12 @@
 /**
- * A port that serves routes by HTTP or HTTPS. It listens, applies limits, logs requests and closes. Before a route runs, it checks the host name, the user,
- * the origin, and a slash at the end of the path. The routes belong to a `Service`.
+ * The HTTP(S) server behind the REST API, the pinning service, the gateway and the metrics. It listens, applies limits, logs requests and
+ * shuts down. Before a route runs, it checks the host name, the credentials, the origin, and a trailing slash.
  */
 import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http'
 import { createServer as createHttpsServer, type Server as HttpsServer } from 'node:https'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { type FastifyInstance, type FastifyReply, type FastifyRequest, fastify } from 'fastify'
+import { type FastifyInstance, type FastifyReply, fastify } from 'fastify'
 import type { Access } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { trailerLineHeader } from '../../src/json/fault.ts'
@@ -14,7 +14,7 @@ import type { Log } from '../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
 import { Authentication } from './auth.ts'
 import { Callers } from './callers.ts'
-import { type CertificateFiles, followCertificate, readCertificate } from './certificate.ts'
+import { type CertificateFiles, readCertificate, watchCertificate } from './certificate.ts'
 import { closeLingering } from './closing.ts'
 import { allowOrigin, type CorsSettings, defaultCors, foreignRefusal, isNamed } from './cors.ts'
 import { HostNames, isOwnPage, proxiedPageRefusal, wantsPage } from './host-names.ts'
@@ -47,10 +47,11 @@ export interface ApiServerSettings {
   readonly idleTimeoutMs: number
   /** Further connections are refused. Default: the limit is that of open files. */
   readonly connectionsMax?: number
-  /** Time for requests in progress when the server closes. After it their connections are cut. */
+  /** Grace period for requests in progress at shutdown. After it their connections are destroyed. */
   readonly closeTimeoutMs: number
 }
 
+/** What differs between the servers. */
 interface Service {
   /** Name in log lines. */
   readonly title: string
@@ -61,14 +62,14 @@ interface Service {
   readonly listenSetting: string
   readonly errors: ErrorForm
   /** Paths that need no password for `GET`. */
-  readonly openPaths: readonly string[]
-  /** Whether this port sends a page at `/`, which may use all routes. */
+  readonly openPaths?: readonly string[]
+  /** Whether this server serves the dashboard at `/`, which may use all routes. */
   readonly hasPage?: boolean
-  /** Whether a `GET` of this URL is for a file of that page, which everybody may load. */
+  /** Whether a `GET` of this URL is for a static file of the dashboard, which is public. */
   readonly isPageFile?: (url: string) => boolean
   /** Whether users get a token from `POST /token`. */
-  readonly hasTokens: boolean
-  /** Serves web pages: any origin may read, under any host name, and a slash at the end of a path stays. */
+  readonly hasTokens?: boolean
+  /** The gateway: any origin may read, under any host name, and a trailing slash is kept. */
   readonly isForPages?: boolean
 }
 
@@ -76,12 +77,12 @@ type AddRoutes = (app: FastifyInstance, callers: Callers) => void
 
 export interface ApiServerParts {
   readonly log: Log
-  /** Decides who may do what. Without it the port knows no tokens, and all callers may do everything. */
+  /** Authorizes callers. Without it tokens are not accepted, and all callers may do everything. */
   readonly access?: Access | undefined
-  /** Hands connections from another transport to the server, as plain HTTP, until its result is disposed of. */
+  /** Passes connections from another transport (libp2p) to this server, as plain HTTP, until its result is disposed of. */
   readonly serveHttp?: ((accept: (connection: Duplex) => void) => Promise<AsyncDisposable>) | undefined
   readonly metrics?: Partial<SecretMetrics> | undefined
-  /** Whether another member has sent the pages of this origin. They may do what the page of this port may. */
+  /** Whether this origin is the dashboard of another member, which has the same rights as this server's own. */
   readonly isOfMember?: ((origin: string) => boolean | Promise<boolean>) | undefined
 }
 
@@ -89,10 +90,10 @@ export interface ApiServerParts {
 const graceBytes = 4_096
 /** Limit of a body that a route ignores. */
 const bodyMaxBytes = 64 * 1024
-/** A request may take this much longer than its limits. */
+/** Interval at which Node checks the timeouts of requests. */
 const timeoutPrecisionMs = 1_000
-/** Interval for closing idle connections while the server closes. */
-const idleMs = 10
+/** Interval for closing idle connections during shutdown. */
+const closeIdleIntervalMs = 10
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
 export function openApiServer(
@@ -115,7 +116,7 @@ class ApiServer implements OpenServer {
   readonly #addresses: string[] = []
   readonly #owned = new AsyncDisposableStack()
   /** Connections from {@link ApiServerParts.serveHttp}. Node's server does not count them. */
-  readonly #guests = new Set<Duplex>()
+  readonly #tunneled = new Set<Duplex>()
   #closing: Promise<void> | undefined
   readonly #stopping = new AbortController()
 
@@ -146,20 +147,20 @@ class ApiServer implements OpenServer {
       // For example if there are no file descriptors left. Open connections stay.
       server.on('error', error => this.#log.error({ err: error }, `${title} cannot accept a connection`))
     }
-    if (this.#serveHttp !== undefined) await this.#serveGuests(this.#serveHttp)
+    if (this.#serveHttp !== undefined) await this.#serveTunneled(this.#serveHttp)
     this.#log.info({ addresses: this.#addresses }, `${title} open`)
     if (section !== null && this.#settings.cors.allowedOrigins.includes('*'))
       this.#log.info({ reason: `* is in ${section}.cors_allowed_origins` }, 'every web page may read pins and names of this cluster')
   }
 
-  async #serveGuests(serveHttp: NonNullable<ApiServerParts['serveHttp']>): Promise<void> {
+  async #serveTunneled(serveHttp: NonNullable<ApiServerParts['serveHttp']>): Promise<void> {
     const server = await this.#createServer(null)
-    // This server never listens. Node starts its timeouts for connections at this event.
+    // This server never listens, but Node starts to check connection timeouts only at this event.
     server.emit('listening')
     this.#servers.push(server)
     const accept = (connection: Duplex) => {
-      this.#guests.add(connection)
-      connection.once('close', () => this.#guests.delete(connection))
+      this.#tunneled.add(connection)
+      connection.once('close', () => this.#tunneled.delete(connection))
       server.emit('connection', connection)
     }
     this.#owned.use(await serveHttp(accept))
@@ -178,7 +179,7 @@ class ApiServer implements OpenServer {
     let server: Server | HttpsServer
     if (certificate) {
       const secure = createHttpsServer({ ...options, ...(await readCertificate(certificate, section, this.#log)), minVersion: 'TLSv1.2' })
-      this.#owned.use(followCertificate(secure, certificate, { log: this.#log, section }))
+      this.#owned.use(watchCertificate(secure, certificate, { log: this.#log, section }))
       server = secure
     } else {
       server = createServer(options)
@@ -189,10 +190,10 @@ class ApiServer implements OpenServer {
       this.#app.routing(request, response)
     })
     const otherProtocol = new RateLimitedLine(this.#log)
-    server.on('clientError', (error: BrokenRequest, socket) => {
-      const reason = protocolMistake(error)
+    server.on('clientError', (error: ClientError, socket) => {
+      const reason = protocolMismatch(error)
       if (reason !== undefined) otherProtocol.warn({ reason, setting: this.#service.listenSetting }, 'a client speaks another protocol')
-      refuseBrokenRequest(error, socket, { errors: this.#service.errors, headBytesMax: options.maxHeaderSize })
+      respondToClientError(error, socket, { errors: this.#service.errors, headBytesMax: options.maxHeaderSize })
     })
     return server
   }
@@ -211,10 +212,10 @@ class ApiServer implements OpenServer {
     // A connection that becomes idle now would otherwise stay open until its timeout.
     const idle = setInterval(() => {
       for (const server of this.#servers) server.closeIdleConnections()
-    }, idleMs)
+    }, closeIdleIntervalMs)
     await Promise.all([
       ...this.#servers.map(server => new Promise(resolve => server.close(resolve))),
-      ...[...this.#guests].map(guest => new Promise(resolve => guest.once('close', resolve)))
+      ...[...this.#tunneled].map(connection => new Promise(resolve => connection.once('close', resolve)))
     ])
     clearInterval(idle)
     clearTimeout(deadline)
@@ -232,7 +233,7 @@ function createApp(
   const app = fastify({
     bodyLimit: bodyMaxBytes,
     exposeHeadRoutes: false,
-    // Routes read their input themselves. Without these, fastify loads two compilers for schemas, which are a hundred files.
+    // Routes parse their own input. Without these stubs Fastify loads two schema compilers, a hundred files.
     schemaController: { compilersFactory: { buildValidator: noCompiler, buildSerializer: noCompiler } },
     // The router's default is 100 characters. CIDs with an identity hash contain their data and can be longer.
     routerOptions: { maxParamLength: settings.maxHeaderBytes + graceBytes },
@@ -253,32 +254,29 @@ function createApp(
     isOfMember,
     refusedSecrets: name === 'metrics' ? undefined : new RefusedSecrets({ log, metrics }, name)
   }
-  app.addHook('onRequest', (request, reply, done) => {
-    const isLetIn = passes(request, reply, checks)
-    const go = () => {
+  app.addHook('onRequest', (_request, reply, done) => {
+    const proceed = () => {
       for (const [header, values] of Object.entries(settings.headers)) reply.raw.setHeader(header, [...values])
       done()
     }
-    if (isLetIn === true) go()
-    else if (isLetIn !== false) void isLetIn.then(isIn => isIn && go(), done)
+    const isAllowed = checkRequest(reply, checks)
+    if (isAllowed === true) proceed()
+    else if (isAllowed !== false) void isAllowed.then(isAllowed => isAllowed && proceed(), done)
   })
   app.setErrorHandler((error, _request, reply) => sendError(reply, error, errors))
   app.setNotFoundHandler((_request, reply) => refuse(reply, errors, 404, 'not found'))
-  if (service.hasTokens) addTokenRoute(app, callers, errors)
+  // `POST /token` gives a user a token to use instead of the password.
+  if (service.hasTokens)
+    app.post('/token', async ({ raw }, reply) => {
+      const token = await callers.tokenFor(raw)
+      if (token === undefined) refuse(reply, errors, 401, 'unauthorized: this API has no users, so it needs no token')
+      else sendJson(reply, 200, { token })
+    })
   return app
 }
 
 function noCompiler(): never {
   throw new Error('no route has a schema for fastify')
-}
-
-/** `POST /token` gives a user a token to use instead of the password. */
-function addTokenRoute(app: FastifyInstance, callers: Callers, errors: ErrorForm): void {
-  app.post('/token', async ({ raw }, reply) => {
-    const token = await callers.tokenFor(raw)
-    if (token === undefined) refuse(reply, errors, 401, 'unauthorized: this API has no users, so it needs no token')
-    else sendJson(reply, 200, { token })
-  })
 }
 
 interface Checks {
@@ -292,42 +290,41 @@ interface Checks {
 }
 
 /**
- * Checks the host name, the user, the origin, and a slash at the end of the path. @returns whether the route may run; if not, the response is sent or will
- * be
+ * Checks the host name, then the credentials, then the origin. Synchronous unless a JWT must be verified or other members must be asked.
+ * @returns whether the route may run; if not, the response has been sent or is scheduled
  */
-function passes(request: FastifyRequest, reply: FastifyReply, checks: Checks): boolean | Promise<boolean> {
-  const { raw } = request
+function checkRequest(reply: FastifyReply, checks: Checks): boolean | Promise<boolean> {
+  const { raw } = reply.request
   const { service, hostNames, refusedPages } = checks
-  const strange = service.isForPages ? undefined : hostNames.refusal(raw.headers)
-  if (strange !== undefined) {
-    refusedPages.warn({ reason: strange }, 'a page was refused')
-    refuse(reply, service.errors, 403, strange)
+  const hostRefusal = service.isForPages ? undefined : hostNames.refusal(raw.headers)
+  if (hostRefusal !== undefined) {
+    refusedPages.warn({ reason: hostRefusal }, 'a page was refused')
+    refuse(reply, service.errors, 403, hostRefusal)
     return false
   }
-  // Even a page that may call nothing has to load, to be able to say so.
+  // The dashboard must load even where it may call nothing, so that it can show why.
   if ((raw.method === 'GET' || raw.method === 'HEAD') && service.isPageFile?.(raw.url ?? '')) return true
   const cors = corsFor(raw, checks)
-  return cors instanceof Promise ? cors.then(known => maySee(request, reply, checks, known)) : maySee(request, reply, checks, cors)
+  return cors instanceof Promise ? cors.then(known => checkCredentials(reply, checks, known)) : checkCredentials(reply, checks, cors)
 }
 
-/** Checks the user, and what follows. */
-function maySee(request: FastifyRequest, reply: FastifyReply, checks: Checks, cors: CorsSettings): boolean | Promise<boolean> {
-  const { raw } = request
+function checkCredentials(reply: FastifyReply, checks: Checks, cors: CorsSettings): boolean | Promise<boolean> {
+  const { raw } = reply.request
   const { service, callers, refusedSecrets } = checks
-  // Before the check of the user, so that a page can read the response 401.
+  // CORS headers come first, so that a page can read a 401.
   const isPreflight = !service.isForPages && allowOrigin(raw, reply.raw, cors)
   const path = (raw.url ?? '/').split('?', 1)[0] ?? ''
-  const isOpen = service.openPaths.includes(path) || (path === '/' && service.hasPage && wantsPage(raw.headers))
+  const isOpen = service.openPaths?.includes(path) || (path === '/' && service.hasPage && wantsPage(raw.headers))
   if (raw.method === 'OPTIONS' || ((raw.method === 'GET' || raw.method === 'HEAD') && isOpen))
-    return mayCall(request, reply, checks, { cors, isPreflight })
-  const judge = (refused: Awaited<ReturnType<Callers['refusal']>>) => {
-    if (refused === undefined) return mayCall(request, reply, checks, { cors, isPreflight })
+    return checkOrigin(reply, checks, cors, isPreflight)
+  const onVerified = (refused: Awaited<ReturnType<Callers['refusal']>>) => {
+    if (refused === undefined) return checkOrigin(reply, checks, cors, isPreflight)
     if (refused instanceof ClusterError) {
       sendError(reply, refused, service.errors)
       return false
     }
     const answer = () => {
-      // Our client asks for a password itself. At the word "Basic" the browser would, too.
+      // Our client asks for the password itself. A `Basic` challenge would make the browser open its own prompt too.
       const isOurClient = raw.headers[trailerLineHeader] !== undefined
       const challenges = refused.challenges.filter(challenge => !isOurClient || !challenge.startsWith('Basic'))
       if (challenges.length > 0) reply.raw.setHeader('WWW-Authenticate', challenges)
@@ -338,16 +335,12 @@ function maySee(request: FastifyRequest, reply: FastifyReply, checks: Checks, co
     return false
   }
   const refused = callers.refusal(raw)
-  return refused instanceof Promise ? refused.then(judge) : judge(refused)
+  return refused instanceof Promise ? refused.then(onVerified) : onVerified(refused)
 }
 
-/** Whether a page of this origin may call, and the path has no slash at its end. */
-function mayCall(
-  { raw }: FastifyRequest,
-  reply: FastifyReply,
-  checks: Checks,
-  { cors, isPreflight }: { readonly cors: CorsSettings; readonly isPreflight: boolean }
-): boolean {
+/** Answers preflights, refuses origins that are not allowed, and redirects a path with a trailing slash. */
+function checkOrigin(reply: FastifyReply, checks: Checks, cors: CorsSettings, isPreflight: boolean): boolean {
+  const { raw } = reply.request
   const { service, refusedPages } = checks
   if (service.isForPages) return true
   const isOwn = service.hasPage && isOwnPage(raw.headers, checks.hostNames)
@@ -366,7 +359,7 @@ function mayCall(
   const [path = '/', ...query] = (raw.url ?? '/').split('?')
   // A redirect to a path that begins with `//` would lead to another host. Browsers treat a backslash as a slash.
   if (path.length > 1 && path.endsWith('/') && !/^\/[/\\]/.test(path)) {
-    // For browsers it is relative, so that it keeps the path under which a reverse proxy serves this port.
+    // Relative for browsers, to keep the path prefix of a reverse proxy.
     const target = wantsPage(raw.headers) ? `../${path.split('/').at(-2)}` : path.slice(0, -1)
     begin(reply, 307, { Location: [target, ...query].join('?') }).end()
     return false
@@ -374,14 +367,14 @@ function mayCall(
   return true
 }
 
-/** The rules for a request. The pages of members may do everything, as the page of this port. */
+/** The CORS rules for a request. The dashboards of other members may do everything that this server's own may. */
 function corsFor(
   request: IncomingMessage,
   { service, settings: { cors }, hostNames, isOfMember }: Checks
 ): CorsSettings | Promise<CorsSettings> {
   const { origin } = request.headers
   if (!service.hasPage || origin === undefined || isOwnPage(request.headers, hostNames)) return cors
-  // Members are asked only about pages that would be refused.
+  // Members are asked only about origins that would otherwise be refused.
   if (isNamed(origin, cors) || (request.method !== 'OPTIONS' && foreignRefusal(request, cors) === undefined)) return cors
   const rules = (isMember: boolean) => (isMember ? { ...memberCors, allowedOrigins: [origin] } : cors)
   const isMember = isOfMember(origin)
@@ -396,32 +389,32 @@ const memberCors: CorsSettings = {
   maxAgeSeconds: 600
 }
 
-interface BrokenRequest extends NodeJS.ErrnoException {
-  /** What was read of it. */
+interface ClientError extends NodeJS.ErrnoException {
+  /** The bytes that were read of it. */
   readonly rawPacket?: Buffer
 }
 
 /** First byte of a TLS connection. */
 const tlsHandshake = 0x16
 
-/** @returns one sentence if the client speaks HTTP to a port of HTTPS, or the other way round */
-function protocolMistake({ code, rawPacket }: BrokenRequest): string | undefined {
+/** @returns a message if the client sent HTTP to an HTTPS port, or the reverse */
+function protocolMismatch({ code, rawPacket }: ClientError): string | undefined {
   if (code === 'ERR_SSL_HTTP_REQUEST') return 'this port speaks HTTPS, and the request came by plain HTTP: ask https://'
   return rawPacket?.[0] === tlsHandshake ? 'this port speaks plain HTTP, and the request came by HTTPS: ask http://' : undefined
 }
 
-/** Responds to invalid, too large or too slow requests, if the socket is still writable. */
-function refuseBrokenRequest(
-  error: BrokenRequest,
+/** Responds to malformed, too large or too slow requests, if the socket is still writable. */
+function respondToClientError(
+  error: ClientError,
   socket: Duplex,
   { errors, headBytesMax }: { readonly errors: ErrorForm; readonly headBytesMax: number }
 ): void {
   const status = error.code === 'HPE_HEADER_OVERFLOW' ? 431 : error.code === 'ERR_HTTP_REQUEST_TIMEOUT' ? 408 : 400
   const reason = STATUS_CODES[status] ?? ''
-  const more = status === 431 ? `path, options and headers may have ${headBytesMax / 1_024} KiB together` : protocolMistake(error)
+  const more = status === 431 ? `path, options and headers may have ${headBytesMax / 1_024} KiB together` : protocolMismatch(error)
   const body = errors.body(status, more === undefined ? reason : `${reason}: ${more}`)
   const head = `HTTP/1.1 ${status} ${reason}\r\nContent-Type: ${errors.type}\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close`
-  // Node is about to close this TLS socket. The TCP socket below it takes a last answer.
+  // Node is about to close this TLS socket, but the TCP socket under it can still carry a response.
   if (error.code === 'ERR_SSL_HTTP_REQUEST') (socket as { _parent?: Socket })._parent?.on('error', () => {}).write(`${head}\r\n\r\n${body}`)
   if (!socket.writable || error.code === 'ECONNRESET' || error.code === 'ERR_SSL_HTTP_REQUEST') {
     socket.destroy()

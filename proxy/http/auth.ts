@@ -1,8 +1,8 @@
 /**
  * Authentication by a user name with its password, or by a token, with the rules of ipfs-cluster. Users without a password cannot log in.
  *
- * A token is a JWT that names its user and is signed with that user's password. So tokens are not stored, are valid on every peer with the same users, and
- * end when the password changes.
+ * A token is a JWT that names its user and is signed with that user's password. So tokens are not stored, are valid on every peer with the
+ * same users, and become invalid when the password changes.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { Recent } from '../../src/runtime/recent.ts'
@@ -65,7 +65,7 @@ export class Authentication {
     return this.#users?.size ?? 0
   }
 
-  /** The user of a request that has passed; `undefined` if no password is needed. */
+  /** The user of an authenticated request; `undefined` if no password is needed. */
   async userOf(authorization: string | undefined): Promise<string | undefined> {
     if (this.#users === null) return undefined
     const [, scheme = '', given = ''] = /^(basic|bearer) +(\S+)$/i.exec(authorization ?? '') ?? []
@@ -74,7 +74,7 @@ export class Authentication {
     return decodeJwt(given).iss
   }
 
-  /** A token for the user of a request that has passed; `undefined` if no password is needed. */
+  /** A token for the user of an authenticated request; `undefined` if no password is needed. */
   async tokenFor(authorization: string | undefined): Promise<string | undefined> {
     const user = await this.userOf(authorization)
     const password = user === undefined ? undefined : this.#users?.get(user)
@@ -85,7 +85,7 @@ export class Authentication {
 
   #userOf(credentials: string): string | undefined {
     const wanted = digest(Buffer.from(credentials, 'base64').toString('utf8'))
-    // All digests have one length, and all users are compared. So the time tells neither which users exist nor how much of a password was right.
+    // Compares every user in constant time, so that timing reveals neither which users exist nor how much of a password was right.
     return this.#digests.filter(one => timingSafeEqual(one.digest, wanted))[0]?.user
   }
 

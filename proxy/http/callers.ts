@@ -1,16 +1,15 @@
-/** Who sent a request to a port with routes: the holder of a token, a user with a password, or anybody if the port needs neither. */
+/** Identifies the caller of an HTTP request: the owner of a token, a user with a password, or anonymous if the server needs neither. */
 import type { IncomingMessage } from 'node:http'
 import type { Access, Caller, ClusterApi } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { tokenIn } from '../../src/tokens.ts'
 import type { Authentication, Unauthorized } from './auth.ts'
 
-/** Messages for callers without a token, if a port answers no others. */
-export const tokenNeeded = 'unauthorized: this port needs a token (flotilla.require_token)'
+const tokenNeeded = 'unauthorized: this port needs a token (flotilla.require_token)'
 
 interface CallersParts {
   readonly authentication: Authentication
-  /** `undefined`: the port knows no tokens. */
+  /** `undefined`: tokens are not accepted. */
   readonly access: Access | undefined
   /** Whether a port without passwords refuses callers without a token. */
   readonly isTokenRequired: boolean
@@ -18,7 +17,7 @@ interface CallersParts {
 
 export class Callers {
   readonly #parts: CallersParts
-  readonly #holders = new WeakMap<IncomingMessage, Caller>()
+  readonly #tokenOwners = new WeakMap<IncomingMessage, Caller>()
 
   constructor(parts: CallersParts) {
     this.#parts = parts
@@ -29,7 +28,7 @@ export class Callers {
     return this.#parts.authentication.userCount
   }
 
-  /** @returns `undefined` if the request may pass; a `ClusterError` if nobody can say that now */
+  /** @returns `undefined` if the request is authenticated; a `ClusterError` if this peer cannot verify tokens at the moment */
   refusal(request: IncomingMessage): Unauthorized | ClusterError | undefined | Promise<Unauthorized | undefined> {
     const { authentication, access, isTokenRequired } = this.#parts
     const { authorization } = request.headers
@@ -38,39 +37,39 @@ export class Callers {
       if (!isTokenRequired || authentication.userCount > 0) return authentication.refusal(authorization)
       return { ...authentication.missing, message: tokenNeeded, isWrong: authorization !== undefined }
     }
-    const holder = access?.holder(token, addressOf(request))
-    if (holder === undefined || holder instanceof ClusterError) {
+    const owner = access?.holder(token, addressOf(request))
+    if (owner === undefined || owner instanceof ClusterError) {
       // A password may look like a token.
       if (authentication.userCount > 0 && authentication.refusal(authorization) === undefined) return undefined
-      if (holder !== undefined && holder.code !== 'unauthorized') return holder
-      return { ...authentication.missing, message: `unauthorized: ${holder?.message ?? 'access denied'}`, isWrong: true }
+      if (owner !== undefined && owner.code !== 'unauthorized') return owner
+      return { ...authentication.missing, message: `unauthorized: ${owner?.message ?? 'access denied'}`, isWrong: true }
     }
-    this.#holders.set(request, holder)
+    this.#tokenOwners.set(request, owner)
     return undefined
   }
 
   /**
-   * Who sent a request that has passed.
-   * @param api the whole cluster, for ports that know no tokens
+   * The caller of an authenticated request.
+   * @param api the unrestricted cluster, for servers that accept no tokens
    */
   async of(request: IncomingMessage, api: ClusterApi): Promise<Caller> {
     const { authentication, access } = this.#parts
-    const holder = this.#holders.get(request)
-    if (holder !== undefined) return holder
+    const owner = this.#tokenOwners.get(request)
+    if (owner !== undefined) return owner
     const name = authentication.userCount === 0 ? undefined : await authentication.userOf(request.headers.authorization)
     const author = { name: name ?? '', address: addressOf(request) }
     return access?.user(author) ?? { author, may: 'administer', prefix: '', api }
   }
 
-  /** Whether a request that has passed came with a token of the cluster. */
-  isHolder(request: IncomingMessage): boolean {
-    return this.#holders.has(request)
+  /** Whether an authenticated request came with a token of the cluster. */
+  hasToken(request: IncomingMessage): boolean {
+    return this.#tokenOwners.has(request)
   }
 
-  /** What `POST /token` answers: a token for the user, or that of the holder. `undefined` if no password is needed. */
+  /** The response to `POST /token`: a JWT for a user, or the cluster token that the caller sent. `undefined` if no password is needed. */
   async tokenFor(request: IncomingMessage): Promise<string | undefined> {
     const { authorization } = request.headers
-    return this.#holders.has(request) ? tokenIn(authorization) : this.#parts.authentication.tokenFor(authorization)
+    return this.#tokenOwners.has(request) ? tokenIn(authorization) : this.#parts.authentication.tokenFor(authorization)
   }
 }
 

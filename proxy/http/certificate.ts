@@ -18,10 +18,10 @@ interface Certificate {
 }
 
 /** Interval of the check for changes. Polling also works for symbolic links and for file systems without notifications. */
-const lookMs = 5_000
+const pollIntervalMs = 5_000
 
 /**
- * Reads the files. The log gets a warning if clients will refuse the certificate for its age.
+ * Reads the files, and logs a warning if the certificate has expired or is not valid yet.
  * @throws ClusterError `cannot_start` if a file cannot be read, or the key does not belong to the certificate
  */
 export async function readCertificate({ certFile, keyFile }: CertificateFiles, section: string, log?: Log): Promise<Certificate> {
@@ -39,15 +39,15 @@ export async function readCertificate({ certFile, keyFile }: CertificateFiles, s
   const [cert, key] = await Promise.all([read(certFile, 'ssl_cert_file'), read(keyFile, 'ssl_key_file')])
   try {
     createSecureContext({ cert, key })
-    // Node takes an empty text for none, and no client could connect.
+    // Node treats an empty string as no certificate, and no client could connect.
     if (cert === '' || key === '') throw new Error('a file is empty')
     const { validFrom, validTo } = new X509Certificate(cert)
     if (Date.parse(validTo) < Date.now() || Date.parse(validFrom) > Date.now())
       log?.warn({ section, file: certFile, validFrom, validTo }, 'clients refuse this certificate: it is not valid today')
     return { cert, key }
   } catch (error) {
-    // OpenSSL says what it looked for, not what the files are.
-    throw unusable(flawOf({ cert, key }) ?? messageOf(error), error)
+    // OpenSSL's messages say what it expected, not what is wrong with the files.
+    throw unusable(diagnose({ cert, key }) ?? messageOf(error), error)
   }
 }
 
@@ -60,34 +60,35 @@ function textOf(bytes: Buffer): string {
 const certificates = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----[^-]+-----END [^-]+-----/g
 const privateKey = /-----BEGIN ([A-Z]+ )*PRIVATE KEY-----/
 
-/** What is wrong with files that OpenSSL refuses, and the way on; `undefined` if that cannot be told. */
-function flawOf({ cert, key }: Certificate): string | undefined {
+/** What is wrong with files that OpenSSL refuses, and how to fix it; `undefined` if that is not known. */
+function diagnose({ cert, key }: Certificate): string | undefined {
   const chain = cert.match(certificates) ?? []
   if (chain.length === 0 && privateKey.test(cert))
     return key.match(certificates) ? 'the two files are swapped' : 'ssl_cert_file has a key and no certificate'
-  if (chain.length === 0) return `ssl_cert_file ${isBinary(cert) ? binary : 'has no certificate as PEM, which begins with -----BEGIN'}`
+  if (chain.length === 0)
+    return `ssl_cert_file ${isBinary(cert) ? binaryAdvice : 'has no certificate as PEM, which begins with -----BEGIN'}`
   if (!privateKey.test(key)) {
-    if (isBinary(key)) return `ssl_key_file ${binary}`
+    if (isBinary(key)) return `ssl_key_file ${binaryAdvice}`
     return `ssl_key_file has ${key.match(certificates) ? 'a certificate and no key' : 'no key as PEM, which begins with -----BEGIN'}`
   }
   if (/-----BEGIN ENCRYPTED |^Proc-Type: 4,ENCRYPTED/m.test(key))
     return 'the key has a passphrase, which cannot be entered here: "openssl pkey -in KEY -out NEW-KEY" writes it without one'
   try {
     const own = createPrivateKey(key)
-    const place = chain.findIndex(one => new X509Certificate(one).checkPrivateKey(own))
-    if (place > 0) return 'the certificate of this key must come first in ssl_cert_file, then those of its issuers'
-    return place === -1 ? 'the key belongs to another certificate' : undefined
+    const position = chain.findIndex(one => new X509Certificate(one).checkPrivateKey(own))
+    if (position > 0) return 'the certificate of this key must come first in ssl_cert_file, then those of its issuers'
+    return position === -1 ? 'the key belongs to another certificate' : undefined
   } catch {
     return undefined
   }
 }
 
 function isBinary(text: string): boolean {
-  // Files of ASN.1 begin with a sequence.
+  // DER files begin with an ASN.1 SEQUENCE, 0x30.
   return text.startsWith('0') && /[^\t\n\r -~]/.test(text)
 }
 
-const binary =
+const binaryAdvice =
   'is binary, such as a .pfx, .p12 or .der file, and has to be PEM: "openssl pkcs12 -in FILE -nodes -out BOTH.pem" writes certificate and key, and both settings may name that file'
 
 const reasons: Readonly<Record<string, string>> = {
@@ -97,8 +98,8 @@ const reasons: Readonly<Record<string, string>> = {
 }
 
 /** Updates the certificate of `server` when the files change. While they do not match each other, the old one stays. */
-export function followCertificate(server: Server, files: CertificateFiles, { log, section }: { log: Log; section: string }): Disposable {
-  const follow = async () => {
+export function watchCertificate(server: Server, files: CertificateFiles, { log, section }: { log: Log; section: string }): Disposable {
+  const reload = async () => {
     try {
       server.setSecureContext(await readCertificate(files, section, log))
       log.info({ section, file: files.certFile }, 'the certificate was read again')
@@ -107,10 +108,10 @@ export function followCertificate(server: Server, files: CertificateFiles, { log
     }
   }
   const watched = [files.certFile, files.keyFile]
-  for (const file of watched) watchFile(file, { interval: lookMs, persistent: false }, follow)
+  for (const file of watched) watchFile(file, { interval: pollIntervalMs, persistent: false }, reload)
   return {
     [Symbol.dispose]() {
-      for (const file of watched) unwatchFile(file, follow)
+      for (const file of watched) unwatchFile(file, reload)
     }
   }
 }

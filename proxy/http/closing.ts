@@ -6,24 +6,24 @@ import { TLSSocket } from 'node:tls'
 /** Time and bytes for which the rest of a request is read after the response. */
 const lingerMs = 2_000
 const lingerBytesMax = 64 << 20
-/** Time for a broken response to reach the client before the connection is reset, and more for each MiB that the kernel may still have to send. */
+/** Time for a truncated response to reach the client before the reset, plus more for each MiB that the kernel may still have to send. */
 const resetMs = 500
 const resetMsPerMiB = 1_000
 /** Maximum of bytes that the kernel keeps of one connection (Linux, `tcp_wmem`). */
 const kernelBytesMax = 4 << 20
-/** A client that takes nothing is not waited for any longer. */
-const takeMs = 30_000
+/** Longest wait for a client that has stopped reading. */
+const stallTimeoutMs = 30_000
 /** The rest of a body up to this size is read, so that the connection can be reused. */
 const shortBytesMax = 64 << 10
 
 /**
- * Closes a connection whose request may still be arriving. If a socket is closed with unread bytes, the kernel sends a reset, and many clients then drop
- * the response. So the rest of the request is read and dropped, up to a limit. Go's server does the same. Kubo does not, so its clients lose some responses
- * that clients of the IPFS proxy get.
+ * Lingering close, for a connection whose request may still be arriving. Closing a socket with unread bytes makes the kernel send a reset,
+ * and many clients then drop the response. So the rest of the request is read and discarded, up to a limit, as by Go's server. Kubo does
+ * not do this, so its clients lose some responses that clients of the IPFS proxy get.
  */
 export function closeLingering(socket: Socket): void {
   if (socket.destroyed) return
-  const cut = () => {
+  const destroyLater = () => {
     const timer = setTimeout(() => socket.destroy(), lingerMs)
     socket.once('close', () => clearTimeout(timer))
   }
@@ -33,14 +33,14 @@ export function closeLingering(socket: Socket): void {
     if (dropped > lingerBytesMax) socket.destroy()
   })
   socket.once('end', () => socket.destroySoon())
-  socket.end(cut)
+  socket.end(destroyLater)
   socket.resume()
   if (socket.readableEnded) socket.destroySoon()
 }
 
-/** Ends a connection at once, so that the client does not take the response for complete. What has not reached the client is lost. */
-export function breakOff(socket: Socket): void {
-  // Without the end that TLS would send.
+/** Resets a connection, so that the client does not mistake the response for complete. What has not reached the client is lost. */
+export function resetConnection(socket: Socket): void {
+  // Without TLS's `close_notify`.
   if (socket instanceof TLSSocket) socket.destroy()
   else {
     try {
@@ -52,18 +52,18 @@ export function breakOff(socket: Socket): void {
 }
 
 /**
- * As {@link breakOff}, once the client has had time to take what was written.
+ * As {@link resetConnection}, once the client has had time to read what was written.
  *
  * @param onReset called after the reset, or when the client has left before
  */
 export function resetLater(socket: Socket, onReset: () => void = () => {}): void {
-  let timer = setTimeout(() => breakOff(socket), takeMs)
+  let timer = setTimeout(() => resetConnection(socket), stallTimeoutMs)
   // The callback of an empty write comes when the kernel has everything that was written before.
   socket.write('', error => {
     clearTimeout(timer)
     if (error) return // the client has left
     const sending = Math.min(socket.bytesWritten, kernelBytesMax) / (1 << 20)
-    timer = setTimeout(() => breakOff(socket), resetMs + resetMsPerMiB * sending)
+    timer = setTimeout(() => resetConnection(socket), resetMs + resetMsPerMiB * sending)
   })
   socket.once('close', () => {
     clearTimeout(timer)

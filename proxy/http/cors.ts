@@ -1,6 +1,6 @@
 /**
- * Rules for pages of other origins. The headers are those of ipfs-cluster, which uses rs/cors: preflights always get 204. But headers only hide the
- * response from a page, and browsers send simple requests without a preflight. So requests that a page may not make are also refused.
+ * CORS. The headers are those of ipfs-cluster, which uses rs/cors: preflights always get 204. But headers only hide the response from a page,
+ * and browsers send simple requests without a preflight. So requests that a page may not make are also refused.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { faultHeader, indexHeader, ownPageHeader, recordsAgeHeader, trailerLineHeader } from '../../src/json/fault.ts'
@@ -35,11 +35,11 @@ const readingMethods: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 /** Origin of pages without one, such as sandboxed frames. Any page can open such a frame. */
 const noOrigin = 'null'
 /** Maximum of characters of an origin in messages and in the log. */
-const shownMax = 200
+const quotedLengthMax = 200
 
 /** The last one is from our client. */
 const alwaysAllowedHeaders = ['accept', 'content-type', 'x-requested-with', trailerLineHeader]
-/** Headers of answers that our client reads. They say no more than the answer. */
+/** Response headers that our client reads. They reveal no more than the body. */
 const alwaysExposedHeaders = [faultHeader, indexHeader, recordsAgeHeader, 'retry-after']
 
 /** Sets the CORS headers of the response. @returns whether the request is a preflight, which gets status 204 */
@@ -89,11 +89,11 @@ export function foreignRefusal(
     // Links to this address may be followed, because the page with the link does not see the response. Images and scripts are refused: any page could make
     // the peer compute lists by them.
     if (!isForeign || (isReading && (headers['sec-fetch-mode'] !== 'no-cors' || settings.allowedOrigins.includes('*')))) return undefined
-    return `a page of an unknown origin may not ${what} anything here${unnamed(section)}`
+    return `a page of an unknown origin may not ${what} anything here${originAdvice(section)}`
   }
   if (allowedOrigin(origin, wanted, settings) !== undefined) return undefined
   if (origin === noOrigin)
-    return `a page without an origin, such as a file or a sandboxed frame, may not ${what} anything here${unnamed(section)}`
+    return `a page without an origin, such as a file or a sandboxed frame, may not ${what} anything here${originAdvice(section)}`
   const shown = quoted(origin)
   if (section === null) return `a page of ${shown} may not ${what} anything here`
   const missing = [
@@ -103,7 +103,7 @@ export function foreignRefusal(
   return `a page of ${shown} may not ${what} anything here: to allow it, add ${missing.join(' and ')}`
 }
 
-function unnamed(section: string | null): string {
+function originAdvice(section: string | null): string {
   return section === null ? '' : `: have its origin sent with the request, and add that to ${section}.cors_allowed_origins`
 }
 
@@ -113,22 +113,22 @@ function allowedOrigin(origin: string, method: string, settings: CorsSettings): 
   if (isNamed(origin, settings) && (readingMethods.has(method) || origin !== noOrigin)) return origin
   if (!readingMethods.has(method)) return undefined
   if (settings.allowedOrigins.includes('*')) return '*'
-  return settings.allowedOrigins.some(pattern => fits(origin, pattern)) ? origin : undefined
+  return settings.allowedOrigins.some(pattern => matches(origin, pattern)) ? origin : undefined
 }
 
 function isAllowedMethod(method: string, { allowedMethods }: CorsSettings): boolean {
   return allowedMethods.some(allowed => allowed.toUpperCase() === method)
 }
 
-/** Whether the owner has named the site of this origin, not only a part that any site can have. */
+/** Whether the operator has listed this origin's site. A wildcard that any site can match does not count. */
 export function isNamed(origin: string, { allowedOrigins }: CorsSettings): boolean {
-  return origin !== '*' && allowedOrigins.some(pattern => (!pattern.includes('*') || hasDomain.test(pattern)) && fits(origin, pattern))
+  return origin !== '*' && allowedOrigins.some(pattern => (!pattern.includes('*') || hasDomain.test(pattern)) && matches(origin, pattern))
 }
 
 /** The `*` stands for a part before the domain, or for the port. */
 const hasDomain = /^[^*]*(\*\.[^.*]+\.[^*]+|[^/*]:\*)$/
 
-function fits(origin: string, pattern: string): boolean {
+function matches(origin: string, pattern: string): boolean {
   const [text, wanted] = [origin.toLowerCase(), pattern.toLowerCase()]
   const star = wanted.indexOf('*')
   if (star === -1) return text === wanted
@@ -137,12 +137,12 @@ function fits(origin: string, pattern: string): boolean {
 
 /** In the form of the configuration. Other characters than printable ASCII are escaped, because the text may reach a terminal. */
 function quoted(text: string): string {
-  const shown = text.length > shownMax ? `${text.slice(0, shownMax)}...` : text
-  return JSON.stringify(shown).replace(/[^ -~]/g, sign => `\\u${sign.charCodeAt(0).toString(16).padStart(4, '0')}`)
+  const shown = text.length > quotedLengthMax ? `${text.slice(0, quotedLengthMax)}...` : text
+  return JSON.stringify(shown).replace(/[^ -~]/g, character => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
 
 function areAllowed(list: string, { allowedHeaders }: CorsSettings): boolean {
-  // It proves that a request is from our own page only as long as no other page may send it.
+  // This header identifies our dashboard only as long as no other page may send it.
   if (list.toLowerCase().includes(ownPageHeader)) return false
   if (allowedHeaders.includes('*')) return true
   const allowed = new Set([...alwaysAllowedHeaders, ...allowedHeaders.map(name => name.toLowerCase())])

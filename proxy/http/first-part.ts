@@ -1,4 +1,4 @@
-/** Reads the head of the first part of an upload while the upload passes. */
+/** Sniffs the beginning of a multipart upload as it passes: the headers of its first part, and the first bytes of that file. */
 
 /** Enough for the headers of the first part and the header of a CAR file. */
 const sniffedBytes = 4_096
@@ -13,13 +13,11 @@ export class FirstPart {
   }
 
   /** Whether the form has a part. */
-  get isThere(): boolean {
+  get exists(): boolean {
     return this.#head !== ''
   }
 
-  /**
-   * Whether the upload is a directory without a name, as Go's client sends it. Entries in it have no slash in their names, and are no roots all the same.
-   */
+  /** Whether the upload is an unnamed directory, as Go's client sends it. Its entries have no slash in their names, yet are not roots. */
   get isUnnamedDirectory(): boolean {
     return /filename=(""|;|\s|$)/i.test(this.#head) && /application\/x-directory/i.test(this.#head)
   }

@@ -1,15 +1,15 @@
 /**
- * Protects the servers from DNS rebinding: the owner of a web page can point its host name to this machine after the page has loaded. The browser then treats
- * the server as part of the page's site and lets the page read everything. Only the `Host` header shows the other name.
+ * Protects the servers from DNS rebinding: the owner of a web page can point its host name at this machine after the page has loaded. The
+ * browser then treats our server as the page's own origin. Only the `Host` header reveals the foreign name.
  *
- * Programs may use any name. Browsers that come by HTTPS through a server in front of the server may too: that server has a certificate for the name, which a
- * stranger cannot have.
+ * Programs may use any name. So may browsers that come by HTTPS through a reverse proxy: it has a certificate for the name, which an
+ * attacker cannot have.
  */
 import { BlockList, isIP } from 'node:net'
 import { ownPageHeader } from '../../src/json/fault.ts'
 
 /** Headers of a request, as in Node's `headers`. */
-interface ShownHeaders {
+interface RequestHeaders {
   readonly host?: string | undefined
   readonly accept?: string | undefined
   readonly origin?: string | undefined
@@ -25,9 +25,9 @@ interface ShownHeaders {
 /** Names that nobody can register: of this machine, of containers and of local networks. */
 const localEndings = /(^|\.)(localhost|local|internal|home\.arpa)$/
 /** Maximum of characters of a name in messages and in the log. */
-const shownMax = 200
+const nameLengthMax = 200
 
-/** Addresses at which no site of the internet can be. */
+/** Addresses that no public site can have. */
 const privateAddresses = new BlockList()
 for (const subnet of ['10.0.0.0/8', '100.64.0.0/10', '127.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '::1/128', 'fc00::/7']) {
   const [address = '', bits] = subnet.split('/')
@@ -41,29 +41,29 @@ export class HostNames {
 
   /** @param names allowed besides IP addresses, `localhost`, names without a dot, and names with a local ending */
   constructor(names: readonly string[]) {
-    this.#names = new Set(names.map(plain))
+    this.#names = new Set(names.map(normalize))
   }
 
   /** Whether browsers may use this value of `Host`, with or without a port. */
   isKnown(host: string): boolean {
     if (host === this.#lastKnown) return true
-    const name = plain(host.replace(/:\d*$/, ''))
+    const name = normalize(host.replace(/:\d*$/, ''))
     const isOwn = !name.includes('.') || localEndings.test(name) || isIP(name) !== 0 || this.#names.has(name)
-    if (isOwn && host.length <= shownMax) this.#lastKnown = host
+    if (isOwn && host.length <= nameLengthMax) this.#lastKnown = host
     return isOwn
   }
 
-  /** Whether a page of this origin may be ours behind a reverse proxy. Anybody can have a public IP address, so that must be listed. */
+  /** Whether this origin may be our dashboard behind a reverse proxy. An attacker can have a public IP address, so those must be listed. */
   isKnownOrigin(origin: string): boolean {
     const host = /^https?:\/\/([^/]+)$/.exec(origin)?.[1]
     if (host === undefined) return false
-    const name = plain(host.replace(/:\d*$/, ''))
+    const name = normalize(host.replace(/:\d*$/, ''))
     const version = isIP(name)
     return version === 0 ? this.isKnown(host) : this.#names.has(name) || privateAddresses.check(name, version === 6 ? 'ipv6' : 'ipv4')
   }
 
   /** @returns one sentence that names the setting to change; `undefined` if the request may pass */
-  refusal(headers: ShownHeaders): string | undefined {
+  refusal(headers: RequestHeaders): string | undefined {
     const { host } = headers
     if (host === undefined || this.isKnown(host) || !isOfBrowserWithoutTls(headers)) return undefined
     const name = quoted(host.replace(/:\d*$/, ''))
@@ -71,19 +71,19 @@ export class HostNames {
   }
 }
 
-/** Whether somebody has opened the address in a browser. Programs accept JSON, or everything. */
-export function wantsPage({ accept = '' }: ShownHeaders): boolean {
+/** Whether this is a browser navigation. Programs accept JSON, or everything. */
+export function wantsPage({ accept = '' }: RequestHeaders): boolean {
   return accept.includes('text/html')
 }
 
 /**
- * Whether the request comes from a page that the same port has sent. Browsers say so over HTTPS and on this machine, where the name is genuine. Otherwise the
- * origin must be the address that was asked, and its name one that nobody else can have.
+ * Whether the request comes from a page that this server has served. Over HTTPS and on localhost, browsers say so in `Sec-Fetch-Site`.
+ * Otherwise the origin must equal `Host`, with a name that an attacker cannot have.
  *
- * A reverse proxy may replace `Host`, or drop its port. Then our page is known by its header: a page of another origin would need a preflight
- * for it, and none allows it (`cors.ts`). A page that has taken over a name can send it, and is known by its origin.
+ * A reverse proxy may replace `Host`, or drop its port. Then our page is recognised by its custom header: another origin would need a
+ * preflight for it, and none allows it (`cors.ts`). A page that uses DNS rebinding can send the header, but fails the check of its origin.
  */
-export function isOwnPage(headers: ShownHeaders, names: HostNames): boolean {
+export function isOwnPage(headers: RequestHeaders, names: HostNames): boolean {
   const { host = '', origin, 'sec-fetch-site': site } = headers
   if (site !== undefined) return site === 'same-origin'
   if (origin === `http://${host}` && names.isKnown(host)) return true
@@ -91,19 +91,19 @@ export function isOwnPage(headers: ShownHeaders, names: HostNames): boolean {
 }
 
 /** For a refused request: the settings to change if it comes from our page under an unknown name, else `undefined`. */
-export function proxiedPageRefusal(headers: ShownHeaders): string | undefined {
+export function proxiedPageRefusal(headers: RequestHeaders): string | undefined {
   const name = /^https?:\/\/(.+?)(:\d+)?$/.exec(headers.origin ?? '')?.[1]
   if (name === undefined || headers[ownPageHeader] === undefined || headers['sec-fetch-site'] !== undefined) return undefined
   return `the dashboard may not change anything under the name ${quoted(name)}: if it is the name of your reverse proxy, add it to flotilla.host_names`
 }
 
-/** The name may reach a terminal. */
+/** Escapes the name, which may reach a terminal. */
 function quoted(name: string): string {
-  return JSON.stringify(plain(name).slice(0, shownMax)).replace(/[^ -~]/g, '?')
+  return JSON.stringify(normalize(name).slice(0, nameLengthMax)).replace(/[^ -~]/g, '?')
 }
 
 /** The name in lower case, without the brackets of IPv6 and without a dot at the end. */
-function plain(name: string): string {
+function normalize(name: string): string {
   return name
     .toLowerCase()
     .replace(/^\[(.*)\]$/, '$1')
@@ -114,8 +114,8 @@ function plain(name: string): string {
  * Recognises browsers on plain HTTP by headers that a page can neither remove nor add: they send `Accept-Language`, but no `Sec-Fetch-…` and no `br` in
  * `Accept-Encoding`. The `fetch` of Node.js also sends a language, but with `Sec-Fetch-Mode`.
  */
-function isOfBrowserWithoutTls(headers: ShownHeaders): boolean {
-  // The rules for origins apply instead. A page that they allow may use any host name.
+function isOfBrowserWithoutTls(headers: RequestHeaders): boolean {
+  // CORS applies instead. An origin that it allows may use any host name.
   if (headers.origin !== undefined) return false
   if (headers['sec-fetch-site'] !== undefined || headers['sec-fetch-mode'] !== undefined) return false
   if (/\bbr\b/.test(String(headers['accept-encoding'] ?? ''))) return false

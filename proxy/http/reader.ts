@@ -1,7 +1,8 @@
-/** Tells the cluster how fast the client of a response reads. This decides how long a list may wait for a client that does not. */
+/** Backpressure of a response: how fast its client reads. The cluster uses it to decide how long a list may wait for a stalled client. */
 import type { Socket } from 'node:net'
+import type { Writable } from 'node:stream'
 import type { Reader } from '../../src/api.ts'
-import { breakOff } from './closing.ts'
+import { resetConnection } from './closing.ts'
 
 export class SocketReader implements Reader {
   readonly #socket: Socket
@@ -22,6 +23,17 @@ export class SocketReader implements Reader {
   }
 
   giveUp(): void {
-    breakOff(this.#socket)
+    resetConnection(this.#socket)
   }
+}
+/** Resolves when `stream` accepts more data, or is closed. */
+export async function waitForDrain(stream: Writable): Promise<void> {
+  if (!stream.writableNeedDrain || stream.destroyed) return
+  await new Promise<void>(resolve => {
+    const done = () => {
+      stream.off('drain', done).off('close', done)
+      resolve()
+    }
+    stream.on('drain', done).on('close', done)
+  })
 }

@@ -12,10 +12,10 @@ export interface SecretMetrics {
   countRefusedSecret(server: ProtectedServer): void
 }
 
-const waitMs = 1_000
+const delayMs = 1_000
 /** Maximum of delayed refusals. Further ones are sent at once. */
 const waitingMax = 100
-const logMs = 60_000
+const logIntervalMs = 60_000
 
 export class RefusedSecrets {
   readonly #server: ProtectedServer
@@ -26,7 +26,7 @@ export class RefusedSecrets {
   constructor({ log, metrics }: { log: Log; metrics: Partial<SecretMetrics> | undefined }, server: ProtectedServer) {
     this.#server = server
     this.#metrics = metrics
-    this.#line = new RateLimitedLine(log, logMs)
+    this.#line = new RateLimitedLine(log, logIntervalMs)
   }
 
   /**
@@ -44,6 +44,6 @@ export class RefusedSecrets {
     setTimeout(() => {
       this.#waiting--
       answer()
-    }, waitMs)
+    }, delayMs)
   }
 }

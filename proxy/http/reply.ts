@@ -16,17 +16,18 @@ import type { Json } from '../../src/json/fields.ts'
 import { first as firstOf, type Query } from '../../src/json/options.ts'
 import { endWithUnreadBody, resetLater } from './closing.ts'
 import { statusOf } from './faults.ts'
+import { waitForDrain } from './reader.ts'
 import { logOf } from './request-log.ts'
 
-/** Characters of lines that are collected before they are written. */
+/** Characters that are buffered before a write. */
 const flushAt = 64 * 1024
-/** Characters of a list that are collected before it is begun. */
+/** Characters of a JSON list that are buffered before its response begins. */
 const listPartLength = 1024 * 1024
 
-/** Name under which Fastify has a signal that aborts when the port closes. Answers without an end then have to end. */
+/** Name of the Fastify decorator with a signal that aborts at shutdown. Endless responses must then end. */
 export const stoppingName = 'stopping'
 
-/** Writes to Node's response directly. Fastify would add a character set, and take longer. */
+/** Writes to Node's response directly. Fastify would add a charset, and be slower. */
 export function sendJson(reply: FastifyReply, status: number, document: Json | readonly unknown[]): void {
   const body = `${JSON.stringify(document)}\n`
   // A string leaves in one packet with its head, a buffer would not.
@@ -44,7 +45,7 @@ export function begin(reply: FastifyReply, status: number, headers: OutgoingHttp
   return reply.raw.writeHead(status, headers)
 }
 
-/** The form of errors in one API. */
+/** How one API writes its errors. */
 export interface ErrorForm {
   readonly type: string
   body(status: number, message: string): string
@@ -99,9 +100,9 @@ export function sendLines<T>(reply: FastifyReply, items: AsyncIterable<T>, toJso
 }
 
 /**
- * Sends one line for each item, at most one turn of the event loop after the item, and no faster than the client reads. Without items the status is 204. An
- * error before the first line is thrown, so that the caller can send it with a status. A later error is sent in the trailers. For a client of HTTP/1.0, which
- * has none, the connection breaks off.
+ * Streams one line for each item, within a tick of the event loop, with backpressure. Without items the status is 204. An error before the
+ * first line is thrown, so that the caller can send it with a status. A later error is sent in the trailers; HTTP/1.0 has none, so there the
+ * connection is reset.
  */
 export function sendTexts<T>(reply: FastifyReply, items: AsyncIterable<T>, toText: (item: T) => string): Promise<void> {
   return asksForList(reply) ? sendLineTexts(reply, listOf(items, toText), part => part) : sendLineTexts(reply, items, toText)
@@ -112,7 +113,7 @@ export function asksForList({ request }: FastifyReply): boolean {
   return firstOf(request.query as Query, 'form') === 'list'
 }
 
-/** The list in parts. An error before the end of the first part still has a status; after a later one, the list has no end. */
+/** A JSON array in chunks. An error within the first chunk still gets a status; a later one leaves the array unclosed. */
 async function* listOf<T>(items: AsyncIterable<T>, toText: (item: T) => string): AsyncGenerator<string, void, undefined> {
   let part = '['
   let isFirst = true
@@ -138,7 +139,7 @@ async function sendLineTexts<T>(reply: FastifyReply, items: AsyncIterable<T>, to
   const hasTrailers = request.httpVersion !== '1.0' && request.method !== 'HEAD'
   const response = begin(reply, 200, {
     'Content-Type': 'application/json',
-    // Has nginx hand on each line at once. Otherwise it collects some KiB, and clients that wait for a line give up.
+    // Makes nginx forward each line at once. Otherwise it buffers some KiB, and clients that wait for a line time out.
     'X-Accel-Buffering': 'no',
     ...(hasTrailers && { Trailer: 'X-Stream-Error' })
   })
@@ -147,7 +148,7 @@ async function sendLineTexts<T>(reply: FastifyReply, items: AsyncIterable<T>, to
     await iterator.return?.()
     return
   }
-  const lines = new Lines(response)
+  const lines = new LineBatcher(response)
   let trailers: Readonly<Record<string, string>> = { [streamErrorTrailer]: '' }
   try {
     for (let item: IteratorResult<T, unknown> = first; !item.done; item = await iterator.next()) {
@@ -175,8 +176,8 @@ async function sendLineTexts<T>(reply: FastifyReply, items: AsyncIterable<T>, to
   else resetLater(response.socket ?? request.socket)
 }
 
-/** Joins lines of one turn of the event loop into one chunk. */
-class Lines {
+/** Joins the lines of one tick of the event loop into one chunk. */
+class LineBatcher {
   readonly #response: ServerResponse
   #pending = ''
   #isScheduled = false
@@ -198,18 +199,10 @@ class Lines {
     return false
   }
 
-  /** Writes the collected lines. Resolves when there is room for more, or the client has left. */
-  async flush(): Promise<void> {
+  /** Writes the buffered lines. Resolves when the response accepts more, or the client has left. */
+  flush(): Promise<void> {
     this.#send()
-    const response = this.#response
-    if (!response.writableNeedDrain || response.destroyed) return
-    await new Promise<void>(resolve => {
-      const go = () => {
-        response.off('drain', go).off('close', go)
-        resolve()
-      }
-      response.on('drain', go).on('close', go)
-    })
+    return waitForDrain(this.#response)
   }
 
   #send(): void {

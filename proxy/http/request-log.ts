@@ -5,23 +5,23 @@ import type { Logger } from 'pino'
 import { pinoHttp, startTime } from 'pino-http'
 import type { Log } from '../../src/runtime/log.ts'
 
-const lineOf = Symbol('what writes the line of a request')
+const deferredLogger = Symbol('deferred request logger')
 
-type Line = (request: IncomingMessage, response: ServerResponse) => void
-interface Begun extends IncomingMessage {
-  [lineOf]?: Line | undefined
+type RequestLogger = (request: IncomingMessage, response: ServerResponse) => void
+interface LoggedRequest extends IncomingMessage {
+  [deferredLogger]?: RequestLogger | undefined
 }
 
 /**
  * Call it with each request. Afterwards `request.id` is set: to the client's own `X-Request-Id` if that is valid. Requests are logged at level `debug`,
  * because there may be thousands a second, and at level `error` if the status is 500.
  */
-export function requestLog(log: Log): Line {
+export function requestLog(log: Log): RequestLogger {
   const prefix = randomBytes(4).toString('hex')
   let count = 0
-  // `Log` is the part of pino that the rooms use. The object is always a pino logger.
+  // `Log` is the subset of pino that the modules use. The object is always a pino logger.
   const logger = log as Logger
-  const line = pinoHttp({
+  const logRequest = pinoHttp({
     logger,
     quietReqLogger: true,
     customAttributeKeys: { reqId: 'requestId' },
@@ -32,22 +32,22 @@ export function requestLog(log: Log): Line {
       res: ({ statusCode }) => ({ statusCode })
     }
   })
-  return (request: Begun, response) => {
+  return (request: LoggedRequest, response) => {
     const given = request.headers['x-request-id']
     const id = typeof given === 'string' && /^[\w.-]{1,64}$/.test(given) ? given : `${prefix}-${(++count).toString(36)}`
     request.id = id
     response.setHeader('X-Request-Id', id)
     response[startTime] = Date.now()
     // An error event without a listener would end the process, for example after a late write.
-    response.on('error', error => logOf(request, response).error({ err: error }, 'answer failed'))
-    if (logger.isLevelEnabled('debug')) line(request, response)
-    else request[lineOf] = line
+    response.on('error', error => logOf(request, response).error({ err: error }, 'response failed'))
+    if (logger.isLevelEnabled('debug')) logRequest(request, response)
+    else request[deferredLogger] = logRequest
   }
 }
 
 /** The log of one request. It is created at the first call, because most requests log nothing. From then on the request itself is logged too. */
-export function logOf(request: Begun, response: ServerResponse): Log {
-  request[lineOf]?.(request, response)
-  request[lineOf] = undefined
+export function logOf(request: LoggedRequest, response: ServerResponse): Log {
+  request[deferredLogger]?.(request, response)
+  request[deferredLogger] = undefined
   return request.log
 }

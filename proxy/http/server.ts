@@ -4,7 +4,7 @@ import { connect, type Server } from 'node:net'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { socketAddressOf } from '../../src/text/address.ts'
 
-/** An open server. Disposing of it refuses new connections and gives requests in progress a limited time. */
+/** A listening server. Disposing of it refuses new connections and gives requests in progress a grace period. */
 export interface OpenServer extends AsyncDisposable {
   /** Multiaddresses with their real ports. */
   readonly addresses: readonly string[]
@@ -21,8 +21,8 @@ export async function opened<D extends OpenServer & { start(): Promise<void> }>(
   }
 }
 
-/** Settings of the servers that this process has open, by port or by path of a socket. An error names them if two servers want the same. */
-const owners = new Map<number | string, string>()
+/** The configuration key behind each port or socket path that this process listens on, to explain a clash between two of its servers. */
+const settingsByPort = new Map<number | string, string>()
 
 /**
  * Listens on `multiaddr`, a TCP address or a Unix socket.
@@ -33,11 +33,11 @@ const owners = new Map<number | string, string>()
  */
 export async function listen(server: Server, multiaddr: string, settingName: string): Promise<string> {
   const address = socketAddressOf(multiaddr)
-  if ('path' in address) await removeLeftover(address.path)
+  if ('path' in address) await removeStaleSocket(address.path)
   await new Promise<void>((resolve, reject) => {
     const refuse = (error: NodeJS.ErrnoException) => {
-      const owner = error.code === 'EADDRINUSE' ? owners.get('path' in address ? address.path : address.port) : undefined
-      const reason = owner === undefined ? reasonOf(error, 'path' in address) : `this peer itself uses it, for ${owner}`
+      const otherSetting = error.code === 'EADDRINUSE' ? settingsByPort.get('path' in address ? address.path : address.port) : undefined
+      const reason = otherSetting === undefined ? reasonOf(error, 'path' in address) : `this peer itself uses it, for ${otherSetting}`
       const message = `cannot listen on ${multiaddr}: ${reason}; the setting is ${settingName}`
       reject(new ClusterError({ code: 'cannot_start' }, message, { cause: error }))
     }
@@ -49,9 +49,9 @@ export async function listen(server: Server, multiaddr: string, settingName: str
   })
   const bound = server.address()
   if (bound === null) throw new Error('a server that listens has an address')
-  const place = typeof bound === 'string' ? bound : bound.port
-  owners.set(place, settingName)
-  server.once('close', () => owners.delete(place))
+  const portOrPath = typeof bound === 'string' ? bound : bound.port
+  settingsByPort.set(portOrPath, settingName)
+  server.once('close', () => settingsByPort.delete(portOrPath))
   if (typeof bound === 'string') {
     // Only the owner may use the socket: it gives full control of the cluster. Node removes its file when the server closes.
     await chmod(bound, 0o600)
@@ -60,10 +60,10 @@ export async function listen(server: Server, multiaddr: string, settingName: str
   return multiaddr.replace(/\/tcp\/\d+/, `/tcp/${bound.port}`)
 }
 
-/** Removes the file of a socket on which no process listens. A process that was killed leaves it behind, and could not start again. */
-async function removeLeftover(path: string): Promise<void> {
-  const found = await stat(path).catch(() => undefined)
-  if (!found?.isSocket()) return
+/** Removes a socket file on which no process listens. A killed process leaves it behind, and could not start again. */
+async function removeStaleSocket(path: string): Promise<void> {
+  const file = await stat(path).catch(() => undefined)
+  if (!file?.isSocket()) return
   const { promise, resolve } = Promise.withResolvers<boolean>()
   const socket = connect(path, () => resolve(false)).on('error', ({ code }: NodeJS.ErrnoException) => resolve(code === 'ECONNREFUSED'))
   if (await promise) await rm(path, { force: true })

@@ -4,23 +4,20 @@
  * @see https://docs.ipfs.tech/reference/kubo/rpc/
  */
 import { createServer, type Server, type Socket } from 'node:net'
-import type { Caller, Access as ClusterAccess, ClusterApi } from '../../src/api.ts'
+import type { Access, Caller, ClusterApi } from '../../src/api.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
-import type { AccessRule } from '../../src/secret.ts'
-import { authorizationOf } from '../../src/secret.ts'
+import { type AccessRule, authorizationOf } from '../../src/secret.ts'
 import { tokenIn } from '../../src/tokens.ts'
 import { HostNames } from '../http/host-names.ts'
 import { RefusedSecrets, type SecretMetrics } from '../http/refused-secrets.ts'
 import { listen, type OpenServer, opened } from '../http/server.ts'
-import { Access, accessDenied } from './admission/access.ts'
-import { Gate } from './admission/gate.ts'
-import { HeadTranslator } from './admission/head-translator.ts'
-import { holderRefusal } from './admission/holders.ts'
 import type { Ports } from './admission/origins.ts'
+import { accessDenied, ProxySecrets } from './admission/proxy-secrets.ts'
+import { tokenRefusal } from './admission/token-rights.ts'
 import { isComplete } from './commands/arguments.ts'
 import { sendFailure, sendText } from './commands/command-answer.ts'
 import { CommandRunner } from './commands/command-runner.ts'
@@ -28,7 +25,7 @@ import type { ProxyWaitLevel } from './commands/context.ts'
 import { type CommandCall, commandIn, readCall, unreadableCall } from './commands/read-call.ts'
 import { UnreplicatedCommands } from './commands/unreplicated.ts'
 import { Connection, type Decision, type Exchange } from './http/connection.ts'
-import { headerOf, type RequestHead } from './http/head.ts'
+import { headerOf, headerPairs, type RequestHead } from './http/head.ts'
 import { pathOf } from './http/target.ts'
 import { Upstream } from './http/upstream.ts'
 
@@ -37,9 +34,9 @@ export interface IpfsProxySettings {
   readonly listen: readonly string[]
   /** Kubo's API: a multiaddress or a URL. */
   readonly node: string
-  /** How far a pin must be when its call returns. A call can choose otherwise by the header `X-Flotilla-Wait` or the option `flotilla-wait`. */
+  /** How far a pin must have replicated before its call returns. A call can override it by the header `X-Flotilla-Wait` or the option `flotilla-wait`. */
   readonly waitFor: ProxyWaitLevel
-  /** Time for calls in progress when the proxy closes. After it their connections are cut. */
+  /** Grace period for calls in progress at shutdown. After it their connections are destroyed. */
   readonly closeTimeoutMs: number
   /**
    * Secret of this peer for a Kubo with `API.Authorizations`: `bearer:…` or `basic:user:password`. Clients need a secret of their own for Kubo, unless
@@ -54,7 +51,7 @@ export interface IpfsProxySettings {
   readonly isStrict?: boolean
   /** Host names that browsers may use, besides addresses and local names; the setting `flotilla.host_names`. */
   readonly hostNames?: readonly string[]
-  /** Secrets of clients, and the paths that each may use. Default: no secrets, and Kubo judges each client. */
+  /** Secrets of clients, and the paths that each may use. Default: none, and Kubo authorizes each client. */
   readonly access?: readonly AccessRule[]
   /** Whether callers without a token are refused, unless `access` allows them; the setting `flotilla.require_token`. Default: they are not. */
   readonly isTokenRequired?: boolean
@@ -66,8 +63,8 @@ export interface IpfsProxyMetrics extends Partial<SecretMetrics> {
 
 interface IpfsProxyParts {
   readonly api: ClusterApi
-  /** Decides what the holder of a token may do. Without it the port knows no tokens. */
-  readonly access?: ClusterAccess | undefined
+  /** Authorizes the owners of tokens. Without it tokens are not accepted. */
+  readonly access?: Access | undefined
   readonly log: Log
   readonly metrics?: IpfsProxyMetrics | undefined
 }
@@ -85,14 +82,12 @@ class IpfsProxy implements OpenServer {
   readonly #metrics: IpfsProxyMetrics | undefined
   readonly #settings: IpfsProxySettings
   readonly #upstream: Upstream
-  readonly #gate: Gate
-  readonly #heads: HeadTranslator
+  readonly #secrets: ProxySecrets
+  readonly #tokens: Access | undefined
+  /** For clients without a token. */
   readonly #runner: CommandRunner
-  readonly #access: Access
-  readonly #tokens: ClusterAccess | undefined
-  /** For holders of tokens, who have the rights of this peer in Kubo. */
-  readonly #holderHeads: HeadTranslator
-  readonly #holderRunner: CommandRunner
+  /** For clients with a token, whose calls reach Kubo with the secret of this peer. */
+  readonly #tokenRunner: CommandRunner
   readonly #unreplicated: UnreplicatedCommands
   readonly #hostNames: HostNames
   readonly #refusedPages: RateLimitedLine
@@ -110,9 +105,8 @@ class IpfsProxy implements OpenServer {
     this.#settings = settings
     const { nodeAuthorization = null } = settings
     this.#upstream = new Upstream(settings.node, nodeAuthorization === null ? null : authorizationOf(nodeAuthorization))
-    this.#access = new Access(settings.access ?? [])
-    this.#gate = new Gate({ upstream: this.#upstream, clock, hasOwnSecrets: this.#access.isOn })
-    this.#heads = new HeadTranslator(this.#upstream, this.#access.isOn)
+    this.#secrets = new ProxySecrets(settings.access ?? [])
+    this.#tokens = access
     this.#unreplicated = new UnreplicatedCommands({ upstream: this.#upstream, clock, log })
     this.#hostNames = new HostNames(settings.hostNames ?? [])
     this.#refusedPages = new RateLimitedLine(log)
@@ -120,17 +114,9 @@ class IpfsProxy implements OpenServer {
     this.#refusedSecrets = new RefusedSecrets({ log, metrics }, 'kubo')
     this.#tasks = new Tasks(logFailures(log))
     const { waitFor, keepsTrying = false } = settings
-    this.#runner = new CommandRunner(
-      { api, log, clock, tasks: this.#tasks, upstream: this.#upstream, gate: this.#gate, heads: this.#heads },
-      { waitFor, keepsTrying, hasOwnSecrets: this.#access.isOn }
-    )
-    this.#tokens = access
-    this.#holderHeads = new HeadTranslator(this.#upstream, true)
-    const gate = new Gate({ upstream: this.#upstream, clock, hasOwnSecrets: true })
-    this.#holderRunner = new CommandRunner(
-      { api, log, clock, tasks: this.#tasks, upstream: this.#upstream, gate, heads: this.#holderHeads },
-      { waitFor, keepsTrying, hasOwnSecrets: true }
-    )
+    const parts = { api, log, clock, tasks: this.#tasks, upstream: this.#upstream }
+    this.#runner = new CommandRunner(parts, { waitFor, keepsTrying, hasOwnSecrets: this.#secrets.isOn })
+    this.#tokenRunner = new CommandRunner(parts, { waitFor, keepsTrying, hasOwnSecrets: true })
   }
 
   get addresses(): readonly string[] {
@@ -144,8 +130,8 @@ class IpfsProxy implements OpenServer {
       this.#servers.push(server)
       this.#addresses.push(await listen(server, address, 'api.ipfsproxy.listen_multiaddress'))
     }
-    this.#tasks.supervise('commands of kubo', signal => this.#unreplicated.watch(signal), systemClock)
-    this.#tasks.supervise('gate of kubo', signal => this.#gate.watch(signal), systemClock)
+    this.#tasks.supervise('watch the commands of kubo', signal => this.#unreplicated.watch(signal), systemClock)
+    this.#tasks.supervise('watch the authorization of kubo', signal => this.#runner.gate.watch(signal), systemClock)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -158,12 +144,12 @@ class IpfsProxy implements OpenServer {
     }
     closeIdle()
     const idle = setInterval(closeIdle, 20)
-    const cut = setTimeout(() => {
-      for (const connection of this.#connections) connection.cut()
+    const destroy = setTimeout(() => {
+      for (const connection of this.#connections) connection.destroy()
     }, this.#settings.closeTimeoutMs)
     await Promise.all(closed)
     clearInterval(idle)
-    clearTimeout(cut)
+    clearTimeout(destroy)
     // After the connections: the calls on them use the signal of these tasks.
     await this.#tasks[Symbol.asyncDispose]()
     this.#upstream[Symbol.dispose]()
@@ -189,42 +175,38 @@ class IpfsProxy implements OpenServer {
     const refusal = this.#hostRefusal(head)
     if (refusal !== undefined) {
       this.#refusedPages.warn({ reason: refusal }, 'a page was refused')
-      return serve(({ response }) => sendText(response, 403, `${refusal}\n`))
+      return refuse(403, refusal)
     }
     const token = this.#tokens && tokenIn(headerOf(head.headers, 'authorization'))
-    const holder = token === undefined ? undefined : this.#tokens?.holder(token, address)
-    if (holder instanceof ClusterError) return this.#denyToken(holder)
-    if (holder !== undefined) return this.#decideFor(holder, head, { path, ports })
-    if (this.#settings.isTokenRequired && !this.#access.isOn) return this.#deny(head)
-    if (!this.#access.allows(path, head.headers)) return this.#deny(head)
-    if (this.#isSecretMissing(head)) this.#missingSecrets.warn({ reason: secretMissing }, 'a client showed no secret')
-    if (head.method !== 'POST' || head.hasOddExpectation) return this.#pass(head, ports)
-    const found = readCall(head.target)
-    if (found !== undefined && this.#isForCluster(found, head)) {
-      return { kind: 'serve', serve: exchange => this.#runner.run(exchange, found, ports) }
-    }
-    const unreadable = unreadableCall(head.target, head.headers)
-    if (unreadable !== undefined) return { kind: 'serve', serve: exchange => this.#runner.refuse(exchange, unreadable, ports) }
-    return this.#unreplicatedCommand(path) ?? this.#pass(head, ports)
+    const caller = token === undefined ? undefined : this.#tokens?.holder(token, address)
+    if (caller instanceof ClusterError) return this.#denyToken(caller)
+    const denial = caller === undefined ? this.#checkSecret(head, path) : checkToken(caller, head, path)
+    return denial ?? this.#route(head, { path, ports, caller })
   }
 
-  /** Decides for the holder of a token. */
-  #decideFor(caller: Caller, head: RequestHead, { path, ports }: { readonly path: string | undefined; readonly ports: Ports }): Decision {
-    const refusal = holderRefusal(caller, head, path)
-    if (refusal !== undefined) return serve(({ response }) => sendText(response, 403, `${refusal}\n`))
-    const found = head.method === 'POST' && !head.hasOddExpectation ? readCall(head.target) : undefined
+  /** @returns the refusal for a client without a token; `undefined` if it may call */
+  #checkSecret(head: RequestHead, path: string | undefined): Decision | undefined {
+    if ((this.#settings.isTokenRequired && !this.#secrets.isOn) || !this.#secrets.allows(path, head.headers)) return this.#deny(head)
+    if (this.#isSecretMissing(head)) this.#missingSecrets.warn({ reason: secretMissing }, 'a client showed no secret')
+    return undefined
+  }
+
+  /** Decides whether the cluster or Kubo answers an authorized request. */
+  #route(head: RequestHead, { path, ports, caller }: { path: string | undefined; ports: Ports; caller: Caller | undefined }): Decision {
+    const runner = caller === undefined ? this.#runner : this.#tokenRunner
+    // Kubo refuses such a request, whatever its command is.
+    if (head.method !== 'POST' || head.hasUnknownExpectation) return runner.pass(head, ports)
+    const found = readCall(head.target)
     if (found !== undefined && this.#isForCluster(found, head))
-      return { kind: 'serve', serve: exchange => this.#holderRunner.run(exchange, found, ports, caller) }
-    const unreadable = head.method === 'POST' ? unreadableCall(head.target, head.headers) : undefined
-    if (unreadable !== undefined) return { kind: 'serve', serve: exchange => this.#holderRunner.refuse(exchange, unreadable, ports) }
-    // Kubo would show or change its own pins, which belong to all.
-    const isOfPins = found !== undefined || (path !== undefined && (commandIn(path)?.command.arguments ?? 'files') !== 'files')
-    if (caller.may !== 'administer' && isOfPins)
-      return serve(({ response }) => sendText(response, 400, 'an argument is missing, or an option cannot be read\n'))
-    const heads = this.#holderHeads
-    return (
-      this.#unreplicatedCommand(path) ?? { kind: 'pass', head: heads.changedRequest(head, ports), rewrite: heads.response(head, ports) }
-    )
+      return { kind: 'serve', serve: exchange => runner.run(exchange, found, ports, caller) }
+    const unreadable = unreadableCall(head.target, head.headers)
+    if (unreadable !== undefined) return { kind: 'serve', serve: exchange => runner.refuse(exchange, unreadable, ports) }
+    if (caller !== undefined && caller.may !== 'administer') {
+      // Kubo would show or change its own pins, which belong to all clients.
+      const isOfPins = found !== undefined || (path !== undefined && (commandIn(path)?.command.arguments ?? 'files') !== 'files')
+      if (isOfPins) return refuse(400, 'an argument is missing, or an option cannot be read')
+    }
+    return this.#unreplicatedCommand(path) ?? runner.pass(head, ports)
   }
 
   #denyToken(error: ClusterError): Decision {
@@ -239,7 +221,7 @@ class IpfsProxy implements OpenServer {
   }
 
   #deny({ headers }: RequestHead): Decision {
-    const isWrong = this.#access.isWrong(headers)
+    const isWrong = this.#secrets.isWrong(headers)
     return serve(({ response, address }) => {
       const answer = () => sendText(response, 403, accessDenied)
       if (isWrong) this.#refusedSecrets.refuse(address, answer)
@@ -250,14 +232,14 @@ class IpfsProxy implements OpenServer {
   #hostRefusal({ headers }: RequestHead): string | undefined {
     const host = headerOf(headers, 'host')
     if (host === undefined || this.#hostNames.isKnown(host)) return undefined
-    const shown: Record<string, string> = {}
-    for (let at = 0; at < headers.length; at += 2) shown[(headers[at] ?? '').toLowerCase()] ??= headers[at + 1] ?? ''
-    return this.#hostNames.refusal(shown)
+    const byName: Record<string, string> = {}
+    for (const [name, value] of headerPairs(headers)) byName[name.toLowerCase()] ??= value
+    return this.#hostNames.refusal(byName)
   }
 
-  /** Whether Kubo asks for a secret and the client shows none. Kubo will refuse the request. */
+  /** Whether Kubo requires a secret and the client sends none. Kubo will refuse the request. */
   #isSecretMissing({ headers }: RequestHead): boolean {
-    if (this.#upstream.authorization === null || this.#access.isOn || this.#gate.isOpenToAll) return false
+    if (this.#upstream.authorization === null || this.#secrets.isOn || this.#runner.gate.isOpenToAll) return false
     return headerOf(headers, 'authorization') === undefined
   }
 
@@ -268,13 +250,20 @@ class IpfsProxy implements OpenServer {
     this.#metrics?.countUnreplicated(command, isStrict ? 'refused' : 'passed')
     this.#log.warn({ command, isRefused: isStrict }, 'this command pins on one node only')
     if (!isStrict) return undefined
-    const words = `${command} would pin on one node only: this proxy does not know how to replicate it, and is set to refuse such commands\n`
-    return serve(({ response }) => sendText(response, 501, words))
+    return refuse(
+      501,
+      `${command} would pin on one node only: this proxy does not know how to replicate it, and is set to refuse such commands`
+    )
   }
+}
 
-  #pass(head: RequestHead, ports: Ports): Decision {
-    return { kind: 'pass', head: this.#heads.changedRequest(head, ports), rewrite: this.#heads.response(head, ports) }
-  }
+function checkToken(caller: Caller, head: RequestHead, path: string | undefined): Decision | undefined {
+  const refusal = tokenRefusal(caller, head, path)
+  return refusal === undefined ? undefined : refuse(403, refusal)
+}
+
+function refuse(status: number, message: string): Decision {
+  return serve(({ response }) => sendText(response, status, `${message}\n`))
 }
 
 function serve(act: (exchange: Exchange) => void): Decision {

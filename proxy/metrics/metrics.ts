@@ -33,7 +33,7 @@ interface GaugeRow extends Metric {
   readonly read: (overview: Overview, shortage: Shortage | null) => number | undefined
 }
 
-/** Values of the moment. */
+/** Current values. */
 export const gauges: Readonly<Record<string, GaugeRow>> = {
   ipfscluster_pins: { unit: 'pins', help: 'Pins of the cluster', read: ({ pins }) => pins },
   ipfscluster_pins_ipfs_pins: {
@@ -116,8 +116,8 @@ export const publicationGauges: Readonly<Record<string, PublicationRow>> = {
   }
 }
 
-/** Prometheus waits for ten seconds. */
-const publicationsMs = 5_000
+/** Below Prometheus's default scrape timeout of ten seconds. */
+const publicationsTimeoutMs = 5_000
 
 /** Calls of this peer to its Kubo since the start. */
 export const pinCounters: Readonly<Record<string, Metric & { readonly read: (requests: PinRequests) => number }>> = {
@@ -127,7 +127,7 @@ export const pinCounters: Readonly<Record<string, Metric & { readonly read: (req
 
 const ports = ['rest', 'kubo', 'pinsvc', 'gateway'] as const
 
-/** Calls of clients since the start. Each label has its values in words. */
+/** Calls of clients since the start. Each label has a description of its values. */
 export const clientCounters = {
   flotilla_unreplicated_pinning_calls_total: {
     unit: 'calls',
@@ -189,7 +189,7 @@ export class Metrics {
     this.#unreplicated.inc({ command, fate })
   }
 
-  /** A client showed a wrong password or token. */
+  /** A client sent a wrong password or token. */
   countRefusedSecret(port: (typeof ports)[number]): void {
     this.#refusedSecrets.inc({ door: port })
   }
@@ -203,8 +203,8 @@ export class Metrics {
     const [overview, shortage, publications] = await Promise.all([
       this.#api.overview(),
       this.#api.shortage(),
-      // The other figures do not wait for a slow Kubo.
-      this.#api.publications({ signal: AbortSignal.timeout(publicationsMs) }).catch(() => [])
+      // The other metrics do not wait for a slow Kubo.
+      this.#api.publications({ signal: AbortSignal.timeout(publicationsTimeoutMs) }).catch(() => [])
     ])
     for (const [gauge, read] of this.#publications) {
       gauge.reset()

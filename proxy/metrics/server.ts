@@ -3,7 +3,7 @@ import { messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { openApiServer } from '../http/api-server.ts'
 import { defaultCors } from '../http/cors.ts'
-import { addPath } from '../http/paths.ts'
+import { addPath, type Handler } from '../http/paths.ts'
 import { begin, textErrors as errors, refuse } from '../http/reply.ts'
 import type { OpenServer } from '../http/server.ts'
 import type { Metrics } from './metrics.ts'
@@ -25,9 +25,7 @@ export function openMetricsServer(
     name: 'metrics',
     section: null,
     listenSetting: 'observations.metrics.prometheus_endpoint',
-    errors,
-    openPaths: [],
-    hasTokens: false
+    errors
   } as const
   const settings = {
     listen: [listen],
@@ -42,7 +40,7 @@ export function openMetricsServer(
     closeTimeoutMs: 0
   }
   return openApiServer({ log }, service, settings, app => {
-    const GET = async (_call: unknown, reply: Parameters<typeof refuse>[0]) => {
+    const GET: Handler = async (_call, reply) => {
       try {
         const text = await metrics.text()
         begin(reply, 200, { 'Content-Type': metrics.contentType, 'Content-Length': Buffer.byteLength(text) }).end(text)

@@ -6,7 +6,7 @@ const privateRanges =
   /^\/ip4\/(10|192\.168|172\.(1[6-9]|2\d|3[01])|169\.254|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7]))\.|^\/ip6\/f[cde]|^\/ip6zone\//i
 const ownRanges = /^\/ip4\/(127|0)\.|^\/ip6\/::1?\/|^\/dns[46]?\/localhost\//
 
-/** 0: everybody. 1: everybody, through a relay. 2: the local network. 3: the same machine. */
+/** Who can reach an address. 0: the internet. 1: the internet, through a relay. 2: the local network. 3: the same machine. */
 function reachOf(address: string): 0 | 1 | 2 | 3 {
   if (ownRanges.test(address)) return 3
   if (privateRanges.test(address) || localName.test(address)) return 2

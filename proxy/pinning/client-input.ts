@@ -66,16 +66,16 @@ export function isMatch(match: Match, name: string, wanted: string): boolean {
 }
 
 const limitMax = 1_000
-const usualLimit = 10
+const defaultLimit = 10
 
 /** @throws ClusterError `invalid` */
 export function readFilter(query: Query): ListFilter {
   const [match = 'exact'] = listIn(query, 'match')
   if (!Object.hasOwn(matches, match)) throw invalid(`match invalid: expected ${Object.keys(matches).join(', ')}`)
   const wanted = listIn(query, 'status')
-  const strange = wanted.find(state => !states.some(known => known === state))
-  if (strange !== undefined) throw invalid(`status invalid: expected some of ${states.join(', ')}`)
-  const [limit = String(usualLimit)] = textsIn(query, 'limit')
+  const unknownState = wanted.find(state => !states.some(known => known === state))
+  if (unknownState !== undefined) throw invalid(`status invalid: expected some of ${states.join(', ')}`)
+  const [limit = String(defaultLimit)] = textsIn(query, 'limit')
   if (!/^\d{1,4}$/.test(limit) || Number(limit) < 1 || Number(limit) > limitMax) {
     throw invalid(`limit invalid: expected a number from 1 to ${limitMax}`)
   }

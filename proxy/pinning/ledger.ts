@@ -1,6 +1,6 @@
 /**
- * Creates, replaces and removes requests of users. They are stored in the pin of their CID, which stays as long as it has a request. If somebody else
- * changes the pin at the same time, the change is computed again from the new pin.
+ * Creates, replaces and removes the pin requests of users. They are stored in the pin of their CID, which stays as long as it has a request.
+ * Updates are compare-and-swap on the pin's version, and are computed again after a conflict.
  */
 import { randomBytes } from 'node:crypto'
 import type { ClusterApi } from '../../src/api.ts'
@@ -55,8 +55,8 @@ export class Ledger {
     const cid = tryCid(text)
     // A request made through another peer may not have arrived here yet, so the second read is linearizable.
     for (const consistency of cid === undefined ? [] : (['local', 'linearizable'] as const)) {
-      const pin = cid && (await this.#agreed(cid, { consistency, signal }))
-      const request = pin && chosen(requestsOf(pin), key, owner)
+      const pin = cid && (await this.#readPin(cid, { consistency, signal }))
+      const request = pin && selectRequest(requestsOf(pin), key, owner)
       if (pin && request) return { pin, request }
     }
     const shown = id.length <= 100 ? id : `${id.slice(0, 100)}…`
@@ -74,11 +74,11 @@ export class Ledger {
    * @throws ClusterError as {@link find} and {@link add}
    */
   async replace(id: string, wantedPin: WantedPin, owner: RequestOwner): Promise<Requested> {
-    const old = await this.#own(id, owner)
+    const old = await this.#findOwn(id, owner)
     const request = this.#request(wantedPin, owner)
     const others = (present: readonly PinRequest[]) => present.filter(({ key }) => key !== old.request.key)
     if (old.pin.cid === wantedPin.cid) return { pin: await this.#change(wantedPin.cid, present => [...others(present), request]), request }
-    const like = { ...old.pin, cid: (await this.#stands(old.pin)) ? old.pin.cid : (old.pin.pinUpdate ?? old.pin.cid) }
+    const like = { ...old.pin, cid: (await this.#isPinned(old.pin)) ? old.pin.cid : (old.pin.pinUpdate ?? old.pin.cid) }
     const pin = await this.#change(wantedPin.cid, present => [...present, request], like)
     await this.#change(old.pin.cid, others)
     return { pin, request }
@@ -86,12 +86,12 @@ export class Ledger {
 
   /** @throws ClusterError as {@link find} */
   async remove(id: string, owner: RequestOwner): Promise<void> {
-    const { pin, request } = await this.#own(id, owner)
+    const { pin, request } = await this.#findOwn(id, owner)
     await this.#change(pin.cid, present => present.filter(({ key }) => key !== request.key))
   }
 
   /** Finds a request that the user may remove. */
-  async #own(id: string, owner: RequestOwner): Promise<Requested> {
+  async #findOwn(id: string, owner: RequestOwner): Promise<Requested> {
     const found = await this.find(id, owner)
     if (owner.isAlone || found.request.key !== '') return found
     throw new ClusterError(
@@ -104,12 +104,12 @@ export class Ledger {
     return { key: randomBytes(8).toString('hex'), user, name, created: this.#times.next(), meta, origins }
   }
 
-  async #stands(pin: Pin): Promise<boolean> {
+  async #isPinned(pin: Pin): Promise<boolean> {
     for await (const status of this.#api.statuses({ cids: [pin.cid], isRecorded: true })) return stateOf(pin, status).state === 'pinned'
     return false
   }
 
-  async #agreed(cid: Cid, options: Parameters<Api['allocation']>[1] = {}): Promise<Pin | undefined> {
+  async #readPin(cid: Cid, options: Parameters<Api['allocation']>[1] = {}): Promise<Pin | undefined> {
     try {
       return await this.#api.allocation(cid, options)
     } catch (error) {
@@ -125,15 +125,15 @@ export class Ledger {
    */
   async #change(cid: Cid, decide: (present: readonly PinRequest[]) => readonly PinRequest[], like?: Pin): Promise<Pin> {
     for (let attempt = 1; ; attempt++) {
-      const before = await this.#agreed(cid)
-      const hasEnded = before?.expireAt != null && before.expireAt <= Date.now()
-      const wanted = decide(before === undefined ? [] : requestsOf(before).filter(({ key }) => key !== '' || !hasEnded))
+      const before = await this.#readPin(cid)
+      const hasExpired = before?.expireAt != null && before.expireAt <= Date.now()
+      const wanted = decide(before === undefined ? [] : requestsOf(before).filter(({ key }) => key !== '' || !hasExpired))
       const version = before?.version ?? 0
       try {
-        if (wanted.length === 0) return before === undefined ? notThere(cid) : await this.#api.unpin(cid, { version })
+        if (wanted.length === 0) return before === undefined ? throwNotPinned(cid) : await this.#api.unpin(cid, { version })
         const expireAt = endOf(wanted, before?.expireAt ?? null)
-        const kept = before === undefined ? like && spreadOf(like) : optionsOf(before)
-        return await this.#api.pin(cid, { ...kept, ...optionsFor(wanted), mode: 'recursive', expireAt, version })
+        const options = before === undefined ? like && placementOf(like) : optionsOf(before)
+        return await this.#api.pin(cid, { ...options, ...optionsFor(wanted), mode: 'recursive', expireAt, version })
       } catch (error) {
         if (!isFault(error, 'conflict') || attempt === attemptsMax) throw error
       }
@@ -141,19 +141,19 @@ export class Ledger {
   }
 }
 
-function spreadOf({ cid, replicationMin, replicationMax, allocations }: Pin) {
+function placementOf({ cid, replicationMin, replicationMax, allocations }: Pin) {
   return { replicationMin, replicationMax, userAllocations: allocations, replaces: cid }
 }
 
 /** @param key `undefined` if the id is only a CID */
-function chosen(present: readonly PinRequest[], key: string | undefined, { user, isAlone }: RequestOwner): PinRequest | undefined {
+function selectRequest(present: readonly PinRequest[], key: string | undefined, { user, isAlone }: RequestOwner): PinRequest | undefined {
   const own = present.filter(request => isAlone || (request.key !== '' && request.user === user))
   if (key !== undefined) return own.find(request => request.key === key)
-  const itself = present.find(request => request.key === '')
-  const [youngest] = own.toSorted((one, other) => other.created - one.created)
-  return isAlone ? (itself ?? youngest) : (youngest ?? itself)
+  const directPin = present.find(request => request.key === '')
+  const [newest] = own.toSorted((one, other) => other.created - one.created)
+  return isAlone ? (directPin ?? newest) : (newest ?? directPin)
 }
 
-function notThere(cid: Cid): never {
+function throwNotPinned(cid: Cid): never {
   throw new ClusterError({ code: 'not_pinned', cid }, `${cid} is no longer pinned`)
 }

@@ -1,4 +1,4 @@
-/** One page of the requests that match a filter, the youngest first. The cost of a call is limited, even with many requests. */
+/** One page of the requests that match a filter, newest first. The cost of a call is bounded, however many requests there are. */
 import type { ClusterApi, Reader } from '../../src/api.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
 import { type Requested, requestsOf } from '../../src/pin-requests.ts'
@@ -27,7 +27,7 @@ export const listLimits: ListLimits = { countedMax: 1_000, beyondMax: 100, looke
 /** Pins whose status is read at a time. */
 const pageMax = 1_000
 /** The cluster reports at most this many unfinished pins. With fewer the list is complete. */
-const underWayMax = 1_000
+const unfinishedMax = 1_000
 
 interface Page {
   /** Number of matches, as far as they were counted. Larger than the number of results if there is another page. */
@@ -60,34 +60,34 @@ export async function pageOf(api: Api, filter: ListFilter, { owner, limits = lis
     const last = found[Math.min(limit, found.length) - 1]
     return last !== undefined && isTied(item, last, filter)
   }
-  let lookedAt = 0
+  let scanned = 0
   const take = async (some: readonly Requested[]) => {
-    const fitting = some.filter(item => fits(item, filter))
-    if (states === undefined) found.push(...fitting)
-    else for (const item of await withStatus(api, fitting, call)) if (states.has(stateOf(item.pin, item.status).state)) found.push(item)
-    lookedAt += some.length
+    const matching = some.filter(item => matches(item, filter))
+    if (states === undefined) found.push(...matching)
+    else for (const item of await withStatus(api, matching, call)) if (states.has(stateOf(item.pin, item.status).state)) found.push(item)
+    scanned += some.length
   }
   let batch: Requested[] = []
-  let isCut = false
+  let isTruncated = false
   for await (const item of await candidates(api, filter, owner, call)) {
     batch.push(item)
     if (batch.length < (found.length < enough ? Math.min(pageMax, enough - found.length) : limits.beyondMax)) continue
     await take(batch)
     batch = []
-    const mayGrow = isTiedWithLast(item) && found.length <= limit + limits.tiedMax && lookedAt < limits.lookedAtMax + limits.tiedMax
-    isCut = !mayGrow && (found.length >= enough || lookedAt >= limits.lookedAtMax)
-    if (isCut) break
+    const mayGrow = isTiedWithLast(item) && found.length <= limit + limits.tiedMax && scanned < limits.lookedAtMax + limits.tiedMax
+    isTruncated = !mayGrow && (found.length >= enough || scanned >= limits.lookedAtMax)
+    if (isTruncated) break
   }
   await take(batch)
-  if (isCut && found.length === 0) {
+  if (isTruncated && found.length === 0) {
     throw new ClusterError(
       { code: 'refused' },
-      `none of the ${lookedAt} youngest requests is one of these: ask for a cid, for an exact name, or for some before a time`
+      `none of the ${scanned} youngest requests is one of these: ask for a cid, for an exact name, or for some before a time`
     )
   }
   const tied = found.slice(limit).filter(isTiedWithLast).length
   const results = await withStatus(api, found.slice(0, tied > limits.tiedMax ? limit : limit + tied), call)
-  return { count: Math.max(found.length, results.length + Number(isCut)), results }
+  return { count: Math.max(found.length, results.length + Number(isTruncated)), results }
 }
 
 /** The requests to check: those of the given CIDs, those of unfinished pins, or all of the user's. */
@@ -97,26 +97,26 @@ async function candidates(
   { user, isAlone }: RequestOwner,
   call: { readonly reader: Reader } & Abortable
 ): Promise<AsyncIterable<Requested> | readonly Requested[]> {
-  const whose = isAlone ? undefined : user
+  const ownerName = isAlone ? undefined : user
   const ofPins = async (all: readonly Cid[]) => {
     const pins = await Promise.all(all.map(cid => api.allocation(cid, { signal: call.signal }).catch(orNone)))
     return pins
       .flatMap(pin => (pin === undefined ? [] : requestsOf(pin).map(request => ({ pin, request }))))
-      .filter(({ request }) => whose === undefined || (request.key !== '' && request.user === whose))
+      .filter(({ request }) => ownerName === undefined || (request.key !== '' && request.user === ownerName))
       .toSorted((one, other) => order(momentIn(other), momentIn(one)))
       .filter(item => (!before || order(momentIn(item), before) < 0) && (!after || order(momentIn(item), after) > 0))
   }
   if (cids !== undefined) return ofPins(cids)
   if (states !== undefined && !states.has('pinned')) {
     // Unfinished pins are few among many pinned ones, so they are read from the peers' records.
-    const underWay: Cid[] = []
-    for await (const { cid } of api.statuses({ isRecorded: true, signal: call.signal })) underWay.push(cid)
-    if (underWay.length < underWayMax) return ofPins(underWay)
+    const unfinished: Cid[] = []
+    for await (const { cid } of api.statuses({ isRecorded: true, signal: call.signal })) unfinished.push(cid)
+    if (unfinished.length < unfinishedMax) return ofPins(unfinished)
   }
-  return api.requested({ user: whose, name: match === 'exact' ? name : undefined, before, after, ...call })
+  return api.requested({ user: ownerName, name: match === 'exact' ? name : undefined, before, after, ...call })
 }
 
-function fits({ pin, request }: Requested, { name, match, meta }: ListFilter): boolean {
+function matches({ pin, request }: Requested, { name, match, meta }: ListFilter): boolean {
   return (
     pin.type === 'pin' &&
     (name === undefined || isMatch(match, request.name, name)) &&

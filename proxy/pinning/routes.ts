@@ -18,21 +18,21 @@ import { pageOf } from './listing.ts'
 import { stateOf } from './state.ts'
 
 /** Time to wait for the status of a new request. After it the response goes without. */
-const statusMs = 1_000
+const statusTimeoutMs = 1_000
 
-export function addRoutes(app: FastifyInstance, callers: Callers, { api: whole }: { api: ClusterApi }): void {
+export function addRoutes(app: FastifyInstance, callers: Callers, { api: unrestricted }: { api: ClusterApi }): void {
   const times = new RequestTimes()
   const calledBy = async ({ request: { raw } }: FastifyReply): Promise<PinningCall> => {
-    const { api, prefix, author } = await callers.of(raw, whole)
-    // The cluster shows the holder of a token only what is his, so he shares it with no other user.
-    const owner = { user: author.name, isAlone: callers.isHolder(raw) || callers.userCount < 2 }
+    const { api, prefix, author } = await callers.of(raw, unrestricted)
+    // The cluster shows a token only the pins under its prefix, so its owner shares them with no other user.
+    const owner = { user: author.name, isAlone: callers.hasToken(raw) || callers.userCount < 2 }
     return { api, ledger: new Ledger(api, times), owner, prefix }
   }
   const at = (scope: FastifyInstance, url: string, handlers: Partial<Record<Method, Handler>>) =>
     addPath(scope, url, handlers, pinningErrors)
   const accept = async (api: ClusterApi, reply: FastifyReply, requested: Requested, signal: AbortSignal) => {
     // The request is agreed already, so a missing status is no error.
-    const status = await recorded(api, requested, AbortSignal.any([signal, AbortSignal.timeout(statusMs)])).catch(() => undefined)
+    const status = await recorded(api, requested, AbortSignal.any([signal, AbortSignal.timeout(statusTimeoutMs)])).catch(() => undefined)
     sendJson(reply, 202, toJson(requested, status))
   }
 
@@ -77,12 +77,12 @@ export function addRoutes(app: FastifyInstance, callers: Callers, { api: whole }
   })
 }
 
-/** Who calls, and what he works with. */
+/** The caller, and the cluster as it may see it. */
 interface PinningCall {
   readonly api: ClusterApi
   readonly ledger: Ledger
   readonly owner: RequestOwner
-  /** Names of his pins begin with it. */
+  /** The names of the caller's pins begin with it. */
   readonly prefix: string
 }
 
@@ -91,7 +91,7 @@ function pinUnder(prefix: string, pin: WantedPin): WantedPin {
   return { ...pin, name: underPrefix(prefix, pin.name) }
 }
 
-/** A name to look for may lack the prefix, as when the pin was made. */
+/** A name in a filter may lack the prefix, as it may when the pin is made. */
 function filterUnder(prefix: string, filter: ListFilter): ListFilter {
   const isWhole = filter.match === 'exact' || filter.match === 'iexact'
   return filter.name === undefined || !isWhole ? filter : { ...filter, name: underPrefix(prefix, filter.name) }

@@ -20,10 +20,10 @@ export function stateOf({ replicationMin }: Pick<Pin, 'replicationMin'>, { peers
   const wanted = Math.max(1, replicationMin === -1 ? present : Math.min(replicationMin, present))
   if (copiesAt(withStatus('pinned')) >= wanted) return { state: 'pinned', details: '' }
   const failed = withStatus('pin_error')
-  if (failed.length > 0 && present - copiesAt(failed) < wanted) return { state: 'failed', details: failed.map(wordsOf).join('; ') }
+  if (failed.length > 0 && present - copiesAt(failed) < wanted) return { state: 'failed', details: failed.map(describePeer).join('; ') }
   const fetching = withStatus('pinning')
-  if (fetching.length > 0) return { state: 'pinning', details: fetching.map(wordsOf).join('; ') }
-  return { state: 'queued', details: answering.length === 0 ? holders.map(wordsOf).join('; ') : '' }
+  if (fetching.length > 0) return { state: 'pinning', details: fetching.map(describePeer).join('; ') }
+  return { state: 'queued', details: answering.length === 0 ? holders.map(describePeer).join('; ') : '' }
 }
 
 type Entry = readonly [id: string, status: PeerStatus]
@@ -33,7 +33,7 @@ function copiesAt(peers: readonly Entry[]): number {
   return new Set(peers.map(([id, { ipfsId }]) => ipfsId ?? id)).size
 }
 
-function wordsOf([id, { peerName, error, progress }]: Entry): string {
+function describePeer([id, { peerName, error, progress }]: Entry): string {
   const bytes = progress?.bytes ? `, ${progress.bytes} bytes` : ''
   return `${peerName || id}: ${error || (progress ? `${progress.nodes} blocks${bytes} fetched` : 'fetching')}`
 }

@@ -9,7 +9,7 @@ import type { Reader } from '../../src/api.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import type { Change, FeedPage } from '../../src/feed.ts'
 import { changeToJson, cursorLineJson, endLineJson } from '../../src/json/feed.ts'
-import { breakOff } from '../http/closing.ts'
+import { resetConnection } from '../http/closing.ts'
 import { begin } from '../http/reply.ts'
 
 interface Format {
@@ -57,7 +57,7 @@ export async function sendFeed(
     for (; !next.done && method !== 'HEAD'; next = await iterator.next()) {
       if (!response.write(bytesOf(next.value, format)) && !(await waitUntilRead(response, { reader, stallTimeoutMs }))) {
         reason = `nothing was read from this feed for ${stallTimeoutMs / 1_000} s: resume from the last place`
-        const cut = setTimeout(() => breakOff(response.socket ?? reply.request.raw.socket), stallTimeoutMs)
+        const cut = setTimeout(() => resetConnection(response.socket ?? reply.request.raw.socket), stallTimeoutMs)
         response.once('close', () => clearTimeout(cut))
         break
       }

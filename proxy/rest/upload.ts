@@ -177,7 +177,7 @@ class KuboStorage implements Disposable {
   classify(error: unknown): unknown {
     if (!isFault(error, 'kubo_error')) return error
     if (refusedOption.test(messageOf(error))) return invalid(`Kubo cannot add content with these options: ${messageOf(error)}`)
-    if (!this.#firstPart.isThere || /malformed MIME header|^multipart: /.test(messageOf(error)))
+    if (!this.#firstPart.exists || /malformed MIME header|^multipart: /.test(messageOf(error)))
       return invalid(`the form cannot be read, or has no file: ${messageOf(error)}`)
     if (messageOf(error).includes('already has entry by that name'))
       return invalid('two files in one folder of the upload have the same name: nothing was pinned, send each name once')

@@ -8,12 +8,12 @@ import { test } from 'node:test'
 import { Authentication } from '../../proxy/http/auth.ts'
 import { defaultCors, foreignRefusal } from '../../proxy/http/cors.ts'
 import { HostNames } from '../../proxy/http/host-names.ts'
-import { Access } from '../../proxy/kubo/admission/access.ts'
 import { forKubo } from '../../proxy/kubo/admission/origins.ts'
+import { ProxySecrets } from '../../proxy/kubo/admission/proxy-secrets.ts'
 import { argumentsOfBody, formOf } from '../../proxy/kubo/commands/arguments.ts'
 import { readCall } from '../../proxy/kubo/commands/read-call.ts'
 import { Body } from '../../proxy/kubo/http/body.ts'
-import type { BodyTaker, Exchange } from '../../proxy/kubo/http/connection.ts'
+import type { BodyConsumer, Exchange } from '../../proxy/kubo/http/connection.ts'
 import { changedHead, readHead } from '../../proxy/kubo/http/head.ts'
 import { ResponseParser } from '../../proxy/kubo/http/response-parser.ts'
 import { changedQuery } from '../../proxy/kubo/http/target.ts'
@@ -34,7 +34,7 @@ const factor = 16
 const excessMax = 6
 const piecesTried = 14
 
-const access = new Access([{ secret: 'bearer:a', paths: ['/'] }])
+const access = new ProxySecrets([{ secret: 'bearer:a', paths: ['/'] }])
 const names = new HostNames([])
 const auth = new Authentication({ ann: 'a' })
 
@@ -131,7 +131,7 @@ function* pieces(count: number): Generator<string, void, undefined> {
 function requestOf(body: string): Exchange {
   const exchange = {
     head: { expectsContinue: false },
-    takeBody({ content, end }: BodyTaker) {
+    consumeBody({ content, end }: BodyConsumer) {
       content?.(Buffer.from(body, 'latin1'))
       end(true)
     }

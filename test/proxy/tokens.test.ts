@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { holderRefusal, readable } from '../../proxy/kubo/admission/holders.ts'
+import { readable, tokenRefusal } from '../../proxy/kubo/admission/token-rights.ts'
 import { table } from '../../proxy/kubo/commands/table.ts'
 import type { RestRoute } from '../../proxy/rest/route.ts'
 import { routes } from '../../proxy/rest/routes.ts'
@@ -274,16 +274,16 @@ suite('two holders who pin the same CID', () => {
 
 suite('the IPFS proxy', () => {
   const head = (name: string, query = '') => ({
-    ...{ method: 'POST', target: `/api/v0/${name}${query}`, headers: [], text: '', hasOddExpectation: false }
+    ...{ method: 'POST', target: `/api/v0/${name}${query}`, headers: [], text: '', hasUnknownExpectation: false }
   })
   const refusal = (may: (typeof rights)[number], prefix: string, name: string, query = '') =>
-    holderRefusal({ author: { name: 'x', address: '' }, may, prefix }, head(name, query) as never, `/api/v0/${name}`)
+    tokenRefusal({ author: { name: 'x', address: '' }, may, prefix }, head(name, query) as never, `/api/v0/${name}`)
 
   test('a command of the table asks for the right that it names, and those about all pins are not for a holder of some', () => {
     for (const may of rights)
       for (const prefix of may === 'administer' ? [''] : ['', 'a/'])
-        for (const [name, { right, isForHolders }] of Object.entries(table)) {
-          const isAllowed = allows(may, right) && (prefix === '' || isForHolders)
+        for (const [name, { right, isAllowedWithPrefix }] of Object.entries(table)) {
+          const isAllowed = allows(may, right) && (prefix === '' || isAllowedWithPrefix)
           assert.equal(refusal(may, prefix, name) === undefined, isAllowed, `${name} to ${may} under "${prefix}"`)
         }
   })

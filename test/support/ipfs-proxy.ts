@@ -2,7 +2,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { Writable } from 'node:stream'
-import { accessDenied } from '../../proxy/kubo/admission/access.ts'
+import { accessDenied } from '../../proxy/kubo/admission/proxy-secrets.ts'
 import { type IpfsProxyMetrics, type IpfsProxySettings, openIpfsProxy } from '../../proxy/kubo/server.ts'
 import type { ClusterApi } from '../../src/api.ts'
 import { openLog } from '../../src/runtime/log.ts'

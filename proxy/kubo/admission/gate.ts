@@ -1,35 +1,35 @@
 /**
- * Applies Kubo's checks of a client to calls that never reach Kubo: authorization, origin, referer, browsers, and the client's version. The gate sends Kubo
- * the same command with the client's headers and an invalid option. Kubo reads options after all checks and before it runs the command. So an error about
- * the option means that the client may call, and any other answer is the refusal for the client.
+ * Applies Kubo's access checks to calls that never reach Kubo: authorization, origin, referer, user agent and client version. The gate
+ * probes Kubo with the same command, the client's headers and an invalid option. Kubo parses options after all checks and before it runs the
+ * command. So an error about the option means that the client may call, and any other response is the refusal for the client.
  */
 import { createHash } from 'node:crypto'
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { headerOf, valuesOf } from '../http/head.ts'
+import { headerOf, headerPairs, valuesOf } from '../http/head.ts'
 import type { Header } from '../http/response-writer.ts'
 import type { KuboResponse, Upstream } from '../http/upstream.ts'
 import { forKubo, type Ports } from './origins.ts'
 
 interface Admission {
   /** `false`: Kubo does not answer, so only commands that do not need it can run. */
-  readonly isKuboThere: boolean
+  readonly isKuboUp: boolean
   /** The response for a client that may not call. */
   readonly refusal: { readonly status: number; readonly headers: readonly Header[]; readonly body: Buffer } | null
   /** CORS headers for every response to this client. */
   readonly cors: readonly Header[]
 }
 
-/** How long an answer is reused. Kubo's checks change only when it restarts. */
-const keptMs = 5_000
+/** How long a probe's result is cached. Kubo's checks change only when it restarts. */
+const cacheMs = 5_000
 const entriesMax = 1_000
-/** Longer headers are replaced by a digest in the key of an answer. Longer answers are not kept. */
+/** Longer headers are hashed for the cache key. Longer responses are not cached. */
 const keyCharactersMax = 256
 const answerCharactersMax = 4_096
-/** Limit for one question. Kubo answers it at once if it runs. */
+/** Timeout of a probe. A running Kubo answers it at once. */
 const timeoutMs = 5_000
 
-/** Interval at which Kubo is asked whether it requires secrets, and the interval while it does not answer. */
+/** Interval of the probe for whether Kubo requires secrets, and its interval while Kubo is down. */
 const checkMs = 60_000
 const retryMs = 2_000
 
@@ -44,9 +44,9 @@ export class Gate {
   readonly #upstream: Upstream
   readonly #clock: Clock
   readonly #hasOwnSecrets: boolean
-  /** Whether Kubo required no secret when it last answered. While Kubo does not answer, only this tells whether clients without a secret may call. */
+  /** Whether Kubo required no secret when it last answered. While Kubo is down, this decides whether clients without a secret may call. */
   #isOpenToAll = false
-  readonly #known = new Map<string, { readonly admission: Promise<Admission>; readonly untilMs: number }>()
+  readonly #cache = new Map<string, { readonly admission: Promise<Admission>; readonly untilMs: number }>()
 
   /** @param hasOwnSecrets the proxy checks clients by its own secrets, and those that pass have this peer's rights in Kubo */
   constructor({ upstream, clock, hasOwnSecrets }: { upstream: Upstream; clock: Clock; hasOwnSecrets: boolean }) {
@@ -84,43 +84,43 @@ export class Gate {
    * @throws ClusterError `kubo_unreachable` if Kubo does not answer and may require a secret
    */
   check(command: string, headers: readonly string[], ports: Ports): Promise<Admission> {
-    const shown = checkedHeaders.flatMap(name =>
+    const sent = checkedHeaders.flatMap(name =>
       name === 'Authorization' && this.#hasOwnSecrets ? [] : valuesOf(headers, name.toLowerCase()).flatMap(value => [name, value])
     )
-    const key = keyOf(JSON.stringify([command, ports.proxy, shown]))
-    const known = this.#known.get(key)
+    const key = keyOf(JSON.stringify([command, ports.proxy, sent]))
+    const cached = this.#cache.get(key)
     const now = this.#clock.monotonicMs()
-    if (known && known.untilMs > now) return known.admission
-    // Removes only the oldest entry, so that a client that sends new headers each time does not clear the answers for all others.
-    for (const oldest of this.#known.keys()) {
-      if (this.#known.size < entriesMax) break
-      this.#known.delete(oldest)
+    if (cached && cached.untilMs > now) return cached.admission
+    // Evicts only the oldest entry, so that a client with ever new headers cannot flush the cache for all others.
+    for (const oldest of this.#cache.keys()) {
+      if (this.#cache.size < entriesMax) break
+      this.#cache.delete(oldest)
     }
-    const admission = this.#ask(command, shown, ports)
-    this.#known.set(key, { admission, untilMs: now + keptMs })
-    const forget = () => this.#known.delete(key)
+    const admission = this.#ask(command, sent, ports)
+    this.#cache.set(key, { admission, untilMs: now + cacheMs })
+    const evict = () => this.#cache.delete(key)
     // If Kubo did not answer, it is asked again by the next call.
-    admission.then(answer => (answer.isKuboThere && lengthOf(answer) <= answerCharactersMax) || forget(), forget)
+    admission.then(answer => (answer.isKuboUp && lengthOf(answer) <= answerCharactersMax) || evict(), evict)
     return admission
   }
 
-  async #ask(command: string, shown: readonly string[], ports: Ports): Promise<Admission> {
+  async #ask(command: string, sent: readonly string[], ports: Ports): Promise<Admission> {
     try {
-      const asKuboSees = shown.map((text, at) => (shown[at - 1] === 'Origin' || shown[at - 1] === 'Referer' ? forKubo(text, ports) : text))
+      const asKuboSees = sent.map((text, at) => (sent[at - 1] === 'Origin' || sent[at - 1] === 'Referer' ? forKubo(text, ports) : text))
       const response = await this.#probe(command, asKuboSees, AbortSignal.timeout(timeoutMs))
-      const headers = clientHeaders(response.headers, valuesOf(shown, 'origin'), ports)
+      const headers = clientHeaders(response.headers, valuesOf(sent, 'origin'), ports)
       const refusal = isAllowed(response) ? null : { status: response.status, headers, body: response.body }
-      return { isKuboThere: true, refusal, cors: headers.filter(([name]) => isCors(name)) }
+      return { isKuboUp: true, refusal, cors: headers.filter(([name]) => isCors(name)) }
     } catch (error) {
       if (!isFault(error, 'kubo_unreachable') && !(error instanceof DOMException)) throw error
-      if (!this.#hasOwnSecrets && !this.#isOpenToAll) throw unknownAccess(this.#upstream.shown, error)
-      return { isKuboThere: false, refusal: isForeign(shown, ports) ? forbidden : null, cors: [['Vary', 'Origin']] }
+      if (!this.#hasOwnSecrets && !this.#isOpenToAll) throw unknownAccess(this.#upstream.address, error)
+      return { isKuboUp: false, refusal: isForeign(sent, ports) ? forbidden : null, cors: [['Vary', 'Origin']] }
     }
   }
 
   #probe(command: string, headers: readonly string[], signal: AbortSignal): Promise<KuboResponse> {
     const query = new URLSearchParams({ 'stream-channels': invalidFlag })
-    return this.#upstream.post(command, { query, headers, isJudged: !this.#hasOwnSecrets, signal })
+    return this.#upstream.post(command, { query, headers, omitsOwnSecret: !this.#hasOwnSecrets, signal })
   }
 }
 
@@ -153,14 +153,12 @@ function isCors(name: string): boolean {
 
 /** Kubo's headers without those about the connection. Translated origins become the client's own again. */
 function clientHeaders(raw: readonly string[], origins: readonly string[], ports: Ports): Header[] {
-  const headers: Header[] = []
-  for (let at = 0; at < raw.length; at += 2) {
-    const [name = '', value = ''] = raw.slice(at, at + 2)
-    if (/^(connection|content-length|date|keep-alive|transfer-encoding|trailer)$/i.test(name)) continue
-    const own = /^access-control-allow-origin$/i.test(name) ? origins.find(origin => forKubo(origin, ports) === value) : undefined
-    headers.push([name, own ?? value])
-  }
-  return headers
+  return headerPairs(raw)
+    .filter(([name]) => !/^(connection|content-length|date|keep-alive|transfer-encoding|trailer)$/i.test(name))
+    .map(([name, value]) => {
+      const own = /^access-control-allow-origin$/i.test(name) ? origins.find(origin => forKubo(origin, ports) === value) : undefined
+      return [name, own ?? value]
+    })
 }
 
 const forbidden: Admission['refusal'] = {
@@ -174,10 +172,10 @@ const forbidden: Admission['refusal'] = {
 }
 
 /** Kubo's default rules for browsers, used while Kubo does not answer. A stricter answer than Kubo's is safer than letting any page pin. */
-function isForeign(shown: readonly string[], { proxy, kubo }: Ports): boolean {
-  const origin = headerOf(shown, 'origin')
-  const referer = headerOf(shown, 'referer')
-  const agent = headerOf(shown, 'user-agent') ?? ''
+function isForeign(sent: readonly string[], { proxy, kubo }: Ports): boolean {
+  const origin = headerOf(sent, 'origin')
+  const referer = headerOf(sent, 'referer')
+  const agent = headerOf(sent, 'user-agent') ?? ''
   const isTrusted = (text: string) => {
     const [, port] = /^https?:\/\/(?:127\.0\.0\.1|\[::1\]|localhost):(\d+)$/.exec(text) ?? []
     return (port !== undefined && (Number(port) === proxy || Number(port) === kubo)) || companions.has(text)

@@ -10,9 +10,8 @@ export class HeadTranslator {
 
   /**
    * @param kubo.authorization the secret of this peer
-   * @param kubo.host the name that a server in front of Kubo knows; `null` keeps the client's
-   * @param hasOwnSecrets clients have shown a secret of the proxy. They get the rights of this peer, so its secret replaces theirs. Without secrets of the proxy
-   * clients send Kubo their own.
+   * @param kubo.host the `Host` that a reverse proxy in front of Kubo expects; `null` keeps the client's
+   * @param hasOwnSecrets clients authenticate to the proxy, and this peer's secret replaces theirs. Otherwise Kubo gets the client's own.
    */
   constructor(kubo: { readonly authorization: string | null; readonly host: string | null }, hasOwnSecrets: boolean) {
     this.#authorization = kubo.authorization

@@ -1,7 +1,7 @@
 /**
- * Translates browser origins between the port of the proxy and the port of Kubo. Kubo trusts pages on its own port of this machine. A page that was loaded
- * through the proxy names the proxy's port. So requests get Kubo's port, and `Access-Control-Allow-Origin` in responses gets the proxy's. ipfs-cluster lacks
- * this: https://github.com/ipfs-cluster/ipfs-cluster/issues/379
+ * Translates browser origins between the proxy's port and Kubo's. Kubo trusts local pages on its own port, but a page loaded through the
+ * proxy has the proxy's port. So requests get Kubo's port, and `Access-Control-Allow-Origin` in responses gets the proxy's back.
+ * ipfs-cluster lacks this: https://github.com/ipfs-cluster/ipfs-cluster/issues/379
  */
 
 /** Ports of the proxy's connection and of Kubo's API. `null` for a Unix socket: then nothing is translated. */

@@ -1,5 +1,5 @@
 /** Arguments of commands, in the path, the query and the body: `pipe-list | ipfs pin add` sends them as the lines of a file in a multipart form. */
-import { ClusterError } from '../../../src/errors.ts'
+import { invalid } from '../../../src/errors.ts'
 import { GrowingBytes } from '../../../src/runtime/growing-bytes.ts'
 import type { Exchange } from '../http/connection.ts'
 import { headerOf } from '../http/head.ts'
@@ -55,16 +55,16 @@ export async function argumentsOfBody(exchange: Exchange, boundary: string): Pro
   // Copies the bytes: a chunk of one byte would keep the 64 KiB of its read in memory.
   const body = new GrowingBytes()
   const isWhole = await new Promise<boolean>((resolve, reject) => {
-    if (exchange.head.expectsContinue) exchange.response.wantBody()
-    exchange.takeBody({
+    if (exchange.head.expectsContinue) exchange.response.sendContinue()
+    exchange.consumeBody({
       content: bytes => {
         if (body.length + bytes.length <= bodyBytesMax) body.add(bytes)
-        else reject(new ClusterError({ code: 'invalid' }, 'too many arguments in one request: the limit is 16 MiB'))
+        else reject(invalid('too many arguments in one request: the limit is 16 MiB'))
       },
       end: resolve
     })
   })
-  if (!isWhole) throw new ClusterError({ code: 'invalid' }, 'unexpected EOF')
+  if (!isWhole) throw invalid('unexpected EOF')
   return linesOfPart(firstPart(body.take(), boundary))
 }
 

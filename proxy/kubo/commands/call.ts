@@ -1,8 +1,4 @@
-/**
- * One call of a command: its arguments and options, read as Kubo reads them.
- *
- * For options that cannot be read, the reasons are in Kubo's words.
- */
+/** One call of a command: its arguments and options, parsed as Kubo parses them, with Kubo's error messages. */
 import { parseDuration } from '../../../src/text/codec.ts'
 import { isBaseName } from './cid-text.ts'
 
@@ -59,7 +55,7 @@ export function optionNames(options: Options): OptionNames {
   return new Map(names)
 }
 
-/** The beginning of one reason. Kubo checks the encoding last, when it has set the `Server` header. */
+/** Prefix of one error message. Kubo checks the encoding last, after it has set the `Server` header. */
 export const invalidEncoding = 'invalid encoding: '
 
 type Route = Pick<Call, 'name' | 'args' | 'path' | 'query'>
@@ -98,8 +94,8 @@ function readOptions(values: ReadonlyMap<string, readonly string[]>, names: Opti
       return `could not convert value "${value}" to type "bool" (for option "-${long}")`
     // Of a long and a short name that disagree, Kubo takes one at random.
     const other = read.get(long)
-    const isAgreed = other === undefined || (isFlag ? flagOf(other) === flagOf(value) : other === value)
-    const all = isAgreed ? given : [other, ...given]
+    const isConsistent = other === undefined || (isFlag ? flagOf(other) === flagOf(value) : other === value)
+    const all = isConsistent ? given : [other, ...given]
     if (all.length > 1) return `expected key ${long} to have only a single value, received [${all.join(' ')}]`
     read.set(long, value)
   }

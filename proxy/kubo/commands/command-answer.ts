@@ -8,7 +8,7 @@ import { retryAfterSeconds } from '../../../src/json/fault.ts'
 import { type Header, headerText, type ResponseWriter } from '../http/response-writer.ts'
 import type { Format } from './call.ts'
 
-interface AnswerParts {
+interface AnswerSettings {
   readonly format: Format
   /** Marks the response with `X-Chunked-Output`, as Kubo does for streams of values. */
   readonly isStream: boolean
@@ -17,19 +17,19 @@ interface AnswerParts {
 }
 
 const contentTypes: Readonly<Record<Format, string>> = { json: 'application/json', text: 'text/plain', xml: 'application/xml' }
-/** Values that are written in one turn of the event loop leave together, until they have this many characters. */
+/** Values written in one tick of the event loop are sent together, up to this many characters. */
 const batchMax = 16 << 10
 
 export class CommandAnswer {
   readonly #response: ResponseWriter
-  readonly #parts: AnswerParts
+  readonly #settings: AnswerSettings
   readonly #added: Header[] = []
   #pending = ''
   #isScheduled = false
 
-  constructor(response: ResponseWriter, parts: AnswerParts) {
+  constructor(response: ResponseWriter, settings: AnswerSettings) {
     this.#response = response
-    this.#parts = parts
+    this.#settings = settings
   }
 
   /** The head has been sent, so an error can only be reported in a trailer. */
@@ -37,12 +37,12 @@ export class CommandAnswer {
     return this.#response.hasBegun
   }
 
-  /** The client as the reader of a list, so that the list is read no faster than the client takes it. */
+  /** The client's read progress, for the backpressure of lists. */
   get reader(): Reader {
     return this.#response.reader
   }
 
-  /** Writes a value that is already encoded. Resolves when there is room for the next. */
+  /** Writes a value that is already encoded. Resolves when the next may be written. */
   async write(text: string): Promise<void> {
     this.begin()
     this.#pending += text
@@ -58,7 +58,7 @@ export class CommandAnswer {
     }
   }
 
-  /** Writes bytes with many encoded values. Resolves when there is room for more. */
+  /** Writes many encoded values at once. Resolves when more may be written. */
   async chunk(bytes: Buffer): Promise<void> {
     this.begin()
     this.#flush()
@@ -88,13 +88,13 @@ export class CommandAnswer {
     if (!response.hasBegun) {
       if (isFault(error, 'overloaded')) this.addHeader(['Retry-After', retryAfterSeconds(error.fault)])
       this.#begin(status, { isFailure: true })
-      response.write(failureText(message, { format: this.#parts.format, kuboCode }))
+      response.write(failureText(message, { format: this.#settings.format, kuboCode }))
       response.end()
       return
     }
     this.#flush()
-    // HTTP/1.0 has no trailers, so the connection is broken off.
-    if (response.isOld) response.breakOff()
+    // HTTP/1.0 has no trailers, so the connection is reset.
+    if (response.isHttp10) response.abort()
     else response.end([['X-Stream-Error', headerText(message)]])
   }
 
@@ -105,14 +105,14 @@ export class CommandAnswer {
 
   #begin(status: number, { isFailure = false } = {}): void {
     if (this.#response.hasBegun) return
-    const { headers, isStream, format } = this.#parts
-    const marks: Header[] = isStream && !isFailure ? [['X-Chunked-Output', '1']] : []
+    const { headers, isStream, format } = this.#settings
+    const streamHeaders: Header[] = isStream && !isFailure ? [['X-Chunked-Output', '1']] : []
     this.#response.begin(status, [
       ...headers,
       ...this.#added,
       ['Content-Type', contentTypes[format]],
       ['Trailer', 'X-Stream-Error'],
-      ...marks
+      ...streamHeaders
     ])
   }
 }
@@ -135,7 +135,7 @@ export function goJson(value: unknown): string {
 
 export function xmlText(text: string): string {
   const escapes: Readonly<Record<string, string>> = { '"': '&#34;', "'": '&#39;', '&': '&amp;', '<': '&lt;', '>': '&gt;' }
-  return text.replace(/["'&<>]/g, sign => escapes[sign] ?? sign)
+  return text.replace(/["'&<>]/g, character => escapes[character] ?? character)
 }
 
 function failureText(message: string, { format, kuboCode }: { format: Format; kuboCode: number }): string {

@@ -1,13 +1,13 @@
-/** Runs a command of the table for one request. */
+/** Serves the requests of one class of clients: runs a command of the table, or translates a request that passes to Kubo. */
 import type { Caller, ClusterApi } from '../../../src/api.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { Limit, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { PeerId } from '../../../src/types.ts'
-import type { Gate } from '../admission/gate.ts'
-import type { HeadTranslator } from '../admission/head-translator.ts'
+import { Gate } from '../admission/gate.ts'
+import { HeadTranslator } from '../admission/head-translator.ts'
 import type { Ports } from '../admission/origins.ts'
-import type { Exchange } from '../http/connection.ts'
+import type { Decision, Exchange } from '../http/connection.ts'
 import { headerOf, type RequestHead } from '../http/head.ts'
 import type { Header } from '../http/response-writer.ts'
 import { changedQuery } from '../http/target.ts'
@@ -15,7 +15,7 @@ import type { Upstream } from '../http/upstream.ts'
 import { allArguments } from './arguments.ts'
 import { type Call, invalidEncoding } from './call.ts'
 import { CommandAnswer, sendFailure, sendText } from './command-answer.ts'
-import { type CallContext, KuboForClient, KuboForHolder, type ProxyWaitLevel, waitLevels } from './context.ts'
+import { type CallContext, KuboForClient, KuboForPrefixToken, type ProxyWaitLevel, waitLevels } from './context.ts'
 import { forwardUpload } from './forward-upload.ts'
 import { KuboHeaders } from './kubo-headers.ts'
 import type { CommandCall, UnreadableCall } from './read-call.ts'
@@ -28,44 +28,40 @@ interface CommandRunnerParts {
   readonly clock: Clock
   readonly tasks: Tasks
   readonly upstream: Upstream
-  readonly gate: Gate
-  readonly heads: HeadTranslator
 }
 
 interface CommandRunnerSettings {
   readonly waitFor: ProxyWaitLevel
   readonly keepsTrying: boolean
-  /** Clients have shown a secret of the proxy, which is not for Kubo. */
+  /** Clients authenticate to the proxy, so their secrets are not for Kubo. */
   readonly hasOwnSecrets: boolean
 }
 
 export class CommandRunner {
-  readonly #api: ClusterApi
-  readonly #log: Log
-  readonly #tasks: Tasks
-  readonly #upstream: Upstream
-  readonly #gate: Gate
+  readonly gate: Gate
+  readonly #parts: CommandRunnerParts
   readonly #heads: HeadTranslator
   readonly #settings: CommandRunnerSettings
   readonly #kuboHeaders: KuboHeaders
   readonly #abandoned: AbandonedUploads
   #self: Promise<PeerId> | null = null
 
-  constructor({ api, log, clock, tasks, upstream, gate, heads }: CommandRunnerParts, settings: CommandRunnerSettings) {
-    this.#api = api
-    this.#log = log
-    this.#tasks = tasks
-    this.#upstream = upstream
-    this.#gate = gate
-    this.#heads = heads
+  constructor(parts: CommandRunnerParts, settings: CommandRunnerSettings) {
+    this.gate = new Gate({ ...parts, hasOwnSecrets: settings.hasOwnSecrets })
+    this.#parts = parts
+    this.#heads = new HeadTranslator(parts.upstream, settings.hasOwnSecrets)
     this.#settings = settings
-    this.#kuboHeaders = new KuboHeaders({ upstream, clock, log })
-    this.#abandoned = new AbandonedUploads(tasks)
+    this.#kuboHeaders = new KuboHeaders(parts)
+    this.#abandoned = new AbandonedUploads(parts.tasks)
+  }
+
+  pass(head: RequestHead, ports: Ports): Decision {
+    return { kind: 'pass', head: this.#heads.changedRequest(head, ports), rewrite: this.#heads.response(head, ports) }
   }
 
   /**
    * Checks the client as Kubo would, runs the command and writes its answer.
-   * @param caller the holder of a token; `undefined`: a client that may do everything
+   * @param caller the owner of a token; `undefined` for a client that may do everything
    */
   async run(exchange: Exchange, { command, call }: CommandCall, ports: Ports, caller?: Caller): Promise<void> {
     const { head, response } = exchange
@@ -74,47 +70,42 @@ export class CommandRunner {
     const limits = { ms: call.timeoutMs, reason: () => new Error('context deadline exceeded') }
     using limit = new Limit([exchange.signal], limits)
     // The client may leave, or its `timeout` end, before Kubo answers.
-    const admission = await unlessAborted(this.#gate.check(call.name, head.headers, ports), limit.signal).catch(error => {
+    const admission = await unlessAborted(this.gate.check(call.name, head.headers, ports), limit.signal).catch(error => {
       new CommandAnswer(response, { format: call.format, isStream: false, headers: [] }).fail(error)
     })
     if (!admission) return
-    const { refusal, cors, isKuboThere } = admission
-    if (refusal) {
-      response.send(refusal.status, refusal.headers, refusal.body)
-      return
-    }
+    const { refusal, cors, isKuboUp } = admission
+    if (refusal) return response.send(refusal.status, refusal.headers, refusal.body)
     const waitFor = this.#waitLevelOf(call, head)
-    if (waitFor === undefined) {
-      sendText(response, 400, `flotilla-wait must be one of ${waitLevels.join(', ')}\n`, cors)
-      return
-    }
+    if (waitFor === undefined) return sendText(response, 400, `flotilla-wait must be one of ${waitLevels.join(', ')}\n`, cors)
     const authorization = this.#settings.hasOwnSecrets ? undefined : headerOf(head.headers, 'authorization')
-    const ForCaller = caller === undefined || caller.prefix === '' ? KuboForClient : KuboForHolder
+    const ForCaller = caller === undefined || caller.prefix === '' ? KuboForClient : KuboForPrefixToken
+    const { api, upstream, tasks, log } = this.#parts
     const context: CallContext = {
-      api: caller?.api ?? this.#api,
+      api: caller?.api ?? api,
       call,
-      kubo: new ForCaller(this.#upstream, authorization),
+      kubo: new ForCaller(upstream, authorization),
       waitFor,
       keepsTrying: this.#settings.keepsTrying,
       signal: limit.signal,
-      tasks: this.#tasks,
-      log: this.#log,
-      self: () => this.#whoami()
+      tasks,
+      log,
+      self: () => this.#selfId()
     }
     // Awaited here, because the limit ends with this function.
     if (command.arguments === 'files') return await this.#forward(exchange, command, context, ports)
-    const kuboHeaders = isKuboThere ? await this.#kuboHeaders.get(authorization) : []
+    const kuboHeaders = isKuboUp ? await this.#kuboHeaders.get(authorization) : []
     await this.#answer(exchange, command, context, { kuboHeaders, cors })
   }
 
-  /** Answers a call that cannot be read. As with Kubo, a client that may not call learns only that. */
+  /** Responds to a call that cannot be parsed. As with Kubo, an unauthorized client learns only that it is unauthorized. */
   async refuse({ head, response }: Exchange, { name, reason }: UnreadableCall, ports: Ports): Promise<void> {
-    const admission = await this.#gate.check(name, head.headers, ports).catch(error => sendFailure(response, error))
+    const admission = await this.gate.check(name, head.headers, ports).catch(error => sendFailure(response, error))
     if (!admission) return
-    const { refusal, cors, isKuboThere } = admission
+    const { refusal, cors, isKuboUp } = admission
     if (refusal) return response.send(refusal.status, refusal.headers, refusal.body)
     const authorization = this.#settings.hasOwnSecrets ? undefined : headerOf(head.headers, 'authorization')
-    const kuboHeaders = isKuboThere && reason.startsWith(invalidEncoding) ? await this.#kuboHeaders.get(authorization) : []
+    const kuboHeaders = isKuboUp && reason.startsWith(invalidEncoding) ? await this.#kuboHeaders.get(authorization) : []
     sendText(response, 400, `${reason}\n`, [...kuboHeaders.filter(([name]) => !/^access-control-/i.test(name)), ...cors])
   }
 
@@ -127,15 +118,13 @@ export class CommandRunner {
     const { call } = context
     const answer = new CommandAnswer(exchange.response, {
       format: call.format,
-      isStream: command.isStream(call),
+      isStream: command.isStream?.(call) ?? false,
       headers: [...kuboHeaders, ...cors]
     })
     try {
       const args = await allArguments(command.arguments, call.args, exchange)
-      if (command.arguments === 'paths' && args.length === 0) {
-        sendText(exchange.response, 400, 'argument "ipfs-path" is required\n', cors)
-        return
-      }
+      if (command.arguments === 'paths' && args.length === 0)
+        return sendText(exchange.response, 400, 'argument "ipfs-path" is required\n', cors)
       await command.run({ ...context, args, answer })
     } catch (error) {
       answer.fail(error)
@@ -145,8 +134,8 @@ export class CommandRunner {
   #forward(exchange: Exchange, { upload }: UploadCommand, context: CallContext, ports: Ports): Promise<void> {
     const { head } = exchange
     const { call } = context
-    // Removed options: with `silent` Kubo would not name the roots, so the proxy drops the lines itself. The proxy reads only JSON, and writes the encoding
-    // that the client asked for. The proxy also keeps the `timeout`: Kubo must not stop between removing a pin and making it again.
+    // The proxy implements these options itself. With `silent` Kubo would not name the roots. The proxy parses only JSON, and converts it to
+    // the client's encoding. And Kubo must not hit a `timeout` between removing a pin and making it again.
     const secret = this.#settings.hasOwnSecrets ? ['api-auth'] : []
     const query = changedQuery(call.query, ['silent', 'encoding', 'enc', 'flotilla-wait', 'timeout', ...secret], [['encoding', 'json']])
     const [, ...fields] = this.#heads.request(head, ports).split(/(?<=\n)/)
@@ -154,17 +143,17 @@ export class CommandRunner {
     return forwardUpload(upload, {
       ...context,
       exchange,
-      upstream: this.#upstream.connect(),
+      upstream: this.#parts.upstream.connect(),
       head: `POST ${call.path}?${query} HTTP/1.1\r\n${hasHost ? '' : 'Host: kubo\r\n'}${fields.join('')}`,
       toClient: this.#heads.response(head, ports) ?? (text => text),
-      unreachable: error => this.#upstream.unreachable(error),
+      unreachable: error => this.#parts.upstream.unreachable(error),
       abandoned: this.#abandoned
     })
   }
 
   /** The id of this peer. It never changes, so it is read once. */
-  #whoami(): Promise<PeerId> {
-    this.#self ??= this.#api.id().then(
+  #selfId(): Promise<PeerId> {
+    this.#self ??= this.#parts.api.id().then(
       ({ id }) => id,
       error => {
         this.#self = null

@@ -9,7 +9,7 @@ import { kuboError, type Upstream } from '../http/upstream.ts'
 import type { Call } from './call.ts'
 import type { CommandAnswer } from './command-answer.ts'
 
-/** How far a pin must be when its call returns: agreed by the cluster, held by the minimum of peers, or held by all of its peers. */
+/** When a pinning call returns: once the pin is agreed, once its minimum of copies exists, or once all holders have it. */
 export type ProxyWaitLevel = 'committed' | WaitLevel
 export const waitLevels = ['committed', 'min', 'all'] as const satisfies readonly ProxyWaitLevel[]
 
@@ -67,10 +67,10 @@ export class KuboForClient {
 }
 
 /**
- * Kubo for the holder of a token with a prefix. Its own pins belong to others too, so he neither sees nor removes them here. A path that is
- * resolved, and an announcement of a pin that he has, tell and change nothing of theirs.
+ * Kubo for a token with a prefix. Kubo's pins also belong to other clients, so this token may neither list nor remove them. Resolving a
+ * path and announcing its own pin reveal and change nothing of theirs.
  */
-export class KuboForHolder extends KuboForClient {
+export class KuboForPrefixToken extends KuboForClient {
   override async json(...call: Parameters<KuboForClient['json']>): Promise<unknown> {
     const [command] = call
     if (command !== 'dag/resolve' && command !== 'pin/update')
@@ -86,15 +86,15 @@ export class KuboForHolder extends KuboForClient {
 }
 
 /** The CID that an argument names. Kubo resolves paths, and its error is the one that the client gets. */
-export async function resolve({ kubo, call, signal }: Pick<CommandContext, 'kubo' | 'call' | 'signal'>, word: string): Promise<Cid> {
-  const bare = tryCid(word)
+export async function resolve({ kubo, call, signal }: Pick<CommandContext, 'kubo' | 'call' | 'signal'>, argument: string): Promise<Cid> {
+  const bare = tryCid(argument)
   if (bare !== undefined) return bare
-  const target = attempt(() => parseTarget(word))
+  const target = attempt(() => parseTarget(argument))
   if (target !== undefined && !isPath(target)) return target
   const offline: Record<string, string> = call.isOffline ? { offline: 'true' } : {}
-  const answer = (await kubo.json('dag/resolve', { arg: word, ...offline }, signal)) as { Cid?: { '/'?: string } } | undefined
+  const answer = (await kubo.json('dag/resolve', { arg: argument, ...offline }, signal)) as { Cid?: { '/'?: string } } | undefined
   const cid = tryCid(answer?.Cid?.['/'] ?? '')
-  if (cid === undefined) throw kuboError(`invalid path "${word}"`)
+  if (cid === undefined) throw kuboError(`invalid path "${argument}"`)
   return cid
 }
 
@@ -116,7 +116,7 @@ export async function pinOf({ api, signal }: Pick<CommandContext, 'api' | 'signa
   }
 }
 
-/** Waits until the pin is as far as `waitFor` demands. */
+/** Waits until the pin has the copies that `waitFor` demands. */
 export async function waitForPeers(
   { api, waitFor, signal }: Pick<CommandContext, 'api' | 'waitFor' | 'signal'>,
   cid: Cid,

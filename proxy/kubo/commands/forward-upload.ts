@@ -1,16 +1,16 @@
 /**
- * Sends an upload to Kubo byte for byte, so that every option of every version of Kubo works, and makes the roots in its answer pins of the cluster. The
- * line that names a root leaves when the cluster has the pin, so that clients that read no trailers also see a failure. Until then the content is held by
- * the pin that Kubo made itself.
+ * Sends an upload to Kubo byte for byte, so that every option of every Kubo version works, and pins the roots of its response in the cluster.
+ * A root's line is held back until the cluster has the pin, so that clients that read no trailers also notice a failure. Until then Kubo's
+ * own pin protects the content.
  */
 import type { Socket } from 'node:net'
-import { ClusterError } from '../../../src/errors.ts'
+import type { ClusterError } from '../../../src/errors.ts'
 import { FirstPart } from '../../http/first-part.ts'
 import type { Exchange } from '../http/connection.ts'
 import { trimmed } from '../http/head.ts'
 import type { ResponseHead } from '../http/response-parser.ts'
 import { type Header, headerText } from '../http/response-writer.ts'
-import { kuboFailure } from '../http/upstream.ts'
+import { kuboError, kuboFailure } from '../http/upstream.ts'
 import { CommandAnswer, sendFailure } from './command-answer.ts'
 import { type CallContext, pinError } from './context.ts'
 import { type AbandonedUploads, UploadAnswer } from './upload-answer.ts'
@@ -40,13 +40,13 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
   }
 }
 
-/** Sends the body as it comes. What Kubo no longer takes is dropped. */
+/** Streams the body. Once Kubo has closed the connection, the rest is discarded. */
 function sendBody({ exchange, upstream, head }: ForwardParts): { readonly firstPart: FirstPart; readonly isWhole: boolean } {
   const sent = { firstPart: new FirstPart(), isWhole: false }
   upstream.write(head, 'latin1')
   upstream.on('drain', () => exchange.resumeBody())
   upstream.on('close', () => exchange.resumeBody())
-  exchange.takeBody({
+  exchange.consumeBody({
     raw: bytes => {
       sent.firstPart.read(bytes)
       return upstream.destroyed || upstream.write(bytes)
@@ -76,14 +76,14 @@ async function sendAnswer(upload: Upload, parts: ForwardParts, answer: UploadAns
     isStream: false,
     headers: headers.filter(([name]) => !/^(content-type|trailer)$/i.test(name))
   })
-  // The head leaves before the first line, as from Kubo.
+  // Like Kubo, send the head before the first line.
   output.begin()
   try {
     for await (const line of upload.lines(parts, answer, firstPart)) await output.write(uploadLine(upload, format, line))
-    const late = answer.streamError()
-    if (late !== undefined) throw new ClusterError({ code: 'kubo_error', status: 500, kuboCode: 0 }, late)
+    const trailerError = answer.streamError()
+    if (trailerError !== undefined) throw kuboError(trailerError)
     signal.throwIfAborted()
-    if (!answer.isWhole) exchange.response.breakOff()
+    if (!answer.isWhole) exchange.response.abort()
     else output.end()
   } catch (error) {
     output.fail(pinError(error))
@@ -100,7 +100,7 @@ async function sendRefusal(
   const { response } = exchange
   const body = await answer.text()
   const isError = headers.some(([name, value]) => /^content-type$/i.test(name) && value === 'application/json')
-  if (!answer.isWhole) response.breakOff()
+  if (!answer.isWhole) response.abort()
   else if (call.format !== 'json' && isError) {
     const kept = headers.filter(([name]) => !/^(content-type|trailer)$/i.test(name))
     new CommandAnswer(response, { format: call.format, isStream: false, headers: kept }).fail(
@@ -109,8 +109,8 @@ async function sendRefusal(
   } else if (headers.some(([name]) => /^trailer$/i.test(name))) {
     response.begin(head.status, headers)
     response.write(body)
-    const late = answer.streamError()
-    response.end(late === undefined ? [] : [['X-Stream-Error', headerText(late)]])
+    const trailerError = answer.streamError()
+    response.end(trailerError === undefined ? [] : [['X-Stream-Error', headerText(trailerError)]])
   } else response.send(head.status, headers, body)
 }
 

@@ -13,27 +13,27 @@ import { ProgressLines } from './pin-progress.ts'
 /** In XML Go also writes fields that are zero. */
 const zeros = '<Progress>0</Progress><Bytes>0</Bytes>'
 const announceOptions = ['fast-provide-root', 'fast-provide-dag', 'fast-provide-wait']
-/** Limit for undoing a change that its call no longer wants. */
-const undoMs = 10_000
-/** After this time the client gets its error, even if the change is not undone yet. */
+/** Timeout for rolling back the pin of a failed call. */
+const undoTimeoutMs = 10_000
+/** After this time the client gets its error, even if the rollback is still running. */
 const answerWithinMs = 250
 
 export async function pinAdd(context: CommandContext): Promise<void> {
   const { call, answer, args } = context
   const isRecursive = call.flag('recursive', true)
   const name = nameOf(call)
-  using progress = call.flag('progress', false) ? new ProgressLines(figures => answer.write(progressText(context, figures))) : null
+  using progress = call.flag('progress', false) ? new ProgressLines(fetched => answer.write(progressText(context, fetched))) : null
   const pinned: Cid[] = []
-  for (const word of args) {
-    const cid = await resolve(context, word)
+  for (const argument of args) {
+    const cid = await resolve(context, argument)
     if (call.isOffline) await requireRootHere(context, cid)
     const before = await pinOf(context, cid)
     if (before?.mode === 'recursive' && !isRecursive) throw kuboError(`pin: ${cidText(cid, call.cidBase)} already pinned recursively`)
-    const onProgress = progress === null ? undefined : (figures: FetchProgress) => progress.update(figures)
+    const onProgress = progress === null ? undefined : (fetched: FetchProgress) => progress.update(fetched)
     const mode = isRecursive ? 'recursive' : 'direct'
     // Waits for the existing pin first, so that most calls that fail have changed nothing.
     if (before?.mode === mode) await waitForExisting(context, cid, onProgress)
-    await pinOne(context, cid, { existing: 'renew', name, mode, ...quietly(context) }, onProgress)
+    await pinOne(context, cid, { existing: 'renew', name, mode, ...announceOption(context) }, onProgress)
     progress?.next()
     pinned.push(cid)
   }
@@ -106,12 +106,12 @@ async function undo(
   { keepsNew }: { readonly keepsNew: boolean }
 ): Promise<void> {
   const done = Promise.withResolvers<void>()
-  tasks.run('take back a pin', async stop => {
+  tasks.run('roll back a pin', async stop => {
     try {
       const { cid, version, replaced } = await pinning
-      const options = { version, signal: deadline(undoMs, stop) }
-      const hasEnded = replaced?.expireAt != null && replaced.expireAt <= Date.now()
-      if (replaced && !hasEnded) await api.pin(cid, { ...optionsOf(replaced), ...options })
+      const options = { version, signal: deadline(undoTimeoutMs, stop) }
+      const hasExpired = replaced?.expireAt != null && replaced.expireAt <= Date.now()
+      if (replaced && !hasExpired) await api.pin(cid, { ...optionsOf(replaced), ...options })
       else if (replaced || !keepsNew) await api.unpin(cid, options)
     } catch {
       // The change was never agreed, was replaced, or cannot be undone without a leader. The pin then stays, as if the client had left later.
@@ -119,9 +119,9 @@ async function undo(
       done.resolve()
     }
   })
-  const impatience = setTimeout(done.resolve, answerWithinMs)
+  const timer = setTimeout(done.resolve, answerWithinMs)
   await done.promise
-  clearTimeout(impatience)
+  clearTimeout(timer)
 }
 
 export async function pinUpdate(context: CommandContext): Promise<void> {
@@ -137,7 +137,7 @@ export async function pinUpdate(context: CommandContext): Promise<void> {
     // here.
     await pinOne(isMove && context.waitFor === 'committed' ? { ...context, waitFor: 'min' } : context, to, {
       pinUpdate: from,
-      ...quietly(context)
+      ...announceOption(context)
     })
     if (isMove) await unpinUnchanged(context, source)
   }
@@ -147,7 +147,7 @@ export async function pinUpdate(context: CommandContext): Promise<void> {
 }
 
 /** Options for a client that does not want the root to be announced. */
-function quietly({ call }: CommandContext): Pick<PinCall, 'isQuiet'> {
+function announceOption({ call }: CommandContext): Pick<PinCall, 'isQuiet'> {
   return call.flag('fast-provide-root', true) ? {} : { isQuiet: true }
 }
 
@@ -192,9 +192,9 @@ function progressText({ call }: CommandContext, { nodes, bytes }: FetchProgress)
 }
 
 /**
- * Each Kubo announces the pins that it holds as its own settings `Import.FastProvide…` say. What the options `fast-provide-…` of a call want beyond that is
- * left to the Kubo behind this proxy, which can announce only the pins that it holds itself. A pin that was not announced is no error, as with Kubo: a
- * header counts them, unless the head of the answer has left.
+ * Each Kubo announces its pins according to its own `Import.FastProvide…` settings. What a call's `fast-provide-…` options ask beyond that
+ * is left to this peer's Kubo, which can announce only pins that it has. As with Kubo, a failed announcement is no error: a header counts
+ * them, unless the head has been sent.
  */
 async function announce({ call, kubo, answer, log, signal }: CommandContext, pins: readonly Cid[]): Promise<void> {
   const wantsAll = call.flag('fast-provide-dag', false)

@@ -55,13 +55,13 @@ export class PinLines {
   constructor(type: PinMode, options: LineOptions) {
     this.#options = options
     this.#type = type
-    const [before = '', after = ''] = lineOf({ cid: mark as Cid, type, name: '' }, { ...options, cidBase: null }).split(mark)
+    const [before = '', after = ''] = lineOf({ cid: placeholder as Cid, type, name: '' }, { ...options, cidBase: null }).split(placeholder)
     this.#before = Buffer.from(before)
     this.#after = Buffer.from(after)
   }
 
-  /** The lines of the pins in `page` that have this type and `part` in their name. */
-  of(page: PinPage, part: string): Buffer {
+  /** The lines of the pins in `page` that have this type and `namePart` in their name. */
+  of(page: PinPage, namePart: string): Buffer {
     this.#buffer = Buffer.allocUnsafeSlow(growth * page.length)
     this.#length = 0
     const isDirect = this.#type === 'direct'
@@ -69,7 +69,7 @@ export class PinLines {
     while (cursor.next()) {
       if (!cursor.isPlain) continue
       if (cursor.isDirect !== isDirect) this.hasSeenOthers = true
-      else if (cursor.hasInName(part)) this.#add(cursor)
+      else if (cursor.hasInName(namePart)) this.#add(cursor)
     }
     return this.#buffer.subarray(0, this.#length)
   }
@@ -83,12 +83,12 @@ export class PinLines {
       return
     }
     this.#reserve(aroundMax + textLength(cidEnd - cidStart))
-    const room = this.#buffer
-    let at = copied(this.#before, room, this.#length)
-    if (page[cidStart] === 1) at = writeText(room, at, { bytes: page, start: cidStart, end: cidEnd })
-    else if (isOldCid(page, cidStart, cidEnd)) at = writeOldText(room, at, { bytes: page, start: cidStart })
+    const buffer = this.#buffer
+    let at = copyBytes(this.#before, buffer, this.#length)
+    if (page[cidStart] === 1) at = writeText(buffer, at, { bytes: page, start: cidStart, end: cidEnd })
+    else if (isOldCid(page, cidStart, cidEnd)) at = writeOldText(buffer, at, { bytes: page, start: cidStart })
     else throw new Error(`the pin ${cursor.cid} has a CID of no version that is known`)
-    this.#length = copied(this.#after, room, at)
+    this.#length = copyBytes(this.#after, buffer, at)
   }
 
   #write(line: string): void {
@@ -98,16 +98,16 @@ export class PinLines {
 
   #reserve(bytes: number): void {
     if (this.#length + bytes <= this.#buffer.length) return
-    const room = Buffer.allocUnsafeSlow(2 * (this.#length + bytes))
-    this.#buffer.copy(room, 0, 0, this.#length)
-    this.#buffer = room
+    const buffer = Buffer.allocUnsafeSlow(2 * (this.#length + bytes))
+    this.#buffer.copy(buffer, 0, 0, this.#length)
+    this.#buffer = buffer
   }
 }
 
-/** Stands for the CID in the pattern of a line. */
-const mark = '*'
+/** Stands in for the CID in the template of a line. */
+const placeholder = '*'
 
-function copied(from: Buffer, to: Buffer, start: number): number {
+function copyBytes(from: Buffer, to: Buffer, start: number): number {
   let at = start
   // For a few bytes the loop is faster than `Buffer.copy`.
   for (let next = 0; next < from.length; next++) to[at++] = from[next] ?? 0

@@ -19,16 +19,16 @@ const pieceLength = 64 << 10
 interface ListOptions extends LineOptions {
   readonly type: string
   /** Text that the name must contain. Ignored if the call has arguments. */
-  readonly part: string
+  readonly namePart: string
 }
 
 export async function pinList(context: CommandContext): Promise<void> {
   const { call, answer } = context
-  const part = nameOf(call)
+  const namePart = nameOf(call)
   const type = call.text('type') ?? 'all'
   if (!types.includes(type)) throw kuboError(`invalid type '${type}', must be one of {direct, indirect, recursive, all}`)
-  const showsNames = part !== '' || call.flag('names', false)
-  const options = { type, part, showsNames, isQuiet: call.flag('quiet', false), format: call.format, cidBase: call.cidBase }
+  const showsNames = namePart !== '' || call.flag('names', false)
+  const options = { type, namePart, showsNames, isQuiet: call.flag('quiet', false), format: call.format, cidBase: call.cidBase }
   if (call.flag('stream', false) || call.format === 'text') await writeLines(context, options)
   else await writeMap(context, options)
   answer.end()
@@ -41,7 +41,7 @@ async function writeLines(context: CommandContext, options: ListOptions): Promis
   for (const mode of modes) {
     if (args.length > 0 || !hasDirect || (options.type !== 'all' && options.type !== mode)) continue
     const lines = new PinLines(mode, options)
-    for await (const page of pages(context)) await answer.chunk(lines.of(page, options.part))
+    for await (const page of pages(context)) await answer.chunk(lines.of(page, options.namePart))
     hasDirect = lines.hasSeenOthers
   }
   for await (const item of others(context, options)) await answer.write(lineOf(item, options))
@@ -57,7 +57,7 @@ async function writeMap(context: CommandContext, options: ListOptions): Promise<
     for await (const page of pages(context)) {
       for (const cursor = new PinCursor(page); cursor.next(); ) {
         const mode = cursor.isDirect ? 'direct' : 'recursive'
-        if (!cursor.isPlain || (options.type !== 'all' && options.type !== mode) || !cursor.hasInName(options.part)) continue
+        if (!cursor.isPlain || (options.type !== 'all' && options.type !== mode) || !cursor.hasInName(options.namePart)) continue
         values.set(cidText(cursor.cid, options.cidBase), options.showsNames ? entry(mode, cursor.name) : nameless[mode])
       }
     }
@@ -88,9 +88,9 @@ async function* pages({ api, answer, signal }: CommandContext): AsyncGenerator<P
 }
 
 /** The pins that {@link pages} does not have: those of the arguments, or the indirect pins if there are no arguments. */
-async function* others(context: CommandContext, { type, part }: ListOptions): AsyncGenerator<ListedPin, void, undefined> {
+async function* others(context: CommandContext, { type, namePart }: ListOptions): AsyncGenerator<ListedPin, void, undefined> {
   if (context.args.length > 0) yield* ofArguments(context, type)
-  else if ((type === 'all' || type === 'indirect') && part === '') yield* indirect(context)
+  else if ((type === 'all' || type === 'indirect') && namePart === '') yield* indirect(context)
 }
 
 async function* indirect(context: CommandContext): AsyncGenerator<ListedPin, void, undefined> {
@@ -103,13 +103,13 @@ async function* indirect(context: CommandContext): AsyncGenerator<ListedPin, voi
 
 /** The arguments, in their order. */
 async function* ofArguments(context: CommandContext, type: string): AsyncGenerator<ListedPin, void, undefined> {
-  for (const word of context.args) {
-    const cid = await resolve(context, word)
+  for (const argument of context.args) {
+    const cid = await resolve(context, argument)
     const pin = await pinOf(context, cid)
     if (pin !== undefined && (type === 'all' || type === (pin.mode satisfies PinMode))) yield { cid, type: pin.mode, name: pin.name }
     else {
       const through = type === 'all' || type === 'indirect' ? await indirectType(context, cid) : undefined
-      if (through === undefined) throw kuboError(`path '${word}' is not pinned`)
+      if (through === undefined) throw kuboError(`path '${argument}' is not pinned`)
       yield { cid, type: through, name: '' }
     }
   }

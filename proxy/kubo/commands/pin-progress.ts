@@ -1,12 +1,12 @@
 /**
- * Progress lines of `pin/add`. Like Kubo, writes one every half second, even without progress, and the last figures before the answer. The figures add up
- * over all arguments of the call.
+ * Progress lines of `pin/add`. Like Kubo, writes one every half second, even without progress, and the final counts before the result. The
+ * counts add up over all arguments of the call.
  */
 import type { FetchProgress } from '../../../src/types.ts'
 
 /** Kubo's interval between two progress lines. */
 const intervalMs = 500
-/** Delay of the first line. The Kubos that fetch report at the same interval, and the delay lets each line have their latest figures. */
+/** Delay of the first line. The fetching Kubos report at the same interval, and this offset gives each line their latest counts. */
 const delayMs = 100
 
 export class ProgressLines implements Disposable {
@@ -24,7 +24,7 @@ export class ProgressLines implements Disposable {
     }, intervalMs + delayMs)
   }
 
-  /** Sets the progress of the current argument. Figures never go down, though several peers report and some begin later. */
+  /** Sets the progress of the current argument. Counts never go down, though several peers report and some begin later. */
   update({ nodes, bytes }: FetchProgress): void {
     const { nodes: most, bytes: mostBytes } = this.#current
     this.#current = { nodes: Math.max(nodes, most), bytes: bytes === null ? mostBytes : Math.max(bytes, mostBytes ?? 0) }
@@ -36,7 +36,7 @@ export class ProgressLines implements Disposable {
     this.#current = { nodes: 0, bytes: null }
   }
 
-  /** Writes the final figures, unless they are zero. */
+  /** Writes the final counts, unless they are zero. */
   async end(): Promise<void> {
     clearInterval(this.#timer)
     const sum = this.#sum()
@@ -47,7 +47,7 @@ export class ProgressLines implements Disposable {
     clearInterval(this.#timer)
   }
 
-  /** Skips a line while the client has not taken the previous one. */
+  /** Skips a line while the client has not read the previous one. */
   async #tick(): Promise<void> {
     if (this.#isWriting) return
     this.#isWriting = true

@@ -15,8 +15,8 @@ export async function pinRemove(context: CommandContext): Promise<void> {
   const { api, call, answer, kubo, signal, args } = context
   const isRecursive = call.flag('recursive', true)
   const removed: Cid[] = []
-  for (const word of args) {
-    const cid = await resolve(context, word)
+  for (const argument of args) {
+    const cid = await resolve(context, argument)
     try {
       const pin = await api.allocation(cid, { signal })
       if (pin.mode === 'recursive' && !isRecursive) throw kuboError(`${cidText(cid, call.cidBase)} is pinned recursively`)
@@ -35,7 +35,7 @@ export async function pinRemove(context: CommandContext): Promise<void> {
 
 /** Waits until Kubo has removed its pin, so that a garbage collection after the answer frees the space. */
 async function waitUntilRemoved({ api, signal }: CommandContext, cid: Cid): Promise<void> {
-  for (let look = 0; look < checksMax; look++) {
+  for (let checks = 0; checks < checksMax; checks++) {
     const { peers } = await api.status(cid, { local: true, signal })
     const [own] = peers.values()
     if (own?.status !== 'unpinning' && own?.status !== 'unpin_queued') return

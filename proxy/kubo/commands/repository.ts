@@ -4,11 +4,11 @@ import { kuboError } from '../http/upstream.ts'
 import { goJson, xmlText } from './command-answer.ts'
 import type { CommandContext } from './context.ts'
 
-/** Time for the answers of other peers: `patienceMs`, or `patienceFactor` times what the Kubo behind the proxy took, if that is longer. */
-const patienceMs = 5_000
-const patienceFactor = 3
+/** Timeout for other peers: `timeoutMinMs`, or `timeoutFactor` times what this peer's Kubo took, if that is longer. */
+const timeoutMinMs = 5_000
+const timeoutFactor = 3
 /** Kubo's value for "no limit", and the maximum of a sum. */
-const most = 2n ** 64n - 1n
+const uint64Max = 2n ** 64n - 1n
 /** Maximum of error messages in the final error. */
 const failuresMax = 100
 
@@ -28,9 +28,9 @@ export async function repositorySize(context: CommandContext): Promise<void> {
   const startMs = performance.now()
   const own = await kubo.text('repo/stat', { 'size-only': String(sizeOnly) }, signal)
   // Parsed from text, because a JavaScript number cannot hold 2^64 - 1.
-  const figure = (name: keyof Sums) => BigInt(new RegExp(`"${name}":(\\d{1,20})[,}]`).exec(own)?.[1] ?? 0)
-  const sums = { RepoSize: figure('RepoSize'), StorageMax: figure('StorageMax'), NumObjects: figure('NumObjects') }
-  const limitMs = Math.max(patienceMs, Math.ceil(patienceFactor * (performance.now() - startMs)))
+  const field = (name: keyof Sums) => BigInt(new RegExp(`"${name}":(\\d{1,20})[,}]`).exec(own)?.[1] ?? 0)
+  const sums = { RepoSize: field('RepoSize'), StorageMax: field('StorageMax'), NumObjects: field('NumObjects') }
+  const limitMs = Math.max(timeoutMinMs, Math.ceil(timeoutFactor * (performance.now() - startMs)))
   const missing: PeerId[] = []
   for await (const { peer, repoBytes, maxBytes, objects, error } of api.repositories({ which: 'others', sizeOnly, limitMs, signal })) {
     if (error !== '') {
@@ -48,20 +48,20 @@ export async function repositorySize(context: CommandContext): Promise<void> {
 }
 
 function sum(a: bigint, b: bigint): bigint {
-  return a + b > most ? most : a + b
+  return a + b > uint64Max ? uint64Max : a + b
 }
 
 function sizeText(
   { call }: CommandContext,
   sums: Sums,
-  words: { readonly RepoPath: string; readonly Version: string },
+  info: { readonly RepoPath: string; readonly Version: string },
   sizeOnly: boolean
 ): string {
   const { RepoSize, StorageMax, NumObjects } = sums
-  const { RepoPath, Version } = words
+  const { RepoPath, Version } = info
   switch (call.format) {
     case 'json':
-      return `{"RepoSize":${RepoSize},"StorageMax":${StorageMax},"NumObjects":${NumObjects},${goJson(words).slice(1)}`
+      return `{"RepoSize":${RepoSize},"StorageMax":${StorageMax},"NumObjects":${NumObjects},${goJson(info).slice(1)}`
     case 'xml': {
       const fields = Object.entries({ RepoSize, StorageMax, NumObjects, RepoPath, Version })
       return `<Stat>${fields.map(([name, value]) => `<${name}>${xmlText(String(value))}</${name}>`).join('')}</Stat>`
@@ -89,20 +89,20 @@ export function humanSize(bytes: bigint): string {
 export async function collectGarbage(context: CommandContext): Promise<void> {
   const { api, call, answer, signal } = context
   const self = await context.self()
-  const isToldAtOnce = call.flag('stream-errors', false)
+  const streamsErrors = call.flag('stream-errors', false)
   const failures: string[] = []
-  let isElsewhere = false
+  let hasRemoteError = false
   for await (const item of api.collectGarbage({ signal })) {
     if (item.cid === null) {
       const error = item.peer === self ? item.error : `${item.peer}: ${item.error}`
-      isElsewhere ||= item.peer !== self
+      hasRemoteError ||= item.peer !== self
       if (failures.length < failuresMax) failures.push(error)
-      if (isToldAtOnce) await answer.write(collectedText(context, { ...item, error }))
-    } else if (isToldAtOnce || !call.flag('silent', false)) await answer.write(collectedText(context, item))
+      if (streamsErrors) await answer.write(collectedText(context, { ...item, error }))
+    } else if (streamsErrors || !call.flag('silent', false)) await answer.write(collectedText(context, item))
   }
   // With the head sent, the error is a trailer and not a status: the Kubo behind the proxy has finished.
-  if (isElsewhere) answer.begin()
-  if (failures.length > 0) throw kuboError(isToldAtOnce ? 'encountered errors during gc run' : failures.join('; '))
+  if (hasRemoteError) answer.begin()
+  if (failures.length > 0) throw kuboError(streamsErrors ? 'encountered errors during gc run' : failures.join('; '))
   answer.end()
 }
 

@@ -17,13 +17,13 @@ interface Row {
   readonly does: string
   /** What a token must allow. */
   readonly right: Right
-  /** Whether holders of tokens with a prefix may call it, because it shows and changes only their own pins. */
-  readonly isForHolders: boolean
+  /** Whether a token with a prefix may call it, because it shows and changes only that token's pins. */
+  readonly isAllowedWithPrefix: boolean
   /** The options that the proxy reads. Kubo checks the others. */
   readonly options: Options
   /** Whether this call is for the cluster, by its options. If not, it passes to Kubo. Default: every call is. */
   readonly isForCluster?: (call: Call) => boolean
-  /** The answer tells of the Kubos of all peers. With the setting `flotilla.repository_sums` it is left to the Kubo behind the proxy. */
+  /** The command covers the Kubos of all peers, unless `flotilla.repository_sums` leaves it to this peer's Kubo. */
   readonly isSum?: true
 }
 
@@ -31,7 +31,7 @@ interface Row {
 export interface AnsweredCommand extends Row {
   readonly arguments: Exclude<Arguments, 'files'>
   /** Whether the answer is a stream of values, which Kubo marks with the header `X-Chunked-Output`. */
-  readonly isStream: (call: Call) => boolean
+  readonly isStream?: (call: Call) => boolean
   readonly run: (context: CommandContext) => Promise<void>
 }
 
@@ -47,7 +47,6 @@ export interface UploadCommand extends Row {
 
 export type Command = AnsweredCommand | UploadCommand
 
-const sizeOptions: Options = { 'size-only': ['flag', 's'], human: ['flag', 'H'] }
 const fastProvide: Options = { 'fast-provide-root': ['flag'], 'fast-provide-dag': ['flag'], 'fast-provide-wait': ['flag'] }
 
 const addOptions = [
@@ -59,10 +58,20 @@ const addOptions = [
   ...['preserve-mode', 'preserve-mtime', 'mode', 'mtime', 'mtime-nsecs', ...Object.keys(fastProvide)]
 ]
 
+const repoStat: AnsweredCommand = {
+  right: 'read',
+  isAllowedWithPrefix: false,
+  does: 'Sizes and objects are sums over the Kubos of all peers that answer within five seconds, or three times what the Kubo behind the proxy took. The header `X-Flotilla-Missing` names the other peers. Path and version are those of the Kubo behind the proxy.',
+  options: { 'size-only': ['flag', 's'], human: ['flag', 'H'] },
+  isSum: true,
+  arguments: 'none',
+  run: repositorySize
+}
+
 export const table: Readonly<Record<string, Command>> = {
   'pin/add': {
     right: 'pin',
-    isForHolders: true,
+    isAllowedWithPrefix: true,
     does: 'Pins each argument in the cluster, after Kubo has resolved it. Returns when enough peers have it, and shows the progress of all of them.',
     options: { recursive: ['flag', 'r'], name: ['text', 'n'], progress: ['flag'], ...fastProvide },
     arguments: 'paths',
@@ -71,16 +80,15 @@ export const table: Readonly<Record<string, Command>> = {
   },
   'pin/rm': {
     right: 'pin',
-    isForHolders: true,
+    isAllowedWithPrefix: true,
     does: 'Unpins from the cluster. Returns when the Kubo behind the proxy has dropped the pin too. A pin that only this Kubo has is removed there.',
     options: { recursive: ['flag', 'r'] },
     arguments: 'paths',
-    isStream: () => false,
     run: pinRemove
   },
   'pin/ls': {
     right: 'read',
-    isForHolders: true,
+    isAllowedWithPrefix: true,
     does: 'Lists the recursive and direct pins of the cluster, with names. Indirect pins are those of the Kubo behind the proxy.',
     options: { type: ['text', 't'], quiet: ['flag', 'q'], stream: ['flag', 's'], name: ['text', 'n'], names: ['flag'] },
     arguments: 'optional paths',
@@ -89,16 +97,15 @@ export const table: Readonly<Record<string, Command>> = {
   },
   'pin/update': {
     right: 'pin',
-    isForHolders: true,
+    isAllowedWithPrefix: true,
     does: 'Pins the new root with the options of the old one and on the same peers. Removes the old pin when enough peers have the new one.',
     options: { unpin: ['flag'], ...fastProvide },
     arguments: 'two paths',
-    isStream: () => false,
     run: pinUpdate
   },
   add: {
     right: 'pin',
-    isForHolders: true,
+    isAllowedWithPrefix: true,
     does: 'Kubo adds the files. Each root becomes a pin of the cluster, and its line is sent when enough peers have it. With `only-hash` or `pin=false` the call passes to Kubo.',
     options: { 'only-hash': ['flag', 'n'], pin: ['flag'], 'pin-name': ['text'], silent: ['flag'], 'wrap-with-directory': ['flag', 'w'] },
     isForCluster: call => !call.flag('only-hash', false) && call.flag('pin', true),
@@ -109,7 +116,7 @@ export const table: Readonly<Record<string, Command>> = {
   },
   'block/put': {
     right: 'pin',
-    isForHolders: true,
+    isAllowedWithPrefix: true,
     does: 'With `pin`, each block becomes a pin of the cluster before its line is sent. Without it, the call passes to Kubo.',
     options: { pin: ['flag'] },
     isForCluster: call => call.flag('pin', false),
@@ -119,7 +126,7 @@ export const table: Readonly<Record<string, Command>> = {
   },
   'dag/put': {
     right: 'pin',
-    isForHolders: true,
+    isAllowedWithPrefix: true,
     does: 'With `pin`, each node becomes a pin of the cluster before its line is sent. Without it, the call passes to Kubo.',
     options: { pin: ['flag'] },
     isForCluster: call => call.flag('pin', false),
@@ -129,7 +136,7 @@ export const table: Readonly<Record<string, Command>> = {
   },
   'dag/import': {
     right: 'pin',
-    isForHolders: true,
+    isAllowedWithPrefix: true,
     does: 'Each root becomes a pin of the cluster. A failure is reported in its line as `PinErrorMsg`. With `pin-roots=false` the call passes to Kubo.',
     options: { 'pin-roots': ['flag'] },
     // Also with `local-only`: a Kubo that has this option names no root, and an older one ignores it and pins them.
@@ -138,29 +145,11 @@ export const table: Readonly<Record<string, Command>> = {
     upload: dagImport,
     kuboOptions: ['silent', 'stats', 'local-only', 'allow-big-block', ...Object.keys(fastProvide)]
   },
-  'repo/stat': {
-    right: 'read',
-    isForHolders: false,
-    does: 'Sizes and objects are sums over the Kubos of all peers that answer within five seconds, or three times what the Kubo behind the proxy took. The header `X-Flotilla-Missing` names the other peers. Path and version are those of the Kubo behind the proxy.',
-    options: sizeOptions,
-    isSum: true,
-    arguments: 'none',
-    isStream: () => false,
-    run: repositorySize
-  },
-  'stats/repo': {
-    right: 'read',
-    isForHolders: false,
-    does: 'The same as `repo/stat`.',
-    options: sizeOptions,
-    isSum: true,
-    arguments: 'none',
-    isStream: () => false,
-    run: repositorySize
-  },
+  'repo/stat': repoStat,
+  'stats/repo': { ...repoStat, does: 'The same as `repo/stat`.' },
   'repo/gc': {
     right: 'administer',
-    isForHolders: false,
+    isAllowedWithPrefix: false,
     does: 'Runs garbage collection in the Kubos of all peers, and reports each removed block. A peer that is down is reported in the trailer. Pins of the cluster are safe everywhere, and so is [content that a pin waits for](pins.md#what-kubo-does-meanwhile).',
     options: { 'stream-errors': ['flag'], quiet: ['flag', 'q'], silent: ['flag'] },
     isSum: true,

@@ -22,7 +22,7 @@ const intervalMs = 600_000
 
 export class UnreplicatedCommands {
   readonly #parts: { readonly upstream: Upstream; readonly clock: Clock; readonly log: Log }
-  #found: ReadonlySet<string> = new Set()
+  #commands: ReadonlySet<string> = new Set()
   #hasList = false
 
   constructor(parts: { upstream: Upstream; clock: Clock; log: Log }) {
@@ -37,14 +37,14 @@ export class UnreplicatedCommands {
       try {
         const root = (await upstream.json('commands', { query: new URLSearchParams({ flags: 'true' }), signal })) as KuboCommand | undefined
         const found = new Set(unreplicatedIn(root ?? {}))
-        const isNews = [...found].some(command => !this.#found.has(command))
-        this.#found = found
+        const hasNew = [...found].some(command => !this.#commands.has(command))
+        this.#commands = found
         this.#hasList = true
-        if (isNews) log.warn({ commands: [...found] }, 'kubo has commands that pin on one node only')
+        if (hasNew) log.warn({ commands: [...found] }, 'kubo has commands that pin on one node only')
         waitMs = intervalMs
       } catch (error) {
         if (signal.aborted) return
-        log.debug({ reason: messageOf(error) }, 'commands of kubo not learnt')
+        log.debug({ reason: messageOf(error) }, 'cannot read the commands of kubo')
       }
       await clock.sleep(waitMs, { signal })
     }
@@ -54,7 +54,7 @@ export class UnreplicatedCommands {
   find(path: string): string | undefined {
     if (!path.startsWith('/api/v0/')) return undefined
     const rest = path.slice('/api/v0/'.length)
-    for (const command of this.#found) if (rest === command || rest.startsWith(`${command}/`)) return command
+    for (const command of this.#commands) if (rest === command || rest.startsWith(`${command}/`)) return command
     return !this.#hasList && rest.startsWith('pin/') && !isKnown(rest) ? 'a command under pin/' : undefined
   }
 }

@@ -1,18 +1,18 @@
 /** Kubo's answer to an upload, and the uploads whose client has left before Kubo was done. */
 import type { Socket } from 'node:net'
 import { type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
-import { LineCutter } from '../http/lines.ts'
+import { LineSplitter } from '../http/lines.ts'
 import { type ResponseHead, ResponseParser } from '../http/response-parser.ts'
 import type { ResponseWriter } from '../http/response-writer.ts'
 
 /** With this many lines waiting for the cluster, Kubo's answer is read no further. */
 const linesAhead = 256
-/** A refusal is a sentence. Kubo's connection ends if it is longer than this. */
+/** Kubo's errors are short. The connection is destroyed if one is longer than this. */
 const refusalBytesMax = 1 << 20
 /** Further abandoned uploads are cut off at once. */
 const abandonedMax = 100
 /** How long Kubo may work on an abandoned upload. Enough to walk some ten million blocks. */
-const finishMs = 600_000
+const finishTimeoutMs = 600_000
 
 interface UploadAnswerParts {
   readonly upstream: Socket
@@ -22,10 +22,10 @@ interface UploadAnswerParts {
   readonly isUploaded: () => boolean
 }
 
-/** Reads no faster than the lines are taken. */
+/** Reads Kubo's response with backpressure. */
 export class UploadAnswer implements Disposable {
   readonly #upstream: Socket
-  readonly #cutter = new LineCutter()
+  readonly #splitter = new LineSplitter()
   readonly #head = Promise.withResolvers<ResponseHead | null>()
   #chunks: Buffer[] = []
   #isRefusal = false
@@ -45,7 +45,7 @@ export class UploadAnswer implements Disposable {
     this.#upstream = upstream
     const parser = new ResponseParser({
       head: head => {
-        if (head.status === 100) response.wantBody()
+        if (head.status === 100) response.sendContinue()
         if (head.status < 200) return
         this.#isRefusal = head.status !== 200
         this.#head.resolve(head)
@@ -133,7 +133,7 @@ export class UploadAnswer implements Disposable {
       return
     }
     try {
-      for (const line of this.#cutter.cut(bytes)) this.#lines.push(`${line.toString('utf8')}\n`)
+      for (const line of this.#splitter.split(bytes)) this.#lines.push(`${line.toString('utf8')}\n`)
     } catch (error) {
       this.#upstream.destroy(error instanceof Error ? error : undefined)
     }
@@ -154,7 +154,7 @@ export class UploadAnswer implements Disposable {
 
 /**
  * Lets Kubo finish uploads that it has whole, though their clients have left. If a root is pinned already, Kubo removes that pin, checks the blocks, and
- * pins again (boxo, `doPinRecursive`): cut off in between, it would lose a pin that somebody relies on.
+ * pins again (boxo, `doPinRecursive`): aborted in between, it would lose a pin that another client relies on.
  */
 export class AbandonedUploads {
   readonly #tasks: Pick<Tasks, 'run'>
@@ -170,7 +170,7 @@ export class AbandonedUploads {
     this.#count++
     this.#tasks.run('let kubo finish an upload', async stop => {
       try {
-        await unlessAborted(answer.ended, AbortSignal.any([stop, AbortSignal.timeout(finishMs)])).catch(() => {})
+        await unlessAborted(answer.ended, AbortSignal.any([stop, AbortSignal.timeout(finishTimeoutMs)])).catch(() => {})
       } finally {
         this.#count--
         answer[Symbol.dispose]()

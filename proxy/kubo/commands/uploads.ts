@@ -1,6 +1,6 @@
 /**
- * The commands `add`, `block/put`, `dag/put` and `dag/import`: which of Kubo's lines name a root, and how a line looks in the formats beside JSON. The
- * proxy reads JSON of Kubo and writes what the client asked for. Kubo gets the files from `forward-upload.ts`.
+ * The commands `add`, `block/put`, `dag/put` and `dag/import`: which of Kubo's JSON lines name a root, and how a line looks as text and as
+ * XML. Kubo gets the files from `forward-upload.ts`.
  */
 
 import { messageOf } from '../../../src/errors.ts'
@@ -59,7 +59,7 @@ export const add: Upload = {
       const { Name = '', Hash } = JSON.parse(line) as Line
       const cid = Hash === undefined ? undefined : tryCid(Hash)
       if (held && (cid !== undefined || Name !== held.of)) {
-        await keep(context, held.cid, name)
+        await pinRoot(context, held.cid, name)
         if (!isSilent) yield held.line
         held = null
       }
@@ -68,7 +68,7 @@ export const add: Upload = {
       else if (!isSilent) yield line
     }
     if (held && answer.isClean) {
-      await keep(context, held.cid, name)
+      await pinRoot(context, held.cid, name)
       if (!isSilent) yield held.line
     }
   },
@@ -83,7 +83,7 @@ export const blockPut: Upload = {
   async *lines(context, answer) {
     for await (const line of answer.lines()) {
       const cid = tryCid((JSON.parse(line) as Line).Key ?? '')
-      if (cid !== undefined) await keep(context, cid, '')
+      if (cid !== undefined) await pinRoot(context, cid, '')
       yield line
     }
   },
@@ -99,7 +99,7 @@ export const dagPut: Upload = {
     if (!answer.isClean) return
     for (const line of held) {
       const cid = tryCid((JSON.parse(line) as Line).Cid?.['/'] ?? '')
-      if (cid !== undefined) await keep(context, cid, '')
+      if (cid !== undefined) await pinRoot(context, cid, '')
       yield line
     }
   },
@@ -130,7 +130,7 @@ async function importedLine(context: CallContext, line: string, root: Root): Pro
   const cid = tryCid(root.Cid?.['/'] ?? '')
   if (cid === undefined || (root.PinErrorMsg ?? '') !== '') return line
   try {
-    await keep(context, cid, '')
+    await pinRoot(context, cid, '')
     return line
   } catch (error) {
     context.signal.throwIfAborted()
@@ -139,7 +139,7 @@ async function importedLine(context: CallContext, line: string, root: Root): Pro
 }
 
 /** Pins a root in the cluster. Also if this peer knows a pin of it: another peer may have removed that pin a moment ago. */
-async function keep(context: CallContext, cid: Cid, name: string): Promise<void> {
+async function pinRoot(context: CallContext, cid: Cid, name: string): Promise<void> {
   const { api, signal } = context
   await api.pin(cid, { existing: 'renew', isUploaded: true, mode: 'recursive', ...(name !== '' && { name }), signal })
   await waitForPeers(context, cid)

@@ -8,9 +8,9 @@ const lineBytesMax = 4_096
 const shortDigitsMax = 7
 /** Value of a hexadecimal digit, indexed by its byte. 255 for all other bytes. */
 const digits = new Uint8Array(256).fill(255)
-for (const [value, sign] of [...'0123456789abcdef'].entries()) {
-  digits[sign.charCodeAt(0)] = value
-  digits[sign.toUpperCase().charCodeAt(0)] = value
+for (const [value, digit] of [...'0123456789abcdef'].entries()) {
+  digits[digit.charCodeAt(0)] = value
+  digits[digit.toUpperCase().charCodeAt(0)] = value
 }
 
 function digitOf(byte: number | undefined): number {

@@ -23,8 +23,8 @@ interface ConnectionParts {
 }
 
 /** Receives the body of a request that the proxy answers. It has either `raw` or `content`. */
-export interface BodyTaker {
-  /** Gets the bytes with their chunk framing. @returns whether there is room for more */
+export interface BodyConsumer {
+  /** Gets the bytes with their chunk framing. @returns `false` to pause the client until {@link Exchange.resumeBody} */
   readonly raw?: (bytes: Buffer) => boolean
   readonly content?: Content
   /** @param isWhole whether the body came to its end */
@@ -40,22 +40,22 @@ export interface Exchange {
   /** Aborts when the client leaves, and when the response has ended. */
   readonly signal: AbortSignal
   /** Starts the reading of the body. Without this call it is never read. */
-  takeBody(taker: BodyTaker): void
-  /** Tells that there is room again, after `raw` has returned `false`. */
+  consumeBody(consumer: BodyConsumer): void
+  /** Resumes reading after `raw` has returned `false`. */
   resumeBody(): void
 }
 
-/** Bytes of later requests that are buffered while the proxy answers one. Reading on is how the end of the connection is noticed. */
+/** Bytes of pipelined requests that are buffered while the proxy answers one. Reading on is the only way to notice a disconnect. */
 const aheadBytesMax = 64 << 10
 /** With more buffered pieces than this they are joined: a piece of one byte takes a hundred times its size. */
 const aheadPiecesMax = 64
 /** Longer heads are not cached. */
 const repeatedHeadMax = 1 << 10
 
-interface Serving {
+interface ActiveExchange {
   readonly exchange: Exchange
-  readonly gone: AbortController
-  taker: BodyTaker | null
+  readonly finished: AbortController
+  consumer: BodyConsumer | null
   isFull: boolean
 }
 
@@ -63,13 +63,13 @@ export class Connection {
   readonly #parts: ConnectionParts
   readonly #client: Socket
   #passThrough: PassThrough | null = null
-  /** Bytes of an incomplete head, with room to grow. */
+  /** Bytes of an incomplete head, with spare capacity. */
   #head: Buffer | null = null
   #headLength = 0
   /** The head of the previous request. Clients repeat their heads, which are then parsed once. */
   #lastHead: RequestHead | null = null
   #body: Body | null = null
-  #serving: Serving | null = null
+  #serving: ActiveExchange | null = null
   /** Runs when all requests that were passed on have their responses. */
   #next: (() => void) | null = null
   #ahead: Buffer[] = []
@@ -99,39 +99,39 @@ export class Connection {
   #read(bytes: Buffer): void {
     let at = 0
     while (at < bytes.length && !this.#isOver) {
-      if (this.#mustHold()) {
-        this.#hold(at === 0 ? bytes : bytes.subarray(at))
+      if (this.#mustBuffer()) {
+        this.#buffer(at === 0 ? bytes : bytes.subarray(at))
         return
       }
       at = this.#body ? this.#readBody(this.#body, bytes, at) : this.#readHead(bytes, at)
     }
-    this.#flow()
+    this.#applyBackpressure()
   }
 
   /** Whether the next bytes must be buffered: they belong to a body that is not read yet, or to a request after one that the proxy is answering. */
-  #mustHold(): boolean {
+  #mustBuffer(): boolean {
     if (this.#next) return true
-    return this.#serving !== null && (this.#body === null || this.#serving.taker === null)
+    return this.#serving !== null && (this.#body === null || this.#serving.consumer === null)
   }
 
-  #hold(bytes: Buffer): void {
+  #buffer(bytes: Buffer): void {
     this.#ahead.push(bytes)
     this.#aheadBytes += bytes.length
     if (this.#ahead.length > aheadPiecesMax) this.#ahead = [Buffer.concat(this.#ahead)]
-    this.#flow()
+    this.#applyBackpressure()
   }
 
   /** Reads the buffered bytes. */
-  #unhold(): void {
+  #readBuffered(): void {
     const ahead = this.#ahead
     this.#ahead = []
     this.#aheadBytes = 0
     for (const bytes of ahead) this.#read(bytes)
-    this.#flow()
+    this.#applyBackpressure()
     if (this.#hasEnded && !this.#isOver && this.isIdle) this.#close()
   }
 
-  #flow(): void {
+  #applyBackpressure(): void {
     const isFull = this.#aheadBytes >= aheadBytesMax || (this.#serving ? this.#serving.isFull : (this.#passThrough?.isFull ?? false))
     if (isFull) this.#client.pause()
     else if (this.#client.isPaused()) this.#client.resume()
@@ -158,38 +158,38 @@ export class Connection {
   #readMoreHead(head: Buffer, bytes: Buffer, from: number): number {
     const before = this.#headLength
     const length = before + bytes.length - from
-    let room = head
-    if (length > room.length) {
-      room = Buffer.allocUnsafe(2 * length)
-      head.copy(room, 0, 0, before)
+    let buffer = head
+    if (length > buffer.length) {
+      buffer = Buffer.allocUnsafe(2 * length)
+      head.copy(buffer, 0, 0, before)
     }
-    bytes.copy(room, before, from)
-    const end = endOfHead(room.subarray(0, length), 0, Math.max(0, before - 2))
+    bytes.copy(buffer, before, from)
+    const end = endOfHead(buffer.subarray(0, length), 0, Math.max(0, before - 2))
     if (end === -1 && length <= headBytesMax) {
-      this.#head = room
+      this.#head = buffer
       this.#headLength = length
       return bytes.length
     }
     this.#head = null
     if (end === -1) this.#refuse(headTooLarge)
-    else this.#begin(room.toString('latin1', 0, end), Buffer.from(room.subarray(0, end)))
+    else this.#begin(buffer.toString('latin1', 0, end), Buffer.from(buffer.subarray(0, end)))
     return end === -1 ? bytes.length : end - before + from
   }
 
   #readBody(body: Body, bytes: Buffer, from: number): number {
-    const taker = this.#serving?.taker
-    const end = body.read(bytes, from, taker?.content)
+    const consumer = this.#serving?.consumer
+    const end = body.read(bytes, from, consumer?.content)
     const raw = from === 0 && end === bytes.length ? bytes : bytes.subarray(from, end)
     if (this.#serving === null) this.#passThrough?.write(raw)
-    else if (taker?.raw?.(raw) === false) this.#serving.isFull = true
+    else if (consumer?.raw?.(raw) === false) this.#serving.isFull = true
     if (body.isDone) {
       this.#body = null
-      taker?.end(true)
+      consumer?.end(true)
     } else if (body.isBroken) {
       // Kubo gets the broken body up to here, so that it can report the error, and nothing after it. The end of the stream ends its call.
       this.#isLast = true
       this.#body = null
-      taker?.end(false)
+      consumer?.end(false)
       if (this.#serving === null) this.#passThrough?.end()
     }
     return end
@@ -216,7 +216,7 @@ export class Connection {
       client: this.#client,
       connect: this.#parts.connect,
       onIdle: () => this.#passThroughIdle(),
-      onRoom: () => this.#flow(),
+      onDrain: () => this.#applyBackpressure(),
       onEnd: error => this.#kuboEnded(error)
     })
     this.#passThrough.sent({ method: head.method, rewrite })
@@ -242,56 +242,56 @@ export class Connection {
     if (next === null || this.#passThrough?.isClosing) return
     this.#next = null
     next()
-    if (!this.#mustHold()) this.#unhold()
+    if (!this.#mustBuffer()) this.#readBuffered()
   }
 
   #serve(head: RequestHead, serve: (exchange: Exchange) => Promise<void>): void {
-    const gone = new AbortController()
+    const finished = new AbortController()
     const response = this.#writerFor(head, mustClose => this.#served(serving, mustClose))
     const exchange: Exchange = {
       head,
       response,
       address: this.#client.remoteAddress,
-      signal: gone.signal,
-      takeBody: taker => {
+      signal: finished.signal,
+      consumeBody: consumer => {
         if (this.#serving !== serving || this.#body === null || this.#hasEnded) {
-          taker.end(this.#body === null && !this.#hasEnded)
+          consumer.end(this.#body === null && !this.#hasEnded)
           return
         }
-        serving.taker = taker
-        this.#unhold()
+        serving.consumer = consumer
+        this.#readBuffered()
       },
       resumeBody: () => {
         serving.isFull = false
-        if (this.#serving === serving) this.#flow()
+        if (this.#serving === serving) this.#applyBackpressure()
       }
     }
-    const serving: Serving = { exchange, gone, taker: null, isFull: false }
+    const serving: ActiveExchange = { exchange, finished, consumer: null, isFull: false }
     this.#serving = serving
     serve(exchange).catch(error => {
       this.#parts.onFailure(error)
-      response.breakOff()
+      response.abort()
     })
-    if (this.#hasEnded) gone.abort(canceled)
+    if (this.#hasEnded) finished.abort(canceled)
   }
 
-  #writerFor({ isOld, isLast }: RequestHead, onEnd: (mustClose: boolean) => void): ResponseWriter {
+  #writerFor({ isHttp10, isLast }: RequestHead, onEnd: (mustClose: boolean) => void): ResponseWriter {
     return new ResponseWriter({
       client: this.#client,
-      isOld,
+      isHttp10,
       isLast,
       isBodyRead: () => this.#body === null && !(this.#isLast && !isLast),
       onEnd
     })
   }
 
-  #served(serving: Serving, mustClose: boolean): void {
+  #served(serving: ActiveExchange, mustClose: boolean): void {
     if (this.#serving !== serving) return
     this.#serving = null
     // Ends work that the response did not wait for.
-    serving.gone.abort(canceled)
+    serving.finished.abort(canceled)
     if (mustClose || this.#hasEnded) this.#close()
-    else this.#unhold()
+    else this.#readBuffered()
   }
 
   /** The client has closed its sending side. It may still read. */
@@ -299,8 +299,8 @@ export class Connection {
     this.#hasEnded = true
     this.#passThrough?.end()
     const serving = this.#serving
-    serving?.gone.abort(canceled)
-    if (this.#body !== null) serving?.taker?.end(false)
+    serving?.finished.abort(canceled)
+    if (this.#body !== null) serving?.consumer?.end(false)
     if (serving === null && this.#next === null && this.#passThrough === null) this.#close()
   }
 
@@ -313,7 +313,7 @@ export class Connection {
     if (error !== null && passThrough?.isUntouched) {
       const response = new ResponseWriter({
         client: this.#client,
-        isOld: false,
+        isHttp10: false,
         isLast: true,
         isBodyRead: () => true,
         onEnd: () => this.#close()
@@ -339,12 +339,12 @@ export class Connection {
     this.#ahead = []
     const serving = this.#serving
     this.#serving = null
-    serving?.gone.abort(canceled)
-    if (this.#body !== null) serving?.taker?.end(false)
+    serving?.finished.abort(canceled)
+    if (this.#body !== null) serving?.consumer?.end(false)
   }
 
   /** Closes the connection at once, with whatever is in progress. */
-  cut(): void {
+  destroy(): void {
     this.#client.destroy()
   }
 

@@ -18,19 +18,19 @@ export interface RequestHead {
   /** From the request line; bytes as Latin-1. */
   readonly target: string
   /** HTTP/1.0: the response must not have chunks or trailers. */
-  readonly isOld: boolean
+  readonly isHttp10: boolean
   readonly framing: Framing
   /** The server closes the connection after this request, and reads nothing that follows. */
   readonly isLast: boolean
   /** The client waits for `100 Continue` before it sends the body. */
   readonly expectsContinue: boolean
   /** The `Expect` header has another value than `100-continue`. Go answers 417, whatever the command is. */
-  readonly hasOddExpectation: boolean
+  readonly hasUnknownExpectation: boolean
   /** Names and values alternate. Values are unfolded and trimmed; bytes as Latin-1. */
   readonly headers: readonly string[]
 }
 
-/** A response instead of reading on. The connection ends with it. */
+/** The error response to a malformed head. The connection ends with it. */
 export interface HeadRefusal {
   readonly status: string
   readonly body: string
@@ -83,10 +83,10 @@ export function readHead(text: string): RequestHead | HeadRefusal {
   // HTTP/2 clients begin with this line. Go accepts it as a head and answers with an error of its own.
   const isPreface = major === '2' && minor === '0' && method === 'PRI' && target === '*'
   if (major !== '1' && !isPreface) return unsupportedVersion
-  const isOld = minor === '0'
-  const bad = isPreface ? null : badHost(headers, { isOld, method })
+  const isHttp10 = minor === '0'
+  const bad = isPreface ? null : badHost(headers, { isHttp10, method })
   if (bad) return bad
-  const framing = framingOf(headers, { isOld })
+  const framing = framingOf(headers, { isHttp10 })
   if ('status' in framing) return framing
   const connection = valuesOf(headers, 'connection')
   const expectation = headerOf(headers, 'expect') ?? ''
@@ -95,11 +95,11 @@ export function readHead(text: string): RequestHead | HeadRefusal {
     text,
     method,
     target,
-    isOld,
+    isHttp10,
     framing,
-    isLast: isPreface || isClosing(connection, { isOld }),
-    expectsContinue: expectsContinue && !isOld,
-    hasOddExpectation: !expectsContinue && expectation !== '',
+    isLast: isPreface || isClosing(connection, { isHttp10 }),
+    expectsContinue: expectsContinue && !isHttp10,
+    hasUnknownExpectation: !expectsContinue && expectation !== '',
     headers
   }
 }
@@ -110,6 +110,11 @@ export function headerOf(headers: readonly string[], name: string): string | und
     if (headers[at]?.length === name.length && headers[at]?.toLowerCase() === name) return headers[at + 1]
   }
   return undefined
+}
+
+/** Converts a list in which names and values alternate, as in Node's `rawHeaders`. */
+export function headerPairs(headers: readonly string[]): [name: string, value: string][] {
+  return Array.from({ length: headers.length / 2 }, (_, at) => [headers[2 * at] ?? '', headers[2 * at + 1] ?? ''])
 }
 
 /** All values of the header `name`, which is in lower case, in order. */
@@ -136,7 +141,7 @@ function linesOf(text: string): string[] | null {
     const line = text.slice(start, end > start && text.charCodeAt(end - 1) === 13 ? end - 1 : end)
     start = end + 1
     const isContinued = isBlank(line.charCodeAt(0))
-    if (!isContinued && parts.length > 1) lines[lines.length - 1] = parts.map(trimmed).filter(isSaid).join(' ')
+    if (!isContinued && parts.length > 1) lines[lines.length - 1] = parts.map(trimmed).filter(isNotEmpty).join(' ')
     // An empty line is valid only at the end of the head.
     if (line === '') return start === text.length && lines.length > 0 ? lines : null
     if (line.includes('\r')) return null
@@ -150,7 +155,7 @@ function linesOf(text: string): string[] | null {
   }
 }
 
-function isSaid(text: string): boolean {
+function isNotEmpty(text: string): boolean {
   return text !== ''
 }
 
@@ -169,19 +174,19 @@ function fieldsOf(lines: readonly string[]): string[] | HeadRefusal {
   return hasSpacedName ? refusal('400 Bad Request: invalid header name') : headers
 }
 
-function badHost(headers: readonly string[], { isOld, method }: { isOld: boolean; method: string }): HeadRefusal | null {
+function badHost(headers: readonly string[], { isHttp10, method }: { isHttp10: boolean; method: string }): HeadRefusal | null {
   const hosts = valuesOf(headers, 'host')
   if (hosts.length > 1) return badRequest
   const [host] = hosts
-  if (host === undefined) return isOld || method === 'CONNECT' ? null : refusal('400 Bad Request: missing required Host header')
+  if (host === undefined) return isHttp10 || method === 'CONNECT' ? null : refusal('400 Bad Request: missing required Host header')
   return hostBytes.test(host) && !host.includes('/') ? null : refusal('400 Bad Request: malformed Host header')
 }
 
 /** If a request has both a chunked coding and a length, HTTP/1.1 uses the chunks, and HTTP/1.0 the length. */
-function framingOf(headers: readonly string[], { isOld }: { isOld: boolean }): Framing | HeadRefusal {
+function framingOf(headers: readonly string[], { isHttp10 }: { isHttp10: boolean }): Framing | HeadRefusal {
   const codings = valuesOf(headers, 'transfer-encoding')
   const lengths = valuesOf(headers, 'content-length')
-  const isChunked = codings.length > 0 && !isOld
+  const isChunked = codings.length > 0 && !isHttp10
   if (isChunked && (codings.length > 1 || codings[0]?.toLowerCase() !== 'chunked')) return unsupportedCoding
   const [length = '0'] = lengths
   if (lengths.some(other => other !== length)) return badRequest
@@ -209,9 +214,9 @@ function isReadableTarget(target: string, method: string): boolean {
 }
 
 /** For HTTP/1.0 Go looks only for `keep-alive`. If the response has no length, the connection closes even so, and the proxy notices that. */
-function isClosing(connection: readonly string[], { isOld }: { isOld: boolean }): boolean {
+function isClosing(connection: readonly string[], { isHttp10 }: { isHttp10: boolean }): boolean {
   const [first = ''] = connection
-  if (isOld) return !hasWord(first, 'keep-alive')
+  if (isHttp10) return !hasWord(first, 'keep-alive')
   return hasToken(connection, 'close') || hasWord(first, 'close')
 }
 

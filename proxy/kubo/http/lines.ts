@@ -1,11 +1,11 @@
-/** Cuts bytes into lines. Only the line that is incomplete is buffered. */
+/** Splits bytes into lines. Only the incomplete line is buffered. */
 import { GrowingBytes } from '../../../src/runtime/growing-bytes.ts'
 
 /** Maximum length of a line. Kubo's longest lines list the names of a folder. */
 const lineBytesMax = 16 << 20
 
 /** Takes chunks and gives back lines without their line ends. */
-export class LineCutter {
+export class LineSplitter {
   readonly #rest = new GrowingBytes()
 
   /** Removes and returns the bytes after the last line end. */
@@ -14,7 +14,7 @@ export class LineCutter {
   }
 
   /** @throws Error if a line is longer than the limit */
-  *cut(chunk: Buffer): Generator<Buffer, void, undefined> {
+  *split(chunk: Buffer): Generator<Buffer, void, undefined> {
     let from = 0
     for (let end = chunk.indexOf(10); end !== -1; end = chunk.indexOf(10, from)) {
       const tail = chunk.subarray(from, end)
@@ -32,8 +32,8 @@ export class LineCutter {
 
 /** The lines of a stream, including a last one without a line end. Reads no faster than the lines are taken. */
 export async function* linesOf(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
-  const cutter = new LineCutter()
-  for await (const chunk of stream) yield* cutter.cut(chunk)
-  const rest = cutter.takeRest()
+  const splitter = new LineSplitter()
+  for await (const chunk of stream) yield* splitter.split(chunk)
+  const rest = splitter.takeRest()
   if (rest.length > 0) yield rest
 }

@@ -13,8 +13,8 @@ interface PassThroughParts {
   readonly connect: (onread: OnReadOpts) => Socket
   /** Runs when every request has its response. */
   readonly onIdle: () => void
-  /** Runs when there is room for more bytes of the client. */
-  readonly onRoom: () => void
+  /** Runs when Kubo accepts more bytes of the client. */
+  readonly onDrain: () => void
   /** Runs when Kubo has closed its side. `error` if the connection broke. */
   readonly onEnd: (error: Error | null) => void
 }
@@ -27,12 +27,12 @@ export class PassThrough {
   readonly #responses: ResponseParser
   #isOver = false
 
-  constructor({ client, connect, onIdle: onRest, onRoom, onEnd }: PassThroughParts) {
+  constructor({ client, connect, onIdle, onDrain, onEnd }: PassThroughParts) {
     this.#client = client
     const take = (bytes: Buffer) => {
       this.#responses.read(bytes)
       if (!this.#responses.isIdle) return true
-      onRest()
+      onIdle()
       return false
     }
     this.#readBuffers = new ReadBuffers({ take, isSent: () => client.writableLength === 0 })
@@ -48,7 +48,7 @@ export class PassThrough {
     upstream.on('data', take)
     upstream.on('drain', () => {
       this.#toKubo.free()
-      onRoom()
+      onDrain()
     })
     upstream.on('end', () => end(null))
     upstream.on('error', end)
@@ -93,7 +93,7 @@ export class PassThrough {
     this.#upstream.end()
   }
 
-  /** There is room again for bytes to the client. */
+  /** Call when the client accepts more bytes. */
   resume(): void {
     this.#readBuffers.freeSent()
     if (this.#upstream.isPaused()) this.#upstream.resume()

@@ -7,7 +7,7 @@
 import type { OnReadOpts } from 'node:net'
 
 const sharedBytes = 64 << 10
-/** Larger than the shared buffer: fewer turns of the event loop for the same bytes. Still fits the processor's cache. */
+/** Larger than the shared buffer: fewer reads for the same bytes. Still fits the processor's cache. */
 const ownBytes = 256 << 10
 /**
  * After a read of at least `largeBytes` a connection gets a buffer of its own. After `smallMax` smaller reads in a row it goes back to the shared buffer.
@@ -32,7 +32,7 @@ export class ReadBuffers {
   /** Buffer for the next read; `null` for the shared one. */
   #own: Buffer | null = null
   /** Buffers with data that may not have been sent yet. */
-  #lent: Buffer[] = []
+  #inFlight: Buffer[] = []
   #spare: Buffer | null = null
 
   constructor({ take, isSent }: ReadBuffersParts) {
@@ -54,10 +54,10 @@ export class ReadBuffers {
   }
 
   #collect(isGoingOn: boolean): void {
-    if (this.#lent.length > 0 && this.#isSent()) {
-      for (const room of this.#lent.splice(0)) {
-        if (this.#spare === null) this.#spare = room
-        else free(room)
+    if (this.#inFlight.length > 0 && this.#isSent()) {
+      for (const buffer of this.#inFlight.splice(0)) {
+        if (this.#spare === null) this.#spare = buffer
+        else free(buffer)
       }
     }
     if (isGoingOn || this.#spare === null) return
@@ -67,7 +67,7 @@ export class ReadBuffers {
 
   /** Chooses the buffer for the next read. */
   #prepare(needsOwn: boolean): void {
-    if (this.#own !== null) this.#lent.push(this.#own)
+    if (this.#own !== null) this.#inFlight.push(this.#own)
     this.#own = null
     this.#collect(needsOwn)
     if (!needsOwn) return
@@ -77,6 +77,6 @@ export class ReadBuffers {
 }
 
 /** Transferring the memory to an empty buffer frees it at once, not at the next garbage collection. */
-function free(room: Buffer): void {
-  ;(room.buffer as ArrayBuffer).transfer(0)
+function free(buffer: Buffer): void {
+  ;(buffer.buffer as ArrayBuffer).transfer(0)
 }

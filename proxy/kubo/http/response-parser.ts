@@ -1,6 +1,6 @@
 /**
- * Follows the responses on a connection to Kubo, to find where each one ends. Bytes are forwarded as they arrive. Only a head that must be changed, because
- * it names a translated origin, is held until it is complete.
+ * Parses the responses on a connection to Kubo just enough to find where each one ends. Bytes are forwarded as they arrive. Only a head
+ * that must be rewritten, because it names a translated origin, is held until it is complete.
  */
 import { Body } from './body.ts'
 import { endOfHead, type Framing } from './head.ts'
@@ -44,7 +44,7 @@ export class ResponseParser {
   #rewrites = 0
   #body: Body | 'until the end' | null = null
   #head: Buffer | null = null
-  #isLost = false
+  #isUnparsable = false
   #isClosing = false
 
   constructor(listener: ResponseListener) {
@@ -59,17 +59,17 @@ export class ResponseParser {
 
   /** Every request has its response. */
   get isIdle(): boolean {
-    return this.#requests.length === 0 && this.#body === null && this.#head === null && !this.#isLost
+    return this.#requests.length === 0 && this.#body === null && this.#head === null && !this.#isUnparsable
   }
 
   /** Kubo announced that it closes the connection, or its response cannot be parsed. No more requests may be sent. */
   get isClosing(): boolean {
-    return this.#isClosing || this.#isLost
+    return this.#isClosing || this.#isUnparsable
   }
 
   /** The current response ends only when the connection closes. */
   get endsWithConnection(): boolean {
-    return this.#body === 'until the end' || this.#isLost
+    return this.#body === 'until the end' || this.#isUnparsable
   }
 
   read(bytes: Buffer): void {
@@ -78,30 +78,30 @@ export class ResponseParser {
     if (isPlain) this.#forward(bytes)
     let at = 0
     /** Bytes from this index on are not forwarded yet. */
-    let kept = isPlain ? bytes.length : 0
-    while (at < bytes.length && !this.#isLost) {
+    let unsentFrom = isPlain ? bytes.length : 0
+    while (at < bytes.length && !this.#isUnparsable) {
       const body = this.#body
       if (body === 'until the end') {
         this.#listener.content?.(bytes.subarray(at))
         at = bytes.length
       } else if (body) {
         at = body.read(bytes, at, this.#listener.content)
-        if (body.isBroken) this.#isLost = true
+        if (body.isBroken) this.#isUnparsable = true
         else if (body.isDone) this.#finish(body.trailers)
       } else {
         const rewrite = this.#requests[this.#answered]?.rewrite
-        if (rewrite && this.#head === null && at > kept) this.#forward(bytes.subarray(kept, at))
+        if (rewrite && this.#head === null && at > unsentFrom) this.#forward(bytes.subarray(unsentFrom, at))
         const { head, end } = this.#takeHead(bytes, at)
         if (rewrite) {
           if (head !== undefined) this.#forward(Buffer.from(rewrite(head), 'latin1'))
-          kept = end
+          unsentFrom = end
         }
         at = end
         if (head !== undefined) this.#begin(head)
       }
     }
-    if (kept === 0) this.#forward(bytes)
-    else if (kept < bytes.length) this.#forward(bytes.subarray(kept))
+    if (unsentFrom === 0) this.#forward(bytes)
+    else if (unsentFrom < bytes.length) this.#forward(bytes.subarray(unsentFrom))
   }
 
   #forward(bytes: Buffer): void {
@@ -119,7 +119,7 @@ export class ResponseParser {
       return { head: joined.toString('latin1', start, end), end: before === null ? end : end - before.length + from }
     }
     this.#head = Buffer.from(joined.subarray(start))
-    if (this.#head.length > headBytesMax) this.#isLost = true
+    if (this.#head.length > headBytesMax) this.#isUnparsable = true
     return { head: undefined, end: bytes.length }
   }
 
@@ -127,7 +127,7 @@ export class ResponseParser {
     const read = readResponseHead(text)
     const request = this.#requests[this.#answered]
     if (read === null || request === undefined) {
-      this.#isLost = true
+      this.#isUnparsable = true
       return
     }
     const { status, isClosing, framing } = read
@@ -175,13 +175,13 @@ let lastRead: ReadResponseHead | null = null
 function readResponseHead(text: string): ReadResponseHead | null {
   if (text === lastText) return lastRead
   const [, version, code] = /^HTTP\/1\.([01]) (\d{3})/.exec(text) ?? []
-  const [, fate] = /\r\nconnection:[ \t]*(close|keep-alive)[ \t]*\r\n/i.exec(text) ?? []
+  const [, connection] = /\r\nconnection:[ \t]*(close|keep-alive)[ \t]*\r\n/i.exec(text) ?? []
   const [, length] = /\r\ncontent-length:[ \t]*(\d+)[ \t]*\r\n/i.exec(text) ?? []
   const isChunked = /\r\ntransfer-encoding:[ \t]*chunked[ \t]*\r\n/i.test(text)
   const framing: Framing | null = isChunked ? { kind: 'chunked' } : length === undefined ? null : { kind: 'length', bytes: Number(length) }
   lastText = text
   // HTTP/1.0 closes by default. Kubo sends `keep-alive` to old clients that ask for it.
-  const isClosing = (fate ?? (version === '0' ? 'close' : '')).toLowerCase() === 'close'
+  const isClosing = (connection ?? (version === '0' ? 'close' : '')).toLowerCase() === 'close'
   lastRead = version === undefined ? null : { status: Number(code), isClosing, framing }
   return lastRead
 }

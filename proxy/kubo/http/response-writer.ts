@@ -6,19 +6,19 @@ import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Reader } from '../../../src/api.ts'
 import { resetLater } from '../../http/closing.ts'
-import { SocketReader } from '../../http/reader.ts'
+import { SocketReader, waitForDrain } from '../../http/reader.ts'
 
 export type Header = readonly [name: string, value: string]
 
 interface ResponseWriterParts {
   readonly client: Socket
   /** The client speaks HTTP/1.0. */
-  readonly isOld: boolean
+  readonly isHttp10: boolean
   /** The connection must end after this response, because the client asked for it. */
   readonly isLast: boolean
   /** Whether the request was read to its end. If not, the connection cannot carry another request. */
   readonly isBodyRead: () => boolean
-  /** Called when the response is complete or broken off. `mustClose`: the connection must end. */
+  /** Called when the response is complete or aborted. `mustClose`: the connection must end. */
   readonly onEnd: (mustClose: boolean) => void
 }
 
@@ -43,11 +43,11 @@ export class ResponseWriter {
     return this.#state === 'over' || this.#parts.client.destroyed || !this.#parts.client.writable
   }
 
-  get isOld(): boolean {
-    return this.#parts.isOld
+  get isHttp10(): boolean {
+    return this.#parts.isHttp10
   }
 
-  /** The client as the reader of a list, so that the list is read no faster than the client takes it. */
+  /** The client's read progress, for the backpressure of lists. */
   get reader(): Reader {
     const { client } = this.#parts
     this.#reader ??= new SocketReader(client, run => {
@@ -63,8 +63,8 @@ export class ResponseWriter {
   }
 
   /** Sends `100 Continue`. */
-  wantBody(): void {
-    if (!this.hasBegun && !this.isOver && !this.#parts.isOld) this.#parts.client.write('HTTP/1.1 100 Continue\r\n\r\n')
+  sendContinue(): void {
+    if (!this.hasBegun && !this.isOver && !this.#parts.isHttp10) this.#parts.client.write('HTTP/1.1 100 Continue\r\n\r\n')
   }
 
   /** Sends a complete response. */
@@ -77,12 +77,12 @@ export class ResponseWriter {
 
   /** Sends the head of a response whose body follows in pieces. */
   begin(status: number, headers: readonly Header[]): void {
-    const { isOld } = this.#parts
-    this.#writeHead(status, headers, isOld ? '' : 'Transfer-Encoding: chunked\r\n')
-    this.#state = isOld ? 'until the end' : 'chunked'
+    const { isHttp10 } = this.#parts
+    this.#writeHead(status, headers, isHttp10 ? '' : 'Transfer-Encoding: chunked\r\n')
+    this.#state = isHttp10 ? 'until the end' : 'chunked'
   }
 
-  /** Sends one chunk. @returns whether there is room for more */
+  /** Sends one chunk. @returns `false` if the caller should wait for {@link drained} */
   write(text: string): boolean {
     const { client } = this.#parts
     if (this.isOver || text === '') return true
@@ -98,22 +98,14 @@ export class ResponseWriter {
     client.cork()
     client.write(`${bytes.length.toString(16)}\r\n`, 'latin1')
     client.write(bytes)
-    const hasRoom = client.write('\r\n', 'latin1')
+    const acceptsMore = client.write('\r\n', 'latin1')
     client.uncork()
-    return hasRoom
+    return acceptsMore
   }
 
-  /** Resolves when there is room for more, or the client has left. */
-  async drained(): Promise<void> {
-    const { client } = this.#parts
-    if (!client.writableNeedDrain || client.destroyed) return
-    await new Promise<void>(resolve => {
-      const done = () => {
-        client.off('drain', done).off('close', done)
-        resolve()
-      }
-      client.on('drain', done).on('close', done)
-    })
+  /** Resolves when the socket accepts more, or the client has left. */
+  drained(): Promise<void> {
+    return waitForDrain(this.#parts.client)
   }
 
   /** @param trailers are left out for HTTP/1.0 clients, which cannot read them */
@@ -125,7 +117,7 @@ export class ResponseWriter {
   }
 
   /** Ends the connection so that the client does not take the response for complete. */
-  breakOff(): void {
+  abort(): void {
     if (this.#state === 'over') return
     const { client } = this.#parts
     const looksFinished = this.#state !== 'chunked'
@@ -137,21 +129,21 @@ export class ResponseWriter {
   }
 
   #writeHead(status: number, headers: readonly Header[], framing: string): void {
-    const { client, isOld, isLast, isBodyRead } = this.#parts
+    const { client, isHttp10, isLast, isBodyRead } = this.#parts
     if (this.hasBegun || this.isOver) return
     const sorted = [...headers]
     const isUnread = !isBodyRead()
     if (isUnread) sorted.push(['Connection', 'close'])
     sorted.sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0))
     const lines = sorted.map(([name, value]) => `${name}: ${value}\r\n`).join('')
-    const closing = isLast && !isUnread && !isOld ? 'Connection: close\r\n' : ''
+    const closing = isLast && !isUnread && !isHttp10 ? 'Connection: close\r\n' : ''
     const [length, coding] = framing.startsWith('Content-Length') ? [framing, ''] : ['', framing]
     this.#state = 'until the end'
-    this.#mustClose = isUnread || isLast || isOld
-    // Corked, so that everything written in this turn of the event loop leaves in one packet.
+    this.#mustClose = isUnread || isLast || isHttp10
+    // Corked, so that everything written in this tick leaves in one packet.
     client.cork()
     process.nextTick(() => client.uncork())
-    const start = `HTTP/1.${isOld ? 0 : 1} ${status} ${STATUS_CODES[status] ?? ''}\r\n`
+    const start = `HTTP/1.${isHttp10 ? 0 : 1} ${status} ${STATUS_CODES[status] ?? ''}\r\n`
     client.write(`${start}${lines}Date: ${httpDate()}\r\n${length}${closing}${coding}\r\n`, 'latin1')
   }
 

@@ -23,8 +23,8 @@ export function isOfApi(target: string): boolean {
 
 /** The path as it was sent, and the query without its question mark. */
 export function splitTarget(target: string): { readonly path: string; readonly query: string } {
-  const mark = target.indexOf('?')
-  return mark === -1 ? { path: target, query: '' } : { path: target.slice(0, mark), query: target.slice(mark + 1) }
+  const questionMark = target.indexOf('?')
+  return questionMark === -1 ? { path: target, query: '' } : { path: target.slice(0, questionMark), query: target.slice(questionMark + 1) }
 }
 
 /** All values of each name, in order. */

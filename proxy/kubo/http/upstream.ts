@@ -6,8 +6,8 @@ import type { Readable } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { kuboAddress } from '../../../src/text/address.ts'
+import { KuboAgent, KuboSocket, type KuboTarget } from './kubo-socket.ts'
 import { linesOf } from './lines.ts'
-import { KuboAgent, type KuboTarget, PatientSocket } from './patient-socket.ts'
 
 /** Maximum of a response that is read as a whole. */
 const replyBytesMax = 64 << 20
@@ -22,8 +22,8 @@ interface KuboCall {
   readonly query?: URLSearchParams | undefined
   /** Headers of the client for which the call is made. Names and values alternate. */
   readonly headers?: readonly string[] | undefined
-  /** Kubo judges the client by its own headers, so the secret of this peer is left out. */
-  readonly isJudged?: boolean
+  /** Kubo must authorize the client by its own headers, so the secret of this peer is left out. */
+  readonly omitsOwnSecret?: boolean
   readonly signal?: AbortSignal | undefined
 }
 
@@ -47,10 +47,8 @@ export class Upstream implements Disposable {
   /** Port of Kubo's API, to translate browser origins; `null` for a Unix socket. */
   readonly port: number | null
   /** Address for messages and logs. */
-  readonly shown: string
-  /**
-   * Value of the `Authorization` header for calls of this peer, and for clients that showed a secret of the proxy. `null`: Kubo asks this peer for nothing.
-   */
+  readonly address: string
+  /** The `Authorization` header for calls of this peer, and of clients that the proxy has authorized. `null` if Kubo requires none. */
   readonly authorization: string | null
   /** Value of the `Host` header behind https, where one server may have many names. `null` keeps the header of the client. */
   readonly host: string | null
@@ -65,7 +63,7 @@ export class Upstream implements Disposable {
     this.#target = socketPath === null ? { host, port } : { path: socketPath }
     this.#tlsName = isTls ? host : null
     this.port = socketPath === null ? port : null
-    this.shown = socketPath === null ? origin : `unix:${socketPath}`
+    this.address = socketPath === null ? origin : `unix:${socketPath}`
     this.host = isTls ? url.host : null
     this.authorization = authorization
     this.#agent = isTls ? new TlsAgent({ keepAlive: true, maxFreeSockets: 64 }) : new KuboAgent(this.#target)
@@ -76,7 +74,7 @@ export class Upstream implements Disposable {
    * @param onread receives the bytes. Ignored for TLS: they come as `data` events then
    */
   connect(onread?: OnReadOpts): Socket {
-    if (this.#tlsName === null) return PatientSocket.open(this.#target, { allowHalfOpen: true, onread })
+    if (this.#tlsName === null) return KuboSocket.open(this.#target, { allowHalfOpen: true, onread })
     // Kubo has no TLS, so this is a server in front of it. That server decides how early refusals arrive, and a plain TLS socket is enough.
     return connectTls({ ...this.#target, servername: this.#tlsName, allowHalfOpen: true, ALPNProtocols: ['http/1.1'] } as never)
   }
@@ -90,8 +88,7 @@ export class Upstream implements Disposable {
       const answer = await this.#send(command, call)
       return { status: answer.statusCode ?? 0, headers: answer.rawHeaders, body: await bodyOf(answer) }
     } catch (error) {
-      call.signal?.throwIfAborted()
-      throw this.unreachable(error)
+      return this.#fail(error, call.signal)
     }
   }
 
@@ -116,13 +113,7 @@ export class Upstream implements Disposable {
    * @throws ClusterError as {@link json}, also after some values, if Kubo reports an error in its trailer
    */
   async *lines(command: string, call: KuboCall = {}): AsyncGenerator<unknown, void, undefined> {
-    let answer: IncomingMessage
-    try {
-      answer = await this.#send(command, call)
-    } catch (error) {
-      call.signal?.throwIfAborted()
-      throw this.unreachable(error)
-    }
+    const answer = await this.#send(command, call).catch(error => this.#fail(error, call.signal))
     yield* this.#read(answer, call.signal)
   }
 
@@ -153,8 +144,7 @@ export class Upstream implements Disposable {
       })
       return { values: this.#read(answer, signal), [Symbol.dispose]: stop }
     } catch (error) {
-      signal.throwIfAborted()
-      throw this.unreachable(error)
+      return this.#fail(error, signal)
     }
   }
 
@@ -168,17 +158,16 @@ export class Upstream implements Disposable {
       const failure = answer.trailers['x-stream-error']
       if (failure !== undefined) throw kuboFailure(500, undefined, Buffer.from(failure, 'latin1').toString('utf8'))
     } catch (error) {
-      signal?.throwIfAborted()
-      throw this.unreachable(error)
+      this.#fail(error, signal)
     } finally {
       answer.destroy()
     }
   }
 
-  async #send(command: string, { query, headers = [], isJudged = false, signal }: KuboCall): Promise<IncomingMessage> {
+  async #send(command: string, { query, headers = [], omitsOwnSecret = false, signal }: KuboCall): Promise<IncomingMessage> {
     signal?.throwIfAborted()
     const path = `/api/v0/${command}${query?.size ? `?${query}` : ''}`
-    const authorization = this.authorization === null || isJudged ? [] : ['Authorization', this.authorization]
+    const authorization = this.authorization === null || omitsOwnSecret ? [] : ['Authorization', this.authorization]
     for (;;) {
       const request = (this.#tlsName === null ? openHttp : openHttps)({
         ...('path' in this.#target ? { socketPath: this.#target.path } : this.#target),
@@ -201,10 +190,15 @@ export class Upstream implements Disposable {
     }
   }
 
+  #fail(error: unknown, signal: AbortSignal | undefined): never {
+    signal?.throwIfAborted()
+    throw this.unreachable(error)
+  }
+
   /** Turns an error of the network into a `ClusterError` with a message for people. */
   unreachable(error: unknown): ClusterError {
     if (error instanceof ClusterError) return error
-    return new ClusterError({ code: 'kubo_unreachable' }, `Kubo at ${this.shown} does not answer: ${messageOf(error)}`, { cause: error })
+    return new ClusterError({ code: 'kubo_unreachable' }, `Kubo at ${this.address} does not answer: ${messageOf(error)}`, { cause: error })
   }
 
   [Symbol.dispose](): void {

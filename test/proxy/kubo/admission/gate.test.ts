@@ -24,8 +24,8 @@ test('Kubo is asked with what it looks at, and nothing else of the client', asyn
   await using kubo = await ScriptedKubo.start()
   using world = gateOf(kubo.api)
   const headers = ['Origin', 'http://localhost:9095', 'Cookie', 'secret', 'User-Agent', 'curl', 'Authorization', 'Bearer x', 'Host', 'evil']
-  const { refusal, isKuboThere } = await world.gate.check('pin/rm', headers, world.ports)
-  assert.ok(isKuboThere && refusal === null)
+  const { refusal, isKuboUp } = await world.gate.check('pin/rm', headers, world.ports)
+  assert.ok(isKuboUp && refusal === null)
   const [judged] = kubo.judged
   assert.deepEqual(
     [judged?.origin, judged?.['user-agent'], judged?.authorization, judged?.cookie, judged?.host],
@@ -69,7 +69,7 @@ test('while Kubo cannot be asked, pages of others stay out, and nothing of it is
   assert.ok(await world.gate.refresh(AbortSignal.timeout(5_000)))
   await kubo[Symbol.asyncDispose]()
   const ask = (...headers: string[]) => world.gate.check('pin/add', headers, world.ports)
-  assert.deepEqual(await ask().then(({ refusal, isKuboThere }) => [refusal, isKuboThere]), [null, false])
+  assert.deepEqual(await ask().then(({ refusal, isKuboUp }) => [refusal, isKuboUp]), [null, false])
   assert.equal((await ask('Origin', 'http://localhost:9095')).refusal, null)
   assert.equal((await ask('Referer', 'http://127.0.0.1:9095/webui')).refusal, null)
   for (const headers of [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { argumentsOfBody, formOf } from '../../../../proxy/kubo/commands/arguments.ts'
-import type { BodyTaker, Exchange } from '../../../../proxy/kubo/http/connection.ts'
+import type { BodyConsumer, Exchange } from '../../../../proxy/kubo/http/connection.ts'
 import type { RequestHead } from '../../../../proxy/kubo/http/head.ts'
 import { isFault } from '../../../../src/errors.ts'
 import fc from '../../../support/fast-check.ts'
@@ -11,8 +11,8 @@ function request(pieces: readonly (string | Buffer)[], { isWhole = true, expects
   const wanted: string[] = []
   const exchange = {
     head: { expectsContinue } as RequestHead,
-    response: { wantBody: () => wanted.push('100') },
-    takeBody({ content, end }: BodyTaker) {
+    response: { sendContinue: () => wanted.push('100') },
+    consumeBody({ content, end }: BodyConsumer) {
       for (const piece of pieces) content?.(Buffer.from(piece as string))
       end(isWhole)
     }

@@ -95,7 +95,7 @@ describe('framing', () => {
 
   test('an expectation that nobody can meet is told apart', () => {
     assert.ok(accepted(`${start}Expect: 100-Continue\r\n\r\n`).expectsContinue)
-    assert.ok(accepted(`${start}Expect: 200-ok\r\n\r\n`).hasOddExpectation)
+    assert.ok(accepted(`${start}Expect: 200-ok\r\n\r\n`).hasUnknownExpectation)
   })
 })
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LineCutter, linesOf } from '../../../../proxy/kubo/http/lines.ts'
+import { LineSplitter, linesOf } from '../../../../proxy/kubo/http/lines.ts'
 import fc from '../../../support/fast-check.ts'
 import { excessOf } from '../../../support/growth.ts'
 import { collect } from '../../../support/stream.ts'
@@ -23,18 +23,18 @@ test('lines are the same in whatever pieces they come, the last one without an e
 })
 
 test('a line without an end is not kept', () => {
-  const cutter = new LineCutter()
+  const splitter = new LineSplitter()
   const mebibyte = Buffer.alloc(1 << 20, 'x')
   assert.throws(() => {
-    for (let count = 0; count < 20; count++) for (const _ of cutter.cut(mebibyte));
+    for (let count = 0; count < 20; count++) for (const _ of splitter.split(mebibyte));
   }, /line without end/)
 })
 
 test('a line costs time by its length, in however many pieces it comes', async () => {
   const piece = Buffer.alloc(1 << 12, 'x')
   const read = (bytes: number) => {
-    const cutter = new LineCutter()
-    for (let at = 0; at < bytes; at += piece.length) for (const _ of cutter.cut(piece));
+    const splitter = new LineSplitter()
+    for (let at = 0; at < bytes; at += piece.length) for (const _ of splitter.split(piece));
   }
   assert.ok((await excessOf(read, { small: 1 << 20, factor: 8, enough: 3 })) < 3)
 })

@@ -7,7 +7,7 @@ import { ResponseWriter } from '../../../../proxy/kubo/http/response-writer.ts'
 import { ClusterError } from '../../../../src/errors.ts'
 
 /** A response on a real connection, and what its client has got when it ends. */
-async function replyTo(act: (response: ResponseWriter) => Promise<void> | void, { isOld = false, isLast = false, isRead = true } = {}) {
+async function replyTo(act: (response: ResponseWriter) => Promise<void> | void, { isHttp10 = false, isLast = false, isRead = true } = {}) {
   const ends: boolean[] = []
   const server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -21,7 +21,7 @@ async function replyTo(act: (response: ResponseWriter) => Promise<void> | void, 
     ends.push(mustClose)
     if (!socket.destroyed) socket.end()
   }
-  await act(new ResponseWriter({ client: socket, isOld, isLast, isBodyRead: () => isRead, onEnd }))
+  await act(new ResponseWriter({ client: socket, isHttp10, isLast, isBodyRead: () => isRead, onEnd }))
   if (!client.closed) await once(client, 'close').catch(() => {})
   server.close()
   return { got: got.replace(/Date: [^\r]*\r\n/, ''), ends, isReset }
@@ -59,7 +59,7 @@ test('an old client gets neither chunks nor trailers, and the end of the connect
     response.write('x')
     response.end([['X', 'y']])
   }
-  const { got, ends } = await replyTo(act, { isOld: true, isLast: true })
+  const { got, ends } = await replyTo(act, { isHttp10: true, isLast: true })
   assert.equal(got, 'HTTP/1.0 200 OK\r\n\r\nx')
   assert.deepEqual(ends, [true])
 })
@@ -74,15 +74,15 @@ test('a broken answer never looks finished', async () => {
   const begun = await replyTo(response => {
     response.begin(200, [])
     response.write('x')
-    response.breakOff()
+    response.abort()
   })
   assert.ok(begun.got.endsWith('\r\n1\r\nx\r\n'), 'without the last chunk')
   const old = await replyTo(
     async response => {
       response.begin(200, [])
-      response.breakOff()
+      response.abort()
     },
-    { isOld: true }
+    { isHttp10: true }
   )
   assert.ok(old.isReset)
 })
@@ -112,7 +112,7 @@ test('an old client that cannot read a trailer gets what there is, and is cut of
     await answer.write(goJson({ a: 1 }))
     answer.fail(new Error('late'))
   }
-  const { got, isReset } = await replyTo(act, { isOld: true, isLast: true })
+  const { got, isReset } = await replyTo(act, { isHttp10: true, isLast: true })
   assert.match(got, /\r\n\r\n\{"a":1\}\n$/)
   assert.ok(isReset)
 })

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Access } from '../../../../proxy/kubo/admission/access.ts'
+import { ProxySecrets } from '../../../../proxy/kubo/admission/proxy-secrets.ts'
 import { authorizationOf } from '../../../../src/secret.ts'
 
-const access = new Access([
+const access = new ProxySecrets([
   { secret: 'bearer:abc', paths: ['/api/v0/pin'] },
   { secret: 'bearer:abc', paths: ['/api/v0/add'] },
   { secret: 'basic:ann:hunter2', paths: ['/'] }
@@ -34,7 +34,7 @@ test('nobody else gets anywhere, and nowhere on a path that cannot be read', () 
 })
 
 test('without secrets everybody gets everywhere', () => {
-  const open = new Access([])
+  const open = new ProxySecrets([])
   assert.ok(!open.isOn && access.isOn)
   assert.ok(open.allows('/api/v0/repo/gc', []) && open.allows(undefined, []))
 })

@@ -1,6 +1,6 @@
 /**
- * What the holder of a token may call at this port. It is a list of what is allowed, so a command or an option of a newer Kubo is refused until
- * somebody has looked at it. Only a token that may administer has all of Kubo.
+ * What a token may call through the IPFS proxy. This is an allowlist, so a command or option of a newer Kubo is refused until it has been
+ * reviewed. Only a token that may administer has access to all of Kubo.
  */
 import type { Caller } from '../../../src/api.ts'
 import { allows } from '../../../src/tokens.ts'
@@ -50,23 +50,23 @@ export const readable: Readonly<Record<string, readonly string[]>> = {
 }
 
 /**
- * Why a caller may not make a request, in one sentence.
+ * Why a token may not make this request.
  * @param path decoded; `undefined` if it cannot be decoded
  * @returns `undefined` if it may
  */
-export function holderRefusal(
+export function tokenRefusal(
   { author, may, prefix }: Pick<Caller, 'author' | 'may' | 'prefix'>,
   head: RequestHead,
   path: string | undefined
 ) {
   if (may === 'administer') return undefined
   const refused = `the token ${author.name} does not allow`
-  if (head.method !== 'POST' || head.hasOddExpectation || path === undefined || !isOfApi(head.target)) return `${refused} this request`
+  if (head.method !== 'POST' || head.hasUnknownExpectation || path === undefined || !isOfApi(head.target)) return `${refused} this request`
   const name = path.slice('/api/v0/'.length)
   const known = commandIn(path)
   if (known !== undefined) {
     const { command } = known
-    if (!allows(may, command.right) || (prefix !== '' && !command.isForHolders)) return `${refused} ${known.name}`
+    if (!allows(may, command.right) || (prefix !== '' && !command.isAllowedWithPrefix)) return `${refused} ${known.name}`
     if (command.arguments !== 'files') return undefined
     const options = [...Object.keys(command.options), ...command.kuboOptions]
     return optionRefusal(refused, head, { name: known.name, options, offFlags: command.offFlags ?? [] })

@@ -9,51 +9,51 @@ import { Socket, type SocketConstructorOpts } from 'node:net'
 export type KuboTarget = { readonly host: string; readonly port: number } | { readonly path: string }
 
 /** After a failed write the socket closes when nothing has been received for this time. */
-const patienceMs = 1_000
+const idleTimeoutMs = 1_000
 
-type Written = (error?: Error | null) => void
+type WriteCallback = (error?: Error | null) => void
 
-export class PatientSocket extends Socket {
+export class KuboSocket extends Socket {
   #failure: Error | null = null
 
-  static open(target: KuboTarget, options?: SocketConstructorOpts): PatientSocket {
-    const socket = new PatientSocket(options)
+  static open(target: KuboTarget, options?: SocketConstructorOpts): KuboSocket {
+    const socket = new KuboSocket(options)
     socket.setNoDelay(true)
     socket.connect(target)
     return socket
   }
 
-  override _write(chunk: unknown, encoding: BufferEncoding, written: Written): void {
+  override _write(chunk: unknown, encoding: BufferEncoding, written: WriteCallback): void {
     if (this.#failure) written()
     else super._write(chunk, encoding, error => this.#written(error, written))
   }
 
-  override _writev(chunks: { chunk: unknown; encoding: BufferEncoding }[], written: Written): void {
+  override _writev(chunks: { chunk: unknown; encoding: BufferEncoding }[], written: WriteCallback): void {
     if (this.#failure) written()
     // The types of Node declare this method as optional. Sockets always have it.
     else super._writev?.(chunks, error => this.#written(error, written))
   }
 
-  override _final(ended: Written): void {
+  override _final(ended: WriteCallback): void {
     if (this.#failure) ended()
     else super._final(error => this.#written(error, ended))
   }
 
   /** After a failed write further writes are dropped, and each counts as done. Reading goes on. */
-  #written(error: Error | null | undefined, written: Written): void {
+  #written(error: Error | null | undefined, written: WriteCallback): void {
     if (error && !this.destroyed && !this.connecting) {
       this.#failure = error
-      this.#giveUpLater(error, this.bytesRead)
+      this.#destroyWhenIdle(error, this.bytesRead)
       written()
     } else written(error)
   }
 
-  #giveUpLater(error: Error, bytesRead: number): void {
+  #destroyWhenIdle(error: Error, bytesRead: number): void {
     const timer = setTimeout(() => {
       // A paused socket still has data for a slow client.
-      if (this.isPaused() || this.bytesRead > bytesRead) this.#giveUpLater(error, this.bytesRead)
+      if (this.isPaused() || this.bytesRead > bytesRead) this.#destroyWhenIdle(error, this.bytesRead)
       else this.destroy(error)
-    }, patienceMs)
+    }, idleTimeoutMs)
     this.once('close', () => clearTimeout(timer))
   }
 }
@@ -68,6 +68,6 @@ export class KuboAgent extends Agent {
   }
 
   override createConnection(): Socket {
-    return PatientSocket.open(this.#target)
+    return KuboSocket.open(this.#target)
   }
 }
