@@ -93,9 +93,7 @@ export async function openStartupServers(
   { rest }: Pick<ServersSettings, 'rest'>,
   wait: Wait
 ): Promise<AsyncDisposable> {
-  await using opened = new AsyncDisposableStack()
-  opened.use(rest && (await openStartupServer({ log }, rest, wait)))
-  return opened.move()
+  return rest ? await openStartupServer({ log }, rest, wait) : new AsyncDisposableStack()
 }
 
 /** A default port that another program uses does not stop the peer from starting: it runs without this server. */

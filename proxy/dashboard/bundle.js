@@ -1,6 +1,6 @@
 /**
- * Makes the files of the page from their sources. `node proxy/dashboard/bundle.js FOLDER` writes them, for the package. Written in JavaScript, so
- * that a program which was compiled can load it, too.
+ * Bundles the dashboard. `node proxy/dashboard/bundle.js FOLDER` writes the files for the package. Written in JavaScript, so that the
+ * compiled program can load it too.
  */
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
@@ -9,14 +9,13 @@ import { build, stop } from 'esbuild'
 
 const self = fileURLToPath(import.meta.url)
 const folder = join(dirname(self), 'page')
-const plain = ['index.html', 'icon.svg', 'icon-alarm.svg']
+const staticFiles = ['index.html', 'icon.svg', 'icon-alarm.svg']
 /** The first versions with `light-dark()`, which the colours need. */
 const target = ['chrome123', 'firefox120', 'safari17.5']
 
 /**
- * @returns {Promise<{ files: ReadonlyMap<string, Uint8Array>, sources: readonly string[] }>} the files by name, and the paths of all files from
- *   which they are made
- * @throws {Error} if a source has a mistake
+ * @returns {Promise<{ files: ReadonlyMap<string, Uint8Array>, sources: readonly string[] }>} the files by name, and the paths of their sources
+ * @throws {Error} if a source does not compile
  */
 export async function bundlePage() {
   const { outputFiles, metafile } = await build({
@@ -32,15 +31,15 @@ export async function bundlePage() {
     logLevel: 'silent',
     target
   })
-  // Otherwise the process of esbuild would stay.
+  // Otherwise esbuild's child process would keep running.
   await stop()
   const files = new Map(outputFiles.map(({ path, contents }) => [basename(path), contents]))
-  for (const name of plain) files.set(name, new Uint8Array(await readFile(join(folder, name))))
-  return { files, sources: [...Object.keys(metafile.inputs), ...plain].map(path => resolve(folder, path)) }
+  for (const name of staticFiles) files.set(name, new Uint8Array(await readFile(join(folder, name))))
+  return { files, sources: [...Object.keys(metafile.inputs), ...staticFiles].map(path => resolve(folder, path)) }
 }
 
 if (process.argv[1] === self) {
-  const wanted = resolve(process.argv[2] ?? 'dist/program/page')
-  await mkdir(wanted, { recursive: true })
-  for (const [name, bytes] of (await bundlePage()).files) await writeFile(join(wanted, name), bytes)
+  const outFolder = resolve(process.argv[2] ?? 'dist/program/page')
+  await mkdir(outFolder, { recursive: true })
+  for (const [name, bytes] of (await bundlePage()).files) await writeFile(join(outFolder, name), bytes)
 }

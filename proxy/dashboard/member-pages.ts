@@ -1,61 +1,60 @@
 /**
- * The dashboards of other members. A page that one of them has sent may call this peer, too, so that it goes on if its own peer is lost.
- * What was once known of a member stays known while it is away.
+ * The origins of the other members' dashboards. They may call this peer too, so that a dashboard can fail over when its own peer is lost.
+ * An origin stays known while its member is unreachable.
  */
 import type { ClusterApi } from '../../src/api.ts'
 import { isLoopback } from '../../src/text/address.ts'
 import { placeOf } from '../../src/text/service-place.ts'
 
-/** Time between two questions to all members. */
-const pauseMs = 10_000
-const answerMs = 5_000
-/** Origins become a part of the policy of the page, in which other signs have a meaning. */
+/** Minimum time between two queries of all members. */
+const refreshIntervalMs = 10_000
+const timeoutMs = 5_000
+/** Origins go into the Content-Security-Policy, where other characters have a meaning. */
 const plainOrigin = /^https?:\/\/[\w.:[\]-]+$/
 
 export class MemberPages {
   readonly #api: Pick<ClusterApi, 'peers'>
   readonly #isLocal: boolean
   readonly #origins = new Set<string>()
-  #looking: Promise<void> | undefined
-  #lookedMs = Number.NEGATIVE_INFINITY
+  #refreshing: Promise<void> | undefined
+  #refreshedAtMs = Number.NEGATIVE_INFINITY
 
   /** @param settings.listen the addresses of the REST API of this peer */
   constructor({ api }: { readonly api: Pick<ClusterApi, 'peers'> }, { listen }: { readonly listen: readonly string[] }) {
     this.#api = api
-    // Another browser than those of this machine has other programs at its own addresses.
+    // For a browser on another machine, a loopback address would lead to unrelated programs.
     this.#isLocal = listen.every(isLoopback)
   }
 
-  /** The known ones. */
   get origins(): readonly string[] {
     return [...this.#origins]
   }
 
-  /** Whether a member has sent the pages of this origin. For an unknown one, the members are asked. */
+  /** Whether this origin is a member's dashboard. An unknown origin triggers a refresh. */
   has(origin: string): boolean | Promise<boolean> {
-    return this.#origins.has(origin) || this.look().then(() => this.#origins.has(origin))
+    return this.#origins.has(origin) || this.refresh().then(() => this.#origins.has(origin))
   }
 
-  /** Asks the members where their pages are. @returns when they have answered; at once if they were asked a moment ago. Never rejects */
-  look(): Promise<void> {
-    if (this.#looking === undefined && performance.now() - this.#lookedMs < pauseMs) return Promise.resolve()
-    this.#looking ??= this.#ask().finally(() => {
-      this.#looking = undefined
-      this.#lookedMs = performance.now()
+  /** Asks the members for their addresses, unless they were asked recently. Never rejects. */
+  refresh(): Promise<void> {
+    if (this.#refreshing === undefined && performance.now() - this.#refreshedAtMs < refreshIntervalMs) return Promise.resolve()
+    this.#refreshing ??= this.#ask().finally(() => {
+      this.#refreshing = undefined
+      this.#refreshedAtMs = performance.now()
     })
-    return this.#looking
+    return this.#refreshing
   }
 
   async #ask(): Promise<void> {
     try {
-      for await (const peer of this.#api.peers({ signal: AbortSignal.timeout(answerMs) })) {
-        const place = placeOf(peer, 'rest')
-        if (place === undefined || (place.isLocal && !this.#isLocal) || !URL.canParse(place.url)) continue
-        const { origin } = new URL(place.url)
+      for await (const peer of this.#api.peers({ signal: AbortSignal.timeout(timeoutMs) })) {
+        const service = placeOf(peer, 'rest')
+        if (service === undefined || (service.isLocal && !this.#isLocal) || !URL.canParse(service.url)) continue
+        const { origin } = new URL(service.url)
         if (plainOrigin.test(origin)) this.#origins.add(origin)
       }
     } catch {
-      // Those that have answered are known.
+      // Keep the origins of the members that have answered.
     }
   }
 }

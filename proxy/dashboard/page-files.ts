@@ -1,7 +1,4 @@
-/**
- * The files of the page. The package has them finished. A checkout makes them from their sources when they are first asked for, and again
- * after an edit.
- */
+/** The dashboard's static files. The package has them prebuilt. A checkout bundles them on the first request, and again after an edit. */
 import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { readFile, stat } from 'node:fs/promises'
@@ -21,7 +18,7 @@ export type PageFileName = keyof typeof pageTypes
 export interface PageFile {
   readonly bytes: Uint8Array
   readonly zipped: Uint8Array
-  /** Changes with the content. */
+  /** The ETag. */
   readonly tag: string
 }
 
@@ -30,49 +27,49 @@ interface PageBundle {
   readonly sources: readonly string[]
 }
 
-interface Made {
+interface Build {
   readonly files: ReadonlyMap<string, PageFile>
-  /** Times of the last changes by path. Empty for finished files, which never change. */
+  /** Modification times by path. Empty for prebuilt files, which never change. */
   readonly sources: ReadonlyMap<string, number>
 }
 
-/** What makes them in a checkout, seen from this file and from the program that is made of it. The package does not have it. */
+/** The bundler of a checkout, relative to this file and to the compiled program. The package does not have it. */
 const bundler = ['bundle.js', '../../proxy/dashboard/bundle.js'].map(path => new URL(path, import.meta.url)).find(url => existsSync(url))
-/** The finished files, seen from the same places. */
-const finished = ['page/', '../proxy/dashboard/page/']
+/** The prebuilt files, relative to the same two locations. */
+const prebuilt = ['page/', '../proxy/dashboard/page/']
 const compressed = promisify(gzip)
 
 export class PageFiles {
-  #made: Promise<Made> | undefined
+  #build: Promise<Build> | undefined
 
-  /** @throws Error if a source has a mistake */
+  /** @throws Error if a source does not compile */
   async get(name: PageFileName): Promise<PageFile> {
-    this.#made = this.#made === undefined ? make() : this.#made.then(renewed, make)
-    const file = (await this.#made).files.get(name)
+    this.#build = this.#build === undefined ? build() : this.#build.then(rebuildIfChanged, build)
+    const file = (await this.#build).files.get(name)
     if (file === undefined) throw new Error(`the dashboard has no ${name}`)
     return file
   }
 }
 
-async function make(): Promise<Made> {
+async function build(): Promise<Build> {
   if (bundler) {
     const { bundlePage } = (await import(bundler.href)) as { bundlePage: () => Promise<PageBundle> }
     const { files, sources } = await bundlePage()
-    const times = sources.map(async path => [path, await changedMs(path)] as const)
+    const times = sources.map(async path => [path, await modifiedAtMs(path)] as const)
     return { files: await filesOf(files), sources: new Map(await Promise.all(times)) }
   }
-  const folder = finished.map(path => new URL(path, import.meta.url)).find(url => existsSync(new URL('app.js', url)))
+  const folder = prebuilt.map(path => new URL(path, import.meta.url)).find(url => existsSync(new URL('app.js', url)))
   if (folder === undefined) throw new Error('this package was made without it')
   const read = async (name: string) => [name, await readFile(new URL(name, folder))] as const
   return { files: await filesOf(new Map(await Promise.all(Object.keys(pageTypes).map(read)))), sources: new Map() }
 }
 
-async function renewed(made: Made): Promise<Made> {
-  const changes = await Promise.all([...made.sources].map(async ([path, ms]) => (await changedMs(path)) !== ms))
-  return changes.includes(true) ? make() : made
+async function rebuildIfChanged(last: Build): Promise<Build> {
+  const changes = await Promise.all([...last.sources].map(async ([path, ms]) => (await modifiedAtMs(path)) !== ms))
+  return changes.includes(true) ? build() : last
 }
 
-async function changedMs(path: string): Promise<number> {
+async function modifiedAtMs(path: string): Promise<number> {
   return (await stat(path).catch(() => undefined))?.mtimeMs ?? 0
 }
 

@@ -1,4 +1,4 @@
-/** Serves the page, and what it loads, at the port of the REST API. Everybody may load them: only the data need a password. */
+/** Serves the dashboard on the port of the REST API. Its files are public: only the data need a password. */
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
@@ -10,13 +10,13 @@ import { type PageFileName, PageFiles, pageTypes } from './page-files.ts'
 
 /** The path of the page, also for ipfs-cluster's and Kubo's users. */
 const home = '/webui'
-/** Time for the first look at the members. */
-const lookMs = 300
+/** How long a page load waits for the origins of the other members. */
+const membersWaitMs = 300
 
 /** Paths that need no password. */
 export const pagePaths: readonly string[] = [home, ...Object.keys(pageTypes).map(name => `${home}/${name}`)]
 
-/** The file that `/?file=app.js` names. The page loads its files so, because a query keeps whatever path a reverse proxy gives the page. */
+/** The file that `/?file=app.js` names. The page loads its files by a query, which keeps any path prefix of a reverse proxy. */
 function fileIn(url = ''): PageFileName | undefined {
   const name = /\?file=([\w.-]+)$/.exec(url)?.[1] ?? ''
   return name !== 'index.html' && Object.hasOwn(pageTypes, name) ? (name as PageFileName) : undefined // it is a key
@@ -29,12 +29,7 @@ export function isPageFile(url: string): boolean {
   return pagePaths.includes(path)
 }
 
-interface DashboardParts {
-  readonly log: Log
-  readonly members: MemberPages
-}
-
-export function addDashboard(app: FastifyInstance, { log, members }: DashboardParts): void {
+export function addDashboard(app: FastifyInstance, { log, members }: { readonly log: Log; readonly members: MemberPages }): void {
   const files = new PageFiles()
   const send = async (name: PageFileName, reply: FastifyReply, headers: Readonly<Record<string, string>> = {}) => {
     try {
@@ -60,10 +55,10 @@ export function addDashboard(app: FastifyInstance, { log, members }: DashboardPa
   const sendPage = async (reply: FastifyReply) => {
     const file = fileIn(reply.request.raw.url)
     if (file !== undefined) return send(file, reply)
-    await Promise.race([members.look(), new Promise(resolve => setTimeout(resolve, lookMs).unref())])
+    await Promise.race([members.refresh(), new Promise(resolve => setTimeout(resolve, membersWaitMs).unref())])
     await send('index.html', reply, pageHeaders(members.origins))
   }
-  // Clients of ipfs-cluster get what they got before: there is no such route.
+  // For clients of ipfs-cluster there is no such route.
   app.route({
     method: ['GET', 'HEAD'],
     url: '/',
@@ -75,7 +70,7 @@ export function addDashboard(app: FastifyInstance, { log, members }: DashboardPa
     addPath(app, `${home}/${name}`, { GET: (_call, reply) => (name === 'index.html' ? sendPage(reply) : send(name, reply)) })
 }
 
-/** No code but that of the page runs in it, no text becomes markup, and it calls only members. */
+/** Only the dashboard's own code may run, no string may become markup, and only members may be called. */
 function pageHeaders(origins: readonly string[]): Readonly<Record<string, string>> {
   const policy = [
     "default-src 'none'",

@@ -54,28 +54,24 @@ export async function openGatewayServer(parts: GatewayParts, settings: GatewaySe
   } as const
   const gateway = new Gateway(await KuboProxy.load(), parts, settings)
   return openApiServer(parts, service, { ...limits, ...settings, headers: {}, cors: { ...defaultCors, allowedOrigins: [] } }, app => {
-    app.addHook('onClose', async () => gateway[Symbol.dispose]())
+    app.addHook('onClose', async () => gateway.kubos[Symbol.dispose]())
     addFollowers(app, parts)
     app.all('/*', (_request, reply) => gateway.serve(reply))
   })
 }
 
-class Gateway implements Disposable {
+class Gateway {
   readonly #proxy: KuboProxy
-  readonly #kubos: KuboGateways
+  readonly kubos: KuboGateways
   readonly #pinned: PinnedRoots | null
   readonly #hasUsers: boolean
   #requests = 0
 
   constructor(proxy: KuboProxy, { api }: GatewayParts, { nodes, pinnedOnly, basicAuth }: GatewaySettings) {
     this.#proxy = proxy
-    this.#kubos = new KuboGateways(nodes)
+    this.kubos = new KuboGateways(nodes)
     this.#pinned = pinnedOnly ? new PinnedRoots(api) : null
     this.#hasUsers = basicAuth !== null
-  }
-
-  [Symbol.dispose](): void {
-    this.#kubos[Symbol.dispose]()
   }
 
   async serve(reply: FastifyReply): Promise<void> {
@@ -114,7 +110,7 @@ class Gateway implements Disposable {
 
   /** The response of the first gateway that answers. */
   async #answer(request: IncomingMessage, response: ServerResponse, signal: AbortSignal): Promise<IncomingMessage> {
-    const kubos = request.headers[failoverHeader] === undefined ? this.#kubos.inOrder() : this.#kubos.own
+    const kubos = request.headers[failoverHeader] === undefined ? this.kubos.inOrder() : this.kubos.own
     removeHeaders(request, { hasUsers: this.#hasUsers })
     const failures: string[] = []
     for (const gateway of kubos) {
@@ -147,7 +143,7 @@ class Gateway implements Disposable {
     }
     const checkTimer = isOnlyGateway ? undefined : setInterval(() => void check(), healthCheckMs)
     const headers = {
-      ...(gateway !== this.#kubos.own[0] && { [failoverHeader]: 'yes' }),
+      ...(gateway !== this.kubos.own[0] && { [failoverHeader]: 'yes' }),
       // Kubo redirects browsers to a host for each root, with the scheme that this header names.
       ...('encrypted' in request.socket && request.headers['x-forwarded-proto'] === undefined && { 'x-forwarded-proto': 'https' })
     }

@@ -21,7 +21,7 @@ import { HostNames, isOwnPage, proxiedPageRefusal, wantsPage } from './host-name
 import { RefusedSecrets, type SecretMetrics } from './refused-secrets.ts'
 import { begin, type ErrorForm, refuse, sendError, sendJson, stoppingName } from './reply.ts'
 import { requestLog } from './request-log.ts'
-import { listen, type OpenServer, opened } from './server.ts'
+import { drain, listen, type OpenServer, opened } from './server.ts'
 
 /** The defaults are those of `api.restapi` in ipfs-cluster's configuration. */
 export interface ApiServerSettings {
@@ -92,8 +92,6 @@ const graceBytes = 4_096
 const bodyMaxBytes = 64 * 1024
 /** Interval at which Node checks the timeouts of requests. */
 const timeoutPrecisionMs = 1_000
-/** Interval for closing idle connections during shutdown. */
-const closeIdleIntervalMs = 10
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
 export function openApiServer(
@@ -206,19 +204,17 @@ class ApiServer implements OpenServer {
   async #close(): Promise<void> {
     this.#stopping.abort(new Error('this peer stops'))
     await this.#owned.disposeAsync()
-    const deadline = setTimeout(() => {
-      for (const server of this.#servers) server.closeAllConnections()
-    }, this.#settings.closeTimeoutMs)
-    // A connection that becomes idle now would otherwise stay open until its timeout.
-    const idle = setInterval(() => {
-      for (const server of this.#servers) server.closeIdleConnections()
-    }, closeIdleIntervalMs)
-    await Promise.all([
+    const closed = [
       ...this.#servers.map(server => new Promise(resolve => server.close(resolve))),
       ...[...this.#tunneled].map(connection => new Promise(resolve => connection.once('close', resolve)))
-    ])
-    clearInterval(idle)
-    clearTimeout(deadline)
+    ]
+    const closeIdle = () => {
+      for (const server of this.#servers) server.closeIdleConnections()
+    }
+    const destroyAll = () => {
+      for (const server of this.#servers) server.closeAllConnections()
+    }
+    await drain(closed, { closeIdle, destroyAll }, this.#settings.closeTimeoutMs)
     await this.#app.close()
   }
 }

@@ -5,22 +5,9 @@
  * Programs may use any name. So may browsers that come by HTTPS through a reverse proxy: it has a certificate for the name, which an
  * attacker cannot have.
  */
+import type { IncomingHttpHeaders } from 'node:http'
 import { BlockList, isIP } from 'node:net'
 import { ownPageHeader } from '../../src/json/fault.ts'
-
-/** Headers of a request, as in Node's `headers`. */
-interface RequestHeaders {
-  readonly host?: string | undefined
-  readonly accept?: string | undefined
-  readonly origin?: string | undefined
-  readonly referer?: string | undefined
-  readonly 'user-agent'?: string | undefined
-  readonly 'accept-encoding'?: string | readonly string[] | undefined
-  readonly 'accept-language'?: string | undefined
-  readonly 'sec-fetch-site'?: string | readonly string[] | undefined
-  readonly [ownPageHeader]?: string | readonly string[] | undefined
-  readonly 'sec-fetch-mode'?: string | readonly string[] | undefined
-}
 
 /** Names that nobody can register: of this machine, of containers and of local networks. */
 const localEndings = /(^|\.)(localhost|local|internal|home\.arpa)$/
@@ -63,7 +50,7 @@ export class HostNames {
   }
 
   /** @returns one sentence that names the setting to change; `undefined` if the request may pass */
-  refusal(headers: RequestHeaders): string | undefined {
+  refusal(headers: IncomingHttpHeaders): string | undefined {
     const { host } = headers
     if (host === undefined || this.isKnown(host) || !isOfBrowserWithoutTls(headers)) return undefined
     const name = quoted(host.replace(/:\d*$/, ''))
@@ -72,7 +59,7 @@ export class HostNames {
 }
 
 /** Whether this is a browser navigation. Programs accept JSON, or everything. */
-export function wantsPage({ accept = '' }: RequestHeaders): boolean {
+export function wantsPage({ accept = '' }: IncomingHttpHeaders): boolean {
   return accept.includes('text/html')
 }
 
@@ -83,7 +70,7 @@ export function wantsPage({ accept = '' }: RequestHeaders): boolean {
  * A reverse proxy may replace `Host`, or drop its port. Then our page is recognised by its custom header: another origin would need a
  * preflight for it, and none allows it (`cors.ts`). A page that uses DNS rebinding can send the header, but fails the check of its origin.
  */
-export function isOwnPage(headers: RequestHeaders, names: HostNames): boolean {
+export function isOwnPage(headers: IncomingHttpHeaders, names: HostNames): boolean {
   const { host = '', origin, 'sec-fetch-site': site } = headers
   if (site !== undefined) return site === 'same-origin'
   if (origin === `http://${host}` && names.isKnown(host)) return true
@@ -91,7 +78,7 @@ export function isOwnPage(headers: RequestHeaders, names: HostNames): boolean {
 }
 
 /** For a refused request: the settings to change if it comes from our page under an unknown name, else `undefined`. */
-export function proxiedPageRefusal(headers: RequestHeaders): string | undefined {
+export function proxiedPageRefusal(headers: IncomingHttpHeaders): string | undefined {
   const name = /^https?:\/\/(.+?)(:\d+)?$/.exec(headers.origin ?? '')?.[1]
   if (name === undefined || headers[ownPageHeader] === undefined || headers['sec-fetch-site'] !== undefined) return undefined
   return `the dashboard may not change anything under the name ${quoted(name)}: if it is the name of your reverse proxy, add it to flotilla.host_names`
@@ -114,7 +101,7 @@ function normalize(name: string): string {
  * Recognises browsers on plain HTTP by headers that a page can neither remove nor add: they send `Accept-Language`, but no `Sec-Fetch-…` and no `br` in
  * `Accept-Encoding`. The `fetch` of Node.js also sends a language, but with `Sec-Fetch-Mode`.
  */
-function isOfBrowserWithoutTls(headers: RequestHeaders): boolean {
+function isOfBrowserWithoutTls(headers: IncomingHttpHeaders): boolean {
   // CORS applies instead. An origin that it allows may use any host name.
   if (headers.origin !== undefined) return false
   if (headers['sec-fetch-site'] !== undefined || headers['sec-fetch-mode'] !== undefined) return false

@@ -1,4 +1,4 @@
-/** What all servers share: the interface of an open server, and listening with errors that name the setting to change. */
+/** What all servers share: listening, with errors that name the setting to change, and graceful shutdown. */
 import { chmod, rm, stat } from 'node:fs/promises'
 import { connect, type Server } from 'node:net'
 import { ClusterError, messageOf } from '../../src/errors.ts'
@@ -19,6 +19,24 @@ export async function opened<D extends OpenServer & { start(): Promise<void> }>(
     await server[Symbol.asyncDispose]()
     throw error
   }
+}
+
+interface Connections {
+  closeIdle(): void
+  destroyAll(): void
+}
+
+/**
+ * Waits until the servers have `closed`. Connections are closed as they become idle, and destroyed after `graceMs`.
+ * Polls, because a connection that becomes idle would otherwise stay open until its idle timeout.
+ */
+export async function drain(closed: readonly Promise<unknown>[], { closeIdle, destroyAll }: Connections, graceMs: number): Promise<void> {
+  closeIdle()
+  const idle = setInterval(closeIdle, 10)
+  const deadline = setTimeout(destroyAll, graceMs)
+  await Promise.all(closed)
+  clearInterval(idle)
+  clearTimeout(deadline)
 }
 
 /** The configuration key behind each port or socket path that this process listens on, to explain a clash between two of its servers. */

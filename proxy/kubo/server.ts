@@ -14,7 +14,7 @@ import { type AccessRule, authorizationOf } from '../../src/secret.ts'
 import { tokenIn } from '../../src/tokens.ts'
 import { HostNames } from '../http/host-names.ts'
 import { RefusedSecrets, type SecretMetrics } from '../http/refused-secrets.ts'
-import { listen, type OpenServer, opened } from '../http/server.ts'
+import { drain, listen, type OpenServer, opened } from '../http/server.ts'
 import type { Ports } from './admission/origins.ts'
 import { accessDenied, ProxySecrets } from './admission/proxy-secrets.ts'
 import { tokenRefusal } from './admission/token-rights.ts'
@@ -135,21 +135,14 @@ class IpfsProxy implements OpenServer {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    const closed = this.#servers
-      .filter(({ listening }) => listening)
-      .map(server => new Promise<void>(resolve => server.close(() => resolve())))
-    // Busy connections become idle one by one, so this runs until all are closed.
+    const closed = this.#servers.filter(({ listening }) => listening).map(server => new Promise(resolve => server.close(resolve)))
     const closeIdle = () => {
       for (const connection of this.#connections) connection.closeWhenIdle()
     }
-    closeIdle()
-    const idle = setInterval(closeIdle, 20)
-    const destroy = setTimeout(() => {
+    const destroyAll = () => {
       for (const connection of this.#connections) connection.destroy()
-    }, this.#settings.closeTimeoutMs)
-    await Promise.all(closed)
-    clearInterval(idle)
-    clearTimeout(destroy)
+    }
+    await drain(closed, { closeIdle, destroyAll }, this.#settings.closeTimeoutMs)
     // After the connections: the calls on them use the signal of these tasks.
     await this.#tasks[Symbol.asyncDispose]()
     this.#upstream[Symbol.dispose]()

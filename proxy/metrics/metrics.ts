@@ -156,9 +156,10 @@ export class Metrics {
     const registers = [this.#registry]
     this.#api = api
     this.#gauges = Object.entries(gauges).map(([name, { help, read }]) => [new Gauge({ name, help, registers }), read])
-    this.#publications = Object.entries(publicationGauges).map(([name, { help, read }]) => [
-      new Gauge({ name, help, labelNames: ['pinset'], registers }),
-      read
+    const labelNames = ['pinset'] as const
+    this.#publications = Object.entries(publicationGauges).map(([name, row]) => [
+      new Gauge({ name, help: row.help, labelNames, registers }),
+      row.read
     ])
     this.#problems = new Gauge({ name: problemGauge.name, help: problemGauge.help, labelNames: ['code'], registers })
     this.#problemAges = new Gauge({ name: problemAges.name, help: problemAges.help, labelNames: problemAges.labels, registers })

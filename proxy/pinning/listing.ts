@@ -18,12 +18,12 @@ interface ListLimits {
   /** On other pages, matches that are counted beyond the page. */
   readonly beyondMax: number
   /** Requests that are checked for one page. */
-  readonly lookedAtMax: number
+  readonly scannedMax: number
   /** Results beyond `limit` that have the time of the last one. If there are more, the page has none of them. */
   readonly tiedMax: number
 }
 
-export const listLimits: ListLimits = { countedMax: 1_000, beyondMax: 100, lookedAtMax: 10_000, tiedMax: 1_000 }
+export const listLimits: ListLimits = { countedMax: 1_000, beyondMax: 100, scannedMax: 10_000, tiedMax: 1_000 }
 /** Pins whose status is read at a time. */
 const pageMax = 1_000
 /** The cluster reports at most this many unfinished pins. With fewer the list is complete. */
@@ -74,8 +74,8 @@ export async function pageOf(api: Api, filter: ListFilter, { owner, limits = lis
     if (batch.length < (found.length < enough ? Math.min(pageMax, enough - found.length) : limits.beyondMax)) continue
     await take(batch)
     batch = []
-    const mayGrow = isTiedWithLast(item) && found.length <= limit + limits.tiedMax && scanned < limits.lookedAtMax + limits.tiedMax
-    isTruncated = !mayGrow && (found.length >= enough || scanned >= limits.lookedAtMax)
+    const mayGrow = isTiedWithLast(item) && found.length <= limit + limits.tiedMax && scanned < limits.scannedMax + limits.tiedMax
+    isTruncated = !mayGrow && (found.length >= enough || scanned >= limits.scannedMax)
     if (isTruncated) break
   }
   await take(batch)

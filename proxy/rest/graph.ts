@@ -16,41 +16,29 @@ export async function graphOf(api: Pick<ClusterApi, 'id' | 'peers'>, { signal }:
     ipfs.error === '' && ipfs.id ? [{ peer: id, id: ipfs.id, links: links?.kubos }] : []
   )
 
-  const peerLinks = new Links(members.map(({ id }) => id))
-  for (const { id, links } of reached) {
-    // A peer that answered is connected to this one, even if it reports no connections.
-    peerLinks.add(self, id)
-    for (const other of links?.peers ?? []) peerLinks.add(id, other)
-  }
-  const kuboLinks = new Links(kubos.map(({ id }) => id))
-  for (const { id, links = [] } of kubos) for (const other of links) kuboLinks.add(id, other)
+  // A peer that answered is connected to this one, even if it reports no connections.
+  const peerReports = members.map(({ id, error, links }) => [id, error === '' ? [self, ...(links?.peers ?? [])] : []] as const)
 
   return graphJson.write({
     answeredBy: self,
     names: Object.fromEntries(members.map(({ id, name }) => [id, name])),
-    peerLinks: peerLinks.byNode(),
-    kuboLinks: kuboLinks.byNode(),
+    peerLinks: undirected(peerReports),
+    kuboLinks: undirected(kubos.map(({ id, links = [] }) => [id, links])),
     kubos: Object.fromEntries(kubos.map(({ peer, id }) => [peer, id]))
   })
 }
 
-/** Connections between known nodes. If one end reports a connection, both get it: the other end may not have noticed it yet, or not report any. */
-class Links {
-  readonly #byNode: ReadonlyMap<string, Set<string>>
-
-  constructor(nodes: readonly string[]) {
-    this.#byNode = new Map(nodes.map(node => [node, new Set<string>()]))
+/**
+ * The neighbours of each node. If one end reports a connection, both get it: the other end may not have noticed it yet, or report none.
+ * Unknown nodes, and connections of a node to itself, are ignored.
+ */
+function undirected(reports: readonly (readonly [node: string, neighbours: readonly string[]])[]): Record<string, readonly string[]> {
+  const graph = new Map(reports.map(([node]) => [node, new Set<string>()]))
+  for (const [node, neighbours] of reports) {
+    for (const other of neighbours.filter(other => other !== node && graph.has(other))) {
+      graph.get(node)?.add(other)
+      graph.get(other)?.add(node)
+    }
   }
-
-  /** Ignores unknown nodes, and connections of a node to itself. */
-  add(one: string, other: string): void {
-    const [ofOne, ofOther] = [this.#byNode.get(one), this.#byNode.get(other)]
-    if (ofOne === undefined || ofOther === undefined || one === other) return
-    ofOne.add(other)
-    ofOther.add(one)
-  }
-
-  byNode(): Readonly<Record<string, readonly string[]>> {
-    return Object.fromEntries([...this.#byNode].map(([node, others]) => [node, [...others].sort()]))
-  }
+  return Object.fromEntries([...graph].map(([node, others]) => [node, [...others].sort()]))
 }

@@ -3,7 +3,7 @@
  * this route only returns the peer if it is a member.
  */
 import type { ClusterApi } from '../../src/api.ts'
-import { ClusterError } from '../../src/errors.ts'
+import { ClusterError, invalid } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import type { PeerInfo } from '../../src/types.ts'
@@ -43,5 +43,5 @@ async function peerNamedIn(body: AsyncIterable<Uint8Array>): Promise<string> {
 }
 
 function unreadable(): ClusterError {
-  return new ClusterError({ code: 'invalid' }, 'error decoding request body: expected {"peer_id":"12D3Koo…"}')
+  return invalid('error decoding request body: expected {"peer_id":"12D3Koo…"}')
 }

@@ -225,7 +225,7 @@ async function* fileLines(
     const name = Name === Hash && firstPart.fileName === '' ? '' : Name
     const counted = { ...(Bytes !== undefined && { bytes: Bytes }), ...(Size !== undefined && { size: Number(Size) }) }
     if (cid === undefined) yield { line: { name, cid: null, ...counted } }
-    else if (isWrapped || firstPart.isUnnamedDirectory ? name === '' : !name.includes('/')) yield { root: { name, cid, ...counted } }
+    else if (firstPart.isRoot(name, isWrapped)) yield { root: { name, cid, ...counted } }
     else yield { line: { name, cid, ...counted } }
   }
 }

@@ -87,7 +87,7 @@ async function openWorld(change: (cluster: MemoryCluster) => ClusterApi = cluste
   // Each port logs its addresses after its routes were made.
   const made: { app: FastifyInstance; paths: Set<string> }[] = []
   const ports: { title: string; port: number; paths: ReadonlySet<string> }[] = []
-  const look = (message: unknown) => {
+  const collectRoutes = (message: unknown) => {
     const { fastify: app } = message as { fastify: FastifyInstance }
     const paths = new Set<string>()
     app.addHook('onRoute', ({ url }) => void paths.add(url))
@@ -101,7 +101,7 @@ async function openWorld(change: (cluster: MemoryCluster) => ClusterApi = cluste
       done()
     }
   })
-  subscribe('fastify.initialization', look)
+  subscribe('fastify.initialization', collectRoutes)
   try {
     const log = openLog({ level: 'info', name: 'test' }, sink)
     const listen = restSettings.listen
@@ -130,7 +130,7 @@ async function openWorld(change: (cluster: MemoryCluster) => ClusterApi = cluste
     const owned = opened.move()
     return { cluster, questions, [Symbol.asyncDispose]: () => owned.disposeAsync() }
   } finally {
-    unsubscribe('fastify.initialization', look)
+    unsubscribe('fastify.initialization', collectRoutes)
   }
 }
 

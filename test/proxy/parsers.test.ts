@@ -1,6 +1,6 @@
 /**
- * What reads the input of strangers on the ports 9094 and 9095 takes time by its length, whatever is in it. Inputs are one short piece, drawn by a seed, again and
- * again: this is what finds an expression that tries every way to read a text.
+ * The parsers of untrusted input on the ports 9094 and 9095 take linear time, whatever the input is. Inputs are one short piece, drawn by a seed, again and
+ * again: this is what finds a regular expression with catastrophic backtracking.
  */
 import assert from 'node:assert/strict'
 import type { IncomingMessage } from 'node:http'
@@ -85,7 +85,7 @@ for (const [port, readers] of [
   ['9094', restReaders]
 ] as const) {
   for (const [what, read] of Object.entries(readers)) {
-    test(`${port}: ${what} takes time by its length (seed ${seed})`, async () => {
+    test(`${port}: ${what} takes linear time (seed ${seed})`, async () => {
       for (const piece of pieces(piecesTried)) {
         const work = async (length: number) => {
           try {

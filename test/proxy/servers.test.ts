@@ -7,7 +7,7 @@ import { openLog } from '../../src/runtime/log.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { openTestServer, restSettings } from '../support/rest.ts'
 
-test('a peer starts without the pinning service if another program has its port, unless somebody has chosen that port', async () => {
+test('a peer starts without the pinning service if another program has its port, unless the operator has chosen that port', async () => {
   await using other = await openTestServer(new MemoryCluster())
   const parts = { api: new MemoryCluster(), log: openLog({ level: 'silent', name: 'test' }) }
   const settings = (isByDefault: boolean) => ({

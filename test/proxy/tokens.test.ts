@@ -23,7 +23,7 @@ async function tokenOf(cluster: MemoryCluster, name: string, options: TokenOptio
   return (await cluster.addToken(name, options)).token.reveal()
 }
 
-/** A cluster in which the holder of `b/` has pinned, and tokens of every kind. */
+/** A cluster in which the owner of `b/` has pinned, and tokens of every kind. */
 async function opened() {
   const cluster = new MemoryCluster()
   const [expired, removed] = [await tokenOf(cluster, 'expired', { may: 'administer', forMs: 1_000 }), await tokenOf(cluster, 'removed')]
@@ -97,7 +97,7 @@ suite('the REST API', () => {
     for (const route of routes)
       for (const asked of [values, { ...values, cid: third }, { ...values, cid: testCid(9) }]) {
         const { status, text } = await ask(server.url, route, sent(a), asked)
-        assert.ok(!text.includes(secret), `${route.method} ${route.path} tells a holder of other pins: ${text}`)
+        assert.ok(!text.includes(secret), `${route.method} ${route.path} shows a token the pins of others: ${text}`)
         assert.ok(status !== 500, `${route.method} ${route.path}: ${text}`)
         if (status === 200) seen.push(route.path)
       }
@@ -173,8 +173,8 @@ test('each route of the pinning service asks for a token that is valid, and for 
   }
 })
 
-suite('two holders who pin the same CID', () => {
-  test('each has it under a name of his own, at each port, until he removes it', async () => {
+suite('two token owners who pin the same CID', () => {
+  test('each has it under a name of their own, at each port, until they remove it', async () => {
     const { cluster, a, b } = await opened()
     await using rest = await openTestServer(cluster)
     await using service = await TestService.open(cluster)
@@ -200,7 +200,7 @@ suite('two holders who pin the same CID', () => {
     await viaRest(a, 'POST', `/pins/${cid}?name=mine&meta-app=1`)
     assert.deepEqual(await seen(a), ['a/mine', 'a/mine', 'a/mine'])
     assert.equal((await viaRest(a)).metadata?.app, '1')
-    // Somebody without a token pins it too, and neither loses his.
+    // A client without a token pins it too, and neither loses its pin.
     await cluster.pin(cid, { name: 'by hand' })
     assert.deepEqual([(await seen(a))[0], (await seen(b))[0]], ['a/mine', `b/${secret}`])
     await cluster.pin(cid, { ...cluster.pins.get(cid), version: cluster.pins.get(cid)?.version })
@@ -208,8 +208,8 @@ suite('two holders who pin the same CID', () => {
     assert.deepEqual(await viaKubo(a, `pin/rm?arg=${cid}`), { Pins: [cid] })
     assert.deepEqual(await seen(b), [`b/${secret}`, `b/${secret}`, `b/${secret}`])
     assert.equal((await viaRest(a)).name, undefined)
-    assert.ok(!kubo.calls.some(call => call.startsWith('pin/rm')), 'Kubo itself removes nothing for a holder')
-    // Again: it is not his, and stays.
+    assert.ok(!kubo.calls.some(call => call.startsWith('pin/rm')), 'Kubo itself removes nothing for a token')
+    // Again: it is not this token's pin, and stays.
     assert.equal((await call(proxy, `pin/rm?arg=${cid}`, { headers: sent(a) })).status, 500)
     assert.ok(cluster.pins.has(cid))
 
@@ -241,11 +241,11 @@ suite('two holders who pin the same CID', () => {
     assert.equal((await service.with('flotilla_00').get(body.requestid)).status, 401)
   })
 
-  test('an expiry ends the pin of the holder who gave it, and no other', async () => {
+  test('an expiry ends the pin of the token that set it, and no other', async () => {
     const { cluster, a } = await opened()
-    const holder = cluster.access.holder(a, '')
-    assert.ok('api' in holder)
-    const { api } = holder
+    const caller = cluster.access.holder(a, '')
+    assert.ok('api' in caller)
+    const { api } = caller
     const soon = cluster.known.nowMs() + 60_000
     assert.equal((await api.pin(cid, { expireAt: soon })).expireAt, soon)
     assert.equal((await api.pin(testCid(7), { expireAt: soon })).expireAt, soon)
@@ -254,12 +254,12 @@ suite('two holders who pin the same CID', () => {
     await assert.rejects(api.allocation(cid), /not part of the pinset/)
   })
 
-  test('limits count the pins of the prefix, and a change of a pin needs no room', async () => {
+  test('limits count the pins of the prefix, and a change of a pin needs no quota', async () => {
     const { cluster } = await opened()
     const token = await tokenOf(cluster, 'small', { prefix: 'small/', pinsMax: 2, bytesMax: 2_500 })
-    const holder = cluster.access.holder(token, '')
-    assert.ok('api' in holder)
-    const { api } = holder
+    const caller = cluster.access.holder(token, '')
+    assert.ok('api' in caller)
+    const { api } = caller
     await api.pin(testCid(11))
     await api.pin(testCid(12))
     await api.pin(testCid(12), { name: 'again' })
@@ -279,7 +279,7 @@ suite('the IPFS proxy', () => {
   const refusal = (may: (typeof rights)[number], prefix: string, name: string, query = '') =>
     tokenRefusal({ author: { name: 'x', address: '' }, may, prefix }, head(name, query) as never, `/api/v0/${name}`)
 
-  test('a command of the table asks for the right that it names, and those about all pins are not for a holder of some', () => {
+  test('a command of the table asks for the right that it names, and those about all pins are not for a token with a prefix', () => {
     for (const may of rights)
       for (const prefix of may === 'administer' ? [''] : ['', 'a/'])
         for (const [name, { right, isAllowedWithPrefix }] of Object.entries(table)) {
@@ -374,7 +374,7 @@ suite('the IPFS proxy', () => {
     }
   })
 
-  test('a holder gets no answer of Kubo about pins, and Kubo never sees the token', async () => {
+  test('a token with a prefix gets no answer of Kubo about pins, and Kubo never sees the token', async () => {
     const { cluster, a, byRight, wrong } = await opened()
     const headers: unknown[] = []
     await using kubo = await ScriptedKubo.start({

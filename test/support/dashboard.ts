@@ -31,7 +31,7 @@ export class Dashboard implements AsyncDisposable {
     })
   }
 
-  /** @param cluster gets a feed that tells the copies */
+  /** @param cluster gets a feed that reports the copies */
   static async open(cluster: MemoryCluster, settings: Parameters<typeof openTestServer>[1] = {}): Promise<Dashboard> {
     cluster.feed = (options = {}) => copiesOf(cluster, options)
     const server = await openTestServer(cluster, settings)
@@ -49,9 +49,9 @@ export class Dashboard implements AsyncDisposable {
     return new Dashboard(browser, page, server)
   }
 
-  /** @param place such as `pins?q=a` */
-  async goTo(place = ''): Promise<void> {
-    await this.page.goto(`${this.server.url}/#/${place}`)
+  /** @param route such as `pins?q=a` */
+  async goTo(route = ''): Promise<void> {
+    await this.page.goto(`${this.server.url}/#/${route}`)
   }
 
   /** Waits until this text is seen. */
@@ -77,23 +77,23 @@ export class Dashboard implements AsyncDisposable {
   }
 }
 
-const lookMs = 100
+const pollMs = 100
 
 /** The copies of the pins that the reader names, whenever they change. */
 async function* copiesOf(cluster: MemoryCluster, { cids = [], since, signal }: FeedOptions): AsyncIterable<FeedPage> {
   const reset = { kind: 'reset', lists: ['pins', 'copies'], peer: null, reason: 'the feed begins here' } as const
   const page = (items: FeedPage['items']) => ({ items, place: 'here', missing: [] })
   yield page(since === undefined ? [reset] : [])
-  const told = new Map<string, string>()
+  const reported = new Map<string, string>()
   while (signal?.aborted !== true) {
     const items: CopyItem[] = []
     for await (const { cid, name, peers } of cluster.statuses({ cids })) {
       for (const [peer, copy] of peers) {
-        if (told.get(`${cid} ${peer}`) !== copy.status) items.push({ kind: 'copy', cid, name, peer, copy })
-        told.set(`${cid} ${peer}`, copy.status)
+        if (reported.get(`${cid} ${peer}`) !== copy.status) items.push({ kind: 'copy', cid, name, peer, copy })
+        reported.set(`${cid} ${peer}`, copy.status)
       }
     }
     if (items.length > 0) yield page(items)
-    await sleep(lookMs, undefined, { signal }).catch(() => {})
+    await sleep(pollMs, undefined, { signal }).catch(() => {})
   }
 }

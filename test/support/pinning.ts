@@ -46,7 +46,7 @@ export class TestService implements AsyncDisposable {
     return new TestService(urlOf(socketAddressOf(server.addresses[0] ?? '')), server)
   }
 
-  /** The same service for the holder of a token. */
+  /** The same service for the owner of a token. */
   with(token: string): TestService {
     return new TestService(this.url, { [Symbol.asyncDispose]: async () => {} }, `Bearer ${token}`)
   }

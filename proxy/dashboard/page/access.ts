@@ -1,21 +1,34 @@
-/** Tokens: who and what may use the cluster. */
+/** The Access page: lists, creates and revokes tokens. */
 import { type ListedToken, type Right, rights } from '../../../src/tokens.ts'
+import {
+  actionButton,
+  button,
+  codeBlock,
+  dialogFooter,
+  errorLine,
+  field,
+  openDialog,
+  pageHeader,
+  select,
+  type TableRow,
+  table,
+  toast,
+  tryChange
+} from './components.ts'
+import { type Child, h } from './dom.ts'
+import { dayMs, formatBytes, formatCount, formatDuration, plural, sanitize, timeAgo } from './format.ts'
 import { live } from './live.ts'
-import { type Child, h } from './nodes.ts'
-import { pageClient } from './own-address.ts'
-import { type Page, repeated } from './page.ts'
-import { attempt, button, changing, code, command, head, open, refusal, say, table } from './parts.ts'
-import { bytes, count, many, plain, span, when } from './words.ts'
+import { type Page, poll } from './page.ts'
+import { pageClient } from './page-client.ts'
 
-/** The last token that was made on this page, until it is closed. */
-export let madeToken = ''
+/** The token that was last created in this tab, for the Connect page. */
+export let createdToken = ''
 
-const lookMs = 30_000
-const dayMs = 86_400_000
+const pollMs = 30_000
 /** A token that nobody has used for this time is probably forgotten. */
-const oldMs = 180 * dayMs
+const unusedMs = 180 * dayMs
 
-const words: Readonly<Record<Right, string>> = { read: 'look', pin: 'look and pin', administer: 'do everything' }
+const rightLabels: Readonly<Record<Right, string>> = { read: 'read', pin: 'read and pin', administer: 'administer' }
 
 export function accessPage(): Page {
   let tokens: readonly ListedToken[] | undefined
@@ -29,41 +42,28 @@ export function accessPage(): Page {
     }
     live.onChange()
   }
-  let isOpen = false
-  pageClient()
-    .caller()
-    .then(
-      ({ name }) => {
-        isOpen = name === ''
-        live.onChange()
-      },
-      // Refused, as it should be.
-      () => {}
-    )
-  const end = repeated(lookMs, read)
-  const add = changing('New token', () => tokenDialog(() => void read()), 'primary')
+  let allowsAnonymous = false
+  const probeWithoutLogin = async () => {
+    allowsAnonymous = (await pageClient().caller()).name === ''
+    live.onChange()
+  }
+  // A protected peer refuses this request.
+  probeWithoutLogin().catch(() => {})
+  const end = poll(pollMs, read)
+  const row = (token: ListedToken) => rowOf(token, () => void read())
+  const add = actionButton('New token', () => tokenDialog(() => void read()), 'primary')
   return {
     end,
     draw: () => [
-      head(
-        titleOf(tokens),
-        failure || 'A token lets a program or a person use the cluster, on every peer. Ended here, it is worthless everywhere.',
-        add
-      ),
+      pageHeader(titleOf(tokens), failure || 'A token gives a program or a person access to the cluster, through any peer.', add),
       h(
         'p',
-        null,
-        isOpen && h('b', null, 'This peer also answers callers without a token, who may do everything. '),
-        'A port refuses callers without a token only if it has passwords, or if its peer has ',
-        h('code', null, 'flotilla.require_token'),
+        allowsAnonymous && h('b', 'This peer also accepts requests without a token, with full rights. '),
+        'A port requires a token only if it has passwords, or if its peer sets ',
+        h('code', 'flotilla.require_token'),
         '.'
       ),
-      tokens !== undefined &&
-        tokens.length > 0 &&
-        table(
-          ['Name', 'May', 'Last used', 'Ends', ''],
-          tokens.map(token => rowOf(token, () => void read()))
-        )
+      tokens !== undefined && tokens.length > 0 && table(['Name', 'Rights', 'Last used', 'Expires', ''], tokens.map(row))
     ]
   }
 }
@@ -71,94 +71,78 @@ export function accessPage(): Page {
 function titleOf(tokens: readonly ListedToken[] | undefined): Child {
   if (tokens === undefined) return 'Tokens'
   if (tokens.length === 0) return 'No tokens yet.'
-  const old = tokens.filter(({ lastUsedAt, createdAt }) => Date.now() - (lastUsedAt ?? createdAt) > oldMs).length
-  return `${many(tokens.length, 'token')}${old > 0 ? `, ${count(old)} not used for long` : ''}.`
+  const unused = tokens.filter(({ lastUsedAt, createdAt }) => Date.now() - (lastUsedAt ?? createdAt) > unusedMs).length
+  return `${plural(tokens.length, 'token')}${unused > 0 ? `, ${formatCount(unused)} unused for six months` : ''}.`
 }
 
-function rowOf(token: ListedToken, onChange: () => void): { readonly key: string; readonly cells: readonly Child[] } {
+function rowOf(token: ListedToken, onChange: () => void): TableRow {
   const { name, may, prefix, createdAt, createdBy, expireAt, isExpired, lastUsedAt } = token
-  const end = async () => {
-    if (!(await attempt(() => live.client.removeToken(name)))) return
-    say(`“${plain(name, 60)}” is worthless now, on every peer. Programs that use it are refused.`)
+  const revoke = async () => {
+    if (!(await tryChange(() => live.client.removeToken(name)))) return
+    toast(`“${sanitize(name, 60)}” is revoked on every peer.`)
     onChange()
   }
   return {
     key: name,
     cells: [
       [
-        h('b', null, h('bdi', null, plain(name, 100))),
-        h('small', null, `made ${createdBy === '' ? '' : `by ${plain(createdBy, 60)}, `}${when(createdAt)}`)
+        h('b', h('bdi', sanitize(name, 100))),
+        h('small', `created ${createdBy === '' ? '' : `by ${sanitize(createdBy, 60)}, `}${timeAgo(createdAt)}`)
       ],
-      [words[may], prefix !== '' && h('small', null, 'names that begin with ', h('code', null, plain(prefix, 60))), limitsOf(token)],
-      lastUsedAt === null ? 'not yet' : when(lastUsedAt),
-      isExpired ? 'has ended' : expireAt === null ? 'never' : `in ${span(expireAt - Date.now())}`,
-      changing('End it', () => void end(), '', `End the token ${plain(name, 60)}`)
+      [rightLabels[may], prefix !== '' && h('small', 'names that begin with ', h('code', sanitize(prefix, 60))), limitsOf(token)],
+      lastUsedAt === null ? 'not yet' : timeAgo(lastUsedAt),
+      isExpired ? 'expired' : expireAt === null ? 'never' : `in ${formatDuration(expireAt - Date.now())}`,
+      actionButton('Revoke', () => void revoke(), '', `Revoke the token ${sanitize(name, 60)}`)
     ]
   }
 }
 
 function limitsOf({ pins, pinsMax, bytes: used, bytesMax }: ListedToken): Child {
   const parts = [
-    pinsMax !== null && `${count(pins ?? 0)} of ${many(pinsMax, 'pin')}`,
-    bytesMax !== null && `${bytes(used ?? 0)} of ${bytes(bytesMax)}`
+    pinsMax !== null && `${formatCount(pins ?? 0)} of ${plural(pinsMax, 'pin')}`,
+    bytesMax !== null && `${formatBytes(used ?? 0)} of ${formatBytes(bytesMax)}`
   ]
   const shown = parts.filter(part => part !== false)
-  return shown.length > 0 && h('small', null, shown.join(', '))
+  return shown.length > 0 && h('small', shown.join(', '))
 }
 
-const times: readonly (readonly [text: string, ms: number])[] = [
-  ['in 1 year', 365 * dayMs],
-  ['in 1 month', 30 * dayMs],
-  ['never', 0]
-]
+const lifetimes = [
+  [365 * dayMs, 'in 1 year'],
+  [30 * dayMs, 'in 1 month'],
+  [0, 'never']
+] as const
 
 export function tokenDialog(onDone: () => void = () => {}): void {
-  open('New token', box => {
+  openDialog('New token', box => {
     const name = h('input', { type: 'text', placeholder: 'Who or what uses it', required: true, autocomplete: 'off' })
-    const may = h(
-      'select',
-      null,
-      rights.map(right => h('option', { value: right, selected: right === 'pin' }, words[right]))
-    )
-    const ends = h(
-      'select',
-      null,
-      times.map(([text, ms]) => h('option', { value: ms }, text))
-    )
+    const choices = rights.map(right => [right, rightLabels[right]] as const)
+    const may = select(choices, 'pin')
+    const lifetime = select(lifetimes)
     const prefix = h('input', { type: 'text', placeholder: 'any', autocomplete: 'off' })
-    const refused = refusal()
-    const field = (label: string, input: HTMLElement) => h('label', null, h('span', null, label), input)
-    const make = async () => {
+    const formError = errorLine()
+    const create = async () => {
       if (!name.reportValidity()) return
-      const forMs = Number(ends.value)
+      const forMs = Number(lifetime.value)
       const options = { may: may.value as Right, ...(prefix.value !== '' && { prefix: prefix.value }), ...(forMs > 0 && { forMs }) } // its choices are rights
       let secret = ''
-      if (!(await attempt(async () => (secret = (await live.client.addToken(name.value, options)).token.reveal()), refused.show))) return
-      madeToken = secret
+      if (!(await tryChange(async () => (secret = (await live.client.addToken(name.value, options)).token.reveal()), formError.show)))
+        return
+      createdToken = secret
       onDone()
+      const done = button('Done', () => box.close(), 'primary')
       box.firstElementChild?.replaceChildren(
-        h('h2', null, `Token for ${plain(name.value, 60)}`),
-        h('p.soft', null, 'It is shown only now. The lines on the page Connect have it until you close this page.'),
-        code(secret),
-        h(
-          'div.end',
-          null,
-          button('Done', () => box.close(), 'primary')
-        )
+        h('h2', `Token for ${sanitize(name.value, 60)}`),
+        h('p.muted', 'It is shown only once. The examples on the Connect page include it until you close this tab.'),
+        codeBlock(secret),
+        h('div.dialog-footer', done)
       )
     }
+    const submit = button('Create', () => void create(), 'primary')
     return [
-      h('h2', null, 'New token'),
-      h('div.fields', null, field('Name', name), field('May', may), field('Ends', ends)),
+      h('div.fields', field('Name', name), field('Rights', may), field('Expires', lifetime)),
       field('Only pins whose names begin with', prefix),
-      refused.node,
-      h(
-        'div.end',
-        null,
-        command('flotilla token add'),
-        button('Cancel', () => box.close()),
-        button('Make it', () => void make(), 'primary')
-      )
+      formError.node,
+      dialogFooter(box, 'flotilla token add', submit)
     ]
   })
 }

@@ -1,144 +1,102 @@
-/** A vessel stands for a peer. Its water is what is held of a disk or of a pin, and its width the size of the disk. */
+/** A gauge for one peer. Its fill level is the used part of the disk, or the fetched part of a pin; its width is the size of the disk. */
+import { type Child, h } from './dom.ts'
+import { formatBytes, formatCount, formatDuration, fraction, sanitize } from './format.ts'
 import { live, type Member } from './live.ts'
-import { type Child, h } from './nodes.ts'
-import { bytes, count, plain, share, span } from './words.ts'
+import { dutyLabel, isDown, isNearlyFull, isUnreachable, queueLabel, spaceOf } from './member-state.ts'
 
-export interface VesselParts {
+export interface GaugeOptions {
   readonly key: string
   readonly name: string
+  /** Shown beside the name. */
   readonly note?: Child
+  /** CSS classes for the state. */
   readonly kind?: string
   /** Relative width. */
   readonly size?: number
-  /** Height of the water, from 0 to 1. */
+  /** From 0 to 1. */
   readonly level: number
-  /** The level to which it will change. */
+  /** The projected level after a planned change, drawn as a dashed line. */
   readonly after?: number | undefined
+  /** Labels inside the gauge, and below it. */
   readonly top?: Child
   readonly bottom?: Child
   readonly foot?: Child
   readonly link?: string
 }
 
-export function vessel({ key, name, note, kind = '', size, level, after, top, bottom, foot, link }: VesselParts): HTMLElement {
-  const shown = h('bdi', null, plain(name, 60))
-  // The line of the water must not cross a text: if one side is too low for its text, both are on the other.
+export function gauge({ key, name, note, kind = '', size, level, after, top, bottom, foot, link }: GaugeOptions): HTMLElement {
+  const label = h('bdi', sanitize(name, 60))
+  const title = link ? h('a', { href: link, title: sanitize(name) }, label) : h('b', { title: sanitize(name) }, label)
+  const [topLabel, bottomLabel] = [top && h('p', top), bottom && h('p.bottom', bottom)]
+  // The fill line must not cross a label: if one side is too small for its label, both go to the other side.
+  const body = [
+    after !== undefined && h('i.projected', { '--projected': `${Math.round(100 * Math.min(1, after))}%` }),
+    h('div.gauge-free', level <= 0.67 && topLabel, level < 0.33 && bottomLabel),
+    h('div.gauge-used', level > 0.67 && topLabel, level >= 0.33 && bottomLabel)
+  ]
   return h(
     'li',
-    { class: `vessel ${kind}`, '--size': size, 'data-key': key },
-    h(
-      'div.who',
-      null,
-      link ? h('a', { href: link, title: plain(name) }, shown) : h('b', { title: plain(name) }, shown),
-      note && h('small', null, note)
-    ),
-    h(
-      'div.hold',
-      { '--level': `${Math.round(100 * level)}%` },
-      after !== undefined && h('i.after', { '--after': `${Math.round(100 * Math.min(1, after))}%` }),
-      h('div.air', null, level <= 0.67 && top && h('p', null, top), level < 0.33 && bottom && h('p.base', null, bottom)),
-      h('div.water', null, level > 0.67 && top && h('p', null, top), level >= 0.33 && bottom && h('p.base', null, bottom))
-    ),
-    foot && h('div.note', null, foot)
+    { class: `gauge ${kind}`, '--size': size, 'data-key': key },
+    h('div.gauge-title', title, note && h('small', note)),
+    h('div.gauge-body', { '--level': `${Math.round(100 * level)}%` }, body),
+    foot && h('div.note', foot)
   )
 }
 
-export function fleet(vessels: readonly HTMLElement[], label?: string): HTMLElement {
-  return h(isCrowd() ? 'ul.fleet.many' : 'ul.fleet', { 'aria-label': label }, vessels)
+export function gaugeList(gauges: readonly HTMLElement[], label?: string): HTMLElement {
+  return h(hasManyPeers() ? 'ul.gauge-list.compact' : 'ul.gauge-list', { 'aria-label': label }, gauges)
 }
 
-/** With many peers the vessels are equally wide, in rows, and the columns of the list are narrow. */
-export function isCrowd(): boolean {
+/** With many peers the gauges have equal widths and wrap, and the peer columns of the pin list are narrow. */
+export function hasManyPeers(): boolean {
   return live.members.length > 6
 }
 
-/** Two letters for each peer, for narrow columns: those in which the names differ. */
+/** Two-letter labels for narrow columns: the letters after the names' common prefix. */
 export function shortNames(): readonly string[] {
-  const names = live.members.map(({ name }) => plain(name, 40))
+  const names = live.members.map(({ name }) => sanitize(name, 40))
   const [first = ''] = names
-  let same = 0
-  while (names.length > 1 && same < first.length && names.every(name => name.length > same + 1 && name[same] === first[same])) same++
-  return names.map(name => name.slice(same, same + 2))
+  const isCommon = (at: number) => names.length > 1 && names.every(name => name.length > at + 1 && name[at] === first[at])
+  let prefixLength = 0
+  while (isCommon(prefixLength)) prefixLength++
+  return names.map(name => name.slice(prefixLength, prefixLength + 2))
 }
 
-export function two(strong: Child, soft: Child): Child {
-  return [h('b', null, strong), h('span', null, soft)]
+export function gaugeLabel(value: Child, caption: Child): Child {
+  return [h('b', value), h('span', caption)]
 }
 
-export function isAway({ role }: Member): boolean {
-  return role === 'unreachable'
-}
-
-/** Whether its copies are out of reach: the peer is away, or its Kubo is. */
-export function isDown(member: Member): boolean {
-  return isAway(member) || member.kuboError !== ''
-}
-
-/** Of all members that know theirs; `null` if none does. */
-export function freeBytesOf(members: readonly Member[]): number | null {
-  const known = members.flatMap(member => spaceOf(member).free ?? [])
-  return known.length === 0 ? null : known.reduce((sum, free) => sum + free, 0)
-}
-
-/** Used, free and all bytes of the Kubo of a peer, as far as they are known. */
-export function spaceOf(member: Member): { readonly used: number; readonly free: number | null; readonly max: number | null } {
-  const { room, freeBytes } = member
-  const used = room?.usedBytes ?? 0
-  // Not from Kubo's limit: the disk may have less room.
-  const free = isDown(member) ? null : freeBytes
-  return { used, free, max: room === undefined || free === null ? null : used + free }
-}
-
-export function isLow(member: Member): boolean {
-  const { free, max } = spaceOf(member)
-  return free !== null && max !== null && free < max * 0.1
-}
-
-const dutyWords = { full: '', cordoned: 'no new pins', drained: 'being emptied', maintenance: 'maintenance' } as const
-
-export function dutyOf({ duty = 'full' }: Member): string {
-  return dutyWords[duty]
-}
-
-export function workOf({ pinning, queued, failed }: Member): string {
-  const parts = [
-    pinning > 0 && `fetching ${count(pinning)}`,
-    queued > 0 && `waiting ${count(queued)}`,
-    failed > 0 && `${count(failed)} failed`
-  ]
-  return parts.filter(Boolean).join(', ')
-}
-
-/** A peer with what its disk holds. */
-export function memberVessel(member: Member): HTMLElement {
+/** The gauge of a peer's disk. */
+export function diskGauge(member: Member): HTMLElement {
   const { used, free, max } = spaceOf(member)
-  const away = isAway(member)
+  const isOffline = isUnreachable(member)
   const isExpected = member.duty === 'maintenance'
-  const work = [dutyOf(member), workOf(member)].filter(Boolean).join(', ')
-  const room = free === null ? two('?', 'free') : two(bytes(free), max === null ? 'free' : `free of ${bytes(max)}`)
-  const silence = member.silentMs > 0 ? `for ${span(member.silentMs)}` : 'since it started'
-  return vessel({
+  const space =
+    free === null ? gaugeLabel('?', 'free') : gaugeLabel(formatBytes(free), max === null ? 'free' : `free of ${formatBytes(max)}`)
+  return gauge({
     key: member.id,
     name: member.name,
-    note: away && !isExpected ? h('span.alarmed', null, 'away') : member.role === 'leader' && 'leads',
-    kind: away ? (isExpected ? 'away expected' : 'away') : isDown(member) ? 'away' : isLow(member) ? 'low' : '',
+    note: isOffline && !isExpected ? h('span.alarm', 'unreachable') : member.role === 'leader' && 'leader',
+    kind: isDown(member) ? `unreachable${isOffline && isExpected ? ' expected' : ''}` : isNearlyFull(member) ? 'low' : '',
     link: '#/peers',
-    size: widthOf(max),
-    level: max === null ? 0 : share(used, max),
-    top: room,
-    bottom: two(count(member.pinned), `${member.pinned === 1 ? 'copy' : 'copies'}${isDown(member) ? ', out of reach' : ''}`),
-    foot: away
-      ? `${isExpected ? 'maintenance, away ' : ''}${silence}`
-      : member.kuboError !== ''
-        ? h('span.alarmed', null, 'its Kubo is away')
-        : isLow(member)
-          ? h('span.alarmed', null, 'nearly full')
-          : work || 'idle'
+    size: gaugeWidth(max),
+    level: max === null ? 0 : fraction(used, max),
+    top: space,
+    bottom: gaugeLabel(formatCount(member.pinned), `${member.pinned === 1 ? 'copy' : 'copies'}${isDown(member) ? ', unreachable' : ''}`),
+    foot: diskStatus(member)
   })
 }
 
-/** The width of a vessel in relation to the others. A very small disk still has room for its numbers. */
-export function widthOf(max: number | null): number {
+function diskStatus(member: Member): Child {
+  const downtime = member.silentMs > 0 ? `for ${formatDuration(member.silentMs)}` : 'since it started'
+  if (isUnreachable(member)) return member.duty === 'maintenance' ? `maintenance, offline ${downtime}` : downtime
+  if (member.kuboError !== '') return h('span.alarm', 'Kubo unreachable')
+  if (isNearlyFull(member)) return h('span.alarm', 'nearly full')
+  return [dutyLabel(member), queueLabel(member)].filter(Boolean).join(', ') || 'idle'
+}
+
+/** The relative width of a gauge, with a minimum that fits its labels. */
+export function gaugeWidth(max: number | null): number {
   const all = live.members.map(member => spaceOf(member).max ?? 0)
   const largest = Math.max(...all)
   return largest === 0 || max === null ? 1 : Math.max(0.3, max / largest)

@@ -1,100 +1,84 @@
-/** What the peers decided and noticed. The end of a problem stands with its beginning. */
+/** The Events page: what the peers decided and detected. The end of a problem is shown in the row of its beginning. */
 import type { ClusterEvent } from '../../../src/types.ts'
+import { button, pageHeader, skeleton, tabs } from './components.ts'
+import { type Child, h } from './dom.ts'
+import { formatDuration, formatTime, plural, relativeDay, sanitize } from './format.ts'
 import { live } from './live.ts'
-import { type Child, h } from './nodes.ts'
 import type { Page } from './page.ts'
-import { head, tabs } from './parts.ts'
 import { withPinLinks } from './pin-links.ts'
-import { problemsNow } from './problems.ts'
-import { dayName, hourOf, many, plain, span } from './words.ts'
+import { openProblems } from './problems.ts'
 
 const filters = [
   ['all', 'All'],
-  ['trouble', 'Trouble'],
+  ['trouble', 'Problems'],
   ['decisions', 'Decisions']
 ] as const
-/** Events that are drawn at once. */
-const step = 200
+/** Events that each click on "Load earlier events" adds. */
+const pageSize = 200
 
 export function eventsPage(params: URLSearchParams): Page {
   const only = params.get('only') ?? 'all'
-  let shownMax = step
+  let shownMax = pageSize
   const more = () => {
-    shownMax += step
+    shownMax += pageSize
     void live.readEarlierEvents().finally(() => live.onChange())
   }
   return {
     draw() {
       const { events } = live
-      const found = (events ?? []).filter(
+      const matching = (events ?? []).filter(
         ({ kind }) => kind !== 'alert_ends' && (only === 'all' || (only === 'trouble') === (kind === 'alert_begins'))
       )
       const choose = (value: string) => (location.hash = value === 'all' ? '#/events' : `#/events?only=${value}`)
       return [
-        head(titleOf(events), 'What the peers decided and noticed, with the reason.', tabs('Which events', filters, only, choose)),
-        found.length > 0 && h('ul.events', null, byDay(found.slice(0, shownMax), events ?? [])),
-        (found.length > shownMax || live.hasEarlierEvents) &&
-          h('div.bar', null, h('button', { type: 'button', onclick: more }, 'Earlier ones'))
+        pageHeader(titleOf(events), 'What the peers decided and detected, and why.', tabs('Which events', filters, only, choose)),
+        matching.length > 0 && h('ul.events', byDay(matching.slice(0, shownMax), events ?? [])),
+        (matching.length > shownMax || live.hasEarlierEvents) && h('div.toolbar', button('Load earlier events', more))
       ]
     }
   }
 }
 
 function titleOf(events: readonly ClusterEvent[] | undefined): Child {
-  if (events === undefined) return h('span.bone', { '--wide': '240px' }, '\u00a0')
-  const problems = problemsNow().length
-  if (problems > 0) return `${many(problems, 'thing is', 'things are')} wrong now.`
+  if (events === undefined) return skeleton(240)
+  const problems = openProblems().length
+  if (problems > 0) return `${plural(problems, 'open problem')}.`
   if (live.isRestricted || live.overview?.problems.length) return 'Events'
   const last = events.find(({ kind }) => kind === 'alert_ends')
-  if (last) return `Quiet since ${dayName(last.timestamp) === 'Today' ? '' : `${dayName(last.timestamp)}, `}${hourOf(last.timestamp)}.`
-  return events.length === 0 ? 'Nothing has happened yet.' : 'All is quiet.'
+  if (last)
+    return `No problems since ${relativeDay(last.timestamp) === 'Today' ? '' : `${relativeDay(last.timestamp)}, `}${formatTime(last.timestamp)}.`
+  return events.length === 0 ? 'No events yet.' : 'No problems.'
 }
 
 function byDay(shown: readonly ClusterEvent[], all: readonly ClusterEvent[]): Child {
   let day = ''
   return shown.map(event => {
-    const own = dayName(event.timestamp)
-    const isNew = own !== day
-    day = own
-    return [
-      isNew && h('li.day', { 'data-key': own }, own),
-      h(
-        'li',
-        { 'data-key': keyOf(event) },
-        h('time', null, hourOf(event.timestamp)),
-        h('span', { title: plain(event.peerName) }, h('bdi', null, plain(event.peerName, 60))),
-        text(event, all)
-      )
-    ]
+    const eventDay = relativeDay(event.timestamp)
+    const isNewDay = eventDay !== day
+    day = eventDay
+    const peer = h('span', { title: sanitize(event.peerName) }, h('bdi', sanitize(event.peerName, 60)))
+    return [isNewDay && h('li.day', { 'data-key': eventDay }, eventDay), eventRow(event, all, peer)]
   })
 }
 
-/** Without the name of the peer, for a narrow list. */
-export function eventLines(shown: readonly ClusterEvent[], all: readonly ClusterEvent[]): Child {
-  return shown.map(event => h('li', { 'data-key': keyOf(event) }, h('time', null, hourOf(event.timestamp)), text(event, all)))
+/** @param peer the column with the peer's name, which a narrow list leaves out */
+export function eventRow(event: ClusterEvent, all: readonly ClusterEvent[], peer?: Child): HTMLElement {
+  const key = event.id ?? `${event.timestamp} ${event.peer} ${event.text}`
+  return h('li', { 'data-key': key }, h('time', formatTime(event.timestamp)), peer, eventText(event, all))
 }
 
-function keyOf({ id, timestamp, peer, text }: ClusterEvent): string {
-  return id ?? `${timestamp} ${peer} ${text}`
-}
-
-/** Of trouble also how long it lasted. */
-function text(event: ClusterEvent, all: readonly ClusterEvent[]): HTMLElement {
+/** For a problem, also its duration. */
+function eventText(event: ClusterEvent, all: readonly ClusterEvent[]): HTMLElement {
   const { author } = event
-  const by = author?.name ? h('small.over', null, `by ${plain(author.name, 60)}`) : null
-  if (event.kind !== 'alert_begins') return h('p', null, h('bdi', null, withPinLinks(plain(event.text, 1_000))), ' ', by)
-  const said = h('bdi', { title: plain(event.text, 1_000) }, withPinLinks(plain(withoutCommands(event.text), 1_000)))
+  const by = author?.name ? h('small.event-note', `by ${sanitize(author.name, 60)}`) : null
+  if (event.kind !== 'alert_begins') return h('p', h('bdi', withPinLinks(sanitize(event.text, 1_000))), ' ', by)
+  const message = h('bdi', { title: sanitize(event.text, 1_000) }, withPinLinks(sanitize(withoutCommands(event.text), 1_000)))
   const end = endOf(event, all)
-  return h(
-    'p',
-    null,
-    said,
-    ' ',
-    end ? h('small.over', null, `over after ${span(end.timestamp - event.timestamp)}`) : h('small.over.alarmed', null, 'not over yet')
-  )
+  const duration = end && `resolved after ${formatDuration(end.timestamp - event.timestamp)}`
+  return h('p', message, ' ', duration ? h('small.event-note', duration) : h('small.event-note.alarm', 'ongoing'))
 }
 
-/** Ends before the first advice that names a command. The first page has the advice, or a button for it. */
+/** Cuts the text before the first advice that names a CLI command. The Overview page has that advice, or a button for it. */
 function withoutCommands(text: string): string {
   const command = text.indexOf('"flotilla ')
   const end = command === -1 ? -1 : Math.max(text.lastIndexOf(': ', command), text.lastIndexOf('. ', command))
@@ -103,10 +87,10 @@ function withoutCommands(text: string): string {
 
 /** The end of a problem that began with `begin`; `undefined` while it lasts. */
 export function endOf(begin: ClusterEvent, all: readonly ClusterEvent[]): ClusterEvent | undefined {
-  return all.findLast(one => one.kind === 'alert_ends' && one.timestamp >= begin.timestamp && isSame(one, begin))
+  return all.findLast(one => one.kind === 'alert_ends' && one.timestamp >= begin.timestamp && isSameProblem(one, begin))
 }
 
-function isSame(end: ClusterEvent, begin: ClusterEvent): boolean {
+function isSameProblem(end: ClusterEvent, begin: ClusterEvent): boolean {
   return end.problem && begin.problem
     ? end.problem.id === begin.problem.id && end.problem.since === begin.problem.since
     : end.text === begin.text

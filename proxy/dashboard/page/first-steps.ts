@@ -1,64 +1,41 @@
-/** The page of a cluster without pins: the first one is what comes next. */
-import { addDialog, chooseFiles } from './adding.ts'
-import { freeBytesOf } from './capacity-gauge.ts'
+/** What a cluster without pins shows instead of the overview and the pin list. */
+import { addDialog, chooseFiles } from './add-pins.ts'
+import { actionButton, codeBlock, highlight, pageHeader } from './components.ts'
+import { type Child, h } from './dom.ts'
+import { formatBytes, joinNames, plural, sanitize } from './format.ts'
 import { invite } from './invitations.ts'
-import { live } from './live.ts'
-import { type Child, h } from './nodes.ts'
-import { changing, code, fill, head } from './parts.ts'
-import { problemsNow } from './problems.ts'
-import { may } from './rights.ts'
-import { bytes, list, many, plain } from './words.ts'
+import { live, may } from './live.ts'
+import { freeBytesOf } from './member-state.ts'
+import { openProblems } from './problems.ts'
 
 export function firstSteps(): Child {
   const { members } = live
   const free = freeBytesOf(members)
-  const names = members.length > 5 ? '' : `, ${list(members.map(({ name }) => plain(name, 40)))},`
+  const names = members.length > 5 ? '' : `, ${joinNames(members.map(({ name }) => sanitize(name, 40)))},`
   const isAlone = members.length === 1
-  const isReady = free !== null && free > 0 && live.hindrance === '' && problemsNow().every(({ urgency }) => urgency === 'later')
+  const isReady = free !== null && free > 0 && live.readOnlyReason === '' && openProblems().every(({ urgency }) => urgency === 'later')
+  const summary = isReady
+    ? `It has ${isAlone ? 'one peer' : plural(members.length, 'peer')}${names} with ${formatBytes(free)} free, and no pins yet. `
+    : ''
+  const buttons = [actionButton('Choose files', () => chooseFiles(), 'primary'), actionButton('I have a CID', () => addDialog())]
+  const step = (title: string, text: string, action: Child) => h('section', h('h2', title), h('p', text), action)
+  const importCommand = codeBlock('flotilla state import --from ', highlight('http://10.0.0.1:5001'))
   return [
-    head(
-      isReady ? 'Your cluster is ready.' : 'There are no pins yet.',
-      `${isReady ? `It has ${isAlone ? 'one peer' : many(members.length, 'peer')}${names} with ${bytes(free)} free, and no pins yet. ` : ''}A pin is content that the cluster keeps for you.`
-    ),
+    pageHeader(isReady ? 'Your cluster is ready.' : 'There are no pins yet.', `${summary}A pin is content that the cluster keeps for you.`),
     may('pin') &&
       h(
-        'div.zone',
-        null,
-        h('h2', null, 'Drop a file here, or anywhere on this page'),
-        h('p', null, 'You will see it arrive on each peer.'),
-        h(
-          'div.bar',
-          null,
-          changing('Choose files', () => chooseFiles(), 'primary'),
-          changing('I have a CID', () => addDialog())
-        )
+        'div.dropzone',
+        h('h2', 'Drop a file here, or anywhere on this page'),
+        h('p', 'You will see it arrive on each peer.'),
+        h('div.toolbar', buttons)
       ),
     h(
-      'div.start',
-      null,
+      'div.next-steps',
       may('administer') &&
         isAlone &&
-        h(
-          'section',
-          null,
-          h('h2', null, 'Get a second copy'),
-          h('p', null, 'One machine is one copy. With three, any one of them can fail.'),
-          changing('Invite a peer', invite)
-        ),
-      h(
-        'section',
-        null,
-        h('h2', null, 'Bring what you have'),
-        h('p', null, 'Pins of a Kubo or of another cluster come in with their names.'),
-        code('flotilla state import --from ', fill('http://10.0.0.1:5001'))
-      ),
-      h(
-        'section',
-        null,
-        h('h2', null, 'Use it from your programs'),
-        h('p', null, 'ipfs, curl, JavaScript and others.'),
-        h('a', { href: '#/connect' }, 'Connect')
-      )
+        step('Get a second copy', 'One machine is one copy. With three, any one of them can fail.', actionButton('Invite a peer', invite)),
+      step('Import existing pins', 'From a Kubo or another cluster, with their names.', importCommand),
+      step('Use it from your programs', 'ipfs, curl, JavaScript and others.', h('a', { href: '#/connect' }, 'Connect'))
     )
   ]
 }

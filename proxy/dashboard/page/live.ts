@@ -1,6 +1,6 @@
 /**
- * What several pages show of the cluster, kept up to date while somebody looks. All calls go through the typed client, to this peer first and to
- * the other members if it is lost.
+ * The cluster state that pages share, kept current by polling and by the change feed while the tab is visible. All calls go through the typed
+ * client: to this peer first, with failover to the other members.
  */
 import { isFault, messageOf } from '../../../src/errors.ts'
 import type { Change } from '../../../src/feed.ts'
@@ -10,7 +10,7 @@ import { trailerLineHeader } from '../../../src/json/fault.ts'
 import { hasAllCopies } from '../../../src/json/shortage.ts'
 import type { Publication } from '../../../src/publications.ts'
 import { placeOf } from '../../../src/text/service-place.ts'
-import type { CallerRights } from '../../../src/tokens.ts'
+import { allows, type CallerRights, type Right } from '../../../src/tokens.ts'
 import type {
   ActivitySlot,
   Cid,
@@ -24,63 +24,58 @@ import type {
   PinsPage,
   Shortage
 } from '../../../src/types.ts'
-import { isLocalPage, isLoopbackUrl, ownAddress, pageClient } from './own-address.ts'
-
-/** What the Kubo of a peer stores. */
-export interface Room {
-  readonly usedBytes: number
-}
+import { isLocalPage, isLoopbackUrl, ownAddress, pageClient } from './page-client.ts'
 
 export interface Member extends PeerHealth {
   /** `undefined` until the peer has described itself once. */
   readonly info: PeerInfo | undefined
-  readonly room: Room | undefined
+  /** What its Kubo stores; `undefined` until that has been read. */
+  readonly usedBytes: number | undefined
 }
 
-/** Hears of a copy that has changed. */
 type CopyListener = (cid: Cid, peer: PeerId, copy: PeerStatus) => void
 
-/** `locked`: the cluster wants a password or a token, or refuses the given one. */
-type Connection = 'asking' | 'live' | 'offline' | 'locked'
+/** `locked`: the cluster requires a password or a token, or refuses the given one. */
+type Connection = 'connecting' | 'live' | 'offline' | 'locked'
 
-/** The feed tells at once what is new. Figures are read at intervals, more often if there is no feed. */
-const overviewMs = { followed: 15_000, alone: 5_000, unsettled: 3_000 }
+/** Poll intervals. They are longer while the change feed works. */
+const overviewMs = { withFeed: 15_000, withoutFeed: 5_000, unsettled: 3_000 }
 const failedMs = 5_000
 const membersMs = 60_000
 /** Events that are read at once. */
 const eventsMax = 200
 const activityMs = 60_000
-const publicationsMs = { made: 60_000, inWork: 5_000 }
-const eventsMs = { followed: 600_000, alone: 20_000 }
+const publicationsMs = { built: 60_000, building: 5_000 }
+const eventsMs = { withFeed: 600_000, withoutFeed: 20_000 }
 const retryMaxMs = 15_000
 const kinds = ['peers', 'problems', 'event'] as const
-/** Pins in the address of the feed. */
+/** Most CIDs in the URL of the feed. */
 const watchedMax = 40
-/** Failed pins that the first page names. */
+/** Failed pins that the overview names. */
 const failedNamedMax = 3
-/** A peer names this many of its failed copies. Among more, failed pins are found by reading others, too. */
+/** A peer lists at most this many failed copies. Beyond that, finding failed pins needs the shortage count. */
 const failedListedMax = 1_000
 /** One host may serve several clusters under different paths. */
 const loginKey = `flotilla-login ${ownAddress}`
 
-class Live {
-  connection: Connection = 'asking'
+class LiveState {
+  connection: Connection = 'connecting'
   overview: Overview | undefined
-  /** Who reads this page, and what they may do. */
+  /** The signed-in user or token, and its rights. */
   caller: CallerRights | undefined
-  /** When the overview was made. */
-  seenMs = 0
-  /** The next attempt after a failure. */
+  /** When the overview was read. */
+  updatedAtMs = 0
+  /** When to retry after a failure. */
   retryMs = 0
   /** Why no peer answers. */
   failure = ''
-  /** The peer that has last answered at the address of the page. */
+  /** The peer that last answered at the page's own address. */
   home: PeerId | undefined
   /** Whether the address of the page has failed, and another member answers. */
   isFailedOver = false
   /** The newest first. */
   events: readonly ClusterEvent[] | undefined
-  /** Whether the peers know earlier ones. */
+  /** Whether the peers have events before those in {@link events}. */
   hasEarlierEvents = false
   shortage: Shortage | null = null
   /** The first pins that have a failed copy, and their number. */
@@ -89,7 +84,7 @@ class Live {
   publications: readonly Publication[] = []
   /** Whether a login was refused, and not only missing. */
   isRefused = false
-  /** Draws the page again. */
+  /** Redraws the page. */
   onChange: () => void = () => {}
   /** Addresses of the other members. */
   #others: readonly string[] = []
@@ -97,24 +92,25 @@ class Live {
   #client = this.#newClient()
   #failures = 0
   readonly #infos = new Map<PeerId, PeerInfo>()
-  readonly #rooms = new Map<PeerId, Room>()
-  readonly #due = new Map<string, number>()
+  readonly #usedBytes = new Map<PeerId, number>()
+  /** When each poll is next due, and the polls in flight, by name. */
+  readonly #dueAtMs = new Map<string, number>()
   readonly #running = new Set<string>()
-  /** Ends the feed of changes. */
-  #stop: AbortController | undefined
-  /** Whether the feed works. */
-  #isFollowing = false
-  /** The feed goes on from here. */
-  #place: string | undefined
-  readonly #watchers = new Map<object, { readonly cids: readonly Cid[]; readonly hear: CopyListener }>()
-  /** Pins whose copies the feed tells. */
+  /** Ends the subscription to the change feed. */
+  #subscription: AbortController | undefined
+  /** Whether the change feed works, so that pages can poll less often. */
+  hasFeed = false
+  /** Where a new subscription resumes. */
+  #cursor: string | undefined
+  readonly #watchers = new Map<object, { readonly cids: readonly Cid[]; readonly listener: CopyListener }>()
+  /** Pins whose copies the feed reports. */
   #watched: readonly Cid[] = []
 
   get client(): ClientCalls {
     return this.#client
   }
 
-  /** Whether the reader's token has a prefix, and so sees neither problems nor figures of the cluster. */
+  /** Whether the user's token has a prefix, and so sees neither the problems nor the totals of the cluster. */
   get isRestricted(): boolean {
     return (this.caller?.prefix ?? '') !== ''
   }
@@ -132,7 +128,7 @@ class Live {
       ...peer,
       name: peer.name || peer.id.slice(-6),
       info: this.#infos.get(peer.id),
-      room: this.#rooms.get(peer.id)
+      usedBytes: this.#usedBytes.get(peer.id)
     }))
     return all.sort((one, other) => one.name.localeCompare(other.name, 'en', { numeric: true }) || (one.id < other.id ? -1 : 1))
   }
@@ -143,27 +139,22 @@ class Live {
   }
 
   /** Why nothing can be changed now; empty if it can be. */
-  get hindrance(): string {
+  get readOnlyReason(): string {
     if (this.connection === 'offline') return 'No peer answers, so nothing can be changed now.'
-    return this.overview?.leader === null ? 'No majority of the peers answers, so nothing can be changed now. Reading goes on.' : ''
+    return this.overview?.leader === null ? 'The cluster has no majority, so nothing can be changed now. Reading still works.' : ''
   }
 
-  /** Whether changes are told at once. Otherwise pages look at intervals. */
-  get isFollowing(): boolean {
-    return this.#isFollowing
-  }
-
-  /** Has changes of the copies of these pins told at once, in place of those that `owner` named before. */
-  watch(owner: object, cids: readonly Cid[], hear: CopyListener): void {
-    if (cids.length > 0) this.#watchers.set(owner, { cids, hear })
+  /** Subscribes to changes of these pins' copies, replacing the earlier subscription of `owner`. No CIDs end it. */
+  watch(owner: object, cids: readonly Cid[], listener: CopyListener): void {
+    if (cids.length > 0) this.#watchers.set(owner, { cids, listener })
     else this.#watchers.delete(owner)
     const wanted = [...new Set([...this.#watchers.values()].flatMap(watcher => watcher.cids))].slice(0, watchedMax)
     if (wanted.every(cid => this.#watched.includes(cid))) return
     this.#watched = wanted
-    // A new feed goes on where this one ends.
-    this.#stop?.abort(new Error('other pins are watched'))
-    this.#stop = undefined
-    void this.#follow()
+    // The new subscription resumes at the cursor of this one.
+    this.#subscription?.abort(new Error('other pins are watched'))
+    this.#subscription = undefined
+    void this.#subscribe()
   }
 
   nameOf(id: PeerId): string {
@@ -171,22 +162,22 @@ class Live {
   }
 
   start(): void {
-    setInterval(() => this.#look(), 1_000)
-    document.addEventListener('visibilitychange', () => this.#look())
-    this.#look()
+    setInterval(() => this.#poll(), 1_000)
+    document.addEventListener('visibilitychange', () => this.#poll())
+    this.#poll()
   }
 
-  /** Looks again at once, after a change. */
+  /** Polls the overview at once, such as after a change. */
   refresh(): void {
-    this.#due.delete('overview')
-    this.#look()
+    this.#dueAtMs.delete('overview')
+    this.#poll()
   }
 
   /** @param login a token, or `user:password`. It is kept until the tab is closed */
   async signIn(login: string): Promise<void> {
     sessionStorage.setItem(loginKey, login)
-    this.#connect()
-    this.connection = 'asking'
+    this.#reconnect()
+    this.connection = 'connecting'
     this.caller = undefined
     this.#failures = 0
     this.refresh()
@@ -201,15 +192,15 @@ class Live {
     return sessionStorage.getItem(loginKey) !== null
   }
 
-  /** The cluster wants to know who asks. */
+  /** Shows the sign-in page. */
   #lock(): void {
     this.connection = 'locked'
     this.isRefused = this.isSignedIn
     this.onChange()
   }
 
-  #connect(): void {
-    this.#unfollow()
+  #reconnect(): void {
+    this.#unsubscribe()
     this.#client = this.#newClient()
   }
 
@@ -218,90 +209,96 @@ class Live {
     return pageClient({ others: this.#others, login: sessionStorage.getItem(loginKey), onAnswer })
   }
 
-  /** The feed does not tell when the count of copies changes. */
+  /** Polls faster while copies are missing, because the feed does not report changes of the shortage count. */
   #overviewMs(): number {
     if (this.connection === 'offline') return 0
     const { overview, shortage } = this
     const isSettled = this.isRestricted || (overview?.problems.length === 0 && hasAllCopies(shortage, overview))
-    return !isSettled ? overviewMs.unsettled : overviewMs[this.#isFollowing ? 'followed' : 'alone']
+    return !isSettled ? overviewMs.unsettled : overviewMs[this.hasFeed ? 'withFeed' : 'withoutFeed']
   }
 
-  #look(): void {
-    if (document.hidden || this.connection !== 'live') this.#unfollow()
+  #poll(): void {
+    if (document.hidden || this.connection !== 'live') this.#unsubscribe()
     if (document.hidden || this.connection === 'locked') return
-    const pace = this.#isFollowing ? 'followed' : 'alone'
-    void this.#every(
+    const mode = this.hasFeed ? 'withFeed' : 'withoutFeed'
+    void this.#pollIfDue(
       'overview',
       () => this.#overviewMs(),
       () => this.#readOverview()
     )
     if (this.connection !== 'live') return
-    void this.#follow()
-    void this.#every('members', membersMs, () => this.#readMembers())
-    if (/^(#\/?(events.*)?)?$/.test(location.hash)) void this.#every('events', eventsMs[pace], () => this.#readEvents())
-    if (this.overview?.copies.pin_error) void this.#every('failed', failedMs, () => this.#readFailed())
+    void this.#subscribe()
+    // Data that only some pages show are polled only while one of those is open.
+    const isOverview = /^(#\/?)?$/.test(location.hash)
+    void this.#pollIfDue('members', membersMs, () => this.#readMembers())
+    if (isOverview || /^#\/?events/.test(location.hash))
+      void this.#pollIfDue('events', eventsMs[mode], async () => (this.events = await this.#eventsBefore(undefined)))
+    const readFailed = async () => (this.failed = await this.#client.findPins({ ...this.failedQuery, limit: failedNamedMax }))
+    if (this.overview?.copies.pin_error) void this.#pollIfDue('failed', failedMs, readFailed)
     else this.failed = undefined
-    if (/^(#\/?)?$/.test(location.hash)) void this.#every('activity', activityMs, () => this.#readActivity())
-    const listsMs = () => publicationsMs[this.publications.some(one => one.publishedAt === null || one.progress) ? 'inWork' : 'made']
-    if (/^(#\/?(pins\/.*)?)?$/.test(location.hash)) void this.#every('publications', listsMs, () => this.#readPublications())
+    if (isOverview) void this.#pollIfDue('activity', activityMs, async () => (this.activity = await this.#client.activity()))
+    const listsMs = () => publicationsMs[this.publications.some(one => one.publishedAt === null || one.progress) ? 'building' : 'built']
+    if (isOverview || /^#\/?pins\//.test(location.hash))
+      void this.#pollIfDue('publications', listsMs, async () => (this.publications = await this.#client.publications()))
   }
 
-  /** @param ms until the next time. A function is called after `read` */
-  async #every(name: string, ms: number | (() => number), read: () => Promise<void>): Promise<void> {
-    if (this.#running.has(name) || Date.now() < (this.#due.get(name) ?? 0) || (name === 'overview' && Date.now() < this.retryMs)) return
+  /** Runs `read` if the poll `name` is due. @param ms the interval; a function is evaluated after `read` */
+  async #pollIfDue(name: string, ms: number | (() => number), read: () => Promise<unknown>): Promise<void> {
+    if (this.#running.has(name) || Date.now() < (this.#dueAtMs.get(name) ?? 0) || (name === 'overview' && Date.now() < this.retryMs)) return
     this.#running.add(name)
     try {
       const before = this.connection
       await read()
       this.onChange()
-      if (before !== 'live' && this.connection === 'live') setTimeout(() => this.#look())
+      if (before !== 'live' && this.connection === 'live') setTimeout(() => this.#poll())
     } catch {
-      // The overview says what is wrong. Everything else is asked for again.
+      // The overview's poll reports failures. The others just retry.
     } finally {
       this.#running.delete(name)
-      this.#due.set(name, Date.now() + (typeof ms === 'number' ? ms : ms()))
+      this.#dueAtMs.set(name, Date.now() + (typeof ms === 'number' ? ms : ms()))
     }
   }
 
-  /** Hears what changes, while the page is seen. */
-  async #follow(): Promise<void> {
-    if (this.#stop || document.hidden || this.connection !== 'live') return
-    const stop = new AbortController()
-    this.#stop = stop
+  /** Consumes the change feed while the tab is visible. */
+  async #subscribe(): Promise<void> {
+    if (this.#subscription || document.hidden || this.connection !== 'live') return
+    const subscription = new AbortController()
+    this.#subscription = subscription
     const copies = this.#watched.length > 0 ? { kinds: [...kinds, 'copy'] as const, cids: this.#watched } : { kinds }
     try {
-      for await (const change of this.#client.changes({ ...copies, since: this.#place, signal: stop.signal })) this.#take(change)
+      for await (const change of this.#client.changes({ ...copies, since: this.#cursor, signal: subscription.signal })) this.#apply(change)
     } catch {
-      // Stopped, or this peer cannot tell it. The next look begins again.
+      // Aborted, or this peer has no feed. The next poll subscribes again.
     }
-    if (this.#stop === stop) this.#unfollow()
+    if (this.#subscription === subscription) this.#unsubscribe()
   }
 
-  #unfollow(): void {
-    if (this.#stop === undefined) return
-    this.#stop.abort(new Error('nobody looks'))
-    // What happens until the next feed is not heard.
-    this.#due.delete('events')
-    this.#stop = undefined
-    this.#place = undefined
-    this.#isFollowing = false
+  #unsubscribe(): void {
+    if (this.#subscription === undefined) return
+    this.#subscription.abort(new Error('unsubscribed'))
+    // Events until the next subscription would be missed, so they are read again.
+    this.#dueAtMs.delete('events')
+    this.#subscription = undefined
+    this.#cursor = undefined
+    this.hasFeed = false
   }
 
-  #take(change: Change | FeedNews): void {
+  #apply(change: Change | FeedNews): void {
     const { overview } = this
     switch (change.kind) {
       case 'place':
-        this.#place = change.place
-        this.#isFollowing = true
+        this.#cursor = change.place
+        this.hasFeed = true
         return
       case 'copy':
-        for (const { cids, hear } of this.#watchers.values()) if (cids.includes(change.cid)) hear(change.cid, change.peer, change.copy)
+        for (const { cids, listener } of this.#watchers.values())
+          if (cids.includes(change.cid)) listener(change.cid, change.peer, change.copy)
         break
       case 'peers':
         if (overview) this.overview = { ...overview, peers: change.peers }
         break
       case 'problems':
-        // The overview has more than their sentences.
+        // The feed has only the texts of the problems; the overview has the details.
         this.refresh()
         break
       case 'event':
@@ -309,7 +306,7 @@ class Live {
         break
       case 'reset':
       case 'interrupted':
-        this.#isFollowing = false
+        this.hasFeed = false
         this.refresh()
         break
       default:
@@ -324,12 +321,12 @@ class Live {
       const [overview, shortage, caller] = await Promise.all([
         client.overview(),
         client.shortage().catch(() => null),
-        this.caller ?? client.caller().catch(anybodyOfOlder)
+        this.caller ?? client.caller().catch(fullRightsOnOlderPeer)
       ])
       this.overview = overview
       this.shortage = shortage
       this.caller = caller
-      this.seenMs = Date.now()
+      this.updatedAtMs = Date.now()
       this.isFailedOver = !this.#isLastAnswerOwn
       if (!this.isFailedOver) this.home = overview.answeredBy
       this.connection = 'live'
@@ -344,28 +341,24 @@ class Live {
   }
 
   async #readMembers(): Promise<void> {
-    const readRooms = async () => {
+    const readSizes = async () => {
       for await (const { peer, repoBytes, error } of this.#client.repositories({ sizeOnly: true }))
-        if (error === '') this.#rooms.set(peer, { usedBytes: Number(repoBytes) })
+        if (error === '') this.#usedBytes.set(peer, Number(repoBytes))
     }
     const readInfos = async () => {
       for await (const info of this.#client.peers()) if (info.error === '' || !this.#infos.has(info.id)) this.#infos.set(info.id, info)
     }
-    await Promise.allSettled([readRooms(), readInfos()])
-    const places = [...this.#infos.values()].flatMap(info => (info.id === this.home ? [] : (placeOf(info, 'rest') ?? [])))
-    // On another machine than that of the peers, their loopback addresses are those of other programs, which must not get the login.
-    const origins = places.map(({ url }) => new URL(url)).flatMap(url => (isLocalPage || !isLoopbackUrl(url) ? [url.origin] : []))
+    await Promise.allSettled([readSizes(), readInfos()])
+    const services = [...this.#infos.values()].flatMap(info => (info.id === this.home ? [] : (placeOf(info, 'rest') ?? [])))
+    // For a browser on another machine, the peers' loopback addresses lead to unrelated programs, which must not get the login.
+    const origins = services.map(({ url }) => new URL(url)).flatMap(url => (isLocalPage || !isLoopbackUrl(url) ? [url.origin] : []))
     const others = [...new Set(origins)].filter(origin => origin !== location.origin)
     const isSame = others.join() === this.#others.join()
     this.#others = others
-    // A new client asks the own address first, which may be back.
-    if (!isSame || this.isFailedOver) this.#connect()
-    // The others learn from the preflight whose page this is, and answer it when this peer is lost.
+    // A new client tries the page's own address first, which may be back.
+    if (!isSame || this.isFailedOver) this.#reconnect()
+    // The preflight makes the other members learn this origin now, so that they still allow it once this peer is lost.
     if (!isSame) for (const address of others) void fetch(`${address}/health`, { headers: { [trailerLineHeader]: '1' } }).catch(() => {})
-  }
-
-  async #readEvents(): Promise<void> {
-    this.events = await this.#eventsBefore(undefined)
   }
 
   async readEarlierEvents(): Promise<void> {
@@ -379,24 +372,16 @@ class Live {
     this.hasEarlierEvents = events.length >= eventsMax
     return events.reverse()
   }
-
-  async #readFailed(): Promise<void> {
-    this.failed = await this.#client.findPins({ ...this.failedQuery, limit: failedNamedMax })
-  }
-
-  async #readActivity(): Promise<void> {
-    this.activity = await this.#client.activity()
-  }
-
-  async #readPublications(): Promise<void> {
-    this.publications = await this.#client.publications()
-  }
 }
 
-/** Peers of earlier versions have no limited rights. */
-function anybodyOfOlder(error: unknown): CallerRights {
+/** COMPAT(0.2.0): a peer without `GET /caller` has no limited rights. This fallback goes after the next release. */
+function fullRightsOnOlderPeer(error: unknown): CallerRights {
   if (isFault(error, 'older_peers')) return { name: '', may: 'administer', prefix: '' }
   throw error
 }
 
-export const live = new Live()
+export const live = new LiveState()
+/** Whether the signed-in user has this right. Buttons that need another one are not shown. */
+export function may(right: Right): boolean {
+  return live.caller !== undefined && allows(live.caller.may, right)
+}

@@ -1,22 +1,22 @@
-/** What a page is for the frame around it. */
-import type { Child } from './nodes.ts'
+/** The interface between a page and the application shell. */
+import type { Child } from './dom.ts'
 
 export interface Page {
-  /** The nodes as they should be now. Those that are there are kept as far as possible. */
+  /** Renders the current state. The shell patches the DOM to match. */
   draw(): Child
   /** Takes the whole width, and scrolls by itself. */
   readonly isWide?: boolean
-  /** Ends what the page has begun, when another one is opened. */
+  /** Stops timers and subscriptions when another page is opened. */
   end?(): void
 }
 
-/** Runs `work` now and at intervals, while the page is seen, never twice at the same time. @returns what ends it */
-export function repeated(ms: number, work: () => Promise<void>): () => void {
+/** Runs `work` now and at intervals while the tab is visible, never concurrently. @returns a function that stops it */
+export function poll(ms: number, work: () => Promise<void>): () => void {
   let isRunning = false
   const run = async () => {
     if (isRunning || document.hidden) return
     isRunning = true
-    // What fails is tried again at the next time.
+    // A failure is retried at the next interval.
     await work().catch(() => {})
     isRunning = false
   }

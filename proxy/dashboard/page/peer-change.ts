@@ -1,145 +1,114 @@
-/** Everything that can be done to a peer, with what follows from it before it is done. */
+/** The dialog that cordons, drains, pauses or removes a peer, with a preview of the consequences. */
 import type { MachineDuty, PlannedPeer } from '../../../src/types.ts'
-import { fleet, isAway, isDown, spaceOf, vessel, widthOf } from './capacity-gauge.ts'
+import { gauge, gaugeList, gaugeWidth } from './capacity-gauge.ts'
+import { button, cliHint, errorLine, openDialog, toast, tryChange } from './components.ts'
+import { type Child, h, nodesOf } from './dom.ts'
+import { formatCount, fraction, joinNames, plural, sanitize } from './format.ts'
 import { live, type Member } from './live.ts'
-import { type Child, h, nodesOf } from './nodes.ts'
-import { attempt, button, command, open, refusal, say } from './parts.ts'
+import { isDown, isUnreachable, spaceOf } from './member-state.ts'
 import { readNames, withPinLinks } from './pin-links.ts'
-import { count, list, many, plain, share } from './words.ts'
 
-const awayMs = 2 * 3_600_000
+export const maintenanceMs = 2 * 3_600_000
 
 type Choice = MachineDuty | 'remove'
 
-interface Offer {
+interface ChoiceText {
   readonly title: string
   readonly text: string
-  /** The words of the command, behind `flotilla peers`. */
-  readonly words: string
+}
+
+/** The subcommand of `flotilla peers` for each choice, and the confirmation after it. */
+const actions: Readonly<Record<Choice, { readonly subcommand: string; readonly done: string }>> = {
+  full: { subcommand: 'uncordon', done: 'is back in normal operation' },
+  cordoned: { subcommand: 'cordon', done: 'is cordoned' },
+  maintenance: { subcommand: 'maintenance --for 2h', done: 'is in maintenance for two hours' },
+  drained: { subcommand: 'drain', done: 'is being drained' },
+  remove: { subcommand: 'rm', done: 'was removed' }
 }
 
 export function changePeer(member: Member, first?: Choice): void {
-  const name = plain(member.name, 60)
-  const offers = offersFor(member)
+  const name = sanitize(member.name, 60)
+  const choices = choicesFor(member)
   let chosen =
-    first !== undefined && offers.has(first) ? first : offers.has(member.duty ?? 'full') ? (member.duty ?? 'full') : 'maintenance'
+    first !== undefined && choices.has(first) ? first : choices.has(member.duty ?? 'full') ? (member.duty ?? 'full') : 'maintenance'
   let plan: Promise<readonly PlannedPeer[]> | undefined
-  const title = isAway(member) ? `${name} is away. What now?` : `What should ${name} do?`
-  open(
-    title,
-    box => {
-      const result = h('div.result.stack', { 'aria-live': 'polite' })
-      const refused = refusal()
-      const end = h('div.end')
-      const show = async () => {
-        refused.node.hidden = true
-        const now = chosen
-        end.replaceChildren(...endOf(false))
-        result.replaceChildren(h('h3', null, 'What follows'), h('p.soft', null, 'Looking at all pins…'))
-        const moves = now === 'drained' || now === 'remove'
-        plan ??= moves ? live.client.plan({ drained: member.id }) : undefined
-        const planned = moves ? await plan?.catch(() => undefined) : undefined
-        await readNames(planned?.find(({ peer }) => peer === member.id)?.staying?.named ?? [])
-        // Asked for again at the next choice.
-        if (moves && planned === undefined) plan = undefined
-        if (now === chosen) result.replaceChildren(h('h3', null, 'What follows'), ...nodesOf(consequences(member, now, planned)))
-      }
-      const save = async (force: boolean) => {
-        const isRemoval = chosen === 'remove'
-        const isMade = await attempt(
-          () => (isRemoval ? live.client.removePeer(member.id, { force }) : setDuty(member, chosen as MachineDuty)), // only these are left
-          text => {
-            refused.show(text)
-            if (isRemoval && !force) end.replaceChildren(...endOf(true))
-          }
-        )
-        if (!isMade) return
-        box.close()
-        const back = () => void attempt(() => setDuty(member, member.duty === 'maintenance' ? 'full' : (member.duty ?? 'full')))
-        say(`${name}: ${offers.get(chosen)?.title.toLowerCase()}.`, isRemoval ? undefined : back)
-      }
-      const endOf = (isRefused: boolean) => {
-        const isDanger = chosen === 'remove'
-        const text = isDanger ? (isRefused ? 'Remove it all the same' : `Remove ${name}`) : chosen === 'drained' ? `Empty ${name}` : 'Save'
-        const go = async (event: MouseEvent) => {
-          const node = event.currentTarget as HTMLButtonElement // the listener is that of a button
-          node.disabled = true
-          await save(isRefused)
-          node.disabled = false
+  const title = isUnreachable(member) ? `${name} is unreachable` : `Change ${name}`
+  const build = (box: HTMLDialogElement) => {
+    const preview = h('div.preview.stack', { 'aria-live': 'polite' })
+    const formError = errorLine()
+    const footer = h('div.dialog-footer')
+    const show = async () => {
+      formError.node.hidden = true
+      const requested = chosen
+      footer.replaceChildren(...footerButtons(false))
+      preview.replaceChildren(h('h3', 'Consequences'), h('p.muted', 'Checking all pins…'))
+      const moves = requested === 'drained' || requested === 'remove'
+      plan ??= moves ? live.client.plan({ drained: member.id }) : undefined
+      const planned = moves ? await plan?.catch(() => undefined) : undefined
+      await readNames(planned?.find(({ peer }) => peer === member.id)?.staying?.named ?? [])
+      // A failed plan is requested again at the next choice.
+      if (moves && planned === undefined) plan = undefined
+      if (requested === chosen) preview.replaceChildren(h('h3', 'Consequences'), ...nodesOf(consequences(member, requested, planned)))
+    }
+    const save = async (force: boolean) => {
+      const isRemoval = chosen === 'remove'
+      const isDone = await tryChange(
+        () => (isRemoval ? live.client.removePeer(member.id, { force }) : setDuty(member, chosen as MachineDuty)), // all other choices are duties
+        text => {
+          formError.show(text)
+          if (isRemoval && !force) footer.replaceChildren(...footerButtons(true))
         }
-        return [
-          command(`flotilla peers ${offers.get(chosen)?.words} ${name}${isRefused ? ' --force' : ''}`),
-          button('Cancel', () => box.close()),
-          button(text, event => void go(event), isDanger ? 'danger' : 'primary')
-        ]
+      )
+      if (!isDone) return
+      box.close()
+      const undo = () => void tryChange(() => setDuty(member, member.duty === 'maintenance' ? 'full' : (member.duty ?? 'full')))
+      toast(`${name} ${actions[chosen].done}.`, isRemoval ? undefined : undo)
+    }
+    const footerButtons = (isRefused: boolean) => {
+      const isDanger = chosen === 'remove'
+      const text = isDanger ? (isRefused ? 'Remove it anyway' : `Remove ${name}`) : chosen === 'drained' ? `Drain ${name}` : 'Save'
+      const submit = async (event: MouseEvent) => {
+        const node = event.currentTarget as HTMLButtonElement
+        node.disabled = true
+        await save(isRefused)
+        node.disabled = false
       }
-      const choose = (value: Choice) => {
-        chosen = value
-        void show()
-      }
-      const radio = ([value, { title: words, text }]: readonly [Choice, Offer]) =>
-        h(
-          'label',
-          null,
-          h('input', {
-            type: 'radio',
-            name: 'duty',
-            value,
-            checked: value === chosen,
-            autofocus: value === chosen,
-            onchange: () => choose(value)
-          }),
-          h('b', null, words),
-          h('small', null, text)
-        )
-      void show()
       return [
-        h('h2', null, title),
-        h('div.choices', { role: 'radiogroup', 'aria-label': title }, [...offers].map(radio)),
-        result,
-        refused.node,
-        end
+        cliHint(`flotilla peers ${actions[chosen].subcommand} ${name}${isRefused ? ' --force' : ''}`),
+        button('Cancel', () => box.close()),
+        button(text, event => void submit(event), isDanger ? 'danger' : 'primary')
       ]
-    },
-    'broad'
-  )
+    }
+    const choose = (value: Choice) => {
+      chosen = value
+      void show()
+    }
+    const radio = ([value, entry]: readonly [Choice, ChoiceText]) => {
+      const checked = value === chosen
+      const input = h('input', { type: 'radio', name: 'duty', value, checked, autofocus: checked, onchange: () => choose(value) })
+      return h('label', input, h('b', entry.title), h('small', entry.text))
+    }
+    void show()
+    return [h('div.choices', { role: 'radiogroup', 'aria-label': title }, [...choices].map(radio)), preview, formError.node, footer]
+  }
+  openDialog(title, build, 'large')
 }
 
 function setDuty({ id }: Member, duty: MachineDuty): Promise<void> {
-  return live.client.setDuty(id, duty, duty === 'maintenance' ? { forMs: awayMs } : {})
+  return live.client.setDuty(id, duty, duty === 'maintenance' ? { forMs: maintenanceMs } : {})
 }
 
-function offersFor(member: Member): ReadonlyMap<Choice, Offer> {
-  const remove: readonly [Choice, Offer] = [
-    'remove',
-    { title: 'Remove it for good', text: 'It is no member any more, and comes back only with a new invitation.', words: 'rm' }
-  ]
-  if (isAway(member))
-    return new Map<Choice, Offer>([
-      [
-        'maintenance',
-        { title: 'Wait for it', text: 'Nobody misses it for two hours, and nothing is copied.', words: 'maintenance --for 2h' }
-      ],
-      remove
-    ])
-  return new Map<Choice, Offer>([
-    [
-      'full',
-      { title: 'Works as usual', text: `Takes new pins, and keeps its ${many(member.pinned, 'copy', 'copies')}.`, words: 'uncordon' }
-    ],
-    ['cordoned', { title: 'No new pins', text: 'Keeps what it has. If it fails, others take over as usual.', words: 'cordon' }],
-    [
-      'maintenance',
-      { title: 'Away for two hours', text: 'For updates and repairs. Nobody misses it, nothing is copied.', words: 'maintenance --for 2h' }
-    ],
-    [
-      'drained',
-      {
-        title: 'Empty it',
-        text: 'Its copies go to the others, as far as they can. Do this before you take a machine away.',
-        words: 'drain'
-      }
-    ],
+function choicesFor(member: Member): ReadonlyMap<Choice, ChoiceText> {
+  const copies = plural(member.pinned, 'copy', 'copies')
+  const entry = (choice: Choice, title: string, text: string) => [choice, { title, text }] as const
+  const remove = entry('remove', 'Remove it', 'It leaves the cluster, and can return only with a new invitation.')
+  if (isUnreachable(member))
+    return new Map([entry('maintenance', 'Wait for it', 'Its pins are not copied elsewhere for two hours.'), remove])
+  return new Map([
+    entry('full', 'Normal operation', `Takes new pins, and keeps its ${copies}.`),
+    entry('cordoned', 'Cordon it', 'Takes no new pins, and keeps its copies. If it fails, others take over as usual.'),
+    entry('maintenance', 'Maintenance for two hours', 'For updates and repairs. Its pins are not copied elsewhere while it is down.'),
+    entry('drained', 'Drain it', 'Its copies move to other peers, as far as they can. Do this before you retire a machine.'),
     remove
   ])
 }
@@ -148,68 +117,54 @@ function consequences(member: Member, chosen: Choice, plan: readonly PlannedPeer
   const others = live.members.filter(other => other.id !== member.id && !isDown(other) && (other.duty ?? 'full') === 'full')
   switch (chosen) {
     case 'full':
-      return h('p', null, 'Nothing moves.')
-    case 'cordoned':
-      return h(
-        'p',
-        null,
-        others.length > 0
-          ? `New pins go to ${list(others.map(({ name }) => plain(name, 40)))}. Nothing moves.`
-          : 'No other peer takes new pins now.'
-      )
-    case 'maintenance':
-      return h(
-        'p',
-        null,
-        `For two hours, ${many(member.pinned, 'pin')} can have one copy fewer, and those that no other peer has cannot be read while it is off. Then others take over, if it is not back.`
-      )
+      return h('p', 'Nothing moves.')
+    case 'cordoned': {
+      const names = joinNames(others.map(({ name }) => sanitize(name, 40)))
+      return h('p', others.length > 0 ? `New pins go to ${names}. Nothing moves.` : 'No other peer takes new pins now.')
+    }
+    case 'maintenance': {
+      const risk = `${plural(member.pinned, 'pin')} can have one copy fewer, and those that no other peer has cannot be read while it is off`
+      return h('p', `For two hours, ${risk}. If it is not back by then, others take over.`)
+    }
     case 'drained':
     case 'remove':
       return moves(member, plan, chosen === 'remove')
   }
 }
 
-/** All figures are those of the plan. */
+/** Describes what the plan would move. All numbers come from the plan. */
 function moves(member: Member, plan: readonly PlannedPeer[] | undefined, isRemoval: boolean): Child {
   const own = plan?.find(({ peer }) => peer === member.id)
-  const refuses = isRemoval && h('p', null, 'If the only copy of a pin is here, or the majority would be lost, the cluster refuses.')
-  if (plan === undefined || own === undefined) return [h('p.alarmed', null, 'The cluster did not say what would move.'), refuses]
+  const refuses = isRemoval && h('p', 'If the only copy of a pin is here, or the majority would be lost, the cluster refuses.')
+  if (plan === undefined || own === undefined) return [h('p.alarm', 'Could not find out what would move.'), refuses]
   const { losses, staying } = own
   const { stuck = 0, named = [], everywhere = 0 } = staying ?? {}
   const moving = isRemoval
-    ? `${many(losses, 'copy is', 'copies are')} made again on the others.`
-    : `${many(losses, 'copy moves', 'copies move')}. Each stays until another peer has it, and you can stop at any time.`
-  const fate = isRemoval ? `${stuck === 1 ? 'It' : 'They'} will have one copy fewer.` : `${stuck === 1 ? 'It stays' : 'They stay'} here.`
+    ? `${plural(losses, 'copy is', 'copies are')} recreated on other peers.`
+    : `${plural(losses, 'copy moves', 'copies move')}. Each stays until another peer has it, and you can stop at any time.`
+  const outcome = isRemoval ? `${stuck === 1 ? 'It' : 'They'} will have one copy fewer.` : `${stuck === 1 ? 'It stays' : 'They stay'} here.`
   return [
-    h('p', null, losses === 0 ? 'Nothing moves.' : moving),
+    h('p', losses === 0 ? 'Nothing moves.' : moving),
     stuck > 0 &&
       h(
         'p',
-        null,
-        h('b.alarmed', null, `${many(stuck, 'pin')} cannot move, because no other peer can take ${stuck === 1 ? 'it' : 'them'}: `),
+        h('b.alarm', `${plural(stuck, 'pin')} cannot move, because no other peer can take ${stuck === 1 ? 'it' : 'them'}: `),
         withPinLinks(`${named.join(', ')}${stuck > named.length ? ', …' : '.'}`, { isNamed: true }),
-        ` ${fate} Add a peer, make room, or ask for fewer copies.`
+        ` ${outcome} Add a peer, free up space, or ask for fewer copies.`
       ),
     everywhere > 0 &&
-      h(
-        'p',
-        null,
-        `${many(everywhere, 'pin is', 'pins are')} on every peer, and so ${isRemoval ? 'will have one copy fewer' : 'will stay here'}.`
-      ),
-    staying === undefined &&
-      h('p', null, 'Pins that no other peer can take do not move. This peer has a version that does not count them.'),
-    isDown(member) &&
-      losses > 0 &&
-      h('p.alarmed', null, 'Its copies cannot be read now, so a pin that no other peer has cannot be copied.'),
+      h('p', `${plural(everywhere, 'pin is', 'pins are')} on every peer, and so will ${isRemoval ? 'have one copy fewer' : 'stay here'}.`),
+    staying === undefined && h('p', 'Pins that no other peer can take do not move. This peer has a version that does not count them.'),
+    isDown(member) && losses > 0 && h('p.alarm', 'Its copies cannot be read now, so a pin that no other peer has cannot be copied.'),
     refuses,
     spaceAfter(member, plan, { losses, left: isRemoval ? null : staying && stuck + everywhere })
   ]
 }
 
 /**
- * The space before and after. The bytes of the moved pins are not known, only their number.
+ * Gauges of the space before and after. The plan has only the number of moved pins, so their size is estimated from the average.
  *
- * @param figures.left pins that stay on `member`: `null` if it is removed, `undefined` if that is not known
+ * @param counts.left pins that stay on `member`: `null` if it is removed, `undefined` if that is not known
  */
 function spaceAfter(
   member: Member,
@@ -217,24 +172,25 @@ function spaceAfter(
   { losses, left }: { readonly losses: number; readonly left: number | null | undefined }
 ): Child {
   const pinBytes = spaceOf(member).used / Math.max(1, member.pinned)
-  const ownFoot = left === null ? 'removed' : left === undefined ? `−${count(losses)}` : left === 0 ? 'empty' : `keeps ${count(left)}`
-  const vessels = live.members.map(other => {
+  const ownFoot =
+    left === null ? 'removed' : left === undefined ? `−${formatCount(losses)}` : left === 0 ? 'empty' : `keeps ${formatCount(left)}`
+  const gauges = live.members.map(other => {
     const { used, max } = spaceOf(other)
     const gains = plan.find(({ peer }) => peer === other.id)?.gains ?? 0
     const isOwn = other.id === member.id
     const after = !isOwn ? used + gains * pinBytes : left === null ? 0 : Math.max(0, used - losses * pinBytes)
-    return vessel({
+    return gauge({
       key: other.id,
       name: other.name,
-      kind: isDown(other) ? 'away' : '',
-      size: widthOf(max),
-      level: max === null ? 0 : share(used, max),
-      after: max === null ? undefined : share(after, max),
-      foot: isOwn ? ownFoot : isAway(other) ? 'away' : isDown(other) ? 'its Kubo is away' : `+${count(gains)}`
+      kind: isDown(other) ? 'unreachable' : '',
+      size: gaugeWidth(max),
+      level: max === null ? 0 : fraction(used, max),
+      after: max === null ? undefined : fraction(after, max),
+      foot: isOwn ? ownFoot : isUnreachable(other) ? 'unreachable' : isDown(other) ? 'Kubo unreachable' : `+${formatCount(gains)}`
     })
   })
   return [
-    fleet(vessels, 'Space before and after'),
-    h('small', null, 'Dashed: the space used afterwards, if the moved pins are of usual size. Copies that are due anyway are included.')
+    gaugeList(gauges, 'Space before and after'),
+    h('small', 'Dashed: the space used afterwards, if the moved pins are of average size. Copies that are due anyway are included.')
   ]
 }

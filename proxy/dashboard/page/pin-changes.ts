@@ -1,94 +1,80 @@
-/** Changes of pins that can be taken back. */
+/** Unpins, recovers and edits pins. */
 import { optionsOf } from '../../../src/pin-options.ts'
 import type { Pin } from '../../../src/types.ts'
-import { optionsFields, replicationOf } from './fields.ts'
+import { button, dialogFooter, errorLine, openDialog, toast, tryChange } from './components.ts'
+import { h } from './dom.ts'
+import { plural, sanitize } from './format.ts'
 import { live } from './live.ts'
-import { h } from './nodes.ts'
-import { attempt, button, command, open, refusal, say } from './parts.ts'
-import { many, plain } from './words.ts'
+import { pinFields, replicationOf } from './pin-fields.ts'
 
 const callsMax = 6
 
-/** Some calls at a time. @throws the first error, when the others have ended */
-async function each(pins: readonly Pin[], call: (pin: Pin) => Promise<unknown>): Promise<void> {
-  const left = [...pins]
+/** Runs `call` for every pin with limited concurrency. @throws the first error, after all calls have ended */
+async function forEachPin(pins: readonly Pin[], call: (pin: Pin) => Promise<unknown>): Promise<void> {
+  const queue = [...pins]
   const failures: unknown[] = []
   const work = async () => {
-    for (let pin = left.shift(); pin !== undefined; pin = left.shift()) await call(pin).catch(error => failures.push(error))
+    for (let pin = queue.shift(); pin !== undefined; pin = queue.shift()) await call(pin).catch(error => failures.push(error))
   }
   await Promise.all(Array.from({ length: callsMax }, work))
   if (failures.length > 0) throw failures[0]
 }
 
-function named(pins: readonly Pin[]): string {
+function describePins(pins: readonly Pin[]): string {
   const [first] = pins
-  return pins.length === 1 && first ? plain(first.name, 60) || 'The pin' : many(pins.length, 'pin')
+  return pins.length === 1 && first ? sanitize(first.name, 60) || 'The pin' : plural(pins.length, 'pin')
 }
 
-/** @param onBack the pins are there again, or are still there */
-export async function unpin(pins: readonly Pin[], { onBack }: { readonly onBack: () => void }): Promise<void> {
-  const again = async () => {
-    await attempt(() => each(pins, pin => live.client.pin(pin.cid, optionsOf(pin))))
-    onBack()
+/** Unpins, and offers Undo. @param onRestored called after Undo, or if unpinning failed */
+export async function unpin(pins: readonly Pin[], { onRestored }: { readonly onRestored: () => void }): Promise<void> {
+  const undo = async () => {
+    await tryChange(() => forEachPin(pins, pin => live.client.pin(pin.cid, optionsOf(pin))))
+    onRestored()
   }
-  if (await attempt(() => each(pins, ({ cid }) => live.client.unpin(cid))))
-    say(`${named(pins)} ${pins.length === 1 ? 'is' : 'are'} unpinned.`, again)
-  else onBack()
+  if (await tryChange(() => forEachPin(pins, ({ cid }) => live.client.unpin(cid))))
+    toast(`${describePins(pins)} ${pins.length === 1 ? 'is' : 'are'} unpinned.`, undo)
+  else onRestored()
 }
 
 export async function recoverPins(pins: readonly Pin[]): Promise<void> {
-  say(`${named(pins)}: every holder looks whether all is there.`)
-  await attempt(() => each(pins, ({ cid }) => live.client.recover(cid)))
+  toast(`${describePins(pins)}: every holder checks its copy.`)
+  await tryChange(() => forEachPin(pins, ({ cid }) => live.client.recover(cid)))
 }
 
 export function copiesDialog(pins: readonly Pin[], onDone: () => void): void {
-  open('Copies', box => {
+  openDialog(`Copies of ${describePins(pins)}`, box => {
     const set = async (chosen: number) => {
       box.close()
-      const isSet = await attempt(() =>
-        each(pins, pin => live.client.pin(pin.cid, { ...optionsOf(pin), ...replicationOf(String(chosen)) }))
+      const isSet = await tryChange(() =>
+        forEachPin(pins, pin => live.client.pin(pin.cid, { ...optionsOf(pin), ...replicationOf(String(chosen)) }))
       )
-      if (isSet) say(`${named(pins)}: ${chosen === -1 ? 'a copy on every peer' : many(chosen, 'copy', 'copies')}.`)
+      if (isSet) toast(`${describePins(pins)}: ${chosen === -1 ? 'a copy on every peer' : plural(chosen, 'copy', 'copies')}.`)
       onDone()
     }
     const numbers = live.members.slice(1).map((_, at) => at + 1)
+    const buttons = numbers.map(n => button(plural(n, 'copy', 'copies'), () => void set(n)))
+    buttons.push(button('On every peer', () => void set(-1)))
     return [
-      h('h2', null, `Copies of ${named(pins)}`),
-      h('p.soft', null, 'More copies are made at once. Of fewer, a peer gives up its copy only when enough others have theirs.'),
-      h(
-        'div.bar',
-        null,
-        numbers.map(n => button(many(n, 'copy', 'copies'), () => void set(n))),
-        button('On every peer', () => void set(-1))
-      )
+      h('p.muted', 'New copies are made at once. A surplus copy is removed only when enough others exist.'),
+      h('div.toolbar', buttons)
     ]
   })
 }
 
 export function changeDialog(pin: Pin, onDone: () => void): void {
-  open('Change this pin', box => {
-    const fields = optionsFields(pin)
-    const refused = refusal()
+  openDialog('Change this pin', box => {
+    const fields = pinFields(pin)
+    const formError = errorLine()
     const save = async () => {
       const { name = '', ...options } = fields.options()
-      const kept = { ...optionsOf(pin), name, expireAt: null }
-      if (!(await attempt(() => live.client.pin(pin.cid, { ...kept, ...options }), refused.show))) return
+      const unchanged = { ...optionsOf(pin), name, expireAt: null }
+      if (!(await tryChange(() => live.client.pin(pin.cid, { ...unchanged, ...options }), formError.show))) return
       box.close()
-      say('Saved.')
+      toast('Saved.')
       onDone()
     }
-    return [
-      h('h2', null, 'Change this pin'),
-      fields.node,
-      h('p.soft', null, 'A new name moves nothing. More copies are made at once; of fewer, one goes when the others are complete.'),
-      refused.node,
-      h(
-        'div.end',
-        null,
-        command('flotilla pin add'),
-        button('Cancel', () => box.close()),
-        button('Save', () => void save(), 'primary')
-      )
-    ]
+    const hint = 'Renaming moves nothing. New copies are made at once; a surplus copy is removed when the others are complete.'
+    const submit = button('Save', () => void save(), 'primary')
+    return [fields.node, h('p.muted', hint), formError.node, dialogFooter(box, 'flotilla pin add', submit)]
   })
 }

@@ -1,9 +1,9 @@
-/** CIDs in the sentences of the cluster become links to their pins. */
+/** Turns CIDs in the cluster's messages into links to their pins. */
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
+import { type Child, h } from './dom.ts'
+import { sanitize, shortId } from './format.ts'
 import { live } from './live.ts'
-import { type Child, h } from './nodes.ts'
-import { plain, short } from './words.ts'
 
 const namesMax = 500
 /** Empty while a name is being read, and for a pin without one. */
@@ -18,10 +18,10 @@ export function withPinLinks(text: string, { isNamed = false } = {}): Child {
 }
 
 export function pinLink(cid: Cid, name: string): HTMLElement {
-  return h('a', { href: `#/pins/${cid}`, title: cid }, h('bdi', null, plain(name, 60) || short(cid)))
+  return h('a', { href: `#/pins/${cid}`, title: cid }, h('bdi', sanitize(name, 60) || shortId(cid)))
 }
 
-/** For text that is drawn only once. Never rejects: without a name, the CID is shown. */
+/** Preloads names, for text that is drawn only once. Never rejects: without a name, the CID is shown. */
 export async function readNames(cids: readonly Cid[]): Promise<void> {
   if (names.size >= namesMax) names.clear()
   for (const cid of cids) names.set(cid, '')

@@ -1,17 +1,17 @@
 /**
- * The pins that match a search, by their places in the list, from any number. The API has pages that follow each other. To get to a distant
- * place, this looks for the time of its pin: how many pins are older than some time says at which place the pins of that time are.
+ * Random access by index to the pins that match a query, over an API that has only cursors. To reach a distant index it searches by
+ * timestamp: the number of pins that are older than a time gives the index at which the pins of that time begin.
  */
 import type { Cid, PinQuery, PinsPage, ShownPin } from '../../../src/types.ts'
 
 const pageSize = 100
-/** Pins that are read one page after the other, instead of looking for a time. */
-const nearMax = 400
+/** Up to this distance, pages are read in sequence instead of searching by timestamp. */
+const sequentialMax = 400
 const attemptsMax = 40
 
-/** All pins before `place` are younger than `time`, and no others. */
+/** Exactly the pins before `index` are newer than `time`. */
 interface Anchor {
-  readonly place: number
+  readonly index: number
   readonly time: number
 }
 
@@ -22,13 +22,13 @@ type Start = Pick<PinQuery, 'before' | 'cursor'>
 
 export class PinList {
   readonly query: PinQuery
-  /** Rows of the list. `undefined` until the first page is there. */
+  /** The number of rows; `undefined` until the first page has arrived. */
   total: number | undefined
   isTotalExact = true
-  /** Pins that match. More than {@link total} while a list that has no order by time has not been read to its end. */
+  /** Pins that match. More than {@link total} while a list in CID order has not been read to its end. */
   matches = 0
   readonly #pins = new Map<number, ShownPin>()
-  /** Where pages begin, with what asks for them. */
+  /** For each index at which a page is known to begin, the query options that request it. */
   readonly #starts = new Map<number, Start>([[0, {}]])
   #anchors: Anchor[] = []
   #loading: Promise<void> | undefined
@@ -45,27 +45,22 @@ export class PinList {
     return this.query.shortage === undefined && this.query.cid === undefined
   }
 
-  at(place: number): ShownPin | undefined {
-    return this.#pins.get(place)
+  at(index: number): ShownPin | undefined {
+    return this.#pins.get(index)
   }
 
-  /** The pins that are known, with their places. */
-  entries(): IterableIterator<[number, ShownPin]> {
-    return this.#pins.entries()
-  }
-
-  /** Positions of these pins, as far as they are known. */
-  placesOf(cids: ReadonlySet<Cid>): readonly number[] {
+  /** The indexes of those of these pins that are loaded, in ascending order. */
+  indexesOf(cids: ReadonlySet<Cid>): readonly number[] {
     return cids.size === 0
       ? []
-      : [...this.#pins].flatMap(([place, { cid }]) => (cids.has(cid) ? [place] : [])).sort((one, other) => one - other)
+      : [...this.#pins].flatMap(([index, { cid }]) => (cids.has(cid) ? [index] : [])).sort((one, other) => one - other)
   }
 
-  replace(place: number, pin: ShownPin): void {
-    this.#pins.set(place, pin)
+  replace(index: number, pin: ShownPin): void {
+    this.#pins.set(index, pin)
   }
 
-  /** Loads what is missing between two places, one call at a time. @returns whether something came */
+  /** Loads the missing pins from index `first` up to `end`, one call at a time. @returns whether anything may have changed */
   async load(first: number, end: number): Promise<boolean> {
     if (this.#loading !== undefined) {
       await this.#loading.catch(() => {})
@@ -74,8 +69,8 @@ export class PinList {
     const missing = () => {
       if (this.total === undefined) return 0
       const last = Math.min(end, this.total)
-      // A list that grows is read up to the place.
-      for (let place = Math.max(0, Math.min(first, this.total - 1)); place < last; place++) if (!this.#pins.has(place)) return place
+      // A list that grows is read on from its current end.
+      for (let index = Math.max(0, Math.min(first, this.total - 1)); index < last; index++) if (!this.#pins.has(index)) return index
       return undefined
     }
     if (missing() === undefined) return false
@@ -86,16 +81,16 @@ export class PinList {
 
   async #fill(missing: () => number | undefined): Promise<void> {
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
-      const place = missing()
-      if (place === undefined) return
-      const near = Math.max(...[...this.#starts.keys()].filter(start => start <= place))
-      if (place - near > nearMax && (await this.#jump(place, attempt))) continue
-      await this.#follow(near)
+      const index = missing()
+      if (index === undefined) return
+      const near = Math.max(...[...this.#starts.keys()].filter(start => start <= index))
+      if (index - near > sequentialMax && (await this.#jump(index, attempt))) continue
+      await this.#readPage(near)
     }
   }
 
-  /** Reads the page that begins at a known place. */
-  async #follow(start: number): Promise<void> {
+  /** Reads the page that begins at a known index. */
+  async #readPage(start: number): Promise<void> {
     const asked = this.#starts.get(start) ?? {}
     const page = await this.#find({ ...this.query, limit: pageSize, ...asked })
     if (asked.before === undefined) {
@@ -108,20 +103,20 @@ export class PinList {
     if (page.next === null) this.total = start + page.pins.length
   }
 
-  /** @returns whether this has come nearer to the place */
-  async #jump(place: number, attempt: number): Promise<boolean> {
+  /** One step of the search by timestamp. @returns whether it got closer to `index` */
+  async #jump(index: number, attempt: number): Promise<boolean> {
     if (this.#anchors.length === 0 || !this.#isByTime) return false
-    if (!this.#anchors.some(anchor => anchor.place > place)) await this.#findOldest()
-    const at = this.#anchors.findLastIndex(anchor => anchor.place <= place)
-    const [before, behind] = [this.#anchors[at], this.#anchors[at + 1]]
-    // Behind `before` there is nothing else than pins of the same moment.
-    if (before === undefined || behind === undefined || before.time - behind.time < 2) return false
-    // A little in front of it, so that it is on the page.
-    const wanted = Math.max(before.place + 1, place - pageSize / 4)
-    // Pins come in bursts: where an estimate fails, halves get there.
-    const part = attempt % 3 === 0 ? (wanted - before.place) / (behind.place - before.place) : 0.5
-    const guess = before.time + part * (behind.time - before.time)
-    const time = Math.max(behind.time + 1, Math.min(before.time - 1, Math.round(guess)))
+    if (!this.#anchors.some(anchor => anchor.index > index)) await this.#findOldest()
+    const at = this.#anchors.findLastIndex(anchor => anchor.index <= index)
+    const [before, after] = [this.#anchors[at], this.#anchors[at + 1]]
+    // All pins between the two anchors have the same timestamp.
+    if (before === undefined || after === undefined || before.time - after.time < 2) return false
+    // Aim a little before the index, so that it falls on the page.
+    const wanted = Math.max(before.index + 1, index - pageSize / 4)
+    // Pins come in bursts, which defeats interpolation, so it alternates with bisection.
+    const part = attempt % 3 === 0 ? (wanted - before.index) / (after.index - before.index) : 0.5
+    const guess = before.time + part * (after.time - before.time)
+    const time = Math.max(after.time + 1, Math.min(before.time - 1, Math.round(guess)))
     const page = await this.#find({ ...this.query, before: time, limit: attempt === 0 ? pageSize : 1 })
     if (!page.isTotalExact || this.total === undefined) return false
     const start = this.total - page.total
@@ -132,7 +127,7 @@ export class PinList {
     return true
   }
 
-  /** The last pin of all, for estimates. */
+  /** Adds the oldest pin as the last anchor. */
   async #findOldest(): Promise<void> {
     const { pins } = await this.#find({ ...this.query, order: 'oldest', limit: 1 })
     if (pins[0] && this.total) this.#anchor(this.total - 1, pins[0].timestamp)
@@ -143,14 +138,14 @@ export class PinList {
     const [first, last] = [pins[0], pins.at(-1)]
     if (first) this.#anchor(start, first.timestamp)
     if (last) this.#anchor(start + pins.length - 1, last.timestamp)
-    // A page without pins is not the last one: the time for the answer was over. The next one begins at the same place.
+    // An empty page with a cursor is not the last: the server ran out of time. The next page begins at the same index.
     if (next !== null) this.#starts.set(start + pins.length, { ...asked, cursor: next })
   }
 
-  #anchor(place: number, time: number): void {
-    // Of pins of one moment, the first one counts.
+  #anchor(index: number, time: number): void {
+    // Among pins with the same timestamp, the lowest index counts.
     const others = this.#anchors.filter(anchor => anchor.time !== time)
     const known = this.#anchors.find(anchor => anchor.time === time)
-    this.#anchors = [...others, { place: Math.min(place, known?.place ?? place), time }].sort((one, other) => other.time - one.time)
+    this.#anchors = [...others, { index: Math.min(index, known?.index ?? index), time }].sort((one, other) => other.time - one.time)
   }
 }

@@ -1,70 +1,89 @@
-/** One pin: where it is, why there, and what happened to it. */
-
-import { isFault } from '../../../src/browser.ts'
+/** The page of one pin: its copies, why they are on these peers, and its history. */
+import { isFault } from '../../../src/errors.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid, PeerStatus, Pin, PinPlacement } from '../../../src/types.ts'
-import { addDialog } from './adding.ts'
-import { fleet, two, vessel } from './capacity-gauge.ts'
-import { live, type Member } from './live.ts'
-import { type Child, h } from './nodes.ts'
-import type { Page } from './page.ts'
-import { repeated } from './page.ts'
-import { attempt, changing, copyButton, head, say } from './parts.ts'
+import { addDialog } from './add-pins.ts'
+import { gauge, gaugeLabel, gaugeList } from './capacity-gauge.ts'
+import { actionButton, copyButton, pageHeader, section, skeleton, toast, tryChange } from './components.ts'
+import { type Child, h } from './dom.ts'
+import {
+  formatBytes,
+  formatDate,
+  formatDateTime,
+  formatDuration,
+  formatTime,
+  joinNames,
+  numberWord,
+  plural,
+  sanitize,
+  timeAgo
+} from './format.ts'
+import { live, type Member, may } from './live.ts'
+import { type Page, poll } from './page.ts'
 import { changeDialog, unpin } from './pin-changes.ts'
+import {
+  type Copies,
+  type CopyState,
+  copyStateOf,
+  fetchedFraction,
+  gatewayLink,
+  knownSizes,
+  type PinSummary,
+  summarizePin,
+  withKuboOutages
+} from './pin-summary.ts'
 import { copiesOutside } from './published.ts'
-import { may } from './rights.ts'
-import { type Copies, knownSizes, linkTo, markOf, type Standing, shareOf, standing, withSilentKubos } from './standing.ts'
-import { bytes, dayOf, hourOf, list, many, numberWord, plain, span, when } from './words.ts'
 
-interface Known {
+interface PinDetails {
   readonly pin: Pin | null
   readonly copies: Copies
   readonly placement: PinPlacement | undefined
-  /** What followers hold, in words. */
+  /** The copies of followers, as text. */
   readonly outside?: string | undefined
 }
 
-/** While the feed tells the copies, this page looks more seldom. */
-const [lookMs, followedTurns, calmTurns] = [2_000, 8, 15]
+const pollMs = 2_000
+/** Only every n-th poll is made while the feed reports the copies, and for a complete pin. */
+const [pollsWithFeed, pollsWhenComplete] = [8, 15]
 
 export function pinPage(text: string): Page {
   const cid = tryCid(text)
   const owner = {}
-  let known: Known | undefined
-  let isCalm = false
-  let turns = 0
+  let details: PinDetails | undefined
+  let isSettled = false
+  let polls = 0
   const read = async () => {
-    // A complete pin seldom changes.
-    const pause = isCalm ? calmTurns : live.isFollowing ? followedTurns : 1
-    if (cid === undefined || turns++ % pause !== 0) return
-    known = await readPin(cid, known?.placement)
-    isCalm = known.pin === null || standing(known.copies, known.pin).kind === 'complete'
-    live.watch(owner, isCalm ? [] : [cid], (_cid, peer, copy) => {
-      if (known) known = { ...known, copies: new Map([...known.copies, [peer, copy]]) }
+    const every = isSettled ? pollsWhenComplete : live.hasFeed ? pollsWithFeed : 1
+    if (cid === undefined || polls++ % every !== 0) return
+    details = await readPin(cid, details?.placement)
+    isSettled = details.pin === null || summarizePin(details.copies, details.pin).kind === 'complete'
+    live.watch(owner, isSettled ? [] : [cid], (_cid, peer, copy) => {
+      if (details) details = { ...details, copies: new Map([...details.copies, [peer, copy]]) }
     })
     live.onChange()
   }
-  const stop = repeated(lookMs, read)
+  const stop = poll(pollMs, read)
   const end = () => {
     stop()
     live.watch(owner, [], () => {})
   }
-  const again = () => {
-    isCalm = false
-    turns = 0
+  const reload = () => {
+    isSettled = false
+    polls = 0
     void read()
   }
   return {
     end,
     draw: () => {
-      if (cid === undefined) return [head('This is no CID.', 'It begins with baf or Qm.'), h('a', { href: '#/pins' }, 'All pins')]
-      if (known === undefined) return head(h('span.bone', { '--wide': '240px' }, '\u00a0'), '')
-      return known.pin === null ? missing(cid) : shown(known.pin, known, again)
+      if (cid === undefined)
+        return [pageHeader('This is not a CID.', 'A CID begins with baf or Qm.'), h('a', { href: '#/pins' }, 'All pins')]
+      if (details === undefined) return pageHeader(skeleton(240), '')
+      return details.pin === null ? notPinnedView(cid) : pinView(details.pin, details, reload)
     }
   }
 }
 
-async function readPin(cid: Cid, before: PinPlacement | undefined): Promise<Known> {
+async function readPin(cid: Cid, before: PinPlacement | undefined): Promise<PinDetails> {
   try {
     const [pin, status, placement, outside] = await Promise.all([
       live.client.allocation(cid),
@@ -79,181 +98,148 @@ async function readPin(cid: Cid, before: PinPlacement | undefined): Promise<Know
   }
 }
 
-function missing(cid: Cid): Child {
+function notPinnedView(cid: Cid): Child {
   return [
-    head(
+    pageHeader(
       'This is not pinned.',
-      'The cluster does not keep it. If you unpinned it just now, the machines may still have it until they clean up.'
+      'The cluster does not keep it. If you just unpinned it, it stays on disk until the next garbage collection.'
     ),
-    h('p.address', null, h('code', null, cid), copyButton(cid)),
-    h('div.bar', null, may('pin') && changing('Pin it', () => addDialog(cid), 'primary'), h('a', { href: '#/pins' }, 'All pins'))
+    h('p.address', h('code', cid), copyButton(cid)),
+    h('div.toolbar', may('pin') && actionButton('Pin it', () => addDialog(cid), 'primary'), h('a', { href: '#/pins' }, 'All pins'))
   ]
 }
 
-function shown(pin: Pin, { copies: reported, placement, outside }: Known, again: () => void): Child {
-  const copies = withSilentKubos(reported)
+function pinView(pin: Pin, { copies: reported, placement, outside }: PinDetails, reload: () => void): Child {
+  const copies = withKuboOutages(reported)
   const { cid, name } = pin
-  const where = standing(copies, pin)
+  const summary = summarizePin(copies, pin)
   const size = knownSizes.get(cid) ?? [...copies.values()].map(({ progress }) => progress?.size).find(one => one !== undefined)
-  const link = linkTo(cid)
+  const link = gatewayLink(cid)
   const remove = () => {
     location.hash = '#/pins'
-    void unpin([pin], { onBack: () => live.onChange() })
+    void unpin([pin], { onRestored: () => live.onChange() })
   }
   const recover = async () => {
-    say('Every holder looks whether all is there, and fetches what is missing.')
-    if (await attempt(() => live.client.recover(cid))) again()
+    toast('Every holder checks its copy, and fetches missing blocks.')
+    if (await tryChange(() => live.client.recover(cid))) reload()
   }
   const stop = async () => {
-    if (await attempt(() => live.client.cancel(cid))) say('Nobody fetches it any more. Its copies stay.', () => void recover())
-    again()
+    if (await tryChange(() => live.client.cancel(cid))) toast('Fetching stopped. Existing copies stay.', () => void recover())
+    reload()
   }
-  const act =
-    where.kind === 'busy'
-      ? changing('Stop fetching', () => void stop())
-      : where.kind === 'complete'
-        ? null
-        : changing('Try again', () => void recover())
+  const mainAction =
+    summary.kind === 'busy' ? actionButton('Stop fetching', () => void stop()) : actionButton('Try again', () => void recover())
+  const title = h('h1', name === '' ? 'No name' : h('bdi', sanitize(name)))
+  const state = h(summary.kind === 'failed' || summary.kind === 'unreachable' ? 'b.alarm' : 'b', `${titleOf(summary)}. `)
+  const actions = [
+    copyButton(link ?? `ipfs://${cid}`, 'Copy link'),
+    link !== undefined && h('a', { href: link, rel: 'noreferrer' }, 'Open'),
+    may('pin') && [
+      summary.kind !== 'complete' && mainAction,
+      actionButton('Change…', () => changeDialog(pin, reload)),
+      actionButton('Unpin', remove)
+    ]
+  ]
+  const breadcrumb = h('small', h('a', { href: '#/pins' }, 'Pins'))
   return [
-    h(
-      'div.head',
-      null,
-      h(
-        'div',
-        null,
-        h('small', null, h('a', { href: '#/pins' }, 'Pins')),
-        h('h1', null, name === '' ? 'No name' : h('bdi', null, plain(name))),
-        h(
-          'p',
-          null,
-          h(where.kind === 'failed' || where.kind === 'unreachable' ? 'b.alarmed' : 'b', null, `${titleOf(where)}. `),
-          explained(where, copies)
-        )
-      ),
-      h(
-        'div.bar',
-        null,
-        link === undefined
-          ? copyButton(`ipfs://${cid}`, 'Copy link')
-          : [copyButton(link, 'Copy link'), h('a', { href: link, rel: 'noreferrer' }, 'Open')],
-        may('pin') && [act, changing('Change…', () => changeDialog(pin, again)), changing('Unpin', remove)]
-      )
-    ),
-    h('section', null, fleet(live.members.map(member => copyVessel(member, copies.get(member.id), size))), reasons(placement)),
-    h('div.pair', null, facts(pin, { size, outside }), history(pin, copies))
+    h('div.page-header', h('div', breadcrumb, title, h('p', state, explain(summary, copies))), h('div.toolbar', actions)),
+    h('section', gaugeList(live.members.map(member => copyGauge(member, copies.get(member.id), size))), placementReasons(placement)),
+    h('div.columns', detailsSection(pin, { size, outside }), historySection(pin, copies))
   ]
 }
 
-function titleOf({ kind, have, want, word }: Standing): string {
-  return kind === 'complete' || (have === 0 && kind !== 'busy') ? word : `${have} of ${many(want, 'copy', 'copies')}`
+function titleOf({ kind, have, want, label }: PinSummary): string {
+  return kind === 'complete' || (have === 0 && kind !== 'busy') ? label : `${have} of ${plural(want, 'copy', 'copies')}`
 }
 
-function explained({ kind, have }: Standing, copies: Copies): string {
-  const names = (mark: ReturnType<typeof markOf>) =>
-    list([...copies].flatMap(([id, copy]) => (markOf(copy) === mark ? [plain(live.nameOf(id), 40)] : [])))
+function explain({ kind, have }: PinSummary, copies: Copies): string {
+  const names = (copyState: CopyState) =>
+    joinNames([...copies].flatMap(([id, copy]) => (copyStateOf(copy) === copyState ? [sanitize(live.nameOf(id), 40)] : [])))
   const holders = names('pinned')
-  const has = `${holders || 'Nobody'} ${have < 2 ? 'has' : 'have'}`
+  const has = `${holders || 'No peer'} ${have < 2 ? 'has' : 'have'}`
   switch (kind) {
     case 'complete':
       return have === 1
-        ? `${has} it, in one Kubo. If that is lost, so is this.`
+        ? `${has} it, in one Kubo. If that Kubo is lost, so is the content.`
         : `${has} it. You can lose ${have === 2 ? 'either of them' : `any ${numberWord(have - 1)} of them`}.`
     case 'busy':
       return `${has} all of it. ${have === 0 ? 'It is' : 'More copies are'} on the way.`
     case 'short':
-      return names('away') === ''
-        ? `${has} it. No other peer is chosen for the missing copies.`
-        : `${has} it, and ${names('away')} cannot be asked.`
+      return names('unreachable') === ''
+        ? `${has} it. No peer is allocated for the missing copies.`
+        : `${has} it, and ${names('unreachable')} cannot be reached.`
     case 'unreachable':
-      return `No peer that answers has it. ${names('away') || 'Its holders'} cannot be asked, and no new copy can be made until a machine that has it is back.`
+      return `No reachable peer has it. ${names('unreachable') || 'Its holders'} cannot be reached, and no new copy can be made until a machine that has it is back.`
     case 'failed':
       return have === 0
-        ? 'No peer could fetch or read it; the reasons are below. If no peer has it and another machine does, start that, and it arrives by itself.'
+        ? 'No peer could fetch or read it; the reasons are below. If a node outside the cluster has it, start that node, and the peers will fetch it.'
         : `${has} it. ${names('failed')} could not fetch or read all of it.`
   }
 }
 
-function copyVessel({ id, name }: Member, copy: PeerStatus | undefined, size: number | undefined): HTMLElement {
-  const mark = markOf(copy)
-  const share = shareOf(copy)
+function copyGauge({ id, name }: Member, copy: PeerStatus | undefined, size: number | undefined): HTMLElement {
+  const copyState = copyStateOf(copy)
+  const fetched = fetchedFraction(copy)
   const { progress, error = '', nextAttempt, timestamp = 0 } = copy ?? {}
-  const percent = two(`${Math.floor(share * 100)} %`, size === undefined ? '' : `of ${bytes(size)}`)
-  const fetching = share > 0 ? percent : two('Fetching', progress?.bytes ? `${bytes(progress.bytes)} so far` : 'looks for it')
+  const percent = gaugeLabel(`${Math.floor(fetched * 100)} %`, size === undefined ? '' : `of ${formatBytes(size)}`)
+  const fetching =
+    fetched > 0 ? percent : gaugeLabel('Fetching', progress?.bytes ? `${formatBytes(progress.bytes)} so far` : 'finding providers')
   const top = {
-    pinned: two('Has it', when(timestamp)),
+    pinned: gaugeLabel('Pinned', timeAgo(timestamp)),
     pinning: fetching,
-    waiting: two('Waits', ''),
-    failed: two('Failed', ''),
-    away: two('Away', ''),
-    none: h('span', null, 'not chosen')
-  }[mark]
-  const last = progress?.lastBlock === undefined ? '' : `last block ${span(Date.now() - progress.lastBlock)} ago`
-  const next = nextAttempt !== undefined && nextAttempt > Date.now() ? ` Tries again in ${span(nextAttempt - Date.now())}.` : ''
-  return vessel({
+    queued: gaugeLabel('Queued', ''),
+    failed: gaugeLabel('Failed', ''),
+    unreachable: gaugeLabel('Unreachable', ''),
+    none: h('span', 'not a holder')
+  }[copyState]
+  const last = progress?.lastBlock === undefined ? '' : `last block ${formatDuration(Date.now() - progress.lastBlock)} ago`
+  const next = nextAttempt !== undefined && nextAttempt > Date.now() ? ` Retrying in ${formatDuration(nextAttempt - Date.now())}.` : ''
+  return gauge({
     key: id,
     name,
-    kind: { none: 'empty', failed: 'failed', away: 'away', waiting: 'none', pinned: '', pinning: '' }[mark],
-    level: mark === 'away' ? 1 : share,
+    kind: copyState,
+    level: copyState === 'unreachable' ? 1 : fetched,
     top,
-    foot: error !== '' ? h('bdi', null, plain(`${error}.${next}`.replace('..', '.'))) : mark === 'pinning' ? last : ''
+    foot: error !== '' ? h('bdi', sanitize(`${error}.${next}`.replace('..', '.'))) : copyState === 'pinning' ? last : ''
   })
 }
 
 /** Why the other peers do not hold it. */
-function reasons(placement: PinPlacement | undefined): Child {
+function placementReasons(placement: PinPlacement | undefined): Child {
   const groups = Map.groupBy(placement?.peers.filter(({ isChosen }) => !isChosen) ?? [], ({ reason }) => reason)
-  const said = [...groups].map(
-    ([reason, peers]) => `${list(peers.map(({ peerName, peer }) => plain(peerName || peer, 40)))}: ${plain(reason)}`
+  const sentences = [...groups].map(
+    ([reason, peers]) => `${joinNames(peers.map(({ peerName, peer }) => sanitize(peerName || peer, 40)))}: ${sanitize(reason)}`
   )
-  return said.length > 0 && h('p.soft.why', null, `${said.join('. ')}.`)
+  return sentences.length > 0 && h('p.muted.placement', `${sentences.join('. ')}.`)
 }
 
-function facts(
+function detailsSection(
   { cid, timestamp, expireAt, replicationMin, replicationMax, metadata, mode }: Pin,
   { size, outside }: { readonly size: number | undefined; readonly outside: string | undefined }
 ): HTMLElement {
-  const copies =
-    replicationMax === -1
-      ? 'on every peer'
-      : replicationMin === replicationMax
-        ? String(replicationMax)
-        : `${replicationMax}, and at least ${replicationMin}`
-  const known: readonly (readonly [Child, Child])[] = [
-    ['CID', h('span.address', null, h('code', null, cid), copyButton(cid))],
-    ...(size === undefined ? [] : [['Size', bytes(size)] as const]),
-    ['Added', `${dayOf(timestamp)}, ${hourOf(timestamp)}`],
-    ['Kept', expireAt === null ? 'for ever' : `until ${dayOf(expireAt)}, ${hourOf(expireAt)}`],
-    ['Copies', copies],
+  const range = replicationMin === replicationMax ? replicationMax : `minimum ${replicationMin}, maximum ${replicationMax}`
+  const entries: readonly (readonly [Child, Child])[] = [
+    ['CID', h('span.address', h('code', cid), copyButton(cid))],
+    ...(size === undefined ? [] : [['Size', formatBytes(size)] as const]),
+    ['Added', formatDateTime(timestamp)],
+    ['Expires', expireAt === null ? 'never' : formatDateTime(expireAt)],
+    ['Copies', replicationMax === -1 ? 'on every peer' : range],
     ...(outside === undefined ? [] : [['Published', outside] as const]),
-    ...(mode === 'direct' ? [['Content', 'only the one block, without what it links to'] as const] : []),
-    ...Object.entries(metadata).map(([key, value]) => [h('bdi', null, plain(key, 60)), h('bdi', null, plain(value, 1_000))] as const)
+    ...(mode === 'direct' ? [['Content', 'direct pin: only the root block'] as const] : []),
+    ...Object.entries(metadata).map(([key, value]) => [h('bdi', sanitize(key, 60)), h('bdi', sanitize(value, 1_000))] as const)
   ]
-  return h(
-    'section',
-    null,
-    h('div.between', null, h('h2', null, 'About')),
-    h(
-      'dl.facts',
-      null,
-      known.map(([key, value]) => [h('dt', null, key), h('dd', null, value)])
-    )
-  )
+  const rows = entries.map(([key, value]) => [h('dt', key), h('dd', value)])
+  return section('Details', null, h('dl.details', rows))
 }
 
-function history({ timestamp, replicationMax }: Pin, copies: Copies): HTMLElement {
+function historySection({ timestamp, replicationMax }: Pin, copies: Copies): HTMLElement {
   const arrived = [...copies].flatMap(([id, copy]) =>
-    markOf(copy) === 'pinned' && copy.timestamp > 0 ? [[copy.timestamp, `${plain(live.nameOf(id), 60)} has all of it`] as const] : []
+    copyStateOf(copy) === 'pinned' && copy.timestamp > 0
+      ? [[copy.timestamp, `${sanitize(live.nameOf(id), 60)} has all of it`] as const]
+      : []
   )
-  const wanted = replicationMax === -1 ? 'a copy on every peer' : many(replicationMax, 'copy', 'copies')
+  const wanted = replicationMax === -1 ? 'a copy on every peer' : plural(replicationMax, 'copy', 'copies')
   const lines = [...arrived, [timestamp, `Added, asking for ${wanted}`] as const].sort(([one], [other]) => other - one)
-  return h(
-    'section',
-    null,
-    h('div.between', null, h('h2', null, 'History')),
-    h(
-      'ul.events.short',
-      null,
-      lines.map(([ms, words]) => h('li', null, h('time', { title: dayOf(ms) }, hourOf(ms)), h('bdi', null, words)))
-    )
-  )
+  const items = lines.map(([ms, text]) => h('li', h('time', { title: formatDate(ms) }, formatTime(ms)), h('bdi', text)))
+  return section('History', null, h('ul.events.short', items))
 }

@@ -1,38 +1,38 @@
-/** The list of pins: any number of them to search and to scroll, with what was just added on top. */
+/** The Pins page: a searchable virtual list of any number of pins, with the recently added ones on top. */
 import { tryCidPattern } from '../../../src/text/cid-pattern.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid, PeerId, PeerStatus, PinQuery, ShownPin } from '../../../src/types.ts'
-import { type Arrival, addDialog, arrivals, forget } from './adding.ts'
-import { isAway, isCrowd, shortNames } from './capacity-gauge.ts'
+import { addDialog, dismiss, type RecentPin, recentPins } from './add-pins.ts'
+import { hasManyPeers, shortNames } from './capacity-gauge.ts'
+import { actionButton, button, copyButton, tabs } from './components.ts'
+import { type Child, h, update } from './dom.ts'
 import { firstSteps } from './first-steps.ts'
-import { live } from './live.ts'
-import { type Child, h, nodesOf, update } from './nodes.ts'
+import { formatBytes, formatCount, plural, sanitize, shortId, timeAgo } from './format.ts'
+import { live, may } from './live.ts'
+import { isUnreachable } from './member-state.ts'
 import type { Page } from './page.ts'
-import { button, changing, copyButton } from './parts.ts'
 import { copiesDialog, recoverPins, unpin } from './pin-changes.ts'
 import { PinList } from './pin-list.ts'
+import { copyCells, gatewayLink, knownSizes, summarizePin } from './pin-summary.ts'
 import { failedPins } from './problems.ts'
-import { may } from './rights.ts'
-import { scrolling } from './scrolling.ts'
-import { cells, knownSizes, linkTo, standing } from './standing.ts'
-import { bytes, count, many, plain, short, when } from './words.ts'
+import { virtualList } from './virtual-list.ts'
 
 const narrow = matchMedia('(max-width: 860px)')
-const typingMs = 200
-/** Rows whose copies are on their way are read again after this time, and others more seldom. */
-const busyMs = { followed: 15_000, alone: 2_500 }
-const calmMs = 20_000
-/** Rows for what was just added. The others are counted. */
-const arrivalsMax = 6
+const debounceMs = 200
+/** Poll intervals: while a visible row is still being pinned, and otherwise. */
+const busyPollMs = { withFeed: 15_000, withoutFeed: 2_500 }
+const idlePollMs = 20_000
+/** Rows for recently added pins. Further ones are only counted. */
+const recentRowsMax = 6
 
 const filters = {
   all: { text: 'All', none: 'No pins.' },
-  busy: { text: 'On their way', none: 'Nothing is on its way.', status: ['pinning', 'pin_queued'] },
-  failed: { text: 'Failed', none: 'No peer that answers has a failed copy.' },
+  busy: { text: 'In progress', none: 'Nothing is being pinned.', status: ['pinning', 'pin_queued'] },
+  failed: { text: 'Failed', none: 'No reachable peer has a failed copy.' },
   short: { text: 'Too few copies', none: 'The last count found no pin with too few copies.', shortage: 'short' },
   arriving: { text: 'No copy yet', none: 'The last count found no new pin without a copy.', shortage: 'arriving' },
   unreachable: {
-    text: 'Need you',
+    text: 'Unreachable',
     none: 'No pin has lost its last copy. Pins that no peer has had are under “No copy yet”.',
     shortage: 'unreachable'
   },
@@ -43,34 +43,30 @@ type Filter = keyof typeof filters
 /** Problems link to these. Their tabs are shown only while they are chosen. */
 const problemFilters: readonly Filter[] = ['stuck', 'unplaced']
 
-export function pinsPage(params: URLSearchParams): Page {
-  const page = new PinsPage(params)
-  return { isWide: true, draw: () => page.draw(), end: () => page.end() }
-}
-
-class PinsPage {
+export class PinsPage implements Page {
+  readonly isWide = true
   #search: string
   #filter: Filter
   /** Only the pins of this holder. */
   #peer: PeerId | undefined
-  /** No name has the search in it, and it may be the beginning of a CID. */
+  /** No name matched the search, so it is treated as a CID pattern. */
   #isByCid = false
   #list: PinList
-  /** The place of the row that the keys move. */
-  #at = 0
-  /** Chosen pins. */
-  readonly #picked = new Map<Cid, ShownPin>()
+  /** The row with the keyboard focus. */
+  #focusedRow = 0
+  readonly #selected = new Map<Cid, ShownPin>()
   readonly #removed = new Set<Cid>()
+  /** Indexes of the list that get no row, see {@link #hidden}. */
   #gaps: readonly number[] = []
-  /** The figures for which the list was read. */
-  #figures = ''
-  #typing: ReturnType<typeof setTimeout> | undefined
+  /** The pin counts when the list was read. A change means that it is stale. */
+  #counts = ''
+  #debounce: ReturnType<typeof setTimeout> | undefined
   #failure = ''
   #readMs = 0
-  readonly #timer = setInterval(() => void this.#readAgain(), 1_000)
+  readonly #timer = setInterval(() => void this.#poll(), 1_000)
 
   readonly #title = h('h1')
-  readonly #found = h('p.soft', { role: 'status' })
+  readonly #matchCount = h('p.muted', { role: 'status' })
   readonly #input = h('input', {
     type: 'search',
     id: 'search',
@@ -78,18 +74,18 @@ class PinsPage {
     'aria-label': 'Find by name or CID',
     autocomplete: 'off'
   })
-  readonly #tabs = h('div.tabs', { role: 'group', 'aria-label': 'Which pins' })
-  readonly #titles = h('div.row.titles', { 'aria-hidden': 'true' })
-  readonly #fresh = h('div.fresh', { role: 'region', 'aria-label': 'Just added' })
-  readonly #nothing = h('div.nothing', { hidden: true })
-  readonly #box = h('div.scroll', { role: 'grid', tabindex: 0, 'aria-label': 'Pins', 'aria-multiselectable': 'true' })
-  readonly #choice = h('div.picked.bar', { hidden: true, role: 'toolbar', 'aria-label': 'Chosen pins' })
-  readonly #rows = scrolling(
-    this.#box,
+  readonly #tabs = h('div')
+  readonly #columnHeaders = h('div.row.column-headers', { 'aria-hidden': 'true' })
+  readonly #recent = h('div.recent', { role: 'region', 'aria-label': 'Just added' })
+  readonly #emptyState = h('div.empty-state', { hidden: true })
+  readonly #grid = h('div.scroll', { role: 'grid', tabindex: 0, 'aria-label': 'Pins', 'aria-multiselectable': 'true' })
+  readonly #selectionBar = h('div.selection-bar.toolbar', { hidden: true, role: 'toolbar', 'aria-label': 'Selected pins' })
+  readonly #rows = virtualList(
+    this.#grid,
     () => (narrow.matches ? 60 : 36),
-    place => this.#row(place)
+    index => this.#row(index)
   )
-  readonly #frame: HTMLElement
+  readonly #frame = h('div.pins', this.#columnHeaders, this.#recent, this.#emptyState, this.#grid, this.#selectionBar)
   readonly #nodes: readonly HTMLElement[]
 
   constructor(params: URLSearchParams) {
@@ -99,14 +95,13 @@ class PinsPage {
     this.#peer = live.members.find(({ id }) => id === params.get('peer'))?.id
     this.#input.value = this.#search
     this.#input.oninput = () => {
-      clearTimeout(this.#typing)
-      this.#typing = setTimeout(() => this.#show({ search: this.#input.value.trim(), filter: 'all' }), typingMs)
+      clearTimeout(this.#debounce)
+      this.#debounce = setTimeout(() => this.#show({ search: this.#input.value.trim(), filter: 'all' }), debounceMs)
     }
-    this.#box.onkeydown = event => this.#press(event)
-    this.#box.addEventListener('scroll', () => void this.#load())
-    this.#frame = h('div.pins', null, this.#titles, this.#fresh, this.#nothing, this.#box, this.#choice)
-    const search = h('div.search', null, this.#input, h('kbd', { 'aria-hidden': 'true' }, '/'))
-    this.#nodes = [h('div.between', null, this.#title, this.#found), h('div.bar', null, search, this.#tabs), this.#frame]
+    this.#grid.onkeydown = event => this.#onKey(event)
+    this.#grid.addEventListener('scroll', () => void this.#load())
+    const search = h('div.search', this.#input, h('kbd', { 'aria-hidden': 'true' }, '/'))
+    this.#nodes = [h('div.section-header', this.#title, this.#matchCount), h('div.toolbar', search, this.#tabs), this.#frame]
     this.#list = this.#newList()
     void this.#load()
   }
@@ -114,57 +109,44 @@ class PinsPage {
   end(): void {
     live.watch(this, [], () => {})
     clearInterval(this.#timer)
-    clearTimeout(this.#typing)
+    clearTimeout(this.#debounce)
     this.#rows.end()
   }
 
   draw(): Child {
     const pins = live.overview?.pins ?? 0
-    if (pins === 0 && arrivals.length === 0 && this.#list.total === 0) return firstSteps()
+    if (pins === 0 && recentPins.length === 0 && this.#list.total === 0) return firstSteps()
     const { members } = live
-    const { pinning = 0, pin_queued: queued = 0 } = live.overview?.copies ?? {}
-    const [failed, unreachable] = [failedPins(), live.shortage?.unreachable ?? 0]
-    const busy = pinning + queued
-    const state =
-      unreachable > 0
-        ? `, ${count(unreachable)} cannot be read`
-        : failed > 0
-          ? `, ${live.failed?.isTotalExact ? '' : 'at least '}${count(failed)} failed`
-          : busy > 0
-            ? `, ${many(busy, 'copy on its way', 'copies on their way')}`
-            : ''
-    update(this.#title, nodesOf([many(pins, 'pin'), h('span.soft', null, state)]))
-    this.#frame.className = isCrowd() ? 'pins many' : 'pins'
+    const failed = failedPins()
+    update(this.#title, [plural(pins, 'pin'), h('span.muted', titleSuffix(failed))])
+    this.#frame.className = hasManyPeers() ? 'pins compact' : 'pins'
     this.#frame.style.setProperty('--peers', String(members.length))
-    const titles = ['', 'Name', 'Size', 'Added', 'Copies'].map((text, at) => h(at === 2 || at === 3 ? 'span.num' : 'span', null, text))
-    const shown = narrow.matches ? shortNames() : members.map(({ name }) => plain(name, 40))
-    const names = members.map((member, at) => h(isAway(member) ? 'span.away' : 'span', { title: plain(member.name) }, shown[at]))
-    update(this.#titles, [...titles, ...names])
-    update(
-      this.#tabs,
-      shownFilters().flatMap(filter => (filter === this.#filter || !problemFilters.includes(filter) ? [this.#tab(filter)] : []))
+    const titles = ['', 'Name', 'Size', 'Added', 'Copies'].map((text, at) => h(at === 2 || at === 3 ? 'span.num' : 'span', text))
+    const shown = narrow.matches ? shortNames() : members.map(({ name }) => sanitize(name, 40))
+    const names = members.map((member, at) =>
+      h(isUnreachable(member) ? 'span.unreachable' : 'span', { title: sanitize(member.name) }, shown[at])
     )
-    this.#drawArrivals()
-    this.#drawChoice()
-    // The newest pins are on top, so a new one moves all others.
+    update(this.#columnHeaders, [...titles, ...names])
+    this.#drawTabs()
+    this.#drawRecentPins()
+    this.#drawSelectionBar()
+    // The newest pins are on top, so a new one shifts all others.
     const counts: Partial<Record<Filter, number>> = { ...live.shortage, failed }
-    const figures = `${pins} ${counts[this.#filter]}`
-    if (figures !== this.#figures && this.#figures !== '' && this.#rows.range[0] === 0) void this.#renew()
-    this.#figures = figures
+    const currentCounts = `${pins} ${counts[this.#filter]}`
+    if (currentCounts !== this.#counts && this.#counts !== '' && this.#rows.range[0] === 0) void this.#reload()
+    this.#counts = currentCounts
     this.#drawRows()
     return this.#nodes
   }
 
-  #tab(filter: Filter): HTMLElement {
-    const choose = () => {
+  #drawTabs(): void {
+    const choose = (filter: Filter) => {
       this.#input.value = ''
       this.#show({ search: '', filter })
     }
-    return h(
-      'button',
-      { type: 'button', 'aria-pressed': String(this.#filter === filter && this.#peer === undefined), onclick: choose },
-      filters[filter].text
-    )
+    const shown = shownFilters().filter(filter => filter === this.#filter || !problemFilters.includes(filter))
+    const choices = shown.map(filter => [filter, filters[filter].text] as const)
+    update(this.#tabs, tabs('Which pins', choices, this.#peer === undefined ? this.#filter : '', choose))
   }
 
   #show({ search, filter }: { readonly search: string; readonly filter: Filter }): void {
@@ -172,10 +154,10 @@ class PinsPage {
     this.#filter = filter
     this.#peer = undefined
     this.#isByCid = false
-    this.#figures = ''
-    this.#at = 0
+    this.#counts = ''
+    this.#focusedRow = 0
     this.#list = this.#newList()
-    this.#rows.reach(0)
+    this.#rows.scrollTo(0)
     const query = new URLSearchParams({ ...(search !== '' && { q: search }), ...(filter !== 'all' && { state: filter }) })
     history.replaceState(null, '', `#/pins${query.size > 0 ? `?${query}` : ''}`)
     this.draw()
@@ -194,8 +176,8 @@ class PinsPage {
     return new PinList(query, asked => live.client.findPins(asked))
   }
 
-  /** Reads the list again, and shows the old one until then. */
-  async #renew(): Promise<void> {
+  /** Reloads the list, and shows the old one until the new one has arrived. */
+  async #reload(): Promise<void> {
     const [before, list] = [this.#list, this.#newList()]
     const [first, end] = this.#rows.range
     await list.load(first, Math.max(end, 1)).catch(() => {})
@@ -203,7 +185,7 @@ class PinsPage {
     this.#list = list
     this.#readMs = Date.now()
     this.#drawRows(() => true)
-    // Somebody may have scrolled meanwhile.
+    // The user may have scrolled meanwhile.
     await this.#load()
   }
 
@@ -211,14 +193,14 @@ class PinsPage {
     const list = this.#list
     try {
       const [first, end] = this.#rows.range
-      const isChanged = await list.load(this.#placeOf(first), this.#placeOf(Math.max(end, 1)) + this.#gaps.length)
+      const isChanged = await list.load(this.#indexOfRow(first), this.#indexOfRow(Math.max(end, 1)) + this.#gaps.length)
       if (list !== this.#list) return
       this.#failure = ''
       if (!isChanged) return
       this.#readMs = Date.now()
       this.#findCid(list)
       this.#drawRows(() => true)
-      // The rows may have moved on meanwhile.
+      // The user may have scrolled meanwhile.
       await this.#load()
     } catch (error) {
       this.#failure = String((error as Error).message)
@@ -226,7 +208,7 @@ class PinsPage {
     }
   }
 
-  /** A CID is no part of a name. */
+  /** Falls back to a search by CID if no name matches. */
   #findCid(list: PinList): void {
     if (list.total !== 0 || this.#isByCid) return
     const cid = tryCid(this.#search) ?? this.#search
@@ -235,29 +217,31 @@ class PinsPage {
     this.#list = this.#newList()
   }
 
-  async #readAgain(): Promise<void> {
+  async #poll(): Promise<void> {
     if (document.hidden || live.connection !== 'live' || this.#list.total === undefined) return
     const [first, end] = this.#rows.range
-    const seen = Array.from({ length: end - first }, (_, at) => this.#list.at(this.#placeOf(first + at))).filter(pin => pin !== undefined)
-    const busy = seen.filter(({ copies }) => standing(copies).kind === 'busy').map(({ cid }) => cid)
+    const visible = Array.from({ length: end - first }, (_, at) => this.#list.at(this.#indexOfRow(first + at))).filter(
+      pin => pin !== undefined
+    )
+    const busy = visible.filter(({ copies }) => summarizePin(copies).kind === 'busy').map(({ cid }) => cid)
     const isBusy = busy.length > 0
-    live.watch(this, busy, (cid, peer, copy) => this.#hear(cid, peer, copy))
-    if (Date.now() - this.#readMs < (isBusy ? busyMs[live.isFollowing ? 'followed' : 'alone'] : calmMs)) return
+    live.watch(this, busy, (cid, peer, copy) => this.#onCopyChange(cid, peer, copy))
+    if (Date.now() - this.#readMs < (isBusy ? busyPollMs[live.hasFeed ? 'withFeed' : 'withoutFeed'] : idlePollMs)) return
     this.#readMs = Date.now()
-    await this.#renew()
+    await this.#reload()
   }
 
-  #hear(cid: Cid, peer: PeerId, copy: PeerStatus): void {
-    for (const place of this.#list.placesOf(new Set([cid]))) {
-      const pin = this.#list.at(place)
-      if (pin) this.#list.replace(place, { ...pin, copies: new Map([...pin.copies, [peer, copy]]) })
+  #onCopyChange(cid: Cid, peer: PeerId, copy: PeerStatus): void {
+    for (const index of this.#list.indexesOf(new Set([cid]))) {
+      const pin = this.#list.at(index)
+      if (pin) this.#list.replace(index, { ...pin, copies: new Map([...pin.copies, [peer, copy]]) })
     }
     this.#drawRows(() => true)
   }
 
-  /** What was just added, or removed, is not shown a second time. */
+  /** Pins that get no row: those that are shown on top as recently added, and those that were just unpinned. */
   #hidden(): ReadonlySet<Cid> {
-    const added = this.#isFiltered ? [] : arrivals.flatMap(({ cid }) => cid ?? [])
+    const added = this.#isFiltered ? [] : recentPins.flatMap(({ cid }) => cid ?? [])
     return new Set([...added, ...this.#removed])
   }
 
@@ -265,109 +249,102 @@ class PinsPage {
     return this.#search !== '' || this.#filter !== 'all' || this.#peer !== undefined
   }
 
-  #placeOf(row: number): number {
-    return this.#gaps.reduce((place, gap) => (gap <= place ? place + 1 : place), row)
+  #indexOfRow(row: number): number {
+    return this.#gaps.reduce((index, gap) => (gap <= index ? index + 1 : index), row)
   }
 
-  #drawRows(isStale?: (place: number) => boolean): void {
-    const gaps = this.#list.placesOf(this.#hidden())
-    const isOther = gaps.join() !== this.#gaps.join()
+  #drawRows(isStale?: (index: number) => boolean): void {
+    const gaps = this.#list.indexesOf(this.#hidden())
+    const haveGapsChanged = gaps.join() !== this.#gaps.join()
     this.#gaps = gaps
     const { total, isTotalExact, matches } = this.#list
     const length = Math.max(0, (total ?? 0) - gaps.length)
-    this.#rows.show(length, isOther ? () => true : isStale)
-    this.#box.setAttribute('aria-rowcount', String(length))
+    this.#rows.show(length, haveGapsChanged ? () => true : isStale)
+    this.#grid.setAttribute('aria-rowcount', String(length))
     const isSearch = this.#isFiltered
-    const onPeer = this.#peer && `${this.#filter === 'failed' ? 'failed ' : ''}on ${plain(live.nameOf(this.#peer), 40)}`
+    const onPeer = this.#peer && `${this.#filter === 'failed' ? 'failed ' : ''}on ${sanitize(live.nameOf(this.#peer), 40)}`
     const what = onPeer ?? (this.#filter === 'unreachable' ? 'cannot be read now' : 'found')
-    const found = `${isTotalExact ? '' : 'at least '}${many(Math.max(0, matches - gaps.length), 'pin')} ${what}`
-    this.#found.textContent = !isSearch ? '' : total === undefined ? 'Looking…' : found
-    this.#box.hidden = total !== undefined && length === 0
-    this.#drawNothing(total !== undefined && length === 0 && (isSearch || arrivals.length === 0))
+    const found = `${isTotalExact ? '' : 'at least '}${plural(Math.max(0, matches - gaps.length), 'pin')} ${what}`
+    this.#matchCount.textContent = !isSearch ? '' : total === undefined ? 'Searching…' : found
+    this.#grid.hidden = total !== undefined && length === 0
+    this.#drawEmptyState(total !== undefined && length === 0 && (isSearch || recentPins.length === 0))
   }
 
-  #drawNothing(isEmpty: boolean): void {
+  #drawEmptyState(isEmpty: boolean): void {
     const cid = tryCid(this.#search)
-    const text =
-      this.#failure ||
-      (cid
-        ? 'This is not pinned.'
-        : this.#search !== ''
-          ? `No pin has this in its name${this.#isByCid ? ', or at the beginning of its CID' : ''}.`
-          : filters[this.#filter].none)
-    this.#nothing.hidden = !isEmpty && this.#failure === ''
-    update(this.#nothing, nodesOf([h('h2', null, plain(text)), cid && may('pin') && changing('Pin it', () => addDialog(cid), 'primary')]))
+    const noMatch = `No pin has this in its name${this.#isByCid ? ', or at the beginning of its CID' : ''}.`
+    const text = this.#failure || (cid ? 'This is not pinned.' : this.#search !== '' ? noMatch : filters[this.#filter].none)
+    this.#emptyState.hidden = !isEmpty && this.#failure === ''
+    update(this.#emptyState, [h('h2', sanitize(text)), cid && may('pin') && actionButton('Pin it', () => addDialog(cid), 'primary')])
   }
 
-  #row(place: number): HTMLElement {
-    const pin = this.#list.at(this.#placeOf(place))
+  #row(index: number): HTMLElement {
+    const pin = this.#list.at(this.#indexOfRow(index))
     if (pin === undefined)
-      return h('div.row.coming', { role: 'row', 'aria-rowindex': place + 1 }, h('span'), h('span.name', { role: 'gridcell' }, '…'))
+      return h('div.row.loading', { role: 'row', 'aria-rowindex': index + 1 }, h('span'), h('span.name', { role: 'gridcell' }, '…'))
     const { cid, name, size, timestamp, copies } = pin
     if (size !== null) knownSizes.set(cid, size)
-    const { word, kind } = standing(copies, pin)
-    const isPicked = this.#picked.has(cid)
+    const { label, kind } = summarizePin(copies, pin)
+    const isSelected = this.#selected.has(cid)
     const box = h('input', {
       type: 'checkbox',
       tabindex: -1,
-      'aria-label': `Choose ${plain(name, 60) || short(cid)}`,
-      checked: isPicked,
-      onchange: () => this.#pick(pin)
+      'aria-label': `Select ${sanitize(name, 60) || shortId(cid)}`,
+      checked: isSelected,
+      onchange: () => this.#toggle(pin)
     })
-    const title = name === '' ? h('span.soft', null, 'No name') : h('bdi', null, plain(name))
-    const soft = kind === 'failed' || kind === 'unreachable' ? '.alarmed' : kind === 'complete' ? '.soft' : ''
+    const title = name === '' ? h('span.muted', 'No name') : h('bdi', sanitize(name))
+    const tone = kind === 'failed' || kind === 'unreachable' ? '.alarm' : kind === 'complete' ? '.muted' : ''
     return h(
-      place === this.#at ? 'div.row.at' : 'div.row',
-      { role: 'row', id: `pin-${place}`, 'aria-rowindex': place + 1, 'aria-selected': String(isPicked) },
+      index === this.#focusedRow ? 'div.row.focused' : 'div.row',
+      { role: 'row', id: `pin-${index}`, 'aria-rowindex': index + 1, 'aria-selected': String(isSelected) },
       h('span', { role: 'gridcell' }, may('pin') && box),
-      h('span.name', { role: 'gridcell' }, h('a', { href: `#/pins/${cid}`, tabindex: -1 }, title), h('span.cid', null, short(cid))),
-      h('span.num', { role: 'gridcell' }, size === null ? '' : bytes(size)),
-      h('span.num', { role: 'gridcell' }, when(timestamp)),
-      h(`span.state${soft}` as 'span', { role: 'gridcell' }, word),
-      cells(copies)
+      h('span.name', { role: 'gridcell' }, h('a', { href: `#/pins/${cid}`, tabindex: -1 }, title), h('span.cid', shortId(cid))),
+      h('span.num', { role: 'gridcell' }, size === null ? '' : formatBytes(size)),
+      h('span.num', { role: 'gridcell' }, timeAgo(timestamp)),
+      h(`span.state${tone}` as 'span', { role: 'gridcell' }, label),
+      copyCells(copies)
     )
   }
 
-  #pick(pin: ShownPin): void {
-    if (!this.#picked.delete(pin.cid)) this.#picked.set(pin.cid, pin)
-    this.#drawChoice()
-    this.#drawRows(() => true)
+  #toggle(pin: ShownPin): void {
+    if (!this.#selected.delete(pin.cid)) this.#selected.set(pin.cid, pin)
+    this.#drawSelection()
   }
 
-  #drawChoice(): void {
-    const pins = [...this.#picked.values()]
+  #drawSelectionBar(): void {
+    const pins = [...this.#selected.values()]
     const done = () => {
-      this.#picked.clear()
-      this.#drawChoice()
-      this.#drawRows(() => true)
+      this.#selected.clear()
+      this.#drawSelection()
     }
-    this.#choice.hidden = pins.length === 0
-    update(this.#choice, [
-      h('span', null, `${many(pins.length, 'pin')} chosen`),
-      changing('Try again', () => void recoverPins(pins).then(done)),
-      changing('Copies…', () => copiesDialog(pins, done)),
-      changing('Unpin', () => this.#unpin(pins)),
+    this.#selectionBar.hidden = pins.length === 0
+    update(this.#selectionBar, [
+      h('span', `${plural(pins.length, 'pin')} selected`),
+      actionButton('Try again', () => void recoverPins(pins).then(done)),
+      actionButton('Copies…', () => copiesDialog(pins, done)),
+      actionButton('Unpin', () => this.#unpin(pins)),
       button('Cancel', done)
     ])
   }
 
-  #unpin(pins: readonly ShownPin[]): void {
-    const draw = () => {
-      this.#drawChoice()
-      this.#drawRows(() => true)
-    }
-    for (const { cid } of pins) this.#removed.add(cid)
-    this.#picked.clear()
-    draw()
-    void unpin(pins, {
-      onBack: () => {
-        for (const { cid } of pins) this.#removed.delete(cid)
-        draw()
-      }
-    })
+  #drawSelection(): void {
+    this.#drawSelectionBar()
+    this.#drawRows(() => true)
   }
 
-  #press(event: KeyboardEvent): void {
+  #unpin(pins: readonly ShownPin[]): void {
+    for (const { cid } of pins) this.#removed.add(cid)
+    this.#selected.clear()
+    this.#drawSelection()
+    const onRestored = () => {
+      for (const { cid } of pins) this.#removed.delete(cid)
+      this.#drawSelection()
+    }
+    void unpin(pins, { onRestored })
+  }
+
+  #onKey(event: KeyboardEvent): void {
     const page = Math.max(1, this.#rows.range[1] - this.#rows.range[0] - 10)
     const steps: Readonly<Record<string, number>> = {
       ArrowDown: 1,
@@ -380,66 +357,68 @@ class PinsPage {
       k: -1
     }
     const step = steps[event.key]
-    const pin = this.#list.at(this.#placeOf(this.#at))
-    if (event.ctrlKey || event.metaKey || event.altKey || event.target !== this.#box) return
+    const pin = this.#list.at(this.#indexOfRow(this.#focusedRow))
+    if (event.ctrlKey || event.metaKey || event.altKey || event.target !== this.#grid) return
     if (step !== undefined) {
-      this.#at = Math.max(0, Math.min((this.#list.total ?? 1) - this.#gaps.length - 1, this.#at + step))
-      this.#rows.reach(this.#at)
-      this.#box.setAttribute('aria-activedescendant', `pin-${this.#at}`)
+      this.#focusedRow = Math.max(0, Math.min((this.#list.total ?? 1) - this.#gaps.length - 1, this.#focusedRow + step))
+      this.#rows.scrollTo(this.#focusedRow)
+      this.#grid.setAttribute('aria-activedescendant', `pin-${this.#focusedRow}`)
       this.#drawRows(() => true)
       void this.#load()
     } else if (pin === undefined) return
     else if (event.key === 'Enter') location.hash = `#/pins/${pin.cid}`
-    else if ((event.key === 'x' || event.key === ' ') && may('pin')) this.#pick(pin)
-    else if (event.key === 'Delete' && may('pin') && live.hindrance === '')
-      this.#unpin(this.#picked.size > 0 ? [...this.#picked.values()] : [pin])
+    else if ((event.key === 'x' || event.key === ' ') && may('pin')) this.#toggle(pin)
+    else if (event.key === 'Delete' && may('pin') && live.readOnlyReason === '')
+      this.#unpin(this.#selected.size > 0 ? [...this.#selected.values()] : [pin])
     else return
     event.preventDefault()
   }
 
-  #drawArrivals(): void {
-    const rest = arrivals.length - arrivalsMax
-    const more = rest > 0 && h('p.soft.more', { 'data-key': 'more' }, `and ${count(rest)} more`)
-    update(this.#fresh, nodesOf([arrivals.slice(0, arrivalsMax).map(arrivalRow), more]))
-    this.#fresh.hidden = arrivals.length === 0 || this.#isFiltered
+  #drawRecentPins(): void {
+    const rest = recentPins.length - recentRowsMax
+    const more = rest > 0 && h('p.muted.more', { 'data-key': 'more' }, `and ${formatCount(rest)} more`)
+    update(this.#recent, [recentPins.slice(0, recentRowsMax).map(recentPinRow), more])
+    this.#recent.hidden = recentPins.length === 0 || this.#isFiltered
   }
 }
 
-/** Copies are counted for the whole cluster, which a token with a prefix does not see. */
+/** The most urgent fact about all pins, to follow their number. */
+function titleSuffix(failed: number): string {
+  const { pinning = 0, pin_queued: queued = 0 } = live.overview?.copies ?? {}
+  if (live.shortage?.unreachable) return `, ${formatCount(live.shortage.unreachable)} cannot be read`
+  if (failed > 0) return `, ${live.failed?.isTotalExact ? '' : 'at least '}${formatCount(failed)} failed`
+  return pinning + queued > 0 ? `, ${plural(pinning + queued, 'copy', 'copies')} in progress` : ''
+}
+
+/** Shortages are counted for the whole cluster, which a token with a prefix does not see. */
 function shownFilters(): readonly Filter[] {
   return (Object.keys(filters) as Filter[]).filter(filter => !live.isRestricted || !('shortage' in filters[filter]))
 }
 
-const keys = new WeakMap<Arrival, string>()
-let lastKey = 0
-
-/** A larger row, with the progress on each peer in its column. */
-function arrivalRow(arrival: Arrival): HTMLElement {
-  const { name, cid, size, sent, copies, failure, hidden } = arrival
-  const key = keys.get(arrival) ?? String(++lastKey)
-  keys.set(arrival, key)
-  const { word, kind } = standing(copies)
-  const link = cid && linkTo(cid)
-  const title = name === '' ? (cid ? short(cid) : 'No name') : h('bdi', null, plain(name))
-  const state = failure !== '' ? 'Not added' : sent < 1 ? `Sending ${Math.floor(sent * 100)} %` : word
+/** A taller row, with the progress of each peer in its column. */
+function recentPinRow(recent: RecentPin): HTMLElement {
+  const { key, name, cid, size, sent, copies, failure, hidden } = recent
+  const { label, kind } = summarizePin(copies)
+  const link = cid && gatewayLink(cid)
+  const title = name === '' ? (cid ? shortId(cid) : 'No name') : h('bdi', sanitize(name))
+  const state = failure !== '' ? 'Not added' : sent < 1 ? `Uploading ${Math.floor(sent * 100)} %` : label
   return h(
     'div.row',
     { 'data-key': key },
     h('span'),
     h(
       'span.name',
-      null,
-      cid ? h('a', { href: `#/pins/${cid}` }, title) : h('b', null, title),
+      cid ? h('a', { href: `#/pins/${cid}` }, title) : h('b', title),
       link && copyButton(link, 'Copy link'),
       hidden.length > 0 &&
-        h('span.soft.reason', { title: plain(hidden.join(', '), 600) }, `${many(hidden.length, 'hidden name')} left out`),
-      failure !== '' && h('span.alarmed.reason', { title: plain(failure, 600) }, plain(failure)),
+        h('span.muted.reason', { title: sanitize(hidden.join(', '), 600) }, `${plural(hidden.length, 'hidden file')} skipped`),
+      failure !== '' && h('span.alarm.reason', { title: sanitize(failure, 600) }, sanitize(failure)),
       (failure !== '' || kind === 'complete' || sent < 1) &&
-        button(sent < 1 && failure === '' ? 'Stop' : 'Close', () => forget(arrival), 'quiet')
+        button(sent < 1 && failure === '' ? 'Stop' : 'Close', () => dismiss(recent), 'quiet')
     ),
-    h('span.num', null, size === undefined ? '' : bytes(size)),
-    h('span.num', null, 'just now'),
-    h(failure === '' ? 'span.state' : 'span.state.alarmed', null, state),
-    cells(copies, true)
+    h('span.num', size === undefined ? '' : formatBytes(size)),
+    h('span.num', 'just now'),
+    h(failure === '' ? 'span.state' : 'span.state.alarm', state),
+    copyCells(copies, true)
   )
 }

@@ -1,26 +1,19 @@
-/** The page for somebody whom the cluster does not know yet. */
+/** The sign-in form, for a cluster that requires a password or a token. */
+import { pageHeader } from './components.ts'
+import { type Child, h } from './dom.ts'
 import { live } from './live.ts'
-import { type Child, h } from './nodes.ts'
 
 export function signInPage(): Child {
-  const input = h('input', {
-    ...{
-      type: 'password',
-      'aria-label': 'Token, or user:password',
-      placeholder: 'Token, or user:password',
-      autocomplete: 'current-password'
-    },
-    ...{ size: 36, required: true, autofocus: true }
-  })
+  const label = 'Token, or user:password'
+  const purpose = { type: 'password', 'aria-label': label, placeholder: label, autocomplete: 'current-password' }
+  const input = h('input', { ...purpose, size: 36, required: true, autofocus: true })
   const enter = (event: Event) => {
     event.preventDefault()
     void live.signIn(input.value.trim())
   }
-  const text = live.isRefused
-    ? 'That was wrong, or it is not valid any more.'
-    : 'This cluster answers only those it knows. Somebody who has access can make you a token.'
+  const text = live.isRefused ? 'Wrong or expired password or token.' : 'This cluster requires a login. Ask an administrator for a token.'
   return [
-    h('div.head', null, h('div', null, h('h1', null, 'Who are you?'), h('p', null, text))),
-    h('form.bar', { 'data-own': `sign-in ${live.isRefused}`, onsubmit: enter }, input, h('button.primary', null, 'Come in'))
+    pageHeader('Sign in', text),
+    h('form.toolbar', { 'data-memo': `sign-in ${live.isRefused}`, onsubmit: enter }, input, h('button.primary', 'Sign in'))
   ]
 }

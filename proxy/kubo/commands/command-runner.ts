@@ -3,7 +3,6 @@ import type { Caller, ClusterApi } from '../../../src/api.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { Limit, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
-import type { PeerId } from '../../../src/types.ts'
 import { Gate } from '../admission/gate.ts'
 import { HeadTranslator } from '../admission/head-translator.ts'
 import type { Ports } from '../admission/origins.ts'
@@ -44,7 +43,6 @@ export class CommandRunner {
   readonly #settings: CommandRunnerSettings
   readonly #kuboHeaders: KuboHeaders
   readonly #abandoned: AbandonedUploads
-  #self: Promise<PeerId> | null = null
 
   constructor(parts: CommandRunnerParts, settings: CommandRunnerSettings) {
     this.gate = new Gate({ ...parts, hasOwnSecrets: settings.hasOwnSecrets })
@@ -89,8 +87,7 @@ export class CommandRunner {
       keepsTrying: this.#settings.keepsTrying,
       signal: limit.signal,
       tasks,
-      log,
-      self: () => this.#selfId()
+      log
     }
     // Awaited here, because the limit ends with this function.
     if (command.arguments === 'files') return await this.#forward(exchange, command, context, ports)
@@ -149,18 +146,6 @@ export class CommandRunner {
       unreachable: error => this.#parts.upstream.unreachable(error),
       abandoned: this.#abandoned
     })
-  }
-
-  /** The id of this peer. It never changes, so it is read once. */
-  #selfId(): Promise<PeerId> {
-    this.#self ??= this.#parts.api.id().then(
-      ({ id }) => id,
-      error => {
-        this.#self = null
-        throw error
-      }
-    )
-    return this.#self
   }
 
   #waitLevelOf(call: Call, head: RequestHead): ProxyWaitLevel | undefined {

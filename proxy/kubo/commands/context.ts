@@ -4,7 +4,7 @@ import { isFault, messageOf } from '../../../src/errors.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { isPath, parseTarget, tryCid } from '../../../src/text/codec.ts'
-import type { Cid, FetchProgress, PeerId, Pin } from '../../../src/types.ts'
+import type { Cid, FetchProgress, Pin } from '../../../src/types.ts'
 import { kuboError, type Upstream } from '../http/upstream.ts'
 import type { Call } from './call.ts'
 import type { CommandAnswer } from './command-answer.ts'
@@ -26,8 +26,6 @@ export interface CallContext {
   /** Runs what must be finished after the call has ended. */
   readonly tasks: Pick<Tasks, 'run' | 'signal'>
   readonly log: Log
-  /** The id of this peer. */
-  readonly self: () => Promise<PeerId>
 }
 
 /** The context of a command whose answer the proxy writes. */

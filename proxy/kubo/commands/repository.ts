@@ -88,7 +88,7 @@ export function humanSize(bytes: bigint): string {
 /** Writes each key when a peer has removed it. An error of one peer does not stop the others, and is reported at the end. */
 export async function collectGarbage(context: CommandContext): Promise<void> {
   const { api, call, answer, signal } = context
-  const self = await context.self()
+  const { id: self } = await api.id({ signal })
   const streamsErrors = call.flag('stream-errors', false)
   const failures: string[] = []
   let hasRemoteError = false

@@ -101,7 +101,7 @@ export class UploadAnswer implements Disposable {
     return value === undefined || value === '' ? undefined : Buffer.from(value, 'latin1').toString('utf8')
   }
 
-  /** Lines with their line ends, until the answer ends or breaks off. */
+  /** Lines with their line ends, until the answer ends or is aborted. */
   async *lines(): AsyncGenerator<string, void, undefined> {
     for (;;) {
       const line = this.#lines.shift()

@@ -63,8 +63,7 @@ export const add: Upload = {
         if (!isSilent) yield held.line
         held = null
       }
-      const isRoot = isWrapped || firstPart.isUnnamedDirectory ? Name === '' : !Name.includes('/')
-      if (cid !== undefined && isRoot) held = { line, cid, of: Name }
+      if (cid !== undefined && firstPart.isRoot(Name, isWrapped)) held = { line, cid, of: Name }
       else if (!isSilent) yield line
     }
     if (held && answer.isClean) {

@@ -143,12 +143,12 @@ describe('the dashboard', { skip }, () => {
     }
     for (const act of [drop, choose(false)]) {
       assert.deepEqual(await uploadedBy(act), ['a.b/page.html', 'index.html'])
-      await page.getByRole('region', { name: 'Just added' }).getByText('2 hidden names left out').waitFor()
+      await page.getByRole('region', { name: 'Just added' }).getByText('2 hidden files skipped').waitFor()
     }
     assert.deepEqual(await uploadedBy(choose(true)), ['.env', 'a.b/.git/config', 'a.b/page.html', 'index.html'])
   })
 
-  test('a pin without a copy is counted once, and its figure leads to it alone', async () => {
+  test('a pin without a copy is counted once, and its count links to it alone', async () => {
     const { page } = dashboard
     const known = cluster.overview
     cluster.overview = async options => ({ ...(await known.call(cluster, options)), copies: { pin_error: 2 } })
@@ -159,13 +159,13 @@ describe('the dashboard', { skip }, () => {
     await dashboard.see('1 pin could not be fetched: letters/page-9.jpg')
     await page.getByRole('link', { name: 'Show the pin without a copy' }).click()
     await dashboard.see('1 pin found')
-    assert.match(await page.getByRole('grid').getByRole('row').innerText(), /letters\/page-9.jpg.*Nobody has it/s)
+    assert.match(await page.getByRole('grid').getByRole('row').innerText(), /letters\/page-9.jpg.*Failed, no copy/s)
     cluster.failures.clear()
     cluster.release(testCid(9))
     cluster.overview = known
   })
 
-  test('an invitation is shown once, with what to do with it, and can be ended', async () => {
+  test('an invitation is shown once, with what to do with it, and can be revoked', async () => {
     const { page } = dashboard
     await dashboard.goTo('peers')
     await dashboard.press('Invite a peer')
@@ -173,27 +173,27 @@ describe('the dashboard', { skip }, () => {
     await dashboard.see('flotilla init --join -')
     await dashboard.press('Done')
     assert.equal(await page.getByText('flotilla-invitation-2').count(), 0)
-    await dashboard.press(/^End it: invitation/)
-    await until('it is worthless', async () => (await cluster.invitations()).length === 0)
+    await dashboard.press(/^Revoke invitation/)
+    await until('it is revoked', async () => (await cluster.invitations()).length === 0)
   })
 
-  test('a peer is emptied after its dialog has said what moves, and what cannot', async () => {
+  test('a peer is drained after its dialog has said what moves, and what cannot', async () => {
     const { page } = dashboard
     await dashboard.goTo('peers')
     await dashboard.press('Change… peer-1')
-    await page.getByText('Empty it').click()
+    await page.getByText('Drain it').click()
     await dashboard.see('Each stays until another peer has it')
     await page.keyboard.press('Escape')
     const staying = { stuck: 3, named: [testCid(5)], everywhere: 2 }
     cluster.plan = async () => [{ peer: memoryPeers[1], peerName: 'peer-1', gains: 0, losses: 15, staying }]
     await dashboard.press('Change… peer-1')
     const dialog = page.getByRole('dialog')
-    await page.getByText('Remove it for good').click()
+    await page.getByText('Remove it', { exact: true }).click()
     await dialog.getByText(/3 pins cannot move.*They will have one copy fewer/).waitFor()
-    await page.getByText('Empty it').click()
+    await page.getByText('Drain it').click()
     await dialog.getByText('15 copies move').waitFor()
     assert.match(await dialog.innerText(), /3 pins cannot move.*letters\/page-5.jpg.*2 pins are on every peer.*keeps 5/s)
-    await dashboard.press('Empty peer-1')
+    await dashboard.press('Drain peer-1')
     await until('it is drained', () => cluster.duties.get(memoryPeers[1]) === 'drained')
   })
 
@@ -231,7 +231,7 @@ describe('the dashboard', { skip }, () => {
       ['kubo-serves-no-blocks']
     ] as const
     const basis = { urgency: 'act', since: Date.now(), peers: [memoryPeers[1]], figures: { pins: 4 } } as const
-    cluster.problemDetails = problems.map(([code]) => ({ ...basis, id: code, code, text: `${code}.`, help: [{ text: `Mend ${code}.` }] }))
+    cluster.problemDetails = problems.map(([code]) => ({ ...basis, id: code, code, text: `${code}.`, help: [{ text: `Fix ${code}.` }] }))
     const known = cluster.overview
     cluster.overview = async options => ({ ...(await known.call(cluster, options)), copies: { pin_error: 1 } })
     cluster.held.add(testCid(9))
@@ -241,7 +241,7 @@ describe('the dashboard', { skip }, () => {
     await dashboard.see('A copy that Kubo cannot read stays so until you repair it.')
     for (const [code, name, option] of problems) {
       await dashboard.goTo('')
-      await dashboard.see(`Mend ${code}.`)
+      await dashboard.see(`Fix ${code}.`)
       if (name === undefined) continue
       const answered = page.waitForResponse(answer => answer.url().includes('/pins/page') && answer.url().includes(option))
       await page.locator(`[data-key="${code}"]`).getByRole('link', { name }).click()
@@ -253,7 +253,7 @@ describe('the dashboard', { skip }, () => {
     cluster.problemDetails = []
   })
 
-  test('keys go anywhere', async () => {
+  test('keyboard shortcuts open the command palette and the search', async () => {
     const { page } = dashboard
     await dashboard.goTo('')
     await dashboard.see(/peers/)
@@ -272,7 +272,7 @@ describe('the dashboard', { skip }, () => {
     await dashboard.page.reload()
     // Playwright would wait until it does something.
     await dashboard.page.getByRole('button', { name: 'Invite a peer' }).click({ force: true })
-    await dashboard.see('No majority of the peers answers, so nothing can be changed now.')
+    await dashboard.see('The cluster has no majority, so nothing can be changed now.')
     cluster.overview = known
   })
 
@@ -296,12 +296,12 @@ describe('the dashboard', { skip }, () => {
     assert.deepEqual(asked, [])
   })
 
-  test('people and programs that read the screen find no obstacle', {
+  test('axe finds no accessibility violation on any page', {
     skip: axe === undefined && 'axe-core is not installed: run "npm ci"'
   }, async () => {
     const { page } = dashboard
     const found: string[] = []
-    const look = async (where: string) => {
+    const audit = async (where: string) => {
       await page.waitForTimeout(300)
       await page.evaluate(`${axe}; undefined`)
       const violations = await page.evaluate<readonly { id: string; html: string }[]>(
@@ -311,26 +311,26 @@ describe('the dashboard', { skip }, () => {
     }
     for (const colorScheme of ['light', 'dark'] as const) {
       await page.emulateMedia({ colorScheme })
-      for (const place of ['', 'pins', `pins/${testCid(1)}`, 'peers', 'events', 'connect', 'access']) {
-        await dashboard.goTo(place)
+      for (const route of ['', 'pins', `pins/${testCid(1)}`, 'peers', 'events', 'connect', 'access']) {
+        await dashboard.goTo(route)
         await page.reload()
         await page.locator('main h1').first().waitFor()
-        await look(`${colorScheme} #/${place}`)
+        await audit(`${colorScheme} #/${route}`)
       }
       await dashboard.press('Add files or a CID')
-      await look(`${colorScheme} adding`)
+      await audit(`${colorScheme} adding`)
       await dashboard.goTo('peers')
       await dashboard.press('Change… peer-1')
-      await look(`${colorScheme} a peer`)
+      await audit(`${colorScheme} a peer`)
       await page.keyboard.press('Escape')
       await page.keyboard.press('Control+k')
-      await look(`${colorScheme} going anywhere`)
+      await audit(`${colorScheme} command palette`)
       await page.keyboard.press('Escape')
     }
     assert.deepEqual(found, [])
   })
 
-  test('what followers hold is seen if something is published, and leads to the pins that nobody else has', async () => {
+  test('what followers hold is seen if something is published, and leads to the pins that no follower has', async () => {
     const { page } = dashboard
     await page.setViewportSize({ width: 1_280, height: 800 })
     await dashboard.goTo('')
@@ -346,7 +346,7 @@ describe('the dashboard', { skip }, () => {
     cluster.outsideCopies = async () => ({ copies: 0, reportedAt: Date.now() })
     await page.reload()
     const row = page.getByRole('row', { name: 'books' })
-    assert.match((await row.textContent()) ?? '', /3 of 4.*1 could not show blocks.*2 pins nobody else has/)
+    assert.match((await row.textContent()) ?? '', /3 of 4.*1 failed a block check.*2 pins that no follower has/)
     await row.getByRole('link').first().click()
     await dashboard.see('no follower has a copy')
   })
@@ -366,25 +366,25 @@ describe('the dashboard', { skip }, () => {
   test('its scripts had no error, and the policy had nothing to refuse', () => assert.deepEqual(dashboard.errors, []))
 })
 
-test('who is unknown signs in, for this tab', { skip }, async () => {
+test('a user signs in, for this tab only', { skip }, async () => {
   await using dashboard = await Dashboard.open(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
   const { page } = dashboard
   await dashboard.goTo('peers')
-  await dashboard.see('Who are you?')
+  await dashboard.see('This cluster requires a login.')
   await page.getByLabel('Token, or user:password').fill('ann:wrong')
-  await dashboard.press('Come in')
-  await dashboard.see('That was wrong')
+  await dashboard.press('Sign in')
+  await dashboard.see('Wrong or expired password or token')
   await page.getByLabel('Token, or user:password').fill('ann:hunter2')
-  await dashboard.press('Come in')
+  await dashboard.press('Sign in')
   await dashboard.see('peer-1')
   await page.reload()
   await dashboard.see('peer-1')
   assert.equal(await page.evaluate('localStorage.length'), 0)
   await dashboard.press('Sign out')
-  await dashboard.see('Who are you?')
+  await dashboard.see('This cluster requires a login.')
 })
 
-test('the holder of a token sees only the buttons that they may press', { skip }, async () => {
+test('the owner of a token sees only the buttons that they may press', { skip }, async () => {
   const cluster = new MemoryCluster()
   await cluster.pin(testCid(1), { name: 'a pin' })
   const { token } = await cluster.addToken('reader', { may: 'read' })
@@ -392,7 +392,7 @@ test('the holder of a token sees only the buttons that they may press', { skip }
   const { page } = dashboard
   await dashboard.goTo('peers')
   await page.getByLabel('Token, or user:password').fill(token.reveal())
-  await dashboard.press('Come in')
+  await dashboard.press('Sign in')
   await dashboard.see('peer-1')
   assert.deepEqual(await page.getByRole('button').allTextContents(), ['Sign out'])
   await dashboard.goTo(`pins/${testCid(1)}`)
@@ -401,25 +401,25 @@ test('the holder of a token sees only the buttons that they may press', { skip }
   assert.deepEqual(await page.getByRole('button', { name: /unpin|change|add/i }).allTextContents(), [])
 })
 
-test('a token is made, shown once, and ended', { skip }, async () => {
+test('a token is created, shown once, and revoked', { skip }, async () => {
   const cluster = new MemoryCluster()
   await using dashboard = await Dashboard.open(cluster)
   const { page } = dashboard
   await dashboard.goTo('access')
   await dashboard.press('New token')
   await page.getByLabel('Name').first().fill('website')
-  await dashboard.press('Make it')
+  await dashboard.press('Create')
   await dashboard.see(/^flotilla_/)
   await dashboard.press('Done')
   assert.deepEqual(
     (await cluster.tokens()).map(({ name, may }) => [name, may]),
     [['website', 'pin']]
   )
-  await dashboard.press('End the token website')
+  await dashboard.press('Revoke the token website')
   await until('it has ended', async () => (await cluster.tokens()).length === 0)
 })
 
-test('the page goes on with another peer when its own is lost, and says so', { skip }, async () => {
+test('the page fails over to another peer when its own is lost, and says so', { skip }, async () => {
   const [cluster, second] = [new MemoryCluster(), new MemoryCluster()]
   const known = second.overview.bind(second)
   second.overview = async options => ({ ...(await known(options)), answeredBy: memoryPeers[1] })
@@ -437,11 +437,11 @@ test('the page goes on with another peer when its own is lost, and says so', { s
   })
   await dashboard.page.waitForTimeout(2_500)
   await dashboard.server[Symbol.asyncDispose]()
-  await dashboard.page.getByText('peer-0 did not answer. This page goes on with peer-1').waitFor({ timeout: 20_000 })
+  await dashboard.page.getByText('peer-0 did not answer. Switched to peer-1').waitFor({ timeout: 20_000 })
   await dashboard.see('Live from peer-1')
 })
 
-/** The program that looks for obstacles, if it is installed. */
+/** The source of axe-core, the accessibility checker, if it is installed. */
 function axeSource(): string | undefined {
   try {
     return readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')

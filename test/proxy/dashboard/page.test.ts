@@ -62,13 +62,13 @@ test('clients of ipfs-cluster get what they got before the page was there', asyn
   assert.equal((await fetch(locked.url)).status, 401)
 })
 
-test('everybody may load the page, and its data need the password', async () => {
+test('the page is public, and its data need the password', async () => {
   await using server = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
   for (const path of ['', '/webui', '/webui/app.js'])
     assert.equal((await fetch(`${server.url}${path}`, { headers: asBrowser })).status, 200, path)
   const plain = await fetch(`${server.url}/id`)
   assert.match(plain.headers.get('www-authenticate') ?? '', /Basic/)
-  // At that word the browser would ask in a window of its own.
+  // A `Basic` challenge would make the browser open its own prompt.
   const ours = await fetch(`${server.url}/id`, { headers: { 'x-flotilla-trailer-line': '1' } })
   assert.equal(ours.status, 401)
   assert.doesNotMatch(ours.headers.get('www-authenticate') ?? '', /Basic/)

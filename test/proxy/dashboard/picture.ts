@@ -5,13 +5,13 @@
 import { Dashboard } from '../../support/dashboard.ts'
 import { LargeCluster } from '../../support/large-cluster.ts'
 
-const [file = 'docs/dashboard.png', place = '', colorScheme = 'light'] = process.argv.slice(2)
+const [file = 'docs/dashboard.png', route = '', colorScheme = 'light'] = process.argv.slice(2)
 
 await using dashboard = await Dashboard.open(new LargeCluster({ isTroubled: process.argv.includes('troubled') }))
 const { page } = dashboard
 await page.emulateMedia({ colorScheme: colorScheme === 'dark' ? 'dark' : 'light' })
-await dashboard.goTo(place)
+await dashboard.goTo(route)
 await page.locator('main h1').first().waitFor()
-// The first look at the disks, and the movement of the water.
+// The first poll of the disk sizes, and the transition of the gauges.
 await page.waitForTimeout(2_000)
 await page.screenshot({ path: file })

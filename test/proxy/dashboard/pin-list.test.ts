@@ -1,4 +1,4 @@
-/** A list of a million pins gets to any place with a few calls, although the API has only pages that follow each other. */
+/** A list of a million pins reaches any index with a few calls, although the API has only cursors. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Find, PinList } from '../../../proxy/dashboard/page/pin-list.ts'
@@ -7,11 +7,11 @@ import { examplePin } from '../../support/pins.ts'
 
 const total = 1_204_318
 
-/** Pages of computed pins, and the number of calls. @param timeOf the time of a place, which never grows */
-function world(timeOf: (place: number) => number) {
+/** Pages of computed pins, and the number of calls. @param timeOf the timestamp at an index, which never grows */
+function world(timeOf: (index: number) => number) {
   const largeCluster = new LargeCluster({ total })
   const counted = { calls: 0 }
-  /** The first place that is not younger than `time`. */
+  /** The first index that is not newer than `time`. */
   const placeAt = (time: number) => {
     let [low, high] = [0, total]
     while (low < high) {
@@ -34,32 +34,32 @@ function world(timeOf: (place: number) => number) {
       next: end < total ? String(end) : null
     }
   }
-  const check = async (list: PinList, place: number) => {
-    await list.load(place, place + 30)
-    for (let at = place; at < Math.min(total, place + 30); at++) assert.equal(list.at(at)?.name, largeCluster.nameAt(at), `place ${at}`)
+  const check = async (list: PinList, index: number) => {
+    await list.load(index, index + 30)
+    for (let at = index; at < Math.min(total, index + 30); at++) assert.equal(list.at(at)?.name, largeCluster.nameAt(at), `index ${at}`)
   }
   return { counted, find, check }
 }
 
-test('it jumps to any place, also if pins came in bursts', async () => {
+test('it jumps to any index, also if pins came in bursts', async () => {
   const quiet = 400_000
   for (const timeOf of [
-    (place: number) => 1e12 - place * 1_000,
+    (index: number) => 1e12 - index * 1_000,
     // Half of them within minutes, and the others over years.
-    (place: number) =>
-      place < quiet ? 1e12 - place * 90_000 : place < 1_000_000 ? 1e12 - quiet * 90_000 - (place - quiet) : 9e11 - place * 7_000
+    (index: number) =>
+      index < quiet ? 1e12 - index * 90_000 : index < 1_000_000 ? 1e12 - quiet * 90_000 - (index - quiet) : 9e11 - index * 7_000
   ]) {
     const { counted, find, check } = world(timeOf)
     const list = new PinList({}, find)
-    for (const place of [0, 600_000, 599_900, 1_204_300, 3_000, 999_990, 400_010]) {
+    for (const index of [0, 600_000, 599_900, 1_204_300, 3_000, 999_990, 400_010]) {
       counted.calls = 0
-      await check(list, place)
-      assert.ok(counted.calls <= 30, `${counted.calls} calls for place ${place}`)
+      await check(list, index)
+      assert.ok(counted.calls <= 30, `${counted.calls} calls for index ${index}`)
     }
   }
 })
 
-test('a list in the order of CIDs shows its count, and is read up to a place also through empty pages', async () => {
+test('a list in the order of CIDs shows its count, and is read up to an index also through empty pages', async () => {
   const pin = { ...examplePin, size: null, copies: new Map() }
   const list = new PinList({ shortage: 'short' }, async ({ cursor = '0', order, before }) => {
     assert.deepEqual([order, before], [undefined, undefined], 'such a list has no order by time')

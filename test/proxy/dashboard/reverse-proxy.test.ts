@@ -60,7 +60,7 @@ test('behind a reverse proxy', { skip }, async t => {
     assert.deepEqual(proxy.outside, [])
   })
 
-  await t.test('under a name that anybody could have, it changes nothing and names the setting', async () => {
+  await t.test('under a name that an attacker could have, it changes nothing and names the setting', async () => {
     await page.goto(`http://unlisted.example:${proxy.port}/cluster/`)
     await pin(testCid('refused'))
     await dashboard.see(/"unlisted.example".*flotilla.host_names/)
@@ -96,8 +96,8 @@ test('a browser on another machine sends nothing to the loopback addresses of th
   const peers = await Array.fromAsync(cluster.peers())
   const at = (host: string) => parseMultiaddr(`${host}/tcp/${port}`)
   // The second listens everywhere, but is known only by its loopback address. The third is called, which shows that the page fails over.
-  const others = ['/ip4/127.0.0.1', '/ip4/0.0.0.0', '/dns4/nas.local'].map((host, place) => ({
-    id: peerId(place + 1),
+  const others = ['/ip4/127.0.0.1', '/ip4/0.0.0.0', '/dns4/nas.local'].map((host, index) => ({
+    id: peerId(index + 1),
     addresses: [at('/ip4/127.0.0.1')],
     services: { rest: [at(host)] }
   }))
@@ -108,7 +108,7 @@ test('a browser on another machine sends nothing to the loopback addresses of th
   const { page, server } = dashboard
   await page.goto(`http://nas.local:${new URL(server.url).port}/`)
   await page.getByLabel('Token, or user:password').fill('ann:hunter2')
-  await dashboard.press('Come in')
+  await dashboard.press('Sign in')
   await until('the page knows the other peers', () => heard.length > 0)
   await server[Symbol.asyncDispose]()
   await until('it fails over', () => heard.includes(`nas.local:${port} with login`), 20_000)

@@ -1,4 +1,4 @@
-/** Names, metadata and errors come from strangers: on the dashboard they stay text, and leave the rest where it is. */
+/** Names, metadata and errors are untrusted: on the dashboard they stay text, and leave the rest where it is. */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { testCid } from '../../support/cids.ts'
@@ -13,9 +13,9 @@ const texts = {
   'ten thousand letters': 'w'.repeat(10_000)
 }
 
-if (skip) test('text of strangers on the dashboard', { skip }, () => {})
+if (skip) test('untrusted text on the dashboard', { skip }, () => {})
 
-describe('text of strangers on the dashboard', { skip }, () => {
+describe('untrusted text on the dashboard', { skip }, () => {
   const cluster = new MemoryCluster()
   let dashboard: Dashboard
 
@@ -38,11 +38,11 @@ describe('text of strangers on the dashboard', { skip }, () => {
   })
   after(() => dashboard?.[Symbol.asyncDispose]())
 
-  const places = ['', 'pins', ...Object.keys(texts).map((_, at) => `pins/${testCid(at)}`), 'peers', 'events', 'connect']
-  for (const place of places) {
-    test(`at #/${place.slice(0, 20)}`, async () => {
+  const routes = ['', 'pins', ...Object.keys(texts).map((_, at) => `pins/${testCid(at)}`), 'peers', 'events', 'connect']
+  for (const route of routes) {
+    test(`at #/${route.slice(0, 20)}`, async () => {
       const { page, errors } = dashboard
-      await dashboard.goTo(place)
+      await dashboard.goTo(route)
       await page.locator('main h1').first().waitFor()
       await page.waitForTimeout(300)
       const seen = await page.evaluate<{ foreign: number; taken: unknown; wide: number }>(`({
@@ -52,9 +52,9 @@ describe('text of strangers on the dashboard', { skip }, () => {
       })`)
       assert.deepEqual(seen, { foreign: 0, taken: undefined, wide: 0 })
       assert.deepEqual(errors, [])
-      if (place.startsWith('pins/')) return
+      if (route.startsWith('pins/')) return
       const text = (await page.locator('main').textContent()) ?? ''
-      assert.ok(text.includes('<b class=foreign>bold</b> & "quotes"'.slice(0, 8)) || place === 'connect', 'the markup is shown as it is')
+      assert.ok(text.includes('<b class=foreign>bold</b> & "quotes"'.slice(0, 8)) || route === 'connect', 'the markup is shown as it is')
       assert.doesNotMatch(text, /[\p{Cc}\u202e]/u)
     })
   }

@@ -104,9 +104,9 @@ test('requests and answers pass as they are', async () => {
   }
   const answer = await ask(server, path, { headers })
   assert.deepEqual([answer.status, answer.body], [206, 'ont'])
-  const told = answer.rawHeaders.join(' ')
+  const received = answer.rawHeaders.join(' ')
   for (const header of ['ETag "a"', 'X-Twice 1 X-Twice 2', 'Content-Range bytes 1-3/9', 'Content-Length 3'])
-    assert.ok(told.includes(header), told)
+    assert.ok(received.includes(header), received)
   assert.equal(kubo.asked[0]?.url, path)
   assert.deepEqual({ ...kubo.asked[0]?.headers, ...headers }, kubo.asked[0]?.headers)
   await ask(server, site, { method: 'HEAD' })
@@ -138,7 +138,7 @@ test('nothing but reading: other methods, other paths and bodies never reach Kub
     assert.equal((await ask(server, path, { headers: { host } })).status, status, path)
 })
 
-test('another gateway stands in while that of the peer is away', async () => {
+test('another gateway takes over while the local one is down', async () => {
   await using other = await ScriptedGateway.start()
   const own = await ScriptedGateway.start()
   await using server = await openTestGateway([own.address, other.address])
@@ -150,7 +150,7 @@ test('another gateway stands in while that of the peer is away', async () => {
   assert.equal((await ask(server, site)).body, 'other')
 })
 
-test('two gateways that stand in for each other do not ask each other for ever', async () => {
+test('two gateways that fail over to each other do not loop', async () => {
   const addresses = (await freePorts()).slice(0, 2).map(port => `/ip4/127.0.0.1/tcp/${port}`)
   const [one = '', two = ''] = addresses
   await using first = await openTestGateway(['/ip4/127.0.0.1/tcp/1', two], { listen: [one] })
@@ -173,7 +173,7 @@ test('without any gateway the answer says what to set', async () => {
 test('only what is pinned, where it is set so, whatever leads there', async () => {
   await using kubo = await ScriptedGateway.start()
   const cluster = new MemoryCluster()
-  const [pinned, direct, stranger] = [testCid(1), testCid(2), testCid(3)]
+  const [pinned, direct, unknown] = [testCid(1), testCid(2), testCid(3)]
   await cluster.pin(pinned)
   await cluster.pin(direct, { mode: 'direct' })
   await using server = await openTestGateway([kubo.address], { pinnedOnly: true }, cluster)
@@ -181,15 +181,15 @@ test('only what is pinned, where it is set so, whatever leads there', async () =
     kubo.answer = (_request, response) => void response.writeHead(status, headers).end('content')
   }
   const statusOf = async (path: string, host = '127.0.0.1') => (await ask(server, path, { headers: { host } })).status
-  shows({ 'X-Ipfs-Roots': `${pinned},${stranger}` })
+  shows({ 'X-Ipfs-Roots': `${pinned},${unknown}` })
   assert.equal(await statusOf(`/ipfs/${pinned}/inner`), 200)
   assert.equal(await statusOf('/ipns/site.example'), 200)
   assert.equal(await statusOf('/inner', `${pinned}.ipfs.localhost`), 200)
   assert.equal(kubo.asked.length, 3)
-  for (const root of [direct, stranger]) assert.equal(await statusOf(`/ipfs/${root}`), 403)
-  assert.equal(await statusOf(`/ipfs/${pinned}`, `${stranger}.ipfs.localhost`), 403)
+  for (const root of [direct, unknown]) assert.equal(await statusOf(`/ipfs/${root}`), 403)
+  assert.equal(await statusOf(`/ipfs/${pinned}`, `${unknown}.ipfs.localhost`), 403)
   assert.equal(kubo.asked.length, 3, 'Kubo looks for nothing that is not pinned')
-  shows({ 'X-Ipfs-Roots': stranger })
+  shows({ 'X-Ipfs-Roots': unknown })
   assert.equal(await statusOf('/ipns/site.example'), 403)
   assert.equal(await statusOf(`/ipfs/${pinned}`, 'site.example'), 403)
   shows({ ETag: '"a"' }, 404)
@@ -198,7 +198,7 @@ test('only what is pinned, where it is set so, whatever leads there', async () =
   assert.equal(await statusOf('/ipns/site.example/nope'), 404)
 })
 
-test('a client that leaves ends the work of Kubo, and an answer that breaks off never looks finished', async () => {
+test('a client that leaves ends the work of Kubo, and a truncated response never looks complete', async () => {
   await using kubo = await ScriptedGateway.start()
   await using server = await openTestGateway([kubo.address])
   for (const begins of [false, true]) {
@@ -213,7 +213,7 @@ test('a client that leaves ends the work of Kubo, and an answer that breaks off 
     await until('Kubo is asked', () => kubo.asked.length > before)
     if (begins) await once(client, 'data')
     client.destroy()
-    await until('Kubo is told', () => isOver)
+    await until('Kubo notices', () => isOver)
   }
   kubo.answer = (_request, response) => {
     response.write('first')

@@ -52,7 +52,7 @@ const routes = [
   ['GET', '/nothing']
 ] as const
 
-test('each route refuses who shows nothing, a wrong password, a wrong token and one that is over', async () => {
+test('each route refuses missing credentials, a wrong password, a wrong token and an expired one', async () => {
   const cluster = new MemoryCluster()
   await using server = await openTestServer(cluster, { basicAuth: users })
   const over = await signed('ann', 'hunter2', token => token.setExpirationTime(ago(5)))
@@ -75,7 +75,7 @@ test('each route refuses who shows nothing, a wrong password, a wrong token and 
 })
 
 suite('tokens', () => {
-  test('POST /token gives one to whoever may call, and it opens the server until the password changes', async () => {
+  test('POST /token gives a user a token, which is valid until the password changes', async () => {
     await using server = await openTestServer(new MemoryCluster(), { basicAuth: users })
     const { token } = JSON.parse((await ask(`${server.url}/token`, basic('ann:hunter2'), 'POST')).text)
     for (let time = 0; time < 2; time++) assert.equal((await ask(`${server.url}/id`, `bearer ${token}`)).status, 200)
@@ -103,12 +103,13 @@ suite('tokens', () => {
     assert.deepEqual(await Promise.all(wrong.map(status)), [401, 401, 401, 401, 401, 401])
   })
 
-  test('one that is over is refused although it was right a moment ago', async () => {
+  test('an expired one is refused although it was cached as valid', async t => {
+    t.mock.timers.enable({ apis: ['Date'], now: Date.now() })
     await using server = await openTestServer(new MemoryCluster(), { basicAuth: users })
     const soon = Math.floor(Date.now() / 1_000) + 2
     const token = await signed('ann', 'hunter2', token => token.setExpirationTime(soon))
     assert.equal((await ask(`${server.url}/id`, `Bearer ${token}`)).status, 200)
-    await new Promise(resolve => setTimeout(resolve, soon * 1_000 - Date.now() + 50))
+    t.mock.timers.setTime(soon * 1_000)
     assert.equal((await ask(`${server.url}/id`, `Bearer ${token}`)).status, 401)
   })
 })

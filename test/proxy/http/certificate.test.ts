@@ -40,7 +40,7 @@ test('the server shows the certificate of the files, also once they have changed
     await using server = await openTestServer(new MemoryCluster(), { certificate: files })
     assert.deepEqual(await ask(server.url), { status: 200, name: 'first', protocol: 'TLSv1.3' })
     await copyFile(second.certFile, files.certFile)
-    await until('the log tells', () => server.logged.some(line => line.includes('the old certificate stays in use')), 15_000)
+    await until('it is logged', () => server.logged.some(line => line.includes('the old certificate stays in use')), 15_000)
     assert.equal((await ask(server.url)).name, 'first')
     await copyFile(second.keyFile, files.keyFile)
     await until('the new one is read', () => server.logged.some(line => line.includes('was read again')), 15_000)
@@ -50,7 +50,7 @@ test('the server shows the certificate of the files, also once they have changed
   }
 })
 
-test('HTTP at a port of HTTPS is answered with what to do, and HTTPS at one of HTTP is told in the log', async () => {
+test('HTTP at a port of HTTPS is answered with what to do, and HTTPS at one of HTTP is logged', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-certificate-'))
   try {
     await using secure = await openTestServer(new MemoryCluster(), { certificate: await make(folder, 'first') })
@@ -60,7 +60,7 @@ test('HTTP at a port of HTTPS is answered with what to do, and HTTPS at one of H
     assert.equal((await ask(secure.url)).status, 200)
     await using plain = await openTestServer(new MemoryCluster())
     await assert.rejects(ask(plain.url))
-    await until('the log tells', () => plain.logged.some(line => line.includes('this port speaks plain HTTP')))
+    await until('it is logged', () => plain.logged.some(line => line.includes('this port speaks plain HTTP')))
   } finally {
     await rm(folder, { recursive: true, force: true })
   }

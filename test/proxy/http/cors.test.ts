@@ -15,7 +15,7 @@ function permitted(method: string, headers: Record<string, string>, cors: CorsSe
   return set.get('access-control-allow-origin') as string | undefined
 }
 
-test('a page changes something only if its origin and the method are named, and is told what is missing', () => {
+test('a page changes something only if its origin and the method are named, and the refusal names what is missing', () => {
   const origin = 'https://ui.example'
   assert.equal(
     refusalOf('POST', { origin }),

@@ -48,7 +48,7 @@ test('programs, and browsers that came by https, use any name', () => {
   for (const headers of served) assert.equal(names.refusal({ host, ...headers }), undefined, JSON.stringify(headers))
 })
 
-test('every HTTP port refuses a page of a strange name, and serves the same page under an address', async () => {
+test('every HTTP port refuses a page under an unknown host name, and serves the same page under an address', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start({ 'debug/vars': (_, response) => void response.end('{}') })
   await using rest = await openTestServer(cluster)

@@ -1,20 +1,16 @@
-/** Wrong passwords and tokens, at both servers that have some: counted, slowed down, logged once a minute. Who has the right one does not notice. */
+/** Wrong passwords and tokens are counted, delayed, and logged once a minute. Clients with the right one are not affected. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { RefusedSecrets } from '../../../proxy/http/refused-secrets.ts'
 import { Metrics } from '../../../proxy/metrics/metrics.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../support/ipfs-proxy.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { silent } from '../../support/network.ts'
 import { openTestServer } from '../../support/rest.ts'
 
 const basic = (text: string) => ({ Authorization: `Basic ${Buffer.from(text).toString('base64')}` })
 
-async function timed(ask: () => Promise<{ readonly status: number }>): Promise<readonly [status: number, ms: number]> {
-  const startMs = performance.now()
-  const { status } = await ask()
-  return [status, performance.now() - startMs]
-}
-
-test('a wrong password is answered a second later, counted, and logged once; others are served meanwhile', async () => {
+test('a wrong password is counted, and logged once, by the REST API and the IPFS proxy; others are served meanwhile', async () => {
   const cluster = new MemoryCluster()
   const metrics = new Metrics({ api: cluster })
   await using kubo = await ScriptedKubo.start({ version: says({}) })
@@ -28,12 +24,9 @@ test('a wrong password is answered a second later, counted, and logged once; oth
     }
   ]
   for (const { status, ask } of servers) {
-    const guesses = Array.from({ length: 20 }, () => timed(() => ask(false)))
-    assert.equal((await timed(() => ask(true)))[0], 200)
-    for (const [answered, ms] of await Promise.all(guesses)) {
-      assert.equal(answered, status)
-      assert.ok(ms > 900, `a guess was answered after ${ms} ms`)
-    }
+    const guesses = Array.from({ length: 20 }, () => ask(false))
+    assert.equal((await ask(true)).status, 200)
+    for (const guess of await Promise.all(guesses)) assert.equal(guess.status, status)
   }
   const text = await metrics.text()
   for (const name of ['rest', 'kubo']) assert.match(text, new RegExp(`^flotilla_refused_secrets_total\\{door="${name}"\\} 20$`, 'm'))
@@ -43,15 +36,20 @@ test('a wrong password is answered a second later, counted, and logged once; oth
   }
 })
 
-test('no more than a hundred refusals wait at a time: the others leave at once, and hold nothing', async () => {
-  await using rest = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
-  const guesses = await Promise.all(Array.from({ length: 130 }, () => timed(() => fetch(`${rest.url}/id`, { headers: basic('ann:x') }))))
-  assert.ok(guesses.every(([status]) => status === 401))
-  assert.equal(guesses.filter(([, ms]) => ms > 950).length >= 100, true)
-  assert.ok(rest.logged.length > 0)
+test('a refusal is delayed by a second; beyond a hundred waiting ones, the others are sent at once', t => {
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  const refusals = new RefusedSecrets({ log: silent, metrics: undefined }, 'rest')
+  let sent = 0
+  for (let count = 0; count < 130; count++) refusals.refuse(undefined, () => sent++)
+  t.mock.timers.tick(999)
+  assert.equal(sent, 30)
+  t.mock.timers.tick(1)
+  assert.equal(sent, 130)
+  refusals.refuse(undefined, () => sent++)
+  assert.equal(sent, 130, 'the next one is delayed again')
 })
 
-test('who shows no password is asked for one at once, and not counted', async () => {
+test('a client without a password is asked for one at once, and not counted', async () => {
   const metrics = new Metrics({ api: new MemoryCluster() })
   await using rest = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' }, metrics })
   for (let count = 0; count < 5; count++) assert.equal((await fetch(`${rest.url}/id`)).status, 401)

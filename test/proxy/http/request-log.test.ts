@@ -10,7 +10,7 @@ import { type LogLevel, openLog } from '../../../src/runtime/log.ts'
 import { until } from '../../support/until.ts'
 
 for (const level of ['info', 'debug'] as const satisfies readonly LogLevel[]) {
-  test(`an answer that fails is told and ends nothing, at level ${level}`, async () => {
+  test(`a response that fails is logged and does not end the process, at level ${level}`, async () => {
     const logged: { level: number; requestId?: string; err?: { code?: string } }[] = []
     const sink = new Writable({
       write(chunk, _encoding, done) {
@@ -29,9 +29,9 @@ for (const level of ['info', 'debug'] as const satisfies readonly LogLevel[]) {
     try {
       const answer = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`, { headers: { 'x-request-id': 'late' } })
       assert.equal(await answer.text(), 'whole')
-      const told = () =>
+      const isLogged = () =>
         logged.some(({ level, requestId, err }) => level === 50 && requestId === 'late' && err?.code === 'ERR_STREAM_WRITE_AFTER_END')
-      await until('it is told', told)
+      await until('it is logged', isLogged)
     } finally {
       server.close()
       server.closeAllConnections()

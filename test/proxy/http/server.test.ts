@@ -31,7 +31,7 @@ test('the socket that a killed process has left behind is taken over, but no oth
   await rm(folder, { recursive: true })
 })
 
-test('a port that two servers are to have is told with both settings, one of another program is not', async () => {
+test('a port clash between two of our servers names both settings, a clash with another program only one', async () => {
   const server = createServer()
   const address = await listen(server, '/ip4/127.0.0.1/tcp/0', 'a.b')
   await assert.rejects(listen(createServer(), address, 'c.d'), {
@@ -57,7 +57,7 @@ test('a server that takes the socket of one that has just closed keeps it', asyn
     // What the first one may still have to do with files waits behind these.
     const others = Array.from({ length: 8 }, () => promisify(pbkdf2)('a', 'b', 100_000, 32, 'sha256'))
     await Promise.all([taken, ...others])
-    for (let look = 0; look < 50; look++) assert.ok((await stat(path)).isSocket())
+    for (let poll = 0; poll < 50; poll++) assert.ok((await stat(path)).isSocket())
   } finally {
     await new Promise(done => second.close(done))
     await rm(folder, { recursive: true })

@@ -1,4 +1,4 @@
-/** Connections that are handed to a port, beside those to its addresses. */
+/** Connections that reach a server through another transport, besides those to its own addresses. */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { type IncomingMessage, request } from 'node:http'
@@ -47,7 +47,7 @@ async function open(api: MemoryCluster, settings: Settings = {}) {
 }
 
 test('they are asked for the same passwords, and speak plain HTTP also if the port has a certificate', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'flotilla-guests-'))
+  const folder = await mkdtemp(join(tmpdir(), 'flotilla-tunneled-'))
   const [certFile, keyFile] = [join(folder, 'cert.pem'), join(folder, 'key.pem')]
   await writeFile(certFile, certificates.first.cert)
   await writeFile(keyFile, certificates.first.key)
@@ -62,19 +62,20 @@ test('they are asked for the same passwords, and speak plain HTTP also if the po
   }
 })
 
-test('a server that closes takes no more of them, and waits for those under way, but not for ever', async () => {
-  const cluster = new MemoryCluster()
-  const cid = testCid(1)
-  cluster.held.add(cid)
-  await cluster.pin(cid)
-  const server = await open(cluster, { closeTimeoutMs: 300 })
-  const answer = await server.ask(`/pins/${cid}/progress`)
-  const lines = text(answer).catch(() => 'cut off')
-  const beganMs = performance.now()
-  await server[Symbol.asyncDispose]()
-  const tookMs = performance.now() - beganMs
-  assert.ok(!server.isServed())
-  assert.ok(tookMs >= 250 && tookMs < 3_000, `it took ${tookMs} ms`)
-  await lines
-  await until('the call behind it has ended', () => cluster.openStreams === 0)
-})
+for (const ending of ['finishes in time', 'is cut off after the grace period']) {
+  test(`a closing server accepts no more of them, and a request in progress ${ending}`, async () => {
+    const finishes = ending === 'finishes in time'
+    const cluster = new MemoryCluster()
+    const cid = testCid(1)
+    cluster.held.add(cid)
+    await cluster.pin(cid)
+    const server = await open(cluster, { closeTimeoutMs: finishes ? 3_600_000 : 50 })
+    const lines = text(await server.ask(`/pins/${cid}/progress`)).catch(() => 'cut off')
+    const closed = server[Symbol.asyncDispose]()
+    await until('it accepts no more', () => !server.isServed())
+    if (finishes) cluster.release(cid)
+    await closed
+    assert.match(await lines, finishes ? /"done":true/ : /^cut off$/)
+    await until('the call behind it has ended', () => cluster.openStreams === 0)
+  })
+}

@@ -101,7 +101,7 @@ test('an alert waits for two minutes', { skip: promtool === undefined && 'promto
       input_series: series,
       alert_rule_test: [
         { ...asked, eval_time: '2m', exp_alerts: [] },
-        // One, although two peers tell it.
+        // One, although two peers report it.
         { ...asked, eval_time: '3m', exp_alerts: alerts },
         { ...asked, eval_time: '5m', exp_alerts: [] }
       ]

@@ -11,7 +11,7 @@ import { MemoryCluster } from '../../support/memory-cluster.ts'
 
 const log = openLog({ level: 'silent', name: 'test' })
 
-test('figures are read at the moment they are asked for, and calls are counted', async () => {
+test('metrics are read at scrape time, and calls are counted', async () => {
   const cluster = new MemoryCluster()
   const metrics = new Metrics({ api: cluster })
   await using server = await openMetricsServer({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0' })
@@ -23,13 +23,13 @@ test('figures are read at the moment they are asked for, and calls are counted',
   metrics.countUnreplicated('pin/future', 'passed')
   metrics.countUnreplicated('pin/future', 'passed')
   metrics.countUnreplicated('pin/future', 'refused')
-  const told = await lines()
-  assert.ok(told.includes('ipfscluster_pins 1'))
-  assert.ok(told.includes('ipfscluster_pins_pinning 1'))
-  assert.ok(told.includes('ipfscluster_pins_ipfs_pins 0'))
-  assert.ok(told.includes('ipfscluster_informer_disk 12345678901'))
-  assert.ok(told.includes('flotilla_unreplicated_pinning_calls_total{command="pin/future",fate="passed"} 2'))
-  assert.ok(told.includes('flotilla_unreplicated_pinning_calls_total{command="pin/future",fate="refused"} 1'))
+  const received = await lines()
+  assert.ok(received.includes('ipfscluster_pins 1'))
+  assert.ok(received.includes('ipfscluster_pins_pinning 1'))
+  assert.ok(received.includes('ipfscluster_pins_ipfs_pins 0'))
+  assert.ok(received.includes('ipfscluster_informer_disk 12345678901'))
+  assert.ok(received.includes('flotilla_unreplicated_pinning_calls_total{command="pin/future",fate="passed"} 2'))
+  assert.ok(received.includes('flotilla_unreplicated_pinning_calls_total{command="pin/future",fate="refused"} 1'))
 })
 
 test('pins that Kubo was asked for are counted under the names of ipfs-cluster, and left out if nobody counts them', async () => {
@@ -51,18 +51,18 @@ test('followers of published pinsets are counted, but not before all have had ti
   cluster.publications = async () => [
     { ...publication, copies: { ...publication.copies, proven: 3, alone: 7, reportedAt: Date.now() - 60_000, isSettling } }
   ]
-  const told = await metrics.text()
-  assert.match(told, /^flotilla_followers\{pinset="books"\} 3$/m)
-  assert.match(told, /^flotilla_followers_pins_alone\{pinset="books"\} 7$/m)
-  assert.match(told, /^flotilla_followers_report_age_seconds\{pinset="books"\} 6[01]$/m)
+  const received = await metrics.text()
+  assert.match(received, /^flotilla_followers\{pinset="books"\} 3$/m)
+  assert.match(received, /^flotilla_followers_pins_alone\{pinset="books"\} 7$/m)
+  assert.match(received, /^flotilla_followers_report_age_seconds\{pinset="books"\} 6[01]$/m)
   isSettling = true
   assert.doesNotMatch(await metrics.text(), /^flotilla_followers(_pins_alone)?\{/m)
-  // The other figures are told all the same.
+  // The other metrics are still served.
   cluster.publications = () => Promise.reject(new Error('Kubo is away'))
   assert.match(await metrics.text(), /^ipfscluster_pins 0$/m)
 })
 
-test('one overview of the cluster is enough for all figures', async () => {
+test('one overview of the cluster is enough for all metrics', async () => {
   const cluster = new MemoryCluster()
   const overview = await cluster.overview()
   let calls = 0

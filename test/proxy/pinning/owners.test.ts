@@ -18,21 +18,21 @@ suite('with several users', () => {
     return { cluster, service, ann: service.as('ann', 'hunter2'), bob: service.as('bob', 'hunter3') }
   }
 
-  test('each sees, replaces and removes only his own requests', async () => {
+  test('each sees, replaces and removes only their own requests', async () => {
     const { service, ann, bob, cluster } = await opened()
     await using _ = service
-    const { requestid: hers } = (await ann.add({ cid, name: 'of ann' })).body
-    const { requestid: his } = (await bob.add({ cid, name: 'of bob' })).body
-    assert.notEqual(hers, his)
+    const { requestid: anns } = (await ann.add({ cid, name: 'of ann' })).body
+    const { requestid: bobs } = (await bob.add({ cid, name: 'of bob' })).body
+    assert.notEqual(anns, bobs)
     const names = async (user: TestService, query = {}) => (await user.list(query)).results.map(({ pin }) => pin.name)
     assert.deepEqual([await names(ann), await names(bob)], [['of ann'], ['of bob']])
     assert.deepEqual([await names(ann, { name: 'of bob' }), await names(ann, { cid })], [[], ['of ann']])
-    assert.deepEqual([(await bob.get(hers)).status, (await bob.remove(hers)).valueOf()], [404, 404])
-    assert.equal((await bob.replace(hers, { cid: other })).status, 404)
-    assert.equal(await ann.remove(hers), 202)
-    assert.equal((await bob.get(his)).status, 200)
+    assert.deepEqual([(await bob.get(anns)).status, (await bob.remove(anns)).valueOf()], [404, 404])
+    assert.equal((await bob.replace(anns, { cid: other })).status, 404)
+    assert.equal(await ann.remove(anns), 202)
+    assert.equal((await bob.get(bobs)).status, 200)
     assert.equal(cluster.pins.get(cid)?.name, 'of bob')
-    assert.equal(await bob.remove(his), 202)
+    assert.equal(await bob.remove(bobs), 202)
     assert.equal(cluster.pins.size, 0)
   })
 
@@ -48,7 +48,7 @@ suite('with several users', () => {
     assert.deepEqual([await listOf(ann), await listOf(bob)], [1, 0])
   })
 
-  test('what came in another way can be looked at by its CID, and is nobody’s to remove', async () => {
+  test('what came in another way can be read by its CID, and no user may remove it', async () => {
     const { service, ann, cluster } = await opened()
     await using _ = service
     await cluster.pin(cid, { name: 'secret plan' })
@@ -74,7 +74,7 @@ suite('with one user, or none', () => {
     assert.deepEqual([...cluster.pins.keys()], [other])
     const pin = cluster.pins.get(other)
     assert.deepEqual([pin?.replicationMin, pin?.replicationMax, pin?.pinUpdate], [2, 2, cid])
-    // Whoever takes the CID for the id of his own request.
+    // A client that uses the CID as the id of its own request.
     assert.equal((await ann.get(other)).body.requestid, other)
     assert.equal(await ann.remove(other), 202)
     assert.equal((await ann.get(next.requestid)).status, 404)
@@ -92,7 +92,7 @@ suite('with one user, or none', () => {
     assert.equal(await service.remove(requestid), 202)
     const { name, metadata, timestamp } = await cluster.allocation(cid)
     assert.deepEqual({ name, metadata, timestamp }, { ...own, timestamp: asked })
-    // The other way round: first a request, then somebody else.
+    // The other way round: first a request, then another client.
     const later = (await service.add({ cid: other, name: 'remote' })).body.requestid
     await cluster.pin(other, { name: 'by hand' })
     assert.equal((await service.get(later)).body.pin.name, 'remote')
@@ -120,7 +120,7 @@ suite('with one user, or none', () => {
   })
 })
 
-test('somebody changes the pin at the same moment: everything is decided anew', async () => {
+test('a concurrent change of the pin makes the request start again', async () => {
   const cluster = new MemoryCluster()
   await using service = await TestService.open(cluster)
   const { pin } = cluster
@@ -139,10 +139,10 @@ test('what a list costs is bounded, and what it counts', async () => {
   const cluster = new MemoryCluster()
   for (let at = 0; at < 60; at++) await cluster.pin(testCid(at), { name: `pin ${at}`, timestamp: 1_000 + at })
   const owner = { user: '', isAlone: true }
-  const limits = { countedMax: 30, beyondMax: 5, lookedAtMax: 20, tiedMax: 20 }
+  const limits = { countedMax: 30, beyondMax: 5, scannedMax: 20, tiedMax: 20 }
   const ask = (query: Record<string, string>) =>
     pageOf(cluster, readFilter(query), { owner, limits, reader: { takenBytes: 0, isAwaited: false, giveUp() {}, onDone() {} } })
-  const wide = { ...limits, lookedAtMax: 1_000 }
+  const wide = { ...limits, scannedMax: 1_000 }
   const counted = async (query: Record<string, string>) =>
     (
       await pageOf(cluster, readFilter(query), {
@@ -158,7 +158,7 @@ test('what a list costs is bounded, and what it counts', async () => {
   assert.ok(few.count > few.results.length)
 })
 
-test('a pin has room for some hundred requests; the next one is told so', async () => {
+test('a pin holds some hundred requests; the next one is refused with the reason', async () => {
   const cluster = new MemoryCluster()
   await using service = await TestService.open(cluster)
   const meta = { long: 'x'.repeat(30_000) }

@@ -128,7 +128,7 @@ suite('the status of a pin', () => {
     const { service, cluster } = await serviceWith()
     await using _ = service
     const kubo = '12D3KooWHdNTvK5F1XCBBGm3Xt6vZ6aPHZ4XFzXqgYsKZ5pd6aJq'
-    const at = (place: string) => `${place}/p2p/${kubo}`
+    const at = (address: string) => `${address}/p2p/${kubo}`
     cluster.kuboAddresses.set(memoryPeers[0], ['/ip4/127.0.0.1/tcp/4001', '/ip4/10.0.0.1/tcp/4001', '/ip4/203.0.113.9/tcp/4001'].map(at))
     assert.deepEqual((await service.add({ cid: first })).body.delegates, [at('/ip4/203.0.113.9/tcp/4001')])
     cluster.kuboAddresses.set(memoryPeers[0], ['/ip4/127.0.0.1/tcp/4001', '/ip4/10.0.0.1/tcp/4001'].map(at))

@@ -50,12 +50,12 @@ const reads =
   }
 
 test('a folder becomes one pin with the options of the call, and its line comes last', async () => {
-  const told = [
+  const received = [
     { Name: 'dir/x', Bytes: 1 },
     { Name: 'dir/x', Hash: a, Size: '9' },
     { Name: 'dir', Hash: b, Size: '60' }
   ]
-  await using world = await open({ add: reads(...told) })
+  await using world = await open({ add: reads(...received) })
   const answer = await world.add('name=n&replication-min=1&replication-max=2&meta-k=v&progress=true')
   assert.deepEqual([answer.status, answer.headers.get('x-chunked-output')], [200, '1'])
   const [first, second, root, ...more] = lines(await answer.text())
@@ -97,7 +97,7 @@ test('an archive has one line for its root; not pinned, the root is read from it
   assert.equal(world.cluster.pins.size, 0)
 })
 
-test('an archive whose root Kubo cannot pin, and a file that is none, are told and leave nothing', async () => {
+test('an archive whose root Kubo cannot pin, and a file that is none, are reported and leave nothing', async () => {
   const root = (cid: Cid, PinErrorMsg: string) => ({ Root: { Cid: { '/': cid }, PinErrorMsg } })
   await using world = await open({ 'dag/import': reads(root(a, ''), root(b, 'block was not found locally')) })
   const partial = await world.add('format=car', form(archive(a, b)))
@@ -130,7 +130,7 @@ test('an upload to a Kubo that has frozen ends with an error, and one to a busy 
   assert.deepEqual([answer.status, /has stopped answering/.test(await messageOf(answer)), world.cluster.pins.size], [502, true, 1])
 })
 
-test('two files of one name in one folder are told as such', async () => {
+test('two files of one name in one folder get an error that says so', async () => {
   await using world = await open({ add: fails('directory already has entry by that name') })
   const answer = await world.add()
   assert.deepEqual([answer.status, /two files in one folder/.test(await messageOf(answer))], [400, true])
@@ -262,7 +262,7 @@ test('a client that leaves when all is sent lets Kubo finish, and nothing stays 
   assert.deepEqual([asked, world.cluster.pins.size], [[[a, -1]], 0])
 })
 
-test('Kubo that is away, a body that is no form, and a form without a file are one sentence each', async () => {
+test('an unreachable Kubo, a body that is no form, and a form without a file are one sentence each', async () => {
   await using world = await open({ add: fails('expected a file argument') })
   const message = async (answer: Response) => [answer.status, await messageOf(answer)] as const
   assert.deepEqual(await message(await world.add('', 'x')), [
@@ -314,7 +314,7 @@ test('a server that closes ends uploads under way', async () => {
   assert.equal(world.cluster.pins.size, 0)
 })
 
-test('who may not call is refused before Kubo hears of it', async () => {
+test('an unauthorized client is refused before Kubo hears of it', async () => {
   await using world = await open({ add: says({ Name: 'x', Hash: a, Size: '1' }) }, { basicAuth: { user: 'secret' } })
   assert.equal((await world.add()).status, 401)
   const authorization = `Basic ${Buffer.from('user:secret').toString('base64')}`

@@ -71,7 +71,7 @@ test('a line in Windows-1252 or of broken JSON fails alone, and no name is garbl
   assert.deepEqual([list.status, list.names], [400, []])
 })
 
-test('a list that breaks off has the outcomes of what was done, and the reason as the last one', async () => {
+test('a list that fails has the outcomes of what was done, and the reason as the last one', async () => {
   const { documents, names } = await posted(`[\n${JSON.stringify(changes[0])},\n{"pin":`, { 'x-flotilla-trailer-line': '1' })
   const [done, reason, { trailers }] = documents
   assert.deepEqual([names.length, done.done, reason.done, reason.pin], [1, true, false, null])

@@ -29,7 +29,7 @@ function scripted(pages: readonly FeedPage[]): { readonly cluster: MemoryCluster
   return { cluster, asked }
 }
 
-test('a browser gets events with the place as their id, and goes on from the last one', async () => {
+test('a browser gets events with the cursor as their id, and resumes from the last one', async () => {
   const { cluster, asked } = scripted([event('one', 'p1'), event('two', 'p2')])
   await using server = await openTestServer(cluster)
   const leave = new AbortController()
@@ -52,7 +52,7 @@ test('a browser gets events with the place as their id, and goes on from the las
   assert.deepEqual({ since, kinds, search }, { since: 'p0', kinds: ['pin', 'copy'], search: 'x' })
 })
 
-test('a client that takes nothing is given up, and can read why', async () => {
+test('the feed ends for a client that reads nothing, which can then read why', async () => {
   let hasEnded = false
   const app = fastify()
   const large = event('x'.repeat(1 << 18), 'far')
@@ -85,19 +85,18 @@ test('a client that takes nothing is given up, and can read why', async () => {
 
 test('a port that closes ends the feed, and the client goes on through the next address', async () => {
   const [first, second] = [scripted([event('one', 'p1')]), scripted([event('two', 'p2')])]
-  const closing = await openTestServer(first.cluster, { closeTimeoutMs: 10_000 })
+  // Longer than the test may take: the feed must end without it.
+  const closing = await openTestServer(first.cluster, { closeTimeoutMs: 3_600_000 })
   await using staying = await openTestServer(second.cluster)
   await using client = new FlotillaClient({ address: [closing.url, staying.url] })
-  const told: string[] = []
+  const received: string[] = []
   let closed: PromiseLike<void> | undefined
-  const beganMs = performance.now()
   for await (const change of client.changes()) {
-    told.push(change.kind === 'place' ? change.place : change.kind === 'reset' ? change.reason : change.kind)
-    if (told.at(-1) === 'p1') closed = closing[Symbol.asyncDispose]()
-    if (told.at(-1) === 'p2') break
+    received.push(change.kind === 'place' ? change.place : change.kind === 'reset' ? change.reason : change.kind)
+    if (received.at(-1) === 'p1') closed = closing[Symbol.asyncDispose]()
+    if (received.at(-1) === 'p2') break
   }
   await closed
-  assert.deepEqual(told, ['one', 'p1', 'two', 'p2'])
+  assert.deepEqual(received, ['one', 'p1', 'two', 'p2'])
   assert.equal(second.asked[0]?.since, 'p1')
-  assert.ok(performance.now() - beganMs < 5_000)
 })

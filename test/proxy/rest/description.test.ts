@@ -49,9 +49,9 @@ const cids = [1, 2, 3].map(number => String(testCid(number)))
 /** Texts that mean something to some option. */
 const known = [...cids, ...memoryPeers, '48h', 'freespace', 'pinned,error', 'pin', 'id 1', '/ip4/1.2.3.4/tcp/4001']
 
-function textFor({ type, enum: words, format, minimum = 0, maximum = 9, patternProperties }: Schema): fc.Arbitrary<string> {
+function textFor({ type, enum: allowed, format, minimum = 0, maximum = 9, patternProperties }: Schema): fc.Arbitrary<string> {
   if (patternProperties) return fc.constant('')
-  if (words) return fc.constantFrom(...words)
+  if (allowed) return fc.constantFrom(...allowed)
   if (type === 'boolean') return fc.constantFrom('true', 'false')
   if (type === 'integer') return fc.integer({ min: minimum, max: Math.min(maximum, 9) }).map(String)
   if (format === 'date-time') return fc.date({ noInvalidDate: true, min: new Date(0), max: new Date(4e12) }).map(date => date.toISOString())
@@ -63,19 +63,19 @@ function textFor({ type, enum: words, format, minimum = 0, maximum = 9, patternP
 
 /** A request as the description asks for it; some values are wrong or empty. */
 function requestTo(path: string, { parameters }: Operation): fc.Arbitrary<string> {
-  const values = parameters.map(({ in: place, required = false, schema }) => {
+  const values = parameters.map(({ in: location, required = false, schema }) => {
     const value = textFor(schema)
-    if (place === 'path') return value.filter(text => !/^(\.{0,2}|.*\/)$/s.test(text))
-    // A client that follows events stays for ever.
+    if (location === 'path') return value.filter(text => !/^(\.{0,2}|.*\/)$/s.test(text))
+    // A subscription to events never ends.
     return required ? value : fc.option(value, { freq: 2, nil: undefined })
   })
   return fc.tuple(...values).map(given => {
     const query = new URLSearchParams()
     let filled = path
-    for (const [at, { name, in: place, schema }] of parameters.entries()) {
+    for (const [at, { name, in: location, schema }] of parameters.entries()) {
       const value = given[at]
       if (value === undefined || name === 'follow') continue
-      if (place === 'path') filled = filled.replace(`{${name}}`, () => encodeURIComponent(value))
+      if (location === 'path') filled = filled.replace(`{${name}}`, () => encodeURIComponent(value))
       else query.append(schema.patternProperties ? 'meta-owner' : name, value)
     }
     return `${filled}?${query}`
@@ -129,7 +129,7 @@ test('a stream has the same documents as lines and as one list', async () => {
   )
 })
 
-test('a list that breaks off early is an error with a status', async () => {
+test('a list that fails early is an error with a status', async () => {
   const cluster = new MemoryCluster()
   await using server = await openTestServer(cluster)
   for (const cid of cids) await cluster.pin(cid as never)

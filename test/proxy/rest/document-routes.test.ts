@@ -55,18 +55,18 @@ suite('metrics', () => {
     cluster.health = [{ tags: { region: 'eu', group: 'a' } }, { tags: { region: 'us' } }]
     await using server = await openTestServer(cluster)
     assert.deepEqual(await get(`${server.url}/monitor/metrics`), ['freespace', 'ping', 'pinqueue', 'tag:group', 'tag:region'])
-    const told = async (name: string) =>
+    const samples = async (name: string) =>
       (await get(`${server.url}/monitor/metrics/${name}`)).map(({ peer, value, partitionable }: Record<string, unknown>) => [
         peer,
         value,
         partitionable
       ])
-    assert.deepEqual(await told('tag:region'), [
+    assert.deepEqual(await samples('tag:region'), [
       [first, 'eu', true],
       [second, 'us', true]
     ])
-    assert.deepEqual(await told('tag:group'), [[first, 'a', true]])
-    assert.deepEqual(await told('tag:constructor'), [])
+    assert.deepEqual(await samples('tag:group'), [[first, 'a', true]])
+    assert.deepEqual(await samples('tag:constructor'), [])
   })
 
   test('have whole numbers that a signed 64-bit integer can take, also where a Kubo has no limit', async () => {
@@ -107,6 +107,7 @@ suite('metrics', () => {
 })
 
 test('a member that has been silent for 30 seconds is an alert, the latest first; one that was never heard of is none', async () => {
+  const beforeMs = Date.now()
   const cluster = new Changed()
   await using server = await openTestServer(cluster)
   assert.deepEqual(await get(`${server.url}/health/alerts`), [])
@@ -119,8 +120,8 @@ test('a member that has been silent for 30 seconds is an alert, the latest first
       [second, 'ping']
     ]
   )
-  const sinceMs = Date.now() - Date.parse(alerts[0].triggered_at)
-  assert.ok(sinceMs >= 10_000 && sinceMs < 15_000, String(sinceMs))
+  const answeredAtMs = Date.parse(alerts[0].triggered_at) + 10_000
+  assert.ok(answeredAtMs >= beforeMs && answeredAtMs <= Date.now(), String(answeredAtMs))
   cluster.health = [{}, {}, { silentMs: 0 }]
   assert.deepEqual(await get(`${server.url}/health/alerts`), [])
 })
@@ -131,7 +132,7 @@ suite('the graph', () => {
     const kubo = (id: string) => ({ id, addresses: [], error: '' })
     cluster.info = [
       { ipfs: kubo('kubo-0'), links: { peers: [second], kubos: [] } },
-      { ipfs: kubo('kubo-1'), links: { peers: [first, third], kubos: ['kubo-0', 'kubo-of-a-stranger'] } },
+      { ipfs: kubo('kubo-1'), links: { peers: [first, third], kubos: ['kubo-0', 'kubo-outside-the-cluster'] } },
       { ipfs: { id: null, addresses: [], error: 'connection refused' }, error: 'connection refused' }
     ]
     await using server = await openTestServer(cluster)

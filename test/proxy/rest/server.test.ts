@@ -31,7 +31,7 @@ suite('documents', () => {
     assert.deepEqual(cluster.pins.get(cid)?.metadata, { k: 'v' })
   })
 
-  test('a read is as fresh as the query or the header asks, and another word is refused', async () => {
+  test('a read is as fresh as the query or the header asks, and another value is refused', async () => {
     const cluster = new MemoryCluster()
     await using server = await openTestServer(cluster)
     await fetch(`${server.url}/pins/${cid}`, { method: 'POST' })
@@ -90,7 +90,7 @@ suite('documents', () => {
     await assert.rejects(client.removePeer(third), error => isFault(error, 'refused'))
   })
 
-  test('an invitation is made for a time and a peer; what cannot be understood is refused, and an earlier version is told from a fault', async () => {
+  test('an invitation is made for a time and a peer; what cannot be understood is refused, and an older peer is distinguished from a fault', async () => {
     const cluster = new MemoryCluster()
     await using server = await openTestServer(cluster)
     const ask = async (query: string) => {
@@ -101,7 +101,7 @@ suite('documents', () => {
     const { status, json } = await ask(`?for=2h&peer=${third}`)
     assert.deepEqual([status, json.peer, json.created, json.expire_at], [200, third, '1970-01-01T00:00:01Z', '1970-01-01T02:00:01Z'])
     assert.equal(Buffer.from(json.token ?? '', 'base64url').length, 32)
-    assert.equal(json.line, undefined, 'the secret of the cluster is told only if asked for')
+    assert.equal(json.line, undefined, 'the secret of the cluster is sent only on request')
     assert.match((await ask('?line=true')).json.line ?? '', /^flotilla-invitation-2:/)
     assert.match((await ask('?for=soon')).json.message ?? '', /^parameter for invalid: /)
     assert.equal((await ask('?peer=x')).status, 400)
@@ -110,7 +110,7 @@ suite('documents', () => {
     await assert.rejects(client.invite(), error => isFault(error, 'older_peers'))
   })
 
-  test('a peer is not added from outside: a member is told, and of others how they join', async () => {
+  test('a peer is not added from outside: a member is returned, and for others the error says how to join', async () => {
     await using server = await openTestServer(new MemoryCluster())
     const add = async (body: string) => {
       const answer = await fetch(`${server.url}/peers`, { method: 'POST', body })
@@ -119,9 +119,9 @@ suite('documents', () => {
     const [first] = memoryPeers
     const member = await add(JSON.stringify({ peer_id: first }))
     assert.deepEqual([member.status, member.id], [200, first])
-    const stranger = await add('{"peer_id":"12D3KooWA9D95A8nF9HuAnj1ax5dE8SpB98ok2tVsxqjFyTLsQqd"}')
-    assert.equal(stranger.status, 409)
-    assert.match(stranger.message ?? '', /is no member, .*"flotilla peers add"/)
+    const unknown = await add('{"peer_id":"12D3KooWA9D95A8nF9HuAnj1ax5dE8SpB98ok2tVsxqjFyTLsQqd"}')
+    assert.equal(unknown.status, 409)
+    assert.match(unknown.message ?? '', /is no member, .*"flotilla peers add"/)
     for (const body of ['', '[]', '{"peer_id":"x"}', `{"peer_id":"${'x'.repeat(5_000)}"}`])
       assert.equal((await add(body)).status, 400, body)
   })
@@ -137,7 +137,7 @@ suite('documents', () => {
     assert.deepEqual([large.status, (await bodyOf(large)).code], [413, 413])
   })
 
-  test('an import takes a body of any length, and tells how far it is', async () => {
+  test('an import takes a body of any length, and reports its progress', async () => {
     const cluster = new MemoryCluster()
     await using server = await openTestServer(cluster)
     const lines = Array.from({ length: 2_000 }, (_, at) => exportLine({ ...examplePin, cid: testCid(at) }))
@@ -226,7 +226,7 @@ suite('failures', () => {
     }
   })
 
-  test('a bug is told to the log, and to the client only where to find it', async () => {
+  test('a bug is logged, and the client gets only the id of the request', async () => {
     const cluster = new MemoryCluster()
     await using server = await openTestServer(cluster)
     cluster.id = () => Promise.reject(new TypeError('secret detail'))
@@ -237,7 +237,7 @@ suite('failures', () => {
     assert.ok(server.logged.some(line => line.includes('secret detail') && line.includes('"level":50')))
   })
 
-  test('the log has a line for each request where all is told, and else for those that failed by a fault of ours', async () => {
+  test('the log has a line for each request at level debug, and otherwise for those that failed by a fault of ours', async () => {
     const cluster = new MemoryCluster()
     const ask = async (server: TestServer, path: string) => {
       const answer = await fetch(`${server.url}${path}`)
@@ -253,14 +253,14 @@ suite('failures', () => {
       ...{ level, requestId, req: { method: 'GET', url }, res: { statusCode } }
     })
     await using busy = await openTestServer(cluster)
-    await using told = await openTestServer(cluster, { level: 'debug' })
+    await using verbose = await openTestServer(cluster, { level: 'debug' })
     await ask(busy, '/id')
-    const good = await ask(told, '/id')
-    cluster.fault = new ClusterError({ code: 'storage_failed' }, 'no room')
-    const [quiet, loud] = [await ask(busy, '/allocations'), await ask(told, '/allocations')]
-    await until('the lines are there', () => lines(busy).length === 1 && lines(told).length === 2)
+    const good = await ask(verbose, '/id')
+    cluster.fault = new ClusterError({ code: 'storage_failed' }, 'no space')
+    const [quiet, loud] = [await ask(busy, '/allocations'), await ask(verbose, '/allocations')]
+    await until('the lines are there', () => lines(busy).length === 1 && lines(verbose).length === 2)
     assert.deepEqual(lines(busy), [line(50, quiet, '/allocations', 500)])
-    assert.deepEqual(lines(told), [line(20, good, '/id', 200), line(50, loud, '/allocations', 500)])
+    assert.deepEqual(lines(verbose), [line(20, good, '/id', 200), line(50, loud, '/allocations', 500)])
   })
 
   test('unknown paths are 404, wrong methods 405 with what is allowed, both in JSON', async () => {
@@ -439,7 +439,7 @@ suite('authentication', () => {
   const basicAuth = { ann: 'hunter2', ghost: '' }
   const login = (text: string) => ({ authorization: `Basic ${Buffer.from(text).toString('base64')}` })
 
-  test('lets in whom it knows, and everybody to GET /health', async () => {
+  test('admits known users, and anonymous ones to GET /health', async () => {
     await using server = await openTestServer(new MemoryCluster(), { basicAuth })
     assert.equal((await fetch(`${server.url}/id`, { headers: login('ann:hunter2') })).status, 200)
     assert.equal((await fetch(`${server.url}/health`)).status, 204)
@@ -506,24 +506,22 @@ suite('other origins', () => {
 })
 
 suite('opening and closing', () => {
-  test('a request may take as long as the settings say, and a second more', async () => {
+  test('a head that is still incomplete after the header timeout gets 408, whatever the timeout of the whole request is', async () => {
     for (const [readTimeoutMs, readHeaderTimeoutMs] of [
       [500, 500],
       [0, 500],
-      [5_000, 500]
+      [3_600_000, 500]
     ] as const) {
       await using server = await openTestServer(new MemoryCluster(), { readTimeoutMs, readHeaderTimeoutMs })
       const socket = connect(Number(new URL(server.url).port), '127.0.0.1')
-      const begun = performance.now()
       socket.write('GET /id HTTP/1.1\r\nHost: ')
       const [answer] = await once(socket, 'data')
       assert.match(String(answer), /^HTTP\/1.1 408 /)
-      assert.ok(performance.now() - begun < 4_000, `${performance.now() - begun} ms`)
       socket.destroy()
     }
   })
 
-  test('an address in use is told with its setting', async () => {
+  test('the error for an address in use names its setting', async () => {
     await using server = await openTestServer(new MemoryCluster())
     const [taken = ''] = server.addresses
     await assert.rejects(openTestServer(new MemoryCluster(), { listen: ['/ip4/127.0.0.1/tcp/0', taken] }), {

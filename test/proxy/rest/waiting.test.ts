@@ -11,7 +11,7 @@ import { restSettings } from '../../support/rest.ts'
 
 const log = openLog({ level: 'silent', name: 'test' })
 
-test('every call is told what the peer waits for now, also one with a body, and only with the password', async () => {
+test('every call gets the current reason of the wait, also one with a body, and only with the password', async () => {
   let reason = 'the disk is full'
   const settings = { ...restSettings, basicAuth: { ann: 'one' } }
   await using server = await openStartupServer({ log }, settings, { reason: () => reason, isStarting: false })

@@ -20,7 +20,7 @@ function gateOf(api: string, authorization: string | null = null, { hasOwnSecret
   return { gate, later, ports: { proxy: 9095, kubo: upstream.port }, [Symbol.dispose]: () => upstream[Symbol.dispose]() }
 }
 
-test('Kubo is asked with what it looks at, and nothing else of the client', async () => {
+test('the probe has the headers that Kubo checks, and no others of the client', async () => {
   await using kubo = await ScriptedKubo.start()
   using world = gateOf(kubo.api)
   const headers = ['Origin', 'http://localhost:9095', 'Cookie', 'secret', 'User-Agent', 'curl', 'Authorization', 'Bearer x', 'Host', 'evil']
@@ -33,7 +33,7 @@ test('Kubo is asked with what it looks at, and nothing else of the client', asyn
   )
 })
 
-test('a closed gate is told in the words of Kubo', async () => {
+test('a refusal is passed on with the message of Kubo', async () => {
   await using kubo = await ScriptedKubo.start()
   using world = gateOf(kubo.api)
   kubo.gate = { status: 403, text: '403 - Forbidden\n' }
@@ -47,7 +47,7 @@ test('a closed gate is told in the words of Kubo', async () => {
   assert.equal((await world.gate.check('pin/rm', ['User-Agent', '/kubo/0.1/'], world.ports)).refusal?.status, 400)
 })
 
-test('the same question is asked once in five seconds, and each client is judged for himself', async () => {
+test('a probe is cached for five seconds, for each client separately', async () => {
   await using kubo = await ScriptedKubo.start()
   using world = gateOf(kubo.api)
   const ask = (origin: string) => world.gate.check('pin/add', ['Origin', origin], world.ports)

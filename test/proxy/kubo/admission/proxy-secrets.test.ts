@@ -20,7 +20,7 @@ test('a secret opens the paths that begin as it allows, and the version', () => 
   assert.ok(access.allows('/webui', ann))
 })
 
-test('nobody else gets anywhere, and nowhere on a path that cannot be read', () => {
+test('other clients are refused, and so is a path that cannot be decoded', () => {
   for (const headers of [
     [],
     ['Authorization', 'Bearer abd'],
@@ -33,7 +33,7 @@ test('nobody else gets anywhere, and nowhere on a path that cannot be read', () 
   assert.ok(!access.allows(undefined, ann))
 })
 
-test('without secrets everybody gets everywhere', () => {
+test('without secrets every path is allowed', () => {
   const open = new ProxySecrets([])
   assert.ok(!open.isOn && access.isOn)
   assert.ok(open.allows('/api/v0/repo/gc', []) && open.allows(undefined, []))

@@ -41,17 +41,17 @@ test('one argument a line, whatever ends the lines, also an empty one', async ()
 })
 
 test('in whatever pieces the body comes', async () => {
-  const words = fc.array(fc.stringMatching(/^[a-zA-Z0-9/]{1,20}$/), { minLength: 1, maxLength: 10 })
+  const args = fc.array(fc.stringMatching(/^[a-zA-Z0-9/]{1,20}$/), { minLength: 1, maxLength: 10 })
   await fc.assert(
-    fc.asyncProperty(words, fc.integer({ min: 1, max: 40 }), async (words, size) => {
-      const body = Buffer.from(form(words.join('\n')))
+    fc.asyncProperty(args, fc.integer({ min: 1, max: 40 }), async (args, size) => {
+      const body = Buffer.from(form(args.join('\n')))
       const pieces = Array.from({ length: Math.ceil(body.length / size) }, (_, at) => body.subarray(at * size, (at + 1) * size))
-      assert.deepEqual(await argumentsOfBody(request(pieces).exchange, 'B'), words)
+      assert.deepEqual(await argumentsOfBody(request(pieces).exchange, 'B'), args)
     })
   )
 })
 
-test('a body that breaks off, or does not end, runs nothing', async () => {
+test('a truncated body, or does not end, runs nothing', async () => {
   await assert.rejects(argumentsOfBody(request([form('a')], { isWhole: false }).exchange, 'B'), error => isFault(error, 'invalid'))
   const mebibyte = Buffer.alloc(1 << 20, 'x')
   const endless = request(Array.from({ length: 17 }, () => mebibyte))

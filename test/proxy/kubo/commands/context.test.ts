@@ -26,7 +26,7 @@ test('a CID and its own path need no Kubo; every other argument is resolved by i
   assert.deepEqual(kubo.calls, ['dag/resolve?arg=%2Fipns%2Fexample%2Fa+b&offline=true'])
 })
 
-test('what is wrong with an argument is told in the words of Kubo', async () => {
+test('what is wrong with an argument gets the message of Kubo', async () => {
   const refuses: Scripted = (_request, response) => {
     response.writeHead(500, { 'content-type': 'application/json' })
     response.end('{"Message":"invalid path \\"x\\": too short","Code":0,"Type":"error"}')

@@ -45,7 +45,7 @@ test('blocks, nodes and roots of archives', async () => {
   assert.deepEqual(imported.pinned, [a], 'what Kubo could not pin is not pinned by the cluster')
 })
 
-test('silence is kept by the proxy, so that the roots are seen', async () => {
+test('the proxy applies the option silent itself, so that it sees the roots', async () => {
   const { pinned, text } = await rootsOf('silent=true', 'add', { Name: 'x', Hash: a, Size: '1' })
   assert.deepEqual([pinned, text], [[a], ''])
 })
@@ -59,7 +59,7 @@ test('the line that names a root waits for the cluster', async () => {
   const answer = call(proxy, 'add', { body: form('x') }).finally(() => {
     isAnswered = true
   })
-  await until('it is followed', () => cluster.openStreams === 1)
+  await until('the call waits for the pin', () => cluster.openStreams === 1)
   assert.ok(!isAnswered)
   cluster.release(a)
   assert.match((await answer).text, new RegExp(a))
@@ -82,7 +82,7 @@ test('a root that the cluster does not take is not named, and the trailer says w
   assert.deepEqual(answers[0]?.trailers, [['X-Stream-Error', 'nobody leads']])
 })
 
-test('an import tells of a root that the cluster does not take in its line, and goes on', async () => {
+test('an import reports a root that the cluster refuses in its line, and goes on', async () => {
   const cluster = new MemoryCluster()
   const root = (cid: string) => ({ Root: { Cid: { '/': cid }, PinErrorMsg: '' } })
   await using kubo = await ScriptedKubo.start({ 'dag/import': says(root(a), root(b)) })
@@ -96,7 +96,7 @@ test('an import tells of a root that the cluster does not take in its line, and 
   assert.match(text, new RegExp(`^\\{"Root":\\{"Cid":\\{"/":"${a}"\\},"PinErrorMsg":"nobody leads"\\}\\}\\n.*"${b}"\\},"PinErrorMsg":""`))
 })
 
-test('where Kubo breaks off, the answer breaks off, and nothing looks finished', async () => {
+test('if Kubo aborts, the response is aborted and does not look complete', async () => {
   const breaks: Scripted = async (request, response) => {
     for await (const _ of request);
     response.writeHead(200, { 'content-type': 'application/json' })
@@ -158,11 +158,11 @@ test('an upload that Kubo has whole is brought to its end there, also when its c
     assert.equal(state.isCutOff, false, ending)
     gate.resolve()
     await until('Kubo is done', () => state.isDone)
-    assert.equal(cluster.pins.size, 0, 'nobody was told of it')
+    assert.equal(cluster.pins.size, 0, 'no client got its line')
   }
 })
 
-test('a refusal of Kubo is told as it is', async () => {
+test('a refusal of Kubo is passed on unchanged', async () => {
   const refuses: Scripted = async (request, response) => {
     for await (const _ of request);
     response.writeHead(500, { 'content-type': 'application/json' }).end('{"Message":"no space","Code":0,"Type":"error"}\n')

@@ -16,7 +16,7 @@ test('a pin is answered when enough peers have it, and not before', async () => 
   const answer = call(proxy, `pin/add?arg=${cid}`).finally(() => {
     isAnswered = true
   })
-  await until('it is followed', () => cluster.openStreams === 1)
+  await until('the call waits for the pin', () => cluster.openStreams === 1)
   assert.ok(!isAnswered)
   cluster.release(cid)
   assert.deepEqual((await answer).text, `{"Pins":["${cid}"]}\n`)
@@ -33,7 +33,7 @@ test('a call says how long it waits, by a header or an option', async () => {
   assert.deepEqual([wrong.status, wrong.text], [400, 'flotilla-wait must be one of committed, min, all\n'])
 })
 
-test('progress is told twice a second, and its last figures before the pins', async () => {
+test('progress is reported twice a second, and its final counts before the pins', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
@@ -48,7 +48,7 @@ test('progress is told twice a second, and its last figures before the pins', as
   assert.equal(rest, `{"Progress":7,"Bytes":1234}\n{"Pins":["${cid}"]}\n`)
 })
 
-test('figures of several arguments add up, and the last ones are told once', async () => {
+test('the counts of several arguments add up, and the final ones are reported once', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
@@ -70,13 +70,13 @@ for (const [keepsTrying, stays] of [
     await until('it is agreed', () => cluster.pins.has(cid) && cluster.openStreams === 1)
     leaving.abort()
     await answer
-    await until('nobody follows', () => cluster.openStreams === 0)
+    await until('no call waits any more', () => cluster.openStreams === 0)
     if (!stays) await until('it is gone', () => !cluster.pins.has(cid))
     assert.equal(cluster.pins.has(cid), stays)
   })
 }
 
-test('a pin whose time is over is told in the words of Kubo, and taken back', async () => {
+test('a pin that times out gets the message of Kubo, and is rolled back', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
@@ -109,9 +109,9 @@ test('a pin that waits for peers which do not answer is asked for anew, so that 
   await cluster.pin(cid, { name: 'old', replicationMin: 2, replicationMax: 2 })
   cluster.held.add(cid)
   const answer = call(proxy, `pin/add?arg=${cid}&name=new`)
-  await until('it is followed', () => cluster.openStreams === 1)
+  await until('the call waits for the pin', () => cluster.openStreams === 1)
   await cluster.pin(testCid(2))
-  await until('the call has looked again', () => cluster.statusesAsked === 1)
+  await until('the call has checked the status', () => cluster.statusesAsked === 1)
   assert.equal(cluster.pins.get(cid)?.name, 'old')
   cluster.silent.add(memoryPeers[0])
   await cluster.pin(testCid(3))
@@ -140,7 +140,7 @@ test('an update keeps the options and the end, and the old pin goes when the new
   cluster.held.add(to)
   const answer = call(proxy, `pin/update?arg=${cid}&arg=${to}&flotilla-wait=committed`)
   await until('it is agreed', () => cluster.pins.has(to))
-  await new Promise(resolve => setTimeout(resolve, 50))
+  await until('the call waits for the new pin', () => cluster.openStreams === 1)
   assert.ok(cluster.pins.has(cid))
   cluster.release(to)
   assert.equal((await answer).status, 200)
@@ -148,7 +148,7 @@ test('an update keeps the options and the end, and the old pin goes when the new
   assert.deepEqual([pin?.name, pin?.metadata, pin?.expireAt, cluster.pins.has(cid)], ['site', { a: 'b' }, expireAt, false])
 })
 
-test('a pin that somebody else has asked for meanwhile is not taken back', async () => {
+test('a pin that another client has requested meanwhile is not rolled back', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
@@ -160,7 +160,7 @@ test('a pin that somebody else has asked for meanwhile is not taken back', async
   assert.equal(second.status, 200)
   leaving.abort()
   await first
-  await until('nobody follows', () => cluster.openStreams === 0)
+  await until('no call waits any more', () => cluster.openStreams === 0)
   // A call through the same proxy that has to wait for everything the first one left behind.
   await call(proxy, `pin/ls`)
   assert.equal(cluster.pins.get(cid)?.name, 'second')
@@ -187,7 +187,7 @@ test('a call under way is answered when the proxy closes', async () => {
   await closed
 })
 
-test('a name that Kubo would refuse is refused in its words', async () => {
+test('a name that Kubo would refuse is refused with its message', async () => {
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo)
   const { status, text } = await call(proxy, `pin/add?arg=${cid}&name=${'ä'.repeat(128)}`)

@@ -9,17 +9,17 @@ import fc from '../../../support/fast-check.ts'
 import { listedPins } from '../../../support/listed-pins.ts'
 import { collect, streamOf } from '../../../support/stream.ts'
 
-const wishes = fc.record({
+const listOptions = fc.record({
   format: fc.constantFrom('json' as const, 'text' as const),
   isQuiet: fc.boolean(),
   showsNames: fc.boolean(),
   cidBase: fc.constantFrom(null, null, 'base32', 'base58btc', 'base64pad', 'base16'),
   part: fc.constantFrom('', '', 'a', 'ü', '\u{1f600}')
 })
-type Wish = Parameters<Parameters<typeof wishes.map>[0]>[0]
+type ListOptions = Parameters<Parameters<typeof listOptions.map>[0]>[0]
 
 /** The plain way. */
-function line({ cid, mode, name }: Pin, { format, isQuiet, showsNames, cidBase }: Wish): string {
+function line({ cid, mode, name }: Pin, { format, isQuiet, showsNames, cidBase }: ListOptions): string {
   const encoder = Object.values(bases).find(({ name }) => name === cidBase)?.encoder
   const text = encoder === undefined ? CID.parse(cid).toString() : CID.parse(cid).toV1().toString(encoder)
   const shown = showsNames ? name : ''
@@ -30,13 +30,13 @@ function line({ cid, mode, name }: Pin, { format, isQuiet, showsNames, cidBase }
 
 test('the lines of a page are those of its pins, each written in the plain way', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(listedPins, { maxLength: 400, size: 'max' }), wishes, async (pins, wish) => {
+    fc.asyncProperty(fc.array(listedPins, { maxLength: 400, size: 'max' }), listOptions, async (pins, options) => {
       const pages = await collect(pagesOf(streamOf(pins)))
       for (const mode of ['recursive', 'direct'] as const) {
-        const lines = new PinLines(mode, wish)
-        const read = Buffer.concat(pages.map(page => lines.of(page, wish.part))).toString('utf8')
-        const fitting = pins.filter(pin => pin.type === 'pin' && pin.mode === mode && pin.name.includes(wish.part))
-        assert.equal(read, fitting.map(pin => line(pin, wish)).join(''))
+        const lines = new PinLines(mode, options)
+        const read = Buffer.concat(pages.map(page => lines.of(page, options.part))).toString('utf8')
+        const fitting = pins.filter(pin => pin.type === 'pin' && pin.mode === mode && pin.name.includes(options.part))
+        assert.equal(read, fitting.map(pin => line(pin, options)).join(''))
         assert.equal(
           lines.hasSeenOthers,
           pins.some(pin => pin.type === 'pin' && pin.mode !== mode)

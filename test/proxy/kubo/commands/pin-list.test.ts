@@ -24,7 +24,7 @@ const indirect: Scripted = (request, response, query) => {
   response.end(`{"Message":"path '${arg}' is not pinned","Code":0,"Type":"error"}\n`)
 }
 
-test('recursive and direct pins are those of the cluster, indirect ones those of Kubo, and each is told once', async () => {
+test('recursive and direct pins are those of the cluster, indirect ones those of Kubo, and each is listed once', async () => {
   await using kubo = await ScriptedKubo.start({ 'pin/ls': indirect })
   await using proxy = await openTestIpfsProxy(await cluster(), kubo)
   const { text } = await call(proxy, 'pin/ls?stream=true&names=true')
@@ -53,11 +53,11 @@ test('by type, by a part of the name, as text, and nothing at all', async () => 
 test('a list begins at once, and goes no faster than it is read', async () => {
   const cluster = new MemoryCluster()
   const pin = await cluster.pin(recursive)
-  let told = 0
+  let produced = 0
   let isOver = false
   cluster.allocations = async function* () {
     try {
-      for (; told < 1_000_000; told++) yield pin
+      for (; produced < 1_000_000; produced++) yield pin
     } finally {
       isOver = true
     }
@@ -67,18 +67,18 @@ test('a list begins at once, and goes no faster than it is read', async () => {
   const client = connect(proxy.port, '127.0.0.1')
   client.write('POST /api/v0/pin/ls?type=recursive&stream=true HTTP/1.1\r\nHost: x\r\n\r\n')
   await once(client, 'readable')
-  assert.ok(told < 1_000_000)
+  assert.ok(produced < 1_000_000)
   let before = -1
-  let looks = 0
-  await until('it stands still', () => {
-    looks = told === before ? looks + 1 : 0
-    before = told
-    return looks === 20
+  let polls = 0
+  await until('it has stalled', () => {
+    polls = produced === before ? polls + 1 : 0
+    before = produced
+    return polls === 20
   })
-  assert.ok(told < 500_000, `${told} were told to nobody`)
+  assert.ok(produced < 500_000, `${produced} were produced without a reader`)
   client.destroy()
   await until('it ends with its reader', () => isOver)
-  assert.ok(told < 1_000_000)
+  assert.ok(produced < 1_000_000)
 })
 
 test('a list that fails half-way gives a client of HTTP/1.0 its lines, and then does not look finished', async () => {
@@ -107,7 +107,7 @@ test('arguments are answered each for itself, in the order asked', async () => {
       .map(line => (JSON.parse(line) as { Type: string }).Type),
     [`indirect through ${recursive}`, 'direct', 'recursive']
   )
-  const stranger = testCid(9)
-  const unknown = await call(proxy, `pin/ls?arg=${stranger}`)
-  assert.deepEqual([unknown.status, JSON.parse(unknown.text).Message], [500, `path '${stranger}' is not pinned`])
+  const unpinned = testCid(9)
+  const unknown = await call(proxy, `pin/ls?arg=${unpinned}`)
+  assert.deepEqual([unknown.status, JSON.parse(unknown.text).Message], [500, `path '${unpinned}' is not pinned`])
 })

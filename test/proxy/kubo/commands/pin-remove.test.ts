@@ -45,13 +45,13 @@ test('the answer waits until the Kubo behind the proxy has dropped it', async ()
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const status = cluster.status.bind(cluster)
-  let looks = 0
+  let polls = 0
   cluster.status = async (cid, options) => {
     const seen = await status(cid, options)
-    if (++looks > 3) return seen
+    if (++polls > 3) return seen
     const [[peer, one] = []] = seen.peers
     return peer && one ? { ...seen, peers: new Map([[peer, { ...one, status: 'unpinning' as const }]]) } : seen
   }
   assert.equal((await call(proxy, `pin/rm?arg=${a}`)).status, 200)
-  assert.equal(looks, 4)
+  assert.equal(polls, 4)
 })

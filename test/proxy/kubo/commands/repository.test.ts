@@ -48,7 +48,7 @@ test('sums of one peer are for a setting to ask for', async () => {
   assert.equal((await call(proxy, 'repo/gc')).text, '{"Key":{"/":"own"}}\n')
 })
 
-test('everybody collects; who cannot is told of at the end', async () => {
+test('all peers collect garbage, and those that fail are reported at the end', async () => {
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo)
   const key = `{"Key":{"/":"${ipnsTarget}"}}\n`

@@ -27,7 +27,7 @@ test('commands that pin and are not in the table are found, whatever they are ca
 
 const future = { Name: 'ipfs', Subcommands: [{ Name: 'pin', Subcommands: [{ Name: 'add' }, { Name: 'future' }] }] }
 
-test('before Kubo has told its commands, nothing under pin/ is trusted that is not known', async () => {
+test('until Kubo has listed its commands, unknown commands under pin/ count as unreplicated', async () => {
   await using kubo = await ScriptedKubo.start({ commands: says(future) })
   using upstream = new Upstream(kubo.api, null)
   const pinners = new UnreplicatedCommands({ upstream, clock: systemClock, log: openLog({ level: 'silent', name: 'test' }) })
@@ -36,7 +36,7 @@ test('before Kubo has told its commands, nothing under pin/ is trusted that is n
     assert.equal(pinners.find(`/api/v0/${known}`), undefined)
   const stop = new AbortController()
   const watching = pinners.watch(stop.signal).catch(() => {})
-  await until('it has told', () => pinners.find('/api/v0/pin/anything') === undefined)
+  await until('the list is read', () => pinners.find('/api/v0/pin/anything') === undefined)
   assert.equal(pinners.find('/api/v0/pin/future'), 'pin/future')
   assert.equal(pinners.find('/api/v0/pin/future/argument'), 'pin/future')
   assert.equal(pinners.find('/api/v0/pin/futures'), undefined)

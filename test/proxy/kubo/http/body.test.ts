@@ -6,8 +6,8 @@ import fc from '../../../support/fast-check.ts'
 
 /** Feeds `bytes` in pieces of the given sizes, over and over. */
 function* cut(bytes: Buffer, sizes: readonly number[]): Generator<Buffer, void, void> {
-  for (let at = 0, turn = 0; at < bytes.length; turn++) {
-    const size = sizes[turn % sizes.length] ?? 1
+  for (let at = 0, step = 0; at < bytes.length; step++) {
+    const size = sizes[step % sizes.length] ?? 1
     yield bytes.subarray(at, at + size)
     at += size
   }
@@ -67,7 +67,7 @@ test('what two readers could read in two ways is broken, and nothing behind it i
   }
 })
 
-test('a body is the same to the short way and to the careful one, right or wrong', () => {
+test('the fast path and the slow path agree on every body, valid or not', () => {
   const piece = fc.constantFrom(
     '0',
     '3',
@@ -118,7 +118,7 @@ const answers: readonly (readonly [method: string, text: string])[] = [
   ['GET', 'HTTP/1.1 307 Temporary Redirect\r\nLocation: /\r\nContent-Length: 0\r\n\r\n']
 ]
 
-test('answers are forwarded byte for byte, and the connection is at rest exactly behind the last one', () => {
+test('answers are forwarded byte for byte, and the connection is idle exactly after the last one', () => {
   fc.assert(
     fc.property(fc.array(fc.constantFrom(...answers), { minLength: 1, maxLength: 5 }), sizes, (sent, pieces) => {
       const forwarded: Buffer[] = []
@@ -140,7 +140,7 @@ test('answers are forwarded byte for byte, and the connection is at rest exactly
   )
 })
 
-test('an answer leaves before it is understood, and one whose head is rewritten behind its head', () => {
+test('an answer leaves before it is understood, and one whose head is rewritten after its head', () => {
   for (const rewrite of [undefined, (head: string) => head]) {
     const seen: string[] = []
     const reader = new ResponseParser({ forward: () => seen.push('left'), head: () => seen.push('head'), end: () => seen.push('end') })
@@ -166,7 +166,7 @@ test('a head that is rewritten is rewritten in whatever pieces it comes, and not
   )
 })
 
-test('what is no answer, or one nobody asked for, is forwarded and never taken for rest', () => {
+test('what is no answer, or one nobody asked for, is forwarded and never leaves the connection idle', () => {
   for (const text of ['SSH-2.0\r\n\r\n', 'HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n']) {
     const forwarded: Buffer[] = []
     const reader = new ResponseParser({ forward: bytes => forwarded.push(bytes) })

@@ -1,4 +1,4 @@
-/** What a client sends ahead of its turn takes memory by its length, in however many pieces it comes. */
+/** Pipelined bytes take memory in proportion to their length, however fragmented they arrive. */
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
@@ -11,7 +11,7 @@ import { Connection } from '../../../../proxy/kubo/http/connection.ts'
 setFlagsFromString('--expose-gc')
 const collectGarbage = runInNewContext('gc') as () => void
 
-test('bytes that come one by one while a call is answered take no more room than a few pieces', async () => {
+test('bytes that come one by one while a call is answered take no more memory than a few pieces', async () => {
   const client = Object.assign(new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() }), { setNoDelay() {} })
   const heads: string[] = []
   new Connection({
@@ -27,7 +27,7 @@ test('bytes that come one by one while a call is answered take no more room than
   client.emit('data', Buffer.from('POST /first HTTP/1.1\r\nHost: x\r\n\r\n'))
   const used = async () => {
     collectGarbage()
-    // Node subtracts the memory of collected buffers a turn later.
+    // Node subtracts the memory of collected buffers a tick later.
     await nextTurn()
     collectGarbage()
     const { heapUsed, external } = process.memoryUsage()

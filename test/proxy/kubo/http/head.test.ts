@@ -18,7 +18,7 @@ function refused(text: string): string {
   return head.status
 }
 
-describe('what Go refuses is refused, in its words', () => {
+describe('what Go refuses is refused, with its message', () => {
   const bad = '400 Bad Request'
   const name = `${bad}: invalid header name`
   const cases: readonly (readonly [title: string, head: string, status: string])[] = [
@@ -78,13 +78,13 @@ describe('framing', () => {
     const chunked = accepted(`${old}Connection: keep-alive\r\nTransfer-Encoding: chunked\r\n\r\n`)
     assert.deepEqual(chunked.framing, { kind: 'length', bytes: 0 })
     assert.ok(!chunked.isLast)
-    for (const [words, isLast] of [
+    for (const [value, isLast] of [
       ['keep-alive Transfer-Encoding:', false],
       ['close, keep-alive', false],
       ['xkeep-alive', true],
       ['x\r\nConnection: keep-alive', true]
     ] as const) {
-      assert.equal(accepted(`${old}Connection: ${words}\r\n\r\n`).isLast, isLast, words)
+      assert.equal(accepted(`${old}Connection: ${value}\r\n\r\n`).isLast, isLast, value)
     }
   })
 
@@ -93,7 +93,7 @@ describe('framing', () => {
     assert.ok(!accepted(`${start}Connection: closed\r\n\r\n`).isLast)
   })
 
-  test('an expectation that nobody can meet is told apart', () => {
+  test('an unknown Expect header is recognised', () => {
     assert.ok(accepted(`${start}Expect: 100-Continue\r\n\r\n`).expectsContinue)
     assert.ok(accepted(`${start}Expect: 200-ok\r\n\r\n`).hasUnknownExpectation)
   })
@@ -164,7 +164,7 @@ test('a field that goes on in further lines is changed, or dropped, as a whole',
   assert.equal(changedHead(head, change), 'POST / HTTP/1.1\r\nOrigin:http://b\r\nKeep: a\n b\n\r\n')
 })
 
-test('a head costs time by its length, also to change it', async () => {
+test('a head takes linear time, also to change it', async () => {
   for (const [before, part] of [
     ['A: ', ' '],
     ['A: b', ' \t c'],

@@ -30,7 +30,7 @@ test('a line without an end is not kept', () => {
   }, /line without end/)
 })
 
-test('a line costs time by its length, in however many pieces it comes', async () => {
+test('a line takes linear time, in however many pieces it comes', async () => {
   const piece = Buffer.alloc(1 << 12, 'x')
   const read = (bytes: number) => {
     const splitter = new LineSplitter()

@@ -9,22 +9,22 @@ const large = 64 << 10
 
 function open() {
   const world = { isSent: true, isGoingOn: true, taken: [] as Buffer[] }
-  const landing = new ReadBuffers({
+  const buffers = new ReadBuffers({
     take: bytes => {
       world.taken.push(bytes)
       return world.isGoingOn
     },
     isSent: () => world.isSent
   })
-  const room = () => landing.onread.buffer as () => Buffer
-  /** As a socket does: it reads, tells, and asks where to read to next. */
+  const nextBuffer = () => buffers.onread.buffer as () => Buffer
+  /** As a socket does: it reads, calls back, and asks for the next buffer. */
   const read = (length: number, fill = 0): Buffer => {
-    const into = room()()
+    const into = nextBuffer()()
     into.fill(fill, 0, length)
-    landing.onread.callback(length, into)
+    buffers.onread.callback(length, into)
     return into
   }
-  return { world, landing, read, next: () => room()() }
+  return { world, buffers, read, next: () => nextBuffer()() }
 }
 
 test('short reads share one piece of memory, and each is a copy', () => {
@@ -47,7 +47,7 @@ test('a connection that carries much reads into memory of its own, the same over
 })
 
 test('what is not sent yet is not written over; it is used again when it is', () => {
-  const { world, landing, read, next } = open()
+  const { world, buffers, read, next } = open()
   read(large)
   world.isSent = false
   const first = read(large, 1)
@@ -55,18 +55,18 @@ test('what is not sent yet is not written over; it is used again when it is', ()
   const third = next()
   assert.equal(new Set([first, second, third]).size, 3)
   assert.deepEqual(world.taken.slice(1), [Buffer.alloc(large, 1), Buffer.alloc(large, 2)])
-  landing.freeSent()
+  buffers.freeSent()
   assert.ok(first.length > 0, 'it was not sent')
   world.isSent = true
-  landing.freeSent()
+  buffers.freeSent()
   assert.deepEqual([first.length > 0, second.length], [true, 0], 'one is kept')
   world.isSent = false
   assert.equal(read(large), third)
   assert.equal(next(), first)
 })
 
-test('behind the last word nothing is kept', () => {
-  const { world, landing, read, next } = open()
+test('no buffer is kept after the last response', () => {
+  const { world, buffers, read, next } = open()
   const shared = read(large)
   const own = next()
   world.isSent = false
@@ -74,11 +74,11 @@ test('behind the last word nothing is kept', () => {
   read(large)
   assert.equal(next(), shared)
   world.isSent = true
-  landing.freeSent()
+  buffers.freeSent()
   assert.equal(own.length, 0)
 })
 
-test('many connections at once, to readers that are quick or slow: everybody gets what was sent to him', async () => {
+test('many connections at once, to readers that are quick or slow: each gets its own bytes', async () => {
   await using opened = new AsyncDisposableStack()
   const texts = Array.from({ length: 6 }, (_, index) => randomBytes(20_000_000 + index))
   const source = createServer(socket => {
@@ -110,7 +110,7 @@ test('many connections at once, to readers that are quick or slow: everybody get
     pairs.push({ near, far })
   }
   const received = pairs.map(async ({ near, far }, index) => {
-    const landing = new ReadBuffers({
+    const buffers = new ReadBuffers({
       take: bytes => {
         near.write(bytes)
         if (near.writableLength > 300_000) upstream.pause()
@@ -118,9 +118,9 @@ test('many connections at once, to readers that are quick or slow: everybody get
       },
       isSent: () => near.writableLength === 0
     })
-    const upstream = new Socket({ onread: landing.onread }).connect(portOf(source), '127.0.0.1')
+    const upstream = new Socket({ onread: buffers.onread }).connect(portOf(source), '127.0.0.1')
     near.on('drain', () => {
-      landing.freeSent()
+      buffers.freeSent()
       upstream.resume()
     })
     upstream.on('end', () => near.end())

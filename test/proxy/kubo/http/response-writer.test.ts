@@ -53,7 +53,7 @@ test('bit by bit: chunks, and trailers whose text is UTF-8 without line breaks',
   assert.deepEqual(ends, [false])
 })
 
-test('an old client gets neither chunks nor trailers, and the end of the connection', async () => {
+test('an HTTP/1.0 client gets neither chunks nor trailers, and the end of the connection', async () => {
   const act = (response: ResponseWriter) => {
     response.begin(200, [])
     response.write('x')
@@ -106,7 +106,7 @@ test('an error before the first value is a status, and behind it a trailer', asy
   assert.match(late.got, /X-Chunked-Output: 1\r\n[\s\S]*\r\n\{"a":1\}\n\r\n0\r\nX-Stream-Error: line break Ã©\r\n\r\n$/)
 })
 
-test('an old client that cannot read a trailer gets what there is, and is cut off then', async () => {
+test('an HTTP/1.0 client that cannot read a trailer gets what there is, and is cut off then', async () => {
   const act = async (response: ResponseWriter) => {
     const answer = new CommandAnswer(response, settings)
     await answer.write(goJson({ a: 1 }))
@@ -117,7 +117,7 @@ test('an old client that cannot read a trailer gets what there is, and is cut of
   assert.ok(isReset)
 })
 
-test('values of one turn leave as one chunk', async () => {
+test('values of one tick leave as one chunk', async () => {
   const { got } = await replyTo(async response => {
     const answer = new CommandAnswer(response, { ...settings, format: 'text' })
     for (const line of ['a', 'b', 'c']) await answer.write(line)

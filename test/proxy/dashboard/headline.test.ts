@@ -1,7 +1,7 @@
 /** The headline of the dashboard, for every combination of what a peer may report. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type ClusterState, needingAction, verdictOf } from '../../../proxy/dashboard/page/verdict.ts'
+import { type ClusterState, headlineOf, needingAction } from '../../../proxy/dashboard/page/headline.ts'
 import type { Overview, Problem, Shortage } from '../../../src/types.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
 
@@ -17,7 +17,7 @@ function withProblem(code: Problem['code'], urgency: Problem['urgency']): Overvi
 const overviews: Readonly<Record<string, Overview>> = {
   well,
   'no leader': { ...withProblem('no-leader', 'act'), leader: null },
-  'a peer is away': { ...withProblem('peer-unreachable', 'mending'), peers: example.peers },
+  'a peer is unreachable': { ...withProblem('peer-unreachable', 'mending'), peers: example.peers },
   maintenance: { ...withProblem('peer-unreachable', 'later'), peers: example.peers.map(peer => ({ ...peer, duty: 'maintenance' })) },
   'a Kubo is dead': withProblem('kubo-unreachable', 'act'),
   'a Kubo fetches what it has lost': withProblem('pins-lost', 'mending'),
@@ -26,34 +26,34 @@ const overviews: Readonly<Record<string, Overview>> = {
   'a Kubo serves no blocks': withProblem('kubo-serves-no-blocks', 'act'),
   'an older peer has no details': { ...well, problems: ['A Kubo is full.'] }
 }
-const reassuring = /all is well|all well|nothing is lost|taken care of|every (pin|one) has/i
+const reassuring = /all is well|all well|nothing is lost|planned maintenance|every (pin|one) has/i
 
-function said(state: Pick<ClusterState, 'overview' | 'shortage'> & Partial<ClusterState>): string {
-  const { title, text, tab } = verdictOf({ isRestricted: false, hour: 12, ...state })
+function textOf(state: Pick<ClusterState, 'overview' | 'shortage'> & Partial<ClusterState>): string {
+  const { title, text, tab } = headlineOf({ isRestricted: false, hour: 12, ...state })
   return `${title} ${text} ${tab}`
 }
 
 test('nothing reassures while a pin has no copy, or while that is not known', () => {
   const unproven = [null, { ...counted, pins: 8 }, { ...counted, short: 1, arriving: 1 }, { ...counted, short: 1, unreachable: 1 }]
   for (const [name, overview] of Object.entries(overviews)) {
-    assert.match(said({ overview, shortage: counted }), reassuring, name)
-    for (const shortage of unproven) assert.doesNotMatch(said({ overview, shortage }), reassuring, name)
-    assert.doesNotMatch(said({ overview: { ...overview, copies: { pin_error: 1 } }, shortage: counted }), reassuring, name)
-    assert.doesNotMatch(said({ overview, shortage: counted, isRestricted: true }), reassuring, name)
+    assert.match(textOf({ overview, shortage: counted }), reassuring, name)
+    for (const shortage of unproven) assert.doesNotMatch(textOf({ overview, shortage }), reassuring, name)
+    assert.doesNotMatch(textOf({ overview: { ...overview, copies: { pin_error: 1 } }, shortage: counted }), reassuring, name)
+    assert.doesNotMatch(textOf({ overview, shortage: counted, isRestricted: true }), reassuring, name)
   }
-  assert.doesNotMatch(said({ overview: withProblem('pins-lost-everywhere', 'act'), shortage: counted }), reassuring)
+  assert.doesNotMatch(textOf({ overview: withProblem('pins-lost-everywhere', 'act'), shortage: counted }), reassuring)
 })
 
 test('all is well only with all copies, and without any problem', () => {
   for (const [name, overview] of Object.entries(overviews))
-    assert.equal(said({ overview, shortage: counted }).includes('All is well'), overview === well, name)
-  assert.match(said({ overview: well, shortage: { ...counted, short: 2 } }), /^2 pins have too few copies/)
-  assert.match(said({ overview: well, shortage: { ...counted, ageMs: 600_000 } }), /counted 10 minutes ago/)
+    assert.equal(textOf({ overview, shortage: counted }).includes('All is well'), overview === well, name)
+  assert.match(textOf({ overview: well, shortage: { ...counted, short: 2 } }), /^2 pins have too few copies/)
+  assert.match(textOf({ overview: well, shortage: { ...counted, ageMs: 600_000 } }), /counted 10 minutes ago/)
 })
 
-test('each figure links to its own list', () => {
+test('each number links to its own list', () => {
   const shortage = { ...counted, short: 6, unreachable: 3, arriving: 1 }
-  assert.deepEqual(verdictOf({ overview: well, shortage, isRestricted: false, hour: 12 }).links, [
+  assert.deepEqual(headlineOf({ overview: well, shortage, isRestricted: false, hour: 12 }).links, [
     { text: 'Show the 3 pins that cannot be read', href: '#/pins?state=unreachable' },
     { text: 'Show the pin without a copy', href: '#/pins?state=arriving' },
     { text: 'Show the 6 pins with too few copies', href: '#/pins?state=short' }

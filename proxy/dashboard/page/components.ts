@@ -1,0 +1,178 @@
+/** The components that pages share: buttons, toasts, dialogs, form fields, tables and code blocks. */
+import { isFault, messageOf } from '../../../src/errors.ts'
+import { type Child, h, nodesOf } from './dom.ts'
+import { sanitize } from './format.ts'
+import { live } from './live.ts'
+
+type ButtonKind = '' | 'primary' | 'danger' | 'quiet'
+
+export function button(text: Child, onclick: (event: MouseEvent) => void, kind: ButtonKind = '', label?: string): HTMLButtonElement {
+  return h(kind === '' ? 'button' : `button.${kind}`, { type: 'button', onclick, 'aria-label': label }, text)
+}
+
+/** A button that changes the cluster. While the cluster is read-only, it shows the reason instead. */
+export function actionButton(text: Child, onclick: (event: MouseEvent) => void, kind: ButtonKind = '', label?: string): HTMLButtonElement {
+  const node = button(text, event => (live.readOnlyReason === '' ? onclick(event) : toast(live.readOnlyReason)), kind, label)
+  if (live.readOnlyReason !== '') node.setAttribute('aria-disabled', 'true')
+  return node
+}
+
+const toastMs = 6_000
+const undoToastMs = 12_000
+let lastUndo: (() => void) | undefined
+
+/** Shows a message for a few seconds. @param undo adds an Undo button, which Ctrl+Z also triggers */
+export function toast(text: string, undo?: () => void): void {
+  const end = () => line.remove()
+  const onUndo = () => {
+    end()
+    lastUndo = undefined
+    undo?.()
+  }
+  const line: HTMLElement = h('p', h('bdi', sanitize(text)), undo && button('Undo', onUndo), button('Close', end))
+  if (undo) lastUndo = onUndo
+  document.getElementById('toasts')?.replaceChildren(line)
+  setTimeout(end, undo ? undoToastMs : toastMs)
+}
+
+export function undoLast(): void {
+  lastUndo?.()
+}
+
+/** Makes a change, and shows the error if it fails. @returns whether it succeeded */
+export async function tryChange(work: () => Promise<unknown>, onFailure: (text: string) => void = toast): Promise<boolean> {
+  try {
+    await work()
+    live.refresh()
+    return true
+  } catch (error) {
+    // A refused origin and a missing login are the same fault. Reading the overview tells them apart.
+    if (isFault(error, 'unauthorized')) live.refresh()
+    onFailure(asSentence(messageOf(error)))
+    return false
+  }
+}
+
+/** Capitalizes the text, and ends it with a full stop. */
+export function asSentence(text: string): string {
+  const capitalized = text.charAt(0).toUpperCase() + text.slice(1)
+  return /[.!?…]$/.test(capitalized) ? capitalized : `${capitalized}.`
+}
+
+/** Opens a modal dialog, which closes on Escape or a click outside. */
+export function openDialog(title: string, build: (box: HTMLDialogElement) => Child, kind: '' | 'large' | 'palette' = ''): void {
+  const box: HTMLDialogElement = h(kind === '' ? 'dialog' : `dialog.${kind}`, {
+    'aria-label': title,
+    onclose: () => box.remove(),
+    onclick: ({ target }) => target === box && box.close()
+  })
+  box.append(h('div.stack', kind !== 'palette' && h('h2', title), build(box)))
+  document.body.append(box)
+  box.showModal()
+}
+
+/** The last row of a form dialog: the equivalent CLI command, Cancel, and the button that submits. */
+export function dialogFooter(box: HTMLDialogElement, cliCommand: string, submit: HTMLButtonElement): HTMLElement {
+  const cancel = button('Cancel', () => box.close())
+  return h('div.dialog-footer', cliHint(cliCommand), cancel, submit)
+}
+
+export function field(label: string, input: HTMLElement): HTMLElement {
+  return h('label', h('span', label), input)
+}
+
+/** The options of a select box, or the tabs of a tab bar. */
+type Choices<Value> = readonly (readonly [value: Value, text: string])[]
+
+export function select(choices: Choices<string | number>, selected?: string | number): HTMLSelectElement {
+  const options = choices.map(([value, text]) => h('option', { value, selected: value === selected }, text))
+  return h('select', options)
+}
+
+/** A line in a dialog for errors, hidden until there is one. */
+export function errorLine(): { readonly node: HTMLElement; readonly show: (text: string) => void } {
+  const node = h('p.alarm', { role: 'alert', hidden: true })
+  const show = (text: string) => {
+    node.hidden = false
+    node.textContent = sanitize(text, 600)
+  }
+  return { node, show }
+}
+
+/** Names the CLI command that does the same. */
+export function cliHint(text: string): HTMLElement {
+  return h('small', 'Same as ', h('code', sanitize(text)))
+}
+
+export function copyButton(text: string, label = 'Copy'): HTMLButtonElement {
+  const onclick = async ({ currentTarget }: MouseEvent) => {
+    const node = currentTarget as HTMLButtonElement
+    node.textContent = (await copy(text)) ? 'Copied' : 'Copy it manually'
+    setTimeout(() => (node.textContent = label), 1_500)
+  }
+  return button(label, onclick, 'quiet')
+}
+
+/** The Clipboard API exists only over HTTPS and on localhost. Elsewhere the deprecated `execCommand` still works. */
+async function copy(text: string): Promise<boolean> {
+  try {
+    await navigator.clipboard.writeText(text)
+    return true
+  } catch {
+    const area = h('textarea.visually-hidden', { 'aria-hidden': 'true' })
+    area.value = text
+    const focused = document.activeElement as HTMLElement | null
+    ;(document.querySelector('dialog') ?? document.body).append(area)
+    area.select()
+    const isCopied = document.execCommand('copy')
+    area.remove()
+    focused?.focus()
+    return isCopied
+  }
+}
+
+/** A code block with a Copy button. */
+export function codeBlock(...parts: readonly Child[]): HTMLElement {
+  const pre = h('pre', { tabindex: 0, role: 'group', 'aria-label': 'To copy' }, h('code', parts))
+  const text = pre.textContent ?? ''
+  return h('div.code', pre, copyButton(text))
+}
+
+/** Highlights a part of a code block that is specific to this cluster. */
+export function highlight(text: string): HTMLElement {
+  return h('span.highlight', sanitize(text, 2_000))
+}
+
+/** Each cell carries the name of its column, for narrow screens on which a row becomes a block. */
+export function table(columns: readonly string[], rows: readonly TableRow[]): HTMLElement {
+  const headers = columns.map(text => h('th', { scope: 'col' }, text || h('span.visually-hidden', 'Actions')))
+  const cell = (child: Child, at: number) => h('td', { 'data-name': columns[at] }, child)
+  const body = rows.map(({ key, cells }) => h('tr', { 'data-key': key }, cells.map(cell)))
+  return h('table', h('thead', h('tr', headers)), h('tbody', body))
+}
+
+export interface TableRow {
+  readonly key: string
+  readonly cells: readonly Child[]
+}
+
+export function tabs<T extends string>(label: string, choices: Choices<T>, chosen: string, choose: (value: T) => void): HTMLElement {
+  const one = ([value, text]: readonly [T, string]) =>
+    h('button', { type: 'button', value, 'aria-pressed': String(value === chosen), onclick: () => choose(value) }, text)
+  return h('div.tabs', { role: 'group', 'aria-label': label }, choices.map(one))
+}
+
+export function pageHeader(title: Child, text: Child, ...actions: readonly Child[]): HTMLElement {
+  const more = actions.flatMap(nodesOf)
+  return h('div.page-header', h('div', h('h1', title), text && h('p', text)), more.length > 0 && h('div.toolbar', more))
+}
+
+/** @param aside shown at the other end of the title's line */
+export function section(title: string, aside: Child, ...content: readonly Child[]): HTMLElement {
+  return h('section', h('div.section-header', h('h2', title), aside), content)
+}
+
+/** A grey bar in place of text that is loading. */
+export function skeleton(widthPx: number): HTMLElement {
+  return h('span.skeleton', { '--width': `${widthPx}px` }, '\u00a0')
+}

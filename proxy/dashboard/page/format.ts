@@ -1,0 +1,76 @@
+/** Formats numbers, sizes and times for display, in the browser's time zone. */
+
+export const formatCount: (n: number) => string = new Intl.NumberFormat('en').format
+
+/** `1 pin`, `2 pins`. */
+export function plural(n: number, one: string, more = `${one}s`): string {
+  return `${formatCount(n)} ${n === 1 ? one : more}`
+}
+
+const numberWords = ['no', 'one', 'two', 'three', 'four', 'five', 'six']
+
+export function numberWord(n: number): string {
+  return numberWords[n] ?? formatCount(n)
+}
+
+const units = ['B', 'kB', 'MB', 'GB', 'TB', 'PB']
+
+export function formatBytes(n: number): string {
+  const step = n < 1_000 ? 0 : Math.min(units.length - 1, Math.floor(Math.log10(n) / 3))
+  const value = n / 1_000 ** step
+  return `${value < 9.95 && step > 0 ? value.toFixed(1).replace('.0', '') : formatCount(Math.round(value))} ${units[step]}`
+}
+
+const [minuteMs, hourMs] = [60_000, 3_600_000]
+export const dayMs = 86_400_000
+
+/** Such as `23 minutes`. */
+export function formatDuration(ms: number): string {
+  const minutes = Math.max(0, Math.round(ms / minuteMs))
+  if (minutes < 1) return ms < 5_000 ? 'a moment' : plural(Math.round(ms / 1_000), 'second')
+  if (minutes < 90) return plural(minutes, 'minute')
+  return minutes < 2_880 ? plural(Math.round(minutes / 60), 'hour') : plural(Math.round(minutes / 1_440), 'day')
+}
+
+export const formatTime: (ms: number) => string = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' }).format
+export const formatDate: (ms: number) => string = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short', year: 'numeric' })
+  .format
+
+export function formatDateTime(ms: number): string {
+  return `${formatDate(ms)}, ${formatTime(ms)}`
+}
+
+/** `Today`, `Yesterday`, or the date. */
+export function relativeDay(ms: number): string {
+  const day = formatDate(ms)
+  return day === formatDate(Date.now()) ? 'Today' : day === formatDate(Date.now() - dayMs) ? 'Yesterday' : day
+}
+
+/** A relative time within the last hour, the time of day for today, otherwise the date. */
+export function timeAgo(ms: number): string {
+  const age = Date.now() - ms
+  if (age < minuteMs) return 'just now'
+  if (age < hourMs) return `${Math.floor(age / minuteMs)} min ago`
+  return formatDate(ms) === formatDate(Date.now()) ? formatTime(ms) : formatDate(ms)
+}
+
+/** `tern, heron and egret`. */
+export function joinNames(names: readonly string[]): string {
+  return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`
+}
+
+/** The beginning and the end of a CID or an id. */
+export function shortId(id: string): string {
+  return id.length < 16 ? id : `${id.slice(0, 7)}…${id.slice(-5)}`
+}
+
+/** Makes untrusted text safe to show: replaces control, invisible and bidi characters with U+FFFD, and truncates it to `max` characters. */
+export function sanitize(text: string, max = 300): string {
+  const visible = text.replace(/[\p{Cc}\u200b\u2028-\u202e\u2060-\u2069\ufeff]/gu, '\ufffd')
+  const truncated = visible.length > max ? [...visible.slice(0, max + 1)].slice(0, max) : undefined
+  return truncated === undefined ? visible : `${truncated.join('')}…`
+}
+
+export function fraction(part: number, whole: number): number {
+  return whole > 0 ? Math.min(1, part / whole) : 0
+}

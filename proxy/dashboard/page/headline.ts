@@ -1,0 +1,144 @@
+/** The headline of the Overview page. It reassures only if the shortage count proves it, and links each number to the pins that it counts. */
+import { hasAllCopies, isAllReadable } from '../../../src/json/shortage.ts'
+import type { Overview, PeerHealth, Problem, Shortage, ShortageKind } from '../../../src/types.ts'
+import { formatCount, formatDuration, joinNames, plural, sanitize } from './format.ts'
+
+export interface Headline {
+  readonly title: string
+  readonly text: string
+  /** For the browser tab. */
+  readonly tab: string
+  readonly links: readonly Link[]
+}
+
+export interface Link {
+  readonly text: string
+  readonly href: string
+}
+
+export interface ClusterState {
+  readonly overview: Overview
+  readonly shortage: Shortage | null
+  /** The user's token has a prefix, so the problems and totals of the cluster are hidden. */
+  readonly isRestricted: boolean
+  /** Local time, from 0 to 23. */
+  readonly hour: number
+}
+
+/** Before this hour the headline says whether the problems can wait until morning. */
+const morningHour = 6
+/** Counting takes minutes in a large cluster. From this age on, the age of the count is shown. */
+const staleCountMs = 60_000
+
+export function headlineOf(state: ClusterState): Headline {
+  if (state.isRestricted) return restricted(state.overview)
+  const { shortage } = state
+  const { title, sentences, tab = title.replace(/\.$/, '') } = summarize(state)
+  const age = shortage !== null && shortage.ageMs > staleCountMs && `The copies were counted ${formatDuration(shortage.ageMs)} ago.`
+  return { title, tab, text: [...sentences, age].filter(Boolean).join(' '), links: linksOf(shortage) }
+}
+
+/** The problems that need an operator. The cluster repairs the others itself, and a failed pin may be just a client's typo. */
+export function needingAction({ problemDetails = [] }: Overview): readonly Problem[] {
+  return problemDetails.filter(({ urgency, code }) => urgency !== 'mending' || code === 'peer-unreachable')
+}
+
+/** A link to the pins that a problem counts. Where no filter selects exactly those, its text says what the filter selects. */
+export function problemLink({ code }: Problem, peer: Pick<PeerHealth, 'id' | 'name'> | undefined): Link | undefined {
+  switch (code) {
+    case 'pins-cannot-move':
+      return { text: 'Show them', href: '#/pins?state=stuck' }
+    case 'too-few-peers-for-pins':
+      return { text: 'Show them', href: '#/pins?state=unplaced' }
+    case 'pins-lost-everywhere':
+      return { text: 'Show all pins that cannot be read, for any reason', href: '#/pins?state=unreachable' }
+    case 'pins-unreadable':
+      return peer && { text: `Show all failed pins on ${sanitize(peer.name, 40)}`, href: `#/pins?state=failed&peer=${peer.id}` }
+    default:
+      return undefined
+  }
+}
+
+interface Summary {
+  readonly title: string
+  readonly sentences: readonly (string | false)[]
+  readonly tab?: string
+}
+
+function summarize({ overview, shortage, hour }: ClusterState): Summary {
+  const { unreachable = 0, arriving = 0, short = 0 } = shortage ?? {}
+  const problems = needingAction(overview)
+  const offline = overview.peers.filter(({ role }) => role === 'unreachable')
+  const problem = problemSummary(overview)
+  const problemSentence = problem !== '' && `${problem}.`
+  const isLost = problems.some(({ code }) => code === 'pins-lost-everywhere')
+  if (unreachable > 0 || isLost)
+    return { title: `${unreachable > 0 ? plural(unreachable, 'pin') : 'Some pins'} cannot be read now.`, sentences: [problemSentence] }
+  const isReadable = isAllReadable(shortage, overview)
+  const readable = isReadable ? 'Every pin has a copy that can be read.' : arriving === 0 && staleCountText(shortage)
+  if (overview.leader === null) return { title: 'Nothing can be changed now.', sentences: [problemSentence, readable], tab: 'No majority' }
+  if (arriving > 0) {
+    const isFailing = (overview.copies.pin_error ?? 0) > 0
+    const why = isFailing
+      ? 'The peers keep trying, but some attempts have failed.'
+      : `${arriving === 1 ? 'It is' : 'They are'} being fetched.`
+    return { title: `${plural(arriving, 'pin has', 'pins have')} no copy${isFailing ? '' : ' yet'}.`, sentences: [why, problemSentence] }
+  }
+  if (problem !== '' && !isReadable) return { title: `${problem}.`, sentences: [readable] }
+  if (offline.length > 0 && offline.every(({ duty }) => duty === 'maintenance') && problems.every(({ urgency }) => urgency === 'later'))
+    return { title: 'Planned maintenance.', sentences: [`${namesAre(offline)} in maintenance.`, readable], tab: 'Maintenance' }
+  if (problem !== '') {
+    const canWait = hour < morningHour && problems.every(({ urgency }) => urgency !== 'act') && 'All of this can wait until morning.'
+    return { title: `Nothing is lost, but ${problem}.`, sentences: [readable, canWait], tab: problem }
+  }
+  if (short > 0) return { title: `${plural(short, 'pin has', 'pins have')} too few copies for now.`, sentences: [readable] }
+  if (!hasAllCopies(shortage, overview)) return { title: 'The copies are being counted.', sentences: [readable] }
+  const all = `${plural(overview.pins, 'pin')}, and every one has the copies you asked for.`
+  if (overview.problems.length > 0)
+    return { title: 'Every pin has its copies.', sentences: overview.problems.slice(0, 3).map(text => sanitize(text)) }
+  return { title: 'All is well.', sentences: [all], tab: 'All well' }
+}
+
+/** What is wrong, without a full stop. Empty if nothing needs attention. */
+function problemSummary(overview: Overview): string {
+  const offline = overview.peers.filter(({ role }) => role === 'unreachable')
+  if (offline.length > 0) return `${namesAre(offline)} unreachable`
+  if (overview.leader === null) return 'The cluster has no majority'
+  // Older peers send only the texts of problems.
+  const problems = overview.problemDetails?.length ? needingAction(overview) : overview.problems
+  return problems.length === 0 ? '' : plural(problems.length, 'problem needs attention', 'problems need attention')
+}
+
+function staleCountText(shortage: Shortage | null): string {
+  if (shortage === null) return 'Whether every pin can be read is not known yet.'
+  return `At the last count, each of ${plural(shortage.pins, 'pin')} had a copy. Later changes are not counted yet.`
+}
+
+function linksOf(shortage: Shortage | null): readonly Link[] {
+  const { short = 0, unreachable = 0, arriving = 0 } = shortage ?? {}
+  const link = (kind: ShortageKind, pins: number, what: string) =>
+    pins === 0 ? [] : [{ text: `Show the ${pins === 1 ? 'pin' : `${formatCount(pins)} pins`} ${what}`, href: `#/pins?state=${kind}` }]
+  return [
+    ...link('unreachable', unreachable, 'that cannot be read'),
+    ...link('arriving', arriving, 'without a copy'),
+    ...link('short', short === unreachable || short === arriving ? 0 : short, 'with too few copies')
+  ]
+}
+
+function restricted({ pins, peers, leader }: Overview): Headline {
+  const down = peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '')
+  const sentences = [
+    down.length > 0 && `${namesAre(down)} out of service, so some of your pins may have fewer copies, or none.`,
+    leader === null && 'Nothing can be changed now.',
+    'This token does not see the health of the cluster. The list of pins shows the copies of each.'
+  ]
+  const links = [
+    { text: 'Show your pins', href: '#/pins' },
+    { text: 'Show those that have failed', href: '#/pins?state=failed' }
+  ]
+  return { title: `You have ${plural(pins, 'pin')}.`, text: sentences.filter(Boolean).join(' '), tab: 'Your pins', links }
+}
+
+function namesAre(peers: Overview['peers']): string {
+  return `${joinNames(peers.map(({ name }) => sanitize(name, 40)))} ${peers.length === 1 ? 'is' : 'are'}`
+}

@@ -1,0 +1,119 @@
+/** Summarizes the copies of a pin: one label for the pin, and one cell for each peer. */
+import { placeOf } from '../../../src/text/service-place.ts'
+import type { Cid, PeerId, PeerStatus, Pin, Status } from '../../../src/types.ts'
+import { h } from './dom.ts'
+import { fraction, sanitize } from './format.ts'
+import { live, type Member } from './live.ts'
+import { isUnreachable } from './member-state.ts'
+import { isLocalPage } from './page-client.ts'
+
+/** `complete`: all copies exist, even if that is one. `short`: a holder is unreachable or missing. `unreachable`: no copy can be reached. */
+type Kind = 'complete' | 'busy' | 'short' | 'failed' | 'unreachable'
+
+export interface PinSummary {
+  readonly kind: Kind
+  readonly have: number
+  readonly want: number
+  readonly label: string
+}
+
+export type Copies = ReadonlyMap<PeerId, PeerStatus>
+
+/** The statuses of a copy, reduced to those that the dashboard distinguishes. */
+export type CopyState = 'pinned' | 'pinning' | 'queued' | 'failed' | 'unreachable' | 'none'
+
+const copyStates: Readonly<Record<Status, CopyState>> = {
+  undefined: 'queued',
+  cluster_error: 'unreachable',
+  pin_error: 'failed',
+  unpin_error: 'none',
+  pinned: 'pinned',
+  pinning: 'pinning',
+  unpinning: 'none',
+  unpinned: 'none',
+  remote: 'none',
+  pin_queued: 'queued',
+  unpin_queued: 'none',
+  sharded: 'pinned',
+  unexpectedly_unpinned: 'queued'
+}
+
+export function copyStateOf(copy: PeerStatus | undefined): CopyState {
+  return copy === undefined ? 'none' : copyStates[copy.status]
+}
+
+/** The fetched fraction of a copy, from 0 to 1. */
+export function fetchedFraction(copy: PeerStatus | undefined): number {
+  if (copyStateOf(copy) === 'pinned') return 1
+  const { bytes, size } = copy?.progress ?? {}
+  return bytes && size ? Math.min(0.99, fraction(bytes, size)) : 0
+}
+
+/** @param pin gives the wanted number of copies. Without it, that is the number of holders */
+export function summarizePin(reported: Copies, pin?: Pick<Pin, 'replicationMin' | 'allocations'>): PinSummary {
+  const copies = withKuboOutages(reported)
+  const wanted = [...copies.values()].filter(copy => copyStateOf(copy) !== 'none')
+  const of = (state: CopyState) => wanted.filter(copy => copyStateOf(copy) === state)
+  const holders = [...copies].flatMap(([id, copy]) => (copyStateOf(copy) === 'none' ? [] : [id]))
+  const have = kubosAmong(holders.filter(id => copyStateOf(copies.get(id)) === 'pinned'))
+  const want = Math.max(kubosAmong([...holders, ...(pin?.allocations ?? [])]), pin?.replicationMin ?? 0)
+  const summary = (kind: Kind, label: string) => ({ kind, have, want, label })
+  if (want === 0) return summary('busy', 'Queued')
+  if (have === want) return summary('complete', have === 1 ? 'One copy only' : `Safe, ${have} copies`)
+  if (have === 0 && (of('unreachable').length > 0 || wanted.length === 0)) return summary('unreachable', 'Cannot be read')
+  const failed = of('failed').length
+  if (failed > 0) return summary('failed', have === 0 ? 'Failed, no copy' : `${have} of ${want}, ${failed === 1 ? 'one' : failed} failed`)
+  const fetching = of('pinning')
+  const slowest = Math.min(...fetching.map(fetchedFraction))
+  if (fetching.length > 0) return summary('busy', slowest > 0 ? `Fetching ${Math.floor(100 * slowest)} %` : `${have} of ${want}, fetching`)
+  return of('queued').length > 0 ? summary('busy', `${have} of ${want}, queued`) : summary('short', `${have} of ${want} copies`)
+}
+
+/** Counts a queued copy as unreachable if its Kubo is down: it is not making progress. */
+export function withKuboOutages(copies: Copies): Copies {
+  const isKuboDown = (id: PeerId) => live.overview?.peers.some(peer => peer.id === id && peer.kuboError !== '')
+  return new Map(
+    [...copies].map(([id, copy]) => [id, copyStateOf(copy) === 'queued' && isKuboDown(id) ? { ...copy, status: 'cluster_error' } : copy])
+  )
+}
+
+/** Members that share a Kubo have one copy. */
+function kubosAmong(peers: readonly PeerId[]): number {
+  const shared = live.overview?.problemDetails?.filter(({ code }) => code === 'kubo-shared') ?? []
+  return new Set(peers.map(id => shared.find(problem => problem.peers.includes(id)) ?? id)).size
+}
+
+/** One cell for each peer, in the order of the columns. @param isLarge also shows the percentage or the state as text */
+export function copyCells(reported: Copies, isLarge = false): readonly HTMLElement[] {
+  const copies = withKuboOutages(reported)
+  return live.members.map(({ id, name }) => {
+    const copy = copies.get(id)
+    const state = copyStateOf(copy)
+    const percent = state === 'pinning' && fetchedFraction(copy) > 0 ? `${Math.floor(100 * fetchedFraction(copy))} %` : ''
+    const description = `${sanitize(name, 60)}: ${state === 'none' ? 'not a holder' : state}${percent && `, ${percent}`}`
+    const level = state === 'pinning' ? `${Math.round(100 * fetchedFraction(copy))}%` : undefined
+    const text = percent || (state === 'none' || state === 'pinned' || state === 'pinning' ? '' : state)
+    return h(
+      'span',
+      { role: isLarge ? null : 'gridcell', title: description },
+      h(`i.cell.${state}` as 'i', { '--level': level, 'aria-hidden': 'true' }),
+      isLarge ? h('span.progress', text) : null,
+      h('span.visually-hidden', description)
+    )
+  })
+}
+
+/** Sizes in bytes that earlier responses contained, for pages whose own responses lack them. */
+export const knownSizes = new Map<Cid, number>()
+
+/** A gateway URL for the content, preferably on the peer that answers. */
+export function gatewayLink(cid: Cid): string | undefined {
+  const reachable = live.members.filter(member => !isUnreachable(member))
+  const [gateway] = [live.source, ...reachable].flatMap(member => (member && gatewayOf(member)) ?? [])
+  return gateway === undefined ? undefined : `${gateway}/ipfs/${cid}`
+}
+
+function gatewayOf({ info, id }: Member): string | undefined {
+  const gateway = info && placeOf(info, 'gateway', id === live.overview?.answeredBy ? location.hostname : undefined)
+  return gateway === undefined || (gateway.isLocal && !isLocalPage) ? undefined : gateway.url
+}
