@@ -7,6 +7,7 @@ import { isFault, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import type { Worker } from '../../src/runtime/worker.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
 import { clusterProbe } from '../net/endpoint.ts'
 import type { Network } from '../net/network.ts'
@@ -40,6 +41,7 @@ const triesMax = 4
 const dialsMax = 16
 
 export class Discovery {
+  readonly worker: Worker = { name: 'discovery', intervalMs, isDelayed: true, work: signal => this.#search(signal) }
   readonly #parts: DiscoveryParts
   readonly #names: readonly Multiaddr[]
   #probes: ReadonlyMap<string, Probe> = new Map()
@@ -55,11 +57,8 @@ export class Discovery {
     return [...this.#probes.values()].flatMap(({ address, isOther }) => (isOther ? [address] : []))
   }
 
-  async run(signal: AbortSignal): Promise<void> {
-    for (;;) {
-      await this.#parts.clock.sleep(intervalMs, { signal })
-      await Promise.all([this.#findMembers(signal), this.#findClusters(signal)])
-    }
+  async #search(signal: AbortSignal): Promise<void> {
+    await Promise.all([this.#findMembers(signal), this.#findClusters(signal)])
   }
 
   /** Dialling is enough: the network reopens the link to a member as soon as there is a connection. */

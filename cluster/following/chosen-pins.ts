@@ -42,7 +42,7 @@ const successorPrefix = 'p/successor/'
 /** The row of the private key that identifies this follower to publishers. */
 const keyRow = key(listPrefix)
 /** The name of every pin that the follower makes in Kubo. A pin with another name, or none, was pinned again by hand. */
-export const pinName = 'followed with flotilla'
+const pinName = 'followed with flotilla'
 export const listsMax = 100
 const pinShape = z.tuple([z.number(), z.boolean(), z.int(), z.int().nullable()])
 const successorShape = z.tuple([z.number(), z.number()])

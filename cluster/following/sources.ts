@@ -29,7 +29,7 @@ export class Sources implements AsyncDisposable {
     this.#isTidy = false
     // Kubo forgets them when it restarts, so they are compared each time.
     await this.#peer({ signal }).catch(() => {})
-    await Promise.all(nodes.map(([, places]) => this.#swarm.connect(places, { signal }).catch(() => {})))
+    await Promise.all(nodes.map(([, nodeAddresses]) => this.#swarm.connect(nodeAddresses, { signal }).catch(() => {})))
     signal?.throwIfAborted()
   }
 

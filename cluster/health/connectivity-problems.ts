@@ -22,22 +22,14 @@ export function connectivityProblems(peers: readonly PeerHealth[], reportOf: Rep
     for (const [other, relay] of report?.relayed ?? []) relayed.add(id, other, peers.find(({ id }) => id === relay)?.name ?? relay)
     for (const other of report?.kubosThroughPeers ?? []) kubos.add(id, other)
   }
+  const noRoute = (names: string) => `${names} do not reach each other, and no other peer reaches both, so pins can be late or fail there`
+  const viaRelay = (names: string, through: string) => `${names} do not reach each other directly, and are connected through ${through}`
+  const viaPeers = (names: string) => `The Kubos of ${names} are connected only through their peers, which is slower`
+  const causes = (ids: readonly PeerId[]) => settingsAtFault(ids, present, reportOf)
   return [
-    ...missed.problems(
-      'peers-not-connected',
-      { urgency: 'act', remedy: adviceForPeers },
-      names => `${names} do not reach each other, and no other peer reaches both, so pins can be late or fail there`
-    ),
-    ...relayed.problems(
-      'peers-relayed',
-      { urgency: 'later', remedy: adviceForPeers },
-      (names, through) => `${names} do not reach each other directly, and are connected through ${through}`
-    ),
-    ...kubos.problems(
-      'kubos-relayed',
-      { urgency: 'later', remedy: adviceForKubos, causes: ids => settingsAtFault(ids, present, reportOf) },
-      names => `The Kubos of ${names} are connected only through their peers, which is slower`
-    )
+    ...missed.problems('peers-not-connected', { urgency: 'act', remedy: adviceForPeers }, noRoute),
+    ...relayed.problems('peers-relayed', { urgency: 'later', remedy: adviceForPeers }, viaRelay),
+    ...kubos.problems('kubos-relayed', { urgency: 'later', remedy: adviceForKubos, causes }, viaPeers)
   ]
 }
 

@@ -98,7 +98,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
       differs: peer => agreement.differs(peer),
       isOpen: settings.secrets.present === null,
       isReplacing: secrets.isReplacing,
-      otherClusters: entrance.lookout.otherClusters,
+      otherClusters: entrance.discovery.otherClusters,
       awayMs: peer => absences.of(peer),
       dutyOf: peer => duties.of(peer),
       hasTokens: pinset.tokens.byName.size > 0

@@ -28,13 +28,13 @@ export interface LaterParts {
 export class Later {
   #parts: LaterParts | undefined
 
-  /** Call it once all parts are made, and before any of them starts. */
+  /** Call it once all parts are built, and before any of them starts. */
   set(parts: LaterParts): void {
     this.#parts = parts
   }
 
   get parts(): LaterParts {
-    assert(this.#parts, 'a part is used before all parts are made')
+    assert(this.#parts, 'a part is used before all parts are built')
     return this.#parts
   }
 }

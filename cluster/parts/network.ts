@@ -14,7 +14,7 @@ import type { Basis } from './settings.ts'
 export interface Entrance {
   readonly network: Network
   readonly nearby: Neighbourhood
-  readonly lookout: Discovery
+  readonly discovery: Discovery
   /** Starts consensus: it founds a cluster, joins one, or goes on in the one that its folder knows. */
   enter(engine: Engine, me: Newcomer, options: Abortable): Promise<void>
 }
@@ -71,11 +71,11 @@ export async function openNetwork(
     network.setClusterId(invitedBy.clusterId)
   }
   const members = () => later.parts.consensus.members.map(({ id }) => id)
-  const nameless = [...bootstrap, ...peerAddresses].filter(address => !/\/(p2p|ipfs)\//.test(address))
+  const withoutPeerId = [...bootstrap, ...peerAddresses].filter(address => !/\/(p2p|ipfs)\//.test(address))
   return {
     network,
     nearby,
-    lookout: new Discovery({ network, nearby, members, clusterId: () => clusterId, clock, log }, nameless),
+    discovery: new Discovery({ network, nearby, members, clusterId: () => clusterId, clock, log }, withoutPeerId),
     async enter({ type, consensus }, me, { signal }) {
       const begin = async () => {
         if (type === 'etcd') return consensus.start({ token: invitedBy?.token?.reveal(), onWait, signal })

@@ -59,7 +59,7 @@ export function buildPublishing(core: Core, peers: PeersParts) {
       // A member is unreachable. Those that answer come first, so none of them is missed.
       signal?.throwIfAborted()
     }
-    const open = services.filter(place => place !== undefined)
+    const open = services.filter(service => service !== undefined)
     const reached = open.filter(({ isLocal }) => !isLocal)
     return (reached.length > 0 ? reached : open).map(({ url }) => url)
   }

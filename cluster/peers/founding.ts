@@ -309,8 +309,8 @@ export class FounderElection {
           case 'answer': {
             const { peer, addresses, hasCluster, defers, referrals } = outcome
             if (named.has(at)) ownReferrals.push(...withIds(outcome))
-            const heard = this.#mdnsPeers.get(peer)
-            if (heard !== undefined) this.#mdnsPeers.set(peer, { ...heard, skipUntilMs: 0 })
+            const mdnsPeer = this.#mdnsPeers.get(peer)
+            if (mdnsPeer !== undefined) this.#mdnsPeers.set(peer, { ...mdnsPeer, skipUntilMs: 0 })
             if (hasCluster) {
               members.push({ peer, addresses, clusterId: network.clusterOf(peer) ?? announced.get(peer), isMdnsOnly })
               break
@@ -345,10 +345,10 @@ export class FounderElection {
 
   #addMdnsPeers(next: Map<string, readonly Multiaddr[]>): void {
     const nowMs = this.#parts.clock.monotonicMs()
-    const heard = new Map(this.#parts.nearby.heard.map(({ peer, addresses }) => [peer, addresses]))
-    for (const peer of this.#mdnsPeers.keys()) if (!heard.has(peer)) this.#mdnsPeers.delete(peer)
+    const discovered = new Map(this.#parts.nearby.heard.map(({ peer, addresses }) => [peer, addresses]))
+    for (const peer of this.#mdnsPeers.keys()) if (!discovered.has(peer)) this.#mdnsPeers.delete(peer)
     for (const [host, { lastMs }] of this.#silentHosts) if (this.#isLongAgo(lastMs)) this.#silentHosts.delete(host)
-    for (const [peer, addresses] of heard) {
+    for (const [peer, addresses] of discovered) {
       const skipUntilMs = this.#mdnsPeers.get(peer)?.skipUntilMs ?? 0
       const hosts = addresses.map(address => address.split('/')[2] ?? '')
       this.#mdnsPeers.set(peer, { hosts, askedMs: nowMs, skipUntilMs })
@@ -365,11 +365,11 @@ export class FounderElection {
       if (this.#isGone(peer, candidate)) this.#deferredTo.delete(peer)
       return true
     }
-    const heard = isMdnsOnly ? this.#mdnsPeers.get(peer) : undefined
-    if (heard === undefined) return true
+    const mdnsPeer = isMdnsOnly ? this.#mdnsPeers.get(peer) : undefined
+    if (mdnsPeer === undefined) return true
     const nowMs = this.#parts.clock.monotonicMs()
-    if (!isFinal && nowMs - this.#silentSince(heard, nowMs) <= mdnsTimeoutMs) return true
-    this.#mdnsPeers.set(peer, { ...heard, skipUntilMs: nowMs + (isFinal ? wrongSecretRetryMs : mdnsTimeoutMs) })
+    if (!isFinal && nowMs - this.#silentSince(mdnsPeer, nowMs) <= mdnsTimeoutMs) return true
+    this.#mdnsPeers.set(peer, { ...mdnsPeer, skipUntilMs: nowMs + (isFinal ? wrongSecretRetryMs : mdnsTimeoutMs) })
     return false
   }
 

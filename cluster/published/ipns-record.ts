@@ -21,7 +21,7 @@ export interface IpnsRecord {
 }
 
 /** Kubo refuses longer records. */
-export const recordBytesMax = 10 << 10
+const recordBytesMax = 10 << 10
 const signaturePrefix = Buffer.from('ipns-signature:')
 const dataField = 9
 const signatureField = 8

@@ -17,7 +17,7 @@ interface Shard extends ShardLink {
 }
 
 /** More pins would need a gigabyte of memory while two versions are compared. */
-export const listPinsMax = 20_000_000
+const listPinsMax = 20_000_000
 /** Concurrent block reads. */
 const readsMax = 16
 const empty: Pick<Shard, 'keys' | 'sizes'> = { keys: new Float64Array(), sizes: new Float64Array() }

@@ -35,7 +35,7 @@ export interface Entry {
 }
 
 /** A follower that does not report for this long is forgotten, with its copies. */
-export const forgottenMs = 3 * 86_400_000
+const forgottenMs = 3 * 86_400_000
 const followersMax = 20_000
 /** Memory for the reported pins of all followers. */
 const bytesMax = 256 << 20

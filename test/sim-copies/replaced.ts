@@ -40,7 +40,7 @@ export async function openNetwork({ settings }: Basis) {
   return {
     network,
     nearby: { start() {} },
-    lookout: { async run() {}, otherClusters: [] },
+    discovery: { worker: { name: 'discovery', intervalMs: 3_600_000, work() {} }, otherClusters: [] },
     enter: ({ consensus }: { readonly consensus: ModelConsensus }) => consensus.start()
   }
 }

@@ -4,6 +4,7 @@ import { Discovery, type DiscoveryParts } from '../../../cluster/discovery/disco
 import type { Neighbour } from '../../../cluster/discovery/neighbourhood.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
+import { runWorker } from '../../../src/runtime/worker.ts'
 import type { Multiaddr, PeerId } from '../../../src/types.ts'
 
 const at = (host: number) => `/ip4/10.0.0.${host}/tcp/9096` as Multiaddr
@@ -47,10 +48,10 @@ async function look(rounds: number, hears: (round: number) => readonly Neighbour
     } as Partial<Clock> as Clock,
     log: { debug() {}, warn: (fields: object) => void warnings.push(fields) } as unknown as DiscoveryParts['log']
   }
-  const lookout = new Discovery(parts, names)
+  const discovery = new Discovery(parts, names)
   stop.abort(new Error('enough'))
-  await assert.rejects(lookout.run(new AbortController().signal), /enough/)
-  return { dialled, warnings, others: lookout.otherClusters }
+  await assert.rejects(runWorker(discovery.worker, { clock: parts.clock, signal: new AbortController().signal }), /enough/)
+  return { dialled, warnings, others: discovery.otherClusters }
 }
 
 test('another cluster with the secret is named once, by one of its peers; other peers are probed once, and members only if they are missing', async () => {

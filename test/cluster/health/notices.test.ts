@@ -9,7 +9,8 @@ import { Notices } from '../../../cluster/health/notices.ts'
 import type { DetectedProblem } from '../../../cluster/health/problem.ts'
 import type { Report } from '../../../cluster/health/report.ts'
 import { SentNotifications } from '../../../cluster/health/sent-notifications.ts'
-import { type Notice, NoticeRefusedError } from '../../../src/notice.ts'
+import { type Notice, type NoticeReceiver, NoticeRefusedError } from '../../../src/notice.ts'
+import { Tasks } from '../../../src/runtime/lifetime.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import type { PeerId, ProblemCode } from '../../../src/types.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
@@ -226,6 +227,37 @@ test('the file of sent notifications that version 0.2.0 wrote is still read', as
   world.problems = [problem('no-secret')]
   await world.pass({ seconds: 300 })
   assert.deepEqual(world.received, [])
+})
+
+test('the workers deliver after 30 s, and a receiver that hangs does not hold up the checks', async () => {
+  const clock = new ManualClock()
+  const membership: Membership = { leader: () => a, others: () => [] }
+  const episodes = new Episodes({ ...membership, detect: () => [problem('no-secret')], clock })
+  let checks = 0
+  episodes.subscribe(() => checks++)
+  const sentMs: number[] = []
+  const send: NoticeReceiver['send'] = (_notice, options) => {
+    sentMs.push(clock.monotonicMs())
+    return clock.sleep(3_600_000, options)
+  }
+  const sent = Object.assign(new SentNotifications({ folder: '', log }), { read: async () => {}, write: async () => {} })
+  const receiver = { needsRepeats: false, send }
+  const notices = new Notices({
+    ...membership,
+    self: a,
+    name: 'a',
+    clusterId: () => '',
+    episodes,
+    receiver,
+    sent,
+    scheduleReport() {},
+    clock
+  })
+  await using tasks = new Tasks((_name, error) => assert.fail(error as Error))
+  tasks.spawn(clock, episodes.worker)
+  tasks.supervise('notices', signal => notices.run(signal), clock)
+  await clock.advance(100_000)
+  assert.deepEqual([sentMs, checks], [[35_000], 20])
 })
 
 test('a peer that was removed sends nothing', async () => {
