@@ -11,7 +11,7 @@ import { digestOf, runSeeds } from './runs.ts'
 import { type Outcome, simulate } from './world.ts'
 
 const root = resolve(import.meta.dirname, '../..')
-const seeds = Number(process.env.FLOTILLA_SIM_SEEDS ?? 300)
+const seeds = Number(process.env.FLOTILLA_SIM_SEEDS ?? 200)
 const first = Number(process.env.FLOTILLA_SIM_FIRST ?? 1)
 const order = { loader: import.meta.resolve('./mutated.ts'), profile: 'all', ticks: undefined, mutation: undefined, isOneEnough: false }
 

@@ -1,4 +1,5 @@
 /** Tests for every implementation of `Consensus`. They use only the interface, and the pinset that it drives. */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { Consensus } from '../../cluster/consensus/consensus.ts'
@@ -8,6 +9,7 @@ import { recordOf } from '../../cluster/state/record.ts'
 import { isFault } from '../../src/errors.ts'
 import type { PeerId } from '../../src/types.ts'
 import { inline } from './cids.ts'
+import { timed } from './long-run.ts'
 import { examplePin } from './pins.ts'
 import { until } from './until.ts'
 
@@ -153,13 +155,13 @@ export function consensusSuite(name: string, open: () => Promise<SuiteCluster>, 
       await assert.rejects(consensus.removeMember(id), error => isFault(error, 'refused'))
     })
 
-    test('a peer that is cut off says so within two seconds, answers no change as done, and has its pins', async () => {
+    test('a peer that is cut off says so, answers no change as done, and has its pins', async () => {
       await using cluster = await open()
       const peer = cluster.get(2)
       await pin(peer, 'kept')
       await until('it is in touch', () => peer.consensus.status().isInTouch)
       await cluster.cutOff(2)
-      await until('it says so', () => !peer.consensus.status().isInTouch, 2_500)
+      await timed('noticing the cut', 2_500, () => until('it says so', () => !peer.consensus.status().isInTouch))
       assert.notEqual(peer.consensus.outage().why, '')
       await assert.rejects(pin(peer, 'lost'), error => isFault(error, 'no_leader') || isFault(error, 'outcome_unknown'))
       await assert.rejects(peer.consensus.readBarrier(), error => isFault(error, 'no_leader') || isFault(error, 'timeout'))

@@ -1,4 +1,5 @@
 /** Peers with real stores and timers, connected in memory. The state machine of each is a pinset. */
+
 import { randomBytes } from 'node:crypto'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -13,8 +14,11 @@ import type { Store } from '../../cluster/state/store.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import type { MadeInvitation, PeerId } from '../../src/types.ts'
+import { seededRandom } from './long-run.ts'
 import { MemoryNetwork, type MemoryRpc } from './memory-rpc.ts'
 import { newcomer, peerId } from './newcomer.ts'
+
+const nextRandom = seededRandom()
 
 export interface TestPeer extends AsyncDisposable {
   readonly id: PeerId
@@ -106,7 +110,7 @@ export class TestPeers implements AsyncDisposable {
         machine: pinset,
         clock: systemClock,
         log: openLog({ level: 'silent', name: 'test' }),
-        random: below => Math.floor(Math.random() * below),
+        random: below => Math.floor(nextRandom() * below),
         origin: randomBytes(8).toString('hex'),
         admissions: invitations,
         onFatal: error => this.fatal.push(error)

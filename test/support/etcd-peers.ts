@@ -1,4 +1,5 @@
 /** Peers that agree by a real etcd, with real stores, connected in memory. The state machine of each is a pinset. */
+
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -12,8 +13,11 @@ import { systemClock } from '../../src/runtime/clock.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import type { MadeInvitation, PeerId } from '../../src/types.ts'
 import { EtcdServers } from './etcd.ts'
+import { seededRandom } from './long-run.ts'
 import { MemoryNetwork } from './memory-rpc.ts'
 import { newcomer, peerId } from './newcomer.ts'
+
+const nextRandom = seededRandom()
 
 export interface EtcdPeer {
   readonly id: PeerId
@@ -90,7 +94,7 @@ export class EtcdPeers implements AsyncDisposable {
         machine: pinset,
         clock: systemClock,
         log: openLog({ level: 'silent', name: `p${number}` }),
-        random: below => (below === etcd.endpoints.length ? firstEndpoint % below : Math.floor(Math.random() * below)),
+        random: below => (below === etcd.endpoints.length ? firstEndpoint % below : Math.floor(nextRandom() * below)),
         admissions: invitations,
         onFatal: error => this.fatal.push(error)
       },

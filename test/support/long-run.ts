@@ -10,10 +10,14 @@ export const givenSeed = wholeNumberIn('TEST_SEED')
 /** Multiplies the number of inputs of each random test. */
 export const runsFactor = wholeNumberIn('TEST_RUNS_FACTOR') ?? 1
 
+let isSeedPrinted = false
+
 /** The seed for a random test. It is printed, so that a failure can be repeated. */
 export function testSeed(): number {
   const seed = givenSeed ?? 1
-  console.log(`Random input is drawn with TEST_SEED=${seed}`)
+  if (!isSeedPrinted)
+    console.log(`Random input is drawn with ${givenSeed === undefined ? 'seed 1, unless a test names its own' : `TEST_SEED=${seed}`}`)
+  isSeedPrinted = true
   return seed
 }
 

@@ -1,4 +1,5 @@
 /** What clients see while etcd, its connections and peers fail can be explained by changes that happen one after the other. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -10,9 +11,12 @@ import { check } from '../../../chaos/linearizable.ts'
 import { inline } from '../../../support/cids.ts'
 import { withoutEtcd } from '../../../support/etcd.ts'
 import { EtcdPeers } from '../../../support/etcd-peers.ts'
+import { seededRandom } from '../../../support/long-run.ts'
 import { examplePin } from '../../../support/pins.ts'
 import { Relay } from '../../../support/relay.ts'
 import { until } from '../../../support/until.ts'
+
+const nextRandom = seededRandom()
 
 const names = ['a', 'b', 'c', 'd', 'e'] as const
 
@@ -29,8 +33,8 @@ async function load(peers: EtcdPeers, stop: AbortSignal): Promise<{ operations: 
         continue
       }
       const { consensus, pinset } = peer
-      const key = inline(names[Math.floor(Math.random() * names.length)] as string)
-      const kind = (['pin', 'pin', 'unpin', 'get'] as const)[Math.floor(Math.random() * 4)] ?? 'get'
+      const key = inline(names[Math.floor(nextRandom() * names.length)] as string)
+      const kind = (['pin', 'pin', 'unpin', 'get'] as const)[Math.floor(nextRandom() * 4)] ?? 'get'
       const name = `${number}-${++serial}`
       const calledAt = performance.now()
       const note = (rest: object, isKnown = true) =>
@@ -71,12 +75,12 @@ async function load(peers: EtcdPeers, stop: AbortSignal): Promise<{ operations: 
   return { operations, answered }
 }
 
-/** Runs clients while `harm` is done, and checks what they saw, and that all mirrors are equal in the end. */
-async function survives(peers: EtcdPeers, harm: () => Promise<void>): Promise<void> {
+/** Runs clients while `injectFaults` runs, and checks what they saw, and that all mirrors are equal in the end. */
+async function survives(peers: EtcdPeers, injectFaults: () => Promise<void>): Promise<void> {
   const stop = new AbortController()
   const seen = load(peers, stop.signal)
   try {
-    await harm()
+    await injectFaults()
     await until('changes are made again', async () => {
       const { consensus } = peers.get(1)
       return consensus.readBarrier().then(
