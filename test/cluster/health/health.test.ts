@@ -48,7 +48,7 @@ function spawned(clock: ManualClock, worker: Worker): Tasks {
   return tasks
 }
 
-test('the informer follows Kubo: space, silence, and its return, telling of changes only', async () => {
+test('the informer tracks free space, an outage and the recovery, and calls back on changes only', async () => {
   const [clock, { state, kubo }] = [new ManualClock(), stubKubo()]
   let changes = 0
   const informer = new Informer({ kubo, reservedBytes: () => 0, clock, log, onChange: () => changes++ }, { intervalMs: 1_000 })
@@ -117,7 +117,7 @@ test('a disk is nearly full below a GiB, or below a tenth of a small disk', asyn
   }
 })
 
-test('a peer that fell silent keeps its last word, marked by its age; who is no member is forgotten', async () => {
+test('the last report of a silent peer is kept with its age, and that of a former member is dropped', async () => {
   const clock = new ManualClock()
   const monitor = new Monitor({ clock })
   const [a, b] = ['a', 'b'] as [PeerId, PeerId]

@@ -81,7 +81,7 @@ test('of two peers that come at once with one invitation, through two members, o
   assert.ok(peers.get(1).consensus.members.some(({ id }) => id === usedBy))
 })
 
-test('an invitation that is over, revoked or for another peer lets nobody in', async () => {
+test('an invitation that is over, revoked or for another peer admits no peer', async () => {
   await using peers = await TestPeers.open()
   const founder = await peers.start(1, peers.found(1))
   const { invitations } = founder

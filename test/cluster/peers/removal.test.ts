@@ -90,7 +90,7 @@ test('a pin that a peer is given in the moment in which it is removed belongs to
   }
 })
 
-test('a pin that nobody has does not keep a dead peer, and belongs to a living member afterwards; one that it may have does', async () => {
+test('a pin that no peer has does not keep a dead peer, and belongs to a living member afterwards; one that it may have does', async () => {
   await using members = await Members.open()
   const { id, peer } = members.get(3)
   const { removal, pins } = members.get(1)

@@ -177,7 +177,7 @@ test('the old one may stay valid for a while, and a peer that joins with it mean
   assert.deepEqual(knownTo(world), [news, news, news])
 })
 
-test('whoever replaces it in the same moment, and whatever is late, lost or given up: any two peers share a secret, and the next call ends well', async () => {
+test('with concurrent rotations and late, lost or abandoned calls, any two peers share a secret, and the next rotation succeeds', async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.scheduler(),

@@ -50,7 +50,7 @@ test('a loop that fails begins again after a pause, and ends with its owner', as
   assert.equal(starts.length, 4)
 })
 
-test('a task that fails goes to its owner, also if it fails at once, and whoever waits for it goes on', async () => {
+test('a task that fails goes to its owner, also if it fails at once, and a caller that waits for it continues', async () => {
   const failures: string[] = []
   await using tasks = new Tasks(name => failures.push(name))
   await tasks.runToEnd('soon', async () => {
