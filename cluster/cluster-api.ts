@@ -14,7 +14,7 @@ import type { PeersParts } from './parts/peers.ts'
 import type { PinsParts } from './parts/pins.ts'
 import type { PublishingParts } from './parts/publishing.ts'
 import type { TokensParts } from './parts/tokens.ts'
-import { isShort, type Lists } from './pins/list-limits.ts'
+import { isSmallList, type ListLimiter } from './pins/list-limits.ts'
 import { explained } from './placement/explanation.ts'
 import { planned } from './placement/plan.ts'
 import type { Repositories } from './repositories/repositories.ts'
@@ -30,7 +30,7 @@ export interface ClusterApiParts {
   readonly events: Events
   readonly feed: Feed
   readonly activity: Activity
-  readonly lists: Lists
+  readonly lists: ListLimiter
 }
 
 export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApiParts): ClusterApi {
@@ -96,7 +96,7 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
       return pin
     },
     allocations: ({ consistency, signal, reader, ...filter } = {}) =>
-      lists.of('pins', { signal, reader: isShort(filter) ? undefined : reader }, async () => {
+      lists.of('pins', { signal, reader: isSmallList(filter) ? undefined : reader }, async () => {
         await requireFresh({ consistency, signal })
         return pinset.find(filter)
       }),
@@ -127,7 +127,7 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
       return statuses.one(cid, options)
     },
     statuses: ({ reader, ...options } = {}) =>
-      lists.of('statuses', { signal: options.signal, reader: isShort(options) ? undefined : reader }, async () => {
+      lists.of('statuses', { signal: options.signal, reader: isSmallList(options) ? undefined : reader }, async () => {
         await requireFresh(options)
         return statuses.many(options)
       }),
@@ -151,7 +151,7 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
     async exportState(options = {}) {
       await lists.enter('pins', options)
       const { index, pins } = await transfer.export(options)
-      return { index, pins: lists.inSteps(pins) }
+      return { index, pins: lists.timeSliced(pins) }
     },
     async *importPins(given, options) {
       let pins = 0

@@ -27,9 +27,9 @@ import { buildRepositories } from './parts/repositories.ts'
 import type { PeerParts, PeerSettings } from './parts/settings.ts'
 import { buildTokens } from './parts/tokens.ts'
 import { buildIpfs, connectKubos } from './parts/tracker.ts'
-import { Lists } from './pins/list-limits.ts'
-import { addMissingRequests } from './state/missing-requests.ts'
+import { ListLimiter } from './pins/list-limits.ts'
 import { Pinset } from './state/pinset.ts'
+import { backfillRequestIndex } from './state/request-backfill.ts'
 import { Spaces } from './state/spaces.ts'
 
 export interface Peer extends ClusterApi, AsyncDisposable {
@@ -137,7 +137,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   ipfs.desired.onStatus(consensus.status())
   // Wait until this peer has caught up, so that the first calls usually succeed. If it takes longer, calls fail with `not_ready`.
   await consensus.caughtUp({ withinMs: catchUpMs, signal })
-  const addRequests = () => tasks.supervise('missing requests', stop => addMissingRequests({ store, state, pinset }, stop), clock)
+  const addRequests = () => tasks.supervise('missing requests', stop => backfillRequestIndex({ store, state, pinset }, stop), clock)
   ipfs.subscriptions.use(pinset.onReplaced(addRequests))
   addRequests()
   tasks.supervise('missing pins', stop => ipfs.missing.run(stop), clock)
@@ -151,7 +151,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   tasks.supervise('expiry', stop => upkeep.upkeep.expire(stop, { intervalMs: settings.expiryIntervalMs }), clock)
 
   const owned = opened.move()
-  const lists = new Lists({ clock, log })
+  const lists = new ListLimiter({ clock, log })
   const api = clusterApi(core, { peers, pins, tokens, publishing, copies, repositories, health, events, feed, activity, lists })
   return {
     ...api,

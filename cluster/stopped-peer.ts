@@ -11,7 +11,7 @@ import { folderIdentityOf } from './consensus/folder-identity.ts'
 import { type LogPosition, StoppedLog } from './consensus/log/stopped-log.ts'
 import type { RaftMember } from './consensus/members/member-codec.ts'
 import { openFolder } from './open-folder.ts'
-import { Transfer } from './pins/export-import.ts'
+import { ExportImport } from './pins/export-import.ts'
 import type { Factors } from './placement/replication.ts'
 import { removedBy } from './state/admission.ts'
 import { type Note, noteRows } from './state/notes.ts'
@@ -113,10 +113,10 @@ export class StoppedPeer implements AsyncDisposable {
    *
    * @throws ClusterError `refused` if the folder belongs to no cluster
    */
-  get transfer(): Transfer {
+  get transfer(): ExportImport {
     this.#position()
     const { id } = this.#settings.self
-    return new Transfer(
+    return new ExportImport(
       {
         consensus: {
           propose: async data => this.#requireLog().propose(data),

@@ -161,11 +161,11 @@ export function authorOf({ metadata, createdBy }: Pick<Pin, 'metadata' | 'create
 
 /** Converts a pin from a response or an export to its stored form, which has the author in the metadata. */
 export function storedForm({ createdBy, ...pin }: Pin): Pin {
-  return createdBy === undefined ? pin : { ...pin, metadata: signed(pin.metadata, createdBy) }
+  return createdBy === undefined ? pin : { ...pin, metadata: withAuthor(pin.metadata, createdBy) }
 }
 
 /** `metadata` with the name of the author. A pin without a base request gets none, because each request has its own. */
-export function signed(metadata: Metadata, author: string): Metadata {
+export function withAuthor(metadata: Metadata, author: string): Metadata {
   if (author === '' && !(authorKey in metadata)) return metadata
   const { [authorKey]: _, ...rest } = metadata
   return author === '' || requestsOnlyKey in rest ? rest : { ...rest, [authorKey]: author }

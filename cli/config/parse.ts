@@ -4,7 +4,7 @@
  */
 
 import { type ClusterError, cannotStart } from '../../src/errors.ts'
-import { brokenPlace } from '../../src/pin-files/json-place.ts'
+import { syntaxErrorPosition } from '../../src/pin-files/json-syntax-error.ts'
 import { type Config, type ConfigChanges, configKeys, optInServer, rows } from './config.ts'
 import { textIn, type Variables } from './environment.ts'
 import { isCustomised, isUnsetAt, refused, unusedKeys } from './foreign.ts'
@@ -150,7 +150,7 @@ function objectOf(text: string, file: string): Readonly<Record<string, unknown>>
   try {
     json = JSON.parse(text)
   } catch {
-    const key = brokenPlace(text)
+    const key = syntaxErrorPosition(text)
     const where = key ? ` at line ${key.line}, column ${key.column}` : ''
     throw cannotStart(`${file} is not JSON${where}: look there for a missing or extra comma, quote or bracket`)
   }

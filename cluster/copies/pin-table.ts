@@ -17,7 +17,7 @@ import {
 } from '../../src/types.ts'
 import { holds } from '../placement/allocator.ts'
 import { compare, isEmpty, meets, type PageOptions, type PinFinder } from '../state/pin-finder.ts'
-import { isNamePlace, placeOf } from '../state/pin-rows.ts'
+import { indexKeyOf, isNameIndexKey } from '../state/pin-rows.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Criteria } from '../state/search-run.ts'
 import { type CidPage, pinsOf } from './cid-pages.ts'
@@ -162,7 +162,7 @@ export class PinTable {
       for (const pin of pins) {
         if (!isIn(pin, wanted, criteria)) continue
         found.push(pin)
-        if (found.length === options.limit) return { pins: found, next: placeOf(pin, cidBytes(pin.cid), options.isByName), total: null }
+        if (found.length === options.limit) return { pins: found, next: indexKeyOf(pin, cidBytes(pin.cid), options.isByName), total: null }
       }
       place = next
       if (place === null || performance.now() > endMs) return { pins: found, next: place, total: null }
@@ -178,7 +178,7 @@ export class PinTable {
     if (peers.some(({ isKnown, isComplete }) => isKnown && !isComplete)) return undefined
     const pins = (await Array.fromAsync(pinsOf(pinset, exceptionalCids(peers))))
       .filter(pin => meets(pin, criteria))
-      .map(pin => ({ pin, place: placeOf(pin, cidBytes(pin.cid), isByName) }))
+      .map(pin => ({ pin, place: indexKeyOf(pin, cidBytes(pin.cid), isByName) }))
     const sorted = pins.sort((one, other) => compare(one.place, other.place, isReverse))
     const rest = sorted.filter(one => place === null || compare(one.place, place, isReverse) > 0)
     const page = rest.slice(0, limit)
@@ -234,7 +234,7 @@ function cursorIn(text: string | undefined, isByName: boolean): Cursor {
   if (!text) return { place: null, seen: 0 }
   const [, bytes = '', seen] = /^([\w-]{14,400})\.(\d{1,15})$/.exec(text) ?? []
   const place = Buffer.from(bytes, 'base64url')
-  const isPlace = ['n/', 'd/'].includes(place.toString('latin1', 0, 2)) && (isByName || !isNamePlace(place))
+  const isPlace = ['n/', 'd/'].includes(place.toString('latin1', 0, 2)) && (isByName || !isNameIndexKey(place))
   if (!isPlace) throw invalid(wrongCursor)
   return { place, seen: Number(seen) }
 }

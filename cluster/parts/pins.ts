@@ -1,7 +1,7 @@
 /** Builds what changes the pinset: calls of clients, imports, and what the leader does at intervals. */
 import { nameOf } from '../health/names.ts'
-import { Transfer } from '../pins/export-import.ts'
-import { ManyChanges } from '../pins/many-changes.ts'
+import { BulkChanges } from '../pins/bulk-changes.ts'
+import { ExportImport } from '../pins/export-import.ts'
 import { Pins } from '../pins/pins.ts'
 import { Repinner } from '../upkeep/repinning.ts'
 import { Upkeep } from '../upkeep/upkeep.ts'
@@ -22,8 +22,8 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs }: Core,
   )
   return {
     pins,
-    changes: new ManyChanges({ consensus, pinset, pins, features, agreedTimeMs, isLeader, clock, requireState }),
-    transfer: new Transfer(shared, { min: settings.pins.replicationMin, max: settings.pins.replicationMax })
+    changes: new BulkChanges({ consensus, pinset, pins, features, agreedTimeMs, isLeader, clock, requireState }),
+    transfer: new ExportImport(shared, { min: settings.pins.replicationMin, max: settings.pins.replicationMax })
   }
 }
 

@@ -1,6 +1,6 @@
 /** Builds what publishes pinsets, and what answers their followers. */
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
-import { placeOf } from '../../src/text/service-place.ts'
+import { serviceAddressOf } from '../../src/text/service-address.ts'
 import type { Cid } from '../../src/types.ts'
 import { ListPinner } from '../published/list-pinner.ts'
 import { Catalogue } from '../publishing/catalogue.ts'
@@ -52,9 +52,9 @@ export function buildPublishing(core: Core, peers: PeersParts) {
     }
   }
   const gateways = async ({ signal }: Abortable) => {
-    const services: ReturnType<typeof placeOf>[] = []
+    const services: ReturnType<typeof serviceAddressOf>[] = []
     try {
-      for await (const peer of peers.peers.all({ signal: deadline(peersMs, signal) })) services.push(placeOf(peer, 'gateway'))
+      for await (const peer of peers.peers.all({ signal: deadline(peersMs, signal) })) services.push(serviceAddressOf(peer, 'gateway'))
     } catch {
       // A member is unreachable. Those that answer come first, so none of them is missed.
       signal?.throwIfAborted()

@@ -1,7 +1,7 @@
 /** Builds what this peer does with its Kubo: the pins that it should hold, the room that is left, and connections to other Kubos. */
 import { findGateway } from '../../src/kubo/gateway.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { kuboPlace } from '../../src/text/address.ts'
+import { kuboHostAndPort } from '../../src/text/address.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { MissingPins } from '../copies/missing-pins.ts'
 import { CopyVerifier } from '../copies/verify.ts'
@@ -120,7 +120,7 @@ export function connectKubos(
   const tunnels = opened.use(
     new SwarmTunnels({
       open: (peer, options) => network.openSocket(peer, swarmProtocol, options),
-      rpc: kuboPlace(settings.kubo.api),
+      rpc: kuboHostAndPort(settings.kubo.api),
       swarm: () => informer.identity.addresses,
       log
     })

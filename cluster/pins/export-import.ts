@@ -18,9 +18,9 @@ import { decodeOperation, decodeResult, encodeOperation, type Merged, type Opera
 import type { Pinset } from '../state/pinset.ts'
 import { recordOf } from '../state/record.ts'
 
-export interface TransferParts {
+export interface ExportImportParts {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
-  readonly pinset: Pick<Pinset, 'get' | 'cut' | 'tried'>
+  readonly pinset: Pick<Pinset, 'get' | 'exportSnapshot' | 'dryRun'>
   readonly clock: Clock
   /** All members, as placement sees them. */
   readonly candidates: () => readonly Candidate[]
@@ -40,11 +40,11 @@ const retryMs = 200
 /** Number of expired pins that are named in the result. */
 const expiredNamedMax = 3
 
-export class Transfer {
-  readonly #parts: TransferParts
+export class ExportImport {
+  readonly #parts: ExportImportParts
   readonly #defaults: Factors
 
-  constructor(parts: TransferParts, defaults: Factors) {
+  constructor(parts: ExportImportParts, defaults: Factors) {
     this.#parts = parts
     this.#defaults = defaults
   }
@@ -54,7 +54,7 @@ export class Transfer {
     requireState()
     if (consistency === 'linearizable') await consensus.readBarrier({ signal })
     signal?.throwIfAborted()
-    const { index, pins } = await pinset.cut()
+    const { index, pins } = await pinset.exportSnapshot()
     return { index, pins: stoppedBy(pins, signal) }
   }
 
@@ -102,7 +102,7 @@ export class Transfer {
       // Keep only the bytes of an entry while it is in flight. The pins of sixteen entries would fill V8's young generation, and be
       // promoted to the old one.
       const entry = this.#composed(batch, { existing, factors, signal })
-        .then(operation => (isTrial ? this.#tried(operation) : this.#propose(operation, { existing, factors, signal })))
+        .then(operation => (isTrial ? this.#dryRun(operation) : this.#propose(operation, { existing, factors, signal })))
         .then(merged => {
           for (const key of ['added', 'replaced', 'unchanged'] as const) tally[key] += merged[key]
         })
@@ -164,8 +164,8 @@ export class Transfer {
   }
 
   /** A dry run: what the operation would change now. */
-  async #tried(operation: Uint8Array): Promise<Merged> {
-    return mergedOf(await this.#parts.pinset.tried(operation))
+  async #dryRun(operation: Uint8Array): Promise<Merged> {
+    return mergedOf(await this.#parts.pinset.dryRun(operation))
   }
 
   #propose(operation: Uint8Array, { signal, ...options }: MergeOptions & Waiting): Promise<Merged> {

@@ -9,9 +9,9 @@ import type { Log } from '../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
 import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 
-export interface ListsSettings {
+export interface ListLimiterSettings {
   /** Lists of one kind that are sent at the same time. */
-  readonly underWayMax: number
+  readonly activeMax: number
   readonly waitingMax: number
   /** A list that has waited this long is refused. */
   readonly waitMs: number
@@ -19,23 +19,23 @@ export interface ListsSettings {
    * If others wait, a reader that takes no data for this long loses its slot. It must be shorter than `waitMs`, or the waiting lists would
    * be refused before they get the slot.
    */
-  readonly patienceMs: number
+  readonly stallTimeoutMs: number
 }
 
-export const listLimits: ListsSettings = { underWayMax: 32, waitingMax: 4_000, waitMs: 10_000, patienceMs: 5_000 }
+export const listLimits: ListLimiterSettings = { activeMax: 32, waitingMax: 4_000, waitMs: 10_000, stallTimeoutMs: 5_000 }
 
 /** A list with at most this many items needs no slot. */
-const shortMax = 100
+const smallListMax = 100
 
 /** Whether the query itself bounds the list, however many pins there are. */
-export function isShort({
+export function isSmallList({
   limit = Number.POSITIVE_INFINITY,
   cids
 }: {
   limit?: number | undefined
   cids?: readonly unknown[] | undefined
 }): boolean {
-  return (cids?.length ?? limit) <= shortMax
+  return (cids?.length ?? limit) <= smallListMax
 }
 
 /** Each kind has its own limit. Lists that need other peers may take long if one of them hangs, and must not hold up lists of pins. */
@@ -45,11 +45,11 @@ const checkMs = 100
 /** Lists refused at one check. Each refusal takes a quarter of a millisecond. */
 const refusedMax = 40
 
-export class Lists {
+export class ListLimiter {
   readonly #queues: Readonly<Record<ListKind, Queue>>
   readonly #slicer = new TimeSlicer()
 
-  constructor({ clock, log }: { clock: Clock; log: Log }, settings: ListsSettings = listLimits) {
+  constructor({ clock, log }: { clock: Clock; log: Log }, settings: ListLimiterSettings = listLimits) {
     const refused = new RateLimitedLine(log)
     const queue = () => new Queue({ clock, refused }, settings)
     this.#queues = { pins: queue(), requests: queue(), statuses: queue(), peers: queue() }
@@ -75,7 +75,7 @@ export class Lists {
   }
 
   /** Yields the items, and lets other work run in between. */
-  inSteps<T>(items: AsyncIterable<T>): AsyncIterable<T> {
+  timeSliced<T>(items: AsyncIterable<T>): AsyncIterable<T> {
     return { [Symbol.asyncIterator]: () => new TimeSlicedIterator(async () => items, { slicer: this.#slicer, signal: undefined }) }
   }
 }
@@ -131,14 +131,14 @@ interface ReaderProgress {
 class Queue {
   readonly #clock: Clock
   readonly #refused: RateLimitedLine
-  readonly #settings: ListsSettings
+  readonly #settings: ListLimiterSettings
   readonly #active = new Map<Reader, ReaderProgress>()
   /** Lists that wait, the oldest first. */
   readonly #waiting = new Set<Waiting>()
   /** Checks readers and waiting lists. Runs only while a list waits. */
   #watch: Disposable | undefined
 
-  constructor({ clock, refused }: { clock: Clock; refused: RateLimitedLine }, settings: ListsSettings) {
+  constructor({ clock, refused }: { clock: Clock; refused: RateLimitedLine }, settings: ListLimiterSettings) {
     this.#clock = clock
     this.#refused = refused
     this.#settings = settings
@@ -148,8 +148,8 @@ class Queue {
     signal?.throwIfAborted()
     // One response may consist of several lists.
     if (this.#active.has(reader)) return
-    const { underWayMax, waitingMax } = this.#settings
-    if (this.#active.size >= underWayMax) {
+    const { activeMax, waitingMax } = this.#settings
+    if (this.#active.size >= activeMax) {
       if (this.#waiting.size >= waitingMax) throw this.#overloaded()
       await this.#wait(reader, signal)
     } else this.#begin(reader)
@@ -192,7 +192,7 @@ class Queue {
     reader.onDone(() => {
       this.#active.delete(reader)
       const [next] = this.#waiting
-      if (this.#active.size < this.#settings.underWayMax) next?.begin()
+      if (this.#active.size < this.#settings.activeMax) next?.begin()
     })
   }
 
@@ -202,11 +202,11 @@ class Queue {
 
   #check(): void {
     const nowMs = this.#clock.monotonicMs()
-    const { waitMs, patienceMs } = this.#settings
+    const { waitMs, stallTimeoutMs } = this.#settings
     for (const [reader, progress] of [...this.#active]) {
       if (this.#waiting.size === 0) return
       if (!reader.isAwaited || reader.takenBytes !== progress.takenBytes) this.#recordProgress(reader)
-      else if (nowMs - progress.atMs >= patienceMs) {
+      else if (nowMs - progress.atMs >= stallTimeoutMs) {
         this.#refused.warn(
           { silentMs: Math.round(nowMs - progress.atMs) },
           'a list was given up: its reader takes nothing, and others wait'
@@ -221,13 +221,13 @@ class Queue {
   }
 
   #overloaded(): ClusterError {
-    const { underWayMax, waitMs } = this.#settings
+    const { activeMax, waitMs } = this.#settings
     this.#refused.warn({ underWay: this.#active.size, waiting: this.#waiting.size }, 'a list was refused: too many are under way')
     // Jitter, so that refused clients do not all retry at once.
     const retryAfterMs = Math.round(waitMs * (0.5 + Math.random()))
     return ClusterError.traceless(
       { code: 'overloaded', retryAfterMs },
-      `this peer is busy with ${underWayMax} other lists: ask again in ${Math.ceil(retryAfterMs / 1_000)} s, or ask another peer`
+      `this peer is busy with ${activeMax} other lists: ask again in ${Math.ceil(retryAfterMs / 1_000)} s, or ask another peer`
     )
   }
 }

@@ -8,7 +8,7 @@ import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin, PinQuery, PinsPage, ShownPin } from '../../src/types.ts'
 import { cidPatternOf, cursorOf, isIn, wishedPage } from '../copies/pin-table.ts'
 import { compare, meets } from '../state/pin-finder.ts'
-import { placeOf } from '../state/pin-rows.ts'
+import { indexKeyOf } from '../state/pin-rows.ts'
 
 /** Time budget for filtering by status. A page ends with the pins that were found until then. */
 const budgetMs = 300
@@ -37,7 +37,7 @@ export async function ownPage(
   const found: Match[] = []
   for await (const pin of pins)
     if (matchesCid(pattern, pin.cid) && meets(pin, { part: search, metadata, peer, after, before }))
-      found.push({ cid: pin.cid, place: placeOf(pin, cidBytes(pin.cid), isByName) })
+      found.push({ cid: pin.cid, place: indexKeyOf(pin, cidBytes(pin.cid), isByName) })
   const rest = found
     .sort((one, other) => compare(one.place, other.place, isReverse))
     .filter(one => place === null || compare(one.place, place, isReverse) > 0)

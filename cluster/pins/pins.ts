@@ -4,7 +4,7 @@
  */
 import type { AgreedPin, PinCall } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'
-import { signed, withoutBaseRequest } from '../../src/pin-requests.ts'
+import { withAuthor, withoutBaseRequest } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { isPath } from '../../src/text/codec.ts'
@@ -266,7 +266,7 @@ export class Pins {
       replicationMax: max,
       allocations,
       expireAt,
-      metadata: options.version === undefined ? signed(wanted.metadata ?? {}, options.author?.name ?? '') : (wanted.metadata ?? {}),
+      metadata: options.version === undefined ? withAuthor(wanted.metadata ?? {}, options.author?.name ?? '') : (wanted.metadata ?? {}),
       pinUpdate: options.replaces ?? options.pinUpdate ?? null,
       origins: wanted.origins ?? [],
       maxDepth: mode === 'direct' ? 0 : -1,

@@ -1,43 +1,43 @@
 /**
- * The rows of the store, by prefix. Integers in keys are 8 bytes big-endian, so that bytes order as numbers do.
- * The state, the same on every peer that has applied the same entries, lies in one of two spaces: `0/` or `1/` stands before the keys of its rows.
+ * The rows of the store, by prefix. Integers in keys are 8 bytes big-endian, so that bytewise order is numeric order. The agreed state is in
+ * one of two spaces: its keys have the further prefix `0/` or `1/`.
  *
  * | key | value | owner |
  * |---|---|---|
  * | `m/…` | identity of the folder, hard state, first members, readiness, where the log begins | consensus/log/storage.ts |
  * | `m/space` | which of the two spaces holds the state | state/spaces.ts |
- * | `m/incoming` | how much of a snapshot from another peer has come | consensus/snapshots/receiver.ts |
+ * | `m/incoming` | progress of an incoming snapshot | consensus/snapshots/receiver.ts |
  * | `l/` index | log entry | consensus/log/storage.ts |
  * | `t/` index | term that begins with that entry | consensus/log/storage.ts |
  * | `g/` index | configuration that became effective there | consensus/log/storage.ts |
- * | `v/` index, digest | a list of members, and who signed that it is in the log there | consensus/members/vouchers.ts |
- * | `q/` cid bytes, place | at a follower: a pin that it has chosen of the list at this place | following/chosen.ts |
- * | `r/` name | at a follower: the last list that it took | following/chosen.ts |
- * | `p/successor/` cid bytes, place | at a follower: the new version of a chosen pin | following/chosen.ts |
- * | `p/generation` | number of the last comparison with Kubo | ipfs/holdings.ts |
- * | `p/inspection` | how far the look at the blocks of the pins has come | ipfs/inspection.ts |
- * | `p/lists` | roots of published lists that this peer's Kubo has for the cluster | published/list-keeper.ts |
- * | `p/removal` | when this peer was removed, in Unix milliseconds | removal-time.ts |
- * | `k/` cid bytes | what this peer's Kubo has, as last seen | ipfs/holdings.ts |
+ * | `v/` index, digest | a list of members, and who signed that it is in the log there | consensus/members/signed-member-lists.ts |
+ * | `q/` cid bytes, list slot | at a follower: a pin that it has chosen from that list | following/chosen-pins.ts |
+ * | `r/` name | at a follower: the last list that it accepted | following/chosen-pins.ts |
+ * | `p/successor/` cid bytes, list slot | at a follower: the new version of a chosen pin | following/chosen-pins.ts |
+ * | `p/generation` | number of the last reconciliation with Kubo | tracker/records.ts |
+ * | `p/inspection` | progress of the scrub | tracker/scrubber.ts |
+ * | `p/lists` | roots of published lists that this peer's Kubo has for the cluster | published/list-pinner.ts |
+ * | `p/removal` | when this peer was removed, in Unix milliseconds | peers/removal-time.ts |
+ * | `k/` cid bytes | the record of what this peer's Kubo holds | tracker/records.ts |
  * | `0/` or `1/`, then a key of those below | the state | state/spaces.ts |
- * | `p/applied`, `p/configuration` | how far the state has come: the last entry, and the members by then | consensus/log/marker.ts |
- * | `c/` origin | how far one start of a peer has been answered | consensus/proposals/sessions.ts |
+ * | `p/applied`, `p/configuration` | the last applied entry, and the members as of it | consensus/log/marker.ts |
+ * | `c/` origin | the session of one run of a peer, to deduplicate its proposals | consensus/proposals/sessions.ts |
  * | `c/` origin, page | results that it may still ask for | consensus/proposals/sessions.ts |
  * | `s/` cid bytes | pin | state/pin-rows.ts |
- * | `x/` expiry, cid bytes | nothing: pins by the time they expire | state/pin-rows.ts |
- * | `n/` name, 0, time, cid bytes | nothing: pins that have a name, by it and by the time they were asked for | state/pin-rows.ts |
- * | `d/` time, cid bytes | nothing: pins by the time they were asked for | state/pin-rows.ts |
- * | `w/` user, 0, name, 0, time, cid bytes | nothing: requests of the pinning service, by whose they are and by name | state/request-rows.ts |
+ * | `x/` expiry, cid bytes | empty: the expiry index | state/pin-rows.ts |
+ * | `n/` name, 0, time, cid bytes | empty: the name index, of pins that have a name | state/pin-rows.ts |
+ * | `d/` time, cid bytes | empty: the time index, by the time of the request | state/pin-rows.ts |
+ * | `w/` user, 0, name, 0, time, cid bytes | empty: the index of pinning service requests | state/request-rows.ts |
  * | `y/` hash of a key | what a call with that idempotency key has done; without a hash: there was one | state/calls.ts |
- * | `a/` index | time and words of a note: what an operator did past the rules, or who was removed | state/notes.ts |
+ * | `a/` index | time and text of a note: a forced recovery, or a removed peer | state/notes.ts |
  * | `i/` hash | an invitation, by the hash of its token | state/admission.ts |
- * | `f/admission` | changes with every change of notes and invitations; only in a copy of etcd | state/admission.ts |
- * | `o/` peer | what an operator has said of a member, and until when | state/machines.ts |
+ * | `f/admission` | changes with every change of notes and invitations; only with etcd | state/admission.ts |
+ * | `o/` peer | the duty of a member, and until when | state/machines.ts |
  * | `b/` name | a token, with the hash of its secret | state/tokens.ts |
- * | `e/` prefix | index of the last pin that was agreed under a limit of this prefix | state/tokens.ts |
- * | `h/` name | a published pinset, with its secret key and its present list | state/publications.ts |
+ * | `e/` prefix | index of the last pin that was agreed under the quota of this prefix | state/tokens.ts |
+ * | `h/` name | a published pinset, with its secret key and its current list | state/publications.ts |
  * | `u/` index | an entry that no peer could read, and pins that it named | state/skipped.ts |
- * | `p/count` | number of pins; one more byte if every request has its rows | state/summary.ts |
+ * | `p/count` | number of pins; one more byte if the request index is complete | state/summary.ts |
  * | `p/hash` | index of the last change (if the folder was of format 1: of that or a later entry), hash of all pins | state/summary.ts |
  */
 import type { Range } from './store.ts'

@@ -15,11 +15,11 @@ import {
   byTime,
   cidOfNameKey,
   cidOfTimeKey,
-  isNamePlace,
+  indexKeyOf,
+  isNameIndexKey,
   keyPrefixOf,
   type Position,
   pinKey,
-  placeOf,
   positionOfKey
 } from './pin-rows.ts'
 import type { Pinset } from './pinset.ts'
@@ -119,7 +119,7 @@ export class PinFinder {
   async #scanPage(criteria: Criteria, options: PageOptions, forMs: number): Promise<Page> {
     const { isByName, place, limit } = options
     if (!isByName || criteria.isNameless) return this.#scan(criteria, { ...options, isByName: false }, forMs)
-    if (place !== null && !isNamePlace(place)) return this.#nameless(criteria, options)
+    if (place !== null && !isNameIndexKey(place)) return this.#nameless(criteria, options)
     const { pins, next } = await this.#scan(criteria, options, forMs)
     if (next !== null) return { pins, next }
     const left = limit - pins.length
@@ -127,7 +127,7 @@ export class PinFinder {
     if (left > 0) return { pins: [...pins, ...rest.pins], next: rest.next }
     const last = pins.at(-1)
     const isOver = rest.pins.length === 0 && rest.next === null
-    return { pins, next: isOver || last === undefined ? null : placeOf(last, cidBytes(last.cid), true) }
+    return { pins, next: isOver || last === undefined ? null : indexKeyOf(last, cidBytes(last.cid), true) }
   }
 
   /** In the list by name, pins without a name come last. */
@@ -153,7 +153,7 @@ export class PinFinder {
         const pin = found[at]
         last = row
         // A pin that was changed meanwhile has another key now.
-        if (pin === undefined || !meets(pin, criteria) || !isSameBytes(placeOf(pin, cidBytes(pin.cid), isByName), row)) continue
+        if (pin === undefined || !meets(pin, criteria) || !isSameBytes(indexKeyOf(pin, cidBytes(pin.cid), isByName), row)) continue
         pins.push(pin)
         if (pins.length === limit) return { pins, next: at === rows.length - 1 && rows.length < step ? null : row }
       }
@@ -188,7 +188,7 @@ export class PinFinder {
       if (cids.includes(null)) return undefined
       const found = (await this.#pins([...new Set(cids.flatMap(some => some ?? []))])).flatMap(pin => {
         if (pin === undefined || !meets(pin, criteria)) return []
-        const own = placeOf(pin, cidBytes(pin.cid), isByName)
+        const own = indexKeyOf(pin, cidBytes(pin.cid), isByName)
         const isAfterCursor = place === null || compare(own, place, isReverse) > 0
         // A pin that was changed meanwhile is skipped here, and found at its new position.
         return isAfterCursor && some.some(hit => order(hit, positionOfKey(own)) === 0) ? [{ pin, place: own }] : []
@@ -246,7 +246,7 @@ function restOf({ pins, next }: Page, { isByName, isReverse, limit }: PageOption
 /** The order of the pages: pins with a name are in front of those without one, in both directions. */
 export function compare(one: Uint8Array, other: Uint8Array, isReverse: boolean): number {
   const order = Buffer.compare(one, other)
-  return isReverse && one[0] === other[0] ? -order : one[0] === other[0] ? order : isNamePlace(one) ? -1 : 1
+  return isReverse && one[0] === other[0] ? -order : one[0] === other[0] ? order : isNameIndexKey(one) ? -1 : 1
 }
 
 function rangeAfter(range: Range, place: Uint8Array | null, isReverse: boolean): Range {

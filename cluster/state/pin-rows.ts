@@ -48,7 +48,7 @@ export function secondaryKeys({ name, timestamp, expireAt }: Pin, cid: Uint8Arra
 }
 
 /** The key of a pin in the name index or, if it has no name or `isByName` is false, in the time index. */
-export function placeOf({ name, timestamp }: Pick<Pin, 'name' | 'timestamp'>, cid: Uint8Array, isByName: boolean): Uint8Array {
+export function indexKeyOf({ name, timestamp }: Pick<Pin, 'name' | 'timestamp'>, cid: Uint8Array, isByName: boolean): Uint8Array {
   const byTime = timeKey(times, timestamp, cid)
   return isByName && name !== '' ? nameKey(name, byTime) : byTime
 }
@@ -72,12 +72,12 @@ export function keyPrefixOf({ name, time }: Position): Uint8Array {
 
 /** @param row a key of the name or time index */
 export function positionOfKey(row: Uint8Array): Position {
-  const end = isNamePlace(row) ? row.indexOf(0, names.length) : names.length
+  const end = isNameIndexKey(row) ? row.indexOf(0, names.length) : names.length
   const name = Buffer.from(row.subarray(names.length, end)).toString('latin1')
   return { name, time: numberOf('', row.subarray(name === '' ? end : end + 1)) }
 }
 
-export function isNamePlace(row: Uint8Array): boolean {
+export function isNameIndexKey(row: Uint8Array): boolean {
   return row[0] === names.charCodeAt(0)
 }
 

@@ -173,7 +173,7 @@ export class Pinset implements StateMachine, RowMachine {
   }
 
   /** As {@link list}, with the index of the last change that is included. */
-  async cut(): Promise<StateExport> {
+  async exportSnapshot(): Promise<StateExport> {
     // The summary sorts before the pins, so one iterator reads both from the same snapshot.
     const rows = this.#state.rows({ gte: countKey, lt: prefixRange(pins).lt })[Symbol.asyncIterator]()
     let count: Uint8Array | undefined
@@ -268,7 +268,7 @@ export class Pinset implements StateMachine, RowMachine {
   }
 
   /** A dry run: the result that an operation would have now. */
-  async tried(data: Uint8Array): Promise<OperationResult> {
+  async dryRun(data: Uint8Array): Promise<OperationResult> {
     const operation = decodeOperation(data)
     return new Draft(await this.#load(pinRefsOf(operation)), this.#registry).apply(operation, 0)
   }
@@ -330,7 +330,7 @@ export class Pinset implements StateMachine, RowMachine {
     return { guards: guardsOf(operation, basis), writes: agreedWrites(draft, index), result }
   }
 
-  async follow(rows: readonly AgreedRow[]): Promise<Step> {
+  async applyRows(rows: readonly AgreedRow[]): Promise<Step> {
     const { pins, calls, registryRows } = classifyRows(rows)
     const changes = changesOf(pins, await this.#load(pins.map(({ cid, cidBytes }) => ({ cid, bytes: cidBytes }))))
     const registry = registryRows.length === 0 ? undefined : await readRegistry(new RowsAfter(this.#state, registryRows))

@@ -42,7 +42,7 @@ const defaults: SearchSettings = {
 const searchesMax = 16
 
 export class SearchIndex {
-  readonly #pinset: Pick<Pinset, 'cut' | 'onChange' | 'onReplaced'>
+  readonly #pinset: Pick<Pinset, 'exportSnapshot' | 'onChange' | 'onReplaced'>
   readonly #settings: SearchSettings
   /** `null` until the index is built. */
   #lines: Lines | null = null
@@ -55,7 +55,10 @@ export class SearchIndex {
   /** Incremented when the index is dropped, which invalidates a running build. */
   #generation = 0
 
-  constructor({ pinset }: { readonly pinset: Pick<Pinset, 'cut' | 'onChange' | 'onReplaced'> }, settings: Partial<SearchSettings> = {}) {
+  constructor(
+    { pinset }: { readonly pinset: Pick<Pinset, 'exportSnapshot' | 'onChange' | 'onReplaced'> },
+    settings: Partial<SearchSettings> = {}
+  ) {
     this.#pinset = pinset
     this.#settings = { ...defaults, ...settings }
   }
@@ -162,7 +165,7 @@ export class SearchIndex {
     this.#onBuildChanges = changes => void early.push(...changes)
     const slicer = new TimeSlicer()
     try {
-      const { index, pins } = await this.#pinset.cut()
+      const { index, pins } = await this.#pinset.exportSnapshot()
       const add = (changes: readonly PinChange[]) => {
         for (const change of changes) if (change.index > index) lines.change(change)
       }

@@ -73,9 +73,9 @@ export interface RowMachine extends Adopting {
   /** @param index above that of every row applied so far, and not above the one that the change will get */
   plan(data: Uint8Array, index: number): Promise<Plan>
   /** Applies rows in the order in which they were committed. One call at a time. @throws Error for a row that this version cannot read */
-  follow(rows: readonly AgreedRow[]): Promise<Step>
+  applyRows(rows: readonly AgreedRow[]): Promise<Step>
   /** A new machine on an empty space, to build a whole state there. */
-  within(space: Space): Pick<RowMachine, 'follow'>
+  within(space: Space): Pick<RowMachine, 'applyRows'>
   /** Rows that must not get lost, and that are missing in another state. */
   missingIn(state: Pick<Rows, 'getMany'>): AsyncIterable<readonly (WriteOp & { readonly type: 'put' })[]>
 }

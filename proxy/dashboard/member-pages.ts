@@ -4,7 +4,7 @@
  */
 import type { ClusterApi } from '../../src/api.ts'
 import { isLoopback } from '../../src/text/address.ts'
-import { placeOf } from '../../src/text/service-place.ts'
+import { serviceAddressOf } from '../../src/text/service-address.ts'
 
 /** Minimum time between two queries of all members. */
 const refreshIntervalMs = 10_000
@@ -48,7 +48,7 @@ export class MemberPages {
   async #ask(): Promise<void> {
     try {
       for await (const peer of this.#api.peers({ signal: AbortSignal.timeout(timeoutMs) })) {
-        const service = placeOf(peer, 'rest')
+        const service = serviceAddressOf(peer, 'rest')
         if (service === undefined || (service.isLocal && !this.#isLocal) || !URL.canParse(service.url)) continue
         const { origin } = new URL(service.url)
         if (plainOrigin.test(origin)) this.#origins.add(origin)

@@ -72,7 +72,7 @@ import type {
   WishedChange
 } from '../types.ts'
 import type { Call, HttpCalls } from './calls.ts'
-import { type FeedNews, resumingFeed } from './following-feed.ts'
+import { type FeedNews, resumingFeed } from './resuming-feed.ts'
 import type { UploadProgress } from './transport.ts'
 
 /** CIDs in one request, so that its head fits into the 4 KiB that a peer accepts. */

@@ -82,7 +82,7 @@ export const feedLineJson: Described = {
   schema(tools) {
     const lines = [...Object.values(changeJsonByKind), cursorLineJson, endLineJson].map(({ schema }) => schema(tools))
     const union = tools.z.discriminatedUnion('kind', lines as [z.ZodObject]) // each is the schema of an object
-    return union.meta({ id: 'Change', description: 'Something that has changed, or a sign of the feed.' })
+    return union.meta({ id: 'Change', description: 'A change, or a control line of the feed.' })
   }
 }
 

@@ -8,7 +8,7 @@
  * @see https://ipfscluster.io/documentation/reference/api/
  */
 import { invalid } from '../errors.ts'
-import { authorOf, signed } from '../pin-requests.ts'
+import { authorOf, withAuthor } from '../pin-requests.ts'
 import { parsePeerId } from '../text/codec.ts'
 import { formatTime } from '../text/time.ts'
 import {
@@ -155,7 +155,7 @@ export function pinToJson(pin: Pin) {
     // Preferred peers are used once, when the holders are chosen, and are not stored.
     user_allocations: null,
     expire_at: formatTime(pin.expireAt),
-    metadata: sortedOrNull(signed(pin.metadata, '')),
+    metadata: sortedOrNull(withAuthor(pin.metadata, '')),
     pin_update: pin.pinUpdate,
     origins: pin.origins,
     cid: pin.cid,
@@ -211,7 +211,7 @@ export function pinStatusToJson(status: PinStatus): Json {
     allocations: status.allocations,
     origins: status.origins,
     created: timeOrZero.write(status.created),
-    metadata: sortedOrNull(signed(status.metadata, '')),
+    metadata: sortedOrNull(withAuthor(status.metadata, '')),
     peer_map: Object.fromEntries([...status.peers].map(([peer, one]) => [peer, peerStatusToJson(one)]))
   }
 }

@@ -101,7 +101,7 @@ describeFields(pinStatusJson, { peer_map: 'the status on each peer, by its id' }
 component(pinProgressJson, 'PinProgress', 'How far a pin is, over all its holders.')
 describeFields(pinProgressJson, {
   nodes: 'number of fetched blocks, over all holders',
-  pinned: 'copies that stand',
+  pinned: 'complete copies',
   wanted: 'copies for which the call waits',
   copies: 'status and progress of each holder'
 })
@@ -163,7 +163,7 @@ describeFields(changeJsonByKind.peers, { peers: 'all members, as in `GET /health
 describeFields(changeJsonByKind.problems, { problems: 'all present problems, as in `GET /health/overview`' })
 describeFields(changeJsonByKind.reset, { lists: 'read these again', peer: 'only the copies on this peer' })
 component(missingJson, 'MissingNews')
-describeFields(cursorLineJson, { place: 'the feed goes on from here with `since`', missing: 'what the feed cannot tell at present' })
+describeFields(cursorLineJson, { place: 'the feed goes on from here with `since`', missing: 'what the feed cannot report at present' })
 describeFields(kuboJson, { id: 'missing while the Kubo does not answer' })
 component(peerInfoJson, 'Peer', 'A member and its Kubo.')
 describeFields(peerInfoJson, {
@@ -193,8 +193,8 @@ component(secretStatusJson, 'SecretStatus', 'How far the replacement of the netw
 describeFields(secretStatusJson, { replacing: 'whether an old secret is still valid' })
 component(tokenJson, 'Token', 'A token, without its secret.')
 describeFields(tokenJson, {
-  may: 'what the holder may do; each right includes those before it',
-  prefix: 'the beginning of the names of his pins; empty: all pins',
+  may: 'what the client may do; each right includes those before it',
+  prefix: 'the prefix of the names of its pins; empty: all pins',
   created_by: 'the user or the token that made it',
   expire_at: 'empty: it does not expire',
   pins: 'pins under the prefix',
@@ -208,13 +208,13 @@ describeFields(removedTokenJson, { unconfirmed: 'members that did not confirm it
 component(callerJson, 'Caller', 'What the caller may do.')
 describeFields(callerJson, {
   name: 'the user, or the name of the token; empty if the port needs neither',
-  prefix: 'the beginning of the names of his pins; empty: all pins'
+  prefix: 'the prefix of the names of its pins; empty: all pins'
 })
 describeFields(followerCopiesJson, {
   followers: 'followers that reported in the last three days',
-  proven: 'those who have lately shown random blocks of their pins: only their copies count',
-  silent: 'others who had shown blocks, but have not reported for an hour: their copies do not count',
-  failed: 'those who could not',
+  proven: 'those that have recently passed a random block check: only their copies count',
+  silent: 'others that had passed it, but have not reported for an hour: their copies do not count',
+  failed: 'those that failed it',
   space: 'bytes that they all give, as they say',
   least: 'copies of the pin with the fewest',
   alone: 'pins of which no follower has a copy',
@@ -239,7 +239,7 @@ describeFields(publicationJson, {
 component(outsideCopiesJson, 'OutsideCopies', 'Copies of a pin that followers hold.')
 describeFields(outsideCopiesJson, {
   listed: 'whether the pin is in a published list',
-  copies: 'followers who hold it, and have lately shown random blocks of their pins',
+  copies: 'followers that hold it, and have recently passed a random block check',
   reported: 'when the latest report of a follower came; empty: none came since the answering peer started'
 })
 component(peerHealthJson, 'PeerHealth')
@@ -263,7 +263,7 @@ component(problemJson, 'Problem', 'One thing that is wrong.')
 describeFields(problemJson, {
   id: 'the same on all peers, and each time that the problem comes',
   code: 'the kind of the problem, which never changes',
-  urgency: '`act`: a person has to act; `mending`: the cluster mends it by itself; `later`: it can wait',
+  urgency: '`act`: a person has to act; `mending`: the cluster repairs it by itself; `later`: it can wait',
   peers: 'the peers that have it; empty if it concerns the whole cluster',
   text: 'what is wrong',
   help: 'what helps, or what happens by itself, with the command if there is one'

@@ -4,7 +4,7 @@
  * becomes a document.
  */
 import { ClusterError } from '../errors.ts'
-import { brokenPlace } from './json-place.ts'
+import { syntaxErrorPosition } from './json-syntax-error.ts'
 import { lineBytesMax } from './lines.ts'
 
 interface JsonDocument {
@@ -168,7 +168,7 @@ export class JsonDocuments {
     try {
       return { value: JSON.parse(text), line }
     } catch {
-      throw notJson(line + (brokenPlace(text)?.line ?? 1) - 1)
+      throw notJson(line + (syntaxErrorPosition(text)?.line ?? 1) - 1)
     }
   }
 }

@@ -2,7 +2,7 @@
 import { invalid } from '../errors.ts'
 import { type Trailers, trailersOfLine } from '../json/fault.ts'
 import { pinToJson } from '../json/pins.ts'
-import { signed } from '../pin-requests.ts'
+import { withAuthor } from '../pin-requests.ts'
 import { utf8Bytes } from '../text/bytes.ts'
 import type { Pin } from '../types.ts'
 
@@ -46,7 +46,7 @@ export async function* withoutTrailerLine(body: AsyncIterable<Uint8Array>): Asyn
 export function exportLine(pin: Pin): string {
   const json = pinToJson({ ...pin, version: 0 })
   const author = json.created_by
-  return `${JSON.stringify(author === undefined ? json : { ...json, metadata: signed(json.metadata ?? {}, author), created_by: undefined })}\n`
+  return `${JSON.stringify(author === undefined ? json : { ...json, metadata: withAuthor(json.metadata ?? {}, author), created_by: undefined })}\n`
 }
 
 /** An export as chunks of bytes. */

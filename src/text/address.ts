@@ -40,7 +40,7 @@ export function urlOf(address: SocketAddress): string {
 }
 
 /** The host and port of Kubo's API. `null` if it is a Unix socket. @throws ClusterError `invalid` */
-export function kuboPlace(api: string): { readonly host: string; readonly port: number } | null {
+export function kuboHostAndPort(api: string): { readonly host: string; readonly port: number } | null {
   const { origin, socketPath } = kuboAddress(api)
   if (socketPath !== null) return null
   const { hostname, port, protocol } = new URL(origin)

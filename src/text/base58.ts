@@ -8,22 +8,22 @@ const limb = 58 ** 5
 const limbsMax = 10
 const limbs = new Float64Array(limbsMax)
 /** Length of a CID of version 0: two bytes of prefix and a SHA-256 hash. */
-const oldCidBytes = 34
-const oldCidText = 46
+const cidV0Bytes = 34
+const cidV0Length = 46
 
 /** Whether a CID of version 0 begins at `start`. */
-export function isOldCid(bytes: Uint8Array, start: number, end: number): boolean {
-  return end - start === oldCidBytes && bytes[start] === 0x12 && bytes[start + 1] === 0x20
+export function isCidV0(bytes: Uint8Array, start: number, end: number): boolean {
+  return end - start === cidV0Bytes && bytes[start] === 0x12 && bytes[start + 1] === 0x20
 }
 
 /** Writes the text of a CID of version 0 that begins at `start`. @returns the end of the text */
-export function writeOldText(
+export function writeCidV0(
   text: Uint8Array,
   from: number,
   { bytes, start }: { readonly bytes: Uint8Array; readonly start: number }
 ): number {
   limbs.fill(0)
-  for (let next = start; next < start + oldCidBytes; next += 2) {
+  for (let next = start; next < start + cidV0Bytes; next += 2) {
     let carry = ((bytes[next] ?? 0) << 8) | (bytes[next + 1] ?? 0)
     for (let at = 0; at < limbsMax; at++) {
       const value = (limbs[at] ?? 0) * 65_536 + carry
@@ -32,7 +32,7 @@ export function writeOldText(
     }
   }
   // The first byte is always 0x12, so the number of digits is constant.
-  let end = from + oldCidText
+  let end = from + cidV0Length
   for (let at = 0; at < limbsMax; at++) {
     let digits = limbs[at] ?? 0
     for (let digit = 0; digit < 5 && end > from; digit++) {
@@ -41,12 +41,12 @@ export function writeOldText(
       digits = rest
     }
   }
-  return from + oldCidText
+  return from + cidV0Length
 }
 
 /** @returns `undefined` if `bytes` are not a CID of version 0 */
-export function textOfOldCid(bytes: Uint8Array): string | undefined {
-  if (!isOldCid(bytes, 0, bytes.length)) return undefined
-  const text = asciiBuffer(oldCidText)
-  return asciiText(text, writeOldText(text, 0, { bytes, start: 0 }))
+export function textOfCidV0(bytes: Uint8Array): string | undefined {
+  if (!isCidV0(bytes, 0, bytes.length)) return undefined
+  const text = asciiBuffer(cidV0Length)
+  return asciiText(text, writeCidV0(text, 0, { bytes, start: 0 }))
 }

@@ -21,7 +21,7 @@ import { Recent } from '../runtime/recent.ts'
 import { withoutLogin } from '../secret.ts'
 import type { Cid, IpfsPath, Multiaddr, PeerId } from '../types.ts'
 import { bytesOfCid, textOfCid } from './base32.ts'
-import { textOfOldCid } from './base58.ts'
+import { textOfCidV0 } from './base58.ts'
 
 // Not from `multiformats/basics`, which would add its hash functions to browser bundles.
 const bases = { ...identity, ...base2, ...base8, ...base10, ...base16, ...base32, ...base36, ...base58, ...base64, ...base256emoji }
@@ -81,7 +81,7 @@ export function cidBytes(cid: Cid): Uint8Array {
 
 /** @throws Error for bytes that are not a CID, or that cannot be written as text */
 export function cidFromBytes(bytes: Uint8Array): Cid {
-  return ((textOfCid(bytes) ?? textOfOldCid(bytes)) as Cid | undefined) ?? unusualCid(bytes)
+  return ((textOfCid(bytes) ?? textOfCidV0(bytes)) as Cid | undefined) ?? unusualCid(bytes)
 }
 
 function unusualCid(bytes: Uint8Array): Cid {

@@ -14,14 +14,14 @@ const bytesMax = 30 << 10
 let seed = 100
 
 clusterApiSuite('the client for browsers', async () => {
-  const door = await openTestServer(new MemoryCluster())
-  const client = new FlotillaClient({ address: door.url })
+  const server = await openTestServer(new MemoryCluster())
+  const client = new FlotillaClient({ address: server.url })
   return {
     api: client,
     nextCid: async () => testCid(seed++),
     async [Symbol.asyncDispose]() {
       await client[Symbol.asyncDispose]()
-      await door[Symbol.asyncDispose]()
+      await server[Symbol.asyncDispose]()
     }
   }
 })
@@ -35,9 +35,9 @@ test(`its bundle has at most ${bytesMax >> 10} KiB, and needs nothing of Node.js
 })
 
 test('a peer that is gone, or not open to pages, is a fault', async () => {
-  const door = await openTestServer(new MemoryCluster())
-  await door[Symbol.asyncDispose]()
-  await using client = new FlotillaClient({ address: door.url })
+  const server = await openTestServer(new MemoryCluster())
+  await server[Symbol.asyncDispose]()
+  await using client = new FlotillaClient({ address: server.url })
   await assert.rejects(client.version(), error => isFault(error, 'peer_unreachable'))
   await assert.rejects(client.pin(testCid(1)), error => isFault(error, 'peer_unreachable') || isFault(error, 'outcome_unknown'))
 })

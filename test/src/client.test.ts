@@ -1,4 +1,4 @@
-/** The typed client against the real REST door, with a cluster in memory behind it, and against what else may answer. */
+/** The typed client against the real REST server, with a cluster in memory behind it, and against what else may answer. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -56,7 +56,7 @@ const faults: readonly Fault[] = [
   { code: 'storage_failed' }
 ]
 
-test('how long repositories are waited for travels with the question', async () => {
+test('the timeout for repositories is sent with the request', async () => {
   await using subject = await open()
   let limitMs: number | undefined
   const sizes = subject.cluster.repositories.bind(subject.cluster)
@@ -119,7 +119,7 @@ test('aborting a stream rejects with the reason and ends it at the peer', async 
   await until('the stream is closed', () => subject.cluster.openStreams === 0)
 })
 
-test('a followed pin tells of changes until it is done', async () => {
+test('follow reports the progress of a pin until it is done', async () => {
   await using subject = await open()
   subject.cluster.held.add(cid)
   await subject.client.pin(cid)
@@ -161,9 +161,9 @@ test('options that only a program in the process of a peer can give are refused,
 test('basic authentication comes from the settings or the URL', async () => {
   await using subject = await open({ basicAuth: { ann: 'sécret:x' } })
   await assert.rejects(subject.client.id(), error => isFault(error, 'unauthorized'))
-  await using known = new FlotillaClient({ address: subject.door.url, basicAuth: 'ann:sécret:x' })
+  await using known = new FlotillaClient({ address: subject.rest.url, basicAuth: 'ann:sécret:x' })
   assert.equal((await known.id()).id, memoryPeers[0])
-  await using inUrl = new FlotillaClient({ address: subject.door.url.replace('//', '//ann:s%C3%A9cret%3Ax@') })
+  await using inUrl = new FlotillaClient({ address: subject.rest.url.replace('//', '//ann:s%C3%A9cret%3Ax@') })
   assert.equal((await inUrl.id()).id, memoryPeers[0])
 })
 
@@ -179,7 +179,7 @@ test('a Unix socket is an address like any other', async () => {
   }
 })
 
-test('where nobody listens, one sentence asks for the daemon', async () => {
+test('if nothing listens, the error asks whether the daemon runs', async () => {
   const { port } = await freePort()
   await using client = new FlotillaClient({ address: `/ip4/127.0.0.1/tcp/${port}` })
   await assert.rejects(client.id(), {
@@ -211,7 +211,7 @@ test('a stream that is cut in the middle is a failure, not an end', async () => 
   assert.deepEqual(seen, [cid])
 })
 
-test('a list whose trailers were lost is refused, and what ends with a word of its own is not', async () => {
+test('a list whose trailers were lost is refused, unless its last item marks its end', async () => {
   const items: Readonly<Record<string, object>> = {
     '/allocations': { cid },
     '/pins/recover': { cid, peer_map: {} },
@@ -230,10 +230,10 @@ test('a list whose trailers were lost is refused, and what ends with a word of i
   assert.equal((await collect(client.follow(cid))).length, 1)
 })
 
-test('through nginx a whole list is whole, and a late failure is told', { skip: !nginx && 'nginx is not installed' }, async t => {
+test('through nginx a complete list is accepted, and a late failure is reported', { skip: !nginx && 'nginx is not installed' }, async t => {
   await using subject = await open()
   await subject.client.pin(cid)
-  const port = Number(new URL(subject.door.url).port)
+  const port = Number(new URL(subject.rest.url).port)
   for (const version of ['1.0', '1.1']) {
     await t.test(`by HTTP/${version}`, async () => {
       subject.cluster.lateFault = undefined
@@ -254,7 +254,7 @@ test('through nginx a whole list is whole, and a late failure is told', { skip: 
 
 test('nginx hands on each line as it comes', { skip: !nginx && 'nginx is not installed' }, async () => {
   await using subject = await open()
-  const port = Number(new URL(subject.door.url).port)
+  const port = Number(new URL(subject.rest.url).port)
   await using proxy = await Nginx.start(nginx ?? '', [port])
   await using client = new FlotillaClient({ address: `/unix${proxy.socketOf(port)}` })
   subject.cluster.held.add(cid)
@@ -289,7 +289,7 @@ test('the address of something else is recognised', async () => {
   await assert.rejects(client.version(), { message: /does not answer as a cluster peer does/ })
 })
 
-test('what ipfs-cluster has no route for is told from a pin that is not there', async () => {
+test('a route that ipfs-cluster lacks is distinguished from a missing pin', async () => {
   await using server = await serve((_request, response) => {
     response.writeHead(404, { 'content-type': 'application/json' }).end('{"code":404,"message":"not found"}')
   })
@@ -298,7 +298,7 @@ test('what ipfs-cluster has no route for is told from a pin that is not there', 
   await assert.rejects(client.allocation(testCid(1)), error => isFault(error, 'not_pinned'))
 })
 
-test("a Go peer's errors are told by their status; several trailer values are all meant", async () => {
+test('errors of a Go peer are recognised by their status; several trailer values are all reported', async () => {
   await using server = await serve((request, response) => {
     if (request.url?.startsWith('/allocations/')) {
       response.writeHead(404).end('{"code":404,"message":"pin is not part of the pinset"}\n')
@@ -334,17 +334,17 @@ test('what is no address is refused without repeating a password', () => {
 
 async function open(
   settings: Parameters<typeof openTestServer>[1] = {}
-): Promise<AsyncDisposable & { cluster: MemoryCluster; client: FlotillaClient; door: TestServer }> {
+): Promise<AsyncDisposable & { cluster: MemoryCluster; client: FlotillaClient; rest: TestServer }> {
   const cluster = new MemoryCluster()
-  const door = await openTestServer(cluster, settings)
-  const client = new FlotillaClient({ address: door.addresses[0] ?? '' })
+  const rest = await openTestServer(cluster, settings)
+  const client = new FlotillaClient({ address: rest.addresses[0] ?? '' })
   return {
     cluster,
     client,
-    door,
+    rest,
     async [Symbol.asyncDispose]() {
       await client[Symbol.asyncDispose]()
-      await door[Symbol.asyncDispose]()
+      await rest[Symbol.asyncDispose]()
     }
   }
 }

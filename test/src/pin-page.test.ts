@@ -32,7 +32,7 @@ test('pages have every pin as it is, in order, and are no longer than they shoul
   )
 })
 
-test('pins are told apart by the order of their bytes', () => {
+test('pins are compared by the order of their bytes', () => {
   fc.assert(
     fc.property(listedPins, listedPins, (pin, other) => {
       const writer = new PageWriter()

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { FlotillaClient } from '../../src/client.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
 import { testCid } from '../support/cids.ts'
@@ -26,7 +25,7 @@ async function breaking(): Promise<{ readonly url: string; readonly asked: strin
   }
 }
 
-test('a call goes on with the next peer if one does not serve, and the next call begins there', async () => {
+test('a call fails over to the next peer if one does not serve, and the next call begins there', async () => {
   await using broken = await breaking()
   const waiting = new MemoryCluster()
   waiting.fault = new ClusterError({ code: 'not_ready' }, 'this peer is catching up')
@@ -44,21 +43,21 @@ test('a call leaves a peer that is frozen, and waits for one that is slow', asyn
   // It takes connections, as the kernel of a machine does for a frozen program.
   const frozen = createServer(() => {})
   await new Promise<void>(resolve => frozen.listen(0, '127.0.0.1', resolve))
-  const slow = new MemoryCluster()
-  const { id } = slow
-  slow.id = async options => {
-    await sleep(8_000)
-    return { ...(await id.call(slow, options)), name: 'slow' }
-  }
-  await using first = await openTestServer(slow)
-  await using second = await openTestServer(new MemoryCluster())
-  await using client = new FlotillaClient({
-    address: [`http://127.0.0.1:${(frozen.address() as AddressInfo).port}`, first.url, second.url]
+  // It answers a pin at once, and the version only after the client has probed it twice.
+  let probes = 0
+  const probedTwice = Promise.withResolvers<void>()
+  const slow = createServer(async ({ url }, response) => {
+    if (url === '/health' && ++probes === 2) probedTwice.resolve()
+    if (url === '/version') await probedTwice.promise
+    response.end(JSON.stringify({ cid: testCid(1), version: 'slow' }))
   })
-  const beganMs = performance.now()
+  await new Promise<void>(resolve => slow.listen(0, '127.0.0.1', resolve))
+  await using second = await openTestServer(new MemoryCluster())
+  const urls = [frozen, slow].map(server => `http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  await using client = new FlotillaClient({ address: [...urls, second.url] })
   await client.pin(testCid(1))
-  assert.ok(performance.now() - beganMs < 30_000)
-  assert.equal((await client.id()).name, 'slow')
+  assert.equal(await client.version(), 'slow')
+  slow.close()
   frozen.close()
   frozen.closeAllConnections()
 })
@@ -67,7 +66,7 @@ test('after a peer has failed in the middle of a list, the next call begins with
   let asked = 0
   const failing = createServer((_request, response) => {
     asked++
-    response.write('\n', () => setTimeout(() => response.destroy(), 50))
+    response.write('\n', () => response.socket?.end())
   })
   await new Promise<void>(resolve => failing.listen(0, '127.0.0.1', resolve))
   using _closing = { [Symbol.dispose]: () => void failing.close() }

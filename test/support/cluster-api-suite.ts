@@ -88,7 +88,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       await assert.rejects(subject.api.unpublish('books'), error => isFault(error, 'refused'))
     })
 
-    test('the secret is replaced, and the old one ends when it is told to', async () => {
+    test('the secret is replaced, and the old one is invalidated on request', async () => {
       await using subject = await open()
       const { clusterPeers } = await subject.api.id()
       const known = ({ isReplacing, peers }: SecretStatus) => [
@@ -103,7 +103,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       assert.deepEqual(known(await subject.api.endOldSecret()), [false, clusterPeers.toSorted(), all('new')])
     })
 
-    test('every repository is told of once, and only those that were asked for', async () => {
+    test('every requested repository is reported once, and no other', async () => {
       await using subject = await open()
       const { id, clusterPeers } = await subject.api.id()
       const asked = async (which: 'all' | 'local' | 'others') => {
@@ -116,7 +116,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       assert.deepEqual(await asked('others'), [...clusterPeers].filter(peer => peer !== id).sort())
     })
 
-    test('garbage is told of by those that were asked, and is not what is pinned', async () => {
+    test('collected blocks are reported by the requested peers, and include nothing that is pinned', async () => {
       await using subject = await open()
       const { id } = await subject.api.id()
       const cid = await subject.nextCid()
@@ -267,7 +267,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       assert.equal((await subject.api.allocation(known.cid)).name, 'after')
     })
 
-    test('a trial tells what an import would do, and does nothing', async () => {
+    test('a dry run reports what an import would do, and changes nothing', async () => {
       await using subject = await open()
       const known = await subject.api.pin(await subject.nextCid(), { name: 'before' })
       const { cid } = await subject.api.pin(await subject.nextCid())
@@ -286,7 +286,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       assert.deepEqual([tried?.added, tried?.replaced, tried?.unchanged, tried?.expired], [1, 1, 1, 1])
     })
 
-    test('an import leaves out what had expired, and lets a pin that is there end earlier only if it is told to', async () => {
+    test('an import leaves out expired pins, and shortens an existing pin only with replace-all', async () => {
       await using subject = await open()
       const [soon, late] = [Date.now() + 3_600_000, Date.now() + 7_200_000]
       const { cid } = await subject.api.pin(await subject.nextCid(), { expireAt: late })
@@ -301,7 +301,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       assert.equal((await subject.api.allocation(known.cid)).expireAt, soon)
     })
 
-    test('a followed pin ends done, and is pinned then', async () => {
+    test('follow ends with done, and the pin is then pinned', async () => {
       await using subject = await open()
       const cid = await subject.nextCid()
       await subject.api.pin(cid)
@@ -312,7 +312,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       assert.ok([...pinned.peers.values()].some(peer => peer.status === 'pinned'))
     })
 
-    test('what nobody pinned cannot be followed', async () => {
+    test('follow refuses a CID that is not pinned', async () => {
       await using subject = await open()
       await assert.rejects(collect(subject.api.follow(unpinned)), error => isFault(error, 'not_pinned') && error.fault.cid === unpinned)
     })
@@ -324,7 +324,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       assert.ok([...status.peers.values()].every(peer => peer.status === 'unpinned'))
     })
 
-    test('a pin that is recovered says what its peers hold; what nobody pinned cannot be recovered', async () => {
+    test('recover reports what the peers hold, and refuses a CID that is not pinned', async () => {
       await using subject = await open()
       const cid = await subject.nextCid()
       await subject.api.pin(cid)
@@ -370,7 +370,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       await assert.rejects(collect(subject.api.allocations({ signal })), error => error === reason)
     })
 
-    test('the overview counts the pins and names the one who answers', async () => {
+    test('the overview counts the pins and names the answering peer', async () => {
       await using subject = await open()
       await subject.api.pin(await subject.nextCid())
       const overview = await subject.api.overview()

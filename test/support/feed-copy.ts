@@ -2,7 +2,7 @@
 import type { FlotillaClient } from '../../src/client.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
 import type { Change, FeedOptions } from '../../src/feed.ts'
-import type { FeedNews } from '../../src/http/following-feed.ts'
+import type { FeedNews } from '../../src/http/resuming-feed.ts'
 import { Limit } from '../../src/runtime/lifetime.ts'
 import type { Cid, Pin, Status } from '../../src/types.ts'
 

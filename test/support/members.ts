@@ -7,7 +7,7 @@ import type { Beginning } from '../../cluster/consensus/raft-consensus.ts'
 import { lastCopiesOf } from '../../cluster/copies/last-copies.ts'
 import { CopyVerifier } from '../../cluster/copies/verify.ts'
 import { PeerRemoval } from '../../cluster/peers/removal.ts'
-import { Transfer } from '../../cluster/pins/export-import.ts'
+import { ExportImport } from '../../cluster/pins/export-import.ts'
 import { Pins } from '../../cluster/pins/pins.ts'
 import type { Candidate } from '../../cluster/placement/allocator.ts'
 import { Upkeep } from '../../cluster/upkeep/upkeep.ts'
@@ -28,7 +28,7 @@ export interface Member {
   /** Pins of the Kubo. */
   readonly kubo: Set<Cid>
   readonly pins: Pins
-  readonly transfer: Transfer
+  readonly transfer: ExportImport
   readonly removal: PeerRemoval
   readonly upkeep: Upkeep
 }
@@ -153,7 +153,7 @@ export class Members implements AsyncDisposable {
       log
     })
     if (hasUpkeep) this.#tasks.run('upkeep', stop => upkeep.run(stop))
-    const transfer = new Transfer({ consensus, pinset, clock, candidates, requireState }, { min: 1, max: 1 })
+    const transfer = new ExportImport({ consensus, pinset, clock, candidates, requireState }, { min: 1, max: 1 })
     return { id, peer, kubo, pins, transfer, removal, upkeep }
   }
 }

@@ -23,7 +23,7 @@ import type {
 import { ClusterError } from '../../src/errors.ts'
 import type { FeedOptions, FeedPage } from '../../src/feed.ts'
 import { type PinPage, pagesOf } from '../../src/pin-page.ts'
-import { type Requested, type RequestFilter, requestsOf, signed } from '../../src/pin-requests.ts'
+import { type Requested, type RequestFilter, requestsOf, withAuthor } from '../../src/pin-requests.ts'
 import { type CopiesOutside, linkText, type Publication, type PublishOptions, requirePublicationName } from '../../src/publications.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Secret } from '../../src/secret.ts'
@@ -279,7 +279,7 @@ export class MemoryCluster implements ClusterApi {
       replicationMax,
       allocations: replicationMax === -1 ? [] : this.#holders(asked.userAllocations, replicationMax),
       expireAt: options.expireAt ?? null,
-      metadata: asked.version === undefined ? signed(options.metadata ?? {}, asked.author?.name ?? '') : (options.metadata ?? {}),
+      metadata: asked.version === undefined ? withAuthor(options.metadata ?? {}, asked.author?.name ?? '') : (options.metadata ?? {}),
       pinUpdate: asked.replaces ?? options.pinUpdate ?? null,
       origins: options.origins ?? [],
       maxDepth: mode === 'direct' ? 0 : -1,

@@ -1,7 +1,7 @@
 /** `findPins` over a few pins in memory. The cursor is the number of pins before the page. */
 import { cidPatternOf } from '../../cluster/copies/pin-table.ts'
 import { compare, meets } from '../../cluster/state/pin-finder.ts'
-import { placeOf } from '../../cluster/state/pin-rows.ts'
+import { indexKeyOf } from '../../cluster/state/pin-rows.ts'
 import { matchesCid } from '../../src/text/cid-pattern.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin, PinQuery, PinStatus, PinsPage, ShortageFilter, Status } from '../../src/types.ts'
@@ -10,7 +10,7 @@ export function pageIn(pins: readonly Pin[], query: PinQuery, copiesOf: (cid: Ci
   const { search, metadata, peer, status, after, before, order = 'newest', limit = 50, cursor = '0' } = query
   const isByName = order.startsWith('name')
   const isReverse = order === 'newest' || order === 'name-descending'
-  const place = (pin: Pin) => placeOf(pin, cidBytes(pin.cid), isByName)
+  const place = (pin: Pin) => indexKeyOf(pin, cidBytes(pin.cid), isByName)
   const found = pins
     .filter(pin => matchesCid(cidPatternOf(query), pin.cid) && meets(pin, { part: search, metadata, peer, after, before }))
     .map(pin => ({ ...pin, size: 12, copies: new Map([...copiesOf(pin.cid)].filter(([, copy]) => copy.status !== 'remote')) }))

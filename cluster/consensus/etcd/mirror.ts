@@ -214,7 +214,7 @@ export class Mirror {
     const { metadata, rows } = readable(() => applyEvents(before, events, { keys, index }))
     // Deleting all keys is a cleanup of etcd or a mistake. Neither is a reason to unpin everything.
     if (metadata.clusterId !== before.clusterId) this.#requireCluster(undefined, null)
-    const step = await machine.follow(rows).catch(error => incompatible(error))
+    const step = await machine.applyRows(rows).catch(error => incompatible(error))
     await store.write(state.current.writes([...step.writes, ...metadataWrites(before, metadata)]), { sync: false })
     step.committed()
     this.#advanceTo(metadata)
@@ -248,7 +248,7 @@ export class Mirror {
         revision ??= answer.revision
         const events = answer.rows.map(row => ({ ...row, isDeletion: false }))
         const { metadata: next, rows } = readable(() => applyEvents(metadata, events, { keys, index: revision ?? 0 }))
-        const step = await builder.follow(rows).catch(error => incompatible(error))
+        const step = await builder.applyRows(rows).catch(error => incompatible(error))
         await store.write(state.spare.writes(step.writes), { sync: false })
         step.committed()
         metadata = next

@@ -1,5 +1,5 @@
 /** The Connect page: examples for each kind of client, with the real addresses of this cluster. */
-import { placeOf } from '../../../src/text/service-place.ts'
+import { serviceAddressOf } from '../../../src/text/service-address.ts'
 import type { ServiceName } from '../../../src/types.ts'
 import { createdToken, tokenDialog } from './access.ts'
 import { actionButton, codeBlock, highlight, pageHeader } from './components.ts'
@@ -129,7 +129,7 @@ function integrationItem({ title, text, service, lines, setting }: Integration, 
 
 function urlOf({ id, info }: Member, service: ServiceName): { readonly url: string; readonly isLocal: boolean } | undefined {
   const isSource = id === live.overview?.answeredBy && id === live.home
-  const endpoint = info && placeOf(info, service, isSource ? location.hostname : undefined)
+  const endpoint = info && serviceAddressOf(info, service, isSource ? location.hostname : undefined)
   // Behind a reverse proxy, the page's own address is the one that works.
   return endpoint && isSource && service === 'rest' ? { url: ownAddress, isLocal: endpoint.isLocal && isLocalPage } : endpoint
 }

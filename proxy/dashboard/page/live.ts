@@ -5,11 +5,11 @@
 import { isFault, messageOf } from '../../../src/errors.ts'
 import type { Change } from '../../../src/feed.ts'
 import type { ClientCalls } from '../../../src/http/client-calls.ts'
-import type { FeedNews } from '../../../src/http/following-feed.ts'
+import type { FeedNews } from '../../../src/http/resuming-feed.ts'
 import { trailerLineHeader } from '../../../src/json/fault.ts'
 import { hasAllCopies } from '../../../src/json/shortage.ts'
 import type { Publication } from '../../../src/publications.ts'
-import { placeOf } from '../../../src/text/service-place.ts'
+import { serviceAddressOf } from '../../../src/text/service-address.ts'
 import { allows, type CallerRights, type Right } from '../../../src/tokens.ts'
 import type {
   ActivitySlot,
@@ -349,7 +349,7 @@ class LiveState {
       for await (const info of this.#client.peers()) if (info.error === '' || !this.#infos.has(info.id)) this.#infos.set(info.id, info)
     }
     await Promise.allSettled([readSizes(), readInfos()])
-    const services = [...this.#infos.values()].flatMap(info => (info.id === this.home ? [] : (placeOf(info, 'rest') ?? [])))
+    const services = [...this.#infos.values()].flatMap(info => (info.id === this.home ? [] : (serviceAddressOf(info, 'rest') ?? [])))
     // For a browser on another machine, the peers' loopback addresses lead to unrelated programs, which must not get the login.
     const origins = services.map(({ url }) => new URL(url)).flatMap(url => (isLocalPage || !isLoopbackUrl(url) ? [url.origin] : []))
     const others = [...new Set(origins)].filter(origin => origin !== location.origin)

@@ -2,7 +2,7 @@
 import { HttpCalls } from '../../../src/http/calls.ts'
 import { ClientCalls } from '../../../src/http/client-calls.ts'
 import { FetchTransport } from '../../../src/http/fetch-transport.ts'
-import type { FormRequest, HttpPlace, HttpReply, HttpRequest } from '../../../src/http/transport.ts'
+import type { FormRequest, HttpTarget, HttpReply, HttpRequest } from '../../../src/http/transport.ts'
 import { ownPageHeader } from '../../../src/json/fault.ts'
 
 /** The base URL of the REST API, without a trailing slash. */
@@ -35,7 +35,7 @@ class PageTransport extends FetchTransport {
   readonly #isOwn: boolean
   readonly #onAnswer: (isOwn: boolean) => void
 
-  constructor(target: HttpPlace, onAnswer: (isOwn: boolean) => void) {
+  constructor(target: HttpTarget, onAnswer: (isOwn: boolean) => void) {
     super(target)
     this.#isOwn = target.origin === location.origin
     this.#onAnswer = onAnswer

@@ -1,5 +1,5 @@
 /** Summarizes the copies of a pin: one label for the pin, and one cell for each peer. */
-import { placeOf } from '../../../src/text/service-place.ts'
+import { serviceAddressOf } from '../../../src/text/service-address.ts'
 import type { Cid, PeerId, PeerStatus, Pin, Status } from '../../../src/types.ts'
 import { h } from './dom.ts'
 import { fraction, sanitize } from './format.ts'
@@ -114,6 +114,6 @@ export function gatewayLink(cid: Cid): string | undefined {
 }
 
 function gatewayOf({ info, id }: Member): string | undefined {
-  const gateway = info && placeOf(info, 'gateway', id === live.overview?.answeredBy ? location.hostname : undefined)
+  const gateway = info && serviceAddressOf(info, 'gateway', id === live.overview?.answeredBy ? location.hostname : undefined)
   return gateway === undefined || (gateway.isLocal && !isLocalPage) ? undefined : gateway.url
 }

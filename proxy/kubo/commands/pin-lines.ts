@@ -2,7 +2,7 @@
 
 import { PinCursor, type PinPage } from '../../../src/pin-page.ts'
 import { textLength, writeText } from '../../../src/text/base32.ts'
-import { isOldCid, writeOldText } from '../../../src/text/base58.ts'
+import { isCidV0, writeCidV0 } from '../../../src/text/base58.ts'
 import type { Cid, PinMode } from '../../../src/types.ts'
 import type { Format } from './call.ts'
 import { cidText } from './cid-text.ts'
@@ -86,7 +86,7 @@ export class PinLines {
     const buffer = this.#buffer
     let at = copyBytes(this.#before, buffer, this.#length)
     if (page[cidStart] === 1) at = writeText(buffer, at, { bytes: page, start: cidStart, end: cidEnd })
-    else if (isOldCid(page, cidStart, cidEnd)) at = writeOldText(buffer, at, { bytes: page, start: cidStart })
+    else if (isCidV0(page, cidStart, cidEnd)) at = writeCidV0(buffer, at, { bytes: page, start: cidStart })
     else throw new Error(`the pin ${cursor.cid} has a CID of no version that is known`)
     this.#length = copyBytes(this.#after, buffer, at)
   }

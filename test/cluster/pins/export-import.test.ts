@@ -1,7 +1,7 @@
 /** Export and import through real consensus of three peers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Transfer } from '../../../cluster/pins/export-import.ts'
+import { ExportImport } from '../../../cluster/pins/export-import.ts'
 import { ClusterError, type Fault, isFault } from '../../../src/errors.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
@@ -19,9 +19,9 @@ async function three(): Promise<TestPeers> {
   return peers
 }
 
-function transferOf({ consensus, pinset }: TestPeer, { full = [] }: { full?: readonly PeerId[] } = {}): Transfer {
+function transferOf({ consensus, pinset }: TestPeer, { full = [] }: { full?: readonly PeerId[] } = {}): ExportImport {
   const candidates = () => consensus.status().members.map(({ id }) => ({ id, isAlive: true, freeBytes: full.includes(id) ? 0 : 1_000 }))
-  return new Transfer({ consensus, pinset, clock: systemClock, candidates, requireState: () => {} }, { min: 2, max: 2 })
+  return new ExportImport({ consensus, pinset, clock: systemClock, candidates, requireState: () => {} }, { min: 2, max: 2 })
 }
 
 function pins(from: number, to: number, changes: Partial<Pin> = {}): Pin[] {
@@ -38,7 +38,7 @@ function hours(count: number): number {
   return startedMs + count * 3_600_000
 }
 
-async function imported(transfer: Transfer, given: Iterable<Pin>, options: ImportOptions = {}) {
+async function imported(transfer: ExportImport, given: Iterable<Pin>, options: ImportOptions = {}) {
   return (await collect(transfer.import(streamOf(given), options))).at(-1)
 }
 
@@ -60,7 +60,7 @@ test('thousands of pins take a few entries, are on every peer, and come out as t
   }
 })
 
-test('an import that is given again goes on where it was cut off, and touches nothing that is there', async () => {
+test('a repeated import resumes where it was cut off, and does not touch existing pins', async () => {
   await using peers = await three()
   const peer = peers.get(1)
   const given = pins(0, 2_000)
@@ -76,7 +76,7 @@ test('an import that is given again goes on where it was cut off, and touches no
   assert.equal((await peer.pinset.get(inline('import-7')))?.version, version)
 })
 
-test('a trial tells what an import would do, and proposes nothing', async () => {
+test('a dry run reports what an import would do, and proposes nothing', async () => {
   await using peers = await three()
   const peer = peers.get(1)
   await imported(transferOf(peer), pins(0, 300))
@@ -135,7 +135,7 @@ test('allocations that fit stay; others are made of members, the same ones the n
   assert.equal(again?.unchanged, given.length, 'a peer that became full keeps what it holds')
 })
 
-test('factors of the import go over those of the pins, and pins that may not be restored in full get as many copies as there are peers', async () => {
+test('the factors of an import override those of the pins, and a pin that wants more copies than there are peers gets one on each', async () => {
   await using peers = await three()
   const peer = peers.get(1)
   const [pin] = pins(0, 1)
@@ -148,7 +148,7 @@ test('factors of the import go over those of the pins, and pins that may not be 
   )
 })
 
-test('pins whose time is over are left out, counted, and the first ones named', async () => {
+test('expired pins are left out and counted, and the first ones are named', async () => {
   await using peers = await three()
   const peer = peers.get(1)
   const over = pins(0, 12, { expireAt: Date.now() - 1 })
@@ -158,7 +158,7 @@ test('pins whose time is over are left out, counted, and the first ones named', 
   assert.equal(peer.pinset.count, 2)
 })
 
-test('of two ends the later one wins, and never over all; told to, an import takes the word of the file', async () => {
+test('the later of two expiries wins, and no expiry wins over all; with replace-all the file wins', async () => {
   await using peers = await three()
   const peer = peers.get(1)
   const [soon, late] = [hours(1), hours(2)]
@@ -189,7 +189,7 @@ test('of two ends the later one wins, and never over all; told to, an import tak
   )
 })
 
-test('a pin that was renewed through another peer, or while nobody agreed, keeps its new end', async () => {
+test('a pin that was renewed through another peer, or during an outage of consensus, keeps its new expiry', async () => {
   await using peers = await three()
   const peer = peers.get(1)
   const other = transferOf(peers.get(2))
@@ -205,11 +205,11 @@ test('a pin that was renewed through another peer, or while nobody agreed, keeps
   }
   const consensus = { propose, readBarrier: (options?: Abortable) => peer.consensus.readBarrier(options) }
   const parts = { consensus, pinset: peer.pinset, clock: systemClock, candidates: () => [], requireState: () => {} }
-  await imported(new Transfer(parts, { min: -1, max: -1 }), [given])
+  await imported(new ExportImport(parts, { min: -1, max: -1 }), [given])
   assert.equal((await peer.pinset.get(given.cid))?.expireAt, hours(3))
 })
 
-test('those who hold a pin go on holding it, whatever the file says, as long as they are enough', async () => {
+test('existing holders stay, whatever the file says, as long as they are enough', async () => {
   await using peers = await three()
   const peer = peers.get(1)
   const transfer = transferOf(peer)
@@ -228,22 +228,22 @@ test('those who hold a pin go on holding it, whatever the file says, as long as 
   assert.deepEqual(await holdersAfter({ replicationMin: 3, replicationMax: 3, allocations: missing }), [one, two, three_])
 })
 
-test('pins on every peer without an end cost no look at what there is', async () => {
+test('importing permanent pins for every peer reads no existing pins', async () => {
   await using peers = await three()
   const { consensus } = peers.get(1)
   const refuse = () => Promise.reject(new Error('nobody may look'))
   const parts = {
     consensus: { propose: (data: Uint8Array, options?: Abortable) => consensus.propose(data, options), readBarrier: refuse },
-    pinset: { get: refuse, cut: refuse, tried: refuse },
+    pinset: { get: refuse, exportSnapshot: refuse, dryRun: refuse },
     clock: systemClock,
     candidates: () => [],
     requireState: () => {}
   }
   const given = [...pins(0, 200), ...pins(200, 300, { replicationMin: 0, replicationMax: 0 })]
-  assert.equal((await imported(new Transfer(parts, { min: -1, max: -1 }), given))?.added, 300)
+  assert.equal((await imported(new ExportImport(parts, { min: -1, max: -1 }), given))?.added, 300)
 })
 
-test('an entry that is refused, or of which nobody knows what became, is given again', async () => {
+test('an entry that is refused, or whose outcome is unknown, is proposed again', async () => {
   await using peers = await three()
   const peer = peers.get(1)
   const refusals: Fault[] = [
@@ -257,11 +257,11 @@ test('an entry that is refused, or of which nobody knows what became, is given a
   }
   const consensus = { propose, readBarrier: async () => {} }
   const parts = { consensus, pinset: peer.pinset, clock: systemClock, candidates: () => [], requireState: () => {} }
-  assert.equal((await imported(new Transfer(parts, { min: -1, max: -1 }), pins(0, 10)))?.added, 10)
+  assert.equal((await imported(new ExportImport(parts, { min: -1, max: -1 }), pins(0, 10)))?.added, 10)
   assert.equal(refusals.length, 0)
 })
 
-test('who leaves an import ends it', async () => {
+test('an import stops when its caller leaves the loop', async () => {
   await using peers = await three()
   const transfer = transferOf(peers.get(1))
   let given = 0

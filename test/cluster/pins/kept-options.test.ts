@@ -11,7 +11,7 @@ test('a pin becomes what the options say', () => {
   assert.deepEqual(renewed({ name: 'new' }, { before, source: undefined, nowMs: () => 1_000 }), { name: 'new' })
 })
 
-test('a renewed pin keeps what the options leave out, but not its end', () => {
+test('a renewed pin keeps what the options leave out, but not its expiry', () => {
   const at = { before, source: undefined, nowMs: () => 1_000 }
   assert.deepEqual(renewed({ existing: 'renew' }, at), kept)
   assert.deepEqual(renewed({ existing: 'renew', name: '', metadata: undefined } as never, at), { ...kept, name: '' })
@@ -21,7 +21,7 @@ test('a renewed pin keeps what the options leave out, but not its end', () => {
   })
 })
 
-test('a duration counts from now, and an end that is named beats it', () => {
+test('a duration counts from now, and an explicit expiry overrides it', () => {
   const at = { before: undefined, source: undefined, nowMs: () => 1_000 }
   assert.deepEqual(renewed({ expireInMs: 500 }, at), { expireAt: 1_500 })
   assert.deepEqual(renewed({ expireInMs: 500, expireAt: null }, at), { expireAt: null })
@@ -34,7 +34,7 @@ test('an update takes everything over, the end too; only a name and an end can b
   assert.deepEqual(renewed({ name: 'v2', expireAt: 9_000 }, at), { ...kept, name: 'v2', expireAt: 9_000 })
 })
 
-test('requests of the pinning service stay, whoever asks for the pin, and nobody else can make some', () => {
+test('requests of the pinning service survive any pin call, and no other call can create them', () => {
   const request = { 'pinsvc/k': '{"created":"2026-05-11T10:17:41Z"}' }
   const requested = { ...before, metadata: { ...request, pinsvc: 'only' } }
   const at = { before: requested, source: undefined, nowMs: () => 1_000 }

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Lists, type ListsSettings } from '../../../cluster/pins/list-limits.ts'
+import { ListLimiter, type ListLimiterSettings } from '../../../cluster/pins/list-limits.ts'
 import type { Reader } from '../../../src/api.ts'
 import { isFault } from '../../../src/errors.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
 import { collect, streamOf } from '../../support/stream.ts'
 import { until } from '../../support/until.ts'
 
-const settings: ListsSettings = { underWayMax: 2, waitingMax: 3, waitMs: 10_000, patienceMs: 5_000 }
+const settings: ListLimiterSettings = { activeMax: 2, waitingMax: 3, waitMs: 10_000, stallTimeoutMs: 5_000 }
 
 class FakeReader implements Reader {
   takenBytes = 0
@@ -31,14 +31,14 @@ class FakeReader implements Reader {
 
 function world() {
   let nowMs = 0
-  let look = () => {}
+  let check = () => {}
   const every = (_ms: number, run: () => void) => {
-    look = run
-    return { [Symbol.dispose]: () => void (look = () => {}) }
+    check = run
+    return { [Symbol.dispose]: () => void (check = () => {}) }
   }
   const lines: string[] = []
   const log = { warn: (_fields: object, event: string) => lines.push(event) }
-  const lists = new Lists({ clock: { ...systemClock, monotonicMs: () => nowMs, every }, log: log as never }, settings)
+  const lists = new ListLimiter({ clock: { ...systemClock, monotonicMs: () => nowMs, every }, log: log as never }, settings)
   /** The state of a list that has been asked for. */
   const ask = (signal?: AbortSignal) => {
     const reader = new FakeReader()
@@ -51,7 +51,7 @@ function world() {
   }
   const later = (ms: number) => {
     nowMs += ms
-    look()
+    check()
   }
   return { lists, ask, later, lines }
 }
@@ -74,7 +74,7 @@ test('as many lists as are allowed begin, the next ones in the order in which th
   )
 })
 
-test('who waits too long, or behind too many, is told when to ask again', async () => {
+test('a client that waits too long, or finds the queue full, gets a time to retry', async () => {
   const { ask, later, lines } = world()
   const asked = [ask(), ask(), ask(), ask(), ask(), ask()]
   await settled()
@@ -94,7 +94,7 @@ test('who waits too long, or behind too many, is told when to ask again', async 
   assert.equal(lines.length, 1)
 })
 
-test('a reader that takes nothing is given up, but only if others wait, and not one whose list has nothing to say', async () => {
+test('a stalled reader is dropped, but only if others wait, and not if its list has nothing to send', async () => {
   const { ask, later } = world()
   const [still, slow] = [ask(), ask()]
   await settled()
@@ -114,7 +114,7 @@ test('a reader that takes nothing is given up, but only if others wait, and not 
   assert.ok(!slow.reader.isGivenUp)
 })
 
-test('a client that leaves while it waits takes no place', async () => {
+test('a client that leaves while it waits takes no slot', async () => {
   const { ask } = world()
   const first = [ask(), ask()]
   const gone = new AbortController()
@@ -126,7 +126,7 @@ test('a client that leaves while it waits takes no place', async () => {
   assert.deepEqual([left.state, next.state], ['refused', 'begun'])
 })
 
-test('an answer made of several lists has one place, and the peer itself needs none', async () => {
+test('a response made of several lists uses one slot, and the peer itself needs none', async () => {
   const { lists } = world()
   const reader = new FakeReader()
   for (let count = 0; count < 5; count++) {

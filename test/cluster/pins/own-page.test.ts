@@ -1,4 +1,4 @@
-/** Pages of the pins of one holder: each pin once, in order, also while others come and go. */
+/** Pages of the pins of one token owner: each pin once, in order, also while others come and go. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ownPage } from '../../../cluster/pins/own-page.ts'

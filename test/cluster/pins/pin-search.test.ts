@@ -52,7 +52,7 @@ class World {
   }
 }
 
-test('every pin is looked at once, and then only what changes', async () => {
+test('every pin is checked once, and afterwards only changed ones', async () => {
   for (const count of [0, 1, 500, 1_700]) {
     const world = new World(count)
     world.wanted = new Set(world.cids.filter((_, at) => at % 100 === 0))
@@ -69,7 +69,7 @@ test('every pin is looked at once, and then only what changes', async () => {
   }
 })
 
-test('a round that is due again and again never starts over: every pin has its turn, and the last round is whole', async () => {
+test('a pass that is requested again and again never starts over: no pin starves, and the last pass is complete', async () => {
   const world = new World(3_000)
   for (let time = 0; time < 6; time++) {
     world.search.again()
@@ -87,7 +87,7 @@ test('a round that is due again and again never starts over: every pin has its t
   )
 })
 
-test('more changes than are remembered, and another state, have all pins looked at once more', async () => {
+test('too many changes, or a replaced state, cause another pass over all pins', async () => {
   const world = new World(600)
   const last = world.cids.at(-1)!
   await world.rest()

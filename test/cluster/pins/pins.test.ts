@@ -16,12 +16,12 @@ const peers = [1, 2, 3].map(number => ({ id: `peer-${number}` as PeerId, isAlive
 class Agreed {
   readonly pins = new Map<Cid, Pin>()
   proposals = 0
-  readonly told: string[] = []
+  readonly reported: string[] = []
   timeMs: () => number | null = () => Date.now()
   candidates: readonly Candidate[] = peers
   /** Whose Kubo has what is asked for. */
   having: readonly PeerId[] = []
-  /** Called before an operation is applied: what somebody else does in between. */
+  /** Called before an operation is applied: what another client does in between. */
   meanwhile: ((proposal: number) => void) | undefined
   #index = 10
 
@@ -60,21 +60,21 @@ class Agreed {
       },
       verifier: { among: async () => this.having },
       tracker: {
-        adopt: async () => void this.told.push(`adopt before ${this.proposals + 1}`),
-        compare: async () => void this.told.push(`compare after ${this.proposals}`)
+        adopt: async () => void this.reported.push(`adopt before ${this.proposals + 1}`),
+        compare: async () => void this.reported.push(`compare after ${this.proposals}`)
       }
     },
     { replicationMin: 1, replicationMax: 2 }
   )
 
-  /** Somebody else renews a pin. */
+  /** Another client renews a pin. */
   touch(at: Cid, changes: Partial<Pin> = {}): void {
     const pin = this.pins.get(at)
     if (pin) this.pins.set(at, { ...pin, ...changes, version: ++this.#index })
   }
 }
 
-test('a pin that is there moves to the peers that are named, as far as they have room', async () => {
+test('an existing pin moves to the named peers, as far as they have free space', async () => {
   const agreed = new Agreed()
   const [one, two, three] = ['peer-1', 'peer-2', 'peer-3'] as unknown as readonly [PeerId, PeerId, PeerId]
   const pinned = async (...userAllocations: readonly PeerId[]) => (await agreed.verbs.pin(cid, { userAllocations })).allocations
@@ -101,12 +101,12 @@ test("an upload's pin in Kubo is the cluster's before it is agreed, and compared
   const agreed = new Agreed()
   agreed.meanwhile = () => {}
   const { allocations } = await agreed.verbs.pin(cid, { isUploaded: true, replicationMin: 1, replicationMax: 1 })
-  assert.deepEqual([allocations, agreed.told], [['peer-1'], ['adopt before 1', 'compare after 1']])
+  assert.deepEqual([allocations, agreed.reported], [['peer-1'], ['adopt before 1', 'compare after 1']])
   agreed.meanwhile = () => {
     throw new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'no leader')
   }
   await assert.rejects(agreed.verbs.pin(cid, { isUploaded: true }))
-  assert.deepEqual(agreed.told.slice(2), ['adopt before 2', 'compare after 2'])
+  assert.deepEqual(agreed.reported.slice(2), ['adopt before 2', 'compare after 2'])
 })
 
 test('an upload goes to the peers that its client prefers, and to the one that has it where more are wanted', async () => {
@@ -119,7 +119,7 @@ test('an upload goes to the peers that its client prefers, and to the one that h
   assert.deepEqual([await place(1), [...(await place(2))].sort()], [['peer-3'], ['peer-1', 'peer-3']])
 })
 
-test('a change in between is looked at, and the pin is decided anew', async () => {
+test('after a concurrent change the pin is read and decided again', async () => {
   const agreed = new Agreed()
   await agreed.verbs.pin(cid, { name: 'first' })
   agreed.meanwhile = proposal => proposal <= 3 && agreed.touch(cid, { name: 'other' })
@@ -129,7 +129,7 @@ test('a change in between is looked at, and the pin is decided anew', async () =
   assert.equal(agreed.proposals, 4)
 })
 
-test('one that is changed again and again is given up as a conflict', async () => {
+test('a pin that is changed concurrently on every attempt fails with a conflict', async () => {
   const agreed = new Agreed()
   await agreed.verbs.pin(cid)
   agreed.meanwhile = () => agreed.touch(cid)
@@ -216,7 +216,7 @@ test('a pin that has expired goes on with the requests of the pinning service th
   assert.deepEqual([pin?.name, pin?.expireAt, pin && requestsOf(pin).map(({ key }) => key)], ['remote', null, ['k']])
 })
 
-test('a pin ends by the clocks of a majority, and not while these are not known', async () => {
+test('a pin expires by the clocks of a majority, and not while these are unknown', async () => {
   const agreed = new Agreed()
   await agreed.verbs.pin(cid)
   agreed.touch(cid, { expireAt: Date.now() - 1_000 })
@@ -228,7 +228,7 @@ test('a pin ends by the clocks of a majority, and not while these are not known'
   assert.equal(await agreed.verbs.expire(), 1)
 })
 
-test('what cannot be agreed now leaves the expired pins for the next look', async () => {
+test('expired pins that cannot be removed now stay for the next check', async () => {
   const agreed = new Agreed()
   await agreed.verbs.pin(cid)
   agreed.touch(cid, { expireAt: Date.now() - 1 })
@@ -240,7 +240,7 @@ test('what cannot be agreed now leaves the expired pins for the next look', asyn
   assert.equal(await agreed.verbs.expire(), 1)
 })
 
-test('places of strangers and of peers that leave go to members, first to those whose Kubo has the content; a pin that is well is not touched', async () => {
+test('allocations of non-members and of leaving peers go to members, first to those whose Kubo has the content; a healthy pin is not touched', async () => {
   const agreed = new Agreed()
   const [first, second, third] = peers.map(({ id }) => id) as [PeerId, PeerId, PeerId]
   const stranger = 'stranger' as PeerId

@@ -20,9 +20,9 @@ const admit = (token: string, peer: PeerId, at = 1_500): PinOperation => {
 const revoke = (token: string): PinOperation => ({ type: 'admission', change: { verb: 'revoke', hash: hashOf(token) } })
 const remove = (peer: PeerId): PinOperation => ({ type: 'note', note: removalNote(peer, 1_200) })
 
-/** Applies each, and tells what was answered. */
+/** Applies each, and returns the results. */
 async function outcomes(world: PinsetWorld, operations: readonly PinOperation[], batch = 1): Promise<readonly string[]> {
-  const told: string[] = []
+  const reported: string[] = []
   for (let from = 0; from < operations.length; from += batch) {
     const some = operations.slice(from, from + batch).map(operation => ({ index: ++world.index, data: encodeOperation(operation) }))
     const applied = await world.pinset.apply(some)
@@ -30,10 +30,10 @@ async function outcomes(world: PinsetWorld, operations: readonly PinOperation[],
     applied.committed()
     for (const result of applied.results) {
       const outcome = decodeResult(result)
-      told.push(outcome.status === 'denied' ? outcome.denial : outcome.status)
+      reported.push(outcome.status === 'denied' ? outcome.denial : outcome.status)
     }
   }
-  return told
+  return reported
 }
 
 test('an invitation admits one peer, within its time, until it is revoked; however the log is cut into batches', async () => {
@@ -57,13 +57,13 @@ test('an invitation admits one peer, within its time, until it is revoked; howev
   for (const batch of [1, 3, log.length]) {
     await using world = await PinsetWorld.open()
     const { hash } = world.pinset
-    const told = await outcomes(
+    const reported = await outcomes(
       world,
       log.map(([operation]) => operation),
       batch
     )
     assert.deepEqual(
-      told,
+      reported,
       log.map(([, outcome]) => outcome)
     )
     assert.equal(world.pinset.hash, hash, 'peers of every version compare the pins alone')
@@ -108,7 +108,7 @@ test('a removed peer is admitted by no invitation but one that names it and was 
   assert.deepEqual(await outcomes(world, [remove(one), admit('again', one)]), ['done', 'removed'])
 })
 
-test('of invitations a thousand are kept, and open ones make no room for others', async () => {
+test('a thousand invitations are stored, and open ones are never evicted', async () => {
   await using world = await PinsetWorld.open()
   await outcomes(
     world,

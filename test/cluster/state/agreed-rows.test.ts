@@ -30,13 +30,13 @@ class Copy {
     this.world = world
   }
 
-  async follow(rows: AgreedRows, most = Number.POSITIVE_INFINITY): Promise<void> {
+  async applyRows(rows: AgreedRows, most = Number.POSITIVE_INFINITY): Promise<void> {
     const found = rows.changes.slice(this.#next, this.#next + most)
     // Never only a part of a change.
     while (found.length > 0 && rows.changes[this.#next + found.length]?.index === found.at(-1)?.index) found.pop()
     if (found.length === 0) return
     this.#next += found.length
-    const { writes, committed } = await this.world.pinset.follow(found)
+    const { writes, committed } = await this.world.pinset.applyRows(found)
     await this.world.store.write(this.world.state.current.writes(writes), { sync: false })
     committed()
     this.index = found.at(-1)?.index ?? this.index
@@ -111,7 +111,7 @@ for (const seed of [1, 2, 3]) {
           limited ? { ...limited, quota: { prefix: 'site/', lastPin: Math.max(lastPin, 0) + (lastPin < 0 ? 1e6 : 0) } } : operation
         )
       }
-      await copy.follow(rows, limited ? undefined : below(4))
+      await copy.applyRows(rows, limited ? undefined : below(4))
       const data = dataFor(copy.world.pinset)
       for (;;) {
         const plan = await copy.world.pinset.plan(data, copy.index + 1)
@@ -127,14 +127,14 @@ for (const seed of [1, 2, 3]) {
           break
         }
         conflicts++
-        await copy.follow(rows)
+        await copy.applyRows(rows)
       }
     }
-    for (const copy of copies) await copy.follow(rows)
+    for (const copy of copies) await copy.applyRows(rows)
 
     // A newcomer reads what there is, in any order.
     const newcomer = log.pinset.within(second.state.spare)
-    const { writes, committed } = await newcomer.follow(rows.all.toReversed())
+    const { writes, committed } = await newcomer.applyRows(rows.all.toReversed())
     await second.store.write(second.state.spare.writes(writes), { sync: false })
     committed()
     const late = new Pinset({ state: second.state.spare })
@@ -153,7 +153,7 @@ for (const seed of [1, 2, 3]) {
 
 test('a row that this version does not know is an error, and no row is left out in silence', async () => {
   await using world = await PinsetWorld.open()
-  await assert.rejects(world.pinset.follow([{ key: Buffer.from('z/1'), value: Buffer.from('x'), index: 1 }]), /upgrade this peer/)
+  await assert.rejects(world.pinset.applyRows([{ key: Buffer.from('z/1'), value: Buffer.from('x'), index: 1 }]), /upgrade this peer/)
   const key = Buffer.concat([Buffer.from('s/'), Buffer.from('not a cid')])
-  await assert.rejects(world.pinset.follow([{ key, value: Buffer.from('x'), index: 1 }]))
+  await assert.rejects(world.pinset.applyRows([{ key, value: Buffer.from('x'), index: 1 }]))
 })

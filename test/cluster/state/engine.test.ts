@@ -21,7 +21,7 @@ function bindingOf(batch: Binding['batch'], rest: Partial<Binding> = {}): Bindin
   }
 }
 
-test('after one failed write every later write fails, nothing reaches the engine, and the owner is told once', async () => {
+test('after one failed write every later write fails, nothing reaches the engine, and the owner is notified once', async () => {
   let batches = 0
   const failures: unknown[] = []
   const binding = bindingOf(async () => {
@@ -127,7 +127,7 @@ test('rows of a store that could not write what waited are an error, never a lis
   ])
 })
 
-test('a read by this thread that has to wait for the disk lets other threads read for a while', async () => {
+test('a synchronous read that waits for the disk moves reads to the thread pool for a while', async () => {
   const asked: string[] = []
   let isSlow = true
   const binding = bindingOf(async () => {}, {
@@ -149,7 +149,7 @@ test('a read by this thread that has to wait for the disk lets other threads rea
   assert.deepEqual(asked, ['here', 'there'])
 })
 
-test('a long list has its next page read while one is looked at, and is closed when that has been read', async () => {
+test('a long list reads its next page ahead, and is closed once that read has ended', async () => {
   const calls: string[] = []
   const reading = Promise.withResolvers<void>()
   const binding = bindingOf(async () => {}, {
@@ -176,7 +176,7 @@ test('a long list has its next page read while one is looked at, and is closed w
   assert.deepEqual(calls, ['next', 'next', 'next', 'end'])
 })
 
-test('a write error says what helps: room, a repair, or another disk', async () => {
+test('a write error says what helps: free space, a repair, or another disk', async () => {
   for (const [words, way] of [
     ['No space left on device', /Make room on this disk/],
     ['Disk quota exceeded', /raise the quota/],

@@ -11,11 +11,11 @@ const changes: readonly MachineChange[] = [
   { peer, machine: null }
 ]
 
-test('what is said of a machine comes back from the log as it went in', () => {
+test('the duty of a machine survives a round trip through the log', () => {
   for (const change of changes) assert.deepEqual(decodeOperation(encodeOperation({ type: 'machine', change })), { type: 'machine', change })
 })
 
-test('fields that are none are refused by every peer alike', () => {
+test('invalid fields are refused by every peer alike', () => {
   for (const fields of [
     [],
     [peer],
@@ -29,7 +29,7 @@ test('fields that are none are refused by every peer alike', () => {
     assert.equal(machineOfFields(fields), undefined, JSON.stringify(fields))
 })
 
-test('the last word counts, and taking it back leaves nothing', () => {
+test('the last duty wins, and clearing it leaves no row', () => {
   let machines = changedMachines(new Map(), changes[0]!).machines
   machines = changedMachines(machines, { peer: newcomer(2).id, machine: { duty: 'drained', until: null } }).machines
   machines = changedMachines(machines, changes[1]!).machines

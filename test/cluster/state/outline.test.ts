@@ -29,7 +29,7 @@ const pins: fc.Arbitrary<Pin> = fc.tuple(listedPins, rest).map(([pin, rest]) => 
   return { ...all, mode: all.maxDepth === 0 ? 'direct' : 'recursive' }
 })
 
-test('what is read from the bytes of a record is what the pin says', () => {
+test('the outline that is read from the bytes of a record matches the pin', () => {
   fc.assert(
     fc.property(pins, pin => {
       const { isDirect, isPlain, name } = outlineOf(pin)
@@ -39,11 +39,11 @@ test('what is read from the bytes of a record is what the pin says', () => {
   )
 })
 
-test('what is written otherwise is not read', () => {
+test('a record in an unexpected encoding has no outline', () => {
   fc.assert(
     fc.property(listedPins, fc.nat(1_000), (pin, length) => {
       const record = encodePin(pin)
-      // The depth and what stands behind it are 13 bytes, of which all but the first are not looked at.
+      // The depth and the fields after it are 13 bytes, of which only the first is read.
       const cut = record.subarray(0, length % (record.length - 12))
       assert.equal(outlineOfRecord(cut), undefined)
     })

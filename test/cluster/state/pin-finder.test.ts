@@ -77,7 +77,7 @@ async function open(settings: Partial<SearchSettings> = {}): Promise<Opened> {
   }
 }
 
-/** With few hits each search reads them one by one, with none it walks and asks for the nearest. */
+/** With few hits each search reads them one by one, with none it scans and asks for the nearest. */
 for (const hitsMax of [0, 30, 5_000]) {
   test(`pins that stay are shown once, in order, whatever changes between the pages (${hitsMax} hits)`, async () => {
     for (let seed = 1; seed <= 6; seed++) {

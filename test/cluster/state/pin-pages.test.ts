@@ -1,4 +1,4 @@
-/** Lists of names: read from the store, or kept and changed with the pins. */
+/** Lists of names: read from the store, or cached and updated with the pins. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PinPages, type PinPagesSettings } from '../../../cluster/state/pin-pages.ts'
@@ -65,7 +65,7 @@ function shown(page: PinPage): object[] {
   return found
 }
 
-test('a list is what is agreed, whatever changed since the one it is kept from', async () => {
+test('a list shows the agreed pins, whatever has changed since the cache was filled', async () => {
   await using world = await World.open()
   assert.deepEqual(await world.listed(), await world.agreed())
   const changes = fc.oneof(
@@ -107,7 +107,7 @@ test('a list is of one moment, and what changes meanwhile is in the next', async
   }
 })
 
-test('what is kept has a bound, and is given up where pins change and nobody lists them', async () => {
+test('the cache is bounded, and is dropped if pins change and no one lists them', async () => {
   const changed = async (settings: Partial<PinPagesSettings>) => {
     await using world = await World.open(settings)
     await world.listed()
@@ -130,7 +130,7 @@ async function keptBytes(): Promise<number> {
   return (await collect(world.pages.read())).reduce((sum, { length }) => sum + length, 0)
 }
 
-test('a list that sees too many changes go by is not kept', async () => {
+test('a list during which too many pins change is not cached', async () => {
   for (const [changesDuringFillMax, isKept] of [
     [10, true],
     [9, false]
@@ -145,7 +145,7 @@ test('a list that sees too many changes go by is not kept', async () => {
   }
 })
 
-test('a reader that stops, or leaves, keeps no later list from being kept', async () => {
+test('a reader that stalls or leaves does not prevent a later list from being cached', async () => {
   await using world = await World.open()
   const stopped = world.pages.read()
   await stopped.next()
@@ -159,7 +159,7 @@ test('a reader that stops, or leaves, keeps no later list from being kept', asyn
   await stopped.return()
 })
 
-test('readers that stop hold no more than some lists in memory', async () => {
+test('stalled readers hold only a bounded number of lists in memory', async () => {
   await using world = await World.open({ readersMax: 2 })
   await world.listed()
   const stopped = [world.pages.read(), world.pages.read()]

@@ -157,10 +157,10 @@ test('the hash is that of the pins, whatever order they came in; it is known of 
 test('an export is of one moment, and says of which', async () => {
   await using world = await PinsetWorld.open()
   await world.merge(named('a', 1), named('b', 2))
-  const { index, pins } = await world.pinset.cut()
+  const { index, pins } = await world.pinset.exportSnapshot()
   await world.merge(named('c', 3))
   assert.deepEqual([index, (await collect(pins)).length], [1, 2])
-  assert.equal((await world.pinset.cut()).index, 2)
+  assert.equal((await world.pinset.exportSnapshot()).index, 2)
 })
 
 test('a folder of an older format is brought up to date at the next start, also where that was cut off; a newer one is refused', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { addMissingRequests } from '../../../cluster/state/missing-requests.ts'
 import { Pinset } from '../../../cluster/state/pinset.ts'
+import { backfillRequestIndex } from '../../../cluster/state/request-backfill.ts'
 import { countKey } from '../../../cluster/state/summary.ts'
 import { isFault } from '../../../src/errors.ts'
 import { optionsFor, type PinRequest, type Requested, type RequestFilter } from '../../../src/pin-requests.ts'
@@ -38,7 +38,7 @@ test('requests are found by user, by name and by time, beside pins that were ask
   assert.deepEqual(await namesOf(world, { user: 'ann' }), [])
 })
 
-test('a list goes on behind any item, also among thousands of one time', async () => {
+test('a list resumes after any item, also among thousands with the same time', async () => {
   await using world = await PinsetWorld.open()
   const pins = Array.from({ length: 3_000 }, (_, seed) => ({ ...examplePin, cid: testCid(seed), timestamp: start }))
   await world.merge(...pins)
@@ -59,7 +59,7 @@ test('a list goes on behind any item, also among thousands of one time', async (
   assert.equal(seen.size, 3_000)
 })
 
-test('what a version without these rows has changed is found again', async () => {
+test('the backfill indexes what a version without the request index has changed', async () => {
   await using world = await PinsetWorld.open()
   await world.merge(wanted(1, request('a', start)), { ...examplePin, cid: testCid(2), name: 'plain', timestamp: start - 1 })
   // As such a version leaves it: no rows, and a number of eight bytes.
@@ -75,7 +75,7 @@ test('what a version without these rows has changed is found again', async () =>
   world.pinset = new Pinset({ state: world.state })
   await world.pinset.start()
   await assert.rejects(namesOf(world), error => isFault(error, 'not_ready'))
-  await addMissingRequests(world, AbortSignal.timeout(10_000))
+  await backfillRequestIndex(world, AbortSignal.timeout(10_000))
   assert.deepEqual(await namesOf(world), ['a', 'plain'])
   // The next change writes it down.
   await world.merge(wanted(4, request('b', start + 1)))

@@ -18,7 +18,7 @@ async function listed(state: Pick<Rows, 'rows'>, prefix: string): Promise<string
   return found.join(' ')
 }
 
-test('a state comes into the other space unseen, takes the place of the first by one row, and stays there after a restart', async () => {
+test('a snapshot is written to the spare space unseen, replaces the state by one row, and stays after a restart', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-spaces-'))
   try {
     {

@@ -106,7 +106,7 @@ for (const { engine, skip } of engines) {
       assert.deepEqual(await rows(store), ['k/=before', 'm/=behind'])
     })
 
-    test('rows that are deleted give their room back while others are written, as those of a log that is cut', async () => {
+    test('deleted rows free their disk space while others are written, as in a compacted log', async () => {
       const name = String(opened++)
       await using store = await open(name)
       const row = (number: number) => numberKey('l/', number)
@@ -129,7 +129,7 @@ for (const { engine, skip } of engines) {
       )
     })
 
-    test('a store without one of its files is damaged, also in a folder whose name has a word of another cause', async () => {
+    test('a store that lacks a file is reported as damaged, also if the name of its folder matches another cause', async () => {
       const name = `blocks-eacces-${engine}`
       await (await open(name))[Symbol.asyncDispose]()
       const files = (await readdir(join(folder, name), { recursive: true })).filter(file => file.includes('MANIFEST'))

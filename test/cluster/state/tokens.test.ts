@@ -28,7 +28,7 @@ test('a change of a token, and a pin under a limit, come back from the log as th
   assert.deepEqual([read.basedOn, read.quota, read.pin.name], [3, quota, 'a'])
 })
 
-test('fields that are none are refused by every peer alike', () => {
+test('invalid fields are refused by every peer alike', () => {
   const fields = fieldsOfToken(changes[0]!)
   for (const wrong of [
     [],
@@ -46,15 +46,15 @@ test('fields that are none are refused by every peer alike', () => {
 test('tokens are there again after a start; a name is given once, and is free after its removal', async () => {
   await using world = await PinsetWorld.open()
   const add = { type: 'token', change: changes[0]! } as const
-  assert.deepEqual(await world.pinset.tried(encodeOperation(add)), { status: 'done' })
+  assert.deepEqual(await world.pinset.dryRun(encodeOperation(add)), { status: 'done' })
   await world.apply(add)
-  assert.equal((await world.pinset.tried(encodeOperation(add))).status, 'conflict')
+  assert.equal((await world.pinset.dryRun(encodeOperation(add))).status, 'conflict')
   const again = new Pinset({ state: world.state })
   await again.start()
   assert.deepEqual([...again.tokens.byName.values()], [token])
   await world.apply({ type: 'token', change: { verb: 'remove', name: 'site' } })
   assert.equal(world.pinset.tokens.byName.size, 0)
-  assert.deepEqual(await world.pinset.tried(encodeOperation(add)), { status: 'done' })
+  assert.deepEqual(await world.pinset.dryRun(encodeOperation(add)), { status: 'done' })
 })
 
 test('of two pins that were decided on the same count, the second does nothing', async () => {
@@ -70,7 +70,7 @@ test('of two pins that were decided on the same count, the second does nothing',
   assert.deepEqual([...again.tokens.lastPins], [['site/', 3]])
 })
 
-test('pins are found by the beginning of every name that somebody gave them', async () => {
+test('pins are found by a prefix of any name that a request gave them', async () => {
   await using world = await PinsetWorld.open()
   const request = (key: string, name: string, created: number): PinRequest => ({ key, user: 'x', name, created, meta: {}, origins: [] })
   const shared = { ...pin('shared'), ...optionsFor([request('1', 'site/x', 2_000), request('2', 'blog/y', 3_000)]) }

@@ -20,7 +20,7 @@ import { collect } from '../../support/stream.ts'
 
 const [a, b, c] = ['a', 'b', 'c'].map((name): Pin => ({ ...examplePin, cid: inline(name), name })) as [Pin, Pin, Pin]
 const broken = (pin: Pin): Pin => ({ ...pin, replicationMin: 1.5 })
-/** As a version encoded it that did not look. */
+/** As a version without validation encoded it. */
 const merged = (...pins: Pin[]) => encode([3, pins.map(recordOf).flatMap(({ cid, bytes }) => [cid, bytes]), 0])
 const pinned = (pin: Pin, basedOn = 0) => encode([1, cidBytes(pin.cid), encodePin(pin), basedOn])
 
@@ -37,14 +37,14 @@ async function apply(world: PinsetWorld, log: readonly Uint8Array[], batch = log
   return results
 }
 
-const told = ({ pinset }: PinsetWorld) => pinset.skipped.map(({ index, cause, cids }) => [index, cause, [...cids]])
+const reported = ({ pinset }: PinsetWorld) => pinset.skipped.map(({ index, cause, cids }) => [index, cause, [...cids]])
 
-test('a damaged entry is skipped and told of until its pins are changed again, however the log is cut into batches', async () => {
+test('a damaged entry is skipped and reported until its pins are changed again, however the log is cut into batches', async () => {
   const log = [pinned(a), merged(b, broken(c)), new Uint8Array([7]), pinned(broken(a)), pinned(b), pinned(c)]
   for (const batch of [1, 2, 6]) {
     await using world = await PinsetWorld.open()
     const results = await apply(world, log.slice(0, 5), batch)
-    assert.deepEqual(told(world), [
+    assert.deepEqual(reported(world), [
       [2, `of pin ${c.cid}, replication_factor_min is 1.5`, [c.cid]],
       [3, 'its bytes are damaged', []],
       [4, `of pin ${a.cid}, replication_factor_min is 1.5`, [a.cid]]
@@ -65,7 +65,7 @@ test('a damaged entry is skipped and told of until its pins are changed again, h
     assert.equal(again.problems.length, 2, 'of an entry that names no pin nothing can be done')
     await apply(world, log.slice(5), batch)
     assert.deepEqual(
-      told(world).map(([index]) => index),
+      reported(world).map(([index]) => index),
       [3, 4]
     )
     assert.equal(world.pinset.count, 3)
@@ -92,7 +92,7 @@ test('an operation that only a later version knows stops the peer, as the others
   }
 })
 
-test('bytes that chance has changed are applied, skipped, or of a later version; then all pins can be listed and exported', async () => {
+test('randomly corrupted entries are applied, skipped, or taken for a later version; then all pins can be listed and exported', async () => {
   await using world = await PinsetWorld.open()
   const operations = [
     pinned(a),

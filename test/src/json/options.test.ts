@@ -134,7 +134,7 @@ suite('filters', () => {
   })
 })
 
-/** As the door's framework parses it: repeated keys are lists. */
+/** As Fastify parses it: repeated keys are lists. */
 function queryOf(text: string): Record<string, string | string[]> {
   const all = new URLSearchParams(text)
   return Object.fromEntries([...new Set(all.keys())].map(key => [key, all.getAll(key).length > 1 ? all.getAll(key) : (all.get(key) ?? '')]))

@@ -48,7 +48,7 @@ const goPin = {
 }
 
 suite('a pin', () => {
-  test('written by Go reads as a noun and is written again byte for byte', () => {
+  test('written by Go is read, and written again byte for byte', () => {
     const pin = pinFromJson(goPin)
     assert.equal(pin.expireAt, null)
     assert.equal(pin.timestamp, now)

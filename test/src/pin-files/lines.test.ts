@@ -44,7 +44,7 @@ test('the trailers are taken from the last line, and nothing else is, in whateve
   }
 })
 
-test('a wrong pin is told with the number of its line', async () => {
+test('an invalid pin is reported with its line number', async () => {
   const text = `${exportLine(examplePin)}\n\n${exportLine(examplePin)}oops`
   for (const length of [1, 7, 10_000]) {
     await assert.rejects(collect(pinsOfExport(pieces(Buffer.from(text), length)).pins), { message: 'line 5: it is not a JSON document' })

@@ -120,7 +120,7 @@ test('lists of ipfs, of CIDs and of tables are read, with their names', async ()
     [`{"count":2,"results":[{"status":"pinned","pin":{"cid":"${a}","name":"n"}},{"status":"pinned","pin":{"cid":"${b}"}}]}`, 'n'],
     // A type, as in the lists of Kubo.
     [`cid,type\n${a},recursive\n${b},Recursive\n${inline('c')},indirect`, ''],
-    // A quote that opens no cell is a sign as any other.
+    // A quote that opens no cell is an ordinary character.
     [`cid,name\n${a},5" disk\n${b},`, '5" disk'],
     [`[\n  "${a}",\n  "${b}"\n]\n`, '']
   ]

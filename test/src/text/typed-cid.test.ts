@@ -47,7 +47,7 @@ test('a CID is understood as it is copied', () => {
   assert.equal(typedCid(`ipfs://${old}`), old, 'the letters of an old CID keep their size')
 })
 
-test('paths and names are understood, with signs that a browser escapes', () => {
+test('paths and names are understood, with characters that a browser escapes', () => {
   const paths = [
     [`${cid}/a/b`, `/ipfs/${cid}/a/b`],
     [`ipfs://${cid}/a%20b?x=1`, `/ipfs/${cid}/a b`],
@@ -55,7 +55,7 @@ test('paths and names are understood, with signs that a browser escapes', () => 
     [`https://${cid}.ipfs.dweb.link/ipfs/x`, `/ipfs/${cid}/ipfs/x`],
     [`/ipfs/${cid}/what?.txt`, `/ipfs/${cid}/what?.txt`],
     [`/ipfs/${cid}/a, b,`, `/ipfs/${cid}/a, b,`],
-    // An emoji of three, held together by signs that cannot be seen.
+    // An emoji of three, held together by invisible characters.
     [`${cid}/\u{1f468}\u200d\u{1f469}\u200d\u{1f467}.jpg`, `/ipfs/${cid}/\u{1f468}\u200d\u{1f469}\u200d\u{1f467}.jpg`],
     ['ipns://docs.ipfs.tech', '/ipns/docs.ipfs.tech'],
     ['https://ipfs.io/ipns/docs.ipfs.tech/install', '/ipns/docs.ipfs.tech/install'],

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { brokenPlace } from '../../../src/pin-files/json-place.ts'
+import { syntaxErrorPosition } from '../../../src/pin-files/json-syntax-error.ts'
 import fc from '../../support/fast-check.ts'
 
-test('what the parser takes has no broken place, and what it refuses has one', () => {
+test('valid JSON has no error position, and invalid JSON has one', () => {
   // JSON with one letter taken out, put in or changed: sometimes still JSON, mostly not.
   const damaged = fc.tuple(
     fc.json(),
@@ -15,13 +15,13 @@ test('what the parser takes has no broken place, and what it refuses has one', (
     fc.property(damaged, ([json, at, removed, added]) => {
       const position = at % (json.length + 1)
       const text = json.slice(0, position) + added + json.slice(position + removed)
-      assert.equal(brokenPlace(text) === undefined, isJson(text), text)
+      assert.equal(syntaxErrorPosition(text) === undefined, isJson(text), text)
     }),
     { numRuns: 3_000 }
   )
 })
 
-test('the place is where the mistake begins', () => {
+test('the position is where the syntax error begins', () => {
   const places: readonly (readonly [string, number, number])[] = [
     ['', 1, 1],
     ['{"a": 1,}', 1, 9],
@@ -34,7 +34,7 @@ test('the place is where the mistake begins', () => {
     ['{"a": "x', 1, 7],
     ['[01]', 1, 2]
   ]
-  for (const [text, line, column] of places) assert.deepEqual(brokenPlace(text), { line, column }, text)
+  for (const [text, line, column] of places) assert.deepEqual(syntaxErrorPosition(text), { line, column }, text)
 })
 
 function isJson(text: string): boolean {

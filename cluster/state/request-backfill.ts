@@ -13,7 +13,7 @@ import { requestWrites } from './request-rows.ts'
 import type { Spaces } from './spaces.ts'
 import type { Store, WriteOp } from './store.ts'
 
-export interface MissingRequestsParts {
+export interface BackfillParts {
   readonly store: Pick<Store, 'write'>
   readonly state: Pick<Spaces, 'current'>
   readonly pinset: Pick<Pinset, 'lacksRequestRows' | 'addedRequestRows'>
@@ -22,7 +22,7 @@ export interface MissingRequestsParts {
 /** Occurs in the record of each pin that has a request. Other pins need not be decoded, which saves most of the time. */
 const marker = 'pinsvc/'
 
-export async function addMissingRequests({ store, state, pinset }: MissingRequestsParts, stop: AbortSignal): Promise<void> {
+export async function backfillRequestIndex({ store, state, pinset }: BackfillParts, stop: AbortSignal): Promise<void> {
   const slicer = new TimeSlicer()
   while (pinset.lacksRequestRows) {
     const space = state.current

@@ -18,7 +18,7 @@ import { decodeResult, encodeOperation, type SingleChange, type SingleOutcome } 
 import type { Pinset } from '../state/pinset.ts'
 import type { Pins } from './pins.ts'
 
-export interface ManyChangesParts {
+export interface BulkChangesParts {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
   readonly pinset: Pick<Pinset, 'call' | 'callsBefore'>
   readonly pins: Pick<Pins, 'prepared'>
@@ -58,11 +58,11 @@ interface Context extends Abortable {
   readonly author: Author | undefined
 }
 
-export class ManyChanges {
+export class BulkChanges {
   readonly worker: Worker = { name: 'old idempotency keys', intervalMs: forgetMs, isDelayed: true, work: signal => this.#forget(signal) }
-  readonly #parts: ManyChangesParts
+  readonly #parts: BulkChangesParts
 
-  constructor(parts: ManyChangesParts) {
+  constructor(parts: BulkChangesParts) {
     this.#parts = parts
   }
 

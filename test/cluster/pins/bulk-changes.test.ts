@@ -1,7 +1,7 @@
 /** Many changes in one call, over three peers that agree: each has an outcome, and a repeated call with a key changes nothing twice. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManyChanges } from '../../../cluster/pins/many-changes.ts'
+import { BulkChanges } from '../../../cluster/pins/bulk-changes.ts'
 import { Pins } from '../../../cluster/pins/pins.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
@@ -16,7 +16,7 @@ const pin = (seed: number | string, name = `pin ${seed}`): WishedChange => ({ ci
 const unpin = (seed: number | string): WishedChange => ({ cid: testCid(seed), options: null })
 const wordOf = ({ isDone, isRepeated, fault }: ChangeOutcome) => fault ?? (isRepeated ? 'repeated' : isDone ? 'done' : 'nothing')
 
-function changesOn(peers: TestPeers, number: number, { hasOlder = false } = {}): ManyChanges {
+function changesOn(peers: TestPeers, number: number, { hasOlder = false } = {}): BulkChanges {
   const peer = peers.peers.get(number)
   assert.ok(peer)
   const { consensus, pinset } = peer
@@ -41,7 +41,7 @@ function changesOn(peers: TestPeers, number: number, { hasOlder = false } = {}):
   const require = () => {
     if (hasOlder) throw new ClusterError({ code: 'older_peers' }, 'upgrade peer-3')
   }
-  return new ManyChanges({
+  return new BulkChanges({
     consensus,
     pinset,
     pins,
@@ -90,7 +90,7 @@ test('a call that broke off is repeated through another peer: what was done is n
   }
   const [one, two] = [peers.peers.get(1)?.pinset, peers.peers.get(2)?.pinset]
   assert.ok(one && two && one.count < 4_000)
-  // Somebody else removes a pin that the call has made.
+  // Another client removes a pin that the call has made.
   await collect(first.change(streamOf([unpin(0)])))
   const outcomes = await collect(second.change(streamOf(wished), { key: 'import 1' }))
   const words = outcomes.map(wordOf)

@@ -42,7 +42,7 @@ const cids = fc.oneof(
 )
 const peers = fc.subarray([...memoryPeers])
 
-/** Also what no way in makes: the check is the last one before the log. */
+/** Also pins that no server would produce: the check is the last one before the log. */
 const anyFields = fc.record({
   cid: cids,
   type: fc.constantFrom(...pinTypes),
@@ -104,7 +104,7 @@ test('a pin that is accepted comes back from its bytes and from an export as the
   assert.ok(accepted > 300, `${accepted} pins were accepted`)
 })
 
-test('whatever the doors accept, by a query or a line of an import, is agreed and comes back as the same', () => {
+test('whatever the servers accept, by a query or a line of an import, is agreed and comes back unchanged', () => {
   const bytes = (text: string) => encodeURIComponent(text.toWellFormed())
   const values = fc.oneof(
     numbers.map(String),

@@ -3,7 +3,7 @@
 import type { Multiaddr, PeerInfo, ServiceName } from '../types.ts'
 import { isLoopback, socketAddressOf, urlOf } from './address.ts'
 
-export interface ServicePlace {
+export interface ServiceAddress {
   readonly host: string
   readonly port: number
   /** Without a slash at the end. */
@@ -18,19 +18,19 @@ export interface ServicePlace {
  * @param host the host name of the peer's machine. Default: from the addresses of the peer
  * @returns `undefined` if the port is closed, or a Unix socket
  */
-export function placeOf(
+export function serviceAddressOf(
   { addresses, services }: Pick<PeerInfo, 'addresses' | 'services'>,
   name: ServiceName,
   host?: string
-): ServicePlace | undefined {
+): ServiceAddress | undefined {
   const listening = (services?.[name] ?? []).filter(address => !address.startsWith('/unix'))
   const chosen = listening.find(address => !isLoopback(address)) ?? listening[0]
   if (chosen === undefined) return undefined
   const address = socketAddressOf(chosen)
   if ('path' in address) return undefined
   const isEverywhere = address.host === '0.0.0.0' || address.host === '::'
-  const shown = { ...address, host: isEverywhere ? (host ?? hostOf(addresses)) : address.host }
-  return { host: shown.host, port: shown.port, url: urlOf(shown), isLocal: isLoopback(chosen) }
+  const reachable = { ...address, host: isEverywhere ? (host ?? hostOf(addresses)) : address.host }
+  return { host: reachable.host, port: reachable.port, url: urlOf(reachable), isLocal: isLoopback(chosen) }
 }
 
 /** The name or the IP address that others use: a name if there is one. */

@@ -62,7 +62,10 @@ async function* withIdleTimeout(
   const pages = open({ ...options, signal: AbortSignal.any(signals) })[Symbol.asyncIterator]()
   try {
     for (;;) {
-      const timer = setTimeout(() => idle.abort(new ClusterError({ code: 'timeout' }, 'the peer says nothing any more')), idleTimeoutMs)
+      const timer = setTimeout(
+        () => idle.abort(new ClusterError({ code: 'timeout' }, 'the peer has stopped sending heartbeats')),
+        idleTimeoutMs
+      )
       const next = await pages.next().finally(() => clearTimeout(timer))
       if (next.done) return
       yield next.value
