@@ -89,15 +89,15 @@ const before = rss()
 const index = new SearchIndex({ pinset: world.pinset })
 const subscription = index.start()
 const finder = new PinFinder({ state: world.state, pinset: world.pinset, index })
-const order = { isByName: false, isReverse: true, limit, place: null }
+const order = { isByName: false, isReverse: true, limit, indexKey: null }
 const prepareMs = await timed(() => index.prepare(), 1)
 const memory = rss() - before
 
 let far: Uint8Array | null = null
-for (let page = 1; page < 1_000; page++) far = (await finder.page({}, { ...order, place: far })).next
+for (let page = 1; page < 1_000; page++) far = (await finder.page({}, { ...order, indexKey: far })).next
 const figures: [string, number][] = [
   ['page 1, newest first', await timed(() => finder.page({}, order))],
-  ['page 1,000', await timed(() => finder.page({}, { ...order, place: far }))],
+  ['page 1,000', await timed(() => finder.page({}, { ...order, indexKey: far }))],
   ['page 1 by name', await timed(() => finder.page({}, { ...order, isByName: true, isReverse: false }))]
 ]
 const searches: readonly [string, (round: number) => object][] = [

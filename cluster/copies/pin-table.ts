@@ -45,7 +45,7 @@ const scanMs = 300
 
 /** Where a page begins, and how many pins the pages before it had. */
 interface Cursor {
-  readonly place: Uint8Array | null
+  readonly indexKey: Uint8Array | null
   readonly seen: number
 }
 
@@ -76,7 +76,7 @@ export class PinTable {
       ...(before !== undefined && { before })
     }
     if (query.shortage !== undefined || query.cid !== undefined) return this.#inCidOrder(query, criteria, { signal })
-    const { seen, ...requested } = wishedPage(query)
+    const { seen, ...requested } = requestedPage(query)
     const options = { ...requested, signal }
     const found = status === undefined ? await this.#page(criteria, options) : await this.#withStatus(new Set(status), criteria, options)
     const { pins, next, total, atLeast = 0 } = found
@@ -85,7 +85,7 @@ export class PinTable {
       pins,
       total: total ?? Math.max(atLeast, shown),
       isTotalExact: total !== null,
-      next: next && cursorOf({ place: next, seen: shown })
+      next: next && cursorOf({ indexKey: next, seen: shown })
     }
   }
 
@@ -95,7 +95,7 @@ export class PinTable {
     const { shortage, status, order, cursor, ...rest } = query
     if (order !== undefined)
       throw invalid('pins that are chosen by shortage or by cid come in the order of their CIDs: leave out the order')
-    const { limit } = wishedPage(rest)
+    const { limit } = requestedPage(rest)
     const pattern = cidPatternOf(query)
     const wanted = status && new Set(status)
     let { after, seen } = cidCursorIn(cursor)
@@ -157,37 +157,37 @@ export class PinTable {
     // The status is a common one, or a peer has too many exceptions to list, so scan.
     const endMs = performance.now() + scanMs
     const found: ShownPin[] = []
-    for (let { place } = options; ; ) {
-      const { pins, next } = await this.#page(criteria, { ...options, limit: pageLimitMax, place })
+    for (let { indexKey } = options; ; ) {
+      const { pins, next } = await this.#page(criteria, { ...options, limit: pageLimitMax, indexKey })
       for (const pin of pins) {
         if (!isIn(pin, wanted, criteria)) continue
         found.push(pin)
         if (found.length === options.limit) return { pins: found, next: indexKeyOf(pin, cidBytes(pin.cid), options.isByName), total: null }
       }
-      place = next
-      if (place === null || performance.now() > endMs) return { pins: found, next: place, total: null }
+      indexKey = next
+      if (indexKey === null || performance.now() > endMs) return { pins: found, next: indexKey, total: null }
     }
   }
 
   /** `undefined` if a peer has more such copies than it can list. */
   async #exceptions(wanted: ReadonlySet<Status>, criteria: Criteria, options: PageOptions): Promise<Matches | undefined> {
     const { pinset, view } = this.#parts
-    const { isByName, isReverse, place, limit, signal } = options
+    const { isByName, isReverse, indexKey, limit, signal } = options
     const asked = this.#parts.members().filter(({ id }) => criteria.peer === undefined || criteria.peer === id)
     const peers = await Promise.all(asked.map(member => view.readQuickly(member, { statuses: [...wanted] }, { signal })))
     if (peers.some(({ isKnown, isComplete }) => isKnown && !isComplete)) return undefined
     const pins = (await Array.fromAsync(pinsOf(pinset, exceptionalCids(peers))))
       .filter(pin => meets(pin, criteria))
-      .map(pin => ({ pin, place: indexKeyOf(pin, cidBytes(pin.cid), isByName) }))
-    const sorted = pins.sort((one, other) => compare(one.place, other.place, isReverse))
-    const rest = sorted.filter(one => place === null || compare(one.place, place, isReverse) > 0)
+      .map(pin => ({ pin, indexKey: indexKeyOf(pin, cidBytes(pin.cid), isByName) }))
+    const sorted = pins.sort((one, other) => compare(one.indexKey, other.indexKey, isReverse))
+    const rest = sorted.filter(one => indexKey === null || compare(one.indexKey, indexKey, isReverse) > 0)
     const page = rest.slice(0, limit)
     return {
       pins: await this.#withCopies(
         page.map(({ pin }) => pin),
         options
       ),
-      next: rest.length > limit ? (page.at(-1)?.place ?? null) : null,
+      next: rest.length > limit ? (page.at(-1)?.indexKey ?? null) : null,
       total: peers.every(({ isKnown }) => isKnown) ? pins.length : null,
       atLeast: pins.length
     }
@@ -218,12 +218,12 @@ function cidCursorIn(text: string | undefined): { readonly after: Cid | null; re
 
 const wrongCursor = 'this cursor is not of a page in this order: expected "next" of the page before'
 
-export function cursorOf({ place, seen }: Cursor): string {
-  return `${Buffer.from(place ?? []).toString('base64url')}.${seen}`
+export function cursorOf({ indexKey, seen }: Cursor): string {
+  return `${Buffer.from(indexKey ?? []).toString('base64url')}.${seen}`
 }
 
 /** @throws ClusterError `invalid` for a limit or a cursor that does not fit */
-export function wishedPage({ order = 'newest', limit = limitDefault, cursor }: PinQuery) {
+export function requestedPage({ order = 'newest', limit = limitDefault, cursor }: PinQuery) {
   if (!Number.isInteger(limit) || limit < 1 || limit > pageLimitMax) throw invalid(`a page has 1 to ${pageLimitMax} pins`)
   const isByName = order === 'name' || order === 'name-descending'
   return { isByName, isReverse: order === 'newest' || order === 'name-descending', limit, ...cursorIn(cursor, isByName) }
@@ -231,10 +231,10 @@ export function wishedPage({ order = 'newest', limit = limitDefault, cursor }: P
 
 /** @throws ClusterError `invalid` for a cursor of another order */
 function cursorIn(text: string | undefined, isByName: boolean): Cursor {
-  if (!text) return { place: null, seen: 0 }
+  if (!text) return { indexKey: null, seen: 0 }
   const [, bytes = '', seen] = /^([\w-]{14,400})\.(\d{1,15})$/.exec(text) ?? []
-  const place = Buffer.from(bytes, 'base64url')
-  const isPlace = ['n/', 'd/'].includes(place.toString('latin1', 0, 2)) && (isByName || !isNameIndexKey(place))
-  if (!isPlace) throw invalid(wrongCursor)
-  return { place, seen: Number(seen) }
+  const indexKey = Buffer.from(bytes, 'base64url')
+  const isIndexKey = ['n/', 'd/'].includes(indexKey.toString('latin1', 0, 2)) && (isByName || !isNameIndexKey(indexKey))
+  if (!isIndexKey) throw invalid(wrongCursor)
+  return { indexKey, seen: Number(seen) }
 }

@@ -206,7 +206,7 @@ export class BulkChanges {
     }
   }
 
-  /** Whether all members support many changes in one entry. Until then each has an entry of its own. */
+  /** COMPAT(0.2.0): members before 0.2.0 need an entry for each change. This check and `#proposeOne` go after the next release. */
   #isKnownToAll(): boolean {
     try {
       this.#parts.features.require('changes', 'many changes can be agreed at once')

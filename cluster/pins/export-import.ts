@@ -87,7 +87,7 @@ export class ExportImport {
         if (outcome !== undefined) return
       }
     } finally {
-      stop.abort(new Error('nobody waits for this import any more'))
+      stop.abort(new Error('the caller has left the import'))
       await work
     }
   }

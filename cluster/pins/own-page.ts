@@ -6,7 +6,7 @@ import { invalid } from '../../src/errors.ts'
 import { matchesCid } from '../../src/text/cid-pattern.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin, PinQuery, PinsPage, ShownPin } from '../../src/types.ts'
-import { cidPatternOf, cursorOf, isIn, wishedPage } from '../copies/pin-table.ts'
+import { cidPatternOf, cursorOf, isIn, requestedPage } from '../copies/pin-table.ts'
 import { compare, meets } from '../state/pin-finder.ts'
 import { indexKeyOf } from '../state/pin-rows.ts'
 
@@ -15,7 +15,7 @@ const budgetMs = 300
 
 interface Match {
   readonly cid: Cid
-  readonly place: Uint8Array
+  readonly indexKey: Uint8Array
 }
 
 /**
@@ -33,14 +33,14 @@ export async function ownPage(
     throw invalid('copies are counted for the whole cluster, and this token is for some of the pins: choose them by status')
   const pattern = cidPatternOf(query)
   const wanted = status && new Set(status)
-  const { isByName, isReverse, limit, place, seen } = wishedPage(query)
+  const { isByName, isReverse, limit, indexKey, seen } = requestedPage(query)
   const found: Match[] = []
   for await (const pin of pins)
     if (matchesCid(pattern, pin.cid) && meets(pin, { part: search, metadata, peer, after, before }))
-      found.push({ cid: pin.cid, place: indexKeyOf(pin, cidBytes(pin.cid), isByName) })
+      found.push({ cid: pin.cid, indexKey: indexKeyOf(pin, cidBytes(pin.cid), isByName) })
   const rest = found
-    .sort((one, other) => compare(one.place, other.place, isReverse))
-    .filter(one => place === null || compare(one.place, place, isReverse) > 0)
+    .sort((one, other) => compare(one.indexKey, other.indexKey, isReverse))
+    .filter(one => indexKey === null || compare(one.indexKey, indexKey, isReverse) > 0)
   const page: ShownPin[] = []
   const endMs = performance.now() + budgetMs
   let last: Match | undefined
@@ -62,6 +62,6 @@ export async function ownPage(
     pins: page,
     total,
     isTotalExact: status === undefined || !hasMore,
-    next: hasMore && last ? cursorOf({ place: last.place, seen: returnedSoFar }) : null
+    next: hasMore && last ? cursorOf({ indexKey: last.indexKey, seen: returnedSoFar }) : null
   }
 }

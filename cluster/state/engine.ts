@@ -57,7 +57,7 @@ const asyncReadsMs = 1_000
 
 /** What an operator can do about each disk fault. */
 const remedies: Readonly<Record<DiskFault, string>> = {
-  full: 'Make room on this disk, or raise the quota',
+  full: 'Free some space on this disk, or raise the quota',
   read_only: 'Most systems do so after a fault of the disk: check it, mount it again for writing, and start this peer',
   broken: 'The disk fails: check or replace it, and start this peer. If its data are lost, let it join as a new one'
 }
@@ -186,7 +186,7 @@ export class GroupCommitStore implements Store {
     return this.#closing
   }
 
-  /** Finishes the writes and calls under way, ends the iterators, then closes the binding. */
+  /** Finishes the writes and calls in flight, ends the iterators, then closes the binding. */
   async #close(): Promise<void> {
     this.#endDeferral?.()
     await this.#writing

@@ -67,7 +67,7 @@ export function key(prefix: string, rest: Uint8Array = new Uint8Array()): Uint8A
   return bytes
 }
 
-/** Makes a key with `number`, a whole number from 0 to 2^53 - 1, and `rest` behind it. */
+/** Makes a key with `number`, a whole number from 0 to 2^53 - 1, and `rest` after it. */
 export function numberKey(prefix: string, number: number, rest?: Uint8Array): Uint8Array {
   const head = headOf(prefix)
   const bytes = Buffer.allocUnsafe(head.length + 8 + (rest?.length ?? 0))
@@ -83,7 +83,7 @@ export function numberOf(prefix: string, bytes: Uint8Array): number {
   return Number(new DataView(bytes.buffer, bytes.byteOffset + at, 8).getBigUint64(0))
 }
 
-/** The range of all keys that begin with `prefix`. `after`: only those behind this row, to continue a list. */
+/** The range of all keys that begin with `prefix`. `after`: only those after this row, to continue a list. */
 export function prefixRange(prefix: string, after?: Uint8Array): Range {
   const gte = after === undefined ? key(prefix) : key(prefix, new Uint8Array([...after, 0]))
   const lt = key(prefix)

@@ -34,7 +34,7 @@ export interface PageOptions extends Abortable {
   readonly isReverse: boolean
   readonly limit: number
   /** The index key after which the page begins. */
-  readonly place: Uint8Array | null
+  readonly indexKey: Uint8Array | null
 }
 
 export interface Page {
@@ -103,7 +103,7 @@ export class PinFinder {
     const wanted = restOf(begun, options)
     if (wanted === undefined) return begun
     const near = known ?? (await this.#parts.index.nearest(criteria, wanted))
-    const rest = await this.#read(near, criteria, { ...options, limit: wanted.limit - 1, place: begun.next, isWhole: false })
+    const rest = await this.#read(near, criteria, { ...options, limit: wanted.limit - 1, indexKey: begun.next, isWhole: false })
     return rest === undefined ? begun : { pins: [...begun.pins, ...rest.pins], next: rest.next }
   }
 
@@ -117,13 +117,13 @@ export class PinFinder {
   }
 
   async #scanPage(criteria: Criteria, options: PageOptions, forMs: number): Promise<Page> {
-    const { isByName, place, limit } = options
+    const { isByName, indexKey, limit } = options
     if (!isByName || criteria.isNameless) return this.#scan(criteria, { ...options, isByName: false }, forMs)
-    if (place !== null && !isNameIndexKey(place)) return this.#nameless(criteria, options)
+    if (indexKey !== null && !isNameIndexKey(indexKey)) return this.#nameless(criteria, options)
     const { pins, next } = await this.#scan(criteria, options, forMs)
     if (next !== null) return { pins, next }
     const left = limit - pins.length
-    const rest = await this.#nameless(criteria, { ...options, place: null, limit: Math.max(1, left) })
+    const rest = await this.#nameless(criteria, { ...options, indexKey: null, limit: Math.max(1, left) })
     if (left > 0) return { pins: [...pins, ...rest.pins], next: rest.next }
     const last = pins.at(-1)
     const isOver = rest.pins.length === 0 && rest.next === null
@@ -137,7 +137,7 @@ export class PinFinder {
     return this.page({ ...criteria, isNameless: true }, { ...options, isByName: false })
   }
 
-  async #scan(criteria: Criteria, { isByName, isReverse, limit, place, signal }: PageOptions, forMs: number): Promise<Page> {
+  async #scan(criteria: Criteria, { isByName, isReverse, limit, indexKey, signal }: PageOptions, forMs: number): Promise<Page> {
     const { state } = this.#parts
     const endMs = performance.now() + forMs
     const whole = isByName ? byNamePrefix('') : byTime(criteria)
@@ -145,7 +145,7 @@ export class PinFinder {
     // One extra row shows whether another page follows.
     const step = isEmpty(criteria) ? limit + 1 : this.#settings.scanStep
     const pins: Pin[] = []
-    for (let last = place; ; ) {
+    for (let last = indexKey; ; ) {
       signal?.throwIfAborted()
       const rows = await firstRows(state, rangeAfter(whole, last, isReverse), { reverse: isReverse, limit: step })
       const found = await this.#pins(rows.map(cidOf))
@@ -166,13 +166,13 @@ export class PinFinder {
   async #read(
     hits: readonly Position[],
     criteria: Criteria,
-    { isByName, isReverse, limit, place, isWhole, signal }: PageOptions & { readonly isWhole: boolean }
+    { isByName, isReverse, limit, indexKey, isWhole, signal }: PageOptions & { readonly isWhole: boolean }
   ): Promise<Page | undefined> {
     const order = positionOrder({ isByName, isReverse })
-    const from = place && positionOfKey(place)
+    const from = indexKey && positionOfKey(indexKey)
     const waiting = hits.filter(hit => from === null || order(hit, from) >= 0).sort(order)
-    const pins: { readonly pin: Pin; readonly place: Uint8Array }[] = []
-    let end = place
+    const pins: { readonly pin: Pin; readonly indexKey: Uint8Array }[] = []
+    let end = indexKey
     for (let at = 0; at < waiting.length && pins.length <= limit; ) {
       signal?.throwIfAborted()
       const some: Position[] = []
@@ -189,16 +189,16 @@ export class PinFinder {
       const found = (await this.#pins([...new Set(cids.flatMap(some => some ?? []))])).flatMap(pin => {
         if (pin === undefined || !meets(pin, criteria)) return []
         const own = indexKeyOf(pin, cidBytes(pin.cid), isByName)
-        const isAfterCursor = place === null || compare(own, place, isReverse) > 0
+        const isAfterCursor = indexKey === null || compare(own, indexKey, isReverse) > 0
         // A pin that was changed meanwhile is skipped here, and found at its new position.
-        return isAfterCursor && some.some(hit => order(hit, positionOfKey(own)) === 0) ? [{ pin, place: own }] : []
+        return isAfterCursor && some.some(hit => order(hit, positionOfKey(own)) === 0) ? [{ pin, indexKey: own }] : []
       })
-      pins.push(...found.sort((one, other) => compare(one.place, other.place, isReverse)))
+      pins.push(...found.sort((one, other) => compare(one.indexKey, other.indexKey, isReverse)))
       const start = keyPrefixOf(some.at(-1) as Position) // there is one in each round
       end = isReverse ? start : Buffer.concat([start, last])
     }
     const page = pins.slice(0, limit)
-    const next = pins.length > limit ? page.at(-1)?.place : isWhole || waiting.length === 0 ? null : end
+    const next = pins.length > limit ? page.at(-1)?.indexKey : isWhole || waiting.length === 0 ? null : end
     return { pins: page.map(({ pin }) => pin), next: next ?? null }
   }
 
@@ -249,10 +249,10 @@ export function compare(one: Uint8Array, other: Uint8Array, isReverse: boolean):
   return isReverse && one[0] === other[0] ? -order : one[0] === other[0] ? order : isNameIndexKey(one) ? -1 : 1
 }
 
-function rangeAfter(range: Range, place: Uint8Array | null, isReverse: boolean): Range {
-  if (place === null) return range
-  if (isReverse) return { gte: range.gte, lt: Buffer.compare(place, range.lt) < 0 ? place : range.lt }
-  const gte = Buffer.concat([place, zero])
+function rangeAfter(range: Range, indexKey: Uint8Array | null, isReverse: boolean): Range {
+  if (indexKey === null) return range
+  if (isReverse) return { gte: range.gte, lt: Buffer.compare(indexKey, range.lt) < 0 ? indexKey : range.lt }
+  const gte = Buffer.concat([indexKey, zero])
   return { gte: Buffer.compare(gte, range.gte) > 0 ? gte : range.gte, lt: range.lt }
 }
 

@@ -51,7 +51,7 @@ export interface HttpTarget {
   readonly socketPath?: string | undefined
 }
 
-export type OpenTransport = (place: HttpTarget) => HttpTransport
+export type OpenTransport = (target: HttpTarget) => HttpTransport
 
 /** A peer may take up to five minutes to resolve the path of a pin. */
 export const headersTimeoutMs = 330_000

@@ -16,7 +16,7 @@ export const pinWithCopiesJson: Codec<ShownPin> = {
   write: pin => ({ ...pinToJson(pin), ...observedJson.write(pin) })
 }
 
-/** Echoes the filters that 0.2.0 ignores, so that a client can distinguish its unfiltered page from a filtered one. */
+/** Echoes the filters that older peers ignore, so that a client can distinguish its unfiltered page from a filtered one. */
 export const pinsPageJson = object<PinsPage & { readonly shortage?: string | undefined; readonly cid?: string | undefined }>({
   pins: field('pins', list(pinWithCopiesJson)),
   total: field('total', { ...integer, schema: count.schema }),

@@ -36,7 +36,7 @@ export function kuboShortcoming(version: string | null): KuboShortcoming | null 
   const name = `Kubo ${numbersOf(version)?.join('.')}`
   if (isAtLeast(version, oldestKubo))
     return { isSupported: true, text: `${name} cannot look up the name of a single pin, ${slowly}`, advice: upgrade }
-  const text = `${name} is not supported: it has no pin names, so a pin of flotilla that somebody repeats by hand is not recognised as a manual pin`
+  const text = `${name} is not supported: it has no pin names, so a pin of flotilla that is repeated by hand is not recognised as a manual pin`
   return { isSupported: false, text, advice: upgrade }
 }
 

@@ -29,7 +29,7 @@ export class JsonDocuments {
   /** Line on which the list around the objects begins; 0 without a list. */
   #listLine = 0
   /** The parser's position in Kubo's list, `{"Keys":{"<cid>":{…},…}}`: between its pins, or after the last one. */
-  #keys: 'none' | 'between' | 'behind' = 'none'
+  #keys: 'none' | 'between' | 'after' = 'none'
   #isOneALine = true
 
   /** Whether each line so far was an object. */
@@ -154,7 +154,7 @@ export class JsonDocuments {
       this.#depth = 1
       return false
     }
-    if (char === '}' && (!isAtPin || '{}'.includes(this.#last))) this.#keys = isAtPin ? 'behind' : 'none'
+    if (char === '}' && (!isAtPin || '{}'.includes(this.#last))) this.#keys = isAtPin ? 'after' : 'none'
     else if (!isAtPin || char !== ',' || this.#last !== '}') throw notJson(line)
     this.#last = char
     return true

@@ -10,7 +10,7 @@ export function pageIn(pins: readonly Pin[], query: PinQuery, copiesOf: (cid: Ci
   const { search, metadata, peer, status, after, before, order = 'newest', limit = 50, cursor = '0' } = query
   const isByName = order.startsWith('name')
   const isReverse = order === 'newest' || order === 'name-descending'
-  const place = (pin: Pin) => indexKeyOf(pin, cidBytes(pin.cid), isByName)
+  const indexKey = (pin: Pin) => indexKeyOf(pin, cidBytes(pin.cid), isByName)
   const found = pins
     .filter(pin => matchesCid(cidPatternOf(query), pin.cid) && meets(pin, { part: search, metadata, peer, after, before }))
     .map(pin => ({ ...pin, size: 12, copies: new Map([...copiesOf(pin.cid)].filter(([, copy]) => copy.status !== 'remote')) }))
@@ -23,7 +23,7 @@ export function pageIn(pins: readonly Pin[], query: PinQuery, copiesOf: (cid: Ci
           [...copies.values()].map(copy => copy.status)
         )
     )
-    .sort((one, other) => compare(place(one), place(other), isReverse))
+    .sort((one, other) => compare(indexKey(one), indexKey(other), isReverse))
   const end = Number(cursor) + limit
   return { pins: found.slice(Number(cursor), end), total: found.length, isTotalExact: true, next: end < found.length ? String(end) : null }
 }

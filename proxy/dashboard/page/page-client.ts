@@ -2,7 +2,7 @@
 import { HttpCalls } from '../../../src/http/calls.ts'
 import { ClientCalls } from '../../../src/http/client-calls.ts'
 import { FetchTransport } from '../../../src/http/fetch-transport.ts'
-import type { FormRequest, HttpTarget, HttpReply, HttpRequest } from '../../../src/http/transport.ts'
+import type { FormRequest, HttpReply, HttpRequest, HttpTarget } from '../../../src/http/transport.ts'
 import { ownPageHeader } from '../../../src/json/fault.ts'
 
 /** The base URL of the REST API, without a trailing slash. */

@@ -178,7 +178,7 @@ test('a long list reads its next page ahead, and is closed once that read has en
 
 test('a write error says what helps: free space, a repair, or another disk', async () => {
   for (const [words, way] of [
-    ['No space left on device', /Make room on this disk/],
+    ['No space left on device', /Free some space on this disk/],
     ['Disk quota exceeded', /raise the quota/],
     ['Read-only file system', /mount it again for writing/],
     ['Input/output error', /The disk fails/]

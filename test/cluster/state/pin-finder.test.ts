@@ -106,15 +106,15 @@ for (const hitsMax of [0, 30, 5_000]) {
         const atFirst = new Map([...present].filter(([, pin]) => meets(pin, criteria)))
         const shown: Pin[] = []
         const changed = new Set<Cid>()
-        for (let place: Uint8Array | null = null, pages = 0; ; pages++) {
+        for (let indexKey: Uint8Array | null = null, pages = 0; ; pages++) {
           assert.ok(pages < 500, `${said}: no end`)
-          const page = await finder.page(criteria, { isByName, isReverse, limit, place })
+          const page = await finder.page(criteria, { isByName, isReverse, limit, indexKey })
           const matching = [...present.values()].filter(pin => meets(pin, criteria)).length
           assert.equal(page.total, matching, `${said}: total`)
           assert.ok(page.pins.length <= limit && page.pins.every(pin => meets(pin, criteria)), said)
           shown.push(...page.pins)
-          place = page.next
-          if (place === null) break
+          indexKey = page.next
+          if (indexKey === null) break
           const before = new Map(present)
           await change(random.between(0, 6))
           for (const cid of new Set([...before.keys(), ...present.keys()])) if (before.get(cid) !== present.get(cid)) changed.add(cid)
