@@ -6,7 +6,6 @@ import { operationBytesMax } from '../state/state-machine.ts'
 import type { Consensus, ConsensusStatus, Objection, Outage, Proposed } from './consensus.ts'
 import { Driver, type DriverStatus } from './driver.ts'
 import { clusterIdOf } from './folder-identity.ts'
-import { foundingState } from './log/marker.ts'
 import { LogStorage } from './log/storage.ts'
 import { type Admissions, admit, join, MemberChanges, type Welcome } from './members/changes.ts'
 import { Introductions } from './members/introductions.ts'
@@ -174,20 +173,16 @@ export class RaftConsensus implements Consensus {
   // ---- founding and joining ----
 
   async #begin(beginning: Beginning, { signal }: Abortable): Promise<string> {
-    const nodeId = this.#parts.rpc.self
+    const { rpc, state } = this.#parts
+    const nodeId = rpc.self
     if (beginning.type === 'found') {
       const { clusterId, members } = beginning
       const configuration = { members: members.map(member => toMember(member, true)).toSorted((a, b) => (a.id < b.id ? -1 : 1)) }
-      await this.#storage.found({ clusterId, nodeId }, configuration, {
-        isReady: true,
-        present: configuration,
-        state: foundingState(this.#parts.state, configuration)
-      })
+      await this.#storage.found({ clusterId, nodeId }, configuration, { isReady: true, present: configuration, state })
       return clusterId
     }
     const { contact, welcome } = await this.#askToJoin(beginning, { signal })
     const { founding, present } = welcome
-    const state = foundingState(this.#parts.state, founding)
     await this.#storage.found({ clusterId: welcome.clusterId, nodeId }, founding, { isReady: false, present, state })
     this.#parts.log.info({ cluster: welcome.clusterId, through: contact, members: welcome.present.members.length }, 'joined')
     return welcome.clusterId

@@ -4,32 +4,25 @@
  */
 import { setImmediate as endOfTurn } from 'node:timers/promises'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
-import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Plan, RowMachine } from '../../state/state-machine.ts'
 import type { Proposed } from '../consensus.ts'
 import type { ProposalLimits } from '../proposals/proposals.ts'
-import type { EtcdConnection } from './connection.ts'
 import { codes, EtcdError } from './etcd-error.ts'
 import { comparisonsOf, Group, stepsOf } from './groups.ts'
-import type { Keys } from './keys.ts'
 import type { Lease } from './lease.ts'
 import type { Transaction, TransactionResponse } from './messages.ts'
-import type { Mirror } from './mirror.ts'
+import type { MirrorContext } from './mirror.ts'
 import { type Change, PendingChanges, unknown } from './pending-changes.ts'
 import type { Reads } from './reads.ts'
 import type { Slot, Slots } from './slots.ts'
 import { isNotRestored, newHead, transact } from './transactions.ts'
 
-export interface ChangesParts {
+export interface ChangesParts extends MirrorContext {
   readonly machine: Pick<RowMachine, 'plan'>
-  readonly mirror: Mirror
   readonly reads: Pick<Reads, 'barrier'>
   readonly slots: Slots
   readonly lease: Pick<Lease, 'id' | 'renewNow'>
-  readonly etcd: Pick<EtcdConnection, 'call'>
-  readonly keys: Keys
-  readonly clock: Clock
   /** The error for callers while nothing can be agreed. */
   readonly unavailable: () => ClusterError
   /** Called when etcd refuses to store anything, because it is full, and with `false` when it has stored something again. */

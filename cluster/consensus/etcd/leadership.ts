@@ -3,24 +3,18 @@
  * falls silent. Every change needs the peer's lease too (`slots.ts`), which fences off a former leader that wakes up.
  */
 import { messageOf } from '../../../src/errors.ts'
-import { type Clock, sleepUnlessWoken } from '../../../src/runtime/clock.ts'
+import { sleepUnlessWoken } from '../../../src/runtime/clock.ts'
 import { deadline } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { PeerId } from '../../../src/types.ts'
-import type { EtcdConnection } from './connection.ts'
-import type { Keys } from './keys.ts'
 import type { Lease } from './lease.ts'
 import type { Comparison, Step } from './messages.ts'
-import type { Mirror } from './mirror.ts'
+import type { MirrorContext } from './mirror.ts'
 import { isNotRestored, newHead, transact } from './transactions.ts'
 
-export interface LeadershipParts {
+export interface LeadershipParts extends MirrorContext {
   readonly self: PeerId
-  readonly etcd: Pick<EtcdConnection, 'call'>
-  readonly mirror: Mirror
-  readonly keys: Keys
   readonly lease: Pick<Lease, 'id'>
-  readonly clock: Clock
   readonly log: Log
   /** Whether this peer may lead. */
   readonly isEligible: () => boolean

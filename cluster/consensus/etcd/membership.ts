@@ -4,26 +4,19 @@
  */
 import { randomBytes } from 'node:crypto'
 import { cannotStart } from '../../../src/errors.ts'
-import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { stampKey } from '../../state/admission.ts'
 import type { ClusterMember } from '../consensus.ts'
 import type { Admissions } from '../members/changes.ts'
 import { decodeCluster, encodeCluster, encodeMember } from './cluster-metadata.ts'
-import type { EtcdConnection } from './connection.ts'
-import type { Keys } from './keys.ts'
 import { rangeRequest, readRange, type Step } from './messages.ts'
-import { type Mirror, rangeMethod } from './mirror.ts'
+import { type MirrorContext, rangeMethod } from './mirror.ts'
 import type { Reads } from './reads.ts'
 import { newHead, transact } from './transactions.ts'
 
-export interface MembershipParts {
-  readonly etcd: Pick<EtcdConnection, 'call'>
-  readonly mirror: Mirror
+export interface MembershipParts extends MirrorContext {
   readonly reads: Pick<Reads, 'barrier'>
-  readonly keys: Keys
-  readonly clock: Clock
   readonly admissions?: Admissions | undefined
 }
 

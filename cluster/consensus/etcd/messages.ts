@@ -135,7 +135,7 @@ function writeStep(message: MessageWriter, step: Step): void {
 
 export function watchRequest({ key, end, from }: { key: Uint8Array; end: Uint8Array; from: number }): Uint8Array {
   const fragment = 8
-  return new MessageWriter().message(1, create => create.data(1, key).data(2, end).number(3, from).flag(fragment, true)).bytes
+  return new MessageWriter().message(1, create => create.data(1, key).data(2, end).number(3, from).number(fragment, 1)).bytes
 }
 
 export function grantRequest({ id, seconds }: { readonly id: number; readonly seconds: number }): Uint8Array {

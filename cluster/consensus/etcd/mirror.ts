@@ -41,6 +41,14 @@ export interface MirrorParts {
   readonly onWatchApplied: () => void
 }
 
+/** What every part needs that reads from the mirror and writes to etcd. */
+export interface MirrorContext {
+  readonly etcd: Pick<EtcdConnection, 'call'>
+  readonly mirror: Mirror
+  readonly keys: Keys
+  readonly clock: Clock
+}
+
 /** The keys in etcd are not those of this cluster, or cannot be read. Waiting alone does not help. */
 export class IncompatibleStateError extends Error {}
 

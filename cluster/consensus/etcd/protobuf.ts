@@ -19,10 +19,6 @@ export class MessageWriter {
     return this
   }
 
-  flag(field: number, value = false): this {
-    return value ? this.number(field, 1) : this
-  }
-
   data(field: number, value: Uint8Array): this {
     this.#reserve(20 + value.length)
     this.#varint((field << 3) | bytesField)

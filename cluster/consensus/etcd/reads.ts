@@ -2,20 +2,12 @@
  * Linearizable reads of the head. They give the latest revision for read barriers, and show whether etcd can be reached, because a dead
  * connection causes no error by itself. Concurrent callers share one read.
  */
-import type { Clock } from '../../../src/runtime/clock.ts'
-import type { Abortable } from '../../../src/runtime/lifetime.ts'
-import { unlessAborted } from '../../../src/runtime/lifetime.ts'
-import type { EtcdConnection } from './connection.ts'
-import type { Keys } from './keys.ts'
+import { type Abortable, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Step } from './messages.ts'
-import type { Mirror } from './mirror.ts'
+import type { MirrorContext } from './mirror.ts'
 import { transact } from './transactions.ts'
 
-export interface ReadsParts {
-  readonly etcd: Pick<EtcdConnection, 'call'>
-  readonly mirror: Mirror
-  readonly keys: Keys
-  readonly clock: Clock
+export interface ReadsParts extends MirrorContext {
   /** Called after each read, with its error or `null`. */
   readonly onRead: (error: unknown) => void
   /** Called when etcd has elected a leader since the last read. */

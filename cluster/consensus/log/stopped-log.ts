@@ -14,7 +14,6 @@ import { folderIdentityOf, formatVersion, type Identity, identityWrite } from '.
 import { fromConfiguration, type Newcomer, type RaftMember, toMember } from '../members/member-codec.ts'
 import { Sessions, stamp } from '../proposals/sessions.ts'
 import { Applier, type Step } from './apply.ts'
-import { foundingState } from './marker.ts'
 import { LogStorage } from './storage.ts'
 
 export interface StoppedLogParts {
@@ -83,11 +82,7 @@ export class StoppedLog {
   static async found(parts: StoppedLogParts, { clusterId, self }: { clusterId: string; self: Newcomer }): Promise<StoppedLog> {
     const configuration = { members: [toMember(self, true)] }
     const storage = new LogStorage(parts.store)
-    await storage.found({ clusterId, nodeId: self.id }, configuration, {
-      isReady: true,
-      present: configuration,
-      state: foundingState(parts.state, configuration)
-    })
+    await storage.found({ clusterId, nodeId: self.id }, configuration, { isReady: true, present: configuration, state: parts.state })
     const log = await StoppedLog.open(parts, self.id)
     if (log === undefined) throw new Error('a folder that was just founded has no identity')
     return log

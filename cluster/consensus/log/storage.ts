@@ -10,11 +10,12 @@ import { ClusterError } from '../../../src/errors.ts'
 import { uint } from '../../net/endpoint.ts'
 import type { Configuration, Entry, Fetch, HardState, IndexedConfiguration, Position, Ready, Restored, Snapshot } from '../../raft/types.ts'
 import { key, numberKey, numberOf, prefixRange } from '../../state/keys.ts'
+import type { Spaces } from '../../state/spaces.ts'
 import type { Rows, Store, WriteOp } from '../../state/store.ts'
 import { seal, unseal } from '../bytes.ts'
 import { check, configurationBytes, decodeEntry, encodeConfiguration, encodeEntry } from '../codec.ts'
 import { damagedFolder, formatVersion, type Identity, identityWrite } from '../folder-identity.ts'
-import { readMarker } from './marker.ts'
+import { foundingState, readMarker } from './marker.ts'
 
 const log = 'l/'
 /** Prefix of the runs, which are the first entries of each term. */
@@ -54,18 +55,18 @@ export class LogStorage {
    *
    * @param options.present the members now, which a newcomer dials until its own log has the latest ones
    * @param options.isReady true if there is nothing to catch up with
-   * @param options.state the first rows of the state
+   * @param options.state gets its first rows in the same batch
    */
   async found(
     { clusterId, nodeId }: Identity,
     founding: Configuration,
-    { isReady, present, state }: { readonly isReady: boolean; readonly present: Configuration; readonly state: readonly WriteOp[] }
+    { isReady, present, state }: { readonly isReady: boolean; readonly present: Configuration; readonly state: Spaces }
   ): Promise<void> {
     const writes: WriteOp[] = [
       identityWrite({ clusterId, nodeId }, formatVersion),
       { type: 'put', key: numberKey(configurations, 0), value: seal(encodeConfiguration(founding)) },
       { type: 'put', key: presentKey, value: seal(encodeConfiguration(present)) },
-      ...state
+      ...foundingState(state, founding)
     ]
     if (isReady) writes.push(this.readyWrite())
     await this.#store.write(writes, { sync: true })
