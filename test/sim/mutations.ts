@@ -167,7 +167,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'denies-what-may-be-in-a-log',
     file: 'consensus/proposals/proposals',
-    line: 'delivery > 0 ? unknown() : noLeader()',
+    line: 'oldest.delivery > 0 ? unknown() : noLeader()',
     wrong: 'noLeader()'
   },
   {

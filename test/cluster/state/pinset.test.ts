@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { crc32 } from 'node:zlib'
 import { encode } from 'cborg'
 import { folderIdentity, formatVersion } from '../../../cluster/consensus/folder-identity.ts'
-import { foundingState, readMarker } from '../../../cluster/consensus/log/marker.ts'
+import { readMarker } from '../../../cluster/consensus/log/marker.ts'
 import { LogStorage } from '../../../cluster/consensus/log/storage.ts'
 import { openFolder } from '../../../cluster/open-folder.ts'
 import { key, numberKey, prefixRange } from '../../../cluster/state/keys.ts'
@@ -166,7 +166,7 @@ test('an export is of one moment, and says of which', async () => {
 test('a folder of an older format is brought up to date at the next start, also where that was cut off; a newer one is refused', async () => {
   await using world = await PinsetWorld.open()
   const configuration = { members: [] }
-  const beginning = { isReady: true, present: configuration, state: foundingState(world.state, configuration) }
+  const beginning = { isReady: true, present: configuration, state: world.state }
   await new LogStorage(world.store).found(identity, configuration, beginning)
   await world.merge(named('b', 2), named('a', 1, { expireAt: 9 }))
   const { hash } = world.pinset
