@@ -1,4 +1,4 @@
-/** Adds files, folders, CIDs and links, and tracks each new pin until it has all its copies. */
+/** Adds files, folders, CIDs and links, and tracks the copies of the new pins. */
 import { messageOf } from '../../../src/errors.ts'
 import type { FileToAdd } from '../../../src/http/client-calls.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
@@ -130,20 +130,20 @@ function addRecentPin(name: string, known: Partial<Pick<RecentPin, 'cid' | 'sent
 
 let timer: ReturnType<typeof setInterval> | undefined
 
-/** Polls the copies of the recent pins until all are complete. */
+/** Polls the copies of the recent pins for as long as their rows are shown. */
 function trackCopies(): void {
   let isPolling = false
   let polledAtMs = 0
   let polledCids = ''
   timer ??= setInterval(async () => {
-    const incomplete = recentPins.filter(
-      one => one.failure === '' && (one.cid === undefined || summarizePin(one.copies).kind !== 'complete')
-    )
-    if (incomplete.length === 0) {
+    // Complete pins too: their rows must not go on saying "Safe" after a holder has failed.
+    const tracked = recentPins.filter(({ failure }) => failure === '')
+    if (tracked.length === 0) {
       clearInterval(timer)
       timer = undefined
     }
-    const cids = incomplete.flatMap(({ cid }) => cid ?? []).slice(0, statusBatchMax)
+    const incompleteFirst = tracked.toSorted((one, other) => Number(isComplete(one.copies)) - Number(isComplete(other.copies)))
+    const cids = incompleteFirst.flatMap(({ cid }) => cid ?? []).slice(0, statusBatchMax)
     live.watch(trackCopies, cids, onCopyChange)
     const isFresh = live.hasFeed && polledCids === cids.join() && Date.now() - polledAtMs < pollWithFeedMs
     if (cids.length === 0 || document.hidden || isPolling || isFresh) return
@@ -162,14 +162,15 @@ function trackCopies(): void {
   }, pollMs)
 }
 
+const isComplete = (copies: Copies) => summarizePin(copies).kind === 'complete'
+
 function onCopyChange(cid: Cid, peer: PeerId, copy: PeerStatus): void {
   for (const recent of recentPins) if (recent.cid === cid) setCopies(recent, new Map([...recent.copies, [peer, copy]]))
 }
 
 function setCopies(recent: RecentPin, copies: Copies): void {
-  const isComplete = summarizePin(copies).kind === 'complete'
   // After that it is an ordinary row of the list.
-  if (isComplete && summarizePin(recent.copies).kind !== 'complete') setTimeout(() => dismiss(recent), keepCompleteMs)
+  if (isComplete(copies) && !isComplete(recent.copies)) setTimeout(() => dismiss(recent), keepCompleteMs)
   recent.copies = copies
   recent.size ??= [...copies.values()].map(({ progress }) => progress?.size).find(size => size !== undefined)
 }

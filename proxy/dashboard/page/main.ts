@@ -110,7 +110,7 @@ function drawShell(isLocked: boolean): void {
 /** Which peer the dashboard is connected to. A failover is announced by a toast. */
 function connectionStatus(): Child {
   const { overview, source: peer, home, connection, isFailedOver } = live
-  const keys = [h('br'), h('kbd', navigator.platform.startsWith('Mac') ? '⌘ K' : 'Ctrl K'), ' to jump anywhere']
+  const keys = [h('br'), h('kbd', navigator.platform.startsWith('Mac') ? '⌘ K' : 'Ctrl K'), ' for commands']
   if (connection === 'offline') return [h('b.alarm', 'No peer answers'), keys]
   if (overview === undefined) return 'Connecting…'
   const name = sanitize(peer?.name ?? '', 40)

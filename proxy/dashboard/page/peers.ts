@@ -68,7 +68,7 @@ function rowOf(member: Member): TableRow {
   const tagList = Object.values(tags).join(', ')
   const roleLabel = role === 'leader' ? 'leader' : isVoter ? 'voter' : 'not a voter yet'
   const state = isOffline
-    ? h('span.alarm', member.silentMs > 0 ? `unreachable for ${formatDuration(member.silentMs)}` : 'unreachable')
+    ? [h('span.alarm', 'unreachable'), member.silentMs > 0 && h('small', `for ${formatDuration(member.silentMs)}`)]
     : kuboError !== ''
       ? h('span.alarm', 'Kubo unreachable')
       : dutyLabel(member) || ((lagEntries ?? 0) > 100 ? 'catching up' : 'up to date')

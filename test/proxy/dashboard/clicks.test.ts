@@ -109,6 +109,16 @@ describe('the dashboard', { skip }, () => {
     assert.equal(cluster.pins.get(uploaded)?.name, 'photo.jpg')
     cluster.release(uploaded)
     await row.getByText('Safe, 3 copies').first().waitFor()
+    // The row stays for a minute, and used to keep "Safe" for that long after the copies were lost.
+    // Timers fire in order, so this one lets the page's poll of one second see the complete pin first.
+    await dashboard.page.evaluate('new Promise(resolve => setTimeout(resolve, 1001))')
+    cluster.held.add(uploaded)
+    await row
+      .getByText(/fetching/)
+      .first()
+      .waitFor()
+    cluster.release(uploaded)
+    await row.getByText('Safe, 3 copies').first().waitFor()
   })
 
   test('a dropped or chosen folder is uploaded without its hidden files, unless they are asked for', async () => {
