@@ -146,12 +146,12 @@ export function isUnderReplicated(
   kubos: ReadonlyMap<PeerId, string | null>
 ): boolean {
   if (allocations.length === 0) return false
-  const found: string[] = []
+  const counted: string[] = []
   for (const id of allocations) {
     const kubo = kubos.get(id)
-    if (kubo !== undefined && !found.includes(kubo ?? id)) found.push(kubo ?? id)
+    if (kubo !== undefined && !counted.includes(kubo ?? id)) counted.push(kubo ?? id)
   }
-  return found.length < Math.max(1, replicationMin)
+  return counted.length < Math.max(1, replicationMin)
 }
 
 function isSame(holders: readonly PeerId[], others: readonly PeerId[]): boolean {

@@ -7,8 +7,8 @@ import { ownVersion } from '../../cli/own-version.ts'
 import { FlotillaClient } from '../../src/client.ts'
 import { isFault } from '../../src/errors.ts'
 import { parseCid } from '../../src/text/codec.ts'
-import type { Cid } from '../../src/types.ts'
-import { inline } from '../support/cids.ts'
+import type { Cid, PeerStatus, PinQuery, Shortage, Status } from '../../src/types.ts'
+import { inline, testCid } from '../support/cids.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { checkDuration } from '../support/long-run.ts'
 import { isKnown, released, releasedProgram, releases } from '../support/releases.ts'
@@ -76,6 +76,7 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
     for (const other of [0, 1, 2]) await upload(other, `beside ${number}, ${other}`)
     for (const cid of files.slice(0, 3))
       await client.pin(cid, { name: `step ${number}`, replicationMin: 1 + (number % 2), replicationMax: 2 })
+    if (number < 2) await checkCopiesInMixedCluster(cluster, number)
   }
   await Promise.race([load, until('the load has made 50 pins', () => wanted.size > 50)])
   hasEnded = true
@@ -110,3 +111,43 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
   assert.deepEqual(versions, [ownVersion(), ownVersion(), ownVersion()])
   assert.ok(!(ownVersion() in releases), 'this version has the number of an earlier release')
 })
+
+/** Every peer, old or new, gives the true copies on all three: in a wait, a status, the lists, the table, the counts and the feed. */
+async function checkCopiesInMixedCluster(cluster: LocalCluster, step: number): Promise<void> {
+  const everywhere = { replicationMin: -1, replicationMax: -1 }
+  const unavailable = testCid(`no provider ${step}`)
+  await using first = cluster.client(0)
+  await first.pin(unavailable, everywhere)
+  for (const number of [0, 1, 2]) {
+    await using client = cluster.client(number)
+    const name = `mixed ${step} ${number}`
+    const cid = inline(name)
+    const signal = AbortSignal.timeout(60_000)
+    const pinnedOn = new Set<string>()
+    let isPinned = false
+    for await (const { items, missing } of client.feed({ cids: [cid], signal })) {
+      if (!isPinned && missing.length === 0) isPinned = Boolean(await client.pin(cid, { ...everywhere, name }))
+      for (const item of items) if (item.kind === 'copy' && item.copy.status === 'pinned') pinnedOn.add(item.peer)
+      if (pinnedOn.size === 3) break
+    }
+    assert.equal((await Array.fromAsync(client.follow(cid, { until: 'all', signal }))).at(-1)?.pinned, 3)
+    const statusesOf = (copies?: ReadonlyMap<unknown, PeerStatus>) => Array.from(copies?.values() ?? [], ({ status }) => status).join()
+    const listed = async (wanted: Cid, filter?: Status[]) =>
+      statusesOf((await Array.fromAsync(client.statuses({ filter }))).find(({ cid }) => cid === wanted)?.peers)
+    const inTable = async (wanted: Cid, query: PinQuery) =>
+      statusesOf((await client.findPins({ ...query, limit: 200 })).pins.find(({ cid }) => cid === wanted)?.copies)
+    const expect = (what: string, status: Status, read: () => Promise<string>) =>
+      until(`peer ${number} shows ${status} in ${what}`, async () => (await read()) === [status, status, status].join(), 60_000)
+    await expect('a status', 'pinned', async () => statusesOf((await client.status(cid)).peers))
+    await expect('a list', 'pinned', () => listed(cid))
+    await expect('the table', 'pinned', () => inTable(cid, { search: name }))
+    await expect('a list', 'pinning', () => listed(unavailable))
+    await expect('a filtered list', 'pinning', () => listed(unavailable, ['pinning']))
+    await expect('the filtered table', 'pinning', () => inTable(unavailable, { status: ['pinning'] }))
+    // Only new peers list the pins behind a count.
+    if (number <= step) await expect('the arriving pins', 'pinning', () => inTable(unavailable, { shortage: 'arriving' }))
+    const isCounted = (count: Shortage | null) => count !== null && count.arriving > 0 && count.unreachable === 0
+    await until(`peer ${number} counts the pin without a provider`, async () => isCounted(await client.shortage()), 60_000)
+  }
+  await first.unpin(unavailable)
+}

@@ -25,11 +25,11 @@ export async function faulty(seed: number): Promise<readonly string[]> {
       kubo.blocks.add(cid)
       kubo.pinned.set(cid, 'recursive')
     }
-  for (let turn = 0; turn < 12; turn++) {
+  for (let step = 0; step < 12; step++) {
     const member = world.members[random.below(world.members.length)]
     if (member === undefined) continue
     const { kubo } = member
-    await use(world, random, turn)
+    await use(world, random, step)
     switch (random.below(9)) {
       case 0:
       case 1:
@@ -85,17 +85,17 @@ export async function faulty(seed: number): Promise<readonly string[]> {
     ...lost,
     ...lacking.map(({ cid, allocations }) => `${cid} lacks a copy on ${allocations}`),
     ...budget,
-    ...(surplus > 0 ? [`${surplus} copies are left that nobody is to hold`] : [])
+    ...(surplus > 0 ? [`${surplus} copies are left that no peer should hold`] : [])
   ]
 }
 
 /** A random call of a client or an operator. It fails without a majority. */
-async function use({ leader, members, elsewhere }: PlacementWorld, random: Random, turn: number): Promise<void> {
+async function use({ leader, members, elsewhere }: PlacementWorld, random: Random, step: number): Promise<void> {
   const { life } = leader ?? {}
   if (!life) return
   const fails = () => {}
   for (let number = 0; number < 3; number++) {
-    const cid = inline(`asked for ${turn} ${number}`)
+    const cid = inline(`asked for ${step} ${number}`)
     elsewhere.blocks.add(cid)
     void life.pins.pin(cid, { replicationMin: 1 + random.below(2), replicationMax: 2 + random.below(2) }).catch(fails)
   }

@@ -11,39 +11,39 @@ const [one, two, gone] = ['peer-1', 'peer-2', 'peer-3'] as [PeerId, PeerId, Peer
 const members = new Map([one, two].map(id => [id, null]))
 const pin = (seed: number, allocations: PeerId[]): Pin => ({ ...examplePin, cid: testCid(seed), name: String(seed), allocations })
 
-async function namesOf(strangers: FormerHolders, present: typeof members): Promise<string[]> {
-  return (await collect(strangers.pins(present))).map(({ name }) => name).sort()
+async function namesOf(formerHolders: FormerHolders, present: typeof members): Promise<string[]> {
+  return (await collect(formerHolders.pins(present))).map(({ name }) => name).sort()
 }
 
 test('the pinset is scanned once, and changes then update the cache', async () => {
   await using world = await PinsetWorld.open()
   await world.merge(pin(1, [one]), pin(2, [one, gone]), pin(3, []), pin(4, [gone]))
-  const strangers = new FormerHolders(world.pinset)
-  assert.deepEqual(await namesOf(strangers, members), ['2', '4'])
+  const formerHolders = new FormerHolders(world.pinset)
+  assert.deepEqual(await namesOf(formerHolders, members), ['2', '4'])
   const { read } = world
-  assert.deepEqual(await namesOf(strangers, members), ['2', '4'])
+  assert.deepEqual(await namesOf(formerHolders, members), ['2', '4'])
   await world.merge(pin(2, [one, two]), pin(5, [gone]), pin(6, [two]))
-  assert.deepEqual(await namesOf(strangers, members), ['4', '5'])
+  assert.deepEqual(await namesOf(formerHolders, members), ['4', '5'])
   assert.equal(world.read, read, 'rows were read one after the other')
 })
 
 test('new members or a replaced state invalidate the cache', async () => {
   await using world = await PinsetWorld.open()
   await world.merge(pin(1, [one]), pin(2, [two]))
-  const strangers = new FormerHolders(world.pinset)
-  assert.deepEqual(await namesOf(strangers, members), [])
-  assert.deepEqual(await namesOf(strangers, new Map([[one, null]])), ['2'])
-  assert.deepEqual(await namesOf(strangers, members), [])
+  const formerHolders = new FormerHolders(world.pinset)
+  assert.deepEqual(await namesOf(formerHolders, members), [])
+  assert.deepEqual(await namesOf(formerHolders, new Map([[one, null]])), ['2'])
+  assert.deepEqual(await namesOf(formerHolders, members), [])
 })
 
 test('a pin that changes after a scan has passed it is found by the next call', async () => {
   await using world = await PinsetWorld.open()
   await world.merge(...Array.from({ length: 50 }, (_, seed) => pin(seed, seed === 49 ? [gone] : [one])))
-  const strangers = new FormerHolders(world.pinset)
+  const formerHolders = new FormerHolders(world.pinset)
   const found: string[] = []
-  for await (const { name } of strangers.pins(members)) {
+  for await (const { name } of formerHolders.pins(members)) {
     if (found.length === 0) await world.merge(...Array.from({ length: 49 }, (_, seed) => pin(seed, seed === 7 ? [gone] : [one])))
     found.push(name)
   }
-  assert.deepEqual(await namesOf(strangers, members), ['49', '7'])
+  assert.deepEqual(await namesOf(formerHolders, members), ['49', '7'])
 })

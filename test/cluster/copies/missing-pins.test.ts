@@ -3,16 +3,15 @@ import { test } from 'node:test'
 import { MissingPins } from '../../../cluster/copies/missing-pins.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
-import { systemClock } from '../../../src/runtime/clock.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
-import { until } from '../../support/until.ts'
+import { ManualClock } from '../../support/manual-clock.ts'
 
 const [waiting, renewed, goes, old, fresh] = ['waiting', 'renewed', 'goes', 'old', 'fresh'].map(inline) as [Cid, Cid, Cid, Cid, Cid]
 const gone = 'gone' as PeerId
 
 test('a peer reports what its Kubo lacks; when it is gone, the others know that it has none of these, nor any newer pin', async () => {
-  let nowMs = 100_000
+  const clock = new ManualClock()
   let change: (changes: readonly PinChange[]) => void = () => {}
   const operations = [
     [waiting, 'pinning'],
@@ -28,17 +27,19 @@ test('a peer reports what its Kubo lacks; when it is gone, the others know that 
       }
     },
     isRecorded: async cid => cid === renewed,
-    known: peer => (peer === gone ? { report: { missing: [waiting] } as never, ageMs: nowMs - 100_000 } : undefined),
-    clock: { ...systemClock, monotonicMs: () => nowMs, sleep: (_ms, options) => systemClock.sleep(1, options) }
+    known: peer => (peer === gone ? { report: { missing: [waiting] } as never, ageMs: clock.monotonicMs() } : undefined),
+    clock
   })
   const stop = new AbortController()
   const running = missing.run(stop.signal).catch(() => {})
-  await until('it has looked', () => missing.own.length > 0)
+  await clock.advance(0)
+  assert.deepEqual(missing.own, [], 'most pins arrive before the next check')
+  await clock.advance(3_000)
   assert.deepEqual(missing.own, [waiting])
   const add = (cid: Cid) => change([{ cid, before: undefined, after: {} } as unknown as PinChange])
-  nowMs += 1_000
+  clock.jump(1_000)
   add(old)
-  nowMs += 60_000
+  clock.jump(60_000)
   add(fresh)
   assert.deepEqual(
     [waiting, renewed, old, fresh].map(cid => missing.wasWithout(gone, cid)),

@@ -59,14 +59,14 @@ test('a wait ends when enough peers hold it: the minimum, or all', async () => {
     three.pins.set(cid, agreed())
     everyone(three, 'pinning')
     const seen: PinProgress[] = []
-    const follow = (async () => {
+    const waiting = (async () => {
       for await (const progress of three.wait({ until: level })) seen.push(progress)
     })()
     await until('the first progress', () => seen.length > 0)
     assert.deepEqual([seen[0]?.done, seen[0]?.wanted], [false, wanted])
     for (const id of [self, second, third].slice(0, wanted)) three.peer(id).status = copy('pinned')
     three.notify()
-    await follow
+    await waiting
     assert.deepEqual([seen.at(-1)?.done, seen.at(-1)?.pinned], [true, wanted])
   }
 })
@@ -102,9 +102,9 @@ test('a wait ends when its caller leaves or aborts', async () => {
   everyone(three, 'pinning')
   for await (const _progress of three.wait()) break
   const abort = new AbortController()
-  const follow = collect(three.wait({ signal: abort.signal }))
+  const waiting = collect(three.wait({ signal: abort.signal }))
   abort.abort(new Error('enough'))
-  await assert.rejects(follow, /enough/)
+  await assert.rejects(waiting, /enough/)
 })
 
 test('a peer without state answers not_ready, never an empty list', async () => {

@@ -20,15 +20,15 @@ test('a peer queries its Kubo, and falls back on its records if Kubo does not an
     return rpc
   }) as [ReturnType<typeof network.open>, ReturnType<typeof network.open>, ReturnType<typeof network.open>]
   let isThere = true
-  const look =
+  const kuboWith =
     (has: readonly Cid[]) =>
     async ({ cid }: { cid: Cid }) => {
       if (!isThere) throw new ClusterError({ code: 'kubo_unreachable' }, 'gone')
       return has.includes(cid)
     }
   const parts = {
-    tracker: { hasPin: look([held]), verify: look([held]), isUnchecked: (): boolean => false },
-    kubo: { hasPin: look([held, busy]) },
+    tracker: { hasPin: kuboWith([held]), verify: kuboWith([held]), isUnchecked: (): boolean => false },
+    kubo: { hasPin: kuboWith([held, busy]) },
     pinset: { get: async () => undefined },
     kuboId: () => null,
     isRecorded: async (cid: Cid) => cid === lacking

@@ -76,7 +76,7 @@ test('for any cluster: enough holders and not too many, sorted, each once, able 
       assert.equal(holders.length, Math.min(able.length, replicationMax), 'as many as there are, up to the maximum')
       assert.deepEqual(holders, [...new Set(holders)].toSorted())
       assert.ok(holders.every(id => able.some(one => one.id === id)))
-      // Who holds it and lives stays, as far as there is place.
+      // Running holders stay, up to the maximum.
       assert.equal(holders.filter(id => living.includes(id)).length, Math.min(living.length, replicationMax))
       return true
     }),

@@ -1,4 +1,4 @@
-/** Pins that were given to strangers, whatever gave them to these: with real consensus. */
+/** Pins whose holders are not members, for any reason, with real consensus. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeOperation } from '../../../cluster/state/operations.ts'
@@ -11,7 +11,7 @@ import { examplePin } from '../../support/pins.ts'
 import { collect, streamOf } from '../../support/stream.ts'
 import { until } from '../../support/until.ts'
 
-const stranger = peerId(9)
+const nonMember = peerId(9)
 const pinOn = (name: string, allocations: readonly PeerId[], copies = allocations.length): Pin => ({
   ...examplePin,
   cid: inline(name),
@@ -33,9 +33,9 @@ test('pins that another version allocates to non-members soon get members as hol
   const { peer, pins } = members.get(1)
   const well = await pins.pin(inline('well'), { replicationMin: 2, replicationMax: 2 })
   for (const pin of [
-    pinOn('one', [stranger]),
-    pinOn('two', [stranger, peerId(1)]),
-    { ...pinOn('shard', [stranger]), type: 'shard-pin' as const }
+    pinOn('one', [nonMember]),
+    pinOn('two', [nonMember, peerId(1)]),
+    { ...pinOn('shard', [nonMember]), type: 'shard-pin' as const }
   ])
     await peer.consensus.propose(encodeOperation({ type: 'pin', pin, basedOn: 0 }))
   for (const [name, count] of [
@@ -51,7 +51,7 @@ test('pins that another version allocates to non-members soon get members as hol
 test('shards of another cluster go to members as they are imported, and stay there when they are imported again', async () => {
   await using members = await Members.open({ hasUpkeep: false })
   const { transfer } = members.get(1)
-  const given = [{ ...pinOn('shard', [stranger]), type: 'shard-pin' as const }, pinOn('pin', [stranger])]
+  const given = [{ ...pinOn('shard', [nonMember]), type: 'shard-pin' as const }, pinOn('pin', [nonMember])]
   const last = async () => (await collect(transfer.import(streamOf(given)))).at(-1)
   assert.equal((await last())?.added, 2)
   for (const { cid } of given) await belongsTo(members, cid, 1)
@@ -86,26 +86,26 @@ test('after a recovery the pins of lost peers belong to the survivor, and to oth
 test('the leader reports pins that lack holders, and none when there are enough', async () => {
   await using members = await Members.open()
   const { peer } = members.get(1)
-  const pin = pinOn('four copies', [peerId(1), peerId(2), stranger], 4)
+  const pin = pinOn('four copies', [peerId(1), peerId(2), nonMember], 4)
   await peer.consensus.propose(encodeOperation({ type: 'pin', pin, basedOn: 0 }))
   const short = () => members.all.map(({ upkeep }) => upkeep.short).find(({ count }) => count > 0)
   await belongsTo(members, pin.cid, 3)
   // As after any change of members.
   await peer.consensus.addMember(newcomer(5))
-  await until('it is told of', () => short())
+  await until('it is reported', () => short())
   assert.deepEqual(short(), { count: 1, named: [pin.cid] })
   const leading = members.all.find(({ upkeep }) => upkeep.short.count > 0)
   assert.deepEqual(await leading?.upkeep.listShort(null), { cids: [pin.cid], next: null, total: 1 })
   await members.start(4, members.peers.join(1))
   await belongsTo(members, pin.cid, 4)
-  await until('there is nothing to tell', () => short() === undefined)
+  await until('there is nothing to report', () => short() === undefined)
 })
 
 test('two members that allocate one pin at the same time agree where it is, whatever they prefer', async () => {
   await using members = await Members.open({ hasUpkeep: false })
   for (let number = 0; number < 10; number++) {
     const cid = inline(`both ${number}`)
-    const answers = await Promise.all([1, 2].map(door => members.get(door).pins.pin(cid, { isUploaded: true })))
+    const answers = await Promise.all([1, 2].map(number => members.get(number).pins.pin(cid, { isUploaded: true })))
     const holders = await members.holdersOf(cid)
     for (const { allocations } of answers) assert.deepEqual(allocations, holders)
   }
@@ -115,7 +115,7 @@ test('of two members that name a holder at the same time, the later one is obeye
   await using members = await Members.open({ hasUpkeep: false })
   for (let number = 0; number < 10; number++) {
     const cid = inline(`named ${number}`)
-    const answers = await Promise.all([1, 2].map(door => members.get(door).pins.pin(cid, { userAllocations: [peerId(door + 1)] })))
+    const answers = await Promise.all([1, 2].map(number => members.get(number).pins.pin(cid, { userAllocations: [peerId(number + 1)] })))
     const holders = await members.holdersOf(cid)
     assert.ok(answers.some(({ allocations }) => allocations.join() === holders?.join()))
   }
