@@ -11,7 +11,7 @@ import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 import { queryPinsMax } from './endpoints.ts'
-import type { CopiesView } from './view.ts'
+import type { CopiesView, PeerCopies } from './view.ts'
 
 export interface LostPinsParts {
   readonly self: PeerId
@@ -32,8 +32,8 @@ const countedMax = 10_000
 export class LostPins {
   readonly #parts: LostPinsParts
   /**
-   * The pins that are lost everywhere, and whether this peer is the first by id of those that have lost the pin. Only the first counts it
-   * in `share`, so that the shares of all peers add up to the total.
+   * The pins that are lost everywhere, and whether they are in this peer's `share`: only if no peer with a lower id can be counting them
+   * too. So the shares of all peers add up to the total.
    */
   readonly #nowhere = new Map<Cid, boolean>()
   /** Operations to skip, because they were checked recently. */
@@ -82,10 +82,12 @@ export class LostPins {
     const peers = await Promise.all(reads)
     for (const pin of pins) {
       const holders = peers.filter(({ peer }) => holds(peer, pin))
+      // A peer whose Kubo is down has not noticed its loss yet, but will then count the pin itself.
+      const mayCountIt = ({ peer, isKnown, exceptions }: PeerCopies) =>
+        peer < self && isKnown && exceptions.get(pin.cid)?.lack !== 'missing'
       // An unknown copy does not count: the content cannot be fetched from a peer that does not answer.
       if (holders.some(copies => copies.statusOf(pin).status === 'pinned')) this.#nowhere.delete(pin.cid)
-      else if (this.#nowhere.size < countedMax || this.#nowhere.has(pin.cid))
-        this.#nowhere.set(pin.cid, !holders.some(({ peer, exceptions }) => peer < self && exceptions.get(pin.cid)?.lack === 'lost'))
+      else if (this.#nowhere.size < countedMax || this.#nowhere.has(pin.cid)) this.#nowhere.set(pin.cid, !holders.some(mayCountIt))
     }
   }
 

@@ -3,13 +3,13 @@ import { test } from 'node:test'
 import { LostPins } from '../../../cluster/copies/lost-pins.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
-import { CopiesWorld, intact } from '../../support/copies-world.ts'
+import { CopiesWorld, copy, intact } from '../../support/copies-world.ts'
 import { until } from '../../support/until.ts'
 
 const ids = ['peer-a', 'peer-b', 'peer-c'] as [PeerId, PeerId, PeerId]
 const [a, b, c] = ids
 
-test('each pin that is lost everywhere is in the share of exactly one peer', async t => {
+test('a pin that is lost everywhere is in the share of one peer, and never of two', async t => {
   const world = new CopiesWorld(ids)
   const lose = (name: string, allocations: PeerId[], losers = allocations) => {
     const { cid } = world.add(inline(name), { allocations })
@@ -21,6 +21,9 @@ test('each pin that is lost everywhere is in the share of exactly one peer', asy
   lose('a still has it', [a, c], [c])
   lose('a never had it', [a, c], [c])
   world.peer(a).lack(inline('a never had it'))
+  // Peer a has an operation for it, but has not noticed the loss yet. Once it does, the pin is in its share.
+  lose('a may have lost it', [a, c], [c])
+  world.peer(a).operations.set(inline('a may have lost it'), copy('pin_queued'))
   const stop = new AbortController()
   t.after(() => stop.abort())
   const all = ids.map(self => {
@@ -43,7 +46,7 @@ test('each pin that is lost everywhere is in the share of exactly one peer', asy
     [
       [2, 2],
       [2, 1],
-      [3, 1]
+      [4, 1]
     ]
   )
 })
