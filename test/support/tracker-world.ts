@@ -60,14 +60,14 @@ export class TrackerWorld implements AsyncDisposable {
   readonly #time = new VirtualTime(({ path }, handler) => this.fake.dispatch(path, handler))
   readonly clock = this.#time.clock
   readonly store: Store = new MemoryDisk().open({ isOver: false })
-  readonly wishes = new Map<Cid, Wanted>()
+  readonly wanted = new Map<Cid, Wanted>()
   readonly log: Log = openLog({ level: 'silent', name: 'test' })
   /** Pins that other peers should hold and do not have yet. */
   readonly missingElsewhere = new Set<Cid>()
   /** Called before the tracker learns whether it may remove a copy. */
   onSpared: (() => Promise<void> | void) | undefined
   /** Called before each wanted pin of a list. */
-  onWished: (() => Promise<void> | void) | undefined
+  onWantedListed: (() => Promise<void> | void) | undefined
   tracker: KuboTracker
   readonly #options: WorldOptions
   #client: Kubo
@@ -104,8 +104,8 @@ export class TrackerWorld implements AsyncDisposable {
       version: ++this.#version,
       ...options
     }
-    if (!this.wishes.has(cid)) this.#names = undefined
-    this.wishes.set(cid, pin)
+    if (!this.wanted.has(cid)) this.#names = undefined
+    this.wanted.set(cid, pin)
     return pin
   }
 
@@ -115,13 +115,13 @@ export class TrackerWorld implements AsyncDisposable {
   }
 
   disagree(cid: Cid): void {
-    this.wishes.delete(cid)
+    this.wanted.delete(cid)
     this.#names = undefined
     this.#version++
   }
 
   status(cid: Cid): Promise<LocalStatus> {
-    return this.tracker.status(cid, this.wishes.get(cid) ?? null)
+    return this.tracker.status(cid, this.wanted.get(cid) ?? null)
   }
 
   async untilStatus(cid: Cid, status: LocalStatus['status'], limitMs?: number): Promise<LocalStatus> {
@@ -147,8 +147,8 @@ export class TrackerWorld implements AsyncDisposable {
     )
   }
 
-  /** The rows in the store. */
-  holdings(): Records {
+  /** The records in the store. */
+  records(): Records {
     return new Records(this.store)
   }
 
@@ -185,11 +185,11 @@ export class TrackerWorld implements AsyncDisposable {
       {
         kubo: this.#client,
         store: this.store,
-        wanted: options => this.#wanted(options),
-        wish: async cid => this.wishes.get(cid),
+        wanted: options => this.#listWanted(options),
+        wish: async cid => this.wanted.get(cid),
         isSpare: async cid => {
           await this.onSpared?.()
-          return !this.wishes.has(cid) && !this.missingElsewhere.has(cid)
+          return !this.wanted.has(cid) && !this.missingElsewhere.has(cid)
         },
         clock: this.clock,
         log: this.log,
@@ -202,14 +202,14 @@ export class TrackerWorld implements AsyncDisposable {
   }
 
   /** A snapshot as of the first step, like an iterator of the store. */
-  async *#wanted({ after }: { after?: Cid | undefined }): AsyncIterable<Wanted> {
-    this.#names ??= [...this.wishes.keys()].map(cid => [cid, cidBytes(cid)] as const).sort(([, a], [, b]) => Buffer.compare(a, b))
+  async *#listWanted({ after }: { after?: Cid | undefined }): AsyncIterable<Wanted> {
+    this.#names ??= [...this.wanted.keys()].map(cid => [cid, cidBytes(cid)] as const).sort(([, a], [, b]) => Buffer.compare(a, b))
     const start = after === undefined ? undefined : cidBytes(after)
     const listed = this.#names
       .filter(([, name]) => start === undefined || Buffer.compare(name, start) > 0)
-      .flatMap(([cid]) => this.wishes.get(cid) ?? [])
+      .flatMap(([cid]) => this.wanted.get(cid) ?? [])
     for (const pin of listed) {
-      await this.onWished?.()
+      await this.onWantedListed?.()
       yield pin
     }
   }

@@ -83,7 +83,7 @@ test('a restart does not forget how often a pin has failed', async () => {
   await world.restart(() => void world.fake.faults.set(`pin/add ${cid}`, { type: 'stuck' }))
   await until('another attempt', () => world.fake.running === 1)
   assert.ok((await failed()) >= 3)
-  // Who asks for it again begins anew.
+  // A new request resets the count.
   world.want(cid)
   assert.equal(await failed(), 0)
 })
@@ -109,7 +109,7 @@ test('a cancelled pin ends in Kubo at once, is not tried again by itself, and be
   await world.idle()
   world.fake.faults.set(`pin/add ${cid}`, { type: 'stuck' })
   for (const begin of [() => world.tracker.recover({ cid }), () => world.want(cid)]) {
-    if (!world.wishes.has(cid)) world.want(cid)
+    if (!world.wanted.has(cid)) world.want(cid)
     await until('it is fetched', () => world.fake.running === 1)
     world.tracker.cancel(cid)
     await until('Kubo has ended it', () => world.fake.running === 0, 1_000)
@@ -146,7 +146,7 @@ test('one that waits is cancelled before it begins, and a copy that is there sta
   assert.deepEqual([(await world.status(waiting)).status, world.fake.pins.has(waiting)], ['pin_error', false])
 })
 
-test('a restart does not begin a cancelled pin anew, unless somebody has asked for it meanwhile', async () => {
+test('a restart does not resume a cancelled pin, unless it was requested again meanwhile', async () => {
   await using world = await TrackerWorld.open()
   world.tracker.start()
   const again = inline('asked for again')
@@ -155,7 +155,7 @@ test('a restart does not begin a cancelled pin anew, unless somebody has asked f
   await until('Kubo to pin', () => world.fake.running === 2)
   for (const one of [cid, again]) world.tracker.cancel(one)
   await until('it is on record', async () =>
-    (await Promise.all([cid, again].map(one => world.holdings().get(one)))).every(row => row?.error)
+    (await Promise.all([cid, again].map(one => world.records().get(one)))).every(row => row?.error)
   )
   await world.restart(() => {
     world.fake.faults.clear()

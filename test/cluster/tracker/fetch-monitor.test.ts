@@ -1,4 +1,4 @@
-/** What becomes of pins that take time: their size, the nodes that have them, and the room that they need. */
+/** What becomes of pins that take time: their size, the nodes that have them, and the space that they need. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Attempt } from '../../../cluster/tracker/executor.ts'
@@ -34,13 +34,13 @@ test('a pin for which no block comes says how many nodes have it', async () => {
   world.fake.providers.set(cid, 2)
   const nobody = inline('nobody has it')
   for (const one of [cid, nobody]) world.want(one)
-  const told = (one: Cid, words: RegExp) => until(String(words), async () => words.test((await world.status(one)).error))
-  await told(cid, /^no block has come for \d+ s, although 2 nodes say that they have the content$/)
-  await told(nobody, /^no block has come for \d+ s, and no node says that it has the content$/)
+  const untilError = (one: Cid, words: RegExp) => until(String(words), async () => words.test((await world.status(one)).error))
+  await untilError(cid, /^no block has come for \d+ s, although 2 nodes say that they have the content$/)
+  await untilError(nobody, /^no block has come for \d+ s, and no node says that it has the content$/)
   assert.deepEqual((await world.status(nobody)).progress, { nodes: 0, bytes: null, providers: 0 })
 })
 
-test('a pin that is larger than the room left goes to another peer, or on if only the limit is reached', async () => {
+test('a pin that exceeds StorageMax goes to another peer, or continues if none takes it', async () => {
   const offered: (readonly [Cid, number])[] = []
   let isTaken = true
   await using world = await TrackerWorld.open({

@@ -1,4 +1,4 @@
-/** Lookups that begin while a pin is agreed are used only if they still tell what Kubo has. */
+/** Lookups that begin while a pin is agreed are used only if they still show what Kubo has. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KuboPin } from '../../../cluster/kubo/kubo-pin.ts'

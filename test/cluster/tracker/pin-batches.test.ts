@@ -8,7 +8,7 @@ import { inline } from '../../support/cids.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { until } from '../../support/until.ts'
 
-/** A Kubo that ends its calls when told, and time that passes when told. */
+/** An executor with a manual clock, and a Kubo whose calls end when the test says so. */
 class World {
   readonly alone: Cid[] = []
   readonly together: (readonly Cid[])[] = []
@@ -64,7 +64,7 @@ class World {
       awaited = null as Waiter | null,
       mode = 'recursive' as PinMode,
       name = '',
-      /** Who waits once the pin is written down. */
+      /** The waiter once the record is written. */
       later = null as Waiter | null
     } = {}
   ): Promise<unknown> {
@@ -90,7 +90,7 @@ class World {
 
 const many = (count: number, name: string): Cid[] => Array.from({ length: count }, (_, index) => inline(`${name} ${index}`))
 
-test('after ten quick pins those that nobody waits for are kept for a moment and share a call', async () => {
+test('after ten quick pins, those that no client waits for linger and share a call', async () => {
   const world = new World()
   await world.warm()
   const cids = many(5, 'shared')
@@ -116,14 +116,14 @@ test('before that, and with a name or another mode, each has a call of its own',
   assert.deepEqual([world.alone.length, world.together.length], [22, 0])
 })
 
-test('a pin whose progress somebody looks at has a call of its own, also where that begins while it is kept', async () => {
+test('a pin whose progress a client watches has its own call, also if it is already lingering', async () => {
   const world = new World()
   await world.warm()
   const [one, other, late] = many(3, 'seen') as [Cid, Cid, Cid]
   const kept = [world.pin(one), world.pin(late)]
   await world.pin(other, { awaited: 'progress' })
   assert.deepEqual([world.alone, world.together], [[other], []])
-  world.executor.batches.prioritize(inline('somebody else'), { wantsProgress: true })
+  world.executor.batches.prioritize(inline('another pin'), { wantsProgress: true })
   world.executor.batches.prioritize(late, { wantsProgress: true })
   await kept[1]
   assert.deepEqual([world.alone, world.together], [[other, late], []])
@@ -132,7 +132,7 @@ test('a pin whose progress somebody looks at has a call of its own, also where t
   assert.deepEqual(world.together, [[one]])
 })
 
-test('a pin whose client comes while it is written down has a call of its own, too', async () => {
+test('a pin whose client arrives while its record is written has its own call, too', async () => {
   const world = new World()
   await world.warm()
   const cid = inline('met on the way')
@@ -140,7 +140,7 @@ test('a pin whose client comes while it is written down has a call of its own, t
   assert.deepEqual([world.alone, world.together], [[cid], []])
 })
 
-test('a pin that somebody waits for, and does not look at, leaves at once with those that are there', async () => {
+test('a pin whose client needs only the result sends its batch at once', async () => {
   const world = new World()
   await world.warm()
   const [one, other, late] = many(3, 'awaited') as [Cid, Cid, Cid]
@@ -148,7 +148,7 @@ test('a pin that somebody waits for, and does not look at, leaves at once with t
   assert.deepEqual([world.alone, world.together], [[], [[one, other]]])
   const pin = world.pin(late)
   await new Promise(resolve => setImmediate(resolve))
-  world.executor.batches.prioritize(inline('somebody else'), { wantsProgress: false })
+  world.executor.batches.prioritize(inline('another pin'), { wantsProgress: false })
   assert.equal(world.together.length, 1)
   world.executor.batches.prioritize(late, { wantsProgress: false })
   await pin
@@ -165,7 +165,7 @@ test('what Kubo has is not asked for again, alone or together, also if it came w
   const pins = [there, late, missing].map(cid => world.pin(cid))
   await new Promise(resolve => setImmediate(resolve))
   world.pins.add(late)
-  // Longer than a moment, in which a pin by hand is not expected.
+  // Longer than a lookup is valid.
   await world.pass(20, { lateMs: 580 })
   await Promise.all(pins)
   assert.deepEqual([world.alone, world.together], [[], [[missing]]])
@@ -189,7 +189,7 @@ test('one call at a time, of sixteen pins at most; the rest leaves when it ends'
   assert.ok(world.together.every(({ length }) => length <= 16))
 })
 
-test('where no more company can come a batch leaves at once: sixteen, or as many as may be under way', async () => {
+test('a batch that no more pins can join is sent at once: sixteen, or the concurrency limit', async () => {
   const world = new World()
   await world.warm()
   world.gates = []
@@ -204,7 +204,7 @@ test('where no more company can come a batch leaves at once: sixteen, or as many
   await pins
 })
 
-test('where one of a batch fails, each is asked for alone: it says why, the others are pinned', async () => {
+test('if a batch fails, each pin is retried alone: one reports its error, the others are pinned', async () => {
   const world = new World()
   await world.warm()
   const cids = many(3, 'mixed') as [Cid, Cid, Cid]
@@ -220,7 +220,7 @@ test('where one of a batch fails, each is asked for alone: it says why, the othe
   assert.equal(world.together.length, 1, 'no batch until single ones are quick again')
 })
 
-test('a batch that stands still is given up after a second, for single calls that show their progress', async () => {
+test('a stalled batch is aborted after a second, for single calls that show their progress', async () => {
   const world = new World()
   await world.warm()
   world.gates = []
@@ -238,7 +238,7 @@ test('a batch that stands still is given up after a second, for single calls tha
   assert.deepEqual(world.alone, [...cids, next], 'no batch until more of them are quick')
 })
 
-test('who is told to stop waits for the end of the call, for Kubo may have pinned it; when all are, the call is ended', async () => {
+test('an aborted member waits for its batch, since Kubo may pin it; the batch is aborted with its last member', async () => {
   const world = new World()
   await world.warm()
   world.gates = []

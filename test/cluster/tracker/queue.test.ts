@@ -5,7 +5,7 @@ import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { until } from '../../support/until.ts'
 
-/** Jobs that run until they are let go. */
+/** Jobs that run until the test ends them. */
 class Bench {
   readonly queue: Queue
   readonly started: string[] = []
@@ -64,7 +64,7 @@ test('unpins run beside pins, and neither waits behind the other', async () => {
   assert.deepEqual(bench.started, ['a', 'x', 'y'])
 })
 
-test('one CID has one job at a time; the newest that waits for it takes the place of the others', async () => {
+test('a CID has one job at a time, and the newest waiting job replaces older ones', async () => {
   const bench = new Bench()
   const cid = inline('same')
   bench.add('pin', { cid })
@@ -107,7 +107,7 @@ test('a paused queue starts nothing, a stopped one waits for what runs', async (
   assert.deepEqual(bench.started, ['b', 'c'])
 })
 
-test('what somebody waits for goes before all others, but does not keep them out', async () => {
+test('awaited pins start first, but do not starve the others', async () => {
   const bench = new Bench({ pins: 1 })
   for (let number = 1; number <= 8; number++) bench.add(`young ${number}`, { isPriority: true })
   bench.add('old')
@@ -128,7 +128,7 @@ test('what somebody waits for goes before all others, but does not keep them out
   ])
 })
 
-test('a pin that goes on in another lane leaves its place to the next one', async () => {
+test('a pin that moves to another lane frees its slot', async () => {
   const bench = new Bench({ pins: 1 })
   for (const name of ['a', 'b', 'c', 'd']) bench.add(name)
   bench.queue.move(inline('a'), 'stalled')
@@ -136,19 +136,19 @@ test('a pin that goes on in another lane leaves its place to the next one', asyn
   assert.deepEqual(bench.started, ['a', 'b', 'c'])
   assert.ok(bench.queue.isFull('long') && !bench.queue.isFull('stalled'))
   await bench.end('a')
-  // The place of a pin that has moved is where it ended.
+  // A pin that has moved frees the slot of the lane in which it ended.
   assert.deepEqual([bench.queue.count('stalled'), bench.queue.count('main'), bench.started.length], [0, 1, 3])
   await bench.end('c')
   assert.deepEqual(bench.started, ['a', 'b', 'c', 'd'])
 })
 
-test('pins that had their turn start only if their lane has a place, and take none from the others', async () => {
+test('retries start only if their lane has a slot, and take none from new pins', async () => {
   const bench = new Bench({ pins: 1 })
   for (const name of ['x', 'y', 'z']) bench.add(name, { lane: 'stalled' })
   bench.add('a')
   assert.deepEqual(bench.started, ['x', 'y', 'a'])
   assert.ok(bench.queue.hasWaiting('stalled') && !bench.queue.hasWaiting('main'))
-  // Somebody waits for it now.
+  // A client waits for it now.
   bench.queue.prioritize(inline('z'))
   await bench.end('a')
   assert.deepEqual(bench.started, ['x', 'y', 'a', 'z'])

@@ -19,10 +19,10 @@ async function pinned(count: number, options: WorldOptions = {}): Promise<Tracke
   return world
 }
 
-const confirmed = ({ tracker, wishes }: TrackerWorld, cid: Cid) => {
-  const wish = wishes.get(cid)
-  assert.ok(wish)
-  return tracker.confirmed(wish)
+const confirmed = ({ tracker, wanted }: TrackerWorld, cid: Cid) => {
+  const pin = wanted.get(cid)
+  assert.ok(pin)
+  return tracker.confirmed(pin)
 }
 
 test('a pin that Kubo has lost is not shown as pinned to somebody who asks for it, and comes back at once', async () => {
@@ -67,7 +67,7 @@ test('an emptied repository is filled again', async () => {
 test('another Kubo is compared at once', async () => {
   await using world = await pinned(1)
   // Only a comparison writes rows that are as they were.
-  const generation = async () => (await world.holdings().get(cid))?.generation
+  const generation = async () => (await world.records().get(cid))?.generation
   const before = await generation()
   Object.assign(world.fake, { id: 'another' } satisfies Partial<FakeKubo>)
   await until('a comparison', async () => (await generation()) !== before)

@@ -108,5 +108,5 @@ test('a direct pin is looked at without what it links to, and one that is let go
   assert.deepEqual([world.fake.count('dag/stat'), world.fake.count('block/stat') > 0], [0, true])
   assert.equal(world.fake.pins.size, 0)
   assert.equal((await world.status(one)).status, 'unpinned')
-  assert.equal((await world.holdings().get(one))?.isDamaged, false)
+  assert.equal((await world.records().get(one))?.isDamaged, false)
 })

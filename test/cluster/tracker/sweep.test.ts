@@ -113,7 +113,7 @@ test('a wish that comes while the walk is behind it does not lose its pin to an 
   await world.restart(() => {
     for (const one of gone) world.disagree(one)
     let isFirst = true
-    world.onWished = () => {
+    world.onWantedListed = () => {
       if (!isFirst) return
       isFirst = false
       for (const one of gone) world.agree(one)
@@ -130,7 +130,7 @@ test('a pin that is let go while the walk is on its way to it is not made', asyn
   const cids = many(20)
   for (const one of cids) world.agree(one)
   let isFirst = true
-  world.onWished = () => {
+  world.onWantedListed = () => {
     if (!isFirst) return
     isFirst = false
     for (const one of cids.slice(0, 10)) world.disagree(one)
@@ -193,7 +193,7 @@ test('rows of what is neither wanted nor there are removed', async () => {
   await world.idle()
   await compare(world)
   await compare(world)
-  const left = await Promise.all(cids.map(one => world.holdings().get(one)))
+  const left = await Promise.all(cids.map(one => world.records().get(one)))
   assert.deepEqual(
     left.filter(row => row !== undefined),
     []

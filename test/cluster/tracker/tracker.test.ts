@@ -9,7 +9,7 @@ import { TrackerWorld, until } from '../../support/tracker-world.ts'
 const cid = inline('tracker')
 const many = (count: number, name = 'pin'): Cid[] => Array.from({ length: count }, (_, index) => inline(`${name} ${index}`))
 
-test('a wish becomes a pin with its name, a release takes it away again, and statuses say so', async () => {
+test('a wanted pin is made with its name and removed on release, and the status shows both', async () => {
   await using world = await TrackerWorld.open()
   world.tracker.start()
   world.want(cid, { name: 'mine' })
@@ -22,12 +22,12 @@ test('a wish becomes a pin with its name, a release takes it away again, and sta
   assert.equal(world.tracker.counts().pinned, 0)
 })
 
-test('progress is told to whoever listens, and to nobody afterwards', async () => {
+test('a waiter is notified of progress until it unsubscribes', async () => {
   await using world = await TrackerWorld.open()
   const enough = Promise.withResolvers<void>()
   world.fake.faults.set('pin/add', { type: 'slow', until: enough.promise })
-  let told = 0
-  const listening = world.tracker.onChange(cid, () => told++)
+  let notified = 0
+  const listening = world.tracker.onChange(cid, () => notified++)
   world.want(cid)
   const status = await until('progress', async () => {
     const now = await world.status(cid)
@@ -35,11 +35,11 @@ test('progress is told to whoever listens, and to nobody afterwards', async () =
   })
   assert.equal(status.status, 'pinning')
   listening[Symbol.dispose]()
-  const before = told
+  const before = notified
   enough.resolve()
   await world.untilStatus(cid, 'pinned')
   assert.ok(before > 2)
-  assert.equal(told, before)
+  assert.equal(notified, before)
 })
 
 test('a fetch that makes progress goes on when the pin changes, and the newest version is met by it', async () => {
@@ -54,10 +54,10 @@ test('a fetch that makes progress goes on when the pin changes, and the newest v
   enough.resolve()
   await world.untilStatus(cid, 'pinned')
   assert.deepEqual([world.fake.count('pin/add'), world.fake.cutOff], [1, []])
-  assert.equal((await world.holdings().get(cid))?.version, version)
+  assert.equal((await world.records().get(cid))?.version, version)
 })
 
-test('a fetch that stands still begins anew when the pin is asked for again', async () => {
+test('a stalled fetch restarts when the pin is requested again', async () => {
   await using world = await TrackerWorld.open()
   world.fake.faults.set(`pin/add ${cid}`, { type: 'stuck' })
   world.want(cid)
@@ -77,7 +77,7 @@ test('a pin that Kubo has is not pinned again, whatever of it changes', async ()
   await world.untilStatus(cid, 'pinned')
   for (const name of ['two', 'three']) {
     const { version } = world.want(cid, { name })
-    await until('the row', async () => (await world.holdings().get(cid))?.version === version)
+    await until('the record', async () => (await world.records().get(cid))?.version === version)
   }
   await world.tracker.recover({ cid })
   await world.idle()
@@ -99,7 +99,7 @@ test('a copy that others are to hold stays until they have it, and goes by itsel
   await world.untilStatus(cid, 'unpinned')
 })
 
-test('a copy that must stay for now is still ours when a comparison with Kubo ends meanwhile', async () => {
+test('a deferred unpin is still ours if a sweep ends meanwhile', async () => {
   await using world = await TrackerWorld.open({ tracker: { recoverIntervalMs: 1e12 } })
   const other = inline('other')
   world.tracker.start()
@@ -115,9 +115,9 @@ test('a copy that must stay for now is still ours when a comparison with Kubo en
   }
   world.release(cid)
   await asked.promise
-  // The list of Kubo's pins has been read, and the rows are being walked.
+  // The list of Kubo's pins has been read, and the records are being merged.
   const walked = Promise.withResolvers<void>()
-  world.onWished = async () => {
+  world.onWantedListed = async () => {
     world.onSpared = undefined
     answer.resolve()
     await until('the copy to be kept', () => world.tracker.counts().unpinning === 0)
@@ -125,7 +125,7 @@ test('a copy that must stay for now is still ours when a comparison with Kubo en
   }
   await world.tracker.recover()
   await walked.promise
-  world.onWished = undefined
+  world.onWantedListed = undefined
   await world.clock.sleep(10_000)
   assert.ok(world.fake.pins.has(cid))
   world.missingElsewhere.clear()
@@ -141,16 +141,16 @@ test('unpinning while it pins ends the fetch and leaves nothing, also when Kubo 
   world.release(cid)
   await world.untilStatus(cid, 'unpinned')
   assert.equal(world.fake.count('pin/rm'), 1)
-  // Kubo had all but finished when it was told to stop.
+  // Kubo had all but finished when it was aborted.
   world.fake.pins.set(cid, { mode: 'recursive', name: '' })
   const lists = world.fake.lists
   await until('the late pin to go', () => world.fake.pins.size === 0)
-  assert.equal(world.fake.lists, lists, 'before the next comparison')
-  // And from then on it is nobody's: somebody pins it by hand.
-  await until('its row', async () => !(await world.holdings().get(cid))?.isOurs)
+  assert.equal(world.fake.lists, lists, 'before the next sweep')
+  // And from then on it is not ours: a user pins it by hand.
+  await until('its record', async () => !(await world.records().get(cid))?.isOurs)
   world.fake.pins.set(cid, { mode: 'recursive', name: 'by hand' })
   const seen = world.fake.lists
-  await until('two more comparisons', () => world.fake.lists > seen + 4, 100_000)
+  await until('two more sweeps', () => world.fake.lists > seen + 4, 100_000)
   assert.ok(world.fake.pins.has(cid))
 })
 
@@ -171,7 +171,7 @@ test('a failed pin says why, goes to the back and is tried again, and does not s
   assert.equal(world.tracker.counts().failed, 0)
 })
 
-test('asked to recover, it does not wait for its time', async () => {
+test('recover retries a failed pin without waiting for its backoff', async () => {
   await using world = await TrackerWorld.open({ tracker: { recoverIntervalMs: 10_000_000_000 } })
   world.fake.faults.set('pin/add', { type: 'late', message: 'disk quota' })
   world.want(cid)
@@ -218,7 +218,7 @@ test('while a proxy answers for a Kubo that is gone, pins wait and none fails', 
   for (const one of cids) assert.equal((await world.untilStatus(one, 'pinned')).attemptCount, 0)
 })
 
-test('a pin under which Kubo breaks off again and again counts as failed, and the others go on', async () => {
+test('a pin during which Kubo disconnects again and again fails, and the others continue', async () => {
   await using world = await TrackerWorld.open({ tracker: { concurrentPins: 2 } })
   world.tracker.start()
   await world.idle()
@@ -230,7 +230,7 @@ test('a pin under which Kubo breaks off again and again counts as failed, and th
   assert.match(status.error, /went away 3 times/)
   assert.equal(status.attemptCount, 1)
   for (const other of others) await world.untilStatus(other, 'pinned')
-  // No storm of comparisons either: the connection broke, Kubo did not.
+  // No storm of sweeps either: the connection broke, Kubo did not.
   assert.equal(world.fake.lists, 2)
 })
 
@@ -287,7 +287,7 @@ test('an upload leaves Kubo also if the cluster knows it by another name, as wit
 test('recover finds a lost block also while the pin is being renewed', async () => {
   await using world = await TrackerWorld.open()
   world.tracker.start()
-  await until('the first round of checks', () => world.tracker.inspectionAgeMs !== null)
+  await until('the first scrub', () => world.tracker.inspectionAgeMs !== null)
   const cid = inline('renewed')
   world.want(cid)
   await world.idle()
@@ -312,7 +312,7 @@ test('pins made by hand stay, with their names, before, while and after the clus
   for (const one of [first, late]) world.release(one)
   const lists = world.fake.lists
   await world.tracker.recover()
-  await until('a comparison', () => world.fake.lists >= lists + 2)
+  await until('a sweep', () => world.fake.lists >= lists + 2)
   await world.idle()
   assert.deepEqual(
     [...world.fake.pins.values()].map(({ name }) => name),
@@ -323,7 +323,7 @@ test('pins made by hand stay, with their names, before, while and after the clus
 
 const [remade, untouched] = ['made anew', 'untouched'].map(inline) as [Cid, Cid]
 
-/** What happens to two pins of the cluster before somebody makes one of them anew by hand. */
+/** What happens to two pins of the cluster before a manual pin replaces one of them. */
 const pasts: Record<string, (world: TrackerWorld) => Promise<unknown>> = {
   'lost blocks': async world => {
     for (const one of [remade, untouched]) {
@@ -336,21 +336,21 @@ const pasts: Record<string, (world: TrackerWorld) => Promise<unknown>> = {
   'an unpin that failed': async world => {
     world.fake.faults.set('pin/rm', { type: 'error', message: 'datastore is locked' })
     for (const one of [remade, untouched]) world.release(one)
-    for (const one of [remade, untouched]) await until('the failure in its row', async () => (await world.holdings().get(one))?.error)
+    for (const one of [remade, untouched]) await until('the failure in its row', async () => (await world.records().get(one))?.error)
     // An attempt that has already looked at the name would remove the pin, so Kubo fails until a later one has seen the new name.
     world.fake.pins.set(remade, { mode: 'recursive', name: 'mine' })
-    await until('another attempt', async () => !(await world.holdings().get(remade))?.isOurs)
+    await until('another attempt', async () => !(await world.records().get(remade))?.isOurs)
   },
-  'an earlier version, whose rows have no names': async world => {
+  'an earlier version, whose records have no names': async world => {
     await world.restart(async () => {
-      const rows = world.holdings()
+      const rows = world.records()
       for (const one of [remade, untouched]) {
         const { name: _, ...before } = (await rows.get(one)) as CopyRecord
         await rows.write([{ cid: one, before, after: before }])
       }
     })
     const lists = world.fake.lists
-    await until('a comparison', () => world.fake.lists >= lists + 2)
+    await until('a sweep', () => world.fake.lists >= lists + 2)
     await world.idle()
   },
   'an upload that other peers are to hold': async world => {
@@ -367,7 +367,7 @@ const pasts: Record<string, (world: TrackerWorld) => Promise<unknown>> = {
 }
 
 for (const [past, happen] of Object.entries(pasts))
-  test(`a pin that somebody has made anew by hand stays after ${past}, and that of the cluster goes`, async () => {
+  test(`a manual pin that replaced ours stays after ${past}, and ours is removed`, async () => {
     await using world = await TrackerWorld.open()
     world.tracker.start()
     for (const one of [remade, untouched]) world.want(one, { name: 'ours' })
@@ -378,11 +378,11 @@ for (const [past, happen] of Object.entries(pasts))
     world.missingElsewhere.clear()
     for (const one of [remade, untouched]) world.release(one)
     await until('that of the cluster to go', () => !world.fake.pins.has(untouched))
-    await until('the other row', async () => !(await world.holdings().get(remade))?.isOurs)
+    await until('the other record', async () => !(await world.records().get(remade))?.isOurs)
     assert.deepEqual([...world.fake.pins], [[remade, { mode: 'recursive', name: 'mine' }]])
   })
 
-test('when the last pin is done, others can be told of it', async () => {
+test('the end of the last operation is reported', async () => {
   const seen: number[] = []
   await using world = await TrackerWorld.open({ onIdle: () => seen.push(world.tracker.counts().pinned) })
   world.tracker.start()
@@ -408,7 +408,7 @@ test('a direct pin that becomes recursive stays ours, also if the peer is stoppe
   }
 })
 
-test('a direct pin that somebody has made anew by hand keeps its name when it becomes recursive, and stays', async () => {
+test('a manual direct pin that replaced ours keeps its name when it becomes recursive, and stays', async () => {
   await using world = await TrackerWorld.open()
   world.tracker.start()
   world.want(cid, { name: 'ours', mode: 'direct' })
@@ -423,7 +423,7 @@ test('a direct pin that somebody has made anew by hand keeps its name when it be
   assert.deepEqual(world.fake.pins.get(cid), { name: 'mine', mode: 'recursive' })
 })
 
-test('told to take over what is there, the cluster removes it when it lets go', async () => {
+test('with takesOver, an existing pin is removed when it is released', async () => {
   await using world = await TrackerWorld.open({ tracker: { takesOver: true } })
   world.fake.pins.set(cid, { mode: 'recursive', name: '' })
   world.agree(cid)
@@ -433,7 +433,7 @@ test('told to take over what is there, the cluster removes it when it lets go', 
   await until('the pin to go', () => !world.fake.pins.has(cid))
 })
 
-test("an upload's pin is the cluster's: it goes with the wish, or at once where nobody wants it here", async () => {
+test('the pin of an upload is ours: it is removed on release, or at once if it is not wanted here', async () => {
   await using world = await TrackerWorld.open()
   world.tracker.start()
   await world.idle()
@@ -441,7 +441,7 @@ test("an upload's pin is the cluster's: it goes with the wish, or at once where 
   world.fake.pins.set(byHand, { mode: 'recursive', name: 'hand' })
   const lists = world.fake.lists
   await world.tracker.recover()
-  await until('a comparison', () => world.fake.lists >= lists + 2)
+  await until('a sweep', () => world.fake.lists >= lists + 2)
   await world.idle()
   for (const one of [held, elsewhere]) world.fake.pins.set(one, { mode: 'recursive', name: '' })
   for (const one of [held, elsewhere, byHand]) await world.tracker.adopt(one)
@@ -509,7 +509,7 @@ test('a direct pin becomes a recursive one', async () => {
   assert.equal(world.tracker.counts().pinned, 1)
 })
 
-test('a direct wish is met by a recursive pin that is there already, and no failure for ever', async () => {
+test('an existing recursive pin satisfies a wanted direct pin', async () => {
   await using world = await TrackerWorld.open()
   world.tracker.start()
   await world.idle()
@@ -517,7 +517,7 @@ test('a direct wish is met by a recursive pin that is there already, and no fail
   world.want(cid, { mode: 'direct' })
   await world.untilStatus(cid, 'pinned')
   await world.tracker.recover()
-  await until('a comparison', () => world.fake.lists >= 4)
+  await until('a sweep', () => world.fake.lists >= 4)
   await world.idle()
   assert.equal(world.fake.count('pin/add'), 0)
   world.release(cid)
@@ -551,14 +551,14 @@ test('no more pins run at once than configured, and unpins do not wait for them'
   assert.equal(world.fake.runningMost, 3)
 })
 
-test('what was let go of a moment ago is pinned again at once, however many pins wait for content', async () => {
+test('a pin that was just removed is pinned again at once, however many pins wait for content', async () => {
   await using world = await TrackerWorld.open({ tracker: { concurrentPins: 3 } })
   world.want(cid)
   await world.untilStatus(cid, 'pinned')
   world.fake.faults.set('pin/add', { type: 'slow', until: new Promise(() => {}) })
   world.fake.faults.set(`pin/add ${cid}`, { type: 'slow', until: Promise.resolve() })
   for (const one of many(12)) world.want(one)
-  await until('all places to be taken', () => world.fake.running === 3)
+  await until('all slots to be taken', () => world.fake.running === 3)
   world.release(cid)
   await until('the pin to go', () => !world.fake.pins.has(cid))
   world.want(cid)
@@ -579,7 +579,7 @@ test('an unpin that fails says why and is tried again', async () => {
   assert.equal(world.fake.pins.size, 0)
 })
 
-test('the dead do not block the living: pins without a provider give their place back', async () => {
+test('pins without a provider give up their slots', async () => {
   await using world = await TrackerWorld.open({ kubo: { pinTimeoutMs: 100 }, tracker: { concurrentPins: 2 } })
   world.tracker.start()
   const dead = many(4, 'dead')
@@ -590,16 +590,16 @@ test('the dead do not block the living: pins without a provider give their place
   for (const one of dead) assert.match((await world.untilStatus(one, 'pin_error')).error, /no reachable node/)
 })
 
-test('pins for which no block comes hold up nobody, however many there are', async () => {
+test('stalled pins delay no other pin, however many there are', async () => {
   await using world = await TrackerWorld.open({ tracker: { concurrentPins: 2, stalledMax: 10 } })
   world.tracker.start()
   const dead = many(40, 'dead')
   for (const one of dead) world.fake.faults.set(`pin/add ${one}`, { type: 'stuck' })
   for (const one of dead) world.want(one)
   world.want(cid)
-  // More than have places: those that stood for long leave theirs.
+  // There are more than slots, so those that have stalled longest give theirs up.
   await world.untilStatus(cid, 'pinned', 60_000)
-  const left = await until('one that had its turn', async () => {
+  const left = await until('one that used its time slice', async () => {
     for (const one of dead) {
       const status = await world.status(one)
       if (status.status === 'pin_error') return status
@@ -608,7 +608,7 @@ test('pins for which no block comes hold up nobody, however many there are', asy
   })
   assert.match(left.error, /^no block arrived for \d+ s, and other pins wait: no reachable node/)
   assert.ok((left.nextAttempt ?? 0) > world.clock.wallMs() - 60_000)
-  await until('no more to run than have places', () => world.fake.running <= 12)
+  await until('no more to run than have slots', () => world.fake.running <= 12)
 })
 
 test('large pins hold up no small ones, and each of them ends', async () => {
@@ -629,7 +629,7 @@ test('large pins hold up no small ones, and each of them ends', async () => {
   for (const one of large) await world.untilStatus(one, 'pinned')
 })
 
-test('a stop while much is under way waits for it, and twice is once', async () => {
+test('stopping waits for running attempts, and may be repeated', async () => {
   const world = await TrackerWorld.open()
   world.tracker.start()
   world.fake.faults.set('pin/add', { type: 'stuck' })

@@ -30,7 +30,7 @@ test('with Kubo gone, memory holds a window of what waits, statuses and sums spe
   assert.equal(world.tracker.counts().pinned, 500)
 })
 
-test('wishes, releases and changes that did not fit end as the last word says', async () => {
+test('pins, unpins and changes that did not fit end in their newest version', async () => {
   await using world = await TrackerWorld.open(small)
   world.tracker.start()
   const cids = many(300)
@@ -54,12 +54,12 @@ test('wishes, releases and changes that did not fit end as the last word says', 
   for (const one of gone) assert.equal((await world.status(one)).status, 'unpinned')
   // A new name is not worth a call that takes the pin away for a moment.
   for (const one of renamed) assert.equal(world.fake.pins.get(one)?.name, 'first')
-  const rows = world.holdings()
-  for (const one of [...renamed, ...back]) assert.equal((await rows.get(one))?.version, world.wishes.get(one)?.version)
+  const rows = world.records()
+  for (const one of [...renamed, ...back]) assert.equal((await rows.get(one))?.version, world.wanted.get(one)?.version)
   assert.equal(world.tracker.counts().pinned, 200)
 })
 
-test('a start with more missing than fits pins all of it, in rounds, each once', async () => {
+test('a start with more missing pins than fit pins each of them once', async () => {
   await using world = await TrackerWorld.open(small)
   for (const one of many(400)) world.agree(one)
   for (const one of many(100)) world.fake.pins.set(one, { mode: 'recursive', name: '' })
@@ -70,16 +70,16 @@ test('a start with more missing than fits pins all of it, in rounds, each once',
   assert.equal(world.fake.lists, 2, 'Kubo is asked for its list once')
 })
 
-test('what does not fit while a round is under way is found by the next one', async () => {
+test('what does not fit during a refill is found by the next one', async () => {
   await using world = await TrackerWorld.open({ tracker: { windowMax: 8, recoverIntervalMs: 3_600_000_000 } })
   const gate = Promise.withResolvers<void>()
   world.fake.faults.set('pin/add', { type: 'slow', until: gate.promise })
   for (const one of many(60)) world.agree(one)
   world.tracker.start()
-  await until('the first comparison', () => world.tracker.counts().queued > 50)
+  await until('the first sweep', () => world.tracker.counts().queued > 50)
   let listed = 0
-  // Far into a later round: most of these lie behind it.
-  world.onWished = () => {
+  // Far into a later refill: most of these lie behind it.
+  world.onWantedListed = () => {
     if (++listed === 30) for (const one of many(60, 'late')) world.want(one)
   }
   gate.resolve()
@@ -89,18 +89,18 @@ test('what does not fit while a round is under way is found by the next one', as
   assert.equal(world.fake.pins.size, 120)
 })
 
-test('what is asked for now does not wait behind everything there is', async () => {
+test('a new pin does not wait behind the whole backlog', async () => {
   await using world = await TrackerWorld.open({ tracker: { windowMax: 40, concurrentPins: 1 } })
   for (const one of many(300)) world.agree(one)
   world.tracker.start()
-  await until('the first rounds', () => world.fake.pins.size > 5)
+  await until('the first refills', () => world.fake.pins.size > 5)
   const fresh = inline('fresh')
   world.want(fresh)
   await world.untilStatus(fresh, 'pinned')
   assert.ok(world.fake.pins.size < 100, `${world.fake.pins.size} went before`)
 })
 
-test('who waits for a pin does not wait for the many that were asked for before it', async () => {
+test('an awaited pin does not wait for the many that were requested before it', async () => {
   await using world = await TrackerWorld.open({ tracker: { windowMax: 40, concurrentPins: 1 } })
   world.tracker.start()
   await world.idle()
@@ -124,7 +124,7 @@ async function wantDead(world: TrackerWorld): Promise<readonly Cid[]> {
   return dead
 }
 
-test('more failures than fit are told of, do not keep the others out, and are tried again at the pace of comparisons', async () => {
+test('more failures than fit are reported, leave space for other pins, and are retried after each sweep', async () => {
   await using world = await TrackerWorld.open({ tracker: { windowMax: 40, recoverIntervalMs: 3_600_000 } })
   const dead = await wantDead(world)
   const living = many(200, 'living')
@@ -141,7 +141,7 @@ test('more failures than fit are told of, do not keep the others out, and are tr
   assert.equal(world.fake.pins.size, 400)
 })
 
-test('failures that did not fit are no longer told of once their pins are gone, or asked for again, without a comparison', async () => {
+test('evicted failures stop counting once their pins are removed or requested again, without a sweep', async () => {
   await using world = await TrackerWorld.open({ tracker: { windowMax: 40, recoverIntervalMs: 3_600_000_000 } })
   const dead = await wantDead(world)
   await until('the failures to be counted', () => world.tracker.counts().failed === 200)
@@ -155,7 +155,7 @@ test('failures that did not fit are no longer told of once their pins are gone, 
   assert.deepEqual([world.fake.lists, world.tracker.counts().pinned], [lists, 1])
 })
 
-test('what fails while a round is under way is not tried again by it, and counts once', async () => {
+test('what fails during a refill is not retried by it, and counts once', async () => {
   await using world = await TrackerWorld.open({ tracker: { windowMax: 40, recoverIntervalMs: 3_600_000_000 } })
   world.tracker.start()
   await world.idle()
@@ -166,14 +166,14 @@ test('what fails while a round is under way is not tried again by it, and counts
     most = Math.max(most, world.tracker.counts().failed)
     return [...world.tracker.operations()].every(([, { status }]) => status === 'pin_error')
   }
-  // The rows were read when a round began: whatever is in memory then fails before it comes to them.
-  world.onWished = async () => void (await until('what is in memory to be tried', hasTriedAll))
+  // The records were read when the refill began: whatever is in memory then fails before it comes to them.
+  world.onWantedListed = async () => void (await until('what is in memory to be tried', hasTriedAll))
   for (const one of dead) world.want(one)
   await until('all of them', () => hasTriedAll() && world.tracker.counts().failed >= dead.length)
   assert.equal(most, dead.length)
 })
 
-test('more unpins that fail than fit are told of and tried again', async () => {
+test('more failed unpins than fit are reported and retried', async () => {
   await using world = await TrackerWorld.open({ tracker: { windowMax: 40, recoverIntervalMs: 3_600_000 } })
   world.tracker.start()
   const cids = many(150)
@@ -198,22 +198,22 @@ test('changes in any order, with Kubo coming and going, end as agreed, and the s
     for (let change = 0; change < 150; change++) {
       const one = cids[Math.floor(Math.random() * cids.length)]
       if (one === undefined) continue
-      if (world.wishes.has(one) && Math.random() < 0.5) world.release(one)
+      if (world.wanted.has(one) && Math.random() < 0.5) world.release(one)
       else world.want(one, { name: `round ${round}`, mode: Math.random() < 0.2 ? 'direct' : 'recursive' })
     }
     if (round % 4 === 1) await world.fake.stop()
     if (round % 4 === 2) await world.fake.start()
     if (round % 4 === 3) await world.restart()
     const lists = world.fake.lists
-    if (round % 4 !== 1) await until('a comparison', () => world.fake.lists > lists)
+    if (round % 4 !== 1) await until('a sweep', () => world.fake.lists > lists)
   }
   await world.idle()
   await until('Kubo to hold what is agreed', () => {
-    const isMissing = [...world.wishes.keys()].some(one => !world.fake.pins.has(one))
-    return !isMissing && world.fake.pins.size === world.wishes.size
+    const isMissing = [...world.wanted.keys()].some(one => !world.fake.pins.has(one))
+    return !isMissing && world.fake.pins.size === world.wanted.size
   })
   await world.idle()
-  assert.equal(world.tracker.counts().pinned, world.wishes.size)
+  assert.equal(world.tracker.counts().pinned, world.wanted.size)
 })
 
 test('after a snapshot, a pin without an operation does not count as pinned until the lists are compared', async () => {
@@ -222,7 +222,7 @@ test('after a snapshot, a pin without an operation does not count as pinned unti
   await world.idle()
   const { cid } = world.agree(inline('only in the snapshot'))
   const compared = Promise.withResolvers<void>()
-  world.onWished = () => compared.promise
+  world.onWantedListed = () => compared.promise
 
   await world.tracker.recover({ hasMissedChanges: true })
   const meanwhile = { isPartial: world.tracker.isPartial, status: (await world.status(cid)).status }
