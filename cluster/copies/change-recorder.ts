@@ -15,7 +15,7 @@ export interface ChangeRecorderParts {
   readonly rpc: Pick<Rpc, 'handle'>
   readonly tracker: Pick<KuboTracker, 'onEveryChange' | 'status'>
   /** The current pin of a CID, if this peer should hold it. */
-  readonly wish: (cid: Cid) => Promise<Wanted | undefined>
+  readonly wantedPin: (cid: Cid) => Promise<Wanted | undefined>
   readonly clock: Clock
 }
 
@@ -40,14 +40,14 @@ export class ChangeRecorder implements Disposable {
   }
 
   async #page(after: number, isWaiting: boolean, { signal }: Abortable): Promise<Changes> {
-    const { clock, tracker, wish } = this.#parts
+    const { clock, tracker, wantedPin } = this.#parts
     const log = this.#record()
     if (isWaiting && log.last === after) await sleepUnlessWoken(clock, changesWaitMs, { woken: this.#changed.promise, signal })
     this.#requestedMs = clock.monotonicMs()
     const until = log.last
     const { entries, at } = log.between(after, until, { max: pageMax })
     const copies = await Promise.all(
-      entries.map(async ({ key: cid, at }) => ({ cid, at, status: await tracker.status(cid, (await wish(cid)) ?? null) }))
+      entries.map(async ({ key: cid, at }) => ({ cid, at, status: await tracker.status(cid, (await wantedPin(cid)) ?? null) }))
     )
     return { from: log.from, at: Math.min(at, until), hasMore: at < until, copies }
   }

@@ -13,7 +13,7 @@ import { copyStatus, type Exception, type Exceptions, type ExceptionsQuery, list
 export interface LocalCopiesParts {
   readonly rpc: Pick<Rpc, 'self' | 'handle'>
   readonly pinset: Pick<Pinset, 'get' | 'watch'>
-  readonly tracker: Pick<Tracker, 'status' | 'confirmed' | 'onChange' | 'operations' | 'isPartial' | 'kuboError'>
+  readonly tracker: Pick<Tracker, 'status' | 'confirmed' | 'prioritize' | 'operations' | 'isPartial' | 'kuboError'>
   readonly records: Pick<Records, 'get'>
   readonly sizes: Pick<Sizes, 'of'>
   /** Log index up to which this peer has applied. */
@@ -54,7 +54,7 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
         signal.throwIfAborted()
         // Subscribe before reading the status, so that no change in between is missed.
         woken = Promise.withResolvers<void>()
-        using _tracked = tracker.onChange(cid, wake, { isBlind: ignoresProgress })
+        using _tracked = tracker.prioritize(cid, wake, { wantsProgress: !ignoresProgress })
         using _agreed = pinset.watch(cid, wake)
         const status = await read()
         if (isOver || known !== (status === 'not_applied' ? notStarted : fingerprint(status))) return status

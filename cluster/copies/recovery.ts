@@ -14,7 +14,7 @@ import type { PinStatuses } from './status.ts'
 export interface RecoveryParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly pinset: Pick<Pinset, 'get'>
-  readonly tracker: Pick<Tracker, 'recover' | 'inspect' | 'cancel'>
+  readonly tracker: Pick<Tracker, 'recover' | 'scrubAll' | 'cancel'>
   readonly statuses: Pick<PinStatuses, 'one' | 'many'>
   readonly members: () => readonly PeerId[]
 }
@@ -34,7 +34,7 @@ export class Recovery {
   start(): void {
     const { rpc, tracker } = this.#parts
     recoverCopy.serve(rpc, async (cid, { signal }) => {
-      if (cid === null) tracker.inspect()
+      if (cid === null) tracker.scrubAll()
       using limit = new Limit([signal], { ms: recoverWaitMs })
       try {
         await unlessAborted(tracker.recover(cid === null ? {} : { cid }), limit.signal)

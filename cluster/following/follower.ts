@@ -64,9 +64,9 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
       {
         ...{ kubo, store, clock, log },
         wanted: options => chosen.wanted(options),
-        wish: async cid => chosen.desired(cid),
+        wantedPin: async cid => chosen.desired(cid),
         isSpare: async cid => chosen.desired(cid) === undefined,
-        room: () => informer.watchRoom()
+        space: () => informer.watchSpace()
       },
       trackerSettings
     )

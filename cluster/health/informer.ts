@@ -5,7 +5,7 @@ import type { Log } from '../../src/runtime/log.ts'
 import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import type { KuboIdentity } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
-import type { KuboRoom } from '../tracker/fetch-monitor.ts'
+import type { KuboSpace } from '../tracker/fetch-monitor.ts'
 
 export interface InformerParts {
   readonly kubo: Pick<Kubo, 'id' | 'space' | 'diskSpace'>
@@ -29,7 +29,7 @@ export class Informer {
   readonly #parts: InformerParts
   readonly #wakeup = new Wakeup()
   #identity: KuboIdentity = { id: null, addresses: [], error: 'Kubo was not asked yet' }
-  #space: KuboRoom | null = null
+  #space: KuboSpace | null = null
   #maxBytes: number | null = null
   #polledMs = Number.NEGATIVE_INFINITY
 
@@ -63,7 +63,7 @@ export class Informer {
   }
 
   /** The free space as of the last poll, or `null` while unknown. Calling this regularly makes the polls more frequent. */
-  watchRoom(): KuboRoom | null {
+  watchSpace(): KuboSpace | null {
     if (this.#parts.clock.monotonicMs() - this.#polledMs >= watchedMs) this.#wakeup.wake()
     return this.#space
   }

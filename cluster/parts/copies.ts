@@ -36,7 +36,7 @@ export type CopiesParts = ReturnType<typeof buildCopies>
 
 export function buildCopies({ self, clock }: Basis, { network: rpc, state, pinset, agreed, ipfs, peers: { roster }, later }: Given) {
   const { consensus, members, requireState } = agreed
-  const { tracker, holdings: records, verifier, isLost } = ipfs
+  const { tracker, records, verifier, isLost } = ipfs
   const view = new CopiesView({ rpc, clock })
   const reader = { self, pinset, view, clock, members: () => roster.peers, requireState }
   const statuses = new PinStatuses(reader)

@@ -25,7 +25,7 @@ export function buildFeed(
   { self, clock, opened }: Basis,
   { network: rpc, pinset, agreed: { consensus, requireState }, ipfs: { tracker, desired }, peers: { roster }, events, overview }: Given
 ): Feed {
-  opened.use(new ChangeRecorder({ rpc, tracker, wish: cid => desired.wish(cid), clock })).start()
+  opened.use(new ChangeRecorder({ rpc, tracker, wantedPin: cid => desired.wantedPin(cid), clock })).start()
   const view = new CopiesView({ rpc, clock })
   const clusterId = () => consensus.status().clusterId
   return opened.use(new Feed({ self, view, pinset, events, members: () => roster.peers, overview, clusterId, requireState, clock }))

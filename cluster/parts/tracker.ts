@@ -1,4 +1,4 @@
-/** Builds what this peer does with its Kubo: the pins that it should hold, the room that is left, and connections to other Kubos. */
+/** Builds what this peer does with its Kubo: the pins that it should hold, its free space, and connections to other Kubos. */
 import { findGateway } from '../../src/kubo/gateway.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { kuboHostAndPort } from '../../src/text/address.ts'
@@ -50,10 +50,10 @@ export function buildIpfs({ self, clock, log, settings, opened }: Basis, { store
         kubo,
         store,
         wanted: options => desired.wanted(options),
-        wish: cid => desired.wish(cid),
+        wantedPin: cid => desired.wantedPin(cid),
         isSpare: (cid, options) => desired.isSpare(cid, options),
-        room: () => informer.watchRoom(),
-        async onNoRoom(cid, bytes) {
+        space: () => informer.watchSpace(),
+        async onNoSpace(cid, bytes) {
           const isTaken = await later.parts.pins.giveAway(cid, { bytes })
           if (isTaken) tell('pins given away', `${cid} goes to another peer, because the Kubo of ${settings.name} has no room for it`)
           return isTaken
@@ -70,7 +70,7 @@ export function buildIpfs({ self, clock, log, settings, opened }: Basis, { store
   const subscriptions = opened.use(new DisposableStack())
   subscriptions.use(desired.start(tracker))
   subscriptions.use(pinset.onChange(onChange))
-  // The informer and the tracker need each other: one knows the room in Kubo, the other how much of it running pins will take.
+  // The informer and the tracker need each other: one knows Kubo's free space, the other how much of it running pins will take.
   const intervalMs = settings.informerIntervalMs
   const informer: Informer = new Informer({ kubo, reservedBytes: () => tracker.missingBytes, clock, log, onChange }, { intervalMs })
   const kuboSetup = new KuboSetup({ kubo, onChange }, { intervalMs })
@@ -79,15 +79,17 @@ export function buildIpfs({ self, clock, log, settings, opened }: Basis, { store
   const otherKubo = settings.proxyKubo === null ? undefined : opened.use(new Kubo({ ...settings.kubo, api: settings.proxyKubo }))
   const proxyKubo =
     otherKubo && upstreamCheck('kubo of the ipfs proxy', 'api.ipfsproxy.node_multiaddress', options => otherKubo.id(options))
-  const shown = settings.gateway
+  const gatewayAddress = settings.gateway
   const gateway =
-    shown === null ? undefined : upstreamCheck('gateway of kubo', 'api.gateway.node_multiaddress', options => findGateway(shown, options))
-  const holdings = new Records(store)
-  const isRecorded = async (cid: Cid) => (await holdings.get(cid))?.isPinned ?? false
+    gatewayAddress === null
+      ? undefined
+      : upstreamCheck('gateway of kubo', 'api.gateway.node_multiaddress', options => findGateway(gatewayAddress, options))
+  const records = new Records(store)
+  const isRecorded = async (cid: Cid) => (await records.get(cid))?.isPinned ?? false
   const verifier: CopyVerifier = new CopyVerifier({ rpc: network, pinset, tracker, kubo, kuboId: () => informer.identity.id, isRecorded })
   return {
     kubo,
-    holdings,
+    records,
     desired,
     tracker,
     /** Listeners of this peer, which end before the tracker does. */
@@ -100,8 +102,8 @@ export function buildIpfs({ self, clock, log, settings, opened }: Basis, { store
     missing: new MissingPins({ tracker, pinset, isRecorded, known: peer => monitor.of(peer), clock }),
     /** Whether this Kubo once had the pin, and does not have it whole now. */
     async isLost(cid: Cid) {
-      const row = await holdings.get(cid)
-      return row !== undefined && isLost(row)
+      const record = await records.get(cid)
+      return record !== undefined && isLost(record)
     },
     workers: [informer, kuboSetup, proxyKubo, gateway].flatMap(part => part?.worker ?? [])
   }

@@ -30,7 +30,7 @@ export interface PinsParts {
   readonly resolve: (path: IpfsPath, options: Abortable) => Promise<Cid>
   /** All members, as placement sees them. */
   readonly candidates: () => readonly Candidate[]
-  readonly tracker: Pick<Tracker, 'adopt' | 'compare'> & Partial<Pick<Tracker, 'hush'>>
+  readonly tracker: Pick<Tracker, 'adopt' | 'reconcile'> & Partial<Pick<Tracker, 'skipProvide'>>
   readonly verifier: Pick<CopyVerifier, 'among'>
   /** Cluster time: the wall-clock time that a majority of the voters has reached. `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null
@@ -59,14 +59,14 @@ export class Pins {
   async pin(target: Cid | IpfsPath, options: PinCall = {}): Promise<AgreedPin> {
     const cid = await this.#resolve(target, options)
     const { tracker } = this.#parts
-    tracker.hush?.(cid, options.isQuiet ?? false)
+    tracker.skipProvide?.(cid, options.isQuiet ?? false)
     if (!options.isUploaded) return this.#pin(cid, options)
     await tracker.adopt(cid, options.name)
     try {
       return await this.#pin(cid, options)
     } finally {
       // Other peers may have to hold the pin, or none: then this peer removes its copy.
-      await tracker.compare(cid)
+      await tracker.reconcile(cid)
     }
   }
 

@@ -14,7 +14,7 @@ import type { Tracker } from '../tracker/tracker-api.ts'
 
 export interface GarbageCollectorParts {
   readonly kubo: Pick<Kubo, 'collect' | 'missing' | 'hasPin'>
-  readonly tracker: Pick<Tracker, 'keep' | 'recover' | 'onChange' | 'hasPin'>
+  readonly tracker: Pick<Tracker, 'keep' | 'recover' | 'prioritize' | 'hasPin'>
   readonly pinset: Pick<Pinset, 'get' | 'onChange'>
   readonly statuses: Pick<PinStatuses, 'many'>
   /** Whether this peer's Kubo once had the pin, and does not have it whole now. */
@@ -113,7 +113,7 @@ export class GarbageCollector {
     const { tracker } = this.#parts
     let changed = Promise.withResolvers<void>()
     const wake = () => changed.resolve()
-    using _waiting = tracker.onChange(pin.cid, wake, { isBlind: true })
+    using _waiting = tracker.prioritize(pin.cid, wake, { wantsProgress: false })
     signal?.addEventListener('abort', wake)
     try {
       // It may have failed or been cancelled before its blocks came.

@@ -22,7 +22,7 @@ export interface DesiredPinsParts {
   readonly kuboOf?: (peer: PeerId) => string | null | undefined
 }
 
-type DrivenTracker = Pick<Tracker, 'start' | 'want' | 'expect' | 'release' | 'recover' | 'hasPin'> & AsyncDisposable
+type DrivenTracker = Pick<Tracker, 'start' | 'want' | 'prefetch' | 'release' | 'recover' | 'hasPin'> & AsyncDisposable
 
 /** Number of recent updates (`pin/update`) that are remembered. */
 const successorsMax = 1_000
@@ -43,7 +43,7 @@ export class DesiredPins {
     for await (const pin of this.#parts.pinset.list(options)) if (this.#parts.isHolder(pin)) yield pin
   }
 
-  async wish(cid: Cid): Promise<Wanted | undefined> {
+  async wantedPin(cid: Cid): Promise<Wanted | undefined> {
     const pin = await this.#parts.pinset.get(cid)
     return pin && this.#parts.isHolder(pin) ? pin : undefined
   }
@@ -64,7 +64,7 @@ export class DesiredPins {
         }
       })
     )
-    subscriptions.use(pinset.onExpected(pin => this.#isStarted && this.#parts.isHolder(pin) && tracker.expect(pin.cid)))
+    subscriptions.use(pinset.onExpected(pin => this.#isStarted && this.#parts.isHolder(pin) && tracker.prefetch(pin.cid)))
     subscriptions.use(pinset.onReplaced(() => this.#isStarted && void tracker.recover({ hasMissedChanges: true })))
     return subscriptions
   }

@@ -15,14 +15,14 @@ import type { Queue } from './queue.ts'
 export interface FetchMonitorParts {
   readonly kubo: Pick<Kubo, 'sizeOf' | 'providers' | 'missing' | 'isHoldingPins'>
   /** The free space of Kubo. `null` if it is unknown. */
-  readonly room?: () => KuboRoom | null
+  readonly space?: () => KuboSpace | null
   /** Allocates a pin that needs `bytes` more than Kubo has free to another peer. @returns `false` if no other peer can take it */
-  readonly onNoRoom?: (cid: Cid, bytes: number) => Promise<boolean>
+  readonly onNoSpace?: (cid: Cid, bytes: number) => Promise<boolean>
   readonly clock: Clock
 }
 
 /** The space that a Kubo has left for pins. */
-export interface KuboRoom {
+export interface KuboSpace {
   /** Bytes left up to `Datastore.StorageMax`. Kubo itself may exceed that limit. */
   readonly limitBytes: number
   /** Free bytes on its disk. `null` if Kubo does not report them. */
@@ -91,8 +91,8 @@ export class FetchMonitor {
    * @throws ClusterError `refused`
    */
   async requireSpace(attempt: Attempt, pin: KuboPin): Promise<void> {
-    const { kubo, room } = this.#parts
-    const { diskBytes = null, reserveBytes = 0 } = room?.() ?? {}
+    const { kubo, space } = this.#parts
+    const { diskBytes = null, reserveBytes = 0 } = space?.() ?? {}
     if (diskBytes === null || diskBytes - reserveBytes >= (missingBytesOf(attempt.operation()) ?? 0)) return
     const missing = await kubo.missing(pin, { signal: attempt.signal }).catch(error => {
       // Kubo may be configured to allow only some commands.
@@ -168,7 +168,7 @@ export class FetchMonitor {
   }
 
   #checkSpace(attempt: Attempt): void {
-    const space = this.#parts.room?.()
+    const space = this.#parts.space?.()
     if (!space) return
     const { limitBytes, diskBytes, reserveBytes } = space
     const missing = missingBytesOf(attempt.operation())
@@ -184,7 +184,7 @@ export class FetchMonitor {
     if (this.#offered.has(attempt) || !attempt.isCurrent()) return
     this.#offered.add(attempt)
     const missing = missingBytesOf(attempt.operation())
-    const isTaken = await this.#parts.onNoRoom?.(attempt.operation().cid, missing ?? 0).catch(() => false)
+    const isTaken = await this.#parts.onNoSpace?.(attempt.operation().cid, missing ?? 0).catch(() => false)
     if (isTaken || diskBytes === null) return
     const mebibytes = (bytes: number) => `${Math.floor(bytes / 2 ** 20)} MiB`
     const need = missing === undefined ? '' : `, and this pin needs ${mebibytes(missing)} more`

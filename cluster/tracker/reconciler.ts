@@ -23,7 +23,7 @@ export interface ReconcilerParts {
   readonly kubo: Pick<Kubo, 'hasPin' | 'pins'>
   readonly records: Records
   readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<Wanted>
-  readonly wish: (cid: Cid) => Promise<Wanted | undefined>
+  readonly wantedPin: (cid: Cid) => Promise<Wanted | undefined>
   /** Whether an operation owns the record of `cid`. Such CIDs are skipped. */
   readonly isOwned: (cid: Cid) => boolean
   /** Whether Kubo answers, and there is a record for each of its pins. */
@@ -166,9 +166,9 @@ export class Reconciler {
 
   /** Reads the wanted pin and the record of `cid`, and starts the operation that is needed, if any. */
   async reconcile(cid: Cid): Promise<void> {
-    const { wish, records, isOwned, schedule } = this.#parts
+    const { wantedPin, records, isOwned, schedule } = this.#parts
     this.#reconciling.add(cid)
-    const [pin, record] = await Promise.all([wish(cid), records.get(cid)])
+    const [pin, record] = await Promise.all([wantedPin(cid), records.get(cid)])
     // An operation has started meanwhile, or was dropped. In the second case the next pass finds it.
     if (!this.#reconciling.delete(cid) || isOwned(cid)) return
     // It has failed since the merge read its record, and is already counted.

@@ -20,7 +20,7 @@ import type { Store } from '../state/store.ts'
 import type { ReconcilerParts } from './reconciler.ts'
 
 export interface ScrubberParts
-  extends Pick<ReconcilerParts, 'records' | 'wanted' | 'wish' | 'isOwned' | 'isReady' | 'onUnreachable' | 'tell'> {
+  extends Pick<ReconcilerParts, 'records' | 'wanted' | 'wantedPin' | 'isOwned' | 'isReady' | 'onUnreachable' | 'tell'> {
   readonly kubo: Pick<Kubo, 'missing'>
   readonly store: Store
   /** Called once the record of `cid` says that the copy is damaged. */
@@ -189,7 +189,7 @@ export class Scrubber {
     let pauseMs: number = retryMs.min
     const work = async () => {
       for (const cid of [...this.#postponed.keys()]) {
-        if (await this.#parts.wish(cid)) await this.#scrub(cid, signal)
+        if (await this.#parts.wantedPin(cid)) await this.#scrub(cid, signal)
         else this.#postponed.delete(cid)
         if (this.#postponed.has(cid)) return (pauseMs = Math.min(retryMs.max, 2 * pauseMs))
       }

@@ -9,7 +9,7 @@ export interface Wanted {
   /** The name of the pin in Kubo. */
   readonly name: string
   readonly origins: readonly Multiaddr[]
-  /** When the pin was asked for, in Unix milliseconds. Young pins start first. */
+  /** When the pin was requested, in Unix milliseconds. Young pins start first. */
   readonly timestamp: number
   /** Log index of the last change. A newer version replaces the operation for an older one. */
   readonly version: number
@@ -35,10 +35,7 @@ export interface LocalStatus {
   /** Unix milliseconds of the last change of status. */
   readonly timestamp: number
   readonly progress: FetchProgress | null
-  /**
-   * When a failed operation is tried again, in Unix milliseconds. If the time has passed, an attempt waits or runs. If absent, the next
-   * sweep tries it.
-   */
+  /** Unix milliseconds of the next retry. If that is past, the retry is queued or runs. If absent, the next sweep retries. */
   readonly nextAttempt?: number
 }
 
@@ -56,74 +53,63 @@ export interface TrackerCounts {
 }
 
 export interface Tracker extends AsyncDisposable {
-  /** Compares wanted pins with Kubo's pins, then starts operations. Returns at once, and waits for a Kubo that does not answer. */
+  /** Starts the background loops, which wait for a Kubo that does not answer. Returns at once. */
   start(): void
-  /**
-   * Has Kubo hold `pin` from now on. If it is called again with a newer version, Kubo is asked again whether it has the pin. Returns at
-   * once.
-   */
+  /** Has Kubo hold `pin` from now on. For each newer version, Kubo is asked again whether it has the pin. Returns at once. */
   want(pin: Wanted): void
-  /** Call it for a CID that will probably be wanted in a moment, so that Kubo is asked about it now. */
-  expect(cid: Cid): void
-  /** Removes a pin from Kubo as soon as no copy is lost by that. Pins that were made by hand stay. Returns at once. */
+  /** Removes a pin from Kubo as soon as no needed copy is lost by that. Manual pins stay. Returns at once. */
   release(cid: Cid, version: number): void
   /** Stops fetching a pin that is still wanted, until {@link recover}, or {@link want} with a newer version. */
   cancel(cid: Cid): void
-  /**
-   * Call it if Kubo has pinned `cid` for an upload, with the name that the upload asked for. The pin then belongs to the cluster, which
-   * removes it if it is not wanted here.
-   */
-  adopt(cid: Cid, name?: string): Promise<void>
-  /** Whether Kubo should not announce `cid` to the network when it pins it next. */
-  hush(cid: Cid, isQuiet: boolean): void
-  /**
-   * Has Kubo pin content that is all in its store, although other peers are to hold it. The pin belongs to the cluster, and stays until they
-   * have theirs.
-   */
+  /** Takes ownership of the pin that Kubo has made for an upload, so that it is removed if it is not wanted here. */
+  adopt(cid: Cid, requestedName?: string): Promise<void>
+  /** Pins content that is all in Kubo's store, although other peers are to hold it. The copy is ours, and stays until they have theirs. */
   keep(pin: Pick<Wanted, 'cid' | 'mode' | 'name'>, options?: Abortable): Promise<void>
-  /** Compares one CID now, and starts the operation that it needs. */
-  compare(cid: Cid): Promise<void>
-  /** Whether Kubo has the pin now, and it is not known to be damaged. `false` while an operation for the CID is under way. */
-  hasPin(pin: Pick<Wanted, 'cid' | 'mode'>, options?: Abortable): Promise<boolean>
+  /** Compares the wanted pin of one CID with its record, and starts the operation that it needs. */
+  reconcile(cid: Cid): Promise<void>
   /**
-   * Like {@link hasPin}, but Kubo also has to read all blocks. A copy that it cannot read becomes damaged. `false` while a long read goes on:
-   * ask again later.
+   * Retries failed operations, and requests a sweep. With `cid`, checks the blocks of that pin, and retries only if it is incomplete.
+   *
+   * @param options.hasMissedChanges wanted pins have changed without {@link want} and {@link release}, as by a snapshot. Until they are
+   * reconciled, a pin without an operation does not count as pinned
+   * @returns how many operations were started
    */
+  recover(options?: { cid?: Cid; hasMissedChanges?: boolean }): Promise<number>
+  /** Checks the blocks of all pins now, without throttling, and repairs damaged ones. Returns at once. */
+  scrubAll(): void
+
+  /** Hint: whether Kubo should skip announcing `cid` to the network when it pins it next. */
+  skipProvide(cid: Cid, isSkipped: boolean): void
+  /** Hint: `cid` will probably be wanted in a moment, so its lookup in Kubo can begin now. */
+  prefetch(cid: Cid): void
+  /**
+   * Hint: a client waits for `cid`, so its operation goes before others. Until the result is disposed, `listener` is called after each
+   * change of status or progress. With `wantsProgress: false` the pin may join a batch, which reports no progress.
+   */
+  prioritize(cid: Cid, listener: () => void, options?: { readonly wantsProgress?: boolean }): Disposable
+
+  /** Whether Kubo has the pin now, and it is not known to be damaged. `false` while the CID has an operation. */
+  hasPin(pin: Pick<Wanted, 'cid' | 'mode'>, options?: Abortable): Promise<boolean>
+  /** Like {@link hasPin}, but Kubo must also read all blocks, or the copy is marked as damaged. `false` during a long read: ask again. */
   verify(pin: Pick<Wanted, 'cid' | 'mode'>, options?: Abortable): Promise<boolean>
   /**
-   * The status by operation and row, without asking Kubo. `cluster_error` for a copy in a Kubo that does not answer.
+   * The status from the operation or the record, without asking Kubo. `cluster_error` for a copy in a Kubo that does not answer.
    *
-   * @param wish the version of the pin that this peer should hold, or `null` if it should not hold it
+   * @param wanted the version of the pin that this peer should hold, or `null` if it should not hold it
    */
-  status(cid: Cid, wish: Pick<Wanted, 'version'> | null): Promise<LocalStatus>
+  status(cid: Cid, wanted: Pick<Wanted, 'version'> | null): Promise<LocalStatus>
   /** Like {@link status}, but asks Kubo whether it has the pin. A pin that it has lost is pinned again. */
   confirmed(pin: Pick<Wanted, 'cid' | 'mode' | 'version'>, options?: Abortable): Promise<LocalStatus>
   /** The operations in memory that wait, run or have failed, in no order. {@link isPartial} says whether there are more. */
   operations(): Iterable<readonly [Cid, LocalStatus]>
   readonly isPartial: boolean
-  /**
-   * Calls `listener` after each change of status or progress of `cid`. With `isBlind` it may miss progress. Dispose of the result to end
-   * that.
-   */
-  onChange(cid: Cid, listener: () => void, options?: { readonly isBlind?: boolean }): Disposable
-  /**
-   * Tries failed operations again, and starts a sweep soon. With `cid`, checks the blocks of that pin, and tries
-   * again only if it is not complete.
-   *
-   * @param options.hasMissedChanges wanted pins have changed without {@link want} and {@link release}, as by a snapshot. Until they are
-   * compared, a pin without an operation does not count as pinned
-   * @returns how many were started
-   */
-  recover(options?: { cid?: Cid; hasMissedChanges?: boolean }): Promise<number>
-  /** Checks the blocks of all pins from now on, without rests, and repairs damaged pins. Returns at once. */
-  inspect(): void
-  /** Within this time the blocks of every pin were checked or fetched. `null` until all were checked once. */
+  /** Within this time every pin was scrubbed or fetched. `null` until the first scrub has ended. Named as in the peers' reports. */
   readonly inspectionAgeMs: number | null
-  /** Why Kubo does not let this peer check whether pins are whole. Empty if it does. */
+  /** Why Kubo does not let this peer scrub its pins. Empty if it does. */
   readonly inspectionError: string
   /** Whether the last check of this copy's blocks had no result, or Kubo refuses all checks. */
   isUnchecked(cid: Cid): boolean
-  /** Milliseconds since the rows were compared with all pins of Kubo. `null` until that has happened, also after an absence of Kubo. */
+  /** Milliseconds since the records were compared with all pins of Kubo. `null` until then, and again after an outage of Kubo. */
   readonly recordsAgeMs: number | null
   counts(): TrackerCounts
   /** Wanted pins that Kubo has got since the start of this peer, and did not have whole before. */

@@ -28,7 +28,7 @@ export interface TrackerParts extends FetchMonitorParts, Pick<ExecutorParts, 'is
   /** The pins that this peer should hold, in the order of CID bytes, after `after`. */
   readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<Wanted>
   /** The current pin of a CID, if this peer should hold it. */
-  readonly wish: (cid: Cid) => Promise<Wanted | undefined>
+  readonly wantedPin: (cid: Cid) => Promise<Wanted | undefined>
   /** Records an event (`cluster/health/events.ts`). */
   readonly tell?: (topic: string, text: string) => void
   /** Called when nothing is left to pin or to unpin. */
@@ -167,22 +167,21 @@ export class KuboTracker implements Tracker {
     this.#scheduler.dispatch(cid, { type: 'cancel', reason: cancelledError })
   }
 
-  expect(cid: Cid): void {
+  prefetch(cid: Cid): void {
     if (this.#scheduler.isNearlyIdle && !this.#hasOperation(cid) && this.kuboError === '') this.#executor.lookups.prefetch(cid)
   }
 
-  hush(cid: Cid, isSkipped: boolean): void {
+  skipProvide(cid: Cid, isSkipped: boolean): void {
     if (isSkipped) this.#executor.unannounced.set(cid, true)
     else this.#executor.unannounced.delete(cid)
   }
 
-  onChange(cid: Cid, listener: () => void, { isBlind = false }: { readonly isBlind?: boolean } = {}): Disposable {
-    const wantsProgress = !isBlind
+  prioritize(cid: Cid, listener: () => void, { wantsProgress = true }: { readonly wantsProgress?: boolean } = {}): Disposable {
     const subscription = this.#scheduler.addWaiter(cid, wantsProgress ? 'progress' : 'result', listener)
     this.#executor.batches.prioritize(cid, { wantsProgress })
     if (this.#hasOperation(cid) && this.#scheduler.isNearlyIdle) this.#records.hurry()
     // The operation may be one of those that did not fit into memory.
-    if (!this.#hasOperation(cid) && this.#reconciler.isBehind) this.#tasks.run('awaited pin', () => this.compare(cid))
+    if (!this.#hasOperation(cid) && this.#reconciler.isBehind) this.#tasks.run('awaited pin', () => this.reconcile(cid))
     return subscription
   }
 
@@ -222,7 +221,7 @@ export class KuboTracker implements Tracker {
     } finally {
       this.#keeping.splice(this.#keeping.indexOf(cid), 1)
     }
-    await this.compare(cid)
+    await this.reconcile(cid)
   }
 
   /** Leaves pins in Kubo for good, as if they were manual. */
@@ -236,7 +235,7 @@ export class KuboTracker implements Tracker {
     }
   }
 
-  compare(cid: Cid): Promise<void> {
+  reconcile(cid: Cid): Promise<void> {
     return this.#reconciler.reconcile(cid)
   }
 
@@ -300,7 +299,7 @@ export class KuboTracker implements Tracker {
     return failed.length
   }
 
-  inspect(): void {
+  scrubAll(): void {
     this.#scrubber.requestPass()
   }
 
@@ -354,7 +353,7 @@ export class KuboTracker implements Tracker {
   async #retry(cid: Cid): Promise<boolean> {
     const operation = this.#scheduler.operations.get(cid)
     if (operation) return this.#scheduler.dispatch(cid, { type: 'recover' }) !== operation
-    const wanted = await this.#parts.wish(cid)
+    const wanted = await this.#parts.wantedPin(cid)
     if (wanted === undefined || this.#hasOperation(cid)) return false
     this.want(wanted)
     return true
@@ -368,7 +367,7 @@ export class KuboTracker implements Tracker {
   /** Replaces operations whose wanted pin has changed without notice. The reconciler skips CIDs that have an operation. */
   async #refreshOperations(): Promise<void> {
     const refreshed = [...this.#scheduler.operations.values()].map(async ({ cid, pin }) => {
-      const wanted = await this.#parts.wish(cid)
+      const wanted = await this.#parts.wantedPin(cid)
       if (wanted) this.want(wanted)
       else if (pin) this.release(cid, pin.version)
     })
@@ -378,11 +377,11 @@ export class KuboTracker implements Tracker {
   /** Checks that Kubo lists a pin and has all its blocks. */
   async #isWhole(cid: Cid): Promise<boolean> {
     const { signal } = this.#tasks
-    const { kubo, wish } = this.#parts
+    const { kubo, wantedPin } = this.#parts
     try {
       await this.#untilRenewed(cid)
       await this.#scrubber.check(cid, { signal })
-      const [wanted, record] = await Promise.all([wish(cid), this.#records.get(cid)])
+      const [wanted, record] = await Promise.all([wantedPin(cid), this.#records.get(cid)])
       return !!wanted && !!record && meets(record, wanted) && (await kubo.hasPin({ cid, mode: record.mode }, { signal }))
     } catch (error) {
       if (signal.aborted) return true
@@ -397,7 +396,7 @@ export class KuboTracker implements Tracker {
     const record = await this.#records.get(cid)
     if (!record?.isPinned || record.isDamaged || this.#scheduler.operations.get(cid)?.error !== '') return
     const ended = Promise.withResolvers<void>()
-    using _waiting = this.onChange(cid, () => this.#hasOperation(cid) || ended.resolve(), { isBlind: true })
+    using _waiting = this.prioritize(cid, () => this.#hasOperation(cid) || ended.resolve(), { wantsProgress: false })
     await sleepUnlessWoken(this.#parts.clock, renewalMs, { woken: ended.promise, signal: this.#tasks.signal })
   }
 }

@@ -140,7 +140,7 @@ export class CopiesPeer {
         this.confirmed.push(pin.cid)
         return tracker.status(pin.cid, pin)
       },
-      onChange: pinset.watch,
+      prioritize: pinset.watch,
       operations: () => this.operations,
       get isPartial() {
         return peer.isPartial

@@ -35,7 +35,7 @@ export async function detectorParts(cids: readonly Cid[]) {
     ...{ store, log, tasks, records, owned },
     clock: new ManualClock(),
     wanted: ({ after }: { after?: Cid | undefined }) => streamOf(pins.filter(({ cid }) => after === undefined || order(cid, after) > 0)),
-    wish: async (cid: Cid) => pins.find(pin => pin.cid === cid),
+    wantedPin: async (cid: Cid) => pins.find(pin => pin.cid === cid),
     isOwned: (cid: Cid) => owned.has(cid),
     isReady: () => true,
     onUnreachable: assert.fail,

@@ -109,7 +109,7 @@ export class Members implements AsyncDisposable {
         clock,
         resolve: async () => Promise.reject(new Error('no paths here')),
         candidates,
-        tracker: { adopt: async () => {}, compare: async () => {} },
+        tracker: { adopt: async () => {}, reconcile: async () => {} },
         verifier,
         agreedTimeMs: () => Date.now(),
         requireState

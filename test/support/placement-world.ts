@@ -257,7 +257,7 @@ export class PlacementWorld implements Disposable {
         kubo,
         store,
         wanted: options => desired.wanted(options),
-        wish: cid => desired.wish(cid),
+        wantedPin: cid => desired.wantedPin(cid),
         isSpare: (cid, options) => desired.isSpare(cid, options),
         clock,
         log

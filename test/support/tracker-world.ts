@@ -1,11 +1,9 @@
 /** The tracker of one peer on virtual time, with the real Kubo client, a fake Kubo, and the store and the wanted pins in memory. */
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Kubo, KuboSettings } from '../../cluster/kubo/kubo.ts'
 import type { Store } from '../../cluster/state/store.ts'
 import { Records } from '../../cluster/tracker/records.ts'
 import { KuboTracker, type TrackerParts, type TrackerSettings } from '../../cluster/tracker/tracker.ts'
 import type { LocalStatus, Wanted } from '../../cluster/tracker/tracker-api.ts'
-import type { Clock } from '../../src/runtime/clock.ts'
 import { type Log, openLog } from '../../src/runtime/log.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
@@ -13,26 +11,7 @@ import { MemoryDisk } from './memory-store.ts'
 import { VirtualKubo } from './virtual-kubo.ts'
 import { VirtualTime } from './virtual-time.ts'
 
-/** A clock on which a second lasts 5 ms, so that tests do not wait for long intervals. */
-export function fastClock(factor = 200): Clock {
-  return {
-    wallMs: () => Date.now(),
-    monotonicMs: () => performance.now() * factor,
-    sleep: async (ms, { signal } = {}) => {
-      try {
-        await sleep(Math.min(2 ** 31 - 1, ms / factor), undefined, { ref: false, ...(signal && { signal }) })
-      } catch (error) {
-        throw signal?.aborted ? signal.reason : error
-      }
-    },
-    every: (ms, run) => {
-      const timer = setInterval(run, ms / factor)
-      return { [Symbol.dispose]: () => clearInterval(timer) }
-    }
-  }
-}
-
-export interface WorldOptions extends Pick<TrackerParts, 'room' | 'onNoRoom' | 'onIdle'> {
+export interface WorldOptions extends Pick<TrackerParts, 'space' | 'onNoSpace' | 'onIdle'> {
   readonly kubo?: Partial<KuboSettings>
   readonly tracker?: Partial<TrackerSettings>
 }
@@ -186,15 +165,15 @@ export class TrackerWorld implements AsyncDisposable {
         kubo: this.#client,
         store: this.store,
         wanted: options => this.#listWanted(options),
-        wish: async cid => this.wanted.get(cid),
+        wantedPin: async cid => this.wanted.get(cid),
         isSpare: async cid => {
           await this.onSpared?.()
           return !this.wanted.has(cid) && !this.missingElsewhere.has(cid)
         },
         clock: this.clock,
         log: this.log,
-        ...(this.#options.room && { room: this.#options.room }),
-        ...(this.#options.onNoRoom && { onNoRoom: this.#options.onNoRoom }),
+        ...(this.#options.space && { space: this.#options.space }),
+        ...(this.#options.onNoSpace && { onNoSpace: this.#options.onNoSpace }),
         ...(this.#options.onIdle && { onIdle: this.#options.onIdle })
       },
       { ...settings, ...this.#options.tracker }

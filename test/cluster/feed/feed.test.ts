@@ -46,7 +46,7 @@ class FeedPeer {
         ...{ priorityPin: false, timestamp: 0, progress: null }
       })
     }
-    const record = () => new ChangeRecorder({ rpc, tracker, wish: async () => undefined, clock: systemClock })
+    const record = () => new ChangeRecorder({ rpc, tracker, wantedPin: async () => undefined, clock: systemClock })
     this.#recorder = record()
     if (!isOld) this.#recorder.start()
     this.restart = () => {

@@ -76,7 +76,7 @@ test('while the free space is watched, the informer polls every five seconds', a
   await using _running = spawned(clock, informer.worker)
   await clock.advance(0)
   {
-    using _watching = clock.every(1_000, () => informer.watchRoom())
+    using _watching = clock.every(1_000, () => informer.watchSpace())
     await clock.advance(20_000)
   }
   assert.equal(state.polls, 5)

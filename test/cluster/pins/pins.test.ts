@@ -61,7 +61,7 @@ class Agreed {
       verifier: { among: async () => this.having },
       tracker: {
         adopt: async () => void this.reported.push(`adopt before ${this.proposals + 1}`),
-        compare: async () => void this.reported.push(`compare after ${this.proposals}`)
+        reconcile: async () => void this.reported.push(`reconcile after ${this.proposals}`)
       }
     },
     { replicationMin: 1, replicationMax: 2 }
@@ -101,12 +101,12 @@ test("an upload's pin in Kubo is the cluster's before it is agreed, and compared
   const agreed = new Agreed()
   agreed.meanwhile = () => {}
   const { allocations } = await agreed.verbs.pin(cid, { isUploaded: true, replicationMin: 1, replicationMax: 1 })
-  assert.deepEqual([allocations, agreed.reported], [['peer-1'], ['adopt before 1', 'compare after 1']])
+  assert.deepEqual([allocations, agreed.reported], [['peer-1'], ['adopt before 1', 'reconcile after 1']])
   agreed.meanwhile = () => {
     throw new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'no leader')
   }
   await assert.rejects(agreed.verbs.pin(cid, { isUploaded: true }))
-  assert.deepEqual(agreed.reported.slice(2), ['adopt before 2', 'compare after 2'])
+  assert.deepEqual(agreed.reported.slice(2), ['adopt before 2', 'reconcile after 2'])
 })
 
 test('an upload goes to the peers that its client prefers, and to the one that has it where more are wanted', async () => {

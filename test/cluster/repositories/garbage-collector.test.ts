@@ -48,7 +48,7 @@ function world({ whole, parts = [], lost = [], refusal, isBusy = false }: WorldO
         told.push(`keep ${cid}`)
       },
       recover: async ({ cid } = {}) => told.push(`recover ${cid}`),
-      onChange: () => ({ [Symbol.dispose]: () => {} }),
+      prioritize: () => ({ [Symbol.dispose]: () => {} }),
       hasPin: async () => true
     },
     pinset: {

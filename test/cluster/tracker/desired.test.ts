@@ -57,7 +57,7 @@ class Member {
       isUnchecked: (): boolean => false,
       start: () => void this.trackerCalls.push('start'),
       [Symbol.asyncDispose]: async () => void this.trackerCalls.push('stop'),
-      expect: () => {},
+      prefetch: () => {},
       want: ({ version }: { version: number }) => void this.trackerCalls.push(`want ${version}`),
       release: (_cid: Cid, index: number) => void this.trackerCalls.push(`release ${index}`),
       recover: async () => 0,

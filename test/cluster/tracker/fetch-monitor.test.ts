@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Attempt } from '../../../cluster/tracker/executor.ts'
-import { FetchMonitor, type KuboRoom } from '../../../cluster/tracker/fetch-monitor.ts'
+import { FetchMonitor, type KuboSpace } from '../../../cluster/tracker/fetch-monitor.ts'
 import { type Operation, type OperationEvent, transition } from '../../../cluster/tracker/operation.ts'
 import { Queue } from '../../../cluster/tracker/queue.ts'
 import type { Cid } from '../../../src/types.ts'
@@ -11,7 +11,7 @@ import { ManualClock } from '../../support/manual-clock.ts'
 import { TrackerWorld, until } from '../../support/tracker-world.ts'
 
 const cid = inline('large')
-const plenty: KuboRoom = { limitBytes: 1e12, diskBytes: 1e12, reserveBytes: 1_000 }
+const plenty: KuboSpace = { limitBytes: 1e12, diskBytes: 1e12, reserveBytes: 1_000 }
 
 test('a pin that takes time says how large it is, and when its last block came', async () => {
   await using world = await TrackerWorld.open()
@@ -44,8 +44,8 @@ test('a pin that exceeds StorageMax goes to another peer, or continues if none t
   const offered: (readonly [Cid, number])[] = []
   let isTaken = true
   await using world = await TrackerWorld.open({
-    room: () => ({ ...plenty, limitBytes: 1_000_000 }),
-    onNoRoom: async (one, bytes) => {
+    space: () => ({ ...plenty, limitBytes: 1_000_000 }),
+    onNoSpace: async (one, bytes) => {
       offered.push([one, bytes])
       return isTaken
     }
@@ -68,7 +68,7 @@ test('a pin that exceeds StorageMax goes to another peer, or continues if none t
 
 test('nothing is fetched to a full disk, and what is there already is pinned', async () => {
   let diskBytes = 2_000_000
-  await using world = await TrackerWorld.open({ room: () => ({ ...plenty, diskBytes }) })
+  await using world = await TrackerWorld.open({ space: () => ({ ...plenty, diskBytes }) })
   world.tracker.start()
   world.fake.sizes.set(cid, 5_000_000)
   world.fake.lost.set(cid, inline('most of it'))
@@ -94,7 +94,7 @@ test('nothing is fetched to a full disk, and what is there already is pinned', a
 })
 
 test('a pin that is larger than the free disk is made if its blocks are there, however long Kubo walks them', async () => {
-  await using world = await TrackerWorld.open({ room: () => ({ ...plenty, diskBytes: 2_000_000 }) })
+  await using world = await TrackerWorld.open({ space: () => ({ ...plenty, diskBytes: 2_000_000 }) })
   world.tracker.start()
   world.fake.sizes.set(cid, 5_000_000)
   const enough = Promise.withResolvers<void>()
@@ -108,7 +108,7 @@ test('a pin that is larger than the free disk is made if its blocks are there, h
 
 test('pins can be removed from a Kubo whose disk is full, however many it refuses', async () => {
   let diskBytes = 1e12
-  await using world = await TrackerWorld.open({ tracker: { windowMax: 40 }, room: () => ({ ...plenty, diskBytes }) })
+  await using world = await TrackerWorld.open({ tracker: { windowMax: 40 }, space: () => ({ ...plenty, diskBytes }) })
   world.tracker.start()
   const held = Array.from({ length: 30 }, (_, number) => inline(`held ${number}`))
   for (const one of held) world.want(one)

@@ -24,7 +24,7 @@ test('a surplus copy stays ours if its operation ends between the list of a swee
     else parts.owned.clear()
   }
   const kubo = { pins, hasPin: () => assert.fail('a sweep looks up nothing') }
-  const { reconciler, scheduled } = reconcilerOf({ ...parts, kubo, wanted: () => streamOf([]), wish: async () => undefined })
+  const { reconciler, scheduled } = reconcilerOf({ ...parts, kubo, wanted: () => streamOf([]), wantedPin: async () => undefined })
 
   parts.tasks.run('sweep', signal => reconciler.run(signal))
   await parts.clock.advanceUntil('the sweep ends', () => reconciler.hasSwept)
@@ -36,7 +36,7 @@ test('a surplus copy stays ours, and is unpinned after the next sweep, if Kubo e
   await using parts = await detectorParts([cid])
   let lists = 0
   const kubo: ReconcilerParts['kubo'] = { hasPin: async () => true, pins: mode => streamOf(mode === 'recursive' && lists++ ? [cid] : []) }
-  const { reconciler, scheduled } = reconcilerOf({ ...parts, kubo, wanted: () => streamOf([]), wish: async () => undefined })
+  const { reconciler, scheduled } = reconcilerOf({ ...parts, kubo, wanted: () => streamOf([]), wantedPin: async () => undefined })
   parts.tasks.run('sweep', signal => reconciler.run(signal))
   await parts.clock.advanceUntil('the sweep ends', () => reconciler.hasSwept)
 

@@ -89,7 +89,7 @@ test('told to inspect, it looks at all pins at once, though the last round has j
   const looks = world.fake.count('dag/stat')
   await world.clock.sleep(10_000)
   assert.equal(world.fake.count('dag/stat'), looks)
-  world.tracker.inspect()
+  world.tracker.scrubAll()
   await until('the blocks to be back', () => world.fake.lost.size === 0)
 })
 

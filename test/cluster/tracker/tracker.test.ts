@@ -27,7 +27,7 @@ test('a waiter is notified of progress until it unsubscribes', async () => {
   const enough = Promise.withResolvers<void>()
   world.fake.faults.set('pin/add', { type: 'slow', until: enough.promise })
   let notified = 0
-  const listening = world.tracker.onChange(cid, () => notified++)
+  const listening = world.tracker.prioritize(cid, () => notified++)
   world.want(cid)
   const status = await until('progress', async () => {
     const now = await world.status(cid)
@@ -278,7 +278,7 @@ test('an upload leaves Kubo also if the cluster knows it by another name, as wit
     const cid = inline(`uploaded as ${asked}`)
     world.fake.pins.set(cid, { mode: 'recursive', name: 'index' })
     await world.tracker.adopt(cid, asked)
-    await world.tracker.compare(cid)
+    await world.tracker.reconcile(cid)
   }
   await world.idle()
   assert.deepEqual([...world.fake.pins], [])
@@ -360,7 +360,7 @@ const pasts: Record<string, (world: TrackerWorld) => Promise<unknown>> = {
       world.missingElsewhere.add(one)
       world.fake.pins.set(one, { mode: 'recursive', name: 'ours' })
       await world.tracker.adopt(one, 'ours')
-      await world.tracker.compare(one)
+      await world.tracker.reconcile(one)
     }
     await world.idle()
   }
@@ -446,7 +446,7 @@ test('the pin of an upload is ours: it is removed on release, or at once if it i
   for (const one of [held, elsewhere]) world.fake.pins.set(one, { mode: 'recursive', name: '' })
   for (const one of [held, elsewhere, byHand]) await world.tracker.adopt(one)
   for (const one of [held, byHand]) world.want(one)
-  for (const one of [held, elsewhere, byHand]) await world.tracker.compare(one)
+  for (const one of [held, elsewhere, byHand]) await world.tracker.reconcile(one)
   await until('the one that others hold to go', () => !world.fake.pins.has(elsewhere))
   for (const one of [held, byHand]) await world.untilStatus(one, 'pinned')
   for (const one of [held, byHand]) world.release(one)
@@ -491,7 +491,7 @@ test('a stop in the middle of a pin does not forget that the pin is ours', async
 test('a pin that is not to be announced has a call of its own that says so', async () => {
   await using world = await TrackerWorld.open()
   const [loud, quiet] = ['loud', 'quiet'].map(inline) as [Cid, Cid]
-  world.tracker.hush(quiet, true)
+  world.tracker.skipProvide(quiet, true)
   for (const one of [loud, quiet]) world.want(one)
   for (const one of [loud, quiet]) await world.untilStatus(one, 'pinned')
   assert.deepEqual(world.fake.quiet, [quiet])

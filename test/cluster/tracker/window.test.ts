@@ -107,7 +107,7 @@ test('an awaited pin does not wait for the many that were requested before it', 
   for (const one of many(300)) world.want(one)
   const fresh = inline('fresh')
   world.want(fresh)
-  using _waiting = world.tracker.onChange(fresh, () => {})
+  using _waiting = world.tracker.prioritize(fresh, () => {})
   await world.untilStatus(fresh, 'pinned')
   assert.ok(world.fake.pins.size < 50, `${world.fake.pins.size} went before`)
 })

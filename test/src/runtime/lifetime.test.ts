@@ -2,8 +2,7 @@ import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
 import { aborted, Limit, Tasks } from '../../../src/runtime/lifetime.ts'
-import { fastClock } from '../../support/tracker-world.ts'
-import { until } from '../../support/until.ts'
+import { ManualClock } from '../../support/manual-clock.ts'
 
 test('a limit aborts with the first of its signals, or when its time is over, and leaves no listener behind', async () => {
   const [one, other] = [new AbortController(), new AbortController()]
@@ -31,7 +30,7 @@ test('a limit aborts with the first of its signals, or when its time is over, an
 test('a loop that fails begins again after a pause, and ends with its owner', async () => {
   const failures: string[] = []
   const starts: number[] = []
-  const clock = fastClock()
+  const clock = new ManualClock()
   await using tasks = new Tasks((name, error) => failures.push(`${name}: ${(error as Error).message}`))
   const loop = async (stop: AbortSignal) => {
     starts.push(clock.monotonicMs())
@@ -39,13 +38,10 @@ test('a loop that fails begins again after a pause, and ends with its owner', as
     await aborted(stop)
   }
   tasks.supervise('watch', loop, clock)
-  await until('it runs', () => starts.length === 4)
+  await clock.advanceUntil('it runs', () => starts.length === 4)
   assert.deepEqual(failures, ['watch: number 1', 'watch: number 2', 'watch: number 3'])
   const pauses = starts.slice(1).map((at, index) => at - (starts[index] ?? 0))
-  assert.ok(
-    pauses.every((pause, index) => pause >= 900 * 2 ** index),
-    `${pauses}`
-  )
+  assert.deepEqual(pauses, [1_000, 2_000, 4_000])
   await tasks[Symbol.asyncDispose]()
   assert.equal(starts.length, 4)
 })
