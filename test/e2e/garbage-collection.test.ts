@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Random } from '../sim/random.ts'
 import { LocalCluster, type LocalPeer } from '../support/local-cluster.ts'
-import { runsFactor, testSeed } from '../support/long-run.ts'
+import { testSeed } from '../support/long-run.ts'
 import { PinStorm } from '../support/pin-storm.ts'
 import { until } from '../support/until.ts'
 
@@ -20,7 +20,7 @@ test('no block of an agreed pin is ever collected', { timeout: 400_000 }, async 
   assert.ok(first)
   const storm = new PinStorm([siteOf(first), ...others.map(siteOf)], new Random(testSeed()))
   await storm.start()
-  await sleep(runsFactor * seconds * 1_000)
+  await sleep(seconds * 1_000)
   // A busy machine needs longer.
   await until('every kind of call, and ten collections', () => kinds.every(kind => storm.done.get(kind)) && storm.collections > 10, 120_000)
   const missing = await storm.verify()

@@ -194,9 +194,9 @@ async function answersOf(way: Way): Promise<ReadonlyMap<string, { readonly text:
 }
 
 const skip = nginx === undefined && 'nginx is not installed: only HTTP/1.0 without it is tried'
+if (skip) test('every route through nginx', { skip }, () => {})
 
 test('a client of HTTP/1.0 gets the same answer of every route', async t => {
-  if (skip) t.diagnostic(skip)
   const expected = await answersOf(direct)
   assert.ok([...expected.values()].filter(({ isStream }) => isStream).length > 12)
   for (const way of ways) {
@@ -236,7 +236,6 @@ function withoutEnd(cluster: MemoryCluster, open: { now: number; begun: number }
 }
 
 test('a client that leaves a list half-way ends it at the peer', async t => {
-  if (skip) t.diagnostic(skip)
   for (const way of [direct, ...ways]) {
     await t.test(`by ${way.name}`, async () => {
       const open = { now: 0, begun: 0 }

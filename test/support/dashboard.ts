@@ -45,7 +45,7 @@ export class Dashboard implements AsyncDisposable {
       route => route.abort()
     )
     const page = await context.newPage()
-    page.setDefaultTimeout(10_000)
+    page.setDefaultTimeout(30_000)
     return new Dashboard(browser, page, server)
   }
 

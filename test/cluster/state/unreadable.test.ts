@@ -13,6 +13,7 @@ import { cidBytes } from '../../../src/text/codec.ts'
 import type { Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import fc from '../../support/fast-check.ts'
+import { givenSeed } from '../../support/long-run.ts'
 import { peerId } from '../../support/newcomer.ts'
 import { examplePin } from '../../support/pins.ts'
 import { PinsetWorld } from '../../support/pinset-world.ts'
@@ -125,7 +126,8 @@ test('randomly corrupted entries are applied, skipped, or taken for a later vers
   const again = new Pinset({ state: world.state })
   await again.start()
   assert.deepEqual([again.count, again.hash, again.skipped], [world.pinset.count, world.pinset.hash, world.pinset.skipped])
-  assert.ok(Math.min(...Object.values(outcomes)) >= 3, JSON.stringify(outcomes))
+  // An entry of a later version is rare, and another seed may draw none.
+  if (givenSeed === undefined) assert.ok(Math.min(...Object.values(outcomes)) >= 3, JSON.stringify(outcomes))
 })
 
 test('a list nested without end is damaged, and does not exhaust the stack', () => {
