@@ -113,13 +113,13 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   events.start()
   activity.start()
   tasks.spawn(clock, ...ipfs.workers)
-  let ledTenure = 0
+  let ledTerm = 0
   ipfs.subscriptions.use(
     consensus.onChange(status => {
-      const { role, leader, tenure, isReady } = status
-      log.info({ role, leader, term: tenure, isReady }, 'consensus changed')
-      if (role === 'leader' && ledTenure !== tenure) emit('leader changed', `${settings.name} leads in term ${tenure}`)
-      if (role === 'leader') ledTenure = tenure
+      const { role, leader, leaderTerm, isReady } = status
+      log.info({ role, leader, term: leaderTerm, isReady }, 'consensus changed')
+      if (role === 'leader' && ledTerm !== leaderTerm) emit('leader changed', `${settings.name} leads in term ${leaderTerm}`)
+      if (role === 'leader') ledTerm = leaderTerm
       ipfs.desired.onStatus(status)
       removalTime.onStatus(status)
       reporter.schedule()

@@ -28,7 +28,7 @@ export interface Outage {
   /** The cause, and what helps. Without a capital and a full stop. */
   readonly why: string
   /** It is expected to end without an operator. */
-  readonly isMending: boolean
+  readonly isTransient: boolean
   /** Members that have to be reached for it to end. */
   readonly missing: readonly PeerId[]
 }
@@ -58,7 +58,7 @@ export interface ConsensusStatus {
   /** The member that runs the cluster-wide tasks: it restores copies, removes expired pins and raises alerts. */
   readonly leader: PeerId | null
   /** Grows with every new leader. */
-  readonly tenure: number
+  readonly leaderTerm: number
   /** This peer receives what is agreed. If not, its state may be stale, and {@link Consensus.outage} has the reason. */
   readonly isInTouch: boolean
   /** Index of the latest change that this peer knows to be agreed. */
@@ -67,7 +67,7 @@ export interface ConsensusStatus {
   readonly applied: number
   readonly members: readonly ClusterMember[]
   /** The members of which a majority is needed to agree on anything. Empty if agreement does not depend on members. */
-  readonly deciders: readonly PeerId[]
+  readonly voters: readonly PeerId[]
   /** Index of the change that removed this peer from the cluster. A removed peer is never ready. */
   readonly removedAt: number | null
   /** Bytes received so far of a snapshot of the whole state. Absent if none is being received. */

@@ -134,10 +134,10 @@ export class RaftConsensus implements Consensus {
     return {
       ...status,
       clusterId: this.#clusterId,
-      tenure: status.term,
+      leaderTerm: status.term,
       isInTouch: status.leader !== null,
       agreed: status.commit,
-      deciders: this.timekeepers,
+      voters: this.timekeepers,
       isReady: this.isReady
     }
   }

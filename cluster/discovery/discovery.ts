@@ -11,11 +11,11 @@ import type { Worker } from '../../src/runtime/worker.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
 import { clusterProbe } from '../net/endpoint.ts'
 import type { Network } from '../net/network.ts'
-import type { Neighbourhood } from './neighbourhood.ts'
+import type { Mdns } from './mdns.ts'
 
 export interface DiscoveryParts {
-  readonly network: Pick<Network, 'self' | 'dialAny' | 'call' | 'behind' | 'isConnected'>
-  readonly nearby: Pick<Neighbourhood, 'heard'>
+  readonly network: Pick<Network, 'self' | 'dialAny' | 'call' | 'resolve' | 'isConnected'>
+  readonly nearby: Pick<Mdns, 'neighbours'>
   readonly members: () => readonly PeerId[]
   readonly clusterId: () => string | null
   readonly clock: Clock
@@ -65,7 +65,7 @@ export class Discovery {
   async #findMembers(signal: AbortSignal): Promise<void> {
     const { network, nearby, members, log } = this.#parts
     const missing = new Set(members().filter(peer => peer !== network.self && !network.isConnected(peer)))
-    const addresses = nearby.heard.filter(({ peer }) => missing.has(peer)).flatMap(({ addresses }) => addresses)
+    const addresses = nearby.neighbours.filter(({ peer }) => missing.has(peer)).flatMap(({ addresses }) => addresses)
     const dial = async (address: Multiaddr) => {
       await network.dialAny(address, { signal }).catch(error => log.debug({ address, reason: messageOf(error) }, 'member not found'))
     }
@@ -94,10 +94,10 @@ export class Discovery {
     const { network, nearby, clusterId } = this.#parts
     const own = clusterId()
     const targets = new Map<string, readonly Multiaddr[]>()
-    for (const { clusterId, addresses } of nearby.heard)
+    for (const { clusterId, addresses } of nearby.neighbours)
       if (clusterId !== null && clusterId !== own) targets.set(clusterId, [...(targets.get(clusterId) ?? []), ...addresses])
     // A name that cannot be resolved now is skipped.
-    const named = await Promise.all(this.#names.map(name => network.behind(name, { signal }).catch(() => [])))
+    const named = await Promise.all(this.#names.map(name => network.resolve(name, { signal }).catch(() => [])))
     for (const address of named.flat()) targets.set(address, [address])
     return targets
   }

@@ -17,9 +17,9 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
     clusterId: consensus.clusterId,
     answeredBy: self,
     leader: consensus.leader,
-    term: consensus.tenure,
-    voters: consensus.deciders.length,
-    votersReached: consensus.deciders.filter(id => id === self || isConnected(id)).length,
+    term: consensus.leaderTerm,
+    voters: consensus.voters.length,
+    votersReached: consensus.voters.filter(id => id === self || isConnected(id)).length,
     peers,
     pins: pins(),
     copies: copiesOf(peers),
@@ -35,16 +35,16 @@ export function problems(observed: Observed): readonly DetectedProblem[] {
 }
 
 function peersOf({ self, isConnected, known, dutyOf }: Observed, consensus: ConsensusStatus): readonly PeerHealth[] {
-  const deciders = new Set(consensus.deciders)
+  const voters = new Set(consensus.voters)
   return consensus.members.map(({ id, name }): PeerHealth => {
-    const isVoter = deciders.has(id)
+    const isVoter = voters.has(id)
     const last = known(id)
     const isReached = id === self || isConnected(id)
     const counts = last?.report.counts
     return {
       id,
       name: name || id,
-      role: roleOf(id, { self, consensus, isLearner: deciders.size > 0 && !isVoter, isReached }),
+      role: roleOf(id, { self, consensus, isLearner: voters.size > 0 && !isVoter, isReached }),
       isVoter,
       duty: dutyOf(id),
       ...(last?.report.tags && { tags: last.report.tags }),

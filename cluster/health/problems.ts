@@ -134,13 +134,13 @@ function pinsNowhere(peers: Peers, reportOf: ReportOf): DetectedProblem[] {
 }
 
 /** Why this peer, or the whole cluster, does not work. */
-function unavailable({ isReady, isInTouch, deciders }: ConsensusStatus, { self, whyNotReady, outage }: Observed): DetectedProblem[] {
+function unavailable({ isReady, isInTouch, voters }: ConsensusStatus, { self, whyNotReady, outage }: Observed): DetectedProblem[] {
   if (!isReady) return [detectedIn('not-ready', ofPeer(self, isInTouch ? 'mending' : 'act'), `${upperFirst(whyNotReady())}.`)]
   if (isInTouch) return []
-  const { what, why, isMending, missing } = outage()
-  const figures = { voters: deciders.length, voters_reached: deciders.length - missing.length }
+  const { what, why, isTransient, missing } = outage()
+  const figures = { voters: voters.length, voters_reached: voters.length - missing.length }
   const text = `${what}, so pins cannot be changed: ${why}. Reads still work, but may be out of date.`
-  return [detectedIn('no-leader', { urgency: isMending ? 'mending' : 'act', peers: missing, figures }, text)]
+  return [detectedIn('no-leader', { urgency: isTransient ? 'mending' : 'act', peers: missing, figures }, text)]
 }
 
 function unreachablePeers(peers: Peers, observed: Observed, restoring: Report['restoring']): DetectedProblem[] {

@@ -197,7 +197,7 @@ export class Network implements Rpc, AsyncDisposable {
   }
 
   /** Resolves a DNS address without a peer id, as {@link resolveAll}. */
-  behind(address: Multiaddr, options: Abortable = {}): Promise<readonly Multiaddr[]> {
+  resolve(address: Multiaddr, options: Abortable = {}): Promise<readonly Multiaddr[]> {
     return resolveAll(address, options)
   }
 
@@ -350,7 +350,7 @@ export class Network implements Rpc, AsyncDisposable {
       if (!isMissing || name === undefined) continue
       const logFailure = (address: Multiaddr) => (error: unknown) => this.#log.debug({ address, reason: messageOf(error) }, 'no peer found')
       // All members may share one DNS name, each with its own IP address.
-      const resolved = (await this.behind(name, { signal }).catch(logFailure(name))) ?? []
+      const resolved = (await this.resolve(name, { signal }).catch(logFailure(name))) ?? []
       const connections = this.#running().node.getConnections()
       const connected = new Set(connections.map(({ remoteAddr }) => String(remoteAddr).replace(/\/p2p\/.*/, '')))
       const fresh = resolved.filter(address => !connected.has(address)).slice(0, searchDialsMax)

@@ -2,7 +2,7 @@
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Newcomer } from '../consensus/members/member-codec.ts'
 import { Discovery } from '../discovery/discovery.ts'
-import { Neighbourhood } from '../discovery/neighbourhood.ts'
+import { Mdns } from '../discovery/mdns.ts'
 import { Network } from '../net/network.ts'
 import { FounderElection } from '../peers/founding.ts'
 import { beginning, refuseOtherCluster } from '../peers/joining.ts'
@@ -13,7 +13,7 @@ import type { Basis } from './settings.ts'
 
 export interface Entrance {
   readonly network: Network
-  readonly nearby: Neighbourhood
+  readonly nearby: Mdns
   readonly discovery: Discovery
   /** Starts consensus: it founds a cluster, joins one, or goes on in the one that its folder knows. */
   enter(engine: Engine, me: Newcomer, options: Abortable): Promise<void>
@@ -38,7 +38,7 @@ export async function openNetwork(
   )
   let clusterId = knownCluster ?? null
   const nearby = opened.use(
-    new Neighbourhood(
+    new Mdns(
       {
         self,
         // A removed peer is of no use to others.
@@ -95,7 +95,7 @@ export async function openNetwork(
       election.settled()
       clusterId = consensus.status().clusterId
       network.setClusterId(clusterId)
-      nearby.tell()
+      nearby.announce()
     }
   }
 }

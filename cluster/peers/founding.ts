@@ -13,13 +13,13 @@ import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { isLoopback } from '../../src/text/address.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
-import type { Neighbourhood } from '../discovery/neighbourhood.ts'
+import type { Mdns } from '../discovery/mdns.ts'
 import { type Decoded, endpoint, tuple } from '../net/endpoint.ts'
 import type { Network } from '../net/network.ts'
 
 export interface FounderElectionParts {
-  readonly network: Pick<Network, 'self' | 'addresses' | 'call' | 'handle' | 'dialAny' | 'behind' | 'clusterOf'>
-  readonly nearby: Pick<Neighbourhood, 'isOn' | 'heard' | 'ask'>
+  readonly network: Pick<Network, 'self' | 'addresses' | 'call' | 'handle' | 'dialAny' | 'resolve' | 'clusterOf'>
+  readonly nearby: Pick<Mdns, 'isActive' | 'neighbours' | 'query'>
   readonly clock: Clock
   readonly log: Log
   /** Called with the reason, in one sentence, while this peer waits. */
@@ -180,7 +180,7 @@ export class FounderElection {
     const { clock, nearby } = this.#parts
     let unopposedSinceMs = clock.monotonicMs()
     for (let round = 0; ; round++) {
-      if (round < queryRounds && round % 2 === 0) nearby.ask()
+      if (round < queryRounds && round % 2 === 0) nearby.query()
       const { members, missing, undecided } = await this.#ask(signal)
       const clusters = new Map(members.flatMap(member => (member.clusterId ? [[member.clusterId, member]] : [])))
       const isAmbiguous = clusters.size > 1 && members.every(({ isMdnsOnly }) => isMdnsOnly)
@@ -274,7 +274,7 @@ export class FounderElection {
   }
 
   get #usesMdns(): boolean {
-    return this.#parts.nearby.isOn && !this.#settings.isAskedToJoin
+    return this.#parts.nearby.isActive && !this.#settings.isAskedToJoin
   }
 
   /** Asks all known peers, and those that they know. */
@@ -289,7 +289,7 @@ export class FounderElection {
     let next = byPeer([...addresses, ...this.#contacts, ...(this.#isCandidate ? this.#candidateAddresses(null) : [])])
     const named = new Set(next.keys())
     if (this.#usesMdns) this.#addMdnsPeers(next)
-    const announced = new Map(this.#parts.nearby.heard.map(({ peer, clusterId }) => [peer, clusterId]))
+    const announced = new Map(this.#parts.nearby.neighbours.map(({ peer, clusterId }) => [peer, clusterId]))
     while (next.size > 0) {
       const fresh = [...next].filter(([peer]) => !asked.has(peer))
       if (asked.size + fresh.length > peersMax) return { members, missing: [`there are more than ${peersMax} peers`], undecided }
@@ -333,7 +333,7 @@ export class FounderElection {
     const missing: string[] = []
     const resolved = this.#settings.known.map(async address => {
       try {
-        return await this.#parts.network.behind(address, { signal })
+        return await this.#parts.network.resolve(address, { signal })
       } catch (error) {
         signal?.throwIfAborted()
         missing.push(messageOf(error))
@@ -345,7 +345,7 @@ export class FounderElection {
 
   #addMdnsPeers(next: Map<string, readonly Multiaddr[]>): void {
     const nowMs = this.#parts.clock.monotonicMs()
-    const discovered = new Map(this.#parts.nearby.heard.map(({ peer, addresses }) => [peer, addresses]))
+    const discovered = new Map(this.#parts.nearby.neighbours.map(({ peer, addresses }) => [peer, addresses]))
     for (const peer of this.#mdnsPeers.keys()) if (!discovered.has(peer)) this.#mdnsPeers.delete(peer)
     for (const [host, { lastMs }] of this.#silentHosts) if (this.#isLongAgo(lastMs)) this.#silentHosts.delete(host)
     for (const [peer, addresses] of discovered) {

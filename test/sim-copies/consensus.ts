@@ -45,7 +45,7 @@ export class AgreedLog {
   /** For each removed peer, the index of its removal. */
   readonly removals = new Map<PeerId, number>()
   leader: PeerId | null = null
-  tenure = 0
+  leaderTerm = 0
   readonly parts: AgreedLogParts
   readonly #store = new MemoryDisk().open({ isOver: false })
   readonly #opened = this.#open()
@@ -78,7 +78,7 @@ export class AgreedLog {
       const winner = random.any(this.members.filter(({ id }) => canLead(id)))
       if (this.leader !== null || winner === undefined) return
       this.leader = winner.id
-      this.tenure++
+      this.leaderTerm++
       this.parts.note(`${winner.id} leads`)
       this.#notify()
     })
@@ -206,7 +206,7 @@ export class ModelConsensus implements Consensus {
   }
 
   outage() {
-    return { what: 'There is no leader', until: 'there is a leader', why: 'no majority is connected', isMending: false, missing: [] }
+    return { what: 'There is no leader', until: 'there is a leader', why: 'no majority is connected', isTransient: false, missing: [] }
   }
 
   async handOver(): Promise<void> {}
@@ -214,20 +214,20 @@ export class ModelConsensus implements Consensus {
   async caughtUp(): Promise<void> {}
 
   status(): ConsensusStatus {
-    const { members, removedAt, isReady, timekeepers: deciders } = this
+    const { members, removedAt, isReady, timekeepers: voters } = this
     const [leader, applied] = [this.#leader, this.#applied]
     const role = leader === this.#parts.rpc.self ? 'leader' : 'follower'
-    const { tenure } = this.#log
+    const { leaderTerm } = this.#log
     return {
       clusterId: 'simulated',
       role,
       leader,
-      tenure,
+      leaderTerm,
       isInTouch: leader !== null,
       agreed: applied,
       applied,
       members,
-      deciders,
+      voters,
       removedAt,
       isReady
     }

@@ -133,10 +133,10 @@ export function consensusSuite(name: string, open: () => Promise<SuiteCluster>, 
       await until('all know the leader', () => all(cluster).every(({ consensus }) => consensus.status().leader === leaders()[0]?.id))
       const [first] = leaders()
       assert.ok(first && leaders().length === 1)
-      const { tenure } = first.consensus.status()
+      const { leaderTerm } = first.consensus.status()
       await first.consensus.handOver({ signal: AbortSignal.timeout(5_000) })
       const next = await until('another one leads', () => leaders().find(({ id }) => id !== first.id))
-      assert.ok(next.consensus.status().tenure > tenure)
+      assert.ok(next.consensus.status().leaderTerm > leaderTerm)
     })
 
     test('a removed member is none for all, and knows it; the last one stays', async () => {

@@ -74,17 +74,17 @@ export class Connectivity {
   outage(receivedBytes: number | undefined): Outage {
     if (this.#watchError instanceof IncompatibleStateError) {
       const why = this.#watchError.message
-      return { what: 'This peer does not follow etcd', until: 'it can follow etcd', why, isMending: false, missing: [] }
+      return { what: 'This peer does not follow etcd', until: 'it can follow etcd', why, isTransient: false, missing: [] }
     }
     const error = this.#readError ?? this.#watchError
     if (error !== null) {
       const why = error instanceof WatchGapError ? `${error.message}, so this peer asks again` : explainFailure(error, this.#settings)
       const isBrief = this.#clock.monotonicMs() - (this.#failingSinceMs ?? Number.POSITIVE_INFINITY) < electionMs
-      const isMending = error instanceof WatchGapError || (error instanceof EtcdError && error.isRefusal && isBrief)
-      return { what: 'etcd cannot be used', until: 'etcd can be used', why, isMending, missing: [] }
+      const isTransient = error instanceof WatchGapError || (error instanceof EtcdError && error.isRefusal && isBrief)
+      return { what: 'etcd cannot be used', until: 'etcd can be used', why, isTransient, missing: [] }
     }
     const why = receivedBytes === undefined ? 'it has just started' : `${(receivedBytes / 2 ** 20).toFixed(1)} MiB so far`
-    return { what: 'This peer reads the state from etcd', until: 'it has read the state from etcd', why, isMending: true, missing: [] }
+    return { what: 'This peer reads the state from etcd', until: 'it has read the state from etcd', why, isTransient: true, missing: [] }
   }
 
   unavailable(): ClusterError {

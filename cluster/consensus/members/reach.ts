@@ -47,11 +47,11 @@ export class Reach {
     const { voters, reached, needed, missing } = this.#count()
     const names = missing.length === 0 ? '' : `, not reached: ${missing.map(({ name, id }) => name || id).join(', ')}`
     const counts = `${reached} of ${voters} voters are reached`
-    const isMending = reached >= needed
-    const why = isMending
+    const isTransient = reached >= needed
+    const why = isTransient
       ? `${counts}${names}. An election is under way`
       : `${counts}, ${needed} are needed${names}. Start them, or repair the network. Only if they are lost for good: "flotilla recover" continues without them`
-    return { what: 'There is no leader', until: 'there is a leader', why, isMending, missing: missing.map(({ id }) => id) }
+    return { what: 'There is no leader', until: 'there is a leader', why, isTransient, missing: missing.map(({ id }) => id) }
   }
 
   /** A majority of the remaining voters must be connected. Otherwise nothing could be agreed any more, not even adding the peer back. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { announcementsIn, isQuery, service, toRecords } from '../../../cluster/discovery/announcement.ts'
-import { localNetworks } from '../../../cluster/discovery/neighbourhood.ts'
+import { localNetworks } from '../../../cluster/discovery/mdns.ts'
 import type { Multiaddr } from '../../../src/types.ts'
 import fc from '../../support/fast-check.ts'
 import { peerId } from '../../support/newcomer.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Discovery, type DiscoveryParts } from '../../../cluster/discovery/discovery.ts'
-import type { Neighbour } from '../../../cluster/discovery/neighbourhood.ts'
+import type { Neighbour } from '../../../cluster/discovery/mdns.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { runWorker } from '../../../src/runtime/worker.ts'
@@ -24,7 +24,7 @@ async function look(rounds: number, hears: (round: number) => readonly Neighbour
     network: {
       self: 'p1' as PeerId,
       isConnected: peer => peer === 'p2',
-      behind: async () => [at(2), at(5)],
+      resolve: async () => [at(2), at(5)],
       dialAny: async address => {
         const host = Number(address.split('/')[2]?.split('.').at(-1))
         dialled.push(`p${host}`)
@@ -34,7 +34,7 @@ async function look(rounds: number, hears: (round: number) => readonly Neighbour
       call: () => Promise.reject(new ClusterError({ code: 'wrong_cluster' }, 'another cluster'))
     },
     nearby: {
-      get heard() {
+      get neighbours() {
         return hears(round)
       }
     },

@@ -53,13 +53,13 @@ function observed({
   const consensus: ConsensusStatus = {
     clusterId: 'x',
     role: 'leader',
-    tenure: 3,
+    leaderTerm: 3,
     leader: a,
     isInTouch: true,
     agreed: 12,
     applied: 12,
     members,
-    deciders: [a, b, c],
+    voters: [a, b, c],
     isReady: true,
     removedAt: null,
     ...status

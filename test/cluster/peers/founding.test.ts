@@ -48,7 +48,7 @@ class World {
     const network: FounderElectionParts['network'] = {
       self,
       addresses: [addressOf(number), '/ip4/127.0.0.1/tcp/9096/p2p/'.concat(self) as Multiaddr],
-      behind: async address => {
+      resolve: async address => {
         if (address !== name) return [address]
         if (this.named.size === 0) throw new ClusterError({ code: 'peer_unreachable', peer: null }, 'the name cannot be resolved')
         return [...this.named].map(bareAddressOf)
@@ -88,9 +88,9 @@ class World {
       }
     } as Partial<Clock> as Clock
     const nearby: FounderElectionParts['nearby'] = {
-      isOn: hears !== undefined,
-      ask() {},
-      get heard() {
+      isActive: hears !== undefined,
+      query() {},
+      get neighbours() {
         return (hears?.() ?? []).map(other => ({
           peer: idOf(other),
           addresses: [`${bareAddressOf(Math.trunc(other))}/p2p/${idOf(other)}` as Multiaddr],

@@ -15,13 +15,13 @@ function why(
   const whole: ConsensusStatus = {
     clusterId: 'x',
     role: 'follower',
-    tenure: 3,
+    leaderTerm: 3,
     leader: b,
     isInTouch: status.leader !== null,
     agreed: 12,
     applied: 5,
     members,
-    deciders: [a, b, c],
+    voters: [a, b, c],
     isReady: false,
     removedAt: null,
     ...status

@@ -40,9 +40,9 @@ async function survives(fault: MemberFault, pick: (leader: number) => readonly n
   for (const bad of pick(await servers.leader())) {
     // One peer on each member.
     const all = await Promise.all([0, 1, 2].map(at => peers.start(at + 1, { etcd, firstEndpoint: at, timeoutMs })))
-    const leading = () => all.find(({ consensus }) => consensus.status().role === 'leader')?.consensus.status().tenure
+    const leading = () => all.find(({ consensus }) => consensus.status().role === 'leader')?.consensus.status().leaderTerm
     await until('all are ready', () => all.every(({ consensus }) => consensus.isReady) && leading(), timeoutMs)
-    const tenure = leading()
+    const leaderTerm = leading()
     let isSettled = false
     // No pin may fail, so the clients do not try again.
     const clients = Promise.all(
@@ -67,7 +67,7 @@ async function survives(fault: MemberFault, pick: (leader: number) => readonly n
       all.map(({ pinset }) => [pinset.count, pinset.hash]),
       all.map(() => [pins, all[0]?.pinset.hash])
     )
-    assert.equal(leading(), tenure, 'the leader of the peers has kept its lease')
+    assert.equal(leading(), leaderTerm, 'the leader of the peers has kept its lease')
     await heal()
     await servers.whole()
     await until('no member is named', () => all.every(peer => faultsOf(peer) === ''), timeoutMs)
@@ -133,7 +133,7 @@ test('without a majority no member is blamed, and the outage is not said to end 
   await using peers = await EtcdPeers.open({ members: 3 })
   const peer = await peers.start(1)
   await Promise.all([0, 1].map(at => peers.servers.kill(at)))
-  const isLasting = () => /etcd has no leader/.test(peer.consensus.outage().why) && !peer.consensus.outage().isMending
+  const isLasting = () => /etcd has no leader/.test(peer.consensus.outage().why) && !peer.consensus.outage().isTransient
   await until('it is an outage that lasts', isLasting, timeoutMs)
   assert.equal(faultsOf(peer), '')
 })

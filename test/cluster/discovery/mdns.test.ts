@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { AnnouncementCache } from '../../../cluster/discovery/neighbourhood.ts'
+import { AnnouncementCache } from '../../../cluster/discovery/mdns.ts'
 import type { PeerId } from '../../../src/types.ts'
 
 const announced = (peer: string) => ({ peer: peer as PeerId, port: 9096, clusterId: null, seconds: 120 })

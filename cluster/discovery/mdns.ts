@@ -20,7 +20,7 @@ export interface Neighbour {
   readonly clusterId: string | null
 }
 
-export interface NeighbourhoodParts {
+export interface MdnsParts {
   readonly self: PeerId
   /** Addresses that this peer listens on, without names and wildcards. */
   readonly listened: () => readonly Multiaddr[]
@@ -29,7 +29,7 @@ export interface NeighbourhoodParts {
   readonly log: Log
 }
 
-export interface NeighbourhoodSettings {
+export interface MdnsSettings {
   /** How often this peer announces itself. 0 switches multicast DNS off. */
   readonly intervalMs: number
   /** The addresses that are given to other peers instead of those listened on. */
@@ -62,26 +62,26 @@ privateAddresses.addSubnet('172.16.0.0', 12)
 privateAddresses.addSubnet('192.168.0.0', 16)
 privateAddresses.addSubnet('169.254.0.0', 16)
 
-export class Neighbourhood implements AsyncDisposable {
-  readonly #parts: NeighbourhoodParts
-  readonly #settings: NeighbourhoodSettings
+export class Mdns implements AsyncDisposable {
+  readonly #parts: MdnsParts
+  readonly #settings: MdnsSettings
   readonly #sockets = new Map<string, { readonly socket: MulticastDNS; readonly local: LocalNetwork; announcedMs: number }>()
   readonly #cache = new AnnouncementCache()
   readonly #resources = new DisposableStack()
   readonly #refused = new Set<string>()
 
-  constructor(parts: NeighbourhoodParts, settings: NeighbourhoodSettings) {
+  constructor(parts: MdnsParts, settings: MdnsSettings) {
     this.#parts = parts
     this.#settings = settings
   }
 
   /** Whether there is a network on which peers can find each other. */
-  get isOn(): boolean {
+  get isActive(): boolean {
     return this.#sockets.size > 0
   }
 
   /** Peers whose announcements have not expired, without this one. */
-  get heard(): readonly Neighbour[] {
+  get neighbours(): readonly Neighbour[] {
     return this.#cache.at(this.#parts.clock.monotonicMs())
   }
 
@@ -92,18 +92,18 @@ export class Neighbourhood implements AsyncDisposable {
     this.#syncInterfaces()
     const again = this.#parts.clock.every(intervalMs, () => {
       this.#syncInterfaces()
-      this.tell()
+      this.announce()
     })
     this.#resources.use(again)
   }
 
   /** Asks all peers on the networks to announce themselves. */
-  ask(): void {
+  query(): void {
     for (const { socket } of this.#sockets.values()) socket.query([{ name: service, type: 'PTR' }])
   }
 
   /** Announces this peer. Call it when its address or its cluster has changed. */
-  tell(): void {
+  announce(): void {
     for (const address of this.#sockets.keys()) void this.#announceOn(address)
   }
 
