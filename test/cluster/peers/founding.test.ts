@@ -240,7 +240,7 @@ test('a peer that was asked to join only itself has been given the wrong address
   const waiting = world.peer(1, [bareAddressOf(1)], { isAskedToJoin: true }).decide({ signal: stop.signal })
   for (let turn = 0; turn < 100; turn++) await new Promise(setImmediate)
   assert.match(world.waits.get(idOf(1)) ?? '', /that of this peer itself/)
-  stop.abort(new Error('told to stop'))
+  stop.abort(new Error('asked to stop'))
   await assert.rejects(waiting, /asked to stop/)
 })
 
@@ -251,7 +251,7 @@ test('while one peer is missing no cluster is founded, and the log says once who
   world.peer(2, [1, 3])
   while (world.warnings.length < 2) await new Promise(setImmediate)
   assert.match(world.warnings[0]?.reason ?? '', /10\.0\.0\.3.*nobody.*--bootstrap ADDRESS/)
-  stop.abort(new Error('told to stop'))
+  stop.abort(new Error('asked to stop'))
   await assert.rejects(waiting, /asked to stop/)
 })
 
@@ -288,7 +288,7 @@ test('a peer that the configuration names by its identity is waited for, however
   const stop = new AbortController()
   let pauses = 0
   const world = new World(async what => {
-    if (what === 'a pause' && ++pauses === 400) stop.abort(new Error('told to stop'))
+    if (what === 'a pause' && ++pauses === 400) stop.abort(new Error('asked to stop'))
   })
   const peer = world.peer(2, [1])
   await world.handlers.get(idOf(2))?.get('joining/meet')?.(idOf(1), encode([addressOf(1)]), { signal })
@@ -314,7 +314,7 @@ test('a peer that discovers two clusters with its secret joins neither until the
   const waiting = world.peer(1, [], { hears: () => [2, 3] }).decide({ signal: stop.signal })
   while (!world.waits.has(idOf(1))) await new Promise(setImmediate)
   assert.match(world.waits.get(idOf(1)) ?? '', /two at .*10\.0\.0\.2.* and three at .*10\.0\.0\.3.*--bootstrap ADDRESS/)
-  stop.abort(new Error('told to stop'))
+  stop.abort(new Error('asked to stop'))
   await assert.rejects(waiting, /asked to stop/)
   assert.equal(await world.peer(4, [3], { hears: () => [2, 3] }).decide(), 'join', 'an operator has named one of them')
 })
