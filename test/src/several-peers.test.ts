@@ -49,17 +49,16 @@ test('a call leaves a peer that is frozen, and waits for one that is slow', asyn
   const slow = createServer(async ({ url }, response) => {
     if (url === '/health' && ++probes === 2) probedTwice.resolve()
     if (url === '/version') await probedTwice.promise
-    response.end(JSON.stringify({ cid: testCid(1), version: 'slow' }))
+    response.end(JSON.stringify(url === '/version' ? { version: 'slow' } : { cid: testCid(1) }))
   })
   await new Promise<void>(resolve => slow.listen(0, '127.0.0.1', resolve))
+  using closing = new DisposableStack()
+  for (const server of [frozen, slow]) closing.defer(() => server.close().closeAllConnections())
   await using second = await openTestServer(new MemoryCluster())
   const urls = [frozen, slow].map(server => `http://127.0.0.1:${(server.address() as AddressInfo).port}`)
   await using client = new FlotillaClient({ address: [...urls, second.url] })
   await client.pin(testCid(1))
   assert.equal(await client.version(), 'slow')
-  slow.close()
-  frozen.close()
-  frozen.closeAllConnections()
 })
 
 test('after a peer has failed in the middle of a list, the next call begins with another one', async () => {
