@@ -46,7 +46,7 @@ const scanMs = 300
 /** Where a page begins, and how many pins the pages before it had. */
 interface Cursor {
   readonly indexKey: Uint8Array | null
-  readonly seen: number
+  readonly offset: number
 }
 
 interface Matches {
@@ -76,16 +76,16 @@ export class PinTable {
       ...(before !== undefined && { before })
     }
     if (query.shortage !== undefined || query.cid !== undefined) return this.#inCidOrder(query, criteria, { signal })
-    const { seen, ...requested } = requestedPage(query)
+    const { offset, ...requested } = requestedPage(query)
     const options = { ...requested, signal }
     const found = status === undefined ? await this.#page(criteria, options) : await this.#withStatus(new Set(status), criteria, options)
     const { pins, next, total, atLeast = 0 } = found
-    const shown = seen + pins.length
+    const returned = offset + pins.length
     return {
       pins,
-      total: total ?? Math.max(atLeast, shown),
+      total: total ?? Math.max(atLeast, returned),
       isTotalExact: total !== null,
-      next: next && cursorOf({ indexKey: next, seen: shown })
+      next: next && formatCursor({ indexKey: next, offset: returned })
     }
   }
 
@@ -98,7 +98,7 @@ export class PinTable {
     const { limit } = requestedPage(rest)
     const pattern = cidPatternOf(query)
     const wanted = status && new Set(status)
-    let { after, seen } = cidCursorIn(cursor)
+    let { after, offset } = parseCidCursor(cursor)
     const pins: ShownPin[] = []
     const endMs = performance.now() + scanMs
     let counted: number | null = null
@@ -112,16 +112,16 @@ export class PinTable {
         const some = cids.slice(at, at + limit - pins.length)
         at += some.length
         const agreed = (await Promise.all(some.map(cid => pinset.get(cid)))).flatMap(pin => (pin && meets(pin, criteria) ? [pin] : []))
-        pins.push(...(await this.#withCopies(agreed, options)).filter(pin => wanted === undefined || isIn(pin, wanted, criteria)))
+        pins.push(...(await this.#withCopies(agreed, options)).filter(pin => wanted === undefined || hasStatus(pin, wanted, criteria)))
         if (at === cids.length || (pins.length < limit && performance.now() < endMs)) continue
         after = some.at(-1) ?? after
         break
       }
     } while (after !== null && pins.length < limit && performance.now() < endMs)
-    seen += pins.length
+    offset += pins.length
     const isUnfiltered = query.cid === undefined && status === undefined && isEmpty(criteria)
-    const total = after === null ? seen : isUnfiltered ? counted : null
-    return { pins, total: total ?? seen, isTotalExact: total !== null, next: after && `${after}.${seen}` }
+    const total = after === null ? offset : isUnfiltered ? counted : null
+    return { pins, total: total ?? offset, isTotalExact: total !== null, next: after && `${after}.${offset}` }
   }
 
   async #page(criteria: Criteria, options: PageOptions): Promise<Matches> {
@@ -160,7 +160,7 @@ export class PinTable {
     for (let { indexKey } = options; ; ) {
       const { pins, next } = await this.#page(criteria, { ...options, limit: pageLimitMax, indexKey })
       for (const pin of pins) {
-        if (!isIn(pin, wanted, criteria)) continue
+        if (!hasStatus(pin, wanted, criteria)) continue
         found.push(pin)
         if (found.length === options.limit) return { pins: found, next: indexKeyOf(pin, cidBytes(pin.cid), options.isByName), total: null }
       }
@@ -195,7 +195,7 @@ export class PinTable {
 }
 
 /** Whether a copy, or the one on `peer`, has a wanted status. */
-export function isIn({ copies }: ShownPin, wanted: ReadonlySet<Status>, { peer }: Pick<PinQuery, 'peer'>): boolean {
+export function hasStatus({ copies }: ShownPin, wanted: ReadonlySet<Status>, { peer }: Pick<PinQuery, 'peer'>): boolean {
   for (const [id, { status }] of copies) if (wanted.has(status) && (peer === undefined || peer === id)) return true
   return false
 }
@@ -208,33 +208,33 @@ export function cidPatternOf({ cid }: PinQuery): CidPattern {
 }
 
 /** @throws ClusterError `invalid` for a cursor of another order */
-function cidCursorIn(text: string | undefined): { readonly after: Cid | null; readonly seen: number } {
-  if (!text) return { after: null, seen: 0 }
-  const [, cid = '', seen] = /^(\w+)\.(\d{1,15})$/.exec(text) ?? []
+function parseCidCursor(text: string | undefined): { readonly after: Cid | null; readonly offset: number } {
+  if (!text) return { after: null, offset: 0 }
+  const [, cid = '', offset] = /^(\w+)\.(\d{1,15})$/.exec(text) ?? []
   const after = tryCid(cid)
   if (after === undefined) throw invalid(wrongCursor)
-  return { after, seen: Number(seen) }
+  return { after, offset: Number(offset) }
 }
 
 const wrongCursor = 'this cursor is not of a page in this order: expected "next" of the page before'
 
-export function cursorOf({ indexKey, seen }: Cursor): string {
-  return `${Buffer.from(indexKey ?? []).toString('base64url')}.${seen}`
+export function formatCursor({ indexKey, offset }: Cursor): string {
+  return `${Buffer.from(indexKey ?? []).toString('base64url')}.${offset}`
 }
 
 /** @throws ClusterError `invalid` for a limit or a cursor that does not fit */
 export function requestedPage({ order = 'newest', limit = limitDefault, cursor }: PinQuery) {
   if (!Number.isInteger(limit) || limit < 1 || limit > pageLimitMax) throw invalid(`a page has 1 to ${pageLimitMax} pins`)
   const isByName = order === 'name' || order === 'name-descending'
-  return { isByName, isReverse: order === 'newest' || order === 'name-descending', limit, ...cursorIn(cursor, isByName) }
+  return { isByName, isReverse: order === 'newest' || order === 'name-descending', limit, ...parseCursor(cursor, isByName) }
 }
 
 /** @throws ClusterError `invalid` for a cursor of another order */
-function cursorIn(text: string | undefined, isByName: boolean): Cursor {
-  if (!text) return { indexKey: null, seen: 0 }
-  const [, bytes = '', seen] = /^([\w-]{14,400})\.(\d{1,15})$/.exec(text) ?? []
+function parseCursor(text: string | undefined, isByName: boolean): Cursor {
+  if (!text) return { indexKey: null, offset: 0 }
+  const [, bytes = '', offset] = /^([\w-]{14,400})\.(\d{1,15})$/.exec(text) ?? []
   const indexKey = Buffer.from(bytes, 'base64url')
   const isIndexKey = ['n/', 'd/'].includes(indexKey.toString('latin1', 0, 2)) && (isByName || !isNameIndexKey(indexKey))
   if (!isIndexKey) throw invalid(wrongCursor)
-  return { indexKey, seen: Number(seen) }
+  return { indexKey, offset: Number(offset) }
 }

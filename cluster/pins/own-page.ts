@@ -6,7 +6,7 @@ import { invalid } from '../../src/errors.ts'
 import { matchesCid } from '../../src/text/cid-pattern.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin, PinQuery, PinsPage, ShownPin } from '../../src/types.ts'
-import { cidPatternOf, cursorOf, isIn, requestedPage } from '../copies/pin-table.ts'
+import { cidPatternOf, formatCursor, hasStatus, requestedPage } from '../copies/pin-table.ts'
 import { compare, meets } from '../state/pin-finder.ts'
 import { indexKeyOf } from '../state/pin-rows.ts'
 
@@ -33,7 +33,7 @@ export async function ownPage(
     throw invalid('copies are counted for the whole cluster, and this token is for some of the pins: choose them by status')
   const pattern = cidPatternOf(query)
   const wanted = status && new Set(status)
-  const { isByName, isReverse, limit, indexKey, seen } = requestedPage(query)
+  const { isByName, isReverse, limit, indexKey, offset } = requestedPage(query)
   const found: Match[] = []
   for await (const pin of pins)
     if (matchesCid(pattern, pin.cid) && meets(pin, { part: search, metadata, peer, after, before }))
@@ -52,16 +52,16 @@ export async function ownPage(
       if (page.length === limit) break
       last = one
       const pin = byCid.get(one.cid)
-      if (pin !== undefined && (wanted === undefined || isIn(pin, wanted, query))) page.push(pin)
+      if (pin !== undefined && (wanted === undefined || hasStatus(pin, wanted, query))) page.push(pin)
     }
   }
   const hasMore = last !== undefined && last !== rest.at(-1)
-  const returnedSoFar = seen + page.length
+  const returnedSoFar = offset + page.length
   const total = status === undefined ? found.length : returnedSoFar
   return {
     pins: page,
     total,
     isTotalExact: status === undefined || !hasMore,
-    next: hasMore && last ? cursorOf({ indexKey: last.indexKey, seen: returnedSoFar }) : null
+    next: hasMore && last ? formatCursor({ indexKey: last.indexKey, offset: returnedSoFar }) : null
   }
 }
