@@ -32,7 +32,7 @@ export type UpkeepParts = ReturnType<typeof buildUpkeep>
 export function buildUpkeep(core: Core, { peers, pins, view }: { peers: PeersParts; pins: Pins; view: CopiesParts['view'] }) {
   const { clock, log, settings, pinset, agreed, emit } = core
   const { candidates, roster, absences } = peers
-  const shared = { pinset, pins, candidates, isLeader: agreed.isLeader, tell: emit, clock, log }
+  const shared = { pinset, pins, candidates, isLeader: agreed.isLeader, emit, clock, log }
   return {
     upkeep: new Upkeep(shared),
     repinner: new Repinner(

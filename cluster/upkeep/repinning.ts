@@ -33,7 +33,7 @@ export interface RepinnerParts {
   readonly awayMs: (peer: PeerId) => number
   readonly nameOf: (peer: PeerId) => string
   /** Records an event (`events.ts`). */
-  readonly tell: (topic: string, text: string) => void
+  readonly emit: (topic: string, text: string) => void
   readonly clock: Clock
   readonly log: Log
 }
@@ -242,7 +242,7 @@ export class Repinner {
   #recordEvents(moved: Map<string, readonly Cid[]>): void {
     for (const [reason, cids] of moved) {
       const what = cids.length === 1 ? '1 pin got new holders' : `${cids.length} pins got new holders`
-      this.#parts.tell('pins given to new holders', `${what}, because ${reason}: ${namesOf(cids)}`)
+      this.#parts.emit('pins given to new holders', `${what}, because ${reason}: ${namesOf(cids)}`)
     }
     moved.clear()
   }

@@ -21,7 +21,7 @@ export interface UpkeepParts {
   readonly candidates: () => readonly Candidate[]
   readonly isLeader: () => boolean
   /** Records an event (`events.ts`). */
-  readonly tell: (topic: string, text: string) => void
+  readonly emit: (topic: string, text: string) => void
   readonly clock: Clock
   readonly log: Log
 }
@@ -80,12 +80,12 @@ export class Upkeep {
 
   /** Removes expired pins every `intervalMs`. */
   async expire(stop: AbortSignal, { intervalMs }: { readonly intervalMs: number }): Promise<void> {
-    const { pins, isLeader, tell, clock } = this.#parts
+    const { pins, isLeader, emit, clock } = this.#parts
     for (;;) {
       await clock.sleep(intervalMs, { signal: stop })
       if (!isLeader()) continue
       const count = await pins.expire({ signal: stop })
-      if (count > 0) tell('expired pins removed', `${count} expired ${count === 1 ? 'pin was' : 'pins were'} removed`)
+      if (count > 0) emit('expired pins removed', `${count} expired ${count === 1 ? 'pin was' : 'pins were'} removed`)
     }
   }
 
@@ -120,7 +120,7 @@ export class Upkeep {
 
   /** @returns milliseconds until the next step */
   async #step(search: PinSearch, { signal }: Abortable): Promise<number> {
-    const { pins, tell, clock, log } = this.#parts
+    const { pins, emit, clock, log } = this.#parts
     const startedMs = clock.monotonicMs()
     const isUnderWay = search.isUnderWay
     const found = await search.next()
@@ -134,7 +134,7 @@ export class Upkeep {
       try {
         const moved = await pins.relocate(found, { signal })
         if (moved > 0)
-          tell(
+          emit(
             'pins given to members',
             `${moved} ${moved === 1 ? 'pin' : 'pins'} got new holders, because some were missing: ${namesOf(found)}`
           )

@@ -144,7 +144,7 @@ export class Members implements AsyncDisposable {
       clock: { ...clock, monotonicMs: () => 50 * clock.monotonicMs() }
     })
     const upkeep = new Upkeep({
-      tell: () => {},
+      emit: () => {},
       pinset,
       pins,
       candidates,

@@ -69,7 +69,7 @@ export class Member {
   readonly id: PeerId
   readonly disk = new MemoryDisk()
   readonly kubo: ModelKubo
-  /** Pins that somebody else has made in this Kubo. */
+  /** Pins that were made by hand in this Kubo. */
   readonly foreign = new Set<Cid>()
   life: Life | null = null
   /** Index of the last entry in the state on disk. */
@@ -104,7 +104,7 @@ export class PlacementWorld implements Disposable {
   /** Resolves when the next entry is added to the log. */
   #news = Promise.withResolvers<void>()
   readonly #globals: Disposable
-  readonly #turn: () => Promise<void>
+  readonly #nextTask: () => Promise<void>
 
   static async open(settings: WorldSettings): Promise<PlacementWorld> {
     const world = new PlacementWorld(settings)
@@ -114,7 +114,7 @@ export class PlacementWorld implements Disposable {
 
   private constructor(settings: WorldSettings) {
     const { setImmediate } = globalThis
-    this.#turn = () => new Promise(resolve => setImmediate(resolve))
+    this.#nextTask = () => new Promise(resolve => setImmediate(resolve))
     this.#settings = settings
     this.random = new Random(settings.seed ?? 1)
     this.#globals = takeOver(this.agenda, this.random)
@@ -288,9 +288,9 @@ export class PlacementWorld implements Disposable {
       { replicationMin: 1, replicationMax: 1 }
     )
     const isLeader = () => this.leader === member
-    const told = { tell: () => {}, nameOf: (peer: PeerId) => peer, awayMs: (peer: PeerId) => absences.of(peer) }
-    const upkeep = new Upkeep({ pinset, pins, candidates, isLeader, clock, log, ...told })
-    const repinner = new Repinner({ pinset, pins, view, candidates, isLeader, clock, log, ...told }, this.#settings)
+    const shared = { emit: () => {}, nameOf: (peer: PeerId) => peer, awayMs: (peer: PeerId) => absences.of(peer) }
+    const upkeep = new Upkeep({ pinset, pins, candidates, isLeader, clock, log, ...shared })
+    const repinner = new Repinner({ pinset, pins, view, candidates, isLeader, clock, log, ...shared }, this.#settings)
     const stop = new AbortController()
     const life: Life = Object.assign(ending, { stop, pinset, pins, tracker, monitor, absences, duties, repinner, applied: member.applied })
     member.life = life
@@ -323,7 +323,7 @@ export class PlacementWorld implements Disposable {
     })
     while (!isOver) {
       this.agenda.step()
-      await this.#turn()
+      await this.#nextTask()
     }
   }
 
@@ -353,7 +353,7 @@ export class PlacementWorld implements Disposable {
   get #newest(): Life {
     const lives = this.members.flatMap(({ life }) => life ?? [])
     const [first, ...others] = lives
-    if (first === undefined) throw new Error('nobody is there')
+    if (first === undefined) throw new Error('no member is running')
     return others.reduce((newest, life) => (life.applied > newest.applied ? life : newest), first)
   }
 
@@ -452,7 +452,7 @@ export class PlacementWorld implements Disposable {
   /** Reports a removal that leaves a pin with fewer copies than its minimum. */
   #checkUnpin(cid: Cid, kubo: ModelKubo): void {
     const member = this.members.find(one => one.kubo === kubo)
-    if (member?.foreign.has(cid)) this.violations.push(`${member.id} lost ${cid}, which is somebody else's, at ${this.agenda.now}`)
+    if (member?.foreign.has(cid)) this.violations.push(`${member.id} lost ${cid}, which was pinned by hand, at ${this.agenda.now}`)
     void this.#newest.pinset.get(cid).then(pin => {
       const copies = this.members.filter(one => one.kubo !== kubo && has(one.kubo, cid)).length
       if (pin && copies < pin.replicationMin) this.violations.push(`${cid} has ${copies} copies at ${this.agenda.now}`)
@@ -465,7 +465,7 @@ function has(kubo: ModelKubo, cid: Cid): boolean {
 }
 
 function nobodyLeads(): ClusterError {
-  return new ClusterError({ code: 'no_leader', voters: 0, reached: 0 }, 'nobody leads')
+  return new ClusterError({ code: 'no_leader', voters: 0, reached: 0 }, 'there is no leader')
 }
 
 /** Replaces the global timers and random numbers by those of the simulation. */
