@@ -54,7 +54,7 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
     'head of a request to the gateway',
     kib(constantOf('proxy/gateway/server.ts', 'maxHeaderBytes') + constantOf('proxy/http/api-server.ts', 'graceBytes'))
   ],
-  ['connections between other members', `${constantOf('cluster/net/relay.ts', 'passedMax')}`],
+  ['connections between other members', `${constantOf('cluster/net/relay.ts', 'circuitsMax')}`],
   ['connections between Kubos', `${constantOf('cluster/kubo/swarm-tunnels.ts', 'socketsMax')}`],
   ['requests through the gateway', `${constantOf('proxy/gateway/server.ts', 'requestsMax')}`],
   ['connections to the gateway', `${constantOf('proxy/gateway/server.ts', 'connectionsMax')}`],

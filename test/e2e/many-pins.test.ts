@@ -11,11 +11,11 @@ import { until } from '../support/until.ts'
 test('a page has size and copies; a call that ends with its peer is repeated through another', async () => {
   await using cluster = await LocalCluster.start()
   await using client = cluster.client(0)
-  const [file] = await client.upload([{ path: 'LargeCluster.txt', content: new Blob(['x'.repeat(600_000)]) }], {
-    name: 'LargeCluster wall'
+  const [file] = await client.upload([{ path: 'Harbour.txt', content: new Blob(['x'.repeat(600_000)]) }], {
+    name: 'Harbour wall'
   })
   assert.ok(file)
-  const page = await until('all copies stand', async () => {
+  const page = await until('all copies are pinned', async () => {
     const page = await client.findPins({ search: 'harbour W' })
     const copies = [...(page.pins[0]?.copies.values() ?? [])]
     return copies.length === 3 && copies.every(({ status }) => status === 'pinned') ? page : undefined

@@ -157,7 +157,7 @@ describe('the ipfs program cannot tell the proxy from Kubo', () => {
       input: input === undefined ? undefined : full(input),
       home: join(folder, 'home')
     })
-    return { code, stdout: neutral(stdout, twins), stderr: neutral(bars(stderr), twins) }
+    return { code, stdout: neutral(stdout, twins), stderr: neutral(bars(eitherDeadline(stderr)), twins) }
   }
 
   for (const line of lines) {
@@ -178,7 +178,9 @@ describe('the ipfs program cannot tell the proxy from Kubo', () => {
     const words = ['pin', 'add', '--progress', '--timeout=2s', twins.content.broken]
     const drawn = async (address: string) => {
       const { code, stdout, stderr } = await run(ipfs, ['--api', address, ...words], { input: undefined, home: join(folder, 'home') })
-      const states = `${stdout}${stderr}`.split(/[\r\n]+/).map(line => line.trim())
+      const states = eitherDeadline(`${stdout}${stderr}`)
+        .split(/[\r\n]+/)
+        .map(line => line.trim())
       return { code, states: [...new Set(states)] }
     }
     const direct = await drawn(twins.plain.address)
@@ -189,6 +191,11 @@ describe('the ipfs program cannot tell the proxy from Kubo', () => {
     assert.deepEqual(await drawn(`/ip4/127.0.0.1/tcp/${twins.daemon.port}`), direct)
   })
 })
+
+/** The program enforces `--timeout` too, so its own deadline races the server's. The differential suite compares the servers' messages. */
+function eitherDeadline(text: string): string {
+  return text.replace(/Error: .*context deadline exceeded/, 'Error: context deadline exceeded')
+}
 
 /** A bar is drawn again and again: its last state is kept. */
 function bars(text: string): string {
