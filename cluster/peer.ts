@@ -26,7 +26,7 @@ import { buildPublishing } from './parts/publishing.ts'
 import { buildRepositories } from './parts/repositories.ts'
 import type { PeerParts, PeerSettings } from './parts/settings.ts'
 import { buildTokens } from './parts/tokens.ts'
-import { buildIpfs, connectKubos } from './parts/tracker.ts'
+import { buildTracker, connectKubos } from './parts/tracker.ts'
 import { ListLimiter } from './pins/list-limits.ts'
 import { Pinset } from './state/pinset.ts'
 import { backfillRequestIndex } from './state/request-backfill.ts'
@@ -82,7 +82,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const emit: EmitEvent = (...event) => events.emit(...event)
   const tasks = opened.use(new Tasks(taskFailureHandler(settings.name, { log, emit })))
   const monitor = new Monitor({ clock })
-  const ipfs = buildIpfs(basis, { store, network, pinset, kubo, monitor, tell: emit, later })
+  const ipfs = buildTracker(basis, { store, network, pinset, kubo, monitor, emit, later })
   const agreed = buildConsensus(basis, { store, state, pinset, network, monitor, tasks, onFatal, later })
   const core = { ...basis, store, state, pinset, network, monitor, agreed, ipfs, tasks, emit, later }
   const kubos = connectKubos(basis, { network, ipfs, monitor, members: agreed.members })

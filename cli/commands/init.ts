@@ -53,7 +53,7 @@ export const initCommand = command({
     const invitation = await readInvitation(join, given)
     // An empty secret, as in the compose file of ipfs-cluster, means an open network. Random secrets would keep such peers apart.
     const isOpen = given.CLUSTER_SECRET !== undefined && textIn(given, 'CLUSTER_SECRET') === undefined && invitation === undefined
-    // Only whitespace suggests a secret that a script has lost, and not a wish for an open network.
+    // Only whitespace suggests a secret that a script has lost, and not a request for an open network.
     if (isOpen && !/^(""|'')?$/.test(given.CLUSTER_SECRET ?? ''))
       throw cannotStart('the variable CLUSTER_SECRET has only blanks: set 64 hexadecimal digits, or "" for a cluster that anybody can join')
     const variables = isOpen ? { ...given, CLUSTER_SECRET: 'null' } : given

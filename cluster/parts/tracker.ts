@@ -28,13 +28,13 @@ interface Given {
   readonly pinset: Pinset
   readonly kubo: Kubo
   readonly monitor: Monitor
-  readonly tell: (topic: string, text: string) => void
+  readonly emit: (topic: string, text: string) => void
   readonly later: Later
 }
 
-export type IpfsParts = ReturnType<typeof buildIpfs>
+export type IpfsParts = ReturnType<typeof buildTracker>
 
-export function buildIpfs({ self, clock, log, settings, opened }: Basis, { store, network, pinset, kubo, monitor, tell, later }: Given) {
+export function buildTracker({ self, clock, log, settings, opened }: Basis, { store, network, pinset, kubo, monitor, emit, later }: Given) {
   const onChange = () => later.parts.reporter.schedule()
   const desired = new DesiredPins({
     isHolder: pin => holds(self, pin),
@@ -55,10 +55,10 @@ export function buildIpfs({ self, clock, log, settings, opened }: Basis, { store
         space: () => informer.watchSpace(),
         async onNoSpace(cid, bytes) {
           const isTaken = await later.parts.pins.giveAway(cid, { bytes })
-          if (isTaken) tell('pins given away', `${cid} goes to another peer, because the Kubo of ${settings.name} has no room for it`)
+          if (isTaken) emit('pins given away', `${cid} goes to another peer, because the Kubo of ${settings.name} has no room for it`)
           return isTaken
         },
-        tell,
+        emit,
         // Otherwise the others would show the last pins as unfinished until the next report.
         onIdle: onChange,
         clock,

@@ -45,7 +45,7 @@ const keyLifetimeMs = 25 * 3_600_000
 const forgetMs = 3_600_000
 const forgottenMax = 1_000
 
-interface Numbered {
+interface NumberedChange {
   readonly change: WishedChange
   readonly number: number
 }
@@ -91,7 +91,7 @@ export class BulkChanges {
     // The barrier makes visible what a call through another peer has done with this key.
     await consensus.readBarrier(options)
     const before = await pinset.call(call.id)
-    if (before !== undefined && Buffer.compare(before.body, call.body) !== 0) throw otherBody()
+    if (before !== undefined && Buffer.compare(before.body, call.body) !== 0) throw idempotencyKeyReused()
     return call
   }
 
@@ -100,7 +100,7 @@ export class BulkChanges {
     const { signal } = context
     const inFlight: Promise<readonly ChangeOutcome[]>[] = []
     const busy = new Set<Cid>()
-    let group: Numbered[] = []
+    let group: NumberedChange[] = []
     const send = () => {
       if (group.length === 0) return
       const outcomes = this.#agree(group, context)
@@ -131,11 +131,11 @@ export class BulkChanges {
     while (inFlight.length > 0) yield* await take()
   }
 
-  async #agree(group: readonly Numbered[], { call, author, signal }: Context): Promise<readonly ChangeOutcome[]> {
+  async #agree(group: readonly NumberedChange[], { call, author, signal }: Context): Promise<readonly ChangeOutcome[]> {
     const outcomes = new Map<number, ChangeOutcome>()
-    const end = ({ change, number }: Numbered, outcome: Pick<ChangeOutcome, 'isDone'> & Partial<ChangeOutcome>) =>
+    const end = ({ change, number }: NumberedChange, outcome: Pick<ChangeOutcome, 'isDone'> & Partial<ChangeOutcome>) =>
       outcomes.set(number, { cid: change.cid, change: kindOf(change), isRepeated: false, fault: null, error: '', ...outcome })
-    const fail = (one: Numbered, error: unknown) => {
+    const fail = (one: NumberedChange, error: unknown) => {
       signal?.throwIfAborted()
       if (!(error instanceof ClusterError)) throw error
       end(one, { isDone: false, fault: error.fault.code, error: messageOf(error) })
@@ -143,7 +143,7 @@ export class BulkChanges {
     let open = group
     for (let attempt = 1; open.length > 0; attempt++) {
       const before = call && (await this.#parts.pinset.call(call.id))
-      const prepared: { readonly one: Numbered; readonly operation: SingleChange }[] = []
+      const prepared: { readonly one: NumberedChange; readonly operation: SingleChange }[] = []
       for (const one of open) {
         if (before && isDone(before, one.number)) end(one, { isDone: true, isRepeated: true })
         else {
@@ -159,7 +159,7 @@ export class BulkChanges {
           }
         }
       }
-      const again: Numbered[] = []
+      const again: NumberedChange[] = []
       for (const some of inEntries(prepared)) {
         try {
           const numbers = some.map(({ one }) => one.number)
@@ -184,7 +184,7 @@ export class BulkChanges {
   async #propose(operations: readonly SingleChange[], call: CallPart | null, options: Abortable): Promise<readonly SingleOutcome[]> {
     if (call === null && !this.#isKnownToAll()) return Promise.all(operations.map(operation => this.#proposeOne(operation, options)))
     const result = await this.#proposeWithRetry(encodeOperation({ type: 'several', operations, call }), options)
-    if (result.status === 'other_body') throw otherBody()
+    if (result.status === 'other_body') throw idempotencyKeyReused()
     if (result.status !== 'several') throw new Error('several changes were answered as another operation')
     return result.outcomes
   }
@@ -232,7 +232,7 @@ function kindOf({ options }: WishedChange): ChangeOutcome['change'] {
   return options === null ? 'unpin' : 'pin'
 }
 
-function otherBody(): ClusterError {
+function idempotencyKeyReused(): ClusterError {
   return new ClusterError({ code: 'refused' }, 'this idempotency key belongs to a call with other changes: use a new key for each call')
 }
 

@@ -8,7 +8,7 @@ import type { Range, Store, WriteOp } from './store.ts'
 import { countKey, emptySummary, hashKey, hashOf, type Summary, writeSummary } from './summary.ts'
 
 const batchMax = 2_000
-/** Rows of the state in format 2. One row with the prefix `p/` does not belong to it. */
+/** Key ranges of the agreed state in format 2. Of the rows under `p/`, only the count and the hash belong to it. */
 const stateBefore: readonly Range[] = [
   ...['a/', 'c/', 'd/', 'n/', 's/', 'x/'].map(prefix => prefixRange(prefix)),
   only(countKey),

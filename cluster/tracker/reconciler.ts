@@ -33,7 +33,7 @@ export interface ReconcilerParts {
   /** Starts an operation. `pin` is `null` to unpin. */
   readonly schedule: (cid: Cid, pin: Wanted | null, history: FailureHistory) => void
   readonly onUnreachable: (reason: string) => void
-  readonly tell?: (topic: string, text: string) => void
+  readonly emit?: (topic: string, text: string) => void
   readonly clock: Clock
   readonly log: Log
 }
@@ -196,7 +196,7 @@ export class Reconciler {
     })
     if (!isLost) return
     log.warn({ cid }, 'pin is gone from kubo')
-    this.#parts.tell?.('pins lost', `${cid} was missing in Kubo, and is pinned again`)
+    this.#parts.emit?.('pins lost', `${cid} was missing in Kubo, and is pinned again`)
     await this.reconcile(cid)
   }
 

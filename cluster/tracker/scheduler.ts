@@ -26,7 +26,7 @@ export interface SchedulerParts {
   readonly backlog: Pick<Reconciler, 'drop' | 'onEvicted' | 'wake'>
   readonly tasks: Tasks
   readonly onUnreachable: (reason: string) => void
-  readonly tell?: (topic: string, text: string) => void
+  readonly emit?: (topic: string, text: string) => void
   readonly onIdle?: () => void
   readonly clock: Clock
   readonly log: Log
@@ -247,7 +247,7 @@ export class Scheduler {
   }
 
   async #fail(cid: Cid, error: unknown): Promise<void> {
-    const { tasks, backlog, log, tell, onUnreachable } = this.#parts
+    const { tasks, backlog, log, emit, onUnreachable } = this.#parts
     const before = this.#operations.get(cid)
     // If the store has failed, this peer is about to stop. The operation has not failed: the next start finds it.
     if (!before || !isRunning(before.state) || tasks.signal.aborted || isFault(error, 'storage_failed')) return
@@ -260,7 +260,7 @@ export class Scheduler {
     const { pin, attempts, error: reason } = after
     log.warn({ cid, attempt: attempts, reason }, pin ? 'pin failed' : 'unpin failed')
     // Only the first failure is an event. The status shows the others.
-    if (attempts === 1) tell?.('pins failed', `${cid} ${pin ? 'could not be pinned' : 'could not be removed'}: ${reason}`)
+    if (attempts === 1) emit?.('pins failed', `${cid} ${pin ? 'could not be pinned' : 'could not be removed'}: ${reason}`)
     // Failed operations must not fill the memory. Those above an eighth of it are evicted, and retried after the next sweep.
     if (!(await this.#recordFailure(after)) || this.counts.failed <= this.#windowMax / 8) return
     backlog.onEvicted()

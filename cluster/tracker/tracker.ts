@@ -30,7 +30,7 @@ export interface TrackerParts extends FetchMonitorParts, Pick<ExecutorParts, 'is
   /** The current pin of a CID, if this peer should hold it. */
   readonly wantedPin: (cid: Cid) => Promise<Wanted | undefined>
   /** Records an event (`cluster/health/events.ts`). */
-  readonly tell?: (topic: string, text: string) => void
+  readonly emit?: (topic: string, text: string) => void
   /** Called when nothing is left to pin or to unpin. */
   readonly onIdle?: () => void
   readonly clock: Clock

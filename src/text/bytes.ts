@@ -10,7 +10,7 @@ export const asciiBuffer: (length: number) => Uint8Array =
 export const asciiText: (bytes: Uint8Array, end: number) => string =
   node === undefined
     ? (bytes, end) => utf8Decoder.decode(bytes.subarray(0, end))
-    : (bytes, end) => (bytes as Buffer).toString('latin1', 0, end) // made by `asciiRoom`
+    : (bytes, end) => (bytes as Buffer).toString('latin1', 0, end) // made by `asciiBuffer`
 
 export const utf8Text: (bytes: Uint8Array) => string =
   node === undefined

@@ -13,7 +13,7 @@ import { fromConfiguration, type RaftMember } from './member-codec.ts'
 import { Reach } from './reach.ts'
 import { type SignatureRequest, type SignedList, SignedMemberLists } from './signed-member-lists.ts'
 
-/** What the core knows of its log. */
+/** The member configurations in the Raft log. */
 export interface KnownLog {
   /** The latest configuration that is known to be committed, then the later ones. Never empty. */
   readonly configurations: readonly IndexedConfiguration[]
@@ -26,11 +26,11 @@ export interface MembersViewParts {
   readonly log: () => KnownLog
   /** Stores rows in the background. */
   readonly writeLater: (writes: readonly WriteOp[]) => void
-  /** After that nothing changes here any more. */
+  /** Once this is true, the view no longer changes. */
   readonly isStopped: () => boolean
-  /** The members changed. */
+  /** Called when the members change. */
   readonly onChange: () => void
-  /** Other peers proved that this peer was removed, or added again. */
+  /** Called when other peers prove that this peer was removed, or added again. */
   readonly onRemovalChange: () => void
 }
 
@@ -136,7 +136,7 @@ export class MembersView {
     return this.#isMember(peer) ? this.#signedLists.request : { beyond: this.#provenIndex(), known: new Map() }
   }
 
-  /** The response to such a request from another peer. */
+  /** The signed member lists that answer another peer's request. */
   answer(request: SignatureRequest): readonly SignedList[] {
     return this.#signedLists.answer(request)
   }
