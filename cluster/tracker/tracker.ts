@@ -215,9 +215,10 @@ export class KuboTracker implements Tracker {
     }
     this.#keeping.push(cid)
     try {
-      await this.#executor.ensurePinned({ cid, mode, name }, { signal, isOurs, ownName, claim, onProgress() {}, waiter: () => 'progress' })
-      // A sweep may have listed Kubo's pins before this one was made.
-      if (isClaimed) await this.#records.updateAll([cid], (_, now) => now && { ...now, generation: this.#records.generation })
+      const options = { signal, isOurs, ownName, claim, onProgress() {}, waiter: () => 'progress' as const }
+      const held = await this.#executor.ensurePinned({ cid, mode, name }, options)
+      // With another mode or name, the pin would count as manual. And a sweep may have listed Kubo's pins before this one was made.
+      if (isClaimed) await this.#records.updateAll([cid], (_, now) => now && { ...now, ...held, generation: this.#records.generation })
     } finally {
       this.#keeping.splice(this.#keeping.indexOf(cid), 1)
     }

@@ -49,7 +49,7 @@ export class AgreedLog {
   readonly parts: AgreedLogParts
   readonly #store = new MemoryDisk().open({ isOver: false })
   readonly #opened = this.#open()
-  #turn: Promise<unknown> = this.#opened
+  #lastWork: Promise<unknown> = this.#opened
   #changed = Promise.withResolvers<void>()
 
   constructor(members: readonly PeerId[], parts: AgreedLogParts) {
@@ -126,8 +126,8 @@ export class AgreedLog {
   }
 
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#turn.then(work)
-    this.#turn = done.catch(this.parts.onFailure)
+    const done = this.#lastWork.then(work)
+    this.#lastWork = done.catch(this.parts.onFailure)
     return done
   }
 

@@ -272,7 +272,7 @@ export class Invariants {
     }
   }
 
-  /** Whether somebody else has removed a pin, and the peer has not had a minute without faults to notice it. */
+  /** Whether a pin was removed by hand, and the peer has not had a minute without faults to notice it. */
   #mayBeRecorded({ startedMs }: Member, listed: Fact, askedMs: number): boolean {
     const sinceMs = askedMs - recordsMs
     return listed.seemsTrueSince(startedMs > sinceMs || this.#hadFault(sinceMs, fault => fault !== 'move file') ? 0 : sinceMs)

@@ -135,7 +135,7 @@ export class Member {
     }
     return {
       ...store,
-      get: row => (random.chance(0.1) ? later(store.get(row)) : store.get(row)),
+      get: key => (random.chance(0.1) ? later(store.get(key)) : store.get(key)),
       write: (ops, options) => later(store.write(ops, options))
     }
   }
@@ -145,7 +145,7 @@ export class Member {
     if (!life.aborted) this.#rpc = network.open(this.id)
     const rpc = this.#rpc as MemoryRpc // a process opens its store first, which takes no time, so it has not been killed yet
     const [call, send] = [rpc.call.bind(rpc), rpc.send.bind(rpc)]
-    rpc.send = (...words) => !life.aborted && send(...words)
+    rpc.send = (...args) => !life.aborted && send(...args)
     rpc.call = async (to, method, payload, { signal } = {}) => {
       if (life.aborted) return never
       const connection = this.#connections.get(to)

@@ -171,6 +171,12 @@ export const mutations: readonly Mutation[] = [
     wrong: '0'
   },
   {
+    name: 'records-a-direct-pin-for-a-collection-as-recursive',
+    file: 'tracker/tracker',
+    line: '{ ...now, ...held, generation: this.#records.generation }',
+    wrong: '{ ...now, generation: this.#records.generation }'
+  },
+  {
     name: 'takes-a-manual-pin-for-an-interrupted-one',
     file: 'tracker/executor',
     line: 'this.#interrupted.set(cid, true)',
@@ -262,7 +268,7 @@ export const mutations: readonly Mutation[] = [
     wrong: 'wasAway || queue.resume()'
   },
   {
-    name: 'pins-before-it-has-written-the-row',
+    name: 'pins-before-it-has-written-the-record',
     file: 'tracker/executor',
     line: 'await this.#write(attempt, record, after)',
     wrong: 'null'

@@ -19,6 +19,7 @@ interface Cast {
   readonly b: Member
   readonly peerA: Peer
   readonly peerB: Peer
+  readonly random: Random
   /** Sleeps for a random time up to `maxMs`. */
   readonly pause: (maxMs: number) => Promise<void>
 }
@@ -65,9 +66,9 @@ export const scripts: Readonly<Record<string, (cast: Cast) => Promise<void>>> = 
     world.invariants.pinnedByHand(a.kubo, content)
     await world.clock.sleep(10_000)
   },
-  async 'sweep during a garbage collection'({ world, content, a, b, peerA, pause }) {
+  async 'sweep during a garbage collection'({ world, random, content, a, b, peerA, pause }) {
     a.kubo.add(content, null)
-    await peerA.pin(content.cid, onlyOn(b))
+    await peerA.pin(content.cid, { ...onlyOn(b), mode: random.pick(['recursive', 'direct']) })
     await Promise.all([world.invariants.whileCollecting(Array.fromAsync(peerA.collectGarbage({}))), pause(30).then(() => sweep(peerA))])
   },
   async 'sweeps while a copy waits for its new holder'({ world, content: { cid }, a, b, peerA, pause }) {
@@ -111,7 +112,7 @@ export async function runScript(world: World, random: Random): Promise<void> {
   world.note(`script: ${name}, with ${content.cid}, ${a.id} and ${b.id}`)
   provider.add(content, null)
   try {
-    await script({ world, content, a, b, peerA: a.peer, peerB: b.peer, pause: maxMs => clock.sleep(random.between(0, maxMs)) })
+    await script({ world, random, content, a, b, peerA: a.peer, peerB: b.peer, pause: maxMs => clock.sleep(random.between(0, maxMs)) })
     world.count(name)
   } catch (error) {
     if (!(error instanceof ClusterError)) throw error

@@ -6,7 +6,7 @@ import type { KuboPin } from '../../../cluster/kubo/kubo-pin.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 
-/** Lists end when told. */
+/** Lists end when the test ends them. */
 class World {
   readonly pins = new Map<Cid, string>()
   readonly lists: PromiseWithResolvers<void>[] = []
@@ -36,22 +36,22 @@ class World {
   }
 }
 
-const turn = () => new Promise(resolve => setImmediate(resolve))
+const nextTask = () => new Promise(resolve => setImmediate(resolve))
 
 test('concurrent lookups share a list, and a later lookup gets one that began later', async () => {
   const world = new World()
   world.pins.set(inline('a'), 'by hand')
   const first = [world.ask(inline('a')), world.ask(inline('b'))]
-  await turn()
+  await nextTask()
   assert.equal(world.lists.length, 1)
-  // Somebody pins it by hand now, after the first list was read.
+  // It is pinned by hand now, after the first list was read.
   world.pins.set(inline('c'), 'new')
   const later = [world.ask(inline('c')), world.ask(inline('b'))]
-  await turn()
+  await nextTask()
   assert.equal(world.lists.length, 1)
   world.lists[0]?.resolve()
   assert.deepEqual(await Promise.all(first), ['by hand', null])
-  await turn()
+  await nextTask()
   world.lists[1]?.resolve()
   assert.deepEqual(await Promise.all(later), ['new', null])
   assert.deepEqual([world.lists.length, world.single], [2, []])
@@ -60,12 +60,12 @@ test('concurrent lookups share a list, and a later lookup gets one that began la
 test('a Kubo with many direct pins is asked for each CID, and so is one whose list fails', async () => {
   const world = new World()
   const failing = world.ask(inline('a'))
-  await turn()
+  await nextTask()
   world.lists[0]?.reject(new Error('too busy'))
   assert.equal(await failing, null)
   for (let number = 0; number < 200; number++) world.pins.set(inline(`pin ${number}`), `name ${number}`)
   const many = world.ask(inline('pin 7'))
-  await turn()
+  await nextTask()
   world.lists[1]?.resolve()
   assert.equal(await many, 'name 7')
   assert.equal(await world.ask(inline('pin 8')), 'name 8')
@@ -77,7 +77,7 @@ test('an aborted lookup does not wait for the list, and the others get theirs', 
   const leaving = new AbortController()
   const left = world.ask(inline('a'), leaving.signal)
   const staying = world.ask(inline('b'))
-  await turn()
+  await nextTask()
   leaving.abort(new Error('gone'))
   await assert.rejects(left, /gone/)
   world.lists[0]?.resolve()

@@ -121,7 +121,7 @@ test('of hundreds eight are dialled at a time, and 128 are peerings', async () =
   await new Promise(resolve => setTimeout(resolve, 8_000))
   assert.equal(world.dials(), 8)
   assert.equal(world.fake.peerings.size, 128)
-  await until('the missed are named, as far as a report has room', () => world.neighbours.missed.length === 16)
+  await until('the missed are named, up to the limit of a report', () => world.neighbours.missed.length === 16)
 })
 
 test('a Kubo that comes back is connected to all again', async () => {

@@ -11,7 +11,7 @@ import { until } from '../../support/until.ts'
 
 const hash = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex')
 
-/** A peer whose Kubo listens on two ports: one for its RPC, and one for its swarm, which sends `content` to whoever connects. */
+/** A peer whose Kubo listens on two ports: one for its RPC, and one for its swarm, which sends `content` on each connection. */
 async function openPeer(content: Buffer) {
   await using opened = new AsyncDisposableStack()
   const listen = async (serve: (socket: Socket) => void) => {

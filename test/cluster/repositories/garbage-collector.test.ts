@@ -24,7 +24,7 @@ interface WorldOptions {
 }
 
 function world({ whole, parts = [], lost = [], refusal, isBusy = false }: WorldOptions) {
-  const told: string[] = []
+  const calls: string[] = []
   const agreed = new Set([there, loose, own, ...lost])
   let change: (changes: readonly PinChange[]) => void = () => {}
   let isFirst = true
@@ -38,16 +38,16 @@ function world({ whole, parts = [], lost = [], refusal, isBusy = false }: WorldO
         return 'block x is missing'
       },
       async *collect() {
-        told.push('collect')
+        calls.push('collect')
         yield { cid: null, error: '' }
       }
     },
     tracker: {
       keep: async ({ cid }) => {
         if (refusal) throw refusal
-        told.push(`keep ${cid}`)
+        calls.push(`keep ${cid}`)
       },
-      recover: async ({ cid } = {}) => told.push(`recover ${cid}`),
+      recover: async ({ cid } = {}) => calls.push(`recover ${cid}`),
       prioritize: () => ({ [Symbol.dispose]: () => {} }),
       hasPin: async () => true
     },
@@ -62,10 +62,10 @@ function world({ whole, parts = [], lost = [], refusal, isBusy = false }: WorldO
       async *many({ cids = [...agreed] } = {}) {
         for (const cid of cids) {
           yield statusOf(cid)
-          // The next status takes longer than to look at this pin.
+          // The next status takes longer than to check this pin.
           await setImmediate()
         }
-        if (isBusy) change([{ cid: inline(`busy ${told.length}`), before: undefined, after: {} } as unknown as PinChange])
+        if (isBusy) change([{ cid: inline(`busy ${calls.length}`), before: undefined, after: {} } as unknown as PinChange])
         if (!isFirst) return
         isFirst = false
         // Behind the walk.
@@ -75,35 +75,35 @@ function world({ whole, parts = [], lost = [], refusal, isBusy = false }: WorldO
     },
     isLost: async cid => lost.includes(cid),
     isOurs: ({ cid }) => cid === own,
-    readBarrier: async () => void told.push('read')
+    readBarrier: async () => void calls.push('read')
   })
-  return { collection, told }
+  return { collection, calls }
 }
 
 test('before Kubo collects, it pins what pins wait for, also one that is agreed meanwhile, and nothing that others have', async () => {
-  const { collection, told } = world({ whole: [there, loose, own, late] })
+  const { collection, calls } = world({ whole: [there, loose, own, late] })
   await collect(collection.collect())
-  assert.deepEqual(told, ['read', `keep ${loose}`, `recover ${own}`, `keep ${late}`, 'collect'])
+  assert.deepEqual(calls, ['read', `keep ${loose}`, `recover ${own}`, `keep ${late}`, 'collect'])
 })
 
 test('what is not whole here holds up no collection, unless it is what is left of a pin that no peer has whole', async () => {
   const without = world({ whole: [], lost: [nowhere] })
   await collect(without.collection.collect())
-  assert.deepEqual(without.told, ['read', 'collect'])
+  assert.deepEqual(without.calls, ['read', 'collect'])
   const left = world({ whole: [], parts: [loose, nowhere], lost: [nowhere] })
   await assert.rejects(collect(left.collection.collect()), error => isFault(error, 'refused') && error.message.includes(nowhere))
-  assert.deepEqual(left.told, ['read'])
+  assert.deepEqual(left.calls, ['read'])
 })
 
 test('nothing is collected if Kubo cannot pin what a pin waits for, as on a full disk, however long the list of pins goes on', async () => {
   const refusal = new Error('no space left on device')
-  const { collection, told } = world({ whole: [loose], refusal })
+  const { collection, calls } = world({ whole: [loose], refusal })
   await assert.rejects(collect(collection.collect()), refusal)
-  assert.deepEqual(told, ['read'])
+  assert.deepEqual(calls, ['read'])
 })
 
 test('Kubo collects although pins are agreed all the time', async () => {
-  const { collection, told } = world({ whole: [loose, late], isBusy: true })
+  const { collection, calls } = world({ whole: [loose, late], isBusy: true })
   await collect(collection.collect())
-  assert.deepEqual(told, ['read', `keep ${loose}`, `keep ${late}`, 'collect'])
+  assert.deepEqual(calls, ['read', `keep ${loose}`, `keep ${late}`, 'collect'])
 })

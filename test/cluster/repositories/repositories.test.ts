@@ -15,7 +15,7 @@ const ids = ['peer-1', 'peer-2', 'peer-3'] as unknown as readonly [PeerId, PeerI
 const noLimit = 2n ** 64n - 1n
 type Item = Omit<Collected, 'peer'>
 
-/** Removes `count` blocks, and then does as it is told. */
+/** Removes `count` blocks, and then ends as the test has chosen. */
 function collector(count: number, end: (signal: AbortSignal | undefined) => Promise<void> = async () => {}) {
   const state = { given: 0, isStopped: false }
   const collect = async function* ({ signal }: { signal?: AbortSignal | undefined } = {}): AsyncGenerator<Item, void, undefined> {
@@ -181,12 +181,12 @@ test('a collection whose caller stops polling is aborted', async () => {
   const { state, collect } = collector(1, forever)
   await using tasks = new Tasks(() => {})
   let nowMs = 0
-  let look = () => {}
+  let tick = () => {}
   const clock: Clock = {
     ...systemClock,
     monotonicMs: () => nowMs,
     every: (_ms, run) => {
-      look = run
+      tick = run
       return { [Symbol.dispose]: () => {} }
     }
   }
@@ -194,10 +194,10 @@ test('a collection whose caller stops polling is aborted', async () => {
   const { signal } = new AbortController()
   await runs.answer({ run: 'a', isFirst: true, waitMs: 1_000 }, signal)
   nowMs = 19_000
-  look()
+  tick()
   assert.ok(!state.isStopped)
   nowMs = 21_000
-  look()
+  tick()
   await until('it has stopped', () => state.isStopped)
   await assert.rejects(runs.answer({ run: 'a', isFirst: false, waitMs: 0 }, signal), error => isFault(error, 'not_ready'))
 })

@@ -21,6 +21,15 @@ test('a pin that is made before a garbage collection is not overtaken by a sweep
   await until('the copy to go', () => !world.fake.pins.has(cid))
 })
 
+test('a direct pin that is made before a garbage collection goes once the holders have theirs', async () => {
+  await using world = await TrackerWorld.open()
+
+  await world.tracker.keep({ cid, mode: 'direct', name: '' })
+
+  assert.equal(world.fake.count('pin/add'), 1)
+  await until('the copy to go', () => !world.fake.pins.has(cid))
+})
+
 for (const isWantedAgain of [false, true]) {
   test(`a manual pin without a name stays if it follows an interrupted pin${isWantedAgain ? ', and is wanted for a while' : ''}`, async () => {
     await using world = await TrackerWorld.open()

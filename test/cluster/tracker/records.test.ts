@@ -10,7 +10,7 @@ import { inline } from '../../support/cids.ts'
 import { collect } from '../../support/stream.ts'
 
 const [a, b, c] = [inline('a'), inline('b'), inline('c')]
-const row: CopyRecord = {
+const record: CopyRecord = {
   isOurs: true,
   isPinned: true,
   isDamaged: false,
@@ -21,12 +21,12 @@ const row: CopyRecord = {
   error: ''
 }
 
-async function openRows(): Promise<AsyncDisposable & { readonly store: Store; readonly rows: Records }> {
-  const folder = await mkdtemp(join(tmpdir(), 'flotilla-holdings-'))
+async function openRecords(): Promise<AsyncDisposable & { readonly store: Store; readonly records: Records }> {
+  const folder = await mkdtemp(join(tmpdir(), 'flotilla-records-'))
   const store = await openStore(folder, { engine: 'leveldb' })
   return {
     store,
-    rows: new Records(store),
+    records: new Records(store),
     async [Symbol.asyncDispose]() {
       await store[Symbol.asyncDispose]()
       await rm(folder, { recursive: true, force: true })
@@ -34,11 +34,11 @@ async function openRows(): Promise<AsyncDisposable & { readonly store: Store; re
   }
 }
 
-test('a row comes back as it was written, errors cut to what a row may cost', async () => {
-  await using opened = await openRows()
-  const { rows } = opened
+test('a record comes back as it was written, errors cut to what a record may cost', async () => {
+  await using opened = await openRecords()
+  const { records } = opened
   const odd: CopyRecord = {
-    ...row,
+    ...record,
     isOurs: false,
     isPinned: false,
     isDamaged: true,
@@ -47,92 +47,92 @@ test('a row comes back as it was written, errors cut to what a row may cost', as
     error: 'x'.repeat(1_000),
     attempts: 7
   }
-  await rows.write([
-    { cid: a, before: undefined, after: row },
+  await records.write([
+    { cid: a, before: undefined, after: record },
     { cid: b, before: undefined, after: odd }
   ])
-  assert.deepEqual(await rows.get(a), row)
-  assert.deepEqual(await rows.get(b), { ...odd, error: 'x'.repeat(300) })
-  assert.equal(await rows.get(c), undefined)
+  assert.deepEqual(await records.get(a), record)
+  assert.deepEqual(await records.get(b), { ...odd, error: 'x'.repeat(300) })
+  assert.equal(await records.get(c), undefined)
 })
 
-test('a row keeps the name that Kubo was given, also an empty one, and beside an error', async () => {
-  await using opened = await openRows()
-  const { rows } = opened
+test('a record keeps the name that Kubo was given, also an empty one, and beside an error', async () => {
+  await using opened = await openRecords()
+  const { records } = opened
   for (const name of ['', 'x', 'é'.repeat(127)]) {
-    await rows.write([{ cid: a, before: await rows.get(a), after: { ...row, name } }])
-    assert.deepEqual(await rows.get(a), { ...row, name })
+    await records.write([{ cid: a, before: await records.get(a), after: { ...record, name } }])
+    assert.deepEqual(await records.get(a), { ...record, name })
     for (const attempts of [1, 7]) {
-      await rows.write([{ cid: a, before: await rows.get(a), after: { ...row, name, error: 'gone', attempts } }])
-      assert.deepEqual(await rows.get(a), { ...row, name, error: 'gone', ...(attempts > 1 && { attempts }) })
+      await records.write([{ cid: a, before: await records.get(a), after: { ...record, name, error: 'gone', attempts } }])
+      assert.deepEqual(await records.get(a), { ...record, name, error: 'gone', ...(attempts > 1 && { attempts }) })
     }
   }
 })
 
 test('pins that Kubo had and does not have whole are counted, and cancelled or new ones are not among them', async () => {
-  await using opened = await openRows()
-  const { rows, store } = opened
-  const gone = { ...row, isPinned: false }
-  await rows.write([
+  await using opened = await openRecords()
+  const { records, store } = opened
+  const gone = { ...record, isPinned: false }
+  await records.write([
     { cid: a, before: undefined, after: gone },
-    { cid: b, before: undefined, after: { ...row, isDamaged: true, error: 'block x is missing' } },
+    { cid: b, before: undefined, after: { ...record, isDamaged: true, error: 'block x is missing' } },
     { cid: c, before: undefined, after: { ...gone, error: cancelledError } },
     { cid: inline('new'), before: undefined, after: { ...gone, version: 0 } },
-    { cid: inline('there'), before: undefined, after: row }
+    { cid: inline('there'), before: undefined, after: record }
   ])
-  assert.deepEqual([rows.lost, rows.held], [2, 1])
-  // Another start counts them by reading the rows.
+  assert.deepEqual([records.lost, records.held], [2, 1])
+  // Another start counts them by reading the records.
   const next = new Records(store)
   await collect(next.all())
   assert.deepEqual([next.lost, next.held], [2, 1])
-  await next.write([{ cid: a, before: gone, after: row }])
+  await next.write([{ cid: a, before: gone, after: record }])
   assert.deepEqual([next.lost, next.held], [1, 2])
 })
 
-test('a row of version 0.1.0 is read as it was meant', async () => {
-  await using opened = await openRows()
+test('a record of version 0.1.0 is read as it was meant', async () => {
+  await using opened = await openRecords()
   const [key, value] = ['6b2f0155000161', '03401c00000000000040000000000000004278bcfe56800000'].map(text => Buffer.from(text, 'hex'))
   assert.ok(key && value)
   await opened.store.write([{ type: 'put', key, value }], { sync: false })
-  assert.deepEqual(await opened.rows.get(a), row)
+  assert.deepEqual(await opened.records.get(a), record)
 })
 
 test('a read sees what is still being written', async () => {
-  await using opened = await openRows()
-  const { rows } = opened
-  const write = rows.write([{ cid: a, before: undefined, after: row }])
-  assert.deepEqual(await rows.get(a), row)
-  const change = rows.write([{ cid: a, before: row, after: null }])
-  assert.equal(await rows.get(a), undefined)
+  await using opened = await openRecords()
+  const { records } = opened
+  const write = records.write([{ cid: a, before: undefined, after: record }])
+  assert.deepEqual(await records.get(a), record)
+  const change = records.write([{ cid: a, before: record, after: null }])
+  assert.equal(await records.get(a), undefined)
   await Promise.all([write, change])
-  assert.equal(await rows.get(a), undefined)
+  assert.equal(await records.get(a), undefined)
 })
 
-test('an update leaves rows that somebody wrote while it read', async () => {
-  await using opened = await openRows()
-  const { rows } = opened
-  await rows.write([a, b].map(cid => ({ cid, before: undefined, after: row })))
-  const update = rows.update([a, b, c], (_cid, now) => ({ ...row, version: (now?.version ?? 0) + 1 }))
-  const newer = { ...row, version: 100 }
-  await Promise.all([update, rows.write([{ cid: a, before: row, after: newer }])])
-  assert.deepEqual(await Promise.all([a, b, c].map(async cid => (await rows.get(cid))?.version)), [100, 8, 1])
+test('an update leaves records that another writer changed while it read', async () => {
+  await using opened = await openRecords()
+  const { records } = opened
+  await records.write([a, b].map(cid => ({ cid, before: undefined, after: record })))
+  const update = records.update([a, b, c], (_cid, now) => ({ ...record, version: (now?.version ?? 0) + 1 }))
+  const newer = { ...record, version: 100 }
+  await Promise.all([update, records.write([{ cid: a, before: record, after: newer }])])
+  assert.deepEqual(await Promise.all([a, b, c].map(async cid => (await records.get(cid))?.version)), [100, 8, 1])
 })
 
 test('the sum of what is held is exact, whatever is written while it is counted', async () => {
-  await using opened = await openRows()
-  const { store, rows } = opened
-  const cids = Array.from({ length: 3_000 }, (_, index) => inline(`row ${index}`))
-  await rows.write(
-    cids.slice(0, 2_000).map((cid, index) => ({ cid, before: undefined, after: { ...row, version: index % 2 === 0 ? 7 : 0 } }))
+  await using opened = await openRecords()
+  const { store, records } = opened
+  const cids = Array.from({ length: 3_000 }, (_, index) => inline(`record ${index}`))
+  await records.write(
+    cids.slice(0, 2_000).map((cid, index) => ({ cid, before: undefined, after: { ...record, version: index % 2 === 0 ? 7 : 0 } }))
   )
-  assert.equal(rows.held, 1_000)
+  assert.equal(records.held, 1_000)
   const again = new Records(store)
   assert.equal(again.held, 0, 'not known yet')
   let step = 2_000
-  const writes: Promise<void>[] = [again.write([{ cid: cids[2_999] ?? a, before: undefined, after: row }])]
+  const writes: Promise<void>[] = [again.write([{ cid: cids[2_999] ?? a, before: undefined, after: record }])]
   for await (const _row of again.all()) {
     const cid = cids[step++]
-    if (cid && step < 2_900) writes.push(again.write([{ cid, before: undefined, after: row }]))
+    if (cid && step < 2_900) writes.push(again.write([{ cid, before: undefined, after: record }]))
   }
   await Promise.all(writes)
   const held = (await collect(again.all())).filter(([, { version, isPinned }]) => version > 0 && isPinned).length
@@ -140,8 +140,8 @@ test('the sum of what is held is exact, whatever is written while it is counted'
   assert.ok(held > 1_800)
 })
 
-test('a row that is stored and not yet acknowledged is counted once', async () => {
-  await using opened = await openRows()
+test('a record that is stored and not yet acknowledged is counted once', async () => {
+  await using opened = await openRecords()
   const { store } = opened
   const stored = Promise.withResolvers<void>()
   const acknowledge = Promise.withResolvers<void>()
@@ -154,36 +154,36 @@ test('a row that is stored and not yet acknowledged is counted once', async () =
       await acknowledge.promise
     }
   }
-  const rows = new Records(late as Store)
-  const write = rows.write([{ cid: a, before: undefined, after: row }])
+  const records = new Records(late as Store)
+  const write = records.write([{ cid: a, before: undefined, after: record }])
   await stored.promise
-  assert.equal((await collect(rows.all())).length, 1)
-  assert.equal(rows.held, 1)
+  assert.equal((await collect(records.all())).length, 1)
+  assert.equal(records.held, 1)
   acknowledge.resolve()
   await write
-  await collect(rows.all())
-  assert.equal(rows.held, 1)
+  await collect(records.all())
+  assert.equal(records.held, 1)
 })
 
-test('a sweep has a number that no row carries yet, also after a restart with the clock set back', async () => {
-  await using opened = await openRows()
-  const { store, rows } = opened
-  await rows.start()
-  const first = await rows.nextSweep()
-  assert.equal(rows.generation, first + 1)
-  assert.equal(await rows.nextSweep(), first + 2)
+test('a sweep has a number that no record carries yet, also after a restart with the clock set back', async () => {
+  await using opened = await openRecords()
+  const { store, records } = opened
+  await records.start()
+  const first = await records.nextSweep()
+  assert.equal(records.generation, first + 1)
+  assert.equal(await records.nextSweep(), first + 2)
   const again = new Records(store)
   await again.start()
   assert.equal(await again.nextSweep(), first + 4)
 })
 
-test('a change that must not be lost is made on top of a row that is written at the same moment', async () => {
-  await using opened = await openRows()
-  const { rows } = opened
-  await rows.write([a, b].map(cid => ({ cid, before: undefined, after: row })))
-  const renamed = rows.updateAll([a, b], (_, now) => now && { ...now, name: 'new' })
-  await rows.write([{ cid: a, before: row, after: { ...row, generation: 3 } }])
+test('a change that must not be lost is made on top of a record that is written at the same moment', async () => {
+  await using opened = await openRecords()
+  const { records } = opened
+  await records.write([a, b].map(cid => ({ cid, before: undefined, after: record })))
+  const renamed = records.updateAll([a, b], (_, now) => now && { ...now, name: 'new' })
+  await records.write([{ cid: a, before: record, after: { ...record, generation: 3 } }])
   await renamed
-  assert.deepEqual(await rows.get(a), { ...row, generation: 3, name: 'new' })
-  assert.deepEqual(await rows.get(b), { ...row, name: 'new' })
+  assert.deepEqual(await records.get(a), { ...record, generation: 3, name: 'new' })
+  assert.deepEqual(await records.get(b), { ...record, name: 'new' })
 })

@@ -1,4 +1,4 @@
-/** What somebody does to a Kubo behind the cluster's back: statuses say so, and it is made good. */
+/** Pins that are removed in Kubo by hand: statuses show it, and they are pinned again. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Cid } from '../../../src/types.ts'
@@ -9,13 +9,13 @@ import { TrackerWorld, until, type WorldOptions } from '../../support/tracker-wo
 const many = (count: number): Cid[] => Array.from({ length: count }, (_, index) => inline(`removed ${index}`))
 const cid = inline('removed 0')
 
-/** Comparisons come too late to help. */
+/** Sweeps come too late to help. */
 async function pinned(count: number, options: WorldOptions = {}): Promise<TrackerWorld> {
   const world = await TrackerWorld.open({ ...options, tracker: { recoverIntervalMs: 1e9, listIntervalMs: 45_000 } })
   world.tracker.start()
   for (const one of many(count)) world.want(one)
   await world.idle()
-  await until('the first comparison', () => world.fake.lists >= 2)
+  await until('the first sweep', () => world.fake.lists >= 2)
   return world
 }
 
@@ -25,7 +25,7 @@ const confirmed = ({ tracker, wanted }: TrackerWorld, cid: Cid) => {
   return tracker.confirmed(pin)
 }
 
-test('a pin that Kubo has lost is not shown as pinned to somebody who asks for it, and comes back at once', async () => {
+test('a pin that Kubo has lost is not shown as pinned to a client that asks for it, and comes back at once', async () => {
   await using world = await pinned(1)
   assert.equal((await confirmed(world, cid)).status, 'pinned')
   world.fake.pins.delete(cid)
@@ -45,7 +45,7 @@ test('a copy on a Kubo that hangs is not pinned, and is again when Kubo goes on'
   await world.untilStatus(cid, 'pinned')
 })
 
-test('a Kubo that stops answering is noticed though nobody asks for anything', async () => {
+test('a Kubo that stops answering is noticed though the peer is idle', async () => {
   await using world = await pinned(1)
   await world.fake.stop()
   const { error } = await world.untilStatus(cid, 'cluster_error')
@@ -64,11 +64,11 @@ test('an emptied repository is filled again', async () => {
   await until('all pins', () => world.fake.pins.size === 300)
 })
 
-test('another Kubo is compared at once', async () => {
+test('another Kubo is swept at once', async () => {
   await using world = await pinned(1)
-  // Only a comparison writes rows that are as they were.
+  // Only a sweep writes records that are as they were.
   const generation = async () => (await world.records().get(cid))?.generation
   const before = await generation()
   Object.assign(world.fake, { id: 'another' } satisfies Partial<FakeKubo>)
-  await until('a comparison', async () => (await generation()) !== before)
+  await until('a sweep', async () => (await generation()) !== before)
 })

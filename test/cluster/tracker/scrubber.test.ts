@@ -35,7 +35,7 @@ test('asked to recover a pin, it leaves a whole one alone, and pins again what K
   assert.ok(world.fake.pins.has(one))
 })
 
-test('a damaged pin is not pinned, says what it lacks, and is no reason for others to let go of theirs', async () => {
+test('a damaged pin is not pinned, says what it lacks, and is no reason for others to remove theirs', async () => {
   await using world = await opened()
   world.fake.lost.set(two, block)
   world.fake.faults.set(`dag/stat ${two}`, { type: 'error', message: `ipld: could not find ${block}` })
@@ -44,10 +44,10 @@ test('a damaged pin is not pinned, says what it lacks, and is no reason for othe
   assert.match(status.error, new RegExp(`^block ${block} is missing; `))
   assert.equal(world.tracker.counts().pinned, 2)
   assert.equal(await world.tracker.hasPin({ cid: two, mode: 'recursive' }), false)
-  // Neither a comparison with Kubo, which lists the pin, nor a restart takes it for whole.
+  // Neither a sweep, which lists the pin, nor a restart takes it for whole.
   const lists = world.fake.lists
   await world.tracker.recover()
-  await until('a comparison', () => world.fake.lists > lists + 1)
+  await until('a sweep', () => world.fake.lists > lists + 1)
   await world.restart()
   await until('another one', () => world.fake.lists > lists + 3)
   assert.equal((await world.untilStatus(two, 'pin_error')).attemptCount > 0, true)
@@ -56,7 +56,7 @@ test('a damaged pin is not pinned, says what it lacks, and is no reason for othe
   assert.equal(world.tracker.counts().pinned, 3)
 })
 
-test('a round goes on after a restart and after Kubo was away, and its age is told from its beginning', async () => {
+test('a scrub continues after a restart and after Kubo was away, and its age counts from its start', async () => {
   await using world = await TrackerWorld.open()
   const [first, second, third] = [one, two, three].toSorted((a, b) => Buffer.compare(cidBytes(a), cidBytes(b))) as [Cid, Cid, Cid]
   for (const cid of [first, second, third]) {
@@ -65,15 +65,15 @@ test('a round goes on after a restart and after Kubo was away, and its age is to
   }
   world.fake.faults.set(`dag/stat ${second}`, { type: 'hang' })
   world.tracker.start()
-  await until('the second look', () => world.fake.count(`dag/stat ${second}`) === 1)
+  await until('the second check', () => world.fake.count(`dag/stat ${second}`) === 1)
   assert.equal(world.tracker.inspectionAgeMs, null)
   await world.restart()
-  await until('the second look again', () => world.fake.count(`dag/stat ${second}`) === 2)
+  await until('the second check again', () => world.fake.count(`dag/stat ${second}`) === 2)
   await world.fake.stop()
   world.fake.faults.clear()
   await until('its absence to be seen', () => world.tracker.kuboError !== '')
   await world.fake.start()
-  const age = await until('the end of the round', () => world.tracker.inspectionAgeMs ?? undefined)
+  const age = await until('the end of the pass', () => world.tracker.inspectionAgeMs ?? undefined)
   assert.ok(age > 0 && age < 60_000)
   assert.deepEqual(
     [first, second, third].map(cid => world.fake.count(`dag/stat ${cid}`)),
@@ -81,19 +81,19 @@ test('a round goes on after a restart and after Kubo was away, and its age is to
   )
 })
 
-test('told to inspect, it looks at all pins at once, though the last round has just ended', async () => {
+test('on request it checks all pins at once, though the last pass has just ended', async () => {
   await using world = await opened()
-  await until('the end of the first round', () => world.tracker.inspectionAgeMs !== null)
+  await until('the end of the first pass', () => world.tracker.inspectionAgeMs !== null)
   world.fake.lost.set(one, block)
   world.fake.lost.set(three, block)
-  const looks = world.fake.count('dag/stat')
+  const checks = world.fake.count('dag/stat')
   await world.clock.sleep(10_000)
-  assert.equal(world.fake.count('dag/stat'), looks)
+  assert.equal(world.fake.count('dag/stat'), checks)
   world.tracker.scrubAll()
   await until('the blocks to be back', () => world.fake.lost.size === 0)
 })
 
-test('a direct pin is looked at without what it links to, and one that is let go of meanwhile is left alone', async () => {
+test('a direct pin is checked without what it links to, and one that is released meanwhile is left alone', async () => {
   await using world = await TrackerWorld.open()
   world.tracker.start()
   world.want(one, { mode: 'direct' })

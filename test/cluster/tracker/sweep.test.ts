@@ -1,4 +1,4 @@
-/** Rows, wishes and Kubo's list, while all three change. */
+/** Records, wanted pins and Kubo's list, while all three change. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Cid } from '../../../src/types.ts'
@@ -8,11 +8,11 @@ import { TrackerWorld, until } from '../../support/tracker-world.ts'
 const many = (count: number, name = 'pin'): Cid[] => Array.from({ length: count }, (_, index) => inline(`${name} ${index}`))
 const lists = (world: TrackerWorld) => world.fake.lists
 
-/** A comparison from beginning to end. */
-async function compare(world: TrackerWorld): Promise<void> {
+/** A sweep from beginning to end. */
+async function sweep(world: TrackerWorld): Promise<void> {
   const before = lists(world)
   await world.tracker.recover()
-  await until('a comparison', () => lists(world) >= before + 2)
+  await until('a sweep', () => lists(world) >= before + 2)
   await world.idle()
 }
 
@@ -45,7 +45,7 @@ test("an unpin that ends while Kubo's list is on its way is not undone by the li
   assert.equal(world.tracker.counts().pinned, 5)
 })
 
-test('a pin that goes and is wanted again while the list is on its way is not believed to be there, also where the wish did not fit', async () => {
+test('a pin that goes and is wanted again while the list is on its way is not believed to be there, also where its operation did not fit', async () => {
   await using world = await TrackerWorld.open({ tracker: { windowMax: 8, concurrentPins: 2, recoverIntervalMs: 3_600_000 } })
   const cids = many(5)
   for (const one of cids) world.want(one)
@@ -73,7 +73,7 @@ test('a pin that goes and is wanted again while the list is on its way is not be
   )
   world.fake.onListed = undefined
   list.resolve()
-  await until('the comparison to end', () => world.fake.lists === 2)
+  await until('the sweep to end', () => world.fake.lists === 2)
   pins.resolve()
   world.fake.faults.clear()
   await world.idle()
@@ -103,7 +103,7 @@ test('a pin that is made while the list is on its way is not taken for lost', as
   assert.equal(world.tracker.counts().pinned, 5)
 })
 
-test('a wish that comes while the walk is behind it does not lose its pin to an older list', async () => {
+test('a pin that is wanted after the merge has passed it is not lost to an older list', async () => {
   await using world = await TrackerWorld.open()
   const cids = many(20)
   for (const one of cids) world.want(one)
@@ -120,12 +120,12 @@ test('a wish that comes while the walk is behind it does not lose its pin to an 
     }
   })
   await world.idle()
-  await compare(world)
+  await sweep(world)
   for (const one of cids) assert.ok(world.fake.pins.has(one))
   for (const one of cids) assert.equal((await world.status(one)).status, 'pinned')
 })
 
-test('a pin that is let go while the walk is on its way to it is not made', async () => {
+test('a pin that is released while the merge is on its way to it is not made', async () => {
   await using world = await TrackerWorld.open()
   const cids = many(20)
   for (const one of cids) world.agree(one)
@@ -141,7 +141,7 @@ test('a pin that is let go while the walk is on its way to it is not made', asyn
   assert.equal(world.fake.pinned.length, 10)
 })
 
-test('pins lost by Kubo are noticed by the next comparison, and shown as queued meanwhile, not as pinned', async () => {
+test('pins lost by Kubo are noticed by the next sweep, and shown as queued meanwhile, not as pinned', async () => {
   await using world = await TrackerWorld.open({ tracker: { windowMax: 8 } })
   world.tracker.start()
   const cids = many(40)
@@ -177,7 +177,7 @@ test('a list that breaks off concludes nothing', async () => {
     assert.equal(world.tracker.counts().pinned, 10)
   }
   world.fake.faults.clear()
-  await until('a whole comparison', () => lists(world) > before + 5, 600_000)
+  await until('a whole sweep', () => lists(world) > before + 5, 600_000)
   for (const one of cids) await world.untilStatus(one, 'pinned')
   assert.equal(world.fake.pinned.length, 10)
   assert.equal(world.fake.count('pin/rm'), 0)
@@ -191,11 +191,11 @@ test('rows of what is neither wanted nor there are removed', async () => {
   await world.idle()
   for (const one of cids) world.release(one)
   await world.idle()
-  await compare(world)
-  await compare(world)
+  await sweep(world)
+  await sweep(world)
   const left = await Promise.all(cids.map(one => world.records().get(one)))
   assert.deepEqual(
-    left.filter(row => row !== undefined),
+    left.filter(record => record !== undefined),
     []
   )
 })
