@@ -20,7 +20,7 @@ import type { Store } from '../state/store.ts'
 import type { ReconcilerParts } from './reconciler.ts'
 
 export interface ScrubberParts
-  extends Pick<ReconcilerParts, 'records' | 'wanted' | 'wantedPin' | 'isOwned' | 'isReady' | 'onUnreachable' | 'tell'> {
+  extends Pick<ReconcilerParts, 'records' | 'wanted' | 'wantedPin' | 'isOwned' | 'isReady' | 'onUnreachable' | 'emit'> {
   readonly kubo: Pick<Kubo, 'missing'>
   readonly store: Store
   /** Called once the record of `cid` says that the copy is damaged. */
