@@ -11,26 +11,13 @@ import { PinStatuses } from '../copies/status.ts'
 import { CopiesView } from '../copies/view.ts'
 import { waitForCopies } from '../copies/wait.ts'
 import { Sizes } from '../kubo/sizes.ts'
-import type { Network } from '../net/network.ts'
 import { PinFinder } from '../state/pin-finder.ts'
-import type { Pinset } from '../state/pinset.ts'
 import { SearchIndex } from '../state/search-index.ts'
-import type { Spaces } from '../state/spaces.ts'
-import type { ConsensusParts } from './consensus.ts'
-import type { Later } from './later.ts'
+import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
 import type { Basis } from './settings.ts'
-import type { IpfsParts } from './tracker.ts'
 
-interface Given {
-  readonly network: Network
-  readonly state: Spaces
-  readonly pinset: Pinset
-  readonly agreed: ConsensusParts
-  readonly ipfs: IpfsParts
-  readonly peers: PeersParts
-  readonly later: Later
-}
+type Given = Pick<Core, 'network' | 'state' | 'pinset' | 'agreed' | 'ipfs' | 'later'> & { readonly peers: PeersParts }
 
 export type CopiesParts = ReturnType<typeof buildCopies>
 

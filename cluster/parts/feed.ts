@@ -4,22 +4,11 @@ import { ChangeRecorder } from '../copies/change-recorder.ts'
 import { CopiesView } from '../copies/view.ts'
 import { Feed } from '../feed/feed.ts'
 import type { Events } from '../health/events.ts'
-import type { Network } from '../net/network.ts'
-import type { Pinset } from '../state/pinset.ts'
-import type { ConsensusParts } from './consensus.ts'
+import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
 import type { Basis } from './settings.ts'
-import type { IpfsParts } from './tracker.ts'
 
-interface Given {
-  readonly network: Network
-  readonly pinset: Pinset
-  readonly agreed: ConsensusParts
-  readonly ipfs: IpfsParts
-  readonly peers: PeersParts
-  readonly events: Events
-  readonly overview: () => Overview
-}
+type Given = Pick<Core, 'network' | 'pinset' | 'agreed' | 'ipfs'> & { peers: PeersParts; events: Events; overview: () => Overview }
 
 export function buildFeed(
   { self, clock, opened }: Basis,
