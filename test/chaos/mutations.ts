@@ -11,9 +11,9 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'does-not-miss-what-was-removed-by-hand',
-    file: 'tracker/removals',
-    line: 'if (isOwned(cid)) return false',
-    wrong: 'return false'
+    file: 'tracker/reconciler',
+    line: 'return !isOwned(cid) && !(await',
+    wrong: 'return false && !(await'
   },
   {
     name: 'does-not-compare-what-a-change-was-planned-on',
