@@ -68,11 +68,11 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['how long a reader of', seconds(constantOf('proxy/rest/feed-response.ts', 'defaultStallTimeoutMs'))],
   ['items of a list that needs no place', `${constantOf('cluster/pins/list-limits.ts', 'smallListMax')}`],
   ['changes that wait', `${constantOf('cluster/consensus/proposals/proposals.ts', 'windowMax')}`],
-  ['garbage collections', `${constantOf('cluster/repositories/gc-sessions.ts', 'runsMax')}`],
+  ['garbage collections', `${constantOf('cluster/repositories/gc-sessions.ts', 'sessionsMax')}`],
   ['refusals of wrong passwords', `${constantOf('proxy/http/refused-secrets.ts', 'waitingMax')}`],
   [
     'requests by HTTP over libp2p',
-    `${constantOf('cluster/net/network.ts', 'ofOne')} of one connection, ${constantOf('cluster/net/network.ts', 'ofAll')} together`
+    `${constantOf('cluster/net/network.ts', 'perConnection')} of one connection, ${constantOf('cluster/net/network.ts', 'total')} together`
   ],
   ['until the head of a REST request', seconds(defaultOf('api.restapi.read_header_timeout'))],
   ['a REST connection', seconds(defaultOf('api.restapi.idle_timeout'))],
