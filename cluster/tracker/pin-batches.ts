@@ -30,6 +30,11 @@ const quickMs = 250
 const quickMin = 10
 /** A batch is aborted after this time, because one of its pins must be fetched. Single calls then show progress and errors. */
 const batchTimeoutMs = 1_000
+/**
+ * Time for Kubo to notice that a batch was aborted. Until then the batch goes on. If it reached a CID that a single call has pinned
+ * meanwhile, Kubo would remove that pin to make it again (see `Kubo.pin`), and then abort.
+ */
+const abortGraceMs = 250
 
 export class PinBatches {
   readonly #parts: PinBatchesParts
@@ -122,6 +127,7 @@ export class PinBatches {
     } catch {
       // Each pin is now tried alone, which shows its own error.
       this.#quickInARow = 0
+      if (end.signal.aborted && members.some(({ signal }) => !signal.aborted)) await clock.sleep(abortGraceMs)
     } finally {
       timeout[Symbol.dispose]()
       for (const { signal } of members) signal.removeEventListener('abort', endIfAllAborted)

@@ -229,7 +229,11 @@ test('a stalled batch is aborted after a second, for single calls that show thei
   await world.pass(20)
   await until('the call', () => world.running === 1)
   await world.pass(999)
-  assert.deepEqual(world.alone, [])
+  assert.equal(world.running, 1)
+  await world.pass(1)
+  assert.equal(world.running, 0)
+  await world.pass(249)
+  assert.deepEqual(world.alone, [], 'Kubo may not have noticed the abort, and the batch would remove a pin to make it again')
   await world.pass(1)
   await pins
   assert.deepEqual(world.alone, cids)
