@@ -79,6 +79,20 @@ export function isFault<C extends FaultCode>(error: unknown, code: C): error is 
   return error instanceof ClusterError && error.code === code
 }
 
+/** For `catch`: turns a missing pin into `undefined`, and rethrows all other errors. */
+export function ignoreNotPinned(error: unknown): undefined {
+  if (!isFault(error, 'not_pinned')) throw error
+}
+
+/** The result of `parse`; `undefined` if it throws. */
+export function tryParse<T>(parse: () => T): T | undefined {
+  try {
+    return parse()
+  } catch {
+    return undefined
+  }
+}
+
 /** One sentence for people, for any thrown value. */
 export function messageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error)

@@ -2,7 +2,7 @@
  * Tokens: secrets with limited rights, which all ports of all peers accept. A program sends one in the header `Authorization: Bearer …`, or as
  * the password of Basic authentication with any user name.
  */
-import { invalid } from './errors.ts'
+import { invalid, tryParse } from './errors.ts'
 import type { Secret } from './secret.ts'
 
 /** What a caller may do. Each right includes those before it. */
@@ -86,12 +86,8 @@ export function tokenIn(authorization: string | undefined): string | undefined {
 }
 
 function passwordIn(credentials: string): string {
-  try {
-    const text = atob(credentials)
-    return text.slice(text.indexOf(':') + 1)
-  } catch {
-    return ''
-  }
+  const text = tryParse(() => atob(credentials)) ?? ''
+  return text.slice(text.indexOf(':') + 1)
 }
 
 /** The name of a pin created by a token with this prefix. Most tools do not know the prefix, so it is prepended if missing. */

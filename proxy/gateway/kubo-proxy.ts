@@ -9,7 +9,7 @@ import type ProxyServer from 'http-proxy'
 import { endWithUnreadBody, resetLater } from '../http/closing.ts'
 import type { KuboGateway } from './kubo-gateways.ts'
 
-interface ProxiedRequest {
+export interface ProxiedRequest {
   readonly request: IncomingMessage
   readonly response: ServerResponse
   readonly gateway: KuboGateway

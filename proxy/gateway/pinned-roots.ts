@@ -4,7 +4,7 @@
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { ClusterApi } from '../../src/api.ts'
-import { isFault } from '../../src/errors.ts'
+import { ignoreNotPinned } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { otherVersionOf, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
@@ -32,11 +32,8 @@ export class PinnedRoots {
 
   async #isPinned(root: Cid, options: Abortable): Promise<boolean> {
     for (const cid of bothVersions(root)) {
-      try {
-        if ((await this.#api.allocation(cid, options)).mode === 'recursive') return true
-      } catch (error) {
-        if (!isFault(error, 'not_pinned')) throw error
-      }
+      const pin = await this.#api.allocation(cid, options).catch(ignoreNotPinned)
+      if (pin?.mode === 'recursive') return true
     }
     return false
   }

@@ -10,8 +10,8 @@ import { disconnectSignal } from '../http/paths.ts'
 import { refuse, sendError, textErrors } from '../http/reply.ts'
 import type { OpenServer } from '../http/server.ts'
 import { addFollowers } from './followers.ts'
-import { type KuboGateway, KuboGateways } from './kubo-gateways.ts'
-import { KuboProxy, removeHeaders, sendResponse } from './kubo-proxy.ts'
+import { KuboGateways } from './kubo-gateways.ts'
+import { KuboProxy, type ProxiedRequest, removeHeaders, sendResponse } from './kubo-proxy.ts'
 import { effectiveHost, PinnedRoots } from './pinned-roots.ts'
 
 export interface GatewaySettings extends Pick<ApiServerSettings, 'listen' | 'certificate' | 'basicAuth' | 'closeTimeoutMs'> {
@@ -115,7 +115,7 @@ class Gateway {
     const failures: string[] = []
     for (const gateway of kubos) {
       try {
-        return await this.#ask(gateway, { request, response, signal, isOnlyGateway: kubos.length === 1 })
+        return await this.#ask({ request, response, gateway, signal }, kubos.length === 1)
       } catch (error) {
         signal.throwIfAborted()
         gateway.markDown()
@@ -127,15 +127,7 @@ class Gateway {
   }
 
   /** Aborts the request if the gateway fails a health check and there is a fallback. */
-  async #ask(
-    gateway: KuboGateway,
-    {
-      request,
-      response,
-      signal,
-      isOnlyGateway
-    }: { request: IncomingMessage; response: ServerResponse; signal: AbortSignal; isOnlyGateway: boolean }
-  ): Promise<IncomingMessage> {
+  async #ask({ request, response, gateway, signal }: Omit<ProxiedRequest, 'headers'>, isOnlyGateway: boolean): Promise<IncomingMessage> {
     const unhealthy = new AbortController()
     let isOver = false
     const check = async () => {

@@ -104,6 +104,7 @@ export function openApiServer(
 }
 
 class ApiServer implements OpenServer {
+  readonly addresses: string[] = []
   readonly #app: FastifyInstance
   readonly #log: Log
   readonly #serveHttp: ApiServerParts['serveHttp']
@@ -111,7 +112,6 @@ class ApiServer implements OpenServer {
   readonly #service: Service
   readonly #settings: ApiServerSettings
   readonly #servers: (Server | HttpsServer)[] = []
-  readonly #addresses: string[] = []
   readonly #owned = new AsyncDisposableStack()
   /** Connections from {@link ApiServerParts.serveHttp}. Node's server does not count them. */
   readonly #tunneled = new Set<Duplex>()
@@ -131,22 +131,18 @@ class ApiServer implements OpenServer {
     this.#settings = settings
   }
 
-  get addresses(): readonly string[] {
-    return this.#addresses
-  }
-
   async start(): Promise<void> {
     await this.#app.ready()
     const { title, listenSetting, section } = this.#service
     for (const address of this.#settings.listen) {
       const server = await this.#createServer(this.#settings.certificate)
-      this.#addresses.push(await listen(server, address, listenSetting))
+      this.addresses.push(await listen(server, address, listenSetting))
       this.#servers.push(server)
       // For example if there are no file descriptors left. Open connections stay.
       server.on('error', error => this.#log.error({ err: error }, `${title} cannot accept a connection`))
     }
     if (this.#serveHttp !== undefined) await this.#serveTunneled(this.#serveHttp)
-    this.#log.info({ addresses: this.#addresses }, `${title} open`)
+    this.#log.info({ addresses: this.addresses }, `${title} open`)
     if (section !== null && this.#settings.cors.allowedOrigins.includes('*'))
       this.#log.info({ reason: `* is in ${section}.cors_allowed_origins` }, 'every web page may read pins and names of this cluster')
   }

@@ -106,6 +106,7 @@ export class Authentication {
   }
 }
 
-function digest(text: string): Buffer {
+/** Digests have one length, which `timingSafeEqual` requires. */
+export function digest(text: string): Buffer {
   return createHash('sha256').update(text).digest()
 }

@@ -1,4 +1,5 @@
 /** Sniffs the beginning of a multipart upload as it passes: the headers of its first part, and the first bytes of that file. */
+import { tryParse } from '../../src/errors.ts'
 
 /** Enough for the headers of the first part and the header of a CAR file. */
 const sniffedBytes = 4_096
@@ -28,11 +29,7 @@ export class FirstPart {
   get fileName(): string {
     const [, quoted, bare] = /filename=(?:"([^"]*)"|([^;\s]*))/i.exec(this.#head) ?? []
     const name = Buffer.from(quoted ?? bare ?? '', 'latin1').toString('utf8')
-    try {
-      return decodeURIComponent(name)
-    } catch {
-      return name
-    }
+    return tryParse(() => decodeURIComponent(name)) ?? name
   }
 
   /** The first bytes of the file. */

@@ -49,8 +49,8 @@ export function begin(reply: FastifyReply, status: number, headers: OutgoingHttp
 export interface ErrorForm {
   readonly type: string
   body(status: number, message: string): string
-  /** Status of a fault, if it differs from the other APIs. */
-  statusOf?(fault: Fault): number | undefined
+  /** Statuses of faults that differ from those of the other APIs. */
+  readonly statuses?: Readonly<Partial<Record<Fault['code'], number>>>
 }
 
 /** The form of the REST API: `{"code","message"}`. */
@@ -77,7 +77,7 @@ export function sendError(reply: FastifyReply, error: unknown, form: ErrorForm =
   }
   const log = logOf(reply.request.raw, reply.raw)
   if (error instanceof ClusterError) {
-    const status = form.statusOf?.(error.fault) ?? statusOf(error.fault)
+    const status = form.statuses?.[error.code] ?? statusOf(error.fault)
     reply.raw.setHeader(faultHeader, faultToHeader(error.fault))
     if (error.fault.code === 'overloaded') reply.raw.setHeader('Retry-After', retryAfterSeconds(error.fault))
     log.debug({ fault: error.fault, reason: error.message }, 'refused')

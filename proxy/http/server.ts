@@ -1,7 +1,7 @@
 /** What all servers share: listening, with errors that name the setting to change, and graceful shutdown. */
 import { chmod, rm, stat } from 'node:fs/promises'
 import { connect, type Server } from 'node:net'
-import { ClusterError, messageOf } from '../../src/errors.ts'
+import { cannotStart, reasonOf } from '../../src/errors.ts'
 import { socketAddressOf } from '../../src/text/address.ts'
 
 /** A listening server. Disposing of it refuses new connections and gives requests in progress a grace period. */
@@ -55,9 +55,13 @@ export async function listen(server: Server, multiaddr: string, settingName: str
   await new Promise<void>((resolve, reject) => {
     const refuse = (error: NodeJS.ErrnoException) => {
       const otherSetting = error.code === 'EADDRINUSE' ? settingsByPort.get('path' in address ? address.path : address.port) : undefined
-      const reason = otherSetting === undefined ? reasonOf(error, 'path' in address) : `this peer itself uses it, for ${otherSetting}`
-      const message = `cannot listen on ${multiaddr}: ${reason}; the setting is ${settingName}`
-      reject(new ClusterError({ code: 'cannot_start' }, message, { cause: error }))
+      const reasons = {
+        EADDRINUSE: 'path' in address ? 'another program uses it, or there is a file with that name' : 'another program uses it',
+        EACCES: 'permission denied',
+        EADDRNOTAVAIL: 'this machine does not have that address'
+      }
+      const reason = otherSetting === undefined ? reasonOf(error, reasons) : `this peer itself uses it, for ${otherSetting}`
+      reject(cannotStart(`cannot listen on ${multiaddr}: ${reason}; the setting is ${settingName}`, error))
     }
     server.once('error', refuse)
     server.listen('path' in address ? { path: address.path } : { host: address.host, port: address.port }, () => {
@@ -86,17 +90,4 @@ async function removeStaleSocket(path: string): Promise<void> {
   const socket = connect(path, () => resolve(false)).on('error', ({ code }: NodeJS.ErrnoException) => resolve(code === 'ECONNREFUSED'))
   if (await promise) await rm(path, { force: true })
   socket.destroy()
-}
-
-function reasonOf(error: NodeJS.ErrnoException, isSocketFile: boolean): string {
-  switch (error.code) {
-    case 'EADDRINUSE':
-      return isSocketFile ? 'another program uses it, or there is a file with that name' : 'another program uses it'
-    case 'EACCES':
-      return 'permission denied'
-    case 'EADDRNOTAVAIL':
-      return 'this machine does not have that address'
-    default:
-      return messageOf(error)
-  }
 }

@@ -78,6 +78,7 @@ export function openIpfsProxy(parts: IpfsProxyParts, settings: IpfsProxySettings
 }
 
 class IpfsProxy implements OpenServer {
+  readonly addresses: string[] = []
   readonly #log: Log
   readonly #metrics: IpfsProxyMetrics | undefined
   readonly #settings: IpfsProxySettings
@@ -95,7 +96,6 @@ class IpfsProxy implements OpenServer {
   readonly #refusedSecrets: RefusedSecrets
   readonly #tasks: Tasks
   readonly #servers: Server[] = []
-  readonly #addresses: string[] = []
   readonly #connections = new Set<Connection>()
 
   constructor({ api, access, log, metrics }: IpfsProxyParts, settings: IpfsProxySettings) {
@@ -119,16 +119,12 @@ class IpfsProxy implements OpenServer {
     this.#tokenRunner = new CommandRunner(parts, { waitFor, keepsTrying, hasOwnSecrets: true })
   }
 
-  get addresses(): readonly string[] {
-    return this.#addresses
-  }
-
   async start(): Promise<void> {
     for (const address of this.#settings.listen) {
       // With `allowHalfOpen`, a client that has closed its sending side still gets its answer.
       const server = createServer({ allowHalfOpen: true, noDelay: true }, client => this.#accept(client))
       this.#servers.push(server)
-      this.#addresses.push(await listen(server, address, 'api.ipfsproxy.listen_multiaddress'))
+      this.addresses.push(await listen(server, address, 'api.ipfsproxy.listen_multiaddress'))
     }
     this.#tasks.supervise('watch the commands of kubo', signal => this.#unreplicated.watch(signal), systemClock)
     this.#tasks.supervise('watch the authorization of kubo', signal => this.#runner.gate.watch(signal), systemClock)

@@ -36,26 +36,10 @@ interface GaugeRow extends Metric {
 /** Current values. */
 export const gauges: Readonly<Record<string, GaugeRow>> = {
   ipfscluster_pins: { unit: 'pins', help: 'Pins of the cluster', read: ({ pins }) => pins },
-  ipfscluster_pins_ipfs_pins: {
-    unit: 'pins',
-    help: 'Pins of the cluster that the Kubo of this peer has',
-    read: overview => own(overview)?.pinned ?? 0
-  },
-  ipfscluster_pins_pin_queued: {
-    unit: 'pins',
-    help: 'Pins that wait until the Kubo of this peer can fetch them',
-    read: overview => own(overview)?.queued ?? 0
-  },
-  ipfscluster_pins_pinning: {
-    unit: 'pins',
-    help: 'Pins that the Kubo of this peer is fetching',
-    read: overview => own(overview)?.pinning ?? 0
-  },
-  ipfscluster_pins_pin_error: {
-    unit: 'pins',
-    help: 'Pins that have failed on this peer, and are tried again later',
-    read: overview => own(overview)?.failed ?? 0
-  },
+  ipfscluster_pins_ipfs_pins: ownPinsGauge('pinned', 'Pins of the cluster that the Kubo of this peer has'),
+  ipfscluster_pins_pin_queued: ownPinsGauge('queued', 'Pins that wait until the Kubo of this peer can fetch them'),
+  ipfscluster_pins_pinning: ownPinsGauge('pinning', 'Pins that the Kubo of this peer is fetching'),
+  ipfscluster_pins_pin_error: ownPinsGauge('failed', 'Pins that have failed on this peer, and are tried again later'),
   ipfscluster_informer_disk: {
     unit: 'bytes',
     help: 'Bytes that the Kubo of this peer can still store; absent while this is unknown',
@@ -230,6 +214,10 @@ export class Metrics {
     }
     return this.#registry.metrics()
   }
+}
+
+function ownPinsGauge(count: 'pinned' | 'queued' | 'pinning' | 'failed', help: string): GaugeRow {
+  return { unit: 'pins', help, read: overview => own(overview)?.[count] ?? 0 }
 }
 
 /** What this peer has reported of itself. */

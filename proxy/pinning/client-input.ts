@@ -1,6 +1,6 @@
 /** Reads what clients send: a pin as JSON, and a filter as a query. Each error is one sentence that names the field. */
 
-import { invalid, messageOf } from '../../src/errors.ts'
+import { invalid, messageOf, tryParse } from '../../src/errors.ts'
 import type { Query } from '../../src/json/options.ts'
 import type { PinRequest } from '../../src/pin-requests.ts'
 import { parseCid, parseMultiaddr } from '../../src/text/codec.ts'
@@ -23,7 +23,7 @@ const metaMax = 1_000
 
 /** @throws ClusterError `invalid` */
 export function readPin(body: unknown): WantedPin {
-  const fields = jsonOf(String(body ?? ''))
+  const fields = tryParse((): unknown => JSON.parse(String(body ?? '')))
   if (!isObject(fields)) throw invalid('the body is no pin: expected a JSON object such as {"cid":"bafybei…"}')
   const { cid, name = '', origins = [], meta = {} } = withoutNulls(fields)
   if (typeof cid !== 'string') throw invalid('the pin has no cid: expected text such as bafybei…')
@@ -90,7 +90,7 @@ export function readFilter(query: Query): ListFilter {
     beforeDecimals: /[.,](\d+)/.exec(textsIn(query, 'before')[0] ?? '')?.[1]?.length ?? 0,
     after: momentIn(query, 'after'),
     limit: Number(limit),
-    meta: meta === undefined ? {} : metaOf(jsonOf(meta))
+    meta: meta === undefined ? {} : metaOf(tryParse((): unknown => JSON.parse(meta)))
   }
 }
 
@@ -117,14 +117,6 @@ function metaOf(value: unknown): Readonly<Record<string, string>> {
   const isMeta = isObject(value) && Object.keys(value).length <= metaMax && Object.values(value).every(text => typeof text === 'string')
   if (!isMeta) throw invalid(`meta invalid: expected a JSON object with ${metaMax} texts at most, such as {"app":"1"}`)
   return value as Readonly<Record<string, string>>
-}
-
-function jsonOf(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {

@@ -5,22 +5,14 @@ import type { ErrorForm } from '../http/reply.ts'
 export const pinningErrors: ErrorForm = {
   type: 'application/json',
   body: (status, message) => `${JSON.stringify({ error: { reason: reasonOf(status), details: message } })}\n`,
-  statusOf({ code }) {
-    switch (code) {
-      // Not 401: the user is known, but may not do this.
-      case 'unauthorized':
-        return 403
-      // Not 409: these clients take it for a request to pay.
-      case 'refused':
-      case 'older_peers':
-        return 422
-      case 'conflict':
-        return 503
-      case 'not_enough_peers':
-        return 507
-      default:
-        return undefined
-    }
+  statuses: {
+    // Not 401: the user is known, but may not do this.
+    unauthorized: 403,
+    // Not 409: these clients take it for a request to pay.
+    refused: 422,
+    older_peers: 422,
+    conflict: 503,
+    not_enough_peers: 507
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import type { ClusterApi } from '../../src/api.ts'
-import { ClusterError, isFault } from '../../src/errors.ts'
+import { ClusterError, ignoreNotPinned, isFault } from '../../src/errors.ts'
 import { optionsOf } from '../../src/pin-options.ts'
 import { endOf, optionsFor, type PinRequest, type Requested, requestsOf } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -55,7 +55,7 @@ export class Ledger {
     const cid = tryCid(text)
     // A request made through another peer may not have arrived here yet, so the second read is linearizable.
     for (const consistency of cid === undefined ? [] : (['local', 'linearizable'] as const)) {
-      const pin = cid && (await this.#readPin(cid, { consistency, signal }))
+      const pin = cid && (await this.#api.allocation(cid, { consistency, signal }).catch(ignoreNotPinned))
       const request = pin && selectRequest(requestsOf(pin), key, owner)
       if (pin && request) return { pin, request }
     }
@@ -109,15 +109,6 @@ export class Ledger {
     return false
   }
 
-  async #readPin(cid: Cid, options: Parameters<Api['allocation']>[1] = {}): Promise<Pin | undefined> {
-    try {
-      return await this.#api.allocation(cid, options)
-    } catch (error) {
-      if (isFault(error, 'not_pinned')) return undefined
-      throw error
-    }
-  }
-
   /**
    * @param decide computes the new requests of the pin from its present ones
    * @param like the pin that a new one replaces: the new one gets as many copies, on the same peers
@@ -125,7 +116,7 @@ export class Ledger {
    */
   async #change(cid: Cid, decide: (present: readonly PinRequest[]) => readonly PinRequest[], like?: Pin): Promise<Pin> {
     for (let attempt = 1; ; attempt++) {
-      const before = await this.#readPin(cid)
+      const before = await this.#api.allocation(cid, {}).catch(ignoreNotPinned)
       const hasExpired = before?.expireAt != null && before.expireAt <= Date.now()
       const wanted = decide(before === undefined ? [] : requestsOf(before).filter(({ key }) => key !== '' || !hasExpired))
       const version = before?.version ?? 0

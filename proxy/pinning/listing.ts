@@ -1,6 +1,6 @@
 /** One page of the requests that match a filter, newest first. The cost of a call is bounded, however many requests there are. */
 import type { ClusterApi, Reader } from '../../src/api.ts'
-import { ClusterError, isFault } from '../../src/errors.ts'
+import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
 import { type Requested, requestsOf } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { isSameMoment, type Moment } from '../../src/text/moment.ts'
@@ -99,7 +99,7 @@ async function candidates(
 ): Promise<AsyncIterable<Requested> | readonly Requested[]> {
   const ownerName = isAlone ? undefined : user
   const ofPins = async (all: readonly Cid[]) => {
-    const pins = await Promise.all(all.map(cid => api.allocation(cid, { signal: call.signal }).catch(orNone)))
+    const pins = await Promise.all(all.map(cid => api.allocation(cid, { signal: call.signal }).catch(ignoreNotPinned)))
     return pins
       .flatMap(pin => (pin === undefined ? [] : requestsOf(pin).map(request => ({ pin, request }))))
       .filter(({ request }) => ownerName === undefined || (request.key !== '' && request.user === ownerName))
@@ -166,8 +166,4 @@ async function requireWholePage(
 
 function order(one: Moment, other: Moment): number {
   return one.ms - other.ms || one.part - other.part
-}
-
-function orNone(error: unknown): undefined {
-  if (!isFault(error, 'not_pinned')) throw error
 }

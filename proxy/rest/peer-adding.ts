@@ -3,7 +3,7 @@
  * this route only returns the peer if it is a member.
  */
 import type { ClusterApi } from '../../src/api.ts'
-import { ClusterError, invalid } from '../../src/errors.ts'
+import { ClusterError, invalid, tryParse } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import type { PeerInfo } from '../../src/types.ts'
@@ -33,12 +33,8 @@ async function peerNamedIn(body: AsyncIterable<Uint8Array>): Promise<string> {
     if (length > bodyBytesMax) throw unreadable()
     chunks.push(chunk)
   }
-  try {
-    const { peer_id: peer } = JSON.parse(Buffer.concat(chunks).toString()) as { peer_id?: unknown }
-    if (typeof peer === 'string') return peer
-  } catch {
-    // The error is thrown below.
-  }
+  const peer = tryParse((): unknown => JSON.parse(Buffer.concat(chunks).toString()).peer_id)
+  if (typeof peer === 'string') return peer
   throw unreadable()
 }
 

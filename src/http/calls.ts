@@ -2,7 +2,7 @@
  * Calls to the HTTP API of a peer: requests with failover, responses that are documents or streams of lines, and errors as faults. The
  * routes are in `client-calls.ts`.
  */
-import { ClusterError, type Fault, invalid, isFault, messageOf } from '../errors.ts'
+import { ClusterError, type Fault, invalid, isFault, messageOf, tryParse } from '../errors.ts'
 import {
   errorFromJson,
   faultFromHeader,
@@ -129,22 +129,7 @@ export class HttpCalls implements AsyncDisposable {
     } finally {
       watch?.end()
     }
-    return this.#checked(reply, server, call)
-  }
-
-  async #checked(reply: HttpReply, server: Server, call: Call): Promise<Reply> {
-    const { statusCode, headers, body } = reply
-    if (statusCode !== 200 && statusCode !== 204) throw await failureOf(reply, server, call)
-    return {
-      server,
-      statusCode,
-      headers,
-      body,
-      // They come after the body.
-      get trailers() {
-        return reply.trailers
-      }
-    }
+    return checked(reply, server, call)
   }
 
   /** Tries one peer after the other, until one succeeds. */
@@ -260,8 +245,15 @@ export class HttpCalls implements AsyncDisposable {
     } catch (error) {
       throw explained(error, server, posted)
     }
-    yield* this.linesOf(await this.#checked(reply, server, posted), posted, codec)
+    yield* this.linesOf(await checked(reply, server, posted), posted, codec)
   }
+}
+
+/** @throws ClusterError unless the status is 200 or 204 */
+async function checked(reply: HttpReply, server: Server, call: Call): Promise<Reply> {
+  if (reply.statusCode !== 200 && reply.statusCode !== 204) throw await failureOf(reply, server, call)
+  // Not a copy, because the trailers come after the body.
+  return Object.assign(reply, { server })
 }
 
 function withQuery(path: string, query: URLSearchParams | undefined): string {
@@ -333,7 +325,7 @@ async function failureOf(reply: HttpReply, server: Server, call: Call): Promise<
   } catch (error) {
     return explained(error, server, call)
   }
-  const failure = errorFromJson(jsonOf(body))
+  const failure = errorFromJson(tryParse(() => JSON.parse(body)))
   if (failure === undefined) return failureOfProxy(reply.statusCode, server)
   const reported = faultFromHeader(String(reply.headers[faultHeader] ?? ''))
   // A peer answers a wrong path with 404, too, which must not be read as "not pinned".
@@ -380,7 +372,7 @@ async function servesApi(server: Server, { signal }: Call): Promise<boolean> {
 
 function parsed<T>(text: string, { label }: Server, codec: Decoder<T>): T {
   try {
-    const json = jsonOf(text)
+    const json = tryParse((): unknown => JSON.parse(text))
     if (json === undefined) throw invalid('the answer is not JSON')
     return codec.read(json, 'answer')
   } catch (error) {
@@ -432,27 +424,15 @@ function targetOf(address: string): { readonly target: HttpTarget; readonly labe
     const target = 'path' in socket ? { origin: 'http://localhost', socketPath: socket.path } : { origin: label }
     return { target: { ...target, basePath: '' }, label }
   }
-  let url: URL
-  try {
-    url = new URL(address)
-  } catch {
-    // The address is not in the message, because it may contain a password.
-    throw invalid('the address is not a URL like http://127.0.0.1:9094')
-  }
+  const url = tryParse(() => new URL(address))
+  // The address is not in the message, because it may contain a password.
+  if (url === undefined) throw invalid('the address is not a URL like http://127.0.0.1:9094')
   requireEscapedLogin(url)
   const basePath = url.pathname.replace(/\/+$/, '')
   const label = `${url.origin}${basePath}`
   if (url.search !== '') throw invalid(`the address of the REST API has no query: leave out what follows ${label}`)
   const credentials = `${decodeURIComponent(url.username)}:${decodeURIComponent(url.password)}`
   return { target: { origin: url.origin, basePath }, label, ...(credentials !== ':' && { credentials }) }
-}
-
-function jsonOf(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
 }
 
 /** The fault for an answer without a fault header, as from ipfs-cluster or a proxy. */

@@ -19,9 +19,7 @@ export interface UploadProgress {
   readonly totalBytes: number
 }
 
-export interface FormRequest extends Abortable {
-  readonly path: string
-  readonly headers: Readonly<Record<string, string>>
+export interface FormRequest extends Pick<HttpRequest, 'path' | 'headers' | 'signal'> {
   readonly form: FormData
   readonly onProgress?: ((progress: UploadProgress) => void) | undefined
 }

@@ -3,7 +3,7 @@
  * typed client can throw it again; if a stream fails late, it is a trailer.
  */
 
-import type { Fault } from '../errors.ts'
+import { type Fault, tryParse } from '../errors.ts'
 import { latin1Bytes, utf8Text } from '../text/bytes.ts'
 import { tryCid, tryPeerId } from '../text/codec.ts'
 import type { Json } from './fields.ts'
@@ -62,12 +62,7 @@ export function retryAfterSeconds({ retryAfterMs }: Extract<Fault, { code: 'over
 
 /** @returns `undefined` if the header is missing, or if this version does not know the fault */
 export function faultFromHeader(text: string): Fault | undefined {
-  let from: Json
-  try {
-    from = JSON.parse(text)
-  } catch {
-    return undefined
-  }
+  const from = tryParse((): Json => JSON.parse(text))
   if (typeof from !== 'object' || from === null) return undefined
   const count = (key: string) => (typeof from[key] === 'number' ? from[key] : 0)
   // The value comes from a peer that wrote a `Fault`. The branches below check it again.

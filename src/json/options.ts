@@ -61,7 +61,7 @@ export function writeImportOptions({ existing, replicationMin, replicationMax }:
  * @throws ClusterError `invalid` if no name is known
  */
 export function statusFilter(text: string): readonly Status[] | undefined {
-  const names = namesIn(text)
+  const names = commaList(text.replaceAll(' ', ''))
   if (names.length === 0) return undefined
   const wanted = statuses.filter(status => names.includes(status) || names.some(name => composites[name]?.includes(status)))
   if (wanted.every(status => status === 'undefined')) throw invalid(`invalid filter value: expected some of ${allStatusNames.join(', ')}`)
@@ -76,18 +76,16 @@ const allStatusNames = [...statuses.filter(status => status !== 'undefined'), ..
 
 /** As {@link statusFilter}, for pin types. `all` is also a name. */
 export function pinTypeFilter(text: string): readonly PinType[] | undefined {
-  const names = namesIn(text)
+  const names = commaList(text.replaceAll(' ', ''))
   if (names.length === 0 || names.includes('all')) return undefined
   const wanted = pinTypes.filter(type => names.includes(type))
   if (wanted.length === 0) throw invalid(`invalid filter value: expected some of all, ${pinTypes.join(', ')}`)
   return wanted
 }
 
-function namesIn(text: string): readonly string[] {
-  return text
-    .replaceAll(' ', '')
-    .split(',')
-    .filter(name => name !== '')
+/** The non-empty items of a comma-separated list. */
+export function commaList(text: string): readonly string[] {
+  return text.split(',').filter(part => part !== '')
 }
 
 /** The filter of lists of pins. Only the key `filter` exists in ipfs-cluster. */

@@ -1,5 +1,5 @@
 /** Published pinsets as JSON of the REST API. */
-import { invalid } from '../errors.ts'
+import { invalid, tryParse } from '../errors.ts'
 import type { CopiesOutside, OutsideCopies, Publication } from '../publications.ts'
 import { parseCid } from '../text/codec.ts'
 import { type Codec, converted, field, object, objectOf, optional } from './fields.ts'
@@ -54,11 +54,7 @@ export const outsideCopiesJson = converted(
 
 /** Parses the query option `metadata`. @throws ClusterError `invalid` */
 export function metadataIn(text: string): Readonly<Record<string, string>> {
-  try {
-    const value = objectOf(JSON.parse(text), 'metadata')
-    if (Object.values(value).every(each => typeof each === 'string')) return value as Readonly<Record<string, string>>
-  } catch {
-    // The error below says what was expected.
-  }
+  const value = tryParse(() => objectOf(JSON.parse(text), 'metadata'))
+  if (value && Object.values(value).every(each => typeof each === 'string')) return value as Readonly<Record<string, string>>
   throw invalid('expected a JSON object with texts, such as {"owner":"ann"}')
 }

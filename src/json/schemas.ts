@@ -49,12 +49,15 @@ function withMeta(schema: z.ZodType, meta: Meta | undefined): z.ZodType {
   return meta === undefined ? schema : schema.meta(meta)
 }
 
-function component({ rows = [] }: Described, id: string, description?: string): void {
+/** Descriptions by the names on the wire. */
+type FieldMetas = Readonly<Record<string, string | Meta>>
+
+function component({ rows = [] }: Described, id: string, description?: string, fields: FieldMetas = {}): void {
   metas.set(rows, { id, ...(description && { description }) })
+  describeFields({ rows }, fields)
 }
 
-/** @param fields descriptions by the names on the wire */
-function describeFields({ rows = [] }: Described, fields: Readonly<Record<string, string | Meta>>): void {
+function describeFields({ rows = [] }: Pick<Described, 'rows'>, fields: FieldMetas): void {
   for (const [name, meta] of Object.entries(fields)) {
     const row = rows.find(row => row.name === name) ?? assert.fail(`no field "${name}" to describe`)
     metas.set(row, typeof meta === 'string' ? { description: meta } : meta)
@@ -65,8 +68,7 @@ function ours(description: string): Meta {
   return { description, isOurs: true }
 }
 
-component(pinJson, 'Pin', 'A pin, as the peers have agreed on it.')
-describeFields(pinJson, {
+component(pinJson, 'Pin', 'A pin, as the peers have agreed on it.', {
   replication_factor_min: 'number of copies below which the cluster chooses new holders; -1 is every peer',
   replication_factor_max: 'number of copies at first; -1 is every peer',
   user_allocations: 'the preferred peers, only in the answer to the call that named them',
@@ -80,26 +82,22 @@ describeFields(pinJson, {
   version: ours('grows with every change'),
   created_by: ours('the user or the token that made the pin, or last changed it')
 })
-component(fetchProgressJson, 'FetchProgress', 'What a Kubo has fetched of a pin.')
-describeFields(fetchProgressJson, {
+component(fetchProgressJson, 'FetchProgress', 'What a Kubo has fetched of a pin.', {
   nodes: 'number of fetched blocks',
   bytes: '`null` if Kubo does not report it',
   size: 'bytes of the whole content, if that is known',
   last_block: 'when the last block arrived',
   providers: 'number of nodes that have the content; they are searched if no block arrives'
 })
-component(peerStatusJson, 'Copy', 'The status of a pin on one peer.')
-describeFields(peerStatusJson, {
+component(peerStatusJson, 'Copy', 'The status of a pin on one peer.', {
   ipfs_peer_id: 'the id of the Kubo',
   error: 'the reason of a failure',
   attempt_count: 'the number of attempts',
   next_attempt: ours('the time of the next attempt, after a failure'),
   progress: ours('what was fetched, while the Kubo fetches')
 })
-component(pinStatusJson, 'PinStatus', 'The status of a pin on each peer.')
-describeFields(pinStatusJson, { peer_map: 'the status on each peer, by its id' })
-component(pinProgressJson, 'PinProgress', 'How far a pin is, over all its holders.')
-describeFields(pinProgressJson, {
+component(pinStatusJson, 'PinStatus', 'The status of a pin on each peer.', { peer_map: 'the status on each peer, by its id' })
+component(pinProgressJson, 'PinProgress', 'How far a pin is, over all its holders.', {
   nodes: 'number of fetched blocks, over all holders',
   pinned: 'complete copies',
   wanted: 'copies for which the call waits',
@@ -109,29 +107,25 @@ describeFields(pinWithCopiesJson, {
   size: 'bytes, as the root of the content states them; `null` if no holder knows',
   peer_map: 'the status of each copy, by the id of its peer'
 })
-component(pinsPageJson, 'PinsPage', 'A part of the pins that match, as a table shows them.')
-describeFields(pinsPageJson, {
+component(pinsPageJson, 'PinsPage', 'A part of the pins that match, as a table shows them.', {
   total: 'number of all pins that match, on all pages',
   total_is_exact: '`false`: there are at least `total`',
   next: 'the `cursor` of the next page; `null` behind the last one',
   shortage: 'the option of this name; a peer of version 0.2.0 ignores it, and leaves it out',
   cid: 'the option of this name, likewise'
 })
-component(requestedChangeJson, 'WishedChange', 'One of many changes.')
-describeFields(requestedChangeJson, {
+component(requestedChangeJson, 'WishedChange', 'One of many changes.', {
   expire_in: 'time after which the pin ends, such as `48h30m`',
   pin: 'the CID to pin; each line has this or `unpin`',
   unpin: 'the CID whose pin is removed'
 })
-component(outcomeJson, 'ChangeOutcome', 'What became of one of many changes.')
-describeFields(outcomeJson, {
+component(outcomeJson, 'ChangeOutcome', 'What became of one of many changes.', {
   repeated: 'an earlier call with the same key has made the change',
   fault: 'the kind of the error',
   error: 'why the change was not made',
   pin: '`null` if the line could not be read'
 })
-component(addedFileJson, 'Added', 'A file or a folder of an upload.')
-describeFields(addedFileJson, {
+component(addedFileJson, 'Added', 'A file or a folder of an upload.', {
   name: 'path in the upload; empty for the folder around all files',
   cid: '`null` while the file arrives',
   bytes: 'bytes that have arrived',
@@ -165,8 +159,7 @@ describeFields(changeJsonByKind.reset, { lists: 'read these again', peer: 'only 
 component(missingJson, 'MissingNews')
 describeFields(cursorLineJson, { place: 'the feed goes on from here with `since`', missing: 'what the feed cannot report at present' })
 describeFields(kuboJson, { id: 'missing while the Kubo does not answer' })
-component(peerInfoJson, 'Peer', 'A member and its Kubo.')
-describeFields(peerInfoJson, {
+component(peerInfoJson, 'Peer', 'A member and its Kubo.', {
   cluster_peers: 'the members that this peer knows',
   error: 'why the peer does not answer',
   ipfs: 'its Kubo',
@@ -191,8 +184,7 @@ describeFields(peerSecretJson, {
 })
 component(secretStatusJson, 'SecretStatus', 'How far the replacement of the network secret is. The secrets are never in it.')
 describeFields(secretStatusJson, { replacing: 'whether an old secret is still valid' })
-component(tokenJson, 'Token', 'A token, without its secret.')
-describeFields(tokenJson, {
+component(tokenJson, 'Token', 'A token, without its secret.', {
   may: 'what the client may do; each right includes those before it',
   prefix: 'the prefix of the names of its pins; empty: all pins',
   created_by: 'the user or the token that made it',
@@ -201,12 +193,10 @@ describeFields(tokenJson, {
   bytes: 'bytes of these pins, as far as they are known',
   last_used: 'about when, as far as the peers that answer know; empty: not since they started'
 })
-component(newTokenJson, 'MadeToken', 'A new token.')
-describeFields(newTokenJson, { token: 'the secret, which no other answer has' })
+component(newTokenJson, 'MadeToken', 'A new token.', { token: 'the secret, which no other answer has' })
 component(removedTokenJson, 'RemovedToken', 'What became of a token that was removed.')
 describeFields(removedTokenJson, { unconfirmed: 'members that did not confirm it, and may accept the token until they reach the others' })
-component(callerJson, 'Caller', 'What the caller may do.')
-describeFields(callerJson, {
+component(callerJson, 'Caller', 'What the caller may do.', {
   name: 'the user, or the name of the token; empty if the port needs neither',
   prefix: 'the prefix of the names of its pins; empty: all pins'
 })
@@ -222,8 +212,7 @@ describeFields(followerCopiesJson, {
   reported: 'when the latest report came; empty: none came since the answering peer started',
   settling: 'whether the answering peer has just started, so that more followers may report within two minutes'
 })
-component(publicationJson, 'Publication', 'A published pinset.')
-describeFields(publicationJson, {
+component(publicationJson, 'Publication', 'A published pinset.', {
   link: 'what a follower types: `flotilla follow LINK`',
   prefix: 'the beginning of the names of its pins; empty: all pins',
   metadata: 'metadata that its pins have',
@@ -236,8 +225,7 @@ describeFields(publicationJson, {
   progress: 'how many of all pins are done, while a list is made from all of them',
   copies: 'copies that followers hold, as far as the answering peer knows'
 })
-component(outsideCopiesJson, 'OutsideCopies', 'Copies of a pin that followers hold.')
-describeFields(outsideCopiesJson, {
+component(outsideCopiesJson, 'OutsideCopies', 'Copies of a pin that followers hold.', {
   listed: 'whether the pin is in a published list',
   copies: 'followers that hold it, and have recently passed a random block check',
   reported: 'when the latest report of a follower came; empty: none came since the answering peer started'
@@ -251,16 +239,14 @@ describeFields(peerHealthJson, {
   records_age_ms: 'time since its records were compared with its Kubo',
   silent_ms: 'time since its last message'
 })
-component(overviewJson, 'Overview', 'The state of the whole cluster.')
-describeFields(overviewJson, {
+component(overviewJson, 'Overview', 'The state of the whole cluster.', {
   pins: 'number of agreed pins',
   copies: 'number of copies in each status',
   problems: 'what is wrong, in sentences, the worst first; empty if nothing is',
   problem_details: 'the same problems as data, in the same order',
   notes: 'what is worth knowing but no problem, in sentences'
 })
-component(problemJson, 'Problem', 'One thing that is wrong.')
-describeFields(problemJson, {
+component(problemJson, 'Problem', 'One thing that is wrong.', {
   id: 'the same on all peers, and each time that the problem comes',
   code: 'the kind of the problem, which never changes',
   urgency: '`act`: a person has to act; `mending`: the cluster repairs it by itself; `later`: it can wait',
@@ -287,16 +273,13 @@ describeFields(metricJson, {
   received_at: 'nanoseconds since 1970'
 })
 component(alertJson, 'Alert')
-component(graphJson, 'Graph', 'Which peers and which of their Kubos are connected.')
-describeFields(graphJson, { cluster_id: 'the peer that answers' })
-component(eventJson, 'Event', 'What a peer has decided or noticed.')
-describeFields(eventJson, {
+component(graphJson, 'Graph', 'Which peers and which of their Kubos are connected.', { cluster_id: 'the peer that answers' })
+component(eventJson, 'Event', 'What a peer has decided or noticed.', {
   kind: '`decision`, or `alert_begins` and `alert_ends` for a problem',
   id: 'the same whichever peer is asked',
   author: 'who asked for the change'
 })
-component(repositorySizeJson, 'RepositorySize', 'The size of a Kubo repository. Numbers are text, because they can be very large.')
-describeFields(repositorySizeJson, {
+component(repositorySizeJson, 'RepositorySize', 'The size of a Kubo repository. Numbers are text, because they can be very large.', {
   max_bytes: '2^64 - 1 is no limit',
   objects: '0 if they were not counted',
   error: 'why the sizes are missing'

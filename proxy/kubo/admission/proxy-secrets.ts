@@ -2,8 +2,10 @@
  * The proxy's own client secrets (`flotilla.door_access`), with the rules of Kubo's `API.Authorizations`: a secret allows all paths that
  * begin with one of its prefixes. Secrets are compared in constant time and never logged.
  */
-import { createHash, timingSafeEqual } from 'node:crypto'
+
+import { timingSafeEqual } from 'node:crypto'
 import { type AccessRule, authorizationOf } from '../../../src/secret.ts'
+import { digest } from '../../http/auth.ts'
 import { headerOf } from '../http/head.ts'
 
 /** Kubo's message for a client without a valid secret. */
@@ -14,7 +16,7 @@ export class ProxySecrets {
   readonly #rules: readonly { readonly digest: Buffer; readonly paths: readonly string[] }[]
 
   constructor(rules: readonly AccessRule[]) {
-    this.#rules = rules.map(({ secret, paths }) => ({ digest: digestOf(authorizationOf(secret)), paths }))
+    this.#rules = rules.map(({ secret, paths }) => ({ digest: digest(authorizationOf(secret)), paths }))
   }
 
   /** Whether any secrets are configured. Then a client's `Authorization` header is for the proxy, and is not sent to Kubo. */
@@ -38,11 +40,7 @@ export class ProxySecrets {
   }
 
   #rulesFor(authorization: string) {
-    const digest = digestOf(authorization)
-    return this.#rules.filter(rule => timingSafeEqual(rule.digest, digest))
+    const given = digest(authorization)
+    return this.#rules.filter(rule => timingSafeEqual(rule.digest, given))
   }
-}
-
-function digestOf(text: string): Buffer {
-  return createHash('sha256').update(text).digest()
 }

@@ -1,4 +1,5 @@
 /** One call of a command: its arguments and options, parsed as Kubo parses them, with Kubo's error messages. */
+import { tryParse } from '../../../src/errors.ts'
 import { parseDuration } from '../../../src/text/codec.ts'
 import { isBaseName } from './cid-text.ts'
 
@@ -109,29 +110,14 @@ export function flagOf(value: string | undefined): boolean | undefined {
   return /^(0|f|false)$/i.test(value) ? false : undefined
 }
 
-function formatOf(encoding: string | undefined): Format | undefined {
-  switch (encoding) {
-    case undefined:
-    case 'json':
-      return 'json'
-    case 'text':
-    case 'textnl':
-      return 'text'
-    case 'xml':
-      return 'xml'
-    default:
-      return undefined
-  }
+function formatOf(encoding = 'json'): Format | undefined {
+  if (encoding === 'textnl') return 'text'
+  return encoding === 'json' || encoding === 'text' || encoding === 'xml' ? encoding : undefined
 }
 
 /** `undefined` if Kubo cannot read it: Kubo then answers without running the command. */
 function timeoutOf(timeout: string | undefined): number | null | undefined {
-  if (timeout === undefined) return null
-  try {
-    return Math.max(0, parseDuration(timeout))
-  } catch {
-    return undefined
-  }
+  return timeout === undefined ? null : tryParse(() => Math.max(0, parseDuration(timeout)))
 }
 
 function cidBaseOf(base: string | undefined, isUpgrade: boolean): string | null {

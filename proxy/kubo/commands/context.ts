@@ -1,6 +1,6 @@
 /** What the function of a command gets, and the steps that several commands share. */
 import type { ClusterApi, WaitLevel } from '../../../src/api.ts'
-import { isFault, messageOf } from '../../../src/errors.ts'
+import { ignoreNotPinned, isFault, messageOf, tryParse } from '../../../src/errors.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { isPath, parseTarget, tryCid } from '../../../src/text/codec.ts'
@@ -87,7 +87,7 @@ export class KuboForPrefixToken extends KuboForClient {
 export async function resolve({ kubo, call, signal }: Pick<CommandContext, 'kubo' | 'call' | 'signal'>, argument: string): Promise<Cid> {
   const bare = tryCid(argument)
   if (bare !== undefined) return bare
-  const target = attempt(() => parseTarget(argument))
+  const target = tryParse(() => parseTarget(argument))
   if (target !== undefined && !isPath(target)) return target
   const offline: Record<string, string> = call.isOffline ? { offline: 'true' } : {}
   const answer = (await kubo.json('dag/resolve', { arg: argument, ...offline }, signal)) as { Cid?: { '/'?: string } } | undefined
@@ -105,13 +105,8 @@ export function nameOf(call: Call): string {
 }
 
 /** The pin in the cluster's pinset; `undefined` if there is none. */
-export async function pinOf({ api, signal }: Pick<CommandContext, 'api' | 'signal'>, cid: Cid): Promise<Pin | undefined> {
-  try {
-    return await api.allocation(cid, { signal })
-  } catch (error) {
-    if (isFault(error, 'not_pinned')) return undefined
-    throw error
-  }
+export function pinOf({ api, signal }: Pick<CommandContext, 'api' | 'signal'>, cid: Cid): Promise<Pin | undefined> {
+  return api.allocation(cid, { signal }).catch(ignoreNotPinned)
 }
 
 /** Waits until the pin has the copies that `waitFor` demands. */
@@ -128,12 +123,4 @@ export async function waitForPeers(
 export function pinError(error: unknown): unknown {
   const message = messageOf(error)
   return isFault(error, 'pin_failed') && !message.startsWith('pin: ') ? kuboError(`pin: ${message}`) : error
-}
-
-function attempt<T>(act: () => T): T | undefined {
-  try {
-    return act()
-  } catch {
-    return undefined
-  }
 }

@@ -2,8 +2,10 @@
  * Types of query parameters. Each is a zod schema that parses a string, and carries its JSON Schema type. The notes in `meta` are printed
  * in the reference and the OpenAPI description.
  */
+
 import { z } from 'zod'
 import { invalid, messageOf } from '../../../src/errors.ts'
+import { commaList } from '../../../src/json/options.ts'
 
 /** Fields of an option's `meta`, besides those of JSON Schema. */
 export interface OptionNotes {
@@ -25,7 +27,11 @@ export interface OptionNotes {
 
 /** @param read throws ClusterError `invalid` with a complete message, which names the option */
 export function option<Value>(read: (text: string) => Value, json: z.core.JSONSchema.BaseSchema = { type: 'string' }) {
-  return z.string().transform(read).optional().meta(metaOf(json))
+  return z
+    .string()
+    .transform(read)
+    .optional()
+    .meta({ ...json })
 }
 
 /** As {@link option}, for parsers that do not know the option's name: it is prefixed to their errors. */
@@ -38,7 +44,11 @@ export function parsed<Value>(parse: (text: string) => Value, json: z.core.JSONS
       return z.NEVER
     }
   }
-  return z.string().transform(read).optional().meta(metaOf(json))
+  return z
+    .string()
+    .transform(read)
+    .optional()
+    .meta({ ...json })
 }
 
 export function text() {
@@ -70,12 +80,4 @@ export function list<Value>(parse: (text: string) => Value) {
     const values = commaList(text).map(parse)
     return values.length === 0 ? undefined : values
   })
-}
-
-export function commaList(text: string): readonly string[] {
-  return text.split(',').filter(part => part !== '')
-}
-
-function metaOf(json: z.core.JSONSchema.BaseSchema): Record<string, unknown> {
-  return { ...json }
 }

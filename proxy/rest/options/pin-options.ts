@@ -1,14 +1,14 @@
 /** The options of a pin, with the names of ipfs-cluster. An empty or zero value means the default of the configuration. */
+
 import { z } from 'zod'
 import { invalid } from '../../../src/errors.ts'
-import type { Query } from '../../../src/json/options.ts'
+import { commaList } from '../../../src/json/options.ts'
 import { withoutBom } from '../../../src/json/values.ts'
 import { parseCid, parseDuration, parseMultiaddr, tryPeerId } from '../../../src/text/codec.ts'
 import { parseTime } from '../../../src/text/time.ts'
 import type { Multiaddr, PeerId, PinOptions } from '../../../src/types.ts'
 import { lazy, type OutputOf } from '../lazy-schema.ts'
-import { commaList, list, option, parsed, text } from './kinds.ts'
-import { readOptions } from './read-options.ts'
+import { list, option, parsed, text } from './kinds.ts'
 
 const configuredDefault = "the configuration's"
 
@@ -63,11 +63,6 @@ export const pinOptions = lazy(() =>
     'shard-size': parsed(bytes, { type: 'integer', minimum: 0 }).meta({ otherNames: ['shard_size'] })
   })
 )
-
-/** @throws ClusterError `invalid` */
-export function readPinOptions(query: Query): PinOptions {
-  return pinOptionsOf(readOptions(pinOptions(), query))
-}
 
 export function pinOptionsOf(asked: OutputOf<typeof pinOptions>): PinOptions {
   const { name, mode, replication, metadata, origins } = asked

@@ -17,22 +17,9 @@ import { pinOptions, pinOptionsOf } from '../options/pin-options.ts'
 import { pinQuery } from '../options/pin-query.ts'
 import { type RestCall, type RestRoute, route } from '../route.ts'
 
-async function pin(target: string, { api, options: asked, signal }: RestCall<ReturnType<typeof pinOptions>>) {
-  const options = pinOptionsOf(asked)
-  const pin = pinToJson(await api.pin(parseTarget(target), { ...options, signal }).catch(error => rethrowUnresolved(target, error)))
-  // Preferred peers are not stored in the pin, so they are added to this response.
-  return options.userAllocations ? { ...pin, user_allocations: options.userAllocations } : pin
-}
-
 const unpinOptions = lazy(() =>
   z.object({ version: count().meta({ description: 'removes the pin only if it has not changed since this version', isOurs: true }) })
 )
-
-async function unpin(target: string, { api, options, signal }: RestCall<ReturnType<typeof unpinOptions>>) {
-  return pinToJson(
-    await api.unpin(parseTarget(target), { version: options.version, signal }).catch(error => rethrowUnresolved(target, error))
-  )
-}
 
 /** If Kubo is up and cannot resolve a path, that is the client's error. */
 function rethrowUnresolved(target: string, error: unknown): never {
@@ -52,12 +39,43 @@ function cidOf(params: RestCall['params']) {
   return parseCid(params.cid ?? '')
 }
 
-const pinErrors = {
-  404: 'the pin in `pin-update` does not exist',
-  409: 'fewer peers than `replication-min` can take the pin'
-} as const
 const notPinned = { 404: 'the CID is not pinned' } as const
-const unpinErrors = { ...notPinned, 409: 'the pin has changed since `version`' } as const
+
+/** `POST` and `DELETE` of one path. @param targetOf reads the CID or the IPFS path from the parameters */
+function pinAndUnpinRoutes(
+  path: string,
+  targetOf: (params: RestCall['params']) => string,
+  names: Readonly<Record<'pin' | 'unpin', { readonly id: string; readonly summary: string }>>
+): readonly RestRoute[] {
+  const common = { path, right: 'pin', answers: pinJson } as const
+  return [
+    route({
+      ...common,
+      ...names.pin,
+      method: 'POST',
+      query: pinOptions,
+      errors: { 404: 'the pin in `pin-update` does not exist', 409: 'fewer peers than `replication-min` can take the pin' },
+      answer: async ({ api, params, options: asked, signal }) => {
+        const target = targetOf(params)
+        const options = pinOptionsOf(asked)
+        const pin = pinToJson(await api.pin(parseTarget(target), { ...options, signal }).catch(error => rethrowUnresolved(target, error)))
+        // Preferred peers are not stored in the pin, so they are added to this response.
+        return options.userAllocations ? { ...pin, user_allocations: options.userAllocations } : pin
+      }
+    }),
+    route({
+      ...common,
+      ...names.unpin,
+      method: 'DELETE',
+      query: unpinOptions,
+      errors: { ...notPinned, 409: 'the pin has changed since `version`' },
+      answer: async ({ api, params, options: { version }, signal }) => {
+        const target = targetOf(params)
+        return pinToJson(await api.unpin(parseTarget(target), { version, signal }).catch(error => rethrowUnresolved(target, error)))
+      }
+    })
+  ]
+}
 
 export const pinRoutes: readonly RestRoute[] = [
   route({
@@ -111,52 +129,16 @@ export const pinRoutes: readonly RestRoute[] = [
     answer: async ({ api, params, options, consistency, signal }) =>
       pinStatusToJson(await api.status(cidOf(params), { local: options.local, consistency, signal }))
   }),
-  route({
-    method: 'POST',
-    path: '/pins/:cid',
-    id: 'pin',
-    right: 'pin',
-    summary: 'pins a CID, or changes the options of its pin',
-    query: pinOptions,
-    answers: pinJson,
-    errors: pinErrors,
-    answer: call => pin(cidOf(call.params), call)
+  ...pinAndUnpinRoutes('/pins/:cid', cidOf, {
+    pin: { id: 'pin', summary: 'pins a CID, or changes the options of its pin' },
+    unpin: { id: 'unpin', summary: 'removes a pin from the cluster' }
   }),
-  route({
-    method: 'DELETE',
-    path: '/pins/:cid',
-    id: 'unpin',
-    right: 'pin',
-    summary: 'removes a pin from the cluster',
-    query: unpinOptions,
-    answers: pinJson,
-    errors: unpinErrors,
-    answer: call => unpin(cidOf(call.params), call)
-  }),
-  ...['ipfs', 'ipns', 'ipld'].flatMap(namespace => [
-    route({
-      method: 'POST',
-      path: `/pins/${namespace}/*`,
-      id: `pin_${namespace}_path`,
-      right: 'pin',
-      summary: `pins what a path in /${namespace} leads to`,
-      query: pinOptions,
-      answers: pinJson,
-      errors: pinErrors,
-      answer: call => pin(`/${namespace}/${call.params['*']}`, call)
-    }),
-    route({
-      method: 'DELETE',
-      path: `/pins/${namespace}/*`,
-      id: `unpin_${namespace}_path`,
-      right: 'pin',
-      summary: `removes the pin to which a path in /${namespace} leads`,
-      query: unpinOptions,
-      answers: pinJson,
-      errors: unpinErrors,
-      answer: call => unpin(`/${namespace}/${call.params['*']}`, call)
+  ...['ipfs', 'ipns', 'ipld'].flatMap(namespace =>
+    pinAndUnpinRoutes(`/pins/${namespace}/*`, params => `/${namespace}/${params['*']}`, {
+      pin: { id: `pin_${namespace}_path`, summary: `pins what a path in /${namespace} leads to` },
+      unpin: { id: `unpin_${namespace}_path`, summary: `removes the pin to which a path in /${namespace} leads` }
     })
-  ]),
+  ),
   route({
     method: 'POST',
     path: '/pins/recover',

@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import { decodeOperation, encodeOperation } from '../../../cluster/state/operations.ts'
 import { recordOf } from '../../../cluster/state/record.ts'
 import { operationBytesMax } from '../../../cluster/state/state-machine.ts'
-import { readPinOptions } from '../../../proxy/rest/options/pin-options.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import { pinFromJson, pinToJson, pinTypes } from '../../../src/json/pins.ts'
 import { lastMs } from '../../../src/text/time.ts'
@@ -13,6 +12,7 @@ import { inline } from '../../support/cids.ts'
 import fc from '../../support/fast-check.ts'
 import { memoryPeers } from '../../support/memory-cluster.ts'
 import { examplePin } from '../../support/pins.ts'
+import { readPinOptions } from '../../support/read-pin-options.ts'
 
 const nowMs = Date.parse('2026-05-11T10:17:41Z')
 

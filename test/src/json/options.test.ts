@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { pinFilter, pinFilterOf, statusOptions } from '../../../proxy/rest/options/filters.ts'
-import { readPinOptions } from '../../../proxy/rest/options/pin-options.ts'
 import { readOptions } from '../../../proxy/rest/options/read-options.ts'
 import { isFault } from '../../../src/errors.ts'
 import { pinTypeFilter, type Query, statusFilter, writePinFilter, writePinOptions } from '../../../src/json/options.ts'
@@ -10,6 +9,7 @@ import type { PinOptions } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import fc from '../../support/fast-check.ts'
 import { memoryPeers } from '../../support/memory-cluster.ts'
+import { readPinOptions } from '../../support/read-pin-options.ts'
 import { addresses, instants, metadata, someCids } from '../../support/wire-samples.ts'
 
 const [peerA, peerB] = memoryPeers
