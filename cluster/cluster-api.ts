@@ -1,6 +1,6 @@
 /** Passes each call of `ClusterApi` to the part that answers it. */
 import type { ClusterApi, Signed } from '../src/api.ts'
-import { ClusterError } from '../src/errors.ts'
+import { ClusterError, invalid } from '../src/errors.ts'
 import { formatInvitation, reachable } from '../src/invitation.ts'
 import { Secret } from '../src/secret.ts'
 import type { PeerId } from '../src/types.ts'
@@ -17,7 +17,6 @@ import type { TokensParts } from './parts/tokens.ts'
 import { isSmallList, type ListLimiter } from './pins/list-limits.ts'
 import { explained } from './placement/explanation.ts'
 import { planned } from './placement/plan.ts'
-import type { Repositories } from './repositories/repositories.ts'
 
 export interface ClusterApiParts {
   readonly peers: PeersParts
@@ -25,7 +24,6 @@ export interface ClusterApiParts {
   readonly tokens: TokensParts
   readonly publishing: PublishingParts
   readonly copies: CopiesParts
-  readonly repositories: Repositories
   readonly health: HealthParts
   readonly events: Events
   readonly feed: Feed
@@ -34,11 +32,11 @@ export interface ClusterApiParts {
 }
 
 export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApiParts): ClusterApi {
-  const { publishing, repositories, health, events, feed, activity, lists } = parts
+  const { publishing, health, events, feed, activity, lists } = parts
   const { consensus, requireState, requireFresh } = agreed
   const { roster, candidates, absences, duties, invitations, removal, peers, secrets } = parts.peers
   const { pins, changes, transfer } = parts.pins
-  const { statuses, wait, recovery, table } = parts.copies
+  const { statuses, wait, recovery, table, repositories } = parts.copies
   const { tokens } = parts.tokens
   const { publisher } = publishing
   /** Looks up names quickly, for answers that name many peers. */
@@ -61,7 +59,7 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
       requireState()
       const all = candidates().map(candidate => (candidate.id === drained ? { ...candidate, isDraining: true } : candidate))
       if (drained !== undefined && !all.some(({ id }) => id === drained))
-        throw new ClusterError({ code: 'invalid' }, `${drained} is not a member of this cluster: "flotilla peers ls" lists the members`)
+        throw invalid(`${drained} is not a member of this cluster: "flotilla peers ls" lists the members`)
       return planned({ pinset, candidates: all, nameOf: names(), isOn: settings.restoring.delayMs !== null }, { signal })
     },
     setDuty: (peer, duty, options) => duties.set(peer, duty, options),

@@ -16,14 +16,12 @@ import { Kubo, type PinRequests } from './kubo/kubo.ts'
 import { openFolder } from './open-folder.ts'
 import { buildConsensus } from './parts/consensus.ts'
 import { buildCopies } from './parts/copies.ts'
-import { buildFeed } from './parts/feed.ts'
 import { buildHealth } from './parts/health.ts'
 import { Later } from './parts/later.ts'
 import { openNetwork } from './parts/network.ts'
 import { buildPeers } from './parts/peers.ts'
 import { buildPins, buildUpkeep } from './parts/pins.ts'
 import { buildPublishing } from './parts/publishing.ts'
-import { buildRepositories } from './parts/repositories.ts'
 import type { PeerParts, PeerSettings } from './parts/settings.ts'
 import { buildTokens } from './parts/tokens.ts'
 import { buildTracker, connectKubos } from './parts/tracker.ts'
@@ -82,21 +80,21 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const emit: EmitEvent = (...event) => events.emit(...event)
   const tasks = opened.use(new Tasks(taskFailureHandler(settings.name, { log, emit })))
   const monitor = new Monitor({ clock })
-  const ipfs = buildTracker(basis, { store, network, pinset, kubo, monitor, emit, later })
-  const agreed = buildConsensus(basis, { store, state, pinset, network, monitor, tasks, onFatal, later })
-  const core = { ...basis, store, state, pinset, network, monitor, agreed, ipfs, tasks, emit, later }
-  const kubos = connectKubos(basis, { network, ipfs, monitor, members: agreed.members })
+  const foundation = { ...basis, store, state, pinset, network, monitor, tasks, emit, later }
+  const ipfs = buildTracker(foundation, kubo)
+  const agreed = buildConsensus(foundation, { onFatal })
+  const core = { ...foundation, agreed, ipfs }
+  const kubos = connectKubos(foundation, { ipfs, members: agreed.members })
   const { neighbours } = kubos
   const peers = buildPeers(core, { neighbours, onLeft })
   const pins = buildPins(core, peers)
-  const copies = buildCopies(basis, { network, state, pinset, agreed, ipfs, peers, later })
+  const copies = buildCopies(core, peers)
   const tokens = buildTokens(core, peers)
-  const repositories = buildRepositories(core, copies)
   const publishing = buildPublishing(core, peers)
   const upkeep = buildUpkeep(core, { peers, pins: pins.pins, view: copies.view })
   const health = buildHealth(core, { entrance, neighbours, peers, copies, upkeep, strayError, notify })
   const { reporter, notices } = health
-  const feed = buildFeed(basis, { network, pinset, agreed, ipfs, peers, events, overview: health.overview })
+  const feed = copies.openFeed({ events, overview: health.overview })
   const arrived = () => ipfs.tracker.arrived
   const activity = new Activity({ rpc: network, members: agreed.members, pinset, arrived, folder: settings.dataFolder, clock, log })
   const { consensus, removalTime } = agreed
@@ -107,7 +105,6 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   peers.start()
   copies.start()
   health.shortPins.start()
-  repositories.start()
   ipfs.subscriptions.use(tokens.start())
   ipfs.subscriptions.use(publishing.start())
   events.start()
@@ -148,11 +145,11 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   tasks.supervise('copies', stop => upkeep.repinner.run(stop), clock)
   tasks.spawn(clock, entrance.discovery.worker, health.disk.worker, health.episodes.worker, pins.changes.worker, ...publishing.workers)
   if (notices) tasks.supervise('notices', stop => notices.run(stop), clock)
-  tasks.supervise('expiry', stop => upkeep.upkeep.expire(stop, { intervalMs: settings.expiryIntervalMs }), clock)
+  tasks.spawn(clock, upkeep.expiry)
 
   const owned = opened.move()
   const lists = new ListLimiter({ clock, log })
-  const api = clusterApi(core, { peers, pins, tokens, publishing, copies, repositories, health, events, feed, activity, lists })
+  const api = clusterApi(core, { peers, pins, tokens, publishing, copies, health, events, feed, activity, lists })
   return {
     ...api,
     access: tokens.accessTo(api),

@@ -3,7 +3,7 @@
  * hold the folder's lock.
  */
 import { randomBytes } from 'node:crypto'
-import { ClusterError } from '../src/errors.ts'
+import { refused } from '../src/errors.ts'
 import { systemClock } from '../src/runtime/clock.ts'
 import type { PeerId } from '../src/types.ts'
 import { type ClusterMetadata, readMetadata } from './consensus/etcd/cluster-metadata.ts'
@@ -99,7 +99,7 @@ export class StoppedPeer implements AsyncDisposable {
     const log = this.#requireLog()
     const { clusterId } = log.identity
     const lost = log.members.filter(({ id, isVoter }) => isVoter && id !== this.#settings.self.id).map(({ id, name }) => name || id)
-    if (lost.length === 0) throw new ClusterError({ code: 'refused' }, 'no other peer has a vote, so this peer needs no recovery: start it')
+    if (lost.length === 0) throw refused('no other peer has a vote, so this peer needs no recovery: start it')
     const { lastTerm, lastIndex, commit } = log.position
     const text =
       `recovered from cluster ${clusterId} at term ${lastTerm}, index ${lastIndex} (${commit} known to be committed) ` +
@@ -118,10 +118,7 @@ export class StoppedPeer implements AsyncDisposable {
     const { id } = this.#settings.self
     return new ExportImport(
       {
-        consensus: {
-          propose: async data => this.#requireLog().propose(data),
-          readBarrier: async () => {}
-        },
+        consensus: { propose: async data => this.#requireLog().propose(data), readBarrier: async () => {} },
         pinset: this.#pinset,
         clock: systemClock,
         candidates: () => [{ id, isAlive: true, freeBytes: null }],
@@ -154,11 +151,10 @@ export class StoppedPeer implements AsyncDisposable {
 
   #requireLog(): StoppedLog {
     if (this.#metadata !== undefined)
-      throw new ClusterError(
-        { code: 'refused' },
+      throw refused(
         'the folder is a copy of a cluster in etcd, so it cannot be changed alone: change the pins through a peer that runs, and restore etcd itself from a backup'
       )
-    if (this.#log === undefined) throw new ClusterError({ code: 'refused' }, 'the folder is empty: there is nothing in it')
+    if (this.#log === undefined) throw refused('the folder is empty: there is nothing in it')
     return this.#log
   }
 

@@ -71,6 +71,10 @@ export function invalid(message: string, cause?: unknown): ClusterError {
   return new ClusterError({ code: 'invalid' }, message, cause === undefined ? {} : { cause })
 }
 
+export function refused(message: string): ClusterError {
+  return new ClusterError({ code: 'refused' }, message)
+}
+
 export function cannotStart(message: string, cause?: unknown): ClusterError {
   return new ClusterError({ code: 'cannot_start' }, message, cause === undefined ? {} : { cause })
 }

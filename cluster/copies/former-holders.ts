@@ -63,10 +63,7 @@ export class FormerHolders {
     if (this.#isSubscribed) return
     this.#isSubscribed = true
     this.#pinset.onChange(changes => {
-      for (const { after } of changes) {
-        if (after === undefined || after.allocations.length === 0) continue
-        this.#noteChange(after)
-      }
+      for (const { after } of changes) if (after !== undefined && after.allocations.length > 0) this.#noteChange(after)
     })
     this.#pinset.onReplaced(() => this.#invalidate())
   }

@@ -182,11 +182,9 @@ export class PinTable {
     const sorted = pins.sort((one, other) => compare(one.indexKey, other.indexKey, isReverse))
     const rest = sorted.filter(one => indexKey === null || compare(one.indexKey, indexKey, isReverse) > 0)
     const page = rest.slice(0, limit)
+    const pagePins = page.map(({ pin }) => pin)
     return {
-      pins: await this.#withCopies(
-        page.map(({ pin }) => pin),
-        options
-      ),
+      pins: await this.#withCopies(pagePins, options),
       next: rest.length > limit ? (page.at(-1)?.indexKey ?? null) : null,
       total: peers.every(({ isKnown }) => isKnown) ? pins.length : null,
       atLeast: pins.length

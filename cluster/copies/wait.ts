@@ -60,6 +60,8 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: Follow
       if (copy.status === 'cluster_error' || copy.status === 'pinned') await clock.sleep(progressMs, { signal })
     }
   }
+  // A poll fails only when it is aborted: the view turns every other error into a status.
+  const startPoll = (peer: PeerId, pin: Pin) => poll(peer, pin).catch(() => {})
 
   using _agreed = pinset.watch(cid, wake)
   using _timer = clock.every(progressMs, wake)
@@ -77,13 +79,7 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: Follow
       const nowMs = clock.monotonicMs()
       underReplicatedSinceMs = isUnderReplicated(pin, kubosOf(all)) ? (underReplicatedSinceMs ?? nowMs) : undefined
       if (nowMs - (underReplicatedSinceMs ?? nowMs) >= underReplicatedMs) throw tooFewHolders(pin, all)
-      // A poll fails only when it is aborted: the view turns every other error into a status.
-      for (const { id } of holders)
-        if (!polls.has(id))
-          polls.set(
-            id,
-            poll(id, pin).catch(() => {})
-          )
+      for (const { id } of holders) if (!polls.has(id)) polls.set(id, startPoll(id, pin))
       const progress = progressOf(pin, holders, copies, until)
       yield progress
       if (progress.done) return

@@ -46,7 +46,7 @@ export class Broadcaster implements AsyncDisposable {
   readonly #running = new Set<Promise<void>>()
   /** Recent pages, by the cursor after which they begin. */
   readonly #pages = new Recent<string, Promise<Page>>(pagesMax)
-  #waiting: PromiseWithResolvers<Page>[] = []
+  readonly #waiting: PromiseWithResolvers<Page>[] = []
   readonly #changed = new Wakeup()
   #queue: Promise<unknown> = Promise.resolve()
   #cursor: Cursor
@@ -155,16 +155,14 @@ export class Broadcaster implements AsyncDisposable {
 
   /** All readers get the error, so that they reconnect to this or another peer. */
   #fail(error: unknown): void {
-    const waiting = this.#waiting
-    this.#waiting = []
+    const waiting = this.#waiting.splice(0)
     this.#stop.abort(error)
     for (const { reject } of waiting) reject(error)
   }
 
   /** @returns the time that it took, in milliseconds */
   async #wakeReaders(page: Page): Promise<number> {
-    const waiting = this.#waiting
-    this.#waiting = []
+    const waiting = this.#waiting.splice(0)
     let tookMs = 0
     for (let at = 0; at < waiting.length; at += wakeBatchMax)
       tookMs += await timed(() => {

@@ -35,14 +35,14 @@ export class Feed implements AsyncDisposable {
   }
 
   async *pages({ since, signal, ...filter }: FeedOptions = {}): AsyncGenerator<FeedPage, void, undefined> {
-    const { requireState, members, clock } = this.#parts
+    const { requireState, members, clusterId, clock } = this.#parts
     requireState()
     if (this.#broadcaster === undefined || this.#broadcaster.hasEnded) this.#broadcaster = new Broadcaster(this.#parts)
     const broadcaster = this.#broadcaster
     broadcaster.readers++
     try {
       await unlessAborted(broadcaster.ready, signal)
-      const known = since === undefined ? undefined : parseCursor(since, { ...this.#cluster, members: members().map(({ id }) => id) })
+      const known = since === undefined ? undefined : parseCursor(since, { clusterId: clusterId(), members: members().map(({ id }) => id) })
       let page = broadcaster.enter(known)
       if (known === undefined) page = { ...page, items: [initialReset(since), ...page.items] }
       const unread = new UnreadCopies(clock)
@@ -65,14 +65,10 @@ export class Feed implements AsyncDisposable {
     }
   }
 
-  get #cluster(): { readonly clusterId: string } {
-    return { clusterId: this.#parts.clusterId() }
-  }
-
   #publish(page: Page): FeedPage {
     const known = this.#published.get(page)
     if (known) return known
-    const published = { items: page.items, place: formatCursor(page.cursor, this.#cluster), missing: page.missing }
+    const published = { items: page.items, place: formatCursor(page.cursor, { clusterId: this.#parts.clusterId() }), missing: page.missing }
     this.#published.set(page, published)
     return published
   }
@@ -104,13 +100,7 @@ function matching({ kinds, cids, search }: FeedFilter): (change: Change) => bool
   const text = search?.toLowerCase()
   const isNamed = (name: string) => text === undefined || name.toLowerCase().includes(text)
   return change => {
-    if (change.kind === 'reset') {
-      return (
-        wanted === undefined ||
-        (change.lists.includes('pins') && wanted.has('pin')) ||
-        (change.lists.includes('copies') && wanted.has('copy'))
-      )
-    }
+    if (change.kind === 'reset') return wanted === undefined || change.lists.some(list => wanted.has(list === 'pins' ? 'pin' : 'copy'))
     if (wanted && !wanted.has(change.kind)) return false
     if (change.kind !== 'pin' && change.kind !== 'copy') return true
     if (listed && !listed.has(change.cid)) return false

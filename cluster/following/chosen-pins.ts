@@ -130,10 +130,8 @@ export class ChosenPins {
       const { cid, size, isComplete, chosenAt, goneAt, successor } = pin
       const ofSuccessor = this.#successorWrites(slot, cid, successor)
       this.#at(slot).set(keyOfCid(cid), pin)
-      return [
-        { type: 'put', key: rowOf(pinPrefix, cid, slot), value: encode([size, isComplete, chosenAt, goneAt]) } as const,
-        ...ofSuccessor
-      ]
+      const value = encode([size, isComplete, chosenAt, goneAt])
+      return [{ type: 'put', key: rowOf(pinPrefix, cid, slot), value } as const, ...ofSuccessor]
     })
     await this.#write(writes)
   }

@@ -21,7 +21,7 @@ export class EventFile implements AsyncDisposable {
   readonly #log: Log
   readonly #current: string
   readonly #previous: string
-  #pending: string[] = []
+  readonly #pending: string[] = []
   #writing: Promise<void> | undefined
   /** Events in the current file. `null` until it has been read. */
   #lines: number | null = null
@@ -57,8 +57,7 @@ export class EventFile implements AsyncDisposable {
 
   async #write(): Promise<void> {
     while (this.#pending.length > 0) {
-      const lines = this.#pending
-      this.#pending = []
+      const lines = this.#pending.splice(0)
       try {
         if (this.#lines === null) {
           const text = await this.#textOf(this.#current)

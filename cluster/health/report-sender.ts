@@ -102,13 +102,8 @@ export class ReportSender implements Disposable {
     const report = this.#report()
     const content = contentOf(report)
     const atMs = clock.monotonicMs()
-    if (
-      !wasScheduled &&
-      this.#fatalError === undefined &&
-      content === this.#lastSent.content &&
-      atMs - this.#lastSent.atMs < unchangedMsMax - this.#intervalMs / 2
-    )
-      return
+    const isRedundant = content === this.#lastSent.content && atMs - this.#lastSent.atMs < unchangedMsMax - this.#intervalMs / 2
+    if (isRedundant && !wasScheduled && this.#fatalError === undefined) return
     this.#lastSent = { content, atMs }
     const bytes = encodeReport(report)
     for (const peer of members()) if (peer !== rpc.self) rpc.send(peer, channel, bytes)

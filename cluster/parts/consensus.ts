@@ -2,31 +2,14 @@
 import { randomBytes, randomInt } from 'node:crypto'
 import type { ReadOptions } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'
-import type { Abortable, Tasks } from '../../src/runtime/lifetime.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import { EtcdConsensus } from '../consensus/etcd/etcd-consensus.ts'
 import { RaftConsensus } from '../consensus/raft-consensus.ts'
-import type { Monitor } from '../health/monitor.ts'
-import type { Network } from '../net/network.ts'
 import { whyNotReady } from '../peers/readiness.ts'
 import { RemovalTime } from '../peers/removal-time.ts'
-import type { Pinset } from '../state/pinset.ts'
-import type { Spaces } from '../state/spaces.ts'
-import type { Store } from '../state/store.ts'
-import type { Later } from './later.ts'
-import type { Basis } from './settings.ts'
-
-interface Given {
-  readonly store: Store
-  readonly state: Spaces
-  readonly pinset: Pinset
-  readonly network: Network
-  readonly monitor: Monitor
-  readonly tasks: Tasks
-  readonly onFatal: (error: unknown) => void
-  readonly later: Later
-}
+import type { Foundation } from './foundation.ts'
 
 /** The engines begin in different ways: peers that agree among themselves have to find each other first. */
 export type Engine =
@@ -35,10 +18,8 @@ export type Engine =
 
 export type ConsensusParts = ReturnType<typeof buildConsensus>
 
-export function buildConsensus(
-  { self, clock, log, settings, opened }: Basis,
-  { store, state, pinset, network, monitor, tasks, onFatal, later }: Given
-) {
+export function buildConsensus(foundation: Foundation, { onFatal }: { onFatal: (error: unknown) => void }) {
+  const { self, clock, log, settings, opened, store, state, pinset, network, monitor, tasks, later } = foundation
   const me = { id: self, name: settings.name, addresses: network.addresses }
   const parts = {
     ...{ store, state, machine: pinset, rpc: network, clock, log, onFatal, random: (below: number) => randomInt(below) },

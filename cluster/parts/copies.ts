@@ -1,6 +1,8 @@
-/** Builds the view of the copies on all peers, its readers, and the calls that serve it. */
+/** Builds the view of the copies on all peers, the calls that serve it, and its readers, including the feed and garbage collection. */
 import type { FollowOptions } from '../../src/api.ts'
-import type { Cid } from '../../src/types.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Cid, Overview } from '../../src/types.ts'
+import { ChangeRecorder } from '../copies/change-recorder.ts'
 import { cidsLike } from '../copies/cid-search.ts'
 import { serveOlderPeers } from '../copies/legacy.ts'
 import { serveLocalCopies } from '../copies/local-copies.ts'
@@ -10,26 +12,36 @@ import { Recovery } from '../copies/recovery.ts'
 import { PinStatuses } from '../copies/status.ts'
 import { CopiesView } from '../copies/view.ts'
 import { waitForCopies } from '../copies/wait.ts'
+import { Feed } from '../feed/feed.ts'
+import type { Events } from '../health/events.ts'
 import { Sizes } from '../kubo/sizes.ts'
+import { holds } from '../placement/allocator.ts'
+import { GarbageCollector } from '../repositories/garbage-collector.ts'
+import { GcSessions } from '../repositories/gc-sessions.ts'
+import { Repositories } from '../repositories/repositories.ts'
 import { PinFinder } from '../state/pin-finder.ts'
 import { SearchIndex } from '../state/search-index.ts'
 import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
-import type { Basis } from './settings.ts'
-
-type Given = Pick<Core, 'network' | 'state' | 'pinset' | 'agreed' | 'ipfs' | 'later'> & { readonly peers: PeersParts }
 
 export type CopiesParts = ReturnType<typeof buildCopies>
 
-export function buildCopies({ self, clock }: Basis, { network: rpc, state, pinset, agreed, ipfs, peers: { roster }, later }: Given) {
+export function buildCopies(
+  { self, clock, opened, network: rpc, state, pinset, agreed, ipfs, tasks, later }: Core,
+  { roster }: PeersParts
+) {
   const { consensus, members, requireState } = agreed
-  const { tracker, records, verifier, isLost } = ipfs
+  const { kubo, tracker, desired, records, verifier, isLost } = ipfs
   const view = new CopiesView({ rpc, clock })
   const reader = { self, pinset, view, clock, members: () => roster.peers, requireState }
   const statuses = new PinStatuses(reader)
   const recovery = new Recovery({ rpc, pinset, tracker, statuses, members })
   const index = new SearchIndex({ pinset })
+  const readBarrier = (options: Abortable) => consensus.readBarrier(options)
+  const collection = new GarbageCollector({ kubo, tracker, pinset, statuses, isLost, isOurs: pin => holds(self, pin), readBarrier })
+  const repositories = new Repositories({ rpc, kubo, collection, runs: new GcSessions({ collection, clock, tasks }), members })
   return {
+    repositories,
     view,
     statuses,
     recovery,
@@ -41,6 +53,11 @@ export function buildCopies({ self, clock }: Basis, { network: rpc, state, pinse
     }),
     wait: (cid: Cid, options?: FollowOptions) => waitForCopies(reader, cid, options),
     lost: new LostPins({ ...reader, tracker, isLost, members, onChange: () => later.parts.reporter.schedule() }),
+    /** The feed is built later, because it needs the overview, which needs the other parts here. */
+    openFeed(sources: { events: Events; overview: () => Overview }): Feed {
+      opened.use(new ChangeRecorder({ rpc, tracker, wantedPin: cid => desired.wantedPin(cid), clock })).start()
+      return opened.use(new Feed({ ...reader, ...sources, clusterId: () => consensus.status().clusterId }))
+    },
     /** Begins to answer calls. */
     start() {
       serveLocalCopies({ rpc, pinset, tracker, records, sizes: new Sizes(ipfs), applied: () => consensus.status().applied, clock })
@@ -48,6 +65,7 @@ export function buildCopies({ self, clock }: Basis, { network: rpc, state, pinse
       serveOlderPeers(rpc, { pinset, tracker })
       verifier.start()
       recovery.start()
+      repositories.start()
       ipfs.subscriptions.use(index.start())
     }
   }

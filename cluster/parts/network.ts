@@ -83,14 +83,13 @@ export async function openNetwork(
         await consensus.start(how, { signal })
       }
       // A cluster can end before it has let this peer in, such as one whose only peer is removed with its volume.
-      for (let hasBegun = false; !hasBegun; ) {
-        hasBegun = await begin().then(
-          () => true,
-          error => {
-            if (!election.isOver) throw error
-            return false
-          }
-        )
+      for (;;) {
+        try {
+          await begin()
+          break
+        } catch (error) {
+          if (!election.isOver) throw error
+        }
       }
       election.settled()
       clusterId = consensus.status().clusterId

@@ -4,7 +4,7 @@ import { BulkChanges } from '../pins/bulk-changes.ts'
 import { ExportImport } from '../pins/export-import.ts'
 import { Pins } from '../pins/pins.ts'
 import { Repinner } from '../upkeep/repinning.ts'
-import { Upkeep } from '../upkeep/upkeep.ts'
+import { expiryWorker, Upkeep } from '../upkeep/upkeep.ts'
 import type { CopiesParts } from './copies.ts'
 import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
@@ -35,6 +35,7 @@ export function buildUpkeep(core: Core, { peers, pins, view }: { peers: PeersPar
   const shared = { pinset, pins, candidates, isLeader: agreed.isLeader, emit, clock, log }
   return {
     upkeep: new Upkeep(shared),
+    expiry: expiryWorker(shared, { intervalMs: settings.expiryIntervalMs }),
     repinner: new Repinner(
       { ...shared, view, awayMs: peer => absences.of(peer), nameOf: peer => nameOf(roster.peers, peer) },
       settings.restoring

@@ -7,34 +7,19 @@ import { MissingPins } from '../copies/missing-pins.ts'
 import { CopyVerifier } from '../copies/verify.ts'
 import { Informer } from '../health/informer.ts'
 import { KuboSetup } from '../health/kubo-setup.ts'
-import type { Monitor } from '../health/monitor.ts'
 import { UpstreamCheck } from '../health/upstream-check.ts'
 import { Kubo } from '../kubo/kubo.ts'
 import { Neighbours } from '../kubo/neighbours.ts'
 import { SwarmTunnels, swarmProtocol } from '../kubo/swarm-tunnels.ts'
-import type { Network } from '../net/network.ts'
 import { holds } from '../placement/allocator.ts'
-import type { Pinset } from '../state/pinset.ts'
-import type { Store } from '../state/store.ts'
 import { DesiredPins } from '../tracker/desired.ts'
 import { isLost, Records } from '../tracker/records.ts'
 import { KuboTracker } from '../tracker/tracker.ts'
-import type { Later } from './later.ts'
-import type { Basis } from './settings.ts'
-
-interface Given {
-  readonly store: Store
-  readonly network: Network
-  readonly pinset: Pinset
-  readonly kubo: Kubo
-  readonly monitor: Monitor
-  readonly emit: (topic: string, text: string) => void
-  readonly later: Later
-}
+import type { Foundation } from './foundation.ts'
 
 export type IpfsParts = ReturnType<typeof buildTracker>
 
-export function buildTracker({ self, clock, log, settings, opened }: Basis, { store, network, pinset, kubo, monitor, emit, later }: Given) {
+export function buildTracker({ self, clock, log, settings, opened, store, network, pinset, monitor, emit, later }: Foundation, kubo: Kubo) {
   const onChange = () => later.parts.reporter.schedule()
   const desired = new DesiredPins({
     isHolder: pin => holds(self, pin),
@@ -111,13 +96,8 @@ export function buildTracker({ self, clock, log, settings, opened }: Basis, { st
 
 /** Connects this Kubo with those of the other members: directly, or through the links of the peers. */
 export function connectKubos(
-  { self, clock, log, settings, opened }: Basis,
-  {
-    network,
-    ipfs: { kubo, informer },
-    monitor,
-    members
-  }: { network: Network; ipfs: IpfsParts; monitor: Monitor; members: () => readonly PeerId[] }
+  { self, clock, log, settings, opened, network, monitor }: Foundation,
+  { ipfs: { kubo, informer }, members }: { ipfs: IpfsParts; members: () => readonly PeerId[] }
 ) {
   const tunnels = opened.use(
     new SwarmTunnels({

@@ -102,12 +102,8 @@ export class Callers implements Access {
   }
 
   user(author: Author): Caller {
-    return {
-      author,
-      may: 'administer',
-      prefix: '',
-      api: restricted(this.#parts.api, { author, may: 'administer', requireValid: () => {} })
-    }
+    const may = 'administer'
+    return { author, may, prefix: '', api: restricted(this.#parts.api, { author, may, requireValid: () => {} }) }
   }
 
   #valid(hash: string): AgreedToken | ClusterError {
@@ -143,8 +139,11 @@ function restricted(api: ClusterApi, { author, may, requireValid }: Restrictions
       const rule = Object.hasOwn(rules, name) ? rules[name as keyof ClusterApi] : undefined
       if (rule === undefined || typeof call !== 'function') return undefined
       const { right, optionsAt, isEndless } = rule
-      if (!allows(may, right)) return () => refuse({ author, may, right })
       return (...given: readonly unknown[]) => {
+        if (!allows(may, right)) {
+          const message = `the token ${author.name} may ${may}, and this needs the right to ${right}`
+          throw new ClusterError({ code: 'unauthorized', isKnown: true }, message)
+        }
         const args = [...given]
         if (optionsAt !== undefined) args[optionsAt] = { ...(args[optionsAt] as object | undefined), author }
         const answer: unknown = Reflect.apply(call, target, args)
@@ -159,12 +158,4 @@ async function* whileValid(items: AsyncIterable<unknown>, requireValid: () => vo
     requireValid()
     yield item
   }
-}
-
-function refuse({ author, may, right }: Pick<Restrictions, 'author' | 'may'> & { readonly right: Right }): never {
-  throw new ClusterError({ code: 'unauthorized', isKnown: true }, missingRight(author.name, may, right))
-}
-
-function missingRight(name: string, may: Right, needed: Right): string {
-  return `the token ${name} may ${may}, and this needs the right to ${needed}`
 }

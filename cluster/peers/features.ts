@@ -47,13 +47,11 @@ export class Features {
         if (!isAssumed) unreported.push(name || id)
       } else if (!report.features?.includes(feature)) older.push(`${name || id} (${report.version})`)
     }
-    if (older.length + unreported.length === 0) return
-    const causes = [
-      ...(older.length > 0 ? [`upgrade ${older.toSorted().join(', ')}`] : []),
-      ...(unreported.length > 0
-        ? [`start or remove ${unreported.toSorted().join(', ')}, which did not answer since this peer started`]
-        : [])
-    ]
+    const causes: string[] = []
+    if (older.length > 0) causes.push(`upgrade ${older.toSorted().join(', ')}`)
+    if (unreported.length > 0)
+      causes.push(`start or remove ${unreported.toSorted().join(', ')}, which did not answer since this peer started`)
+    if (causes.length === 0) return
     throw new ClusterError({ code: 'older_peers' }, `${what} once every member has a version that knows of it: ${causes.join('; ')}`)
   }
 }

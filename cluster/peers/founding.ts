@@ -7,7 +7,7 @@
  */
 
 import { z } from 'zod'
-import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
+import { cannotStart, isFault, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
@@ -157,11 +157,8 @@ export class FounderElection {
   serve(): void {
     const { network } = this.#parts
     campaign.serve(network, (addresses, { from }) => this.#answer(from, addresses))
-    probe.serve(network, () => ({
-      hasCluster: this.#hasCluster,
-      defers: false,
-      referrals: this.#hasCluster ? [] : this.#referrals.slice(0, peersMax)
-    }))
+    const referrals = () => (this.#hasCluster ? [] : this.#referrals.slice(0, peersMax))
+    probe.serve(network, () => ({ hasCluster: this.#hasCluster, defers: false, referrals: referrals() }))
   }
 
   /** Call it once this peer belongs to a cluster. */
@@ -414,7 +411,7 @@ export class FounderElection {
       if (first === undefined) return { type: 'itself', address: addresses[0] as Multiaddr } // a group has an address at least
       const isFinal = isFault(first, 'refused')
       if (isFinal && this.#settings.isAskedToJoin && addresses.some(address => this.#settings.known.includes(address)))
-        throw new ClusterError({ code: 'cannot_start' }, `cannot join: ${messageOf(first)}`, { cause: first })
+        throw cannotStart(`cannot join: ${messageOf(first)}`, first)
       return { type: 'silent', reason: messageOf(first), isFinal }
     }
   }

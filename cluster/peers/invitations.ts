@@ -4,7 +4,7 @@
  */
 import { createHash, randomBytes } from 'node:crypto'
 import type { InviteOptions } from '../../src/api.ts'
-import { ClusterError } from '../../src/errors.ts'
+import { cannotStart, invalid, refused } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Secret } from '../../src/secret.ts'
 import { formatTime } from '../../src/text/time.ts'
@@ -46,16 +46,14 @@ export class Invitations implements Admissions {
   async invite({ forMs = dayMs, peer, signal }: InviteOptions & Abortable = {}): Promise<MadeInvitation> {
     const { self, consensus, features, nowMs, requireState } = this.#parts
     requireState()
-    if (!(forMs >= 1_000 && forMs <= validityMsMax))
-      throw new ClusterError({ code: 'invalid' }, 'an invitation is valid for at least a second and at most a year')
-    if (peer !== undefined && consensus.members.some(({ id }) => id === peer))
-      throw new ClusterError({ code: 'refused' }, `peer ${peer} is a member already`)
+    if (!(forMs >= 1_000 && forMs <= validityMsMax)) throw invalid('an invitation is valid for at least a second and at most a year')
+    if (peer !== undefined && consensus.members.some(({ id }) => id === peer)) throw refused(`peer ${peer} is a member already`)
     features.require('invitations', 'a peer can be invited for itself')
     const token = randomBytes(tokenBytes)
     const at = nowMs()
     const invitation = { hash: hashOf(token), at, expireAt: at + Math.round(forMs), by: self, peer: peer ?? null }
     if ((await this.#change({ verb: 'invite', ...invitation }, { signal })) === 'full')
-      throw new ClusterError({ code: 'refused' }, 'too many invitations are open: "flotilla peers revoke" ends those that are not needed')
+      throw refused('too many invitations are open: "flotilla peers revoke" ends those that are not needed')
     return { ...listed({ ...invitation, used: null }, at), token: new Secret<Uint8Array>(token) }
   }
 
@@ -77,8 +75,7 @@ export class Invitations implements Admissions {
     const denial = invitation === undefined ? 'unknown' : await this.#change({ verb: 'revoke', hash: invitation.hash }, { signal })
     if (denial === null) return
     const user = invitation && pinset.admission.invitations.get(invitation.hash)?.used?.by
-    throw new ClusterError(
-      { code: 'refused' },
+    throw refused(
       user === undefined
         ? `there is no invitation ${id}: "flotilla peers invitations" lists them`
         : `the invitation was used by ${user}: "flotilla peers rm ${user}" removes that peer`
@@ -98,7 +95,7 @@ export class Invitations implements Admissions {
   async admit(peer: PeerId, token: Uint8Array, { signal }: Abortable): Promise<void> {
     const hash = hashOf(token)
     const denial = await this.#change({ verb: 'admit', hash, peer, at: this.#parts.nowMs() }, { signal })
-    if (denial !== null) throw new ClusterError({ code: 'cannot_start' }, this.#reason(denial, hash, peer))
+    if (denial !== null) throw cannotStart(this.#reason(denial, hash, peer))
   }
 
   objection(peer: PeerId, { isInvited }: { readonly isInvited: boolean }): string | undefined {

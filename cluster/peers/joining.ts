@@ -1,7 +1,7 @@
 /** How a peer with an empty folder starts: it founds a cluster, or joins one through any reachable member. */
 
 import { createHash, randomBytes } from 'node:crypto'
-import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
+import { cannotStart, isFault, messageOf } from '../../src/errors.ts'
 import type { Invitation } from '../../src/invitation.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -40,12 +40,10 @@ export interface JoiningParts {
 export async function beginning(parts: JoiningParts, settings: JoiningSettings, { signal }: Abortable = {}): Promise<Beginning> {
   const { self, bootstrap, invitedBy, initPeerset, peerAddresses } = settings
   if (initPeerset.length > 0) {
-    if (!initPeerset.includes(self.id)) {
-      throw new ClusterError(
-        { code: 'cannot_start' },
+    if (!initPeerset.includes(self.id))
+      throw cannotStart(
         `consensus.raft.init_peerset does not list this peer (${self.id}): add it, or leave the list empty and use --bootstrap`
       )
-    }
     const members = initPeerset.map(id =>
       id === self.id ? self : { id, name: '', addresses: peerAddresses.filter(address => address.endsWith(`/p2p/${id}`)) }
     )
@@ -75,9 +73,7 @@ async function* reach(
         yield await network.dialAny(address, { signal })
       } catch (error) {
         signal?.throwIfAborted()
-        if (isFault(error, 'refused')) {
-          throw new ClusterError({ code: 'cannot_start' }, `cannot join: ${error.message}`, { cause: error })
-        }
+        if (isFault(error, 'refused')) throw cannotStart(`cannot join: ${error.message}`, error)
         onWait(`no member that the invitation names answers: ${messageOf(error)}`)
         if (round % 20 === 0) log.warn({ address, reason: messageOf(error) }, 'waiting to join')
       }
@@ -101,10 +97,9 @@ export async function refuseOtherCluster(
       await clusterProbe.call(network, peer, null, { signal: AbortSignal.timeout(2_000) })
     } catch (error) {
       if (isFault(error, 'wrong_cluster')) {
-        throw new ClusterError(
-          { code: 'cannot_start' },
+        throw cannotStart(
           `the data folder belongs to cluster ${own}, but ${address} is a member of another one: start without --bootstrap, or with an empty data folder to join there`,
-          { cause: error }
+          error
         )
       }
       // The peer does not answer, or does not know this one yet. The members in the log are dialled anyway.

@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import type { KuboIdentity, Multiaddr, PeerId, PeerInfo, PeerLinks, PeerServices } from '../../src/types.ts'
+import type { KuboIdentity, Multiaddr, PeerInfo, PeerLinks, PeerServices } from '../../src/types.ts'
 import type { ClusterMember, ConsensusStatus } from '../consensus/consensus.ts'
 import { empty, endpoint, typed } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
@@ -71,22 +71,9 @@ export class Peers {
     try {
       return await peerInfoEndpoint.call(this.#parts.rpc, id, null, options)
     } catch (error) {
-      return unreachable(id, name, addresses, messageOf(error))
+      const unknown = { clusterPeers: [], clusterPeersAddresses: [], version: '', rpcProtocolVersion: '' }
+      return { id, name, addresses, ...unknown, error: messageOf(error), ipfs: { id: null, addresses: [], error: '' } }
     }
-  }
-}
-
-function unreachable(id: PeerId, name: string, addresses: readonly Multiaddr[], error: string): PeerInfo {
-  return {
-    id,
-    name,
-    addresses,
-    clusterPeers: [],
-    clusterPeersAddresses: [],
-    version: '',
-    rpcProtocolVersion: '',
-    error,
-    ipfs: { id: null, addresses: [], error: '' }
   }
 }
 

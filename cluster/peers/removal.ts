@@ -8,7 +8,7 @@
  */
 
 import type { Signed } from '../../src/api.ts'
-import { ClusterError } from '../../src/errors.ts'
+import { refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
@@ -100,16 +100,15 @@ export class PeerRemoval {
     const name = nameOf(consensus.status().members, peer)
     if (!consensus.status().members.some(({ id }) => id === peer)) return beforeRemoval?.()
     const objection = consensus.objectionToRemoval(peer)
-    if (objection && !objection.isForceable) refuse(objection.reason)
-    if (objection && !force) refuse(`${objection.reason}. If they are lost for good: ${byForce(peer)}`)
+    if (objection && !objection.isForceable) throw refused(objection.reason)
+    if (objection && !force) throw refused(`${objection.reason}. If they are lost for good: ${byForce(peer)}`)
     using _marked = this.#mark(peer)
     if (!force) await this.#awaitCopies(peer, { signal })
     await this.#vacate(peer, { signal })
     await beforeRemoval?.()
     await consensus.removeMember(peer, { signal })
-    emit('member removed', `${name} was taken out of the cluster${force ? ', by force' : ', after its pins had gone to others'}`, {
-      author
-    })
+    const how = force ? 'by force' : 'after its pins had gone to others'
+    emit('member removed', `${name} was taken out of the cluster, ${how}`, { author })
   }
 
   #mark(peer: PeerId): Disposable {
@@ -168,7 +167,7 @@ export class PeerRemoval {
 
 function refuseFor(peer: PeerId, { count, named, isKnown }: LastCopies, copies: 'one' | 'minimum'): never {
   const pins = `${count} ${count === 1 ? 'pin' : 'pins'} (${namesOf(named, count)})`
-  refuse(
+  throw refused(
     isKnown
       ? `${copies === 'one' ? `it has the only copy of ${pins}` : `without it ${pins} would have too few copies`}, which others have not fetched yet, or cannot read: "flotilla status ${named[0]}" says how far they are. Try again when they ` +
           `have. Or remove the peer anyway, and leave its Kubo running until then: ${byForce(peer)}`
@@ -179,8 +178,4 @@ function refuseFor(peer: PeerId, { count, named, isKnown }: LastCopies, copies: 
 /** How to force the removal. Names both ways, because clients of ipfs-cluster have no command for it. */
 function byForce(peer: PeerId): string {
   return `"flotilla peers rm --force ${peer}", or DELETE /peers/${peer}?force=true on the REST API`
-}
-
-function refuse(message: string): never {
-  throw new ClusterError({ code: 'refused' }, message)
 }

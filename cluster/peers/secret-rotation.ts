@@ -6,7 +6,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { z } from 'zod'
-import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
+import { ClusterError, isFault, messageOf, refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
@@ -132,7 +132,7 @@ export class Secrets {
   async #finish(signal: AbortSignal | undefined): Promise<void> {
     const states = await this.#onAll(await this.#members(signal), async ({ id }) => {
       const state = await this.#stateOf(id, signal)
-      if (state.hindrance !== '') throw new ClusterError({ code: 'refused' }, state.hindrance)
+      if (state.hindrance !== '') throw refused(state.hindrance)
       return state.secrets ?? []
     })
     const begun = pendingRotation(states.flat())
@@ -166,7 +166,7 @@ export class Secrets {
 
   async #usedBy(peer: PeerId, signal: AbortSignal | undefined): Promise<Uint8Array> {
     const { secrets } = await this.#stateOf(peer, signal)
-    if (secrets === null) throw new ClusterError({ code: 'refused' }, withoutSecret)
+    if (secrets === null) throw refused(withoutSecret)
     return secrets.current
   }
 
@@ -187,7 +187,7 @@ export class Secrets {
     if (conflict !== undefined) throw conflict.reason
     if (failures.length > 0) {
       const problems = failures.map(({ member: { id, name }, reason }) => `${name || id} ${problemOf(reason, id)}`)
-      throw new ClusterError({ code: 'refused' }, `the old secret stays valid: ${problems.join('; ')}`)
+      throw refused(`the old secret stays valid: ${problems.join('; ')}`)
     }
     return outcomes.flatMap(outcome => (outcome.status === 'fulfilled' ? [outcome.value] : []))
   }
@@ -225,7 +225,7 @@ export class Secrets {
     const change = this.#changes.then(async () => {
       const { network, keeper, log } = this.#parts
       const { present } = keeper
-      if (present === null) throw new ClusterError({ code: 'refused' }, withoutSecret)
+      if (present === null) throw refused(withoutSecret)
       const next = after(present, step)
       if (next === present) return
       await keeper.keep(next)

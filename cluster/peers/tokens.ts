@@ -6,7 +6,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { z } from 'zod'
 import type { Signed } from '../../src/api.ts'
-import { ClusterError, invalid } from '../../src/errors.ts'
+import { invalid, refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Secret } from '../../src/secret.ts'
@@ -158,8 +158,4 @@ function checked(
   for (const limit of [pinsMax, bytesMax])
     if (limit !== null && !(Number.isSafeInteger(limit) && limit >= 0)) throw invalid('a limit is a whole number')
   return { name, may, prefix, pinsMax, bytesMax }
-}
-
-function refused(message: string): ClusterError {
-  return new ClusterError({ code: 'refused' }, message)
 }

@@ -4,6 +4,7 @@
  */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, PlannedPeer } from '../../src/types.ts'
+import { namedMax } from '../health/names.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { type Candidate, relocate } from './allocator.ts'
 
@@ -15,8 +16,6 @@ export interface PlanParts {
   readonly isOn: boolean
 }
 
-/** Pins that cannot move, and are named for each peer. */
-const namedMax = 3
 /** Pins that are read before yielding to the event loop, which takes some milliseconds. */
 const sliceMax = 200
 

@@ -1,5 +1,5 @@
 /** Decides how many copies a pin gets: its own replication factors, or else those of the configuration. */
-import { ClusterError } from '../../src/errors.ts'
+import { invalid } from '../../src/errors.ts'
 
 export interface Factors {
   readonly min: number
@@ -17,19 +17,15 @@ export function factorsOf(
 ): Factors {
   const min = replicationMin || defaults.min
   const max = replicationMax || defaults.max
-  if (!Number.isSafeInteger(min)) invalid(`cluster.replication_factor_min is ${min}, not a whole number`)
-  if (!Number.isSafeInteger(max)) invalid(`cluster.replication_factor_max is ${max}, not a whole number`)
-  if (max !== -1 && min > max) invalid('cluster.replication_factor_min is larger than max')
-  if (min < -1) invalid('cluster.replication_factor_min is wrong')
-  if (max < -1) invalid('cluster.replication_factor_max is wrong')
+  if (!Number.isSafeInteger(min)) throw invalid(`cluster.replication_factor_min is ${min}, not a whole number`)
+  if (!Number.isSafeInteger(max)) throw invalid(`cluster.replication_factor_max is ${max}, not a whole number`)
+  if (max !== -1 && min > max) throw invalid('cluster.replication_factor_min is larger than max')
+  if (min < -1) throw invalid('cluster.replication_factor_min is wrong')
+  if (max < -1) throw invalid('cluster.replication_factor_max is wrong')
   if ((min === -1) !== (max === -1)) {
     const isOneGiven = Boolean(replicationMin) !== Boolean(replicationMax)
     const advice = isOneGiven ? ': the one that is not given is that of the configuration, so give both' : ''
-    invalid(`cluster.replication_factor_min and max must be -1 when one of them is${advice}`)
+    throw invalid(`cluster.replication_factor_min and max must be -1 when one of them is${advice}`)
   }
   return { min, max }
-}
-
-function invalid(message: string): never {
-  throw new ClusterError({ code: 'invalid' }, message)
 }

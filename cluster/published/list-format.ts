@@ -73,9 +73,8 @@ const rootShape = z.tuple([
 /** The number of hash bits that select a shard. @param before the current number, kept unless it is far off, because a change rewrites every shard */
 export function bitsFor(pins: number, before?: number): number {
   const best = Math.min(bitsMax, Math.max(0, Math.ceil(Math.log2(Math.max(1, pins) / shardPinsMax))))
-  return before !== undefined && Math.abs(best - before) <= 1 && (pins <= 2 ** before * shardPinsMax * 2 || before === bitsMax)
-    ? before
-    : best
+  if (before === undefined || Math.abs(best - before) > 1) return best
+  return pins <= 2 ** before * shardPinsMax * 2 || before === bitsMax ? before : best
 }
 
 export function hashOfCid(cid: Uint8Array): Buffer {

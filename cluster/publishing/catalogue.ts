@@ -52,13 +52,12 @@ export class Catalogue {
     this.#parts = parts
   }
 
-  *all(): Iterable<Published> {
+  *all(): Generator<Published, undefined> {
     for (const publication of this.#parts.pinset.publications.values()) yield this.of(publication)
   }
 
   find(ipns: string): Published | undefined {
-    for (const published of this.all()) if (published.key.ipnsName === ipns) return published
-    return undefined
+    return this.all().find(({ key }) => key.ipnsName === ipns)
   }
 
   of(publication: AgreedPublication): Published {

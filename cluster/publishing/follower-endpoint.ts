@@ -1,5 +1,5 @@
 /** Answers followers: returns the signed list and the copy counts, stores their reports, and challenges them for blocks. */
-import { ClusterError, invalid, messageOf } from '../../src/errors.ts'
+import { invalid, messageOf, refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { encodeReply, type HeldPins, hashOfHeld, type Report, readReport } from '../published/messages.ts'
@@ -47,7 +47,7 @@ export class FollowerEndpoint {
   async answer(message: Uint8Array, { signal }: Abortable = {}): Promise<Uint8Array> {
     const report = parseReport(message)
     const published = this.#parts.catalogue.find(report.ipns)
-    if (published === undefined) throw new ClusterError({ code: 'refused' }, 'this cluster does not publish that list, or no longer')
+    if (published === undefined) throw refused('this cluster does not publish that list, or no longer')
     const { wantsHeld, follower } = this.#store(report)
     const list = published.publication.list
     const isCurrent = list !== null && report.copiesOf === list.root
@@ -120,9 +120,8 @@ function parseReport(message: Uint8Array): ReturnType<typeof readReport> {
 /** @returns `undefined` if the publisher does not know the follower's current pins */
 function heldOf({ held, heldHash }: Pick<Report, 'held' | 'heldHash'>, before: Follower | undefined): HeldPins | undefined {
   if (held !== null) return Buffer.compare(hashOfHeld(held), heldHash) === 0 ? held : undefined
-  return before !== undefined && Buffer.compare(before.heldHash, heldHash) === 0
-    ? { complete: before.complete, fetching: before.fetching }
-    : undefined
+  if (before === undefined || Buffer.compare(before.heldHash, heldHash) !== 0) return undefined
+  return { complete: before.complete, fetching: before.fetching }
 }
 
 function* keysOf(keys: Uint8Array): Iterable<number> {

@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import { z } from 'zod'
 import type { Signed } from '../../src/api.ts'
-import { ClusterError, invalid, messageOf } from '../../src/errors.ts'
+import { invalid, messageOf, refused } from '../../src/errors.ts'
 import {
   type CopiesOutside,
   linkAddressesMax,
@@ -399,8 +399,4 @@ const readTimeoutMs = 3_000
 
 function latest(times: readonly (number | null)[]): number | null {
   return times.reduce((last, time) => (time !== null && (last === null || time > last) ? time : last), null)
-}
-
-function refused(message: string): ClusterError {
-  return new ClusterError({ code: 'refused' }, message)
 }

@@ -3,7 +3,7 @@
  * here without a pin, because the pin belongs to another peer that has not fetched it yet. So before Kubo begins, such content is pinned.
  * Like every copy that others are to hold, it goes once they have it (`desired.ts`).
  */
-import { ClusterError } from '../../src/errors.ts'
+import { ClusterError, refused } from '../../src/errors.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import type { Cid, Collected, Pin, PinStatus } from '../../src/types.ts'
 import type { PinStatuses } from '../copies/status.ts'
@@ -91,15 +91,13 @@ export class GarbageCollector {
     const damage = await kubo.missing(pin, { signal })
     // All of it may be here, and readable again later.
     if (damage !== null && isUnreadable(damage))
-      throw new ClusterError(
-        { code: 'refused' },
+      throw refused(
         `nothing was collected: ${cid} is whole on no peer, and may be here (${damage}). Once it is whole again, or unpinned, garbage can be collected`
       )
     if (damage !== null) {
       // Without its root nothing of it is here.
       if (!(await isLost(cid)) || (await kubo.missing({ cid, mode: 'direct' }, { signal })) !== null) return
-      throw new ClusterError(
-        { code: 'refused' },
+      throw refused(
         `nothing was collected: ${cid} is whole on no peer, and parts of it are here. Once it is whole again, or unpinned, garbage can be collected`
       )
     }

@@ -31,7 +31,7 @@ const itemsMax = 1_000
 const abandonedMs = 20_000
 
 interface Session {
-  items: Omit<Collected, 'peer'>[]
+  readonly items: Omit<Collected, 'peer'>[]
   isOver: boolean
   polledMs: number
   readonly abort: AbortController
@@ -57,8 +57,7 @@ export class GcSessions {
     if (session === undefined) throw new ClusterError({ code: 'not_ready' }, 'the garbage collection was stopped there')
     session.polledMs = this.#parts.clock.monotonicMs()
     if (session.items.length === 0 && !session.isOver) await Promise.race([session.changed.promise, this.#sleep(waitMs, signal)])
-    const items = session.items
-    session.items = []
+    const items = session.items.splice(0)
     this.#notify(session)
     if (session.isOver) this.#sessions.delete(id)
     return { items, isOver: session.isOver }

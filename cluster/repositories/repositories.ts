@@ -148,11 +148,7 @@ export class Repositories {
 }
 
 /** Calls the peer repeatedly, each time for what was removed since the last call. The peer stops the collection if no more calls come. */
-async function* collectRemotely(
-  rpc: Caller,
-  peer: PeerId,
-  { signal }: Abortable
-): AsyncGenerator<Omit<Collected, 'peer'>, void, undefined> {
+async function* collectRemotely(rpc: Caller, peer: PeerId, { signal }: Abortable): AsyncIterable<Omit<Collected, 'peer'>> {
   const run = randomBytes(8).toString('hex')
   for (let isFirst = true; ; isFirst = false) {
     const { items, isOver } = await garbageEndpoint.call(rpc, peer, { run, isFirst, waitMs }, { signal })
@@ -162,10 +158,7 @@ async function* collectRemotely(
 }
 
 /** Merges several streams in the order in which items come. Reads at most one item ahead from each. */
-async function* merged<T>(
-  peers: readonly PeerId[],
-  open: (peer: PeerId) => AsyncGenerator<T, void, undefined>
-): AsyncGenerator<T, void, undefined> {
+async function* merged<T>(peers: readonly PeerId[], open: (peer: PeerId) => AsyncGenerator<T, void, undefined>): AsyncIterable<T> {
   const streams = peers.map(open)
   const step = async (stream: AsyncGenerator<T, void, undefined>) => ({ stream, next: await stream.next() })
   const waiting = new Map(streams.map(stream => [stream, step(stream)]))

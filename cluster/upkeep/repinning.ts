@@ -7,9 +7,7 @@
  */
 
 import { ClusterError, messageOf } from '../../src/errors.ts'
-import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import type { Log } from '../../src/runtime/log.ts'
 import { formatDuration } from '../../src/text/codec.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { type CidPage, PinTally } from '../copies/cid-pages.ts'
@@ -21,21 +19,15 @@ import { PinSearch, type PinSearchParts } from '../pins/pin-search.ts'
 import type { Cause, Pins } from '../pins/pins.ts'
 import { type Candidate, canTake, relocate } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { UpkeepParts } from './upkeep.ts'
 
-export interface RepinnerParts {
+export interface RepinnerParts extends Omit<UpkeepParts, 'pins'> {
   readonly pinset: PinSearchParts['pinset'] & Pick<Pinset, 'get'>
   readonly pins: Pick<Pins, 'relocate'>
   readonly view: Pick<CopiesView, 'copy'>
-  /** All members, as placement sees them. */
-  readonly candidates: () => readonly Candidate[]
-  readonly isLeader: () => boolean
   /** How long a member has been away. 0 if it is there. */
   readonly awayMs: (peer: PeerId) => number
   readonly nameOf: (peer: PeerId) => string
-  /** Records an event (`events.ts`). */
-  readonly emit: (topic: string, text: string) => void
-  readonly clock: Clock
-  readonly log: Log
 }
 
 export interface RepinnerSettings {
@@ -151,7 +143,7 @@ export class Repinner {
   #isRoundDue(): boolean {
     const nowMs = this.#parts.clock.monotonicMs()
     const before = this.#membersKey
-    this.#readdedMembers()
+    this.#refreshMembers()
     const isSettled = this.#ledSinceMs !== null && nowMs - this.#ledSinceMs >= this.#settleMs
     this.#membersKey = isSettled && (this.#isDegraded || this.#isStable) ? [this.#isStable, ...this.#candidates.map(keyOf)].join() : ''
     if (this.#membersKey === '' || (this.#membersKey === before && nowMs - this.#roundAtMs < roundMs)) return false
@@ -160,7 +152,7 @@ export class Repinner {
     return true
   }
 
-  #readdedMembers(): void {
+  #refreshMembers(): void {
     const { isLeader, candidates, clock } = this.#parts
     const nowMs = clock.monotonicMs()
     this.#ledSinceMs = isLeader() ? (this.#ledSinceMs ?? nowMs) : null
@@ -216,7 +208,7 @@ export class Repinner {
       for (const cid of cids) {
         await this.#awaitCapacity({ signal })
         // Lost members may be back, and another peer may lead.
-        this.#readdedMembers()
+        this.#refreshMembers()
         const before = await pinset.get(cid)
         const cause = before === undefined ? null : this.#causeOf(before)
         if (before === undefined || cause === null || (await pins.relocate([cid], { cause, signal })) === 0) continue

@@ -7,8 +7,10 @@ import { ClusterError, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import type { Worker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { type CidPage, PinTally } from '../copies/cid-pages.ts'
+import type { EmitEvent } from '../health/events.ts'
 import { namesOf } from '../health/names.ts'
 import { PinSearch, type PinSearchParts } from '../pins/pin-search.ts'
 import type { Pins } from '../pins/pins.ts'
@@ -20,8 +22,7 @@ export interface UpkeepParts {
   /** All members, as placement sees them. */
   readonly candidates: () => readonly Candidate[]
   readonly isLeader: () => boolean
-  /** Records an event (`events.ts`). */
-  readonly emit: (topic: string, text: string) => void
+  readonly emit: EmitEvent
   readonly clock: Clock
   readonly log: Log
 }
@@ -34,6 +35,14 @@ const roundMs = 3_600_000
 const shortRoundMs = 60_000
 /** A round may use this share of one processor. A round through a million pins then takes about two minutes. */
 const dutyCycle = 0.1
+
+export function expiryWorker({ pins, isLeader, emit }: UpkeepParts, { intervalMs }: { readonly intervalMs: number }): Worker {
+  const work = async (signal: AbortSignal) => {
+    const count = isLeader() ? await pins.expire({ signal }) : 0
+    if (count > 0) emit('expired pins removed', `${count} expired ${count === 1 ? 'pin was' : 'pins were'} removed`)
+  }
+  return { name: 'expiry', intervalMs, isDelayed: true, work }
+}
 
 export class Upkeep {
   readonly #parts: UpkeepParts
@@ -78,17 +87,6 @@ export class Upkeep {
     }
   }
 
-  /** Removes expired pins every `intervalMs`. */
-  async expire(stop: AbortSignal, { intervalMs }: { readonly intervalMs: number }): Promise<void> {
-    const { pins, isLeader, emit, clock } = this.#parts
-    for (;;) {
-      await clock.sleep(intervalMs, { signal: stop })
-      if (!isLeader()) continue
-      const count = await pins.expire({ signal: stop })
-      if (count > 0) emit('expired pins removed', `${count} expired ${count === 1 ? 'pin was' : 'pins were'} removed`)
-    }
-  }
-
   #isMisplaced(pin: Pin, isListed: boolean): boolean {
     if (this.#candidates === null) return false
     const isLacking = isUnderReplicated(pin, this.#kubos)
@@ -130,22 +128,17 @@ export class Upkeep {
       this.#roundTookMs = clock.monotonicMs() - this.#roundAtMs
     }
     if (found === undefined) return idleMs
-    if (found.length > 0) {
-      try {
-        const moved = await pins.relocate(found, { signal })
-        if (moved > 0)
-          emit(
-            'pins given to members',
-            `${moved} ${moved === 1 ? 'pin' : 'pins'} got new holders, because some were missing: ${namesOf(found)}`
-          )
-      } catch (error) {
-        signal?.throwIfAborted()
-        if (!(error instanceof ClusterError)) throw error
-        // There is no leader, or it is overloaded. The next round finds these pins.
-        log.info({ reason: messageOf(error) }, 'pins not given to members yet')
-        search.again()
-        return idleMs
-      }
+    try {
+      const moved = found.length === 0 ? 0 : await pins.relocate(found, { signal })
+      const what = `${moved} ${moved === 1 ? 'pin' : 'pins'}`
+      if (moved > 0) emit('pins given to members', `${what} got new holders, because some were missing: ${namesOf(found)}`)
+    } catch (error) {
+      signal?.throwIfAborted()
+      if (!(error instanceof ClusterError)) throw error
+      // There is no leader, or it is overloaded. The next round finds these pins.
+      log.info({ reason: messageOf(error) }, 'pins not given to members yet')
+      search.again()
+      return idleMs
     }
     return tookMs * (1 / dutyCycle - 1)
   }

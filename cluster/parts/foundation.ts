@@ -1,0 +1,21 @@
+/** What consensus and the tracker are built from. */
+import type { Tasks } from '../../src/runtime/lifetime.ts'
+import type { EmitEvent } from '../health/events.ts'
+import type { Monitor } from '../health/monitor.ts'
+import type { Network } from '../net/network.ts'
+import type { Pinset } from '../state/pinset.ts'
+import type { Spaces } from '../state/spaces.ts'
+import type { Store } from '../state/store.ts'
+import type { Later } from './later.ts'
+import type { Basis } from './settings.ts'
+
+export interface Foundation extends Basis {
+  readonly store: Store
+  readonly state: Spaces
+  readonly pinset: Pinset
+  readonly network: Network
+  readonly monitor: Monitor
+  readonly tasks: Tasks
+  readonly emit: EmitEvent
+  readonly later: Later
+}
