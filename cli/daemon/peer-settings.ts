@@ -49,7 +49,7 @@ export function peerSettings(
     },
     mdnsIntervalMs: cluster.mdnsIntervalMs,
     raft: {
-      pace: timing.pace,
+      timing: timing.raft,
       proposals: timing.proposals,
       snapshots: {
         log: { entriesMax: consensus.raft.trailingLogs, bytesMax: 64 << 20, ageMsMax: 86_400_000 },

@@ -9,12 +9,12 @@ const tickMs = 50
 const heartbeats = 4
 
 interface Settings {
-  readonly pace: { readonly tickMs: number; electionMs: number; heartbeatMs: number }
+  readonly raft: { readonly tickMs: number; electionMs: number; heartbeatMs: number }
   readonly proposals: { timeoutMs: number; readonly countMax: number; readonly bytesMax: number }
 }
 
 export class Timing implements Settings {
-  readonly pace = { tickMs, electionMs: 0, heartbeatMs: 0 }
+  readonly raft = { tickMs, electionMs: 0, heartbeatMs: 0 }
   readonly proposals = { timeoutMs: 0, countMax: 20_000, bytesMax: 64 << 20 }
 
   constructor(config: Config) {
@@ -30,7 +30,7 @@ export class Timing implements Settings {
         const { config } = await loadConfig(file)
         this.#set(config)
         log.level = config.flotilla.logLevel
-        log.info({ electionMs: this.pace.electionMs, proposeMs: this.proposals.timeoutMs }, 'timeouts read again')
+        log.info({ electionMs: this.raft.electionMs, proposeMs: this.proposals.timeoutMs }, 'timeouts read again')
       } catch (error) {
         log.error({ reason: messageOf(error) }, 'timeouts stay as they are')
       }
@@ -43,8 +43,8 @@ export class Timing implements Settings {
   #set({ consensus, flotilla }: Config): void {
     // An election timeout is at least three heartbeats, and a heartbeat at least one tick.
     const electionMs = Math.max(3 * tickMs, consensus.raft.heartbeatTimeoutMs)
-    this.pace.electionMs = electionMs
-    this.pace.heartbeatMs = Math.max(tickMs, electionMs / heartbeats)
+    this.raft.electionMs = electionMs
+    this.raft.heartbeatMs = Math.max(tickMs, electionMs / heartbeats)
     this.proposals.timeoutMs = flotilla.proposeTimeoutMs
   }
 }

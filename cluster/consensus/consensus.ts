@@ -60,7 +60,7 @@ export interface ConsensusStatus {
   /** Grows with every new leader. */
   readonly leaderTerm: number
   /** This peer receives what is agreed. If not, its state may be stale, and {@link Consensus.outage} has the reason. */
-  readonly isInTouch: boolean
+  readonly isAvailable: boolean
   /** Index of the latest change that this peer knows to be agreed. */
   readonly agreed: number
   /** Index up to which this peer has applied all changes. */
@@ -97,7 +97,7 @@ export interface Consensus extends AsyncDisposable {
   removeMember(id: PeerId, options?: Abortable): Promise<void>
   /** Why the others could not continue without `id`; `null` if they could. */
   objectionToRemoval(id: PeerId): Objection | null
-  /** Why nothing can be agreed now. Call it only while `isInTouch` is false. */
+  /** Why nothing can be agreed now. Call it only while `isAvailable` is false. */
   outage(): Outage
   /**
    * Transfers leadership if this peer leads. Called before a stop, so that the others need not wait for a timeout. Returns when another
@@ -112,9 +112,9 @@ export interface Consensus extends AsyncDisposable {
   /** This and the next fields are cheap parts of the status, because every pin needs them several times. */
   readonly members: readonly ClusterMember[]
   /** The members whose clocks define the cluster time: the latest time that a majority of them has reached. */
-  readonly timekeepers: readonly PeerId[]
+  readonly timeSources: readonly PeerId[]
   readonly removedAt: number | null
   readonly isReady: boolean
-  /** `listener` is called after the role, the leader, the members, `isReady` or `isInTouch` changed. */
+  /** `listener` is called after the role, the leader, the members, `isReady` or `isAvailable` changed. */
   onChange(listener: (status: ConsensusStatus) => void): Disposable
 }

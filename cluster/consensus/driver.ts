@@ -77,7 +77,7 @@ export class Driver implements AsyncDisposable {
     this.#parts = parts
     this.#settings = settings
     this.#proposals = new Proposals(parts, settings.proposals)
-    this.#disk = new DiskStallDetector(settings.pace)
+    this.#disk = new DiskStallDetector(settings.timing)
     this.#transport = new RaftTransport(parts)
     this.#deferred = new DeferredWrites(parts.store, error => this.#fail(error))
     const hooks = { core: () => this.#core, wake: () => this.#wake(), onFatal: (error: unknown) => this.#fail(error) }
@@ -90,7 +90,7 @@ export class Driver implements AsyncDisposable {
       onChange: () => this.#onStatus(),
       onRemovalChange: () => this.#onRemovalChange()
     })
-    this.#idleHeartbeat = new IdleHeartbeat({ rpc: parts.rpc, members: () => this.members.all }, settings.pace)
+    this.#idleHeartbeat = new IdleHeartbeat({ rpc: parts.rpc, members: () => this.members.all }, settings.timing)
     this.#snapshots = new Snapshots({ ...parts, ...hooks, sessions: this.#sessions, writeLater }, settings.snapshots)
     this.#delivery = new Delivery({
       ...parts,
@@ -117,7 +117,7 @@ export class Driver implements AsyncDisposable {
     await orCannotStart(async () => this.members.load(store, (await folderIdentity(store))?.clusterId ?? ''))
     await this.#sessions.load(state)
     this.members.begin({ present: await storage.present(), wasMember: await storage.isReady() })
-    const raft = createRaft(rpc.self, restored, this.#settings.pace, this.#parts)
+    const raft = createRaft(rpc.self, restored, this.#settings.timing, this.#parts)
     this.#applied = restored.applied
     this.#applier = new Applier({ machine, sessions: this.#sessions, storage, state, raft })
     this.#raft = raft
@@ -132,9 +132,9 @@ export class Driver implements AsyncDisposable {
     this.#reads.serve()
     this.#subscriptions.use(rpc.onConnection((peer, isUp) => this.#onConnection(peer, isUp)))
     this.#subscriptions.use(this.#idleHeartbeat.start())
-    const { pace } = this.#settings
-    const idleMs = () => (raft.role === 'leader' ? this.#idleHeartbeat.heartbeatMs : pace.electionMs / 2)
-    this.#ticker = this.#subscriptions.use(new Ticker({ clock, core: raft, onTick: () => this.#tick(), idleMs }, pace))
+    const { timing } = this.#settings
+    const idleMs = () => (raft.role === 'leader' ? this.#idleHeartbeat.heartbeatMs : timing.electionMs / 2)
+    this.#ticker = this.#subscriptions.use(new Ticker({ clock, core: raft, onTick: () => this.#tick(), idleMs }, timing))
     // The only voter needs no election timeout: there is no other leader to wait for.
     if (this.members.hasOneVoter) raft.campaign()
     this.#wake()
@@ -424,7 +424,7 @@ export class Driver implements AsyncDisposable {
       this.#tryOrStop(() => this.#core.campaign())
       this.#wake()
     }
-    const options = { forMs: this.#settings.pace.electionMs, signal: this.#stopping.signal }
+    const options = { forMs: this.#settings.timing.electionMs, signal: this.#stopping.signal }
     void campaignEarly({ ...this.#parts, core: () => this.#core, campaign }, peer, options)
   }
 

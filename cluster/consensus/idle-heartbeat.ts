@@ -4,7 +4,7 @@
  */
 import type { PeerId } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
-import type { Pace } from './settings.ts'
+import type { RaftTiming } from './settings.ts'
 
 /** Peers that do not know this channel drop its messages. */
 const channel = 'rhythm'
@@ -19,13 +19,13 @@ export interface IdleHeartbeatParts {
 
 export class IdleHeartbeat {
   readonly #parts: IdleHeartbeatParts
-  readonly #pace: Pace
+  readonly #timing: RaftTiming
   /** Election timeouts of the connected peers, in milliseconds. */
   readonly #electionMsByPeer = new Map<PeerId, number>()
 
-  constructor(parts: IdleHeartbeatParts, pace: Pace) {
+  constructor(parts: IdleHeartbeatParts, timing: RaftTiming) {
     this.#parts = parts
-    this.#pace = pace
+    this.#timing = timing
   }
 
   start(): Disposable {
@@ -43,14 +43,14 @@ export class IdleHeartbeat {
   announceTo(peer: PeerId): void {
     if (peer === this.#parts.rpc.self) return
     const payload = Buffer.alloc(payloadBytes)
-    payload.writeUInt32BE(Math.min(this.#pace.electionMs, 0xffffffff))
+    payload.writeUInt32BE(Math.min(this.#timing.electionMs, 0xffffffff))
     this.#parts.rpc.send(peer, channel, payload)
   }
 
   /** Milliseconds between two heartbeats of an idle leader. */
   get heartbeatMs(): number {
     const { rpc, members } = this.#parts
-    const { electionMs, heartbeatMs } = this.#pace
+    const { electionMs, heartbeatMs } = this.#timing
     const others = members().filter(({ id }) => id !== rpc.self)
     return Math.min(
       Math.max(idleMsMax, heartbeatMs),

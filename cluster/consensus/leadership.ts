@@ -7,7 +7,7 @@ import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { FollowerProgress, NodeId, RaftStatus, Refusal } from '../raft/types.ts'
-import type { Pace } from './settings.ts'
+import type { RaftTiming } from './settings.ts'
 
 /** Longest random wait before a campaign after the connection to the leader broke. It keeps the followers from campaigning all at once. */
 const campaignWaitMs = 100
@@ -97,12 +97,12 @@ const stallElectionTimeouts = 2
  * has to transfer its leadership.
  */
 export class DiskStallDetector {
-  readonly #pace: Pace
+  readonly #timing: RaftTiming
   /** Ticks since the current write began. Not milliseconds, so that a pause of the process does not count against the disk. */
   #ticks = 0
 
-  constructor(pace: Pace) {
-    this.#pace = pace
+  constructor(timing: RaftTiming) {
+    this.#timing = timing
   }
 
   /** A write begins. */
@@ -112,7 +112,7 @@ export class DiskStallDetector {
 
   /** Call it at every tick during a write. @returns the duration of the write in ms each time the stall timeout passes, else `null` */
   tick(): number | null {
-    const { electionMs, tickMs } = this.#pace
+    const { electionMs, tickMs } = this.#timing
     const isOver = ++this.#ticks % Math.ceil((stallElectionTimeouts * electionMs) / tickMs) === 0
     return isOver ? this.#ticks * tickMs : null
   }

@@ -25,7 +25,7 @@ export type RaftConsensusSettings = DriverSettings & {
 export type RaftConsensusStatus = Omit<ConsensusStatus, 'members'> & DriverStatus
 
 /** How a peer with an empty folder starts. Ignored if the folder belongs to a cluster already. */
-export type Beginning =
+export type Bootstrap =
   /** Founds a cluster of these peers. All are voters, and all must start with the same list. */
   | { readonly type: 'found'; readonly clusterId: string; readonly members: readonly Newcomer[] }
   /** Asks these contacts in order until a member admits this peer. The caller decides how often they are repeated. */
@@ -71,10 +71,10 @@ export class RaftConsensus implements Consensus {
    * @throws ClusterError `cannot_start` if the folder does not fit; `wrong_cluster`; `signal.reason` if that is aborted before this peer
    *   has joined
    */
-  async start(beginning: Beginning, { signal }: Abortable = {}): Promise<void> {
+  async start(bootstrap: Bootstrap, { signal }: Abortable = {}): Promise<void> {
     const { store, rpc } = this.#parts
     const known = await clusterIdOf(store, rpc.self, 'raft')
-    this.#clusterId = known ?? (await this.#begin(beginning, { signal }))
+    this.#clusterId = known ?? (await this.#begin(bootstrap, { signal }))
     await this.#ownMembership.load()
     await this.#driver.start(() => this.#changed())
     this.#changes.serve()
@@ -135,9 +135,9 @@ export class RaftConsensus implements Consensus {
       ...status,
       clusterId: this.#clusterId,
       leaderTerm: status.term,
-      isInTouch: status.leader !== null,
+      isAvailable: status.leader !== null,
       agreed: status.commit,
-      voters: this.timekeepers,
+      voters: this.timeSources,
       isReady: this.isReady
     }
   }
@@ -146,7 +146,7 @@ export class RaftConsensus implements Consensus {
     return this.#driver.members.all
   }
 
-  get timekeepers(): readonly PeerId[] {
+  get timeSources(): readonly PeerId[] {
     return this.members.flatMap(({ id, isVoter }) => (isVoter ? [id] : []))
   }
 
@@ -172,16 +172,16 @@ export class RaftConsensus implements Consensus {
 
   // ---- founding and joining ----
 
-  async #begin(beginning: Beginning, { signal }: Abortable): Promise<string> {
+  async #begin(bootstrap: Bootstrap, { signal }: Abortable): Promise<string> {
     const { rpc, state } = this.#parts
     const nodeId = rpc.self
-    if (beginning.type === 'found') {
-      const { clusterId, members } = beginning
+    if (bootstrap.type === 'found') {
+      const { clusterId, members } = bootstrap
       const configuration = { members: members.map(member => toMember(member, true)).toSorted((a, b) => (a.id < b.id ? -1 : 1)) }
       await this.#storage.found({ clusterId, nodeId }, configuration, { isReady: true, present: configuration, state })
       return clusterId
     }
-    const { contact, welcome } = await this.#askToJoin(beginning, { signal })
+    const { contact, welcome } = await this.#askToJoin(bootstrap, { signal })
     const { founding, present } = welcome
     await this.#storage.found({ clusterId: welcome.clusterId, nodeId }, founding, { isReady: false, present, state })
     this.#parts.log.info({ cluster: welcome.clusterId, through: contact, members: welcome.present.members.length }, 'joined')
@@ -189,7 +189,7 @@ export class RaftConsensus implements Consensus {
   }
 
   async #askToJoin(
-    { contacts, token, onRefused }: Extract<Beginning, { type: 'join' }>,
+    { contacts, token, onRefused }: Extract<Bootstrap, { type: 'join' }>,
     { signal }: Abortable
   ): Promise<{ contact: PeerId; welcome: Welcome }> {
     const endpoint = token === undefined ? join : admit

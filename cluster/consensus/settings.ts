@@ -30,13 +30,13 @@ export interface DriverParts {
 }
 
 export interface DriverSettings {
-  readonly pace: Pace
+  readonly timing: RaftTiming
   readonly proposals: ProposalLimits
   readonly snapshots: SnapshotLimits
 }
 
 /** Read at every use, so the configuration can change them while the peer runs. Raft is safe with any values. */
-export interface Pace {
+export interface RaftTiming {
   readonly tickMs: number
   /**
    * Election timeout: a follower campaigns after one to two times as long without hearing from its leader. At least three heartbeats. An
@@ -64,7 +64,7 @@ const limits: Omit<RaftSettings, 'id' | 'electionTicks' | 'heartbeatTicks' | 'id
 export function createRaft(
   id: NodeId,
   restored: Restored,
-  pace: Pace,
+  timing: RaftTiming,
   {
     random,
     createCore = (settings, restored) => new Raft(settings, restored)
@@ -75,13 +75,13 @@ export function createRaft(
     random,
     ...limits,
     get electionTicks() {
-      return Math.ceil(pace.electionMs / pace.tickMs)
+      return Math.ceil(timing.electionMs / timing.tickMs)
     },
     get heartbeatTicks() {
-      return Math.ceil(pace.heartbeatMs / pace.tickMs)
+      return Math.ceil(timing.heartbeatMs / timing.tickMs)
     },
     get idleGraceTicks() {
-      return Math.floor((idleGraceFraction * pace.electionMs) / pace.tickMs)
+      return Math.floor((idleGraceFraction * timing.electionMs) / timing.tickMs)
     }
   }
   return createCore(settings, restored)

@@ -4,7 +4,7 @@
  */
 import { type Clock, everyCoalesced } from '../../src/runtime/clock.ts'
 import type { Raft } from '../raft/raft.ts'
-import type { Pace } from './settings.ts'
+import type { RaftTiming } from './settings.ts'
 
 /** Idle ticks after which the timer slows down. */
 const idleTicksMin = 20
@@ -19,17 +19,17 @@ export interface TickerParts {
 
 export class Ticker implements Disposable {
   readonly #parts: TickerParts
-  readonly #pace: Pace
+  readonly #timing: RaftTiming
   #timer: Disposable
   /** Up to when ticks are accounted for, on the monotonic clock. `null` while every tick has its timer. */
   #accountedMs: number | null = null
   #idleTicks = 0
   #idleMs = 0
 
-  constructor(parts: TickerParts, pace: Pace) {
+  constructor(parts: TickerParts, timing: RaftTiming) {
     this.#parts = parts
-    this.#pace = pace
-    this.#timer = this.#every(pace.tickMs)
+    this.#timing = timing
+    this.#timer = this.#every(timing.tickMs)
   }
 
   get isSlow(): boolean {
@@ -54,7 +54,7 @@ export class Ticker implements Disposable {
       this.update()
       this.#accountedMs = null
       this.#idleMs = 0
-      this.#setInterval(this.#pace.tickMs)
+      this.#setInterval(this.#timing.tickMs)
     } else if (isTick && (this.isSlow || ++this.#idleTicks >= idleTicksMin)) {
       this.#accountedMs ??= this.#parts.clock.monotonicMs()
       const idleMs = this.#parts.idleMs()
@@ -70,7 +70,7 @@ export class Ticker implements Disposable {
   /** A pause of this process counts as one slow interval at most: it must not look like a failed leader. */
   #accountSkipped(ownTicks: number): void {
     if (this.#accountedMs === null) return
-    const { tickMs } = this.#pace
+    const { tickMs } = this.#timing
     const nowMs = this.#parts.clock.monotonicMs()
     const ticks = Math.floor((nowMs - this.#accountedMs) / tickMs)
     const most = Math.ceil(this.#idleMs / tickMs)

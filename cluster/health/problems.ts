@@ -134,9 +134,9 @@ function pinsNowhere(peers: Peers, reportOf: ReportOf): DetectedProblem[] {
 }
 
 /** Why this peer, or the whole cluster, does not work. */
-function unavailable({ isReady, isInTouch, voters }: ConsensusStatus, { self, whyNotReady, outage }: Observed): DetectedProblem[] {
-  if (!isReady) return [detectedIn('not-ready', ofPeer(self, isInTouch ? 'mending' : 'act'), `${upperFirst(whyNotReady())}.`)]
-  if (isInTouch) return []
+function unavailable({ isReady, isAvailable, voters }: ConsensusStatus, { self, whyNotReady, outage }: Observed): DetectedProblem[] {
+  if (!isReady) return [detectedIn('not-ready', ofPeer(self, isAvailable ? 'mending' : 'act'), `${upperFirst(whyNotReady())}.`)]
+  if (isAvailable) return []
   const { what, why, isTransient, missing } = outage()
   const figures = { voters: voters.length, voters_reached: voters.length - missing.length }
   const text = `${what}, so pins cannot be changed: ${why}. Reads still work, but may be out of date.`

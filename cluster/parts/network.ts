@@ -5,7 +5,7 @@ import { Discovery } from '../discovery/discovery.ts'
 import { Mdns } from '../discovery/mdns.ts'
 import { Network } from '../net/network.ts'
 import { FounderElection } from '../peers/founding.ts'
-import { beginning, refuseOtherCluster } from '../peers/joining.ts'
+import { chooseBootstrap, refuseOtherCluster } from '../peers/joining.ts'
 import { allOf } from '../peers/secret-steps.ts'
 import type { Engine } from './consensus.ts'
 import type { Later } from './later.ts'
@@ -79,7 +79,7 @@ export async function openNetwork(
     async enter({ type, consensus }, me, { signal }) {
       const begin = async () => {
         if (type === 'etcd') return consensus.start({ token: invitedBy?.token?.reveal(), onWait, signal })
-        const how = await beginning({ network, election, clock, log, onWait }, { ...settings.joining, self: me }, { signal })
+        const how = await chooseBootstrap({ network, election, clock, log, onWait }, { ...settings.joining, self: me }, { signal })
         await consensus.start(how, { signal })
       }
       // A cluster can end before it has let this peer in, such as one whose only peer is removed with its volume.

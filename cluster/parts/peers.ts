@@ -26,7 +26,7 @@ export function buildPeers(core: Core, { neighbours, onLeft }: { neighbours: Nei
       self,
       name: settings.name,
       members: () => consensus.members,
-      timekeepers: () => consensus.timekeepers,
+      timeSources: () => consensus.timeSources,
       isConnected,
       monitor,
       informer,

@@ -8,7 +8,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
 import type { Newcomer } from '../consensus/members/member-codec.ts'
-import type { Beginning } from '../consensus/raft-consensus.ts'
+import type { Bootstrap } from '../consensus/raft-consensus.ts'
 import { clusterProbe } from '../net/endpoint.ts'
 import type { Network } from '../net/network.ts'
 import type { FounderElection } from './founding.ts'
@@ -37,7 +37,7 @@ export interface JoiningParts {
 }
 
 /** @throws ClusterError `cannot_start` if waiting cannot help; `signal.reason` */
-export async function beginning(parts: JoiningParts, settings: JoiningSettings, { signal }: Abortable = {}): Promise<Beginning> {
+export async function chooseBootstrap(parts: JoiningParts, settings: JoiningSettings, { signal }: Abortable = {}): Promise<Bootstrap> {
   const { self, bootstrap, invitedBy, initPeerset, peerAddresses } = settings
   if (initPeerset.length > 0) {
     if (!initPeerset.includes(self.id))

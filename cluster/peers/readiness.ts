@@ -16,10 +16,10 @@ export interface ReadinessContext {
 
 /** Call it for a peer that is not ready. @returns a sentence without a capital and a full stop */
 export function whyNotReady(status: ConsensusStatus, context: ReadinessContext): string {
-  const { removedAt, members, leader, isInTouch, agreed, applied, receivedBytes = 0 } = status
+  const { removedAt, members, leader, isAvailable, agreed, applied, receivedBytes = 0 } = status
   if (removedAt !== null) return whyRemoved(removedAt, context)
   if (members.length === 0) return 'this peer is starting'
-  if (!isInTouch) {
+  if (!isAvailable) {
     const { until, why } = context.outage()
     return `this peer cannot answer until ${until}: ${why}`
   }

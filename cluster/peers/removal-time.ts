@@ -57,10 +57,10 @@ export class RemovalTime {
   }
 
   /** Call it with each status: asks the members once this peer is removed, and forgets the time once it is a member again. */
-  onStatus({ removedAt, isReady, isInTouch, members }: ConsensusStatus): void {
+  onStatus({ removedAt, isReady, isAvailable, members }: ConsensusStatus): void {
     const { rpc, store, tasks } = this.#parts
     // Being ready is not enough: a stale state may still list this peer as a member.
-    if (isReady && isInTouch && this.#atMs !== null) {
+    if (isReady && isAvailable && this.#atMs !== null) {
       this.#atMs = null
       tasks.run('removal time', () => store.write([{ type: 'delete', key: row }], { sync: false }))
     }

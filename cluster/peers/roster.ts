@@ -14,7 +14,7 @@ export interface RosterParts {
   readonly name: string
   readonly members: () => readonly ClusterMember[]
   /** The members whose clocks determine the cluster time. */
-  readonly timekeepers: () => readonly PeerId[]
+  readonly timeSources: () => readonly PeerId[]
   readonly isConnected: (peer: PeerId) => boolean
   readonly monitor: Pick<Monitor, 'of'>
   readonly informer: Pick<Informer, 'identity' | 'freeBytes'>
@@ -112,9 +112,9 @@ export class Roster {
     return peer === this.#parts.self || this.#parts.isConnected(peer)
   }
 
-  /** The cluster time: the latest time that a majority of the timekeepers has reached. `null` if it is unknown. */
+  /** The cluster time: the latest time that a majority of the time sources has reached. `null` if it is unknown. */
   agreedTimeMs(): number | null {
-    return timeOfMajority(this.#parts.timekeepers().map(id => this.#timeAt(id)))
+    return timeOfMajority(this.#parts.timeSources().map(id => this.#timeAt(id)))
   }
 
   #summaryOf(peer: PeerId): Summary | undefined {

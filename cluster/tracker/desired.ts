@@ -74,13 +74,13 @@ export class DesiredPins {
    * is removed. It must not start earlier: a peer that was removed while it was down is still a member in its own stored state. The first
    * sweep finds what has changed until then.
    */
-  onStatus({ isInTouch, removedAt }: { readonly isInTouch: boolean; readonly removedAt: number | null }): void {
+  onStatus({ isAvailable, removedAt }: { readonly isAvailable: boolean; readonly removedAt: number | null }): void {
     if (removedAt !== null) {
       const tracker = this.#tracker
       this.#isStarted = false
       this.#tracker = undefined
       void tracker?.[Symbol.asyncDispose]()
-    } else if (isInTouch && !this.#isStarted && this.#tracker) {
+    } else if (isAvailable && !this.#isStarted && this.#tracker) {
       this.#isStarted = true
       this.#tracker.start()
     }

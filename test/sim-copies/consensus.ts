@@ -165,7 +165,7 @@ export class ModelConsensus implements Consensus {
     this.members = access.log.members
   }
 
-  get timekeepers(): readonly PeerId[] {
+  get timeSources(): readonly PeerId[] {
     return this.members.map(({ id }) => id)
   }
 
@@ -182,7 +182,7 @@ export class ModelConsensus implements Consensus {
     await this.#reachLeader({ signal })
     this.#parts.machine.expect?.(data)
     await this.#parts.clock.sleep(this.#access.random.between(1, 10))
-    if (!this.#isInTouch) throw new ClusterError({ code: 'outcome_unknown' }, 'the leader is gone')
+    if (!this.#isAvailable) throw new ClusterError({ code: 'outcome_unknown' }, 'the leader is gone')
     const { index, result } = await this.#log.append(data)
     if (await this.#until(() => this.#applied >= index, { ms: proposeMs, signal })) return { index, result }
     throw new ClusterError({ code: 'outcome_unknown' }, 'the change was not applied in time')
@@ -214,7 +214,7 @@ export class ModelConsensus implements Consensus {
   async caughtUp(): Promise<void> {}
 
   status(): ConsensusStatus {
-    const { members, removedAt, isReady, timekeepers: voters } = this
+    const { members, removedAt, isReady, timeSources: voters } = this
     const [leader, applied] = [this.#leader, this.#applied]
     const role = leader === this.#parts.rpc.self ? 'leader' : 'follower'
     const { leaderTerm } = this.#log
@@ -223,7 +223,7 @@ export class ModelConsensus implements Consensus {
       role,
       leader,
       leaderTerm,
-      isInTouch: leader !== null,
+      isAvailable: leader !== null,
       agreed: applied,
       applied,
       members,
@@ -242,14 +242,14 @@ export class ModelConsensus implements Consensus {
     this.#stop.abort(new Error('this peer stops'))
   }
 
-  get #isInTouch(): boolean {
+  get #isAvailable(): boolean {
     const { self } = this.#parts.rpc
     const { leader, parts } = this.#log
     return !this.#stop.signal.aborted && leader !== null && this.#log.isMember(self) && parts.reaches(self, leader)
   }
 
   async #reachLeader({ signal }: Abortable): Promise<void> {
-    if (await this.#until(() => this.#isInTouch, { ms: 2_000, signal })) return
+    if (await this.#until(() => this.#isAvailable, { ms: 2_000, signal })) return
     throw new ClusterError({ code: 'no_leader', voters: this.members.length, reached: 1 }, 'there is no leader')
   }
 
@@ -270,7 +270,7 @@ export class ModelConsensus implements Consensus {
     for (;;) {
       await clock.sleep(1, this.#stop)
       const { changed } = log
-      const leader = this.#isInTouch ? log.leader : null
+      const leader = this.#isAvailable ? log.leader : null
       const members = log.members.some(({ id }) => log.parts.reaches(rpc.self, id)) ? log.members : this.members
       if (leader !== this.#leader || members !== this.members) {
         this.#leader = leader
@@ -288,10 +288,10 @@ export class ModelConsensus implements Consensus {
     const { clock, machine, state } = this.#parts
     const { random, lagMs } = this.#access
     for (;;) {
-      while (!this.#isInTouch || this.#applied === this.#log.entries.length) await this.#log.changed
+      while (!this.#isAvailable || this.#applied === this.#log.entries.length) await this.#log.changed
       const entries = this.#log.entries.slice(this.#applied, this.#applied + random.between(1, 20))
       await clock.sleep(random.between(1, lagMs()), this.#stop)
-      if (!this.#isInTouch) continue
+      if (!this.#isAvailable) continue
       if (entries.length > 2 && random.chance(0.2)) await this.#installSnapshot()
       else {
         const { writes, committed } = await machine.apply(entries)

@@ -4,7 +4,7 @@
  */
 import { decodeMessage } from '../../cluster/consensus/codec.ts'
 import type { Newcomer } from '../../cluster/consensus/members/member-codec.ts'
-import { type Beginning, RaftConsensus } from '../../cluster/consensus/raft-consensus.ts'
+import { type Bootstrap, RaftConsensus } from '../../cluster/consensus/raft-consensus.ts'
 import type { Ready } from '../../cluster/raft/types.ts'
 import { Spaces } from '../../cluster/state/spaces.ts'
 import { isFault } from '../../src/errors.ts'
@@ -40,7 +40,7 @@ export class SimPeer implements Endpoint {
   readonly name: string
   readonly disk: Disk
   readonly #self: Newcomer
-  readonly #beginning: (peer: SimPeer) => Beginning
+  readonly #bootstrap: (peer: SimPeer) => Bootstrap
   readonly #world: World
   readonly #random: Random
   readonly #pace: number
@@ -53,11 +53,11 @@ export class SimPeer implements Endpoint {
   #rpc: SimRpc | undefined
   #consensus: RaftConsensus | undefined
 
-  constructor(self: Newcomer, beginning: (peer: SimPeer) => Beginning, world: World, random: Random) {
+  constructor(self: Newcomer, bootstrap: (peer: SimPeer) => Bootstrap, world: World, random: Random) {
     this.id = self.id
     this.name = self.name
     this.#self = self
-    this.#beginning = beginning
+    this.#bootstrap = bootstrap
     this.#world = world
     this.#random = random
     this.disk = new Disk(random.fork(), world.plan.diskDelayMax)
@@ -208,13 +208,13 @@ export class SimPeer implements Endpoint {
         }
       },
       {
-        pace: { tickMs, electionMs, heartbeatMs: plan.heartbeatMs },
+        timing: { tickMs, electionMs, heartbeatMs: plan.heartbeatMs },
         proposals: { timeoutMs: 5_000, countMax: plan.proposalsMax, bytesMax: 1 << 20 },
         snapshots: plan.snapshots,
         self: this.#self
       }
     )
-    await consensus.start(this.#beginning(this))
+    await consensus.start(this.#bootstrap(this))
     if (!life.isOver) this.#consensus = consensus
   }
 

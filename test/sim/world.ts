@@ -4,7 +4,7 @@
  */
 import { crc32 } from 'node:zlib'
 import { toMember } from '../../cluster/consensus/members/member-codec.ts'
-import type { Beginning } from '../../cluster/consensus/raft-consensus.ts'
+import type { Bootstrap } from '../../cluster/consensus/raft-consensus.ts'
 import type { TraceSink } from '../../cluster/raft/types.ts'
 import type { PeerId } from '../../src/types.ts'
 import { newcomer } from '../support/newcomer.ts'
@@ -96,10 +96,10 @@ export class World implements RpcWorld {
     const { founders, joiners } = this.plan
     const all = Array.from({ length: founders + joiners }, (_, position) => newcomer(position + 1))
     const founding = all.slice(0, founders)
-    const found: Beginning = { type: 'found', clusterId: 'simulated', members: founding }
+    const found: Bootstrap = { type: 'found', clusterId: 'simulated', members: founding }
     this.invariants = new Invariants({ members: founding.map(member => toMember(member, true)) })
     for (const [position, self] of all.entries()) {
-      const join = (peer: SimPeer): Beginning => ({ type: 'join', contacts: ({ signal }) => this.#contacts(peer, signal) })
+      const join = (peer: SimPeer): Bootstrap => ({ type: 'join', contacts: ({ signal }) => this.#contacts(peer, signal) })
       const peer = new SimPeer(self, position < founders ? () => found : join, this, this.random.fork())
       this.peers.set(self.id, peer)
       this.network.add(peer)

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type Beginning, RaftConsensus } from '../../cluster/consensus/raft-consensus.ts'
+import { type Bootstrap, RaftConsensus } from '../../cluster/consensus/raft-consensus.ts'
 import type { SnapshotLimits } from '../../cluster/consensus/snapshots/snapshots.ts'
 import { Invitations } from '../../cluster/peers/invitations.ts'
 import { openStore } from '../../cluster/state/open-store.ts'
@@ -52,12 +52,12 @@ export class TestPeers implements AsyncDisposable {
     return new TestPeers(await mkdtemp(join(tmpdir(), 'flotilla-consensus-')))
   }
 
-  found(...numbers: number[]): Beginning {
+  found(...numbers: number[]): Bootstrap {
     return { type: 'found', clusterId: 'test', members: numbers.map(newcomer) }
   }
 
   /** @param through members that are asked in turn until one answers */
-  join(...through: number[]): Extract<Beginning, { type: 'join' }> {
+  join(...through: number[]): Extract<Bootstrap, { type: 'join' }> {
     return {
       type: 'join',
       async *contacts() {
@@ -67,7 +67,7 @@ export class TestPeers implements AsyncDisposable {
   }
 
   /** As {@link join}, with an invitation. */
-  joinBy({ token }: MadeInvitation, ...through: number[]): Beginning {
+  joinBy({ token }: MadeInvitation, ...through: number[]): Bootstrap {
     return { ...this.join(...through), token: token.reveal() }
   }
 
@@ -78,7 +78,7 @@ export class TestPeers implements AsyncDisposable {
 
   async start(
     number: number,
-    beginning: Beginning,
+    bootstrap: Bootstrap,
     { store, signal, snapshots = {} }: { store?: Store; signal?: AbortSignal; snapshots?: Partial<SnapshotLimits> } = {}
   ): Promise<TestPeer> {
     const id = peerId(number)
@@ -116,7 +116,7 @@ export class TestPeers implements AsyncDisposable {
         onFatal: error => this.fatal.push(error)
       },
       {
-        pace: { tickMs: 10, electionMs: 150, heartbeatMs: 30 },
+        timing: { tickMs: 10, electionMs: 150, heartbeatMs: 30 },
         proposals: { timeoutMs: this.proposalTimeoutMs, countMax: 5_000, bytesMax: 16 << 20 },
         snapshots: { log: longLog, transfer: { chunkBytes: 1_000, bytesPerSecond: 1e9, idleMs: 1_000 }, ...snapshots },
         self: newcomer(number)
@@ -128,7 +128,7 @@ export class TestPeers implements AsyncDisposable {
       await opened[Symbol.asyncDispose]()
     }
     try {
-      await consensus.start(beginning, { signal })
+      await consensus.start(bootstrap, { signal })
     } catch (error) {
       // The test keeps a store that it provided, to inspect it.
       if (store === undefined) await end()

@@ -3,7 +3,7 @@
  * CIDs.
  */
 
-import type { Beginning } from '../../cluster/consensus/raft-consensus.ts'
+import type { Bootstrap } from '../../cluster/consensus/raft-consensus.ts'
 import { lastCopiesOf } from '../../cluster/copies/last-copies.ts'
 import { CopyVerifier } from '../../cluster/copies/verify.ts'
 import { PeerRemoval } from '../../cluster/peers/removal.ts'
@@ -56,8 +56,8 @@ export class Members implements AsyncDisposable {
   }
 
   /** Starts a peer, also in an existing folder. Its Kubo is always new. */
-  async start(number: number, beginning: Beginning, { hasUpkeep = true } = {}): Promise<void> {
-    this.all[number - 1] = this.#member(await this.peers.start(number, beginning), hasUpkeep)
+  async start(number: number, bootstrap: Bootstrap, { hasUpkeep = true } = {}): Promise<void> {
+    this.all[number - 1] = this.#member(await this.peers.start(number, bootstrap), hasUpkeep)
   }
 
   get(number: number): Member {

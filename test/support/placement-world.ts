@@ -233,7 +233,7 @@ export class PlacementWorld implements Disposable {
         self: id,
         name: id,
         members,
-        timekeepers: () => members().map(({ id }) => id),
+        timeSources: () => members().map(({ id }) => id),
         isConnected,
         monitor,
         informer,
@@ -433,7 +433,7 @@ export class PlacementWorld implements Disposable {
 
   async #lead(member: Member, { desired, clock }: { desired: DesiredPins; clock: Clock }): Promise<void> {
     while (!this.#reachesMajority(member)) await clock.sleep(500)
-    desired.onStatus({ isInTouch: this.leader !== undefined, removedAt: null })
+    desired.onStatus({ isAvailable: this.leader !== undefined, removedAt: null })
   }
 
   /** Checks the number of simultaneous fetches for new holders. Fetches without progress do not count. */

@@ -220,7 +220,7 @@ export class EtcdConsensus implements Consensus {
       role: this.#leadership.isLeader ? 'leader' : 'follower',
       leader: isConnected && this.#removedAt === null ? this.#leadership.leader : null,
       leaderTerm: metadata.leader?.since ?? 0,
-      isInTouch: isConnected,
+      isAvailable: isConnected,
       agreed: this.#reads.agreed,
       applied: metadata.index,
       members: metadata.members,
@@ -247,7 +247,7 @@ export class EtcdConsensus implements Consensus {
     return this.#mirror.metadata.members
   }
 
-  get timekeepers(): readonly PeerId[] {
+  get timeSources(): readonly PeerId[] {
     const { rpc } = this.#parts
     return this.members.flatMap(({ id }) => (id === rpc.self || rpc.isConnected(id) ? [id] : []))
   }

@@ -11,7 +11,7 @@ import { until } from '../../support/until.ts'
 
 test('the shortest timeout that is accepted is one that the consensus can keep', () => {
   const { config } = parseConfig('{"consensus": {"raft": {"heartbeat_timeout": "100ms"}}}', { file: 'service.json', variables: {} })
-  const { electionMs, heartbeatMs, tickMs } = new Timing(config).pace
+  const { electionMs, heartbeatMs, tickMs } = new Timing(config).raft
   assert.ok(heartbeatMs >= tickMs && electionMs >= 3 * heartbeatMs)
 })
 

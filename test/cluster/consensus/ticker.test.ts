@@ -9,7 +9,7 @@ import { MemoryNetwork } from '../../support/memory-rpc.ts'
 import { peerId } from '../../support/newcomer.ts'
 import { until } from '../../support/until.ts'
 
-const pace = { tickMs: 50, electionMs: 1_000, heartbeatMs: 250 }
+const timing = { tickMs: 50, electionMs: 1_000, heartbeatMs: 250 }
 
 function idleWorld() {
   let nowMs = 0
@@ -27,7 +27,7 @@ function idleWorld() {
     ticks.beforeTick()
     ticks.adjust({ isIdle: true, isTick: true })
   }
-  const ticks: Ticker = new Ticker({ clock: clock as Clock, core, onTick, idleMs: () => 500 }, pace)
+  const ticks: Ticker = new Ticker({ clock: clock as Clock, core, onTick, idleMs: () => 500 }, timing)
   return {
     ticks,
     get intervalMs() {
@@ -84,7 +84,7 @@ test('an idle leader sends heartbeats as rarely as all its followers allow, and 
   const peers = members.map(({ id }) => network.open(id))
   for (const rpc of peers) rpc.setMembers(members.map(({ id }) => ({ id, addresses: [] })))
   const rhythm = (at: number, electionMs: number) => {
-    const made = new IdleHeartbeat({ rpc: peers[at]!, members: () => members }, { ...pace, electionMs })
+    const made = new IdleHeartbeat({ rpc: peers[at]!, members: () => members }, { ...timing, electionMs })
     made.start()
     return made
   }

@@ -55,7 +55,7 @@ function observed({
     role: 'leader',
     leaderTerm: 3,
     leader: a,
-    isInTouch: true,
+    isAvailable: true,
     agreed: 12,
     applied: 12,
     members,
@@ -145,7 +145,7 @@ test('what is wrong is said in sentences, the worst first', () => {
   const { problems } = overviewOf({
     connected: [b],
     ageMs: 65_000,
-    status: { leader: null, isInTouch: false, role: 'candidate' },
+    status: { leader: null, isAvailable: false, role: 'candidate' },
     reports: { [b]: report({ kuboError: 'Kubo does not answer at /ip4/127.0.0.1/tcp/5001: refused', freeBytes: 0, counts }) }
   })
   assert.deepEqual(problems, [
@@ -175,7 +175,7 @@ test('problems of the state rank above pins that only wait', () => {
 })
 
 test('without a quorum the sentence counts, and a peer that is not reached adds no copies', () => {
-  const seen = overviewOf({ connected: [], status: { leader: null, isInTouch: false, role: 'candidate' } })
+  const seen = overviewOf({ connected: [], status: { leader: null, isAvailable: false, role: 'candidate' } })
   assert.match(seen.problems[0] ?? '', /1 of 3 voters are reached, 2 are needed/)
   assert.deepEqual(seen.copies, { pinned: 5 })
   assert.equal(seen.peers[1]?.freeBytes, null)
@@ -184,7 +184,7 @@ test('without a quorum the sentence counts, and a peer that is not reached adds 
 test('a peer that cannot serve says why first, and nothing that contradicts it', () => {
   const why = 'This peer is catching up: 3 of 12 changes are here.'
   assert.deepEqual(overviewOf({ status: { isReady: false, role: 'learner' } }).problems, [why])
-  assert.deepEqual(overviewOf({ status: { isReady: false, leader: null, isInTouch: false } }).problems, [why])
+  assert.deepEqual(overviewOf({ status: { isReady: false, leader: null, isAvailable: false } }).problems, [why])
   assert.deepEqual(overviewOf({ connected: [], status: { isReady: false, removedAt: 7 } }).problems, [why])
 })
 

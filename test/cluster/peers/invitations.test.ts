@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
-import type { Beginning } from '../../../cluster/consensus/raft-consensus.ts'
+import type { Bootstrap } from '../../../cluster/consensus/raft-consensus.ts'
 import { isFault } from '../../../src/errors.ts'
 import { TestPeers } from '../../support/consensus.ts'
 import { three } from '../../support/consensus-pins.ts'
@@ -23,8 +23,8 @@ async function removed(peers: TestPeers, number: number, through: number): Promi
   await rm(peers.folderOf(number), { recursive: true })
 }
 
-async function staysOut(peers: TestPeers, number: number, beginning: Beginning, said: RegExp): Promise<void> {
-  await assert.rejects(peers.start(number, beginning), refused(said))
+async function staysOut(peers: TestPeers, number: number, bootstrap: Bootstrap, said: RegExp): Promise<void> {
+  await assert.rejects(peers.start(number, bootstrap), refused(said))
 }
 
 test('a removed peer stays out with the secret alone, through every member and under every leader, until an invitation names it', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { beginning } from '../../../cluster/peers/joining.ts'
+import { chooseBootstrap } from '../../../cluster/peers/joining.ts'
 import { isFault } from '../../../src/errors.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
 import { openLog } from '../../../src/runtime/log.ts'
@@ -12,7 +12,7 @@ const election = { decide: nobody, members: () => assert.fail('nobody is asked')
 const parts = { network: { dialAny: nobody }, election, clock: systemClock, log: openLog({ level: 'silent', name: 'test' }), onWait() {} }
 
 function begin(self: number, initPeerset: readonly PeerId[]) {
-  return beginning(parts, { self: newcomer(self), bootstrap: [], initPeerset, peerAddresses: [] })
+  return chooseBootstrap(parts, { self: newcomer(self), bootstrap: [], initPeerset, peerAddresses: [] })
 }
 
 test('founders that were given the same list come to the same cluster, those with another list to another, which refuses them', async () => {

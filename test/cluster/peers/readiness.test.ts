@@ -17,7 +17,7 @@ function why(
     role: 'follower',
     leaderTerm: 3,
     leader: b,
-    isInTouch: status.leader !== null,
+    isAvailable: status.leader !== null,
     agreed: 12,
     applied: 5,
     members,

@@ -12,7 +12,7 @@ test('the last report of an absent peer does not make a majority with one wrong 
   const parts = {
     self: 'self',
     clock: new ManualClock({ wallMs: wrongMs }),
-    timekeepers: () => ['self', 'right', 'wrong'],
+    timeSources: () => ['self', 'right', 'wrong'],
     isConnected: (peer: PeerId) => connected.has(peer),
     monitor: { of: (peer: PeerId) => ({ ageMs: 0, report: { wallMs: peer === 'right' ? nowMs : wrongMs } }) }
   } as unknown as RosterParts

@@ -18,7 +18,7 @@ const ids = ['a', 'b', 'c', 'd', 'e'] as const
  * the lines of one peer stand still for up to three seconds.
  */
 class World {
-  readonly #pace: Timing['pace']
+  readonly #timing: Timing['raft']
   readonly #random: Random
   readonly #nodes: ReadonlyMap<string, Raft>
   readonly #underWay: { readonly at: number; readonly message: Message }[] = []
@@ -28,14 +28,14 @@ class World {
   readonly reigns = new Set<string>()
 
   constructor(seed: number, profile: keyof typeof profiles) {
-    this.#pace = new Timing(parseConfig(formatConfig(profiles[profile]), { file: profile, variables: {} }).config).pace
+    this.#timing = new Timing(parseConfig(formatConfig(profiles[profile]), { file: profile, variables: {} }).config).raft
     this.#random = new Random(seed)
     const random = (below: number) => this.#random.below(below)
-    this.#nodes = new Map(ids.map(id => [id, createRaft(id, restored({ founding: configuration([...ids]) }), this.#pace, { random })]))
+    this.#nodes = new Map(ids.map(id => [id, createRaft(id, restored({ founding: configuration([...ids]) }), this.#timing, { random })]))
   }
 
   run(untilMs: number): void {
-    for (; this.#nowMs < untilMs; this.#nowMs += this.#pace.tickMs) {
+    for (; this.#nowMs < untilMs; this.#nowMs += this.#timing.tickMs) {
       if (this.#nowMs % 30_000 === 0) this.#stand(this.#random.pick(ids), this.#random.between(1_000, 3_000))
       const arrived = this.#underWay.filter(({ at }) => at <= this.#nowMs)
       for (const one of arrived) {
@@ -89,11 +89,11 @@ test('a pace that is changed while a peer runs holds for the wait that is going 
     { before: 10, after: 50, first: 50, last: 99 },
     { before: 50, after: 10, first: 10, last: 19 }
   ]) {
-    const pace = { tickMs: 1, electionMs: before, heartbeatMs: 1 }
-    const raft = createRaft('a', restored({ founding: configuration(['a', 'b', 'c']) }), pace, { random: below => below - 1 })
+    const timing = { tickMs: 1, electionMs: before, heartbeatMs: 1 }
+    const raft = createRaft('a', restored({ founding: configuration(['a', 'b', 'c']) }), timing, { random: below => below - 1 })
     let ticks = 0
     for (; raft.role === 'follower' && ticks < 100; ticks++) {
-      if (ticks === 5) pace.electionMs = after
+      if (ticks === 5) timing.electionMs = after
       raft.tick()
     }
     assert.ok(ticks >= first && ticks <= last, `from ${before} to ${after}: it looks for votes after ${ticks}`)

@@ -159,7 +159,7 @@ test('a peer that cannot find out what is agreed now removes nothing', async () 
 
 test('the tracker is notified of what this peer is to hold, and of the rest only what it held', async () => {
   const [first] = three()
-  first.desired.onStatus({ isInTouch: true, removedAt: null })
+  first.desired.onStatus({ isAvailable: true, removedAt: null })
   first.apply(on([b]), 1)
   first.apply(on([a, b]), 2)
   first.apply(on([c]), 3)
@@ -169,16 +169,16 @@ test('the tracker is notified of what this peer is to hold, and of the rest only
 
 test('a peer that was removed while it was away touches nothing: its tracker starts when it hears what is agreed, and stops when it is removed', async () => {
   const [first] = three()
-  first.desired.onStatus({ isInTouch: false, removedAt: null })
+  first.desired.onStatus({ isAvailable: false, removedAt: null })
   first.apply(on([a]), 1)
   assert.deepEqual(first.trackerCalls, [])
-  first.desired.onStatus({ isInTouch: true, removedAt: null })
-  first.desired.onStatus({ isInTouch: false, removedAt: null })
+  first.desired.onStatus({ isAvailable: true, removedAt: null })
+  first.desired.onStatus({ isAvailable: false, removedAt: null })
   first.apply(on([a]), 2)
   assert.deepEqual(first.trackerCalls, ['start', 'want 2'], 'one that has begun goes on')
-  first.desired.onStatus({ isInTouch: false, removedAt: 3 })
+  first.desired.onStatus({ isAvailable: false, removedAt: 3 })
   first.apply(on([a]), 4)
-  first.desired.onStatus({ isInTouch: true, removedAt: null })
+  first.desired.onStatus({ isAvailable: true, removedAt: null })
   assert.deepEqual(first.trackerCalls, ['start', 'want 2', 'stop'])
 })
 

@@ -42,9 +42,9 @@ test('a wrong password, no user and a missing right are distinguished; the passw
   await peer.consensus.readBarrier()
   // A running peer says it, too, and goes on once it may.
   await servers.ctl(...root, 'role', 'revoke-permission', 'pins', '--prefix=true', 'flotilla/')
-  await until('it says so', () => !peer.consensus.status().isInTouch && /may not change/.test(peer.consensus.outage().why))
+  await until('it says so', () => !peer.consensus.status().isAvailable && /may not change/.test(peer.consensus.outage().why))
   await servers.ctl(...root, 'role', 'grant-permission', 'pins', 'readwrite', '--prefix=true', 'flotilla/')
-  await until('it goes on', () => peer.consensus.status().isInTouch)
+  await until('it goes on', () => peer.consensus.status().isAvailable)
 })
 
 /** An authority, and certificates that it has signed. */

@@ -98,7 +98,7 @@ test('pins that a restored backup of etcd lacks are put back by the peers, also 
   await peers.servers.kill(0)
   await peers.servers.restore(0, backup)
   await peers.servers.begin(0)
-  await until('it is followed', () => first.consensus.status().isInTouch)
+  await until('it is followed', () => first.consensus.status().isAvailable)
   assert.ok(await first.pinset.get(inline('after the backup')))
   // What this peer has in etcd is as old as the backup, so its first change may be refused.
   await until('changes are made again', () => pin(first, 'other history').catch(() => undefined))
@@ -137,7 +137,7 @@ test('keys that are deleted from etcd by hand unpin nothing, and the reason is r
   const peer = await peers.start(1)
   await pin(peer, 'kept')
   await peers.servers.ctl('del', '--prefix', 'flotilla/')
-  await until('it has noticed', () => !peer.consensus.status().isInTouch)
+  await until('it has noticed', () => !peer.consensus.status().isAvailable)
   assert.equal(peer.pinset.count, 1)
   assert.match(peer.consensus.outage().why, /gone from etcd.*keeps its pins/)
   // A peer with an empty folder founds another cluster there, which the first one does not follow.
@@ -157,7 +157,7 @@ test('pins are put back if etcd is restored because its keys were deleted', { sk
   await peers.servers.kill(0)
   await peers.servers.restore(0, backup)
   await peers.servers.begin(0)
-  await until('it is followed', () => peer.consensus.status().isInTouch, 30_000)
+  await until('it is followed', () => peer.consensus.status().isAvailable, 30_000)
   assert.ok(await peer.pinset.get(inline('after the backup')))
 })
 
@@ -169,7 +169,7 @@ test('what this version cannot read in etcd is reported, changes nothing, and is
   await until('it is told', () => /later-version.*upgrade this peer/.test(peer.consensus.outage().why))
   assert.equal(peer.pinset.count, 1)
   await peers.servers.ctl('del', 'flotilla/state/from-a-later-version')
-  await until('it goes on', () => peer.consensus.status().isInTouch, 20_000)
+  await until('it goes on', () => peer.consensus.status().isAvailable, 20_000)
   await pin(peer, 'new')
 })
 
