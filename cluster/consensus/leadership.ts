@@ -1,21 +1,13 @@
-/**
- * The parts of leadership that depend on time and connections: campaigning early if the connection to the leader broke, and transferring
- * leadership before this peer stops or if its disk hangs.
- */
-import type { Clock } from '../../src/runtime/clock.ts'
-import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { FollowerProgress, NodeId, RaftStatus, Refusal } from '../raft/types.ts'
-import type { RaftTiming } from './settings.ts'
+import type { DriverParts, RaftTiming } from './settings.ts'
 
 /** Longest random wait before a campaign after the connection to the leader broke. It keeps the followers from campaigning all at once. */
 const campaignWaitMs = 100
 
-export interface CampaignParts {
+export interface CampaignParts extends Pick<DriverParts, 'clock' | 'random'> {
   readonly rpc: Pick<Rpc, 'isConnected'>
-  readonly clock: Clock
-  readonly random: (below: number) => number
   readonly core: () => Pick<RaftStatus, 'leader' | 'role' | 'term'>
   readonly campaign: () => void
 }
@@ -45,10 +37,8 @@ export async function campaignEarly(
   }
 }
 
-export interface TransferParts {
+export interface TransferParts extends Pick<DriverParts, 'clock' | 'log'> {
   readonly rpc: Pick<Rpc, 'isConnected'>
-  readonly clock: Clock
-  readonly log: Log
   readonly core: () => RaftStatus
   readonly transfer: (to: NodeId) => Refusal | null
 }

@@ -1,5 +1,5 @@
 /** Consensus by Raft. It founds a cluster, or joins one through any member, and then starts the driver and everything around it. */
-import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
+import { ClusterError, cannotStart, invalid, isFault, messageOf } from '../../src/errors.ts'
 import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
 import { operationBytesMax } from '../state/state-machine.ts'
@@ -91,7 +91,7 @@ export class RaftConsensus implements Consensus {
     }
     if (data.length > operationBytesMax) {
       const message = `a change of ${data.length} bytes is too large: at most ${operationBytesMax}`
-      return Promise.reject(new ClusterError({ code: 'invalid' }, message))
+      return Promise.reject(invalid(message))
     }
     return this.#driver.propose(data, options)
   }
@@ -205,7 +205,7 @@ export class RaftConsensus implements Consensus {
         onRefused?.(messageOf(error))
       }
     }
-    throw new ClusterError({ code: 'cannot_start' }, 'there is no peer to join')
+    throw cannotStart('there is no peer to join')
   }
 
   #changed(): void {

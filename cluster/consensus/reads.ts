@@ -4,19 +4,16 @@
  */
 
 import { ClusterError, messageOf } from '../../src/errors.ts'
-import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline, unlessAborted } from '../../src/runtime/lifetime.ts'
-import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
 import { empty, endpoint, uint } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { NodeId, ReadState, Refusal } from '../raft/types.ts'
 import { IndexWaiters } from './index-waiters.ts'
+import type { DriverParts } from './settings.ts'
 
-export interface ReadsParts {
+export interface ReadsParts extends Pick<DriverParts, 'clock' | 'log'> {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
-  readonly clock: Clock
-  readonly log: Log
   readonly leader: () => NodeId | null
   /** Requests a read index from the core of this peer. */
   readonly ask: (id: number) => Refusal | null

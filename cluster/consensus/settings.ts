@@ -7,9 +7,10 @@ import type { NodeId, RaftSettings, Restored } from '../raft/types.ts'
 import type { Spaces } from '../state/spaces.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import type { Store } from '../state/store.ts'
+import type { LogLimits } from './log/compaction.ts'
 import type { LogStorage } from './log/storage.ts'
 import type { ProposalLimits } from './proposals/proposals.ts'
-import type { SnapshotLimits } from './snapshots/snapshots.ts'
+import type { TransferLimits } from './snapshots/source.ts'
 
 export interface DriverParts {
   readonly store: Store
@@ -33,6 +34,11 @@ export interface DriverSettings {
   readonly timing: RaftTiming
   readonly proposals: ProposalLimits
   readonly snapshots: SnapshotLimits
+}
+
+export interface SnapshotLimits {
+  readonly log: LogLimits
+  readonly transfer: TransferLimits
 }
 
 /** Read at every use, so the configuration can change them while the peer runs. Raft is safe with any values. */

@@ -56,9 +56,8 @@ export async function resolveAll(address: Multiaddr, { signal }: Abortable = {})
   const { transportAddress, id } = split(address)
   if (id !== undefined || !/^\/dns[46]?\//.test(transportAddress)) return [address]
   const makeError: MakeError = (reason, { cause } = {}) => unreachablePeer(null, `${address}: ${reason}`, cause)
-  const found = (await resolve(transportAddress, { signal: deadline(dialMs, signal), makeError })).map(
-    target => String(target) as Multiaddr
-  )
+  const targets = await resolve(transportAddress, { signal: deadline(dialMs, signal), makeError })
+  const found = targets.map(target => String(target) as Multiaddr)
   // The name may have both an A and an AAAA record for each peer. Without IPv6 here, the second would look like a peer that is down.
   const reachable = hasIpv6() ? found : found.filter(target => !target.startsWith('/ip6/'))
   return reachable.length > 0 ? reachable : found

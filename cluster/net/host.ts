@@ -6,7 +6,7 @@ import { ping } from '@libp2p/ping'
 import { tcp } from '@libp2p/tcp'
 import { yamux } from '@libp2p/yamux'
 import { createLibp2p } from 'libp2p'
-import { ClusterError, messageOf, reasonOf } from '../../src/errors.ts'
+import { type ClusterError, cannotStart, messageOf, reasonOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { isLoopback } from '../../src/text/address.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
@@ -171,7 +171,7 @@ const reasons: Readonly<Record<string, string>> = {
 }
 
 function cannotListen(addresses: string, reason: string, cause?: unknown): ClusterError {
-  return new ClusterError({ code: 'cannot_start' }, `cannot listen for peers on ${addresses}: ${reason} (cluster.listen_multiaddress)`, {
+  return cannotStart(`cannot listen for peers on ${addresses}: ${reason} (cluster.listen_multiaddress)`, {
     cause
   })
 }

@@ -3,7 +3,7 @@
  * waits behind a large answer. For the other direction the other peer has a link of its own.
  */
 import type { Stream } from '@libp2p/interface'
-import { ClusterError } from '../../src/errors.ts'
+import { ClusterError, invalid } from '../../src/errors.ts'
 import type { PeerId } from '../../src/types.ts'
 import { Frames, frameBytesMax, lengthBytes } from './frames.ts'
 import {
@@ -103,7 +103,7 @@ export class OutboundLink {
     const head = requestHead(this.#next, method)
     if (head.length - lengthBytes + payload.length > frameBytesMax) {
       const message = `a call of ${payload.length} bytes is too large: peers take at most ${frameBytesMax} bytes at once`
-      return Promise.reject(new ClusterError({ code: 'invalid' }, message))
+      return Promise.reject(invalid(message))
     }
     if (this.#calls.isClosed) return Promise.reject(unreachablePeer(this.#peer, 'the link to it was just lost'))
     if (!this.#calls.send(head, payload)) {

@@ -4,7 +4,7 @@
  */
 import { publicKeyFromProtobuf, publicKeyToProtobuf } from '@libp2p/crypto/keys'
 import { peerIdFromPublicKey, peerIdFromString } from '@libp2p/peer-id'
-import { ClusterError } from '../../src/errors.ts'
+import { cannotStart } from '../../src/errors.ts'
 import type { PeerIdentity } from './identity.ts'
 
 /** Length of the key in front of a signature, big-endian; 0 if the id contains the key. */
@@ -37,6 +37,6 @@ function isBy(peer: string, data: Uint8Array, signature: Uint8Array): boolean {
 
 /** In Node, libp2p signs and verifies synchronously. It returns a promise only in browsers. */
 function requireSync<T>(result: T | Promise<T>): T {
-  if (result instanceof Promise) throw new ClusterError({ code: 'cannot_start' }, 'this platform cannot sign: Node is needed')
+  if (result instanceof Promise) throw cannotStart('this platform cannot sign: Node is needed')
   return result
 }

@@ -7,8 +7,7 @@
  */
 import { createHash } from 'node:crypto'
 import type { Signed } from '../../src/api.ts'
-import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
-import type { Clock } from '../../src/runtime/clock.ts'
+import { ClusterError, invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import type { Author, ChangeOutcome, Cid, WishedChange } from '../../src/types.ts'
@@ -16,19 +15,15 @@ import type { Consensus } from '../consensus/consensus.ts'
 import { type CallPart, callChangesMax, hashBytes, isDone } from '../state/calls.ts'
 import { decodeResult, encodeOperation, type SingleChange, type SingleOutcome } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { Pins } from './pins.ts'
+import type { Pins, PinsParts } from './pins.ts'
 
-export interface BulkChangesParts {
+export interface BulkChangesParts extends Pick<PinsParts, 'agreedTimeMs' | 'clock' | 'requireState'> {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
   readonly pinset: Pick<Pinset, 'call' | 'callsBefore'>
   readonly pins: Pick<Pins, 'prepared'>
   /** @throws ClusterError `older_peers` while a member does not know the feature */
   readonly features: { require(feature: 'changes', what: string): void }
-  readonly agreedTimeMs: () => number | null
   readonly isLeader: () => boolean
-  readonly clock: Clock
-  /** @throws ClusterError `not_ready` */
-  readonly requireState: () => void
 }
 
 /** Changes in one log entry. */
@@ -78,8 +73,7 @@ export class BulkChanges {
     this.#parts.features.require('changes', 'an idempotency key can be used')
     const all: WishedChange[] = []
     for await (const change of changes) {
-      if (all.push(change) > callChangesMax)
-        throw new ClusterError({ code: 'invalid' }, `with an idempotency key, a call has at most ${callChangesMax} changes`)
+      if (all.push(change) > callChangesMax) throw invalid(`with an idempotency key, a call has at most ${callChangesMax} changes`)
     }
     yield* this.#inGroups(all, { call: await this.#callOf(key, all, { signal }), author, signal })
   }
@@ -163,11 +157,8 @@ export class BulkChanges {
       for (const some of inEntries(prepared)) {
         try {
           const numbers = some.map(({ one }) => one.number)
-          const results = await this.#propose(
-            some.map(({ operation }) => operation),
-            call && { ...call, numbers },
-            { signal }
-          )
+          const operations = some.map(({ operation }) => operation)
+          const results = await this.#propose(operations, call && { ...call, numbers }, { signal })
           for (const [at, { one }] of some.entries()) {
             if (results[at] === 'conflict') again.push(one)
             else end(one, { isDone: true, isRepeated: results[at] === 'repeated' })

@@ -5,10 +5,10 @@
  * How an import changes an existing pin is decided here, before the entry is proposed. The entry contains the result, so every version
  * applies it alike.
  */
+
 import type { ReadOptions } from '../../src/api.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
 import { storedForm, withoutBaseRequest } from '../../src/pin-requests.ts'
-import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, ImportOptions, ImportProgress, PeerId, Pin, StateExport } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
@@ -17,15 +17,11 @@ import { type Factors, factorsOf } from '../placement/replication.ts'
 import { decodeOperation, decodeResult, encodeOperation, type Merged, type OperationResult } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { recordOf } from '../state/record.ts'
+import type { PinsParts } from './pins.ts'
 
-export interface ExportImportParts {
+export interface ExportImportParts extends Pick<PinsParts, 'clock' | 'candidates' | 'requireState'> {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
   readonly pinset: Pick<Pinset, 'get' | 'exportSnapshot' | 'dryRun'>
-  readonly clock: Clock
-  /** All members, as placement sees them. */
-  readonly candidates: () => readonly Candidate[]
-  /** @throws ClusterError `not_ready` */
-  readonly requireState: () => void
 }
 
 /** The limits of one entry. Applying a larger one could delay heartbeats, and its objects would reach V8's old generation. */
@@ -92,7 +88,8 @@ export class ExportImport {
     }
   }
 
-  async #merge(pins: AsyncIterable<Pin>, { existing, isTrial, factors, tally, expired, signal }: Merge): Promise<void> {
+  async #merge(pins: AsyncIterable<Pin>, { isTrial, tally, expired, ...options }: Merge): Promise<void> {
+    const { signal } = options
     const { clock } = this.#parts
     const running = new Set<Promise<void>>()
     let batch: Pin[] = []
@@ -101,8 +98,8 @@ export class ExportImport {
     const send = () => {
       // Keep only the bytes of an entry while it is in flight. The pins of sixteen entries would fill V8's young generation, and be
       // promoted to the old one.
-      const entry = this.#composed(batch, { existing, factors, signal })
-        .then(operation => (isTrial ? this.#dryRun(operation) : this.#propose(operation, { existing, factors, signal })))
+      const entry = this.#composed(batch, options)
+        .then(operation => (isTrial ? this.#dryRun(operation) : this.#propose(operation, options)))
         .then(merged => {
           for (const key of ['added', 'replaced', 'unchanged'] as const) tally[key] += merged[key]
         })
@@ -135,17 +132,15 @@ export class ExportImport {
     if (failure) throw failure.error
   }
 
-  #composed(batch: readonly Pin[], { signal, ...options }: MergeOptions & Waiting): Promise<Uint8Array> {
-    return this.#withRetry(() => this.#compose(batch, { ...options, signal }), { signal })
+  #composed(batch: readonly Pin[], options: MergeOptions): Promise<Uint8Array> {
+    return this.#withRetry(() => this.#compose(batch, options), options.signal)
   }
 
-  async #compose(batch: readonly Pin[], { existing, factors, signal }: MergeOptions & Waiting): Promise<Uint8Array> {
+  async #compose(batch: readonly Pin[], { existing, factors, signal }: MergeOptions): Promise<Uint8Array> {
     const candidates = this.#parts.candidates()
     const wanted = batch.map(pin => this.#withFactors(pin, factors))
-    const present = await this.#present(
-      wanted.filter(pin => isPlaced(pin) || (pin.expireAt !== null && existing === 'replace')),
-      { signal }
-    )
+    const dependent = wanted.filter(pin => isPlaced(pin) || (pin.expireAt !== null && existing === 'replace'))
+    const present = await this.#present(dependent, signal)
     const records = wanted.map(pin => {
       const before = present.get(pin.cid)
       const extended = before !== undefined && existing === 'replace' ? endingNoEarlier(pin, before) : pin
@@ -155,7 +150,7 @@ export class ExportImport {
   }
 
   /** Those of `pins` that exist. Includes every change that was committed before the call, also by other peers. */
-  async #present(pins: readonly Pin[], { signal }: Waiting): Promise<ReadonlyMap<Cid, Pin>> {
+  async #present(pins: readonly Pin[], signal: AbortSignal): Promise<ReadonlyMap<Cid, Pin>> {
     const { consensus, pinset } = this.#parts
     if (pins.length === 0) return new Map()
     await consensus.readBarrier({ signal })
@@ -168,22 +163,20 @@ export class ExportImport {
     return mergedOf(await this.#parts.pinset.dryRun(operation))
   }
 
-  #propose(operation: Uint8Array, { signal, ...options }: MergeOptions & Waiting): Promise<Merged> {
+  #propose(operation: Uint8Array, options: MergeOptions): Promise<Merged> {
+    const { signal } = options
     let next = operation
     let isRetry = false
-    return this.#withRetry(
-      async () => {
-        // Compose the entry again for another attempt, because pins may have changed since.
-        if (isRetry) next = await this.#compose(pinsOf(next), { ...options, signal })
-        isRetry = true
-        return mergedOf(decodeResult((await this.#parts.consensus.propose(next, { signal })).result))
-      },
-      { signal }
-    )
+    return this.#withRetry(async () => {
+      // Compose the entry again for another attempt, because pins may have changed since.
+      if (isRetry) next = await this.#compose(pinsOf(next), options)
+      isRetry = true
+      return mergedOf(decodeResult((await this.#parts.consensus.propose(next, { signal })).result))
+    }, signal)
   }
 
   /** Retries `work` while there is no leader or it is overloaded, for at most `retryForMs`. */
-  async #withRetry<T>(work: () => Promise<T>, { signal }: Waiting): Promise<T> {
+  async #withRetry<T>(work: () => Promise<T>, signal: AbortSignal): Promise<T> {
     const { clock } = this.#parts
     const sinceMs = clock.monotonicMs()
     for (;;) {
@@ -262,9 +255,6 @@ interface MergeOptions {
   readonly existing: NonNullable<ImportOptions['existing']>
   /** Replication factors for all pins, instead of their own. */
   readonly factors: Factors | undefined
-}
-
-interface Waiting {
   readonly signal: AbortSignal
 }
 
@@ -273,7 +263,7 @@ interface Expired {
   readonly first: Cid[]
 }
 
-interface Merge extends MergeOptions, Waiting {
+interface Merge extends MergeOptions {
   readonly isTrial: boolean
   readonly tally: { added: number; replaced: number; unchanged: number }
   readonly expired: Expired

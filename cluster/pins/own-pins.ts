@@ -21,6 +21,7 @@ import { fits } from '../state/listing.ts'
 import type { NameIndexEntry } from '../state/request-rows.ts'
 import { renewed } from './kept-options.ts'
 import { ownPage } from './own-page.ts'
+import { requireVersion } from './pins.ts'
 import type { Quotas, TokenScope } from './quotas.ts'
 
 export interface OwnPinsParts {
@@ -86,8 +87,7 @@ export class OwnPins implements ClusterApi {
     const { api, quotas, nowMs } = this.#parts
     const before = await this.#agreed(cid, options)
     const share = before && this.#shareOf(before)
-    if (options.version !== undefined && options.version !== (share?.pin.version ?? 0))
-      throw new ClusterError({ code: 'conflict' }, `pin ${cid} has been changed meanwhile`)
+    requireVersion(cid, share?.pin, options.version)
     const source = options.pinUpdate ? await this.allocation(options.pinUpdate, options) : undefined
     const wanted = renewed(options, { before: share?.pin, source, nowMs })
     this.#check(wanted, options, share)
@@ -154,8 +154,7 @@ export class OwnPins implements ClusterApi {
       const before = await this.#agreed(cid, { signal })
       const share = before && this.#shareOf(before)
       if (before === undefined || share === undefined) throw notPinned(cid)
-      if (version !== undefined && version !== before.version)
-        throw new ClusterError({ code: 'conflict' }, `pin ${cid} has been changed meanwhile`)
+      requireVersion(cid, before, version)
       const call = { version: before.version, signal }
       try {
         if (share.others.length === 0) await this.#parts.api.unpin(cid, call)
@@ -210,10 +209,9 @@ export class OwnPins implements ClusterApi {
   // ---- pins ----
 
   async allocation(cid: Cid, options?: ReadOptions): Promise<Pin> {
-    const pin = await this.#agreed(cid, options)
-    const share = pin && this.#shareOf(pin)
-    if (share === undefined) throw notPinned(cid)
-    return share.pin
+    const pin = await this.#own(cid, options)
+    if (pin === undefined) throw notPinned(cid)
+    return pin
   }
 
   async *allocations({ limit = Number.POSITIVE_INFINITY, ...options }: PinFilter & ReadOptions = {}): AsyncIterable<Pin> {
@@ -229,11 +227,7 @@ export class OwnPins implements ClusterApi {
 
   async findPins({ signal, reader, ...query }: PinQuery & ListOptions = {}): Promise<PinsPage> {
     await this.#enter({ signal, reader })
-    const cids = [...(await this.#cids())]
-    const pins = this.#read(
-      cids.map(cid => ({ cid })),
-      signal
-    )
+    const pins = this.#read([...(await this.#cids())], signal)
     return ownPage(pins, query, some => this.#withCopies(some, { signal }))
   }
 
@@ -256,18 +250,15 @@ export class OwnPins implements ClusterApi {
     const isByTime = [filter.name, filter.after, filter.before, filter.order].some(option => option !== undefined)
     if (!isByTime && filter.namePrefix === undefined) {
       const inOrder = cids.map(cid => ({ cid, bytes: cidBytes(cid) })).sort((one, other) => Buffer.compare(one.bytes, other.bytes))
-      for await (const pin of this.#read(inOrder, signal)) if (fits(pin, filter)) yield pin
+      for await (const pin of this.#read(cidsOf(inOrder), signal)) if (fits(pin, filter)) yield pin
       return
     }
     const found: { readonly cid: Cid; readonly timestamp: number; readonly name: string }[] = []
-    for await (const pin of this.#read(
-      cids.map(cid => ({ cid })),
-      signal
-    ))
+    for await (const pin of this.#read(cids, signal))
       if (fits(pin, filter)) found.push({ cid: pin.cid, timestamp: pin.timestamp, name: pin.name })
     const sign = filter.order === 'newest' ? -1 : 1
     found.sort((one, other) => (isByTime ? sign * (one.timestamp - other.timestamp) : one.name < other.name ? -1 : 1))
-    yield* this.#read(found, signal)
+    yield* this.#read(cidsOf(found), signal)
   }
 
   /** A name to look for may lack the prefix, as when the pin was made. */
@@ -300,11 +291,10 @@ export class OwnPins implements ClusterApi {
       .filter(({ moment }) => (!before || order(moment, before) < 0) && (!after || order(moment, after) > 0))
       .sort((one, other) => order(other.moment, one.moment))
     for (const { cid, moment } of entries) {
-      const agreed = await this.#agreed(cid, options)
-      const pin = agreed && this.#shareOf(agreed)?.pin
-      const requests = pin ? requestsOf(pin) : []
-      for (const request of requests)
-        if (pin && Math.floor(request.created) === moment.ms && (wanted ?? request.name) === request.name) yield { pin, request }
+      const pin = await this.#own(cid, options)
+      if (pin === undefined) continue
+      for (const request of requestsOf(pin))
+        if (Math.floor(request.created) === moment.ms && (wanted ?? request.name) === request.name) yield { pin, request }
     }
   }
 
@@ -337,11 +327,7 @@ export class OwnPins implements ClusterApi {
     const all = cids ?? [...(await this.#cids())].sort()
     for (let at = 0; at < all.length; at += statusPageMax) {
       const page = new Map<Cid, Pin>()
-      for await (const pin of this.#read(
-        all.slice(at, at + statusPageMax).map(cid => ({ cid })),
-        signal
-      ))
-        page.set(pin.cid, pin)
+      for await (const pin of this.#read(all.slice(at, at + statusPageMax), signal)) page.set(pin.cid, pin)
       for await (const status of api.statuses({ ...rest, cids: [...page.keys()], isRecorded: true, signal })) {
         const pin = page.get(status.cid)
         const peers = cids || !wanted ? status.peers : new Map([...status.peers].filter(([, one]) => wanted.has(one.status)))
@@ -425,7 +411,7 @@ export class OwnPins implements ClusterApi {
         return known.delete(cid) ? { kind, cid, name: this.#scope.prefix, pin: null } : undefined
       }
       case 'copy': {
-        const pin = await this.#own(item.cid, {})
+        const pin = await this.#own(item.cid)
         return pin && { ...item, name: pin.name }
       }
       case 'event':
@@ -477,22 +463,22 @@ export class OwnPins implements ClusterApi {
 
   /** Each CID once, although it may have several index entries. */
   async #cids(): Promise<Set<Cid>> {
-    return new Set((await this.#indexEntries()).map(({ cid }) => cid))
+    return new Set(cidsOf(await this.#indexEntries()))
   }
 
   async #indexEntries(): Promise<NameIndexEntry[]> {
     return Array.fromAsync(this.#parts.under(this.#scope.prefix))
   }
 
-  async *#read(entries: readonly { readonly cid: Cid }[], signal: AbortSignal | undefined): AsyncGenerator<Pin, void, undefined> {
-    for (let at = 0; at < entries.length; at += pageMax) {
+  async *#read(cids: readonly Cid[], signal: AbortSignal | undefined): AsyncGenerator<Pin, void, undefined> {
+    for (let at = 0; at < cids.length; at += pageMax) {
       signal?.throwIfAborted()
-      const pins = await Promise.all(entries.slice(at, at + pageMax).map(({ cid }) => this.#own(cid, { signal })))
+      const pins = await Promise.all(cids.slice(at, at + pageMax).map(cid => this.#own(cid, { signal })))
       for (const pin of pins) if (pin !== undefined) yield pin
     }
   }
 
-  async #own(cid: Cid, options: Abortable): Promise<Pin | undefined> {
+  async #own(cid: Cid, options?: ReadOptions): Promise<Pin | undefined> {
     const pin = await this.#agreed(cid, options)
     return pin && this.#shareOf(pin)?.pin
   }
@@ -570,6 +556,10 @@ function shared(before: Pin, { mode, replicationMin = 0, replicationMax = 0 }: P
     replicationMin: isLarger ? replicationMin : before.replicationMin,
     replicationMax: isLarger ? replicationMax : before.replicationMax
   }
+}
+
+function cidsOf(entries: readonly { readonly cid: Cid }[]): Cid[] {
+  return entries.map(({ cid }) => cid)
 }
 
 function notPinned(cid: Cid): ClusterError {

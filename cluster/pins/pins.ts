@@ -3,7 +3,7 @@
  * Kubo.
  */
 import type { AgreedPin, PinCall } from '../../src/api.ts'
-import { ClusterError } from '../../src/errors.ts'
+import { ClusterError, invalid } from '../../src/errors.ts'
 import { withAuthor, withoutBaseRequest } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -85,7 +85,7 @@ export class Pins {
 
   /** The operation of one change, as the pin is now. @throws ClusterError if the change is not possible */
   async prepared({ cid, options, error }: WishedChange, author?: Author): Promise<SingleChange> {
-    if (cid === null) throw new ClusterError({ code: 'invalid' }, error ?? 'a change names a CID')
+    if (cid === null) throw invalid(error ?? 'a change names a CID')
     const before = await this.#parts.pinset.get(cid)
     if (options === null) return removalOf(cid, before)
     return { type: 'pin', pin: await this.#compose(cid, { ...options, author }, before), basedOn: before?.version ?? 0 }
@@ -132,39 +132,30 @@ export class Pins {
   giveAway(cid: Cid, { bytes, signal }: Abortable & { readonly bytes: number }): Promise<boolean> {
     return this.#change<boolean>(cid, { signal }, async before => {
       const { self, candidates } = this.#parts
-      const nothing = { operation: null, answer: () => false }
-      if (!before?.allocations.includes(self)) return nothing
+      if (!before?.allocations.includes(self)) return unchanged
       const { allocations: current, replicationMin, replicationMax } = before
       const able = candidates().map(candidate => {
         if (candidate.id === self) return { ...candidate, isDraining: true }
         return (candidate.freeBytes ?? 0) > bytes ? candidate : { ...candidate, isCordoned: true }
       })
       const allocations = relocate({ cid, replicationMin, replicationMax, current, preferred: [], candidates: able })
-      if (allocations.includes(self)) return nothing
+      if (allocations.includes(self)) return unchanged
       return { operation: { type: 'pin', pin: { ...before, allocations }, basedOn: before.version }, answer: () => true }
     })
   }
 
   #relocate(cid: Cid, { cause, signal }: Abortable & { readonly cause: Cause }): Promise<boolean> {
     return this.#change<boolean>(cid, { signal }, async before => {
-      const nothing = { operation: null, answer: () => false }
       // The pin was removed meanwhile.
-      if (before === undefined) return nothing
+      if (before === undefined) return unchanged
       const { allocations: current, replicationMin, replicationMax } = before
       const candidates = cause === 'gone' ? this.#parts.candidates().map(asPresent) : this.#parts.candidates()
       const placement = { cid, replicationMin, replicationMax, current, preferred: [], candidates }
       const isFilling = cause === 'filling'
-      if (relocate(placement, { isFilling }) === current) return nothing
-      const free = candidates.filter(candidate => !current.includes(candidate.id) && canTake(candidate))
+      if (relocate(placement, { isFilling }) === current) return unchanged
+      const free = candidates.filter(candidate => !current.includes(candidate.id) && canTake(candidate)).map(({ id }) => id)
       // Prefer peers that already have a copy: nothing has to be fetched, and it may be the only one.
-      const preferred =
-        free.length < 2
-          ? []
-          : await this.#parts.verifier.among(
-              free.map(({ id }) => id),
-              before,
-              { signal }
-            )
+      const preferred = free.length < 2 ? [] : await this.#parts.verifier.among(free, before, { signal })
       const pin = { ...before, allocations: relocate({ ...placement, preferred }, { isFilling }) }
       return { operation: { type: 'pin', pin, basedOn: before.version }, answer: () => true }
     })
@@ -228,10 +219,10 @@ export class Pins {
     const mode = wanted.mode ?? 'recursive'
     const expireAt = wanted.expireAt ?? null
     if (expireAt !== null && expireAt <= nowMs()) {
-      throw new ClusterError({ code: 'invalid' }, 'pin.ExpireAt set before current time: expected a time in the future')
+      throw invalid('pin.ExpireAt set before current time: expected a time in the future')
     }
     if (options.expireInMs !== undefined && expireAt !== null && expireAt > lastMs) {
-      throw new ClusterError({ code: 'invalid' }, 'expire-in duration too long: the pin would expire after the year 9999')
+      throw invalid('expire-in duration too long: the pin would expire after the year 9999')
     }
     if (before !== undefined && before.type !== 'pin')
       refuse('cannot repin CID with different tracking method, clear state with pin rm to proceed')
@@ -301,13 +292,16 @@ interface Decision<Answer> {
   readonly answer: (index: number) => Answer
 }
 
+const unchanged: Decision<boolean> = { operation: null, answer: () => false }
+
 function removalOf(cid: Cid, before: Pin | undefined): SingleChange {
   if (before === undefined) throw new ClusterError({ code: 'not_pinned', cid }, 'pin is not part of the pinset')
   if (before.type === 'shard-pin') refuse('cannot unpin a shard directly. Unpin content root CID instead')
   return { type: 'unpin', cid, basedOn: before.version }
 }
 
-function requireVersion(cid: Cid, before: Pin | undefined, version: number | undefined): void {
+/** @throws ClusterError `conflict` if a version is given, and the pin is at another one */
+export function requireVersion(cid: Cid, before: Pin | undefined, version: number | undefined): void {
   if (version !== undefined && version !== (before?.version ?? 0))
     throw new ClusterError({ code: 'conflict' }, `pin ${cid} has been changed meanwhile`)
 }

@@ -29,6 +29,8 @@ export type AdmissionChange =
   /** `peer` uses the invitation with this hash. */
   | { readonly verb: 'admit'; readonly hash: string; readonly peer: PeerId; readonly at: number }
 
+type ChangeOf<Verb> = Extract<AdmissionChange, { verb: Verb }>
+
 /**
  * Why nothing was changed. `full`: too many invitations are open. The others: why an invitation does not admit a peer, or cannot be
  * revoked.
@@ -92,11 +94,7 @@ export function changedAdmission(before: Admission, change: AdmissionChange, ind
   }
 }
 
-function invited(
-  before: Admission,
-  { verb: _, ...invitation }: Extract<AdmissionChange, { verb: 'invite' }>,
-  index: number
-): AdmissionStep {
+function invited(before: Admission, { verb: _, ...invitation }: ChangeOf<'invite'>, index: number): AdmissionStep {
   const invitations = new Map(before.invitations)
   const writes: WriteOp[] = []
   for (const { hash, used, expireAt } of before.invitations.values()) {
@@ -120,7 +118,7 @@ function revoked(before: Admission, hash: string): AdmissionStep {
   return { admission: { ...before, invitations }, writes: [{ type: 'delete', key: rowOf(hash) }], denial: null }
 }
 
-function admitted(before: Admission, change: Extract<AdmissionChange, { verb: 'admit' }>, index: number): AdmissionStep {
+function admitted(before: Admission, change: ChangeOf<'admit'>, index: number): AdmissionStep {
   const { hash, peer, at } = change
   const removal = before.removed.get(peer)
   const invitation = before.invitations.get(hash)
@@ -139,11 +137,7 @@ function admitted(before: Admission, change: Extract<AdmissionChange, { verb: 'a
   }
 }
 
-function denialOf(
-  invitation: AgreedInvitation | undefined,
-  removal: Removal | undefined,
-  { peer, at }: { readonly peer: PeerId; readonly at: number }
-): Denial | null {
+function denialOf(invitation: AgreedInvitation | undefined, removal: Removal | undefined, { peer, at }: ChangeOf<'admit'>): Denial | null {
   // A removed peer needs an invitation that names it and is newer than the removal. Otherwise it could rejoin with a leaked invitation for
   // another peer.
   const isReinvited = invitation?.peer === peer && invitation.index > (removal?.indexes.at(-1) ?? 0)

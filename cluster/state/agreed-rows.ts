@@ -72,23 +72,16 @@ export async function* pinsMissing(
 }
 
 /** A view of the rows with pending writes applied. Only for small ranges. */
-export class RowsAfter implements Pick<Rows, 'rows'> {
-  readonly #rows: Pick<Rows, 'rows'>
-  readonly #writes: readonly WriteOp[]
-
-  constructor(rows: Pick<Rows, 'rows'>, writes: readonly WriteOp[]) {
-    this.#rows = rows
-    this.#writes = writes
-  }
-
-  async *rows(range: Range): AsyncIterable<Row> {
+export function rowsAfter(stored: Pick<Rows, 'rows'>, writes: readonly WriteOp[]): Pick<Rows, 'rows'> {
+  async function* rows(range: Range): AsyncIterable<Row> {
     const found = new Map<string, Row>()
-    for await (const row of this.#rows.rows(range)) found.set(keyText(row[0]), row)
-    for (const write of this.#writes) {
+    for await (const row of stored.rows(range)) found.set(keyText(row[0]), row)
+    for (const write of writes) {
       if (Buffer.compare(write.key, range.gte) < 0 || Buffer.compare(write.key, range.lt) >= 0) continue
       if (write.type === 'put') found.set(keyText(write.key), [write.key, write.value])
       else found.delete(keyText(write.key))
     }
     yield* [...found.values()].sort(([a], [b]) => Buffer.compare(a, b))
   }
+  return { rows }
 }

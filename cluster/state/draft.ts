@@ -63,7 +63,7 @@ export class Draft {
       case 'pin':
         return this.#pin(operation, index)
       case 'unpin':
-        return this.#change(operation.cid, undefined, { basedOn: operation.basedOn, index })
+        return this.#change(operation.cid, undefined, operation.basedOn, index)
       case 'merge':
         return this.#merge(operation, index)
       case 'note':
@@ -95,16 +95,12 @@ export class Draft {
   #pin({ pin, record, basedOn, quota }: Extract<PinOperation, { type: 'pin' }>, index: number): OperationResult {
     if (quota !== undefined && (this.registry.tokens.lastPins.get(quota.prefix) ?? 0) !== quota.lastPin)
       return { status: 'conflict', version: this.#present.get(pin.cid)?.version ?? 0 }
-    const result = this.#change(pin.cid, record ?? recordOf(pin), { basedOn, index })
+    const result = this.#change(pin.cid, record ?? recordOf(pin), basedOn, index)
     if (quota !== undefined && result.status === 'done') this.#update(pinnedUnder(this.registry.tokens, quota.prefix, index))
     return result
   }
 
-  #change(
-    cid: Cid,
-    after: PinRecord | undefined,
-    { basedOn, index }: { readonly basedOn: number; readonly index: number }
-  ): OperationResult {
+  #change(cid: Cid, after: PinRecord | undefined, basedOn: number, index: number): OperationResult {
     const version = this.#present.get(cid)?.version ?? 0
     if (basedOn !== version) return { status: 'conflict', version }
     this.#put(cid, after, index)

@@ -4,7 +4,7 @@
  * before the entry is in the log, and two clients may pin one CID at once.
  */
 import { decode, encode } from 'cborg'
-import { ClusterError } from '../../src/errors.ts'
+import { ClusterError, invalid } from '../../src/errors.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { type AdmissionChange, changeOfFields, type Denial, denials, fieldsOfChange } from './admission.ts'
@@ -87,7 +87,7 @@ export function encodeOperation(op: PinOperation): Uint8Array {
   const data = bytesOf(op)
   if (data.length > operationBytesMax) {
     const largest = op.type === 'merge' && op.records.length > 1 ? 'pins' : 'a pin'
-    throw new ClusterError({ code: 'invalid' }, `${largest} of ${data.length} bytes: at most ${operationBytesMax} can be agreed at once`)
+    throw invalid(`${largest} of ${data.length} bytes: at most ${operationBytesMax} can be agreed at once`)
   }
   return data
 }
@@ -96,7 +96,7 @@ function requireOperationRoundTrip(op: PinOperation): void {
   switch (op.type) {
     case 'pin':
       requireRoundTrip(op.pin)
-      if (op.quota !== undefined && !isQuota(op.quota)) throw new ClusterError({ code: 'invalid' }, 'a limit needs a prefix')
+      if (op.quota !== undefined && !isQuota(op.quota)) throw invalid('a limit needs a prefix')
       return requireWhole(op.basedOn, 'version', op.pin.cid)
     case 'unpin':
       return requireWhole(op.basedOn, 'version', op.cid)
@@ -109,24 +109,20 @@ function requireOperationRoundTrip(op: PinOperation): void {
     case 'forget':
       return
     case 'note':
-      if (!Number.isSafeInteger(op.note.at) || !op.note.text.isWellFormed())
-        throw new ClusterError({ code: 'invalid' }, 'a note needs a time and a text')
+      if (!Number.isSafeInteger(op.note.at) || !op.note.text.isWellFormed()) throw invalid('a note needs a time and a text')
       return
     case 'admission':
-      if (changeOfFields(fieldsOfChange(op.change)) === undefined)
-        throw new ClusterError({ code: 'invalid' }, 'an invitation needs a hash, peer ids and times')
+      if (changeOfFields(fieldsOfChange(op.change)) === undefined) throw invalid('an invitation needs a hash, peer ids and times')
       return
     case 'machine':
-      if (machineOfFields(fieldsOfMachine(op.change)) === undefined)
-        throw new ClusterError({ code: 'invalid' }, 'the duty of a peer needs a peer and a time')
+      if (machineOfFields(fieldsOfMachine(op.change)) === undefined) throw invalid('the duty of a peer needs a peer and a time')
       return
     case 'token':
-      if (tokenOfFields(fieldsOfToken(op.change)) === undefined)
-        throw new ClusterError({ code: 'invalid' }, 'a token needs a name, a hash, a right and times')
+      if (tokenOfFields(fieldsOfToken(op.change)) === undefined) throw invalid('a token needs a name, a hash, a right and times')
       return
     case 'publication':
       if (publicationOfFields(fieldsOfPublication(op.change)) === undefined)
-        throw new ClusterError({ code: 'invalid' }, 'a published pinset needs a name, a key and times')
+        throw invalid('a published pinset needs a name, a key and times')
   }
 }
 
@@ -172,49 +168,44 @@ export function decodeOperation(data: Uint8Array): PinOperation | Unreadable {
 
 function operationOf(data: Uint8Array): PinOperation {
   const fields: unknown = decode(data)
-  if (Array.isArray(fields)) {
-    const [type, cid, ...rest] = fields as readonly unknown[]
-    if (type === 5) {
-      const change = changeOfFields(fields.slice(1))
-      if (change !== undefined) return { type: 'admission', change }
-    }
-    if (type === 6) {
-      const change = machineOfFields(fields.slice(1))
-      if (change !== undefined) return { type: 'machine', change }
-    }
-    if (type === 7) {
-      const change = tokenOfFields(fields.slice(1))
-      if (change !== undefined) return { type: 'token', change }
-    }
-    if (type === 11) {
-      const change = publicationOfFields(fields.slice(1))
-      if (change !== undefined) return { type: 'publication', change }
-    }
-    if (type === 8 && fields.length === 6) {
-      const [prefix, lastPin] = fields.slice(4)
-      const operation = isQuota({ prefix, lastPin }) ? pinOf(cid, rest.slice(0, 2)) : undefined
-      if (operation !== undefined) return { ...operation, quota: { prefix: prefix as string, lastPin: lastPin as number } }
-    }
-    if (type === 4 && Number.isSafeInteger(cid) && typeof rest[0] === 'string' && rest.length === 1) {
-      return { type: 'note', note: { at: cid as number, text: rest[0] } }
-    }
-    if (type === 3 && rest.length === 1) {
-      const records = decodeRecords(cid)
-      if (records !== undefined && (rest[0] === 0 || rest[0] === 1))
-        return { type: 'merge', records, existing: rest[0] === 1 ? 'keep' : 'replace' }
-    }
-    if (type === 2 && rest.length === 1 && cid instanceof Uint8Array && Number.isSafeInteger(rest[0]))
-      return { type: 'unpin', cid: cidFromBytes(cid), basedOn: rest[0] as number }
-    const operation = type === 1 ? pinOf(cid, rest) : undefined
-    if (operation !== undefined) return operation
-    if (type === 9 && rest.length === 1 && Array.isArray(cid)) {
-      const operations = cid.flatMap(bytes => singleChangeOf(bytes) ?? [])
-      const call = partOfFields(rest[0], cid.length)
-      if (operations.length === cid.length && call !== undefined) return { type: 'several', operations, call }
-    }
-    if (type === 10 && rest.length === 0 && Array.isArray(cid) && cid.every(isHash)) return { type: 'forget', ids: cid }
+  const operation = Array.isArray(fields) ? operationOfFields(fields) : undefined
+  if (operation === undefined) throw new Error('not the fields of an operation')
+  return operation
+}
+
+/** The inverse of `bytesOf`; `undefined` if the fields are invalid. */
+function operationOfFields(fields: readonly unknown[]): PinOperation | undefined {
+  const [type, cid, ...rest] = fields
+  if (type === 1) return pinOf(cid, rest)
+  if (type === 2 && rest.length === 1 && cid instanceof Uint8Array && Number.isSafeInteger(rest[0]))
+    return { type: 'unpin', cid: cidFromBytes(cid), basedOn: rest[0] as number }
+  if (type === 3 && rest.length === 1) {
+    const records = decodeRecords(cid)
+    if (records !== undefined && (rest[0] === 0 || rest[0] === 1))
+      return { type: 'merge', records, existing: rest[0] === 1 ? 'keep' : 'replace' }
   }
-  throw new Error('not the fields of an operation')
+  if (type === 4 && Number.isSafeInteger(cid) && typeof rest[0] === 'string' && rest.length === 1)
+    return { type: 'note', note: { at: cid as number, text: rest[0] } }
+  if (type === 5) return withChange('admission', changeOfFields(fields.slice(1)))
+  if (type === 6) return withChange('machine', machineOfFields(fields.slice(1)))
+  if (type === 7) return withChange('token', tokenOfFields(fields.slice(1)))
+  if (type === 8 && fields.length === 6) {
+    const [prefix, lastPin] = fields.slice(4)
+    const operation = isQuota({ prefix, lastPin }) ? pinOf(cid, rest.slice(0, 2)) : undefined
+    return operation && { ...operation, quota: { prefix: prefix as string, lastPin: lastPin as number } }
+  }
+  if (type === 9 && rest.length === 1 && Array.isArray(cid)) {
+    const operations = cid.flatMap(bytes => singleChangeOf(bytes) ?? [])
+    const call = partOfFields(rest[0], cid.length)
+    if (operations.length === cid.length && call !== undefined) return { type: 'several', operations, call }
+  }
+  if (type === 10 && rest.length === 0 && Array.isArray(cid) && cid.every(isHash)) return { type: 'forget', ids: cid }
+  if (type === 11) return withChange('publication', publicationOfFields(fields.slice(1)))
+  return undefined
+}
+
+function withChange<Type extends string, Change>(type: Type, change: Change | undefined): { type: Type; change: Change } | undefined {
+  return change === undefined ? undefined : { type, change }
 }
 
 /** @returns `undefined` if the fields are invalid */

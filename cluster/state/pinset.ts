@@ -14,7 +14,7 @@ import { Recent } from '../../src/runtime/recent.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin, PinFilter, StateExport } from '../../src/types.ts'
 import { type Admission, emptyAdmission, readAdmission } from './admission.ts'
-import { changesOf, classifyRows, pinsMissing, RowsAfter } from './agreed-rows.ts'
+import { changesOf, classifyRows, pinsMissing, rowsAfter } from './agreed-rows.ts'
 import { type CallRecord, callKey, callsBefore, decodeCall, usedKey } from './calls.ts'
 import { Draft, type PinChange, type Registry } from './draft.ts'
 import { isSameBytes, key, keyText, numberKey, numberOf, prefixRange } from './keys.ts'
@@ -31,7 +31,7 @@ import { cidsUnder, type NameIndexEntry, requested, requestWrites } from './requ
 import { describeSkipped, readSkipped, type SkippedEntry, skippedAfter, writeSkipped } from './skipped.ts'
 import type { Space, Spaces } from './spaces.ts'
 import type { AgreedRow, Applied, Operation, Plan, RowMachine, StateMachine, Step } from './state-machine.ts'
-import type { Rows } from './store.ts'
+import type { Rows, WriteOp } from './store.ts'
 import {
   changed,
   countKey,
@@ -294,8 +294,7 @@ export class Pinset implements StateMachine, RowMachine {
     const { changes, notes } = draft
     const skipped = skippedAfter(this.#skipped, draft.skipped, changes)
     const writes = [
-      ...changes.flatMap(writesFor),
-      ...changes.flatMap(requestWrites),
+      ...pinWrites(changes),
       ...notes.map(writeNote),
       ...draft.admissionWrites,
       ...draft.otherWrites,
@@ -333,17 +332,11 @@ export class Pinset implements StateMachine, RowMachine {
   async applyRows(rows: readonly AgreedRow[]): Promise<Step> {
     const { pins, calls, registryRows } = classifyRows(rows)
     const changes = changesOf(pins, await this.#load(pins.map(({ cid, cidBytes }) => ({ cid, bytes: cidBytes }))))
-    const registry = registryRows.length === 0 ? undefined : await readRegistry(new RowsAfter(this.#state, registryRows))
+    const registry = registryRows.length === 0 ? undefined : await readRegistry(rowsAfter(this.#state, registryRows))
     const summaries = summariesAfter(this.#summary, changes)
     const last = summaries.at(-1)
     return {
-      writes: [
-        ...changes.flatMap(writesFor),
-        ...changes.flatMap(requestWrites),
-        ...calls,
-        ...registryRows,
-        ...(last ? writeSummary(last) : [])
-      ],
+      writes: [...pinWrites(changes), ...calls, ...registryRows, ...(last ? writeSummary(last) : [])],
       committed: () => {
         if (registry !== undefined) this.#registry = registry
         this.#hasCalls ||= calls.length > 0
@@ -481,6 +474,11 @@ function pinRefsOf(operation: PinOperation | Unreadable): readonly PinRef[] {
     case 'unreadable':
       return []
   }
+}
+
+/** The rows of the changed pins, and of their indexes. */
+function pinWrites(changes: readonly PinChange[]): readonly WriteOp[] {
+  return [...changes.flatMap(writesFor), ...changes.flatMap(requestWrites)]
 }
 
 /** The summary after the changes. @returns one for each index that changed something */

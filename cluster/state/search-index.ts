@@ -41,8 +41,10 @@ const defaults: SearchSettings = {
 /** Searches whose results are cached and kept up to date, for their next pages. */
 const searchesMax = 16
 
+type IndexedPinset = Pick<Pinset, 'exportSnapshot' | 'onChange' | 'onReplaced'>
+
 export class SearchIndex {
-  readonly #pinset: Pick<Pinset, 'exportSnapshot' | 'onChange' | 'onReplaced'>
+  readonly #pinset: IndexedPinset
   readonly #settings: SearchSettings
   /** `null` until the index is built. */
   #lines: Lines | null = null
@@ -55,10 +57,7 @@ export class SearchIndex {
   /** Incremented when the index is dropped, which invalidates a running build. */
   #generation = 0
 
-  constructor(
-    { pinset }: { readonly pinset: Pick<Pinset, 'exportSnapshot' | 'onChange' | 'onReplaced'> },
-    settings: Partial<SearchSettings> = {}
-  ) {
+  constructor({ pinset }: { readonly pinset: IndexedPinset }, settings: Partial<SearchSettings> = {}) {
     this.#pinset = pinset
     this.#settings = { ...defaults, ...settings }
   }

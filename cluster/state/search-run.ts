@@ -33,11 +33,10 @@ export interface Nearest {
   readonly limit: number
 }
 
+type PositionOrder = (one: Position, other: Position) => number
+
 /** By name, pins without one come last in both directions. */
-export function positionOrder({
-  isByName,
-  isReverse
-}: Pick<Nearest, 'isByName' | 'isReverse'>): (one: Position, other: Position) => number {
+export function positionOrder({ isByName, isReverse }: Pick<Nearest, 'isByName' | 'isReverse'>): PositionOrder {
   const sign = isReverse ? -1 : 1
   return (one, other) => {
     if (!isByName || one.name === other.name) return sign * (one.time - other.time)
@@ -114,7 +113,7 @@ export function positionsAt({ times, names, capitals }: Block, lines: readonly n
 /** Collects the first positions in index order: at least `limit` if there are that many. */
 export class NearestPositions {
   readonly #wanted: Nearest
-  readonly #order: (one: Position, other: Position) => number
+  readonly #order: PositionOrder
   #found: Position[] = []
   #worst: Position | undefined
 

@@ -1,6 +1,6 @@
 /** What one seed is about: a random subset of troubles, sizes and limits, so that rare combinations get their turn (swarm testing). */
 
-import type { SnapshotLimits } from '../../cluster/consensus/snapshots/snapshots.ts'
+import type { SnapshotLimits } from '../../cluster/consensus/settings.ts'
 import type { RaftSettings } from '../../cluster/raft/types.ts'
 import type { Weather } from './network.ts'
 import type { Random } from './random.ts'

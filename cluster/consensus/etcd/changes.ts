@@ -3,7 +3,7 @@
  * unchanged. Waiting changes are grouped into transactions, a few of which run at a time. A change is answered once the mirror has it.
  */
 import { setImmediate as endOfTurn } from 'node:timers/promises'
-import { ClusterError, messageOf } from '../../../src/errors.ts'
+import { ClusterError, invalid, messageOf } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Plan, RowMachine } from '../../state/state-machine.ts'
 import type { Proposed } from '../consensus.ts'
@@ -142,8 +142,7 @@ export class Changes {
         const plan = await machine.plan(change.data, mirror.metadata.index + 1)
         if (plan.writes.length === 0) this.#answerUnchanged(change, plan)
         else if (!group.add(change, plan)) {
-          if (group.changes.length === 0)
-            change.reject(new ClusterError({ code: 'invalid' }, 'the change has too many parts for etcd: make several of it'))
+          if (group.changes.length === 0) change.reject(invalid('the change has too many parts for etcd: make several of it'))
           else leftOut.push(change)
         }
       } catch (error) {
@@ -314,7 +313,7 @@ export class Changes {
     if (error.code === codes.invalid && /too large|too many operations/.test(error.message)) {
       const message =
         changes.length > 1 ? 'these changes are too large for etcd together' : `the change is too large for etcd: ${error.message}`
-      for (const change of changes) change.fail(new ClusterError({ code: 'invalid' }, message))
+      for (const change of changes) change.fail(invalid(message))
       return true
     }
     // Without the lease of this peer there are no slots.

@@ -2,15 +2,10 @@
  * Consensus by etcd. etcd stores what is agreed, one key for each pin, and this peer has a mirror of it. Peers join and leave without votes:
  * a peer needs only etcd and the secret.
  */
-import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
-import type { Clock } from '../../../src/runtime/clock.ts'
+import { ClusterError, cannotStart, isFault, messageOf } from '../../../src/errors.ts'
 import { type Abortable, deadline, logFailures, Tasks } from '../../../src/runtime/lifetime.ts'
-import type { Log } from '../../../src/runtime/log.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Rpc } from '../../net/rpc.ts'
-import type { Spaces } from '../../state/spaces.ts'
-import type { RowMachine } from '../../state/state-machine.ts'
-import type { Store } from '../../state/store.ts'
 import type { ClusterMember, Consensus, ConsensusStatus, EtcdMember, Objection, Outage, Proposed } from '../consensus.ts'
 import { clusterIdOf, mirrorIdentityWrite } from '../folder-identity.ts'
 import type { Admissions } from '../members/changes.ts'
@@ -26,20 +21,14 @@ import { Leadership } from './leadership.ts'
 import { Lease } from './lease.ts'
 import { MemberProbes } from './member-probes.ts'
 import { Membership } from './membership.ts'
-import { IncompatibleStateError, Mirror } from './mirror.ts'
+import { IncompatibleStateError, Mirror, type MirrorParts } from './mirror.ts'
 import { Reads } from './reads.ts'
 import type { EtcdSettings } from './settings.ts'
 import { Slots } from './slots.ts'
 import { WatchGapError } from './watch-gaps.ts'
 
-export interface EtcdConsensusParts {
-  readonly store: Store
-  /** In the same store. */
-  readonly state: Spaces
+export interface EtcdConsensusParts extends Pick<MirrorParts, 'store' | 'state' | 'machine' | 'clock' | 'log'> {
   readonly rpc: Pick<Rpc, 'self' | 'setMembers' | 'isConnected'>
-  readonly machine: RowMachine
-  readonly clock: Clock
-  readonly log: Log
   /** A whole number from 0 to `below` - 1. */
   readonly random: (below: number) => number
   readonly admissions?: Admissions | undefined
@@ -351,7 +340,7 @@ export class EtcdConsensus implements Consensus {
         signal?.throwIfAborted()
         if (error instanceof ClusterError && !isFault(error, 'no_leader') && !isFault(error, 'outcome_unknown')) throw error
         const reason = explainFailure(error, this.#settings.etcd)
-        if (isMisconfiguration(error)) throw new ClusterError({ code: 'cannot_start' }, reason, { cause: error })
+        if (isMisconfiguration(error)) throw cannotStart(reason, error)
         onWait(reason)
         if (round % 50 === 0) log.warn({ reason }, 'waiting for etcd')
         await clock.sleep(retryMs, { signal })

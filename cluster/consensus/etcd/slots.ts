@@ -5,11 +5,10 @@
  * A slot is created before it is used, and expires with the lease of this peer. Then nothing that was sent with it can be carried out.
  */
 import { randomBytes } from 'node:crypto'
-import type { EtcdConnection } from './connection.ts'
 import { EtcdError } from './etcd-error.ts'
-import type { Keys } from './keys.ts'
 import type { Lease } from './lease.ts'
 import type { Comparison, Step } from './messages.ts'
+import type { MirrorContext } from './mirror.ts'
 import { transact } from './transactions.ts'
 
 export class Slot {
@@ -43,9 +42,7 @@ function encoded(number: number): Uint8Array {
   return bytes
 }
 
-export interface SlotsParts {
-  readonly etcd: Pick<EtcdConnection, 'call'>
-  readonly keys: Keys
+export interface SlotsParts extends Pick<MirrorContext, 'etcd' | 'keys'> {
   readonly lease: Pick<Lease, 'id' | 'failure'>
 }
 

@@ -2,26 +2,21 @@
  * The log of a peer that does not run. It applies what is known to be committed, and if this peer is the only voter, it can add entries.
  * As in the driver, rows that belong together are written in one batch, and nothing is repaired.
  */
+
 import { randomBytes } from 'node:crypto'
 import { ClusterError } from '../../../src/errors.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Configuration, Entry, Restored } from '../../raft/types.ts'
-import type { Spaces } from '../../state/spaces.ts'
-import type { StateMachine } from '../../state/state-machine.ts'
 import type { Store, WriteOp } from '../../state/store.ts'
 import type { Proposed } from '../consensus.ts'
 import { folderIdentityOf, formatVersion, type Identity, identityWrite } from '../folder-identity.ts'
 import { fromConfiguration, type Newcomer, type RaftMember, toMember } from '../members/member-codec.ts'
 import { Sessions, stamp } from '../proposals/sessions.ts'
+import type { DriverParts } from '../settings.ts'
 import { Applier, type Step } from './apply.ts'
 import { LogStorage } from './storage.ts'
 
-export interface StoppedLogParts {
-  readonly store: Store
-  /** In the same store. */
-  readonly state: Spaces
-  readonly machine: StateMachine
-}
+export type StoppedLogParts = Pick<DriverParts, 'store' | 'state' | 'machine'>
 
 export interface LogPosition {
   /** The peer with the higher `lastTerm`, or with the higher `lastIndex` in the same term, has the more complete log. */

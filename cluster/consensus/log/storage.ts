@@ -58,12 +58,12 @@ export class LogStorage {
    * @param options.state gets its first rows in the same batch
    */
   async found(
-    { clusterId, nodeId }: Identity,
+    identity: Identity,
     founding: Configuration,
     { isReady, present, state }: { readonly isReady: boolean; readonly present: Configuration; readonly state: Spaces }
   ): Promise<void> {
     const writes: WriteOp[] = [
-      identityWrite({ clusterId, nodeId }, formatVersion),
+      identityWrite(identity, formatVersion),
       { type: 'put', key: numberKey(configurations, 0), value: seal(encodeConfiguration(founding)) },
       { type: 'put', key: presentKey, value: seal(encodeConfiguration(present)) },
       ...foundingState(state, founding)

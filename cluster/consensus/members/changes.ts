@@ -4,18 +4,16 @@
  */
 
 import { z } from 'zod'
-import { ClusterError, isFault } from '../../../src/errors.ts'
-import type { Clock } from '../../../src/runtime/clock.ts'
+import { ClusterError, cannotStart, isFault } from '../../../src/errors.ts'
 import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
 import { parseMultiaddr, parsePeerId } from '../../../src/text/codec.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { bytes, converted, type Decoded, type Endpoint, empty, endpoint, tuple, uint } from '../../net/endpoint.ts'
-import type { Rpc } from '../../net/rpc.ts'
 import { hasMember, hasVoter } from '../../raft/membership.ts'
 import type { Configuration, FollowerProgress } from '../../raft/types.ts'
 import { configurationBytes } from '../codec.ts'
 import type { Driver } from '../driver.ts'
-import type { LogStorage } from '../log/storage.ts'
+import type { DriverParts } from '../settings.ts'
 import { type Newcomer, withNewcomer, withoutMember, withVoter } from './member-codec.ts'
 import { removedError } from './view.ts'
 
@@ -27,11 +25,8 @@ export interface Admissions {
   objection(peer: PeerId, options: { readonly isInvited: boolean }): string | undefined
 }
 
-export interface MemberChangesParts {
+export interface MemberChangesParts extends Pick<DriverParts, 'storage' | 'rpc' | 'clock'> {
   readonly driver: Driver
-  readonly storage: LogStorage
-  readonly rpc: Rpc
-  readonly clock: Clock
   readonly clusterId: () => string
   /** If it is missing, every peer that knows the secret may join. */
   readonly admissions?: Admissions | undefined
@@ -233,12 +228,12 @@ export class MemberChanges {
   #requireNew(present: Configuration, id: PeerId): void {
     if (!hasVoter(present, id) && (this.#progress(id)?.match ?? 0) === 0) return
     const advice = 'restore its data folder, or give it a new identity and let it join as a new peer'
-    throw new ClusterError({ code: 'cannot_start' }, `peer ${id} is a member already, but comes with an empty data folder: ${advice}`)
+    throw cannotStart(`peer ${id} is a member already, but comes with an empty data folder: ${advice}`)
   }
 
   #requireAdmitted(present: Configuration, id: PeerId, options: { readonly isInvited: boolean }): void {
     const objection = hasMember(present, id) ? undefined : this.#parts.admissions?.objection(id, options)
-    if (objection !== undefined) throw new ClusterError({ code: 'cannot_start' }, objection)
+    if (objection !== undefined) throw cannotStart(objection)
   }
 
   #requireCaughtUp(id: PeerId): void {

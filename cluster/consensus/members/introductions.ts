@@ -7,22 +7,18 @@
  */
 
 import { messageOf } from '../../../src/errors.ts'
-import { type Clock, everyCoalesced } from '../../../src/runtime/clock.ts'
+import { everyCoalesced } from '../../../src/runtime/clock.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
-import type { Log } from '../../../src/runtime/log.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { endpoint, tuple, uint } from '../../net/endpoint.ts'
-import type { Rpc } from '../../net/rpc.ts'
 import type { IndexedConfiguration } from '../../raft/types.ts'
 import { configurationBytes } from '../codec.ts'
 import type { Driver } from '../driver.ts'
+import type { DriverParts } from '../settings.ts'
 import { signaturesEndpoint } from './signed-member-lists.ts'
 
-export interface IntroductionParts {
+export interface IntroductionParts extends Pick<DriverParts, 'rpc' | 'clock' | 'log'> {
   readonly driver: Pick<Driver, 'members' | 'status'>
-  readonly rpc: Rpc
-  readonly clock: Clock
-  readonly log: Log
   /** Runs the calls. */
   readonly tasks: Tasks
 }

@@ -4,22 +4,15 @@
  */
 
 import { messageOf } from '../../../src/errors.ts'
-import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable, Tasks } from '../../../src/runtime/lifetime.ts'
-import type { Log } from '../../../src/runtime/log.ts'
-import type { Store } from '../../state/store.ts'
 import type { Driver } from '../driver.ts'
-import type { LogStorage } from '../log/storage.ts'
+import type { DriverParts } from '../settings.ts'
 import type { MemberChanges } from './changes.ts'
 import type { Newcomer } from './member-codec.ts'
 
-export interface OwnMembershipParts {
+export interface OwnMembershipParts extends Pick<DriverParts, 'storage' | 'store' | 'clock' | 'log'> {
   readonly driver: Pick<Driver, 'status'>
   readonly changes: MemberChanges
-  readonly storage: LogStorage
-  readonly store: Store
-  readonly clock: Clock
-  readonly log: Log
   readonly tasks: Tasks
   readonly readBarrier: (options: Abortable) => Promise<void>
   /** This peer has state worth serving from now on. */

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto'
 import { encode } from 'cborg'
 import { z } from 'zod'
-import { ClusterError } from '../../../src/errors.ts'
+import { invalid } from '../../../src/errors.ts'
 import { bytes, endpoint, pairs, tuple, uint } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import { sorted } from '../../raft/membership.ts'
@@ -108,7 +108,7 @@ export class SignedMemberLists {
       const { name, statement } = this.#withName(indexed)
       const fresh = [...signatures].filter(([id]) => members.has(id) && !this.#stored.get(name)?.signatures.has(id))
       if (!fresh.every(([id, signature]) => this.#signatures.isBy(id, statement, signature)))
-        throw new ClusterError({ code: 'invalid' }, `a list of members as of entry ${indexed.index} has a wrong signature`)
+        throw invalid(`a list of members as of entry ${indexed.index} has a wrong signature`)
       if (fresh.length === 0) continue
       const list = this.#store(indexed)
       for (const [id, signature] of fresh) list.signatures.set(id, signature)

@@ -5,12 +5,11 @@
 
 import { z } from 'zod'
 import { messageOf } from '../../../src/errors.ts'
-import type { Clock } from '../../../src/runtime/clock.ts'
-import type { Log } from '../../../src/runtime/log.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { bytes, endpoint, tuple, typed, uint } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import type { Refusal } from '../../raft/types.ts'
+import type { DriverParts } from '../settings.ts'
 import type { Proposals, Unsent } from './proposals.ts'
 import { requireStamp } from './sessions.ts'
 
@@ -20,11 +19,9 @@ export interface Acceptance {
   readonly refused: Refusal | null
 }
 
-export interface DeliveryParts {
+export interface DeliveryParts extends Pick<DriverParts, 'clock' | 'log'> {
   readonly proposals: Proposals
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
-  readonly clock: Clock
-  readonly log: Log
   /** Appends proposals of `from` to the log of this peer, if it leads. */
   readonly accept: (proposals: readonly Uint8Array[], from: PeerId) => Acceptance
   /** Call it when proposals may have to be delivered again. */

@@ -3,28 +3,23 @@
  * The progress is stored with each chunk, so a restart can continue the transfer. Nothing reads the spare space before the snapshot is
  * complete.
  */
+
 import { crc32 } from 'node:zlib'
 import { z } from 'zod'
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
-import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
-import type { Log } from '../../../src/runtime/log.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import type { Snapshot } from '../../raft/types.ts'
 import { key } from '../../state/keys.ts'
-import type { Spaces } from '../../state/spaces.ts'
-import type { Store, WriteOp } from '../../state/store.ts'
+import type { WriteOp } from '../../state/store.ts'
 import { seal, unseal } from '../bytes.ts'
 import { readMarker } from '../log/marker.ts'
+import type { DriverParts } from '../settings.ts'
 import { type Chunk, chunkEndpoint, unpackRows } from './chunk.ts'
 
-export interface ReceiverParts {
+export interface ReceiverParts extends Pick<DriverParts, 'store' | 'state' | 'clock' | 'log'> {
   readonly rpc: Pick<Rpc, 'self' | 'call'>
-  readonly store: Store
-  readonly state: Spaces
-  readonly clock: Clock
-  readonly log: Log
   readonly tasks: Tasks
   /** The peer that offers a snapshot; `null` if this peer needs none. */
   readonly wanted: () => PeerId | null

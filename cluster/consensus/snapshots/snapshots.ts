@@ -2,31 +2,19 @@
  * Snapshots of the state, and log compaction, which makes them necessary. It serves snapshots to peers that need compacted entries, and
  * fetches one if this peer does. The driver calls `tick` regularly, and `install` between two writes once a snapshot is complete.
  */
-import type { Clock } from '../../../src/runtime/clock.ts'
-import { logFailures, Tasks } from '../../../src/runtime/lifetime.ts'
-import type { Log } from '../../../src/runtime/log.ts'
-import type { PeerId } from '../../../src/types.ts'
-import type { Rpc } from '../../net/rpc.ts'
-import type { Raft } from '../../raft/raft.ts'
-import type { Spaces } from '../../state/spaces.ts'
-import type { StateMachine } from '../../state/state-machine.ts'
-import type { Store, WriteOp } from '../../state/store.ts'
-import { Compaction, type LogLimits } from '../log/compaction.ts'
-import type { LogStorage } from '../log/storage.ts'
-import type { Sessions } from '../proposals/sessions.ts'
-import { SnapshotReceiver } from './receiver.ts'
-import { SnapshotSource, type TransferLimits } from './source.ts'
 
-export interface SnapshotParts {
-  readonly store: Store
-  readonly storage: LogStorage
-  readonly state: Spaces
-  readonly rpc: Rpc
-  readonly machine: StateMachine
+import { logFailures, Tasks } from '../../../src/runtime/lifetime.ts'
+import type { PeerId } from '../../../src/types.ts'
+import type { Raft } from '../../raft/raft.ts'
+import type { WriteOp } from '../../state/store.ts'
+import { Compaction } from '../log/compaction.ts'
+import type { Sessions } from '../proposals/sessions.ts'
+import type { DriverParts, SnapshotLimits } from '../settings.ts'
+import { SnapshotReceiver } from './receiver.ts'
+import { SnapshotSource } from './source.ts'
+
+export interface SnapshotParts extends Pick<DriverParts, 'store' | 'storage' | 'state' | 'rpc' | 'machine' | 'clock' | 'log' | 'random'> {
   readonly sessions: Sessions
-  readonly clock: Clock
-  readonly log: Log
-  readonly random: (below: number) => number
   readonly core: () => Raft
   /** A snapshot can be installed. */
   readonly wake: () => void
@@ -34,11 +22,6 @@ export interface SnapshotParts {
   readonly writeLater: (writes: readonly WriteOp[]) => void
   /** The store failed, or the snapshot is damaged. */
   readonly onFatal: (error: unknown) => void
-}
-
-export interface SnapshotLimits {
-  readonly log: LogLimits
-  readonly transfer: TransferLimits
 }
 
 export class Snapshots implements AsyncDisposable {

@@ -1,8 +1,8 @@
 /** A state goes from one peer to another, over a real store. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { SnapshotLimits } from '../../../../cluster/consensus/settings.ts'
 import { chunkEndpoint, packRows, unpackRows } from '../../../../cluster/consensus/snapshots/chunk.ts'
-import type { SnapshotLimits } from '../../../../cluster/consensus/snapshots/snapshots.ts'
 import { isFault } from '../../../../src/errors.ts'
 import { PinCursor } from '../../../../src/pin-page.ts'
 import { testCid } from '../../../support/cids.ts'
