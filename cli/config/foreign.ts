@@ -2,6 +2,7 @@
  * Keys of ipfs-cluster that flotilla does not have: those that are ignored, and those that are refused; and values that ipfs-cluster treats
  * as missing.
  */
+import { tryParse } from '../../src/errors.ts'
 import { parseDuration } from '../../src/text/codec.ts'
 
 interface Unused {
@@ -156,15 +157,8 @@ function isSame(value: unknown, generated: unknown): boolean {
     const others = (generated ?? {}) as Readonly<Record<string, unknown>>
     return Object.entries(value).every(([name, item]) => isSame(item, others[name]))
   }
+  const msOf = (text: string) => tryParse(() => parseDuration(text))
   return typeof value === 'string' && typeof generated === 'string' && msOf(value) !== undefined && msOf(value) === msOf(generated)
-}
-
-function msOf(text: string): number | undefined {
-  try {
-    return parseDuration(text)
-  } catch {
-    return undefined
-  }
 }
 
 export interface Refusal {

@@ -2,8 +2,10 @@
  * The types of configuration values. Each parses JSON and the text of a variable, and describes the valid values. Validation is as strict
  * as the code that later uses the value, so an accepted value cannot fail there.
  */
+
 import { validateHeaderName, validateHeaderValue } from 'node:http'
 import { isIP } from 'node:net'
+import { tryParse } from '../../src/errors.ts'
 import { type AccessRule, authorizationOf, Secret, withoutLogin } from '../../src/secret.ts'
 import { socketAddressOf } from '../../src/text/address.ts'
 import { formatDuration, parseBoolean, parseDuration, tryPeerId } from '../../src/text/codec.ts'
@@ -65,7 +67,7 @@ export function decimal({ least, most }: { least?: number; most?: number } = {})
 /** Reads durations as Go writes them. @returns a type in milliseconds, at most 24 days */
 export function duration({ leastMs = 0 }: { leastMs?: number } = {}): Kind<number> {
   const parse = (value: unknown) => {
-    const ms = typeof value === 'string' ? attempt(() => parseDuration(value)) : undefined
+    const ms = typeof value === 'string' ? tryParse(() => parseDuration(value)) : undefined
     // Timers take whole milliseconds.
     return ms !== undefined && ms >= leastMs ? Math.min(Math.ceil(ms), longestMs) : undefined
   }
@@ -319,7 +321,7 @@ function rangeOf(least: number | undefined, most: number | undefined): string {
 }
 
 function httpAddressOf(value: string): Multiaddr | undefined {
-  const address = attempt(() => socketAddressOf(value))
+  const address = tryParse(() => socketAddressOf(value))
   const isUsable = address !== undefined && ('path' in address || isIP(address.host) !== 0 || isHostName(address.host))
   return isUsable ? (value as Multiaddr) : undefined
 }
@@ -380,7 +382,7 @@ function looksLikeJson(value: string): boolean {
 
 /** @returns `undefined`, which no type accepts, if the text is not JSON */
 function parsed(value: string): unknown {
-  return attempt(() => JSON.parse(value))
+  return tryParse(() => JSON.parse(value))
 }
 
 /** Splits each item at its first colon. An item without a colon has no value, which no type accepts. */
@@ -440,7 +442,7 @@ function authorizationIn(text: string): Secret<string> | undefined {
 
 function webhookIn(text: string): Secret<string> | undefined {
   const address = text.trim()
-  const url = /^https?:\/\//i.test(address) ? attempt(() => new URL(address)) : undefined
+  const url = /^https?:\/\//i.test(address) ? tryParse(() => new URL(address)) : undefined
   // The login is sent in a header, as its own text.
   const isUsable = url !== undefined && passes(() => decodeURIComponent(`${url.username}${url.password}`))
   return isUsable ? new Secret(address) : undefined
@@ -469,25 +471,17 @@ export function isRecord(value: unknown): value is Readonly<Record<string, unkno
 
 function passes(check: () => void): boolean {
   return (
-    attempt(() => {
+    tryParse(() => {
       check()
       return true
     }) === true
   )
 }
 
-function attempt<T>(parse: () => T): T | undefined {
-  try {
-    return parse()
-  } catch {
-    return undefined
-  }
-}
-
 /** A text in an error, at most 80 characters of it, and without the logins of addresses. */
 export function shown(value: unknown): string {
   const hidden = (_key: string, item: unknown) => (typeof item === 'string' ? withoutLogin(item) : item)
   // Fails if lists or objects are nested ten thousand times.
-  const text = attempt(() => JSON.stringify(value, hidden) ?? 'nothing') ?? 'nested too deeply'
+  const text = tryParse(() => JSON.stringify(value, hidden) ?? 'nothing') ?? 'nested too deeply'
   return text.length <= 80 ? text : `${text.slice(0, 80)}…`
 }

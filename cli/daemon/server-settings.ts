@@ -46,7 +46,7 @@ export function serverSettings(config: Config, folder: string): DoorSettings {
     pinning: pinsvcapi && {
       ...apiSettings(pinsvcapi, { folder, hostNames, closeTimeoutMs }),
       isTokenRequired,
-      isByDefault: isSame(pinsvcapi.httpListenMultiaddress, rows.api.pinsvcapi.httpListenMultiaddress.default)
+      isByDefault: pinsvcapi.httpListenMultiaddress.join() === rows.api.pinsvcapi.httpListenMultiaddress.default.join()
     },
     kubo: ipfsproxy && {
       listen: ipfsproxy.listenMultiaddress,
@@ -99,10 +99,6 @@ function apiSettings(
     idleTimeoutMs: api.idleTimeoutMs,
     closeTimeoutMs
   }
-}
-
-function isSame(addresses: readonly string[], others: readonly string[]): boolean {
-  return addresses.join() === others.join()
 }
 
 function certificateOf({ sslCertFile, sslKeyFile }: { readonly sslCertFile: string; readonly sslKeyFile: string }, folder: string) {

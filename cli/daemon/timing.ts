@@ -8,12 +8,7 @@ const tickMs = 50
 /** Heartbeats in one election timeout. */
 const heartbeats = 4
 
-interface Settings {
-  readonly raft: { readonly tickMs: number; electionMs: number; heartbeatMs: number }
-  readonly proposals: { timeoutMs: number; readonly countMax: number; readonly bytesMax: number }
-}
-
-export class Timing implements Settings {
+export class Timing {
   readonly raft = { tickMs, electionMs: 0, heartbeatMs: 0 }
   readonly proposals = { timeoutMs: 0, countMax: 20_000, bytesMax: 64 << 20 }
 

@@ -2,10 +2,11 @@
  * Reads an invitation and keeps it for the first start of a peer: its secret in `service.json`, the rest in `invitation.json`. It is never
  * read from an argument, because every process list shows arguments.
  */
+
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import { ClusterError, cannotStart, invalid, messageOf } from '../../src/errors.ts'
+import { ClusterError, cannotStart, invalid, messageOf, tryParse } from '../../src/errors.ts'
 import { type Invitation, looksLikeInvitation, parseInvitation, parseToken } from '../../src/invitation.ts'
 import { objectOf } from '../../src/json/fields.ts'
 import { multiaddr, nullable, parsed, text, textList } from '../../src/json/values.ts'
@@ -51,18 +52,9 @@ async function pasted(): Promise<string> {
   for await (const line of lines) {
     if (line.trim() === '' && text !== '') break
     text += line.trim()
-    if (isInvitation(text)) break
+    if (tryParse(() => parseInvitation(text))) break
   }
   return text
-}
-
-function isInvitation(text: string): boolean {
-  try {
-    parseInvitation(text)
-    return true
-  } catch {
-    return false
-  }
 }
 
 function fileOf(folder: string): string {

@@ -124,7 +124,8 @@ export const followCommand = command({
     const config = await readFollowConfig(folder)
     // A mistake in the address or the login is refused before anything is stored.
     kuboLogin(kubo ?? config.kubo, environment())
-    if (kubo !== undefined) await checkKubo(kubo, { folder, present: config.kubo })
+    const running = kubo === undefined || kubo === config.kubo ? undefined : await lockOwnerOf(folder)
+    if (running !== undefined) throw invalid(`process ${running} follows with another Kubo: stop it first, or use another --dir`)
     if (link === undefined && [space, name, hours, except, allow].some(option => option !== undefined))
       throw invalid('which list? These options belong to a link, or to a name from "flotilla follow ls"')
     if (link === undefined && config.follows.length === 0)
@@ -146,12 +147,6 @@ export const followCommand = command({
     await runFollower(folder)
   }
 })
-
-/** @throws ClusterError `invalid` if a running follower uses another one */
-async function checkKubo(api: string, { folder, present }: { readonly folder: string; readonly present: string }): Promise<void> {
-  const owner = api === present ? undefined : await lockOwnerOf(folder)
-  if (owner !== undefined) throw invalid(`process ${owner} follows with another Kubo: stop it first, or use another --dir`)
-}
 
 /** Adds a list, or changes the options of one that is followed already. */
 function withLink(config: FollowConfig, link: Link, { space, name, hours, except, allow }: ListOptions): FollowConfig {

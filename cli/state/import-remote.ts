@@ -1,6 +1,6 @@
 /** Reads the pins of another cluster, of a Kubo or of a pinning service, as bytes for `pin-files.ts`. Changes nothing there. */
 
-import { ClusterError, invalid, messageOf } from '../../src/errors.ts'
+import { ClusterError, invalid, messageOf, tryParse } from '../../src/errors.ts'
 import { streamErrorTrailer, trailerLineHeader } from '../../src/json/fault.ts'
 import { withoutTrailerLine } from '../../src/pin-files/lines.ts'
 import { Agent } from '../../src/runtime/http-agent.ts'
@@ -95,11 +95,7 @@ async function listsOf(ask: Ask, { hasPath }: { readonly hasPath: boolean }): Pr
 
 async function documentOf(reply: Reply): Promise<Readonly<Record<string, unknown>> | undefined> {
   const text = await reply.body.text()
-  try {
-    return JSON.parse(text) ?? undefined
-  } catch {
-    return undefined
-  }
+  return tryParse(() => JSON.parse(text)) ?? undefined
 }
 
 /** @see https://ipfs.github.io/pinning-services-api-spec/#section/Schemas/Failure */

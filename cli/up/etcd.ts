@@ -73,10 +73,6 @@ export async function startEtcd(
 }
 
 async function isHealthy(endpoint: string): Promise<boolean> {
-  try {
-    const answer = await fetch(`${endpoint}/health`, { signal: AbortSignal.timeout(1_000) })
-    return answer.ok
-  } catch {
-    return false
-  }
+  const answer = await fetch(`${endpoint}/health`, { signal: AbortSignal.timeout(1_000) }).catch(() => undefined)
+  return answer?.ok ?? false
 }

@@ -1,6 +1,7 @@
 /** A private Kubo for `flotilla up`, without bootstrap nodes and public routing, and with its own ports. */
 import { execFile } from 'node:child_process'
-import { access, mkdir, readFile, writeFile } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { KuboRPCClient } from 'kubo-rpc-client'
@@ -18,10 +19,7 @@ interface KuboPorts {
 export async function prepareKubo(binary: string, folder: string, { rpc, gateway, swarm }: KuboPorts): Promise<void> {
   await mkdir(folder, { recursive: true, mode: 0o700 })
   const file = join(folder, 'config')
-  const isNew = await access(file).then(
-    () => false,
-    () => true
-  )
+  const isNew = !existsSync(file)
   if (isNew) await run(binary, ['init', '--profile', 'test'], { env: { ...variablesFor('kubo'), IPFS_PATH: folder } as NodeJS.ProcessEnv })
   const config = JSON.parse(await readFile(file, 'utf8')) as Record<string, Record<string, unknown>>
   config.Addresses = {
@@ -31,13 +29,12 @@ export async function prepareKubo(binary: string, folder: string, { rpc, gateway
     Swarm: [`/ip4/127.0.0.1/tcp/${swarm}`]
   }
   config.Bootstrap = [] as never
-  config.Routing = { ...config.Routing, Type: 'none' }
   config.AutoConf = { ...config.AutoConf, Enabled: false }
   config.Discovery = { MDNS: { Enabled: false } }
   config.Swarm = { ...config.Swarm, DisableNatPortMap: true }
   // Replaces the value "auto", which Kubo would look up at a public service.
   config.DNS = { ...config.DNS, Resolvers: {} }
-  config.Routing = { ...config.Routing, DelegatedRouters: [] }
+  config.Routing = { ...config.Routing, Type: 'none', DelegatedRouters: [] }
   config.Ipns = { ...config.Ipns, DelegatedPublishers: [] }
   if (isNew) config.Datastore = { ...config.Datastore, StorageMax: '100GB' }
   await writeFile(file, `${JSON.stringify(config, null, 2)}\n`, { mode: 0o600 })

@@ -207,11 +207,9 @@ async function prepare(layouts: readonly PeerLayout[], consensus: Consensus): Pr
   const ids: PeerId[] = []
   for (const layout of layouts) {
     // The variables are ignored, because CLUSTER_ID and others are for a single peer.
-    if (await exists(configFileOf(layout.folder))) ids.push((await identityOf(layout.folder, {})).id)
-    else
-      ids.push(
-        (await initFolder(layout.folder, settingsOf(layout, { secret, layouts, consensus }), { force: false, variables: {} })).identity.id
-      )
+    const isNew = !(await exists(configFileOf(layout.folder)))
+    if (isNew) await initFolder(layout.folder, settingsOf(layout, { secret, layouts, consensus }), { force: false, variables: {} })
+    ids.push((await identityOf(layout.folder, {})).id)
   }
   return ids
 }

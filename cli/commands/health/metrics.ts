@@ -24,7 +24,9 @@ export const metricsCommand = command({
       return
     }
     const metrics = await client.metrics(name)
-    if (metrics.length === 0) await mustBeKnown(client, name)
+    // An empty list is correct if no peer reports the metric at the moment, but an unknown name is an error.
+    const known = metrics.length === 0 ? await client.metricNames() : [name]
+    if (!known.includes(name)) throw invalid(`no metric is called "${name}": expected one of ${known.join(', ')}`)
     if (options.json) for (const metric of metrics) printJson(metricJson.write(metric))
     else if (metrics.length > 0) {
       const nameOf = await peerNames(client)
@@ -47,14 +49,6 @@ export const alertsCommand = command({
     }
   }
 })
-
-/** An empty list is correct if no peer reports the metric at the moment, but an unknown name is an error. */
-async function mustBeKnown(client: FlotillaClient, name: string): Promise<void> {
-  const names = await client.metricNames()
-  if (!names.includes(name)) {
-    throw invalid(`no metric is called "${name}": expected one of ${names.join(', ')}`)
-  }
-}
 
 async function peerNames(client: FlotillaClient): Promise<(peer: PeerId) => string> {
   const { peers } = await client.overview()

@@ -7,7 +7,7 @@ import { cidsInFile, targetsInFile } from '../../../src/pin-files/pin-files.ts'
 import { typedCid, typedTarget } from '../../../src/text/typed-cid.ts'
 import { type Cid, type IpfsPath, type Pin, type PinFilter, pageLimitMax } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'
-import { type CommonOptions, connect } from '../../connection.ts'
+import { connect } from '../../connection.ts'
 import { forEachItem, inputItems, warnIfIndirect } from '../../input-items.ts'
 import { parsePastTime } from '../../option-values.ts'
 import { momentOf, printJson, printLine, printLines } from '../../output.ts'
@@ -94,17 +94,6 @@ const removeCommand = command({
   }
 })
 
-interface ListOptions extends CommonOptions {
-  readonly cids?: readonly string[] | undefined
-  readonly name?: string | undefined
-  readonly namePrefix?: string | undefined
-  readonly search?: string | undefined
-  readonly after?: string | undefined
-  readonly before?: string | undefined
-  readonly order?: 'oldest' | 'newest' | undefined
-  readonly limit?: number | undefined
-}
-
 const listCommand = command({
   command: ['ls [cids..]', 'list [cids..]'],
   describe: 'List pins. For the copies on each peer: flotilla status',
@@ -170,6 +159,8 @@ async function* searchResults(
     cursor = next
   }
 }
+
+type ListOptions = Pick<PinFilter, 'name' | 'namePrefix' | 'order' | 'limit'> & Record<'search' | 'after' | 'before', string | undefined>
 
 function filterOf({ name, namePrefix, search, after, before, order, limit }: ListOptions): PinFilter {
   if (limit !== undefined && !(Number.isInteger(limit) && limit >= 0)) {

@@ -81,19 +81,12 @@ interface StatusQuery extends CommonOptions {
 }
 
 async function show(client: FlotillaClient, { cid, filter, shortage, ...options }: StatusQuery): Promise<void> {
-  if (shortage !== undefined) {
-    for await (const status of shortPins(client, shortage)) {
+  if (shortage !== undefined || filter !== undefined) {
+    for await (const status of shortage ? shortPins(client, shortage) : client.statuses({ filter, local: options.local })) {
       if (options.json) printJson(pinStatusToJson(status))
       else printLines(describeCopies(status))
     }
-    return
-  }
-  if (filter !== undefined) {
-    for await (const status of client.statuses({ filter, local: options.local })) {
-      if (options.json) printJson(pinStatusToJson(status))
-      else printLines(describeCopies(status))
-    }
-    if (!options.json) console.error(describeAge(recordsAgeMs(await client.overview(), options)))
+    if (!shortage && !options.json) console.error(describeAge(recordsAgeMs(await client.overview(), options)))
     return
   }
   if (cid === undefined) {
