@@ -47,6 +47,20 @@ export const scripts: Readonly<Record<string, (cast: Cast) => Promise<void>>> = 
     await peerA.pin(cid, { ...everywhere, isUploaded: true }).finally(() => (a.lagMs = 0))
     requirePin(world, cid, 'was uploaded')
   },
+  async 'unpin and pin while the only holder lags'({ world, content: { cid }, a, peerB, pause }) {
+    await peerB.pin(cid, onlyOn(a))
+    await world.clock.sleep(5_000)
+    using _lag = world.invariants.faultBegins('lag')
+    a.lagMs = 15_000
+    try {
+      await world.invariants.whileUnpinning(cid, peerB.unpin(cid))
+      await pause(200)
+      await peerB.pin(cid, onlyOn(a))
+      await world.clock.sleep(30_000)
+    } finally {
+      a.lagMs = 0
+    }
+  },
   // As the IPFS proxy does if the client of `pin/add` disconnects.
   async 'pin that is taken back beside that of another client'({ world, content: { cid }, peerA, peerB, pause }) {
     const [own, other] = await Promise.all([pause(5).then(() => peerA.pin(cid, everywhere)), peerB.pin(cid, everywhere)])
