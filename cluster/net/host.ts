@@ -171,9 +171,7 @@ const reasons: Readonly<Record<string, string>> = {
 }
 
 function cannotListen(addresses: string, reason: string, cause?: unknown): ClusterError {
-  return cannotStart(`cannot listen for peers on ${addresses}: ${reason} (cluster.listen_multiaddress)`, {
-    cause
-  })
+  return cannotStart(`cannot listen for peers on ${addresses}: ${reason} (cluster.listen_multiaddress)`, cause)
 }
 
 /** Whether the address is for UDP, or for a protocol over TCP that this peer does not speak. */

@@ -110,9 +110,9 @@ export class Scrubber {
     return isComplete ? Math.max(0, this.#parts.clock.wallMs() - lastPassMs) : null
   }
 
-  /** Whether the last check of this copy had no result, or Kubo refuses all checks. */
+  /** Whether the last check of this copy had no result. True for all copies if Kubo refuses checks, or too many failed to list them. */
   isUnchecked(cid: Cid): boolean {
-    return this.#refusal !== '' || this.#postponed.has(cid)
+    return this.#refusal !== '' || this.#hasOverflowed || this.#postponed.size >= postponedMax || this.#postponed.has(cid)
   }
 
   /** Starts a pass at once that runs without rests. */

@@ -60,6 +60,16 @@ test('a check without an answer puts only that copy in doubt, is not called a re
   assert.deepEqual([scrubber.isUnchecked(one), scrubber.error, scrubber.ageMs], [false, '', 61_000])
 })
 
+test('if more checks get no answer than can be remembered, all copies are in doubt', async () => {
+  const cids = Array.from({ length: 1_001 }, (_, index) => inline(`pin ${index}`))
+  await using world = await scrubberOf(cids, () => Promise.reject(new KuboError(504, 'Gateway Time-out')))
+  for (const cid of cids) await world.scrubber.check(cid, {})
+  assert.deepEqual(
+    cids.filter(cid => !world.scrubber.isUnchecked(cid)),
+    []
+  )
+})
+
 test('a Kubo that refuses checks puts all copies in doubt, and is asked again less and less often', async () => {
   let reads = 0
   await using world = await scrubberOf([one, two], async () => {
