@@ -216,6 +216,13 @@ export async function playCtl(cluster: RunningCluster, { folder, site }: { folde
   await ask('health graph --all-ipfs-peers')
   await ask('health bandwidth')
 
+  // The Kubo that took the upload of three.txt is no holder. It unpins only after the holder has confirmed its copy, which leaves garbage.
+  const three = (await ctl.run(['add', '--no-pin', '-Q', 'three.txt'])).stdout.trim()
+  await until(
+    'the uploader has unpinned three.txt',
+    async () => (await first.kubo.call(`pin/ls?type=recursive&arg=${three}`)).text.includes('is not pinned'),
+    120_000
+  )
   // What lies around depends on how content was added: only what comes from here on is compared.
   await ctl.run(['ipfs', 'gc'])
   await content(first, 'garbage')
