@@ -37,17 +37,26 @@ interface Told {
   readonly hash: string
 }
 
+/** Kubo dates each entry of a tar archive with the second of the request. This blanks that field, and the checksum behind it. */
+function withoutTimes(tar: Buffer): Buffer {
+  for (let at = 0; at < tar.length; at += 512) if (tar.toString('latin1', at + 257, at + 262) === 'ustar') tar.fill(0, at + 136, at + 156)
+  return tar
+}
+
 async function ask(port: number, [method, path, headers = {}]: Question): Promise<Told> {
   // One name for both sides: Kubo repeats it.
   const question = request({ port, host: '127.0.0.1', path, method, headers: { host: '127.0.0.1:9098', ...headers }, agent: false })
   question.end()
   const [answer] = (await once(question, 'response')) as [IncomingMessage]
   const hash = createHash('sha256')
+  const tar: Buffer[] = []
   let bytes = 0
   for await (const chunk of answer) {
-    hash.update(chunk as Buffer)
+    if (path.endsWith('format=tar')) tar.push(chunk as Buffer)
+    else hash.update(chunk as Buffer)
     bytes += (chunk as Buffer).length
   }
+  hash.update(withoutTimes(Buffer.concat(tar)))
   // Kubo says of names that they were changed just now.
   const ignored = path.startsWith('/ipns') ? /^(date|connection|x-request-id|last-modified):/i : /^(date|connection|x-request-id):/i
   const pairs = answer.rawHeaders.flatMap((name, at, all) => (at % 2 === 0 ? [`${name}: ${all[at + 1]}`] : []))
