@@ -1,4 +1,5 @@
 /** Reads long lists of pins in batches, and serves lists of CIDs page by page, in the order of CID bytes. */
+import { batches } from '../../src/runtime/batches.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { namedMax } from '../health/names.ts'
@@ -81,14 +82,4 @@ export function sortedAfter(cids: Iterable<Cid>, after: Cid | null): Cid[] {
 export async function* pinsOf(pinset: Pick<Pinset, 'get'>, cids: Iterable<Cid>): AsyncIterable<Pin> {
   for await (const batch of batches(cids, pageMax))
     yield* (await Promise.all(batch.map(cid => pinset.get(cid)))).filter(pin => pin !== undefined)
-}
-
-export async function* batches<T>(items: AsyncIterable<T> | Iterable<T>, size: number): AsyncGenerator<T[], void, undefined> {
-  let batch: T[] = []
-  for await (const item of items) {
-    if (batch.push(item) < size) continue
-    yield batch
-    batch = []
-  }
-  if (batch.length > 0) yield batch
 }

@@ -2,12 +2,12 @@
  * Finds the pins that depend on one peer: its Kubo has them, and the Kubos of too few other holders do. A pin that no Kubo has cannot be
  * lost, and is not counted.
  */
+import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { namedMax } from '../health/names.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { batches } from './cid-pages.ts'
 import { findMax } from './endpoints.ts'
 import type { CopyVerifier } from './verify.ts'
 

@@ -2,8 +2,10 @@
  * COMPAT(0.2.0): the calls about copies that `endpoints.ts` has replaced. This file answers them for older peers, and translates the current
  * requests for those peers. After the next release, delete it and its marked call sites.
  */
+
 import { z } from 'zod'
 import { isFault } from '../../src/errors.ts'
+import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import { statuses as allStatuses, type Cid, type PeerId, type Pin } from '../../src/types.ts'
@@ -12,7 +14,7 @@ import type { Rpc } from '../net/rpc.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
-import { batches, sortedAfter } from './cid-pages.ts'
+import { sortedAfter } from './cid-pages.ts'
 import { plainCopy } from './copy.ts'
 import {
   compactStatus,

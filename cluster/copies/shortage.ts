@@ -5,13 +5,15 @@
  * The leader counts for all; a peer counts itself only if no leader does. While every peer has all its pins this costs nothing, and while a
  * few are missing only those are looked up. Otherwise the whole pinset is scanned, slowly.
  */
+
 import { ClusterError } from '../../src/errors.ts'
+import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin, Shortage, ShortageFilter, ShortageKind } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { batches, type CidPage, PinTally, pinsOf, type Scan, scanPage, sortedAfter } from './cid-pages.ts'
+import { type CidPage, PinTally, pinsOf, type Scan, scanPage, sortedAfter } from './cid-pages.ts'
 import { listShortage, queryPinsMax } from './endpoints.ts'
 import { type CopiesView, exceptionalCids, type PeerCopies, type Snapshot } from './view.ts'
 

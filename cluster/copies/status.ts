@@ -1,11 +1,13 @@
 /** The status of one or many pins on all peers, as the peers observe it now. */
+
 import type { StatusesOptions } from '../../src/api.ts'
+import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, PeerStatus, Pin, PinStatus, Status } from '../../src/types.ts'
 import { holds, isUnderReplicated } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { batches, pinsOf } from './cid-pages.ts'
+import { pinsOf } from './cid-pages.ts'
 import { type Copy, plainCopy } from './copy.ts'
 import { queryPinsMax } from './endpoints.ts'
 import { type KnownPeer, kubosOf, tooFewHolders } from './enough-copies.ts'

@@ -8,7 +8,9 @@
  *
  * Lists go stale while they are read, so every difference passes through {@link Reconciler.reconcile}, which reads that CID again.
  */
+
 import { isFault, messageOf } from '../../src/errors.ts'
+import { batches } from '../../src/runtime/batches.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { deadline } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
@@ -273,7 +275,7 @@ export class Reconciler {
     // The old backlog is reported until the sweep has seen everything.
     const counted = { pins: 0, unpins: 0, failures: 0, obsolete: 0 }
     const failuresBefore = this.backlog.failures
-    for await (const findings of batches(this.#merge({ sweep, signal }))) {
+    for await (const findings of batches(this.#merge({ sweep, signal }), batchMax)) {
       // Kubo may end its list early and without an error while it shuts down. A copy whose record is deleted would stay for good.
       for (const { cid, change } of findings)
         if (change?.after === null && change.before.isOurs && change.before.isPinned)
@@ -324,7 +326,7 @@ export class Reconciler {
     const { kubo, records, isOwned, clock } = this.#parts
     // Records of earlier versions have no names, so the first sweep adds them.
     const names = this.#hasSwept ? undefined : new Map<Cid, string>()
-    for await (const cids of batches(kubo.pins(mode, { names, signal }))) {
+    for await (const cids of batches(kubo.pins(mode, { names, signal }), batchMax)) {
       await records.update(cids, (cid, now) => {
         // An operation has written the record since Kubo made the list, so the record is newer.
         if (now && now.generation > sweep) return undefined
@@ -438,16 +440,6 @@ export class Reconciler {
 
 function isWantedCopy({ isPinned, version }: CopyRecord): boolean {
   return isPinned && version > 0
-}
-
-async function* batches<T>(items: AsyncIterable<T>): AsyncIterable<readonly T[]> {
-  let batch: T[] = []
-  for await (const item of items) {
-    if (batch.push(item) < batchMax) continue
-    yield batch
-    batch = []
-  }
-  yield batch
 }
 
 /**
