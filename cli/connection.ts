@@ -2,11 +2,13 @@
  * Makes a client from the common options: the address from `--host`, FLOTILLA_HOST or the default, the password from FLOTILLA_BASIC_AUTH, the
  * token from FLOTILLA_TOKEN or the file that FLOTILLA_TOKEN_FILE names.
  */
+
 import { readFileSync } from 'node:fs'
 import { FlotillaClient } from '../src/client.ts'
 import { invalid, messageOf } from '../src/errors.ts'
 import { withoutLogin } from '../src/secret.ts'
 import { contentOf, decodeText, environment, isEmptyIn, pathIn, textIn, type Variables } from './config/environment.ts'
+import { codeOf } from './files.ts'
 
 /** Options of every command. */
 export interface CommonOptions {
@@ -61,7 +63,7 @@ function tokenFileText(file: string): string {
     return contentOf(decodeText(readFileSync(file)))
   } catch (error) {
     // The error of the system names the path, and that may be the token itself.
-    throw invalid(`FLOTILLA_TOKEN_FILE cannot be read: ${reasons[(error as NodeJS.ErrnoException).code ?? ''] ?? messageOf(error)}`)
+    throw invalid(`FLOTILLA_TOKEN_FILE cannot be read: ${reasons[codeOf(error)] ?? messageOf(error)}`)
   }
 }
 

@@ -21,21 +21,16 @@ export async function writeAtomically(file: string, content: string | AsyncItera
     await handle.sync()
     // Unlike a rename, a link fails if the file exists.
     await (replace ? rename : link)(temporary, file)
-    await syncFolder(dirname(file))
   } finally {
     await rm(temporary, { force: true })
   }
 }
 
-/** Makes a rename durable. Otherwise a power failure may bring the old file back. */
-async function syncFolder(folder: string): Promise<void> {
-  try {
-    await using handle = await open(folder, 'r')
-    await handle.sync()
-  } catch (error) {
-    // Windows, write-only folders and some network file systems do not allow it.
-    if (!['EACCES', 'EPERM', 'EISDIR', 'EINVAL', 'ENOTSUP'].includes(codeOf(error))) throw error
-  }
+/** Makes a rename durable. Otherwise a power failure may bring the old file back. Windows cannot open a folder. */
+export async function syncFolder(folder: string): Promise<void> {
+  if (process.platform === 'win32') return
+  await using handle = await open(folder, 'r')
+  await handle.sync()
 }
 
 /** The text of a file; `undefined` if it does not exist. */

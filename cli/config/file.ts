@@ -3,10 +3,10 @@
 import { existsSync } from 'node:fs'
 import { readFile, realpath } from 'node:fs/promises'
 import { homedir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { cannotStart, reasonOf } from '../../src/errors.ts'
 import { reasonOfWrite } from '../../src/runtime/disk-fault.ts'
-import { codeOf, writeAtomically } from '../files.ts'
+import { codeOf, syncFolder, writeAtomically } from '../files.ts'
 import { type ConfigChanges, configKeys, optInServer } from './config.ts'
 import { decodeText, environment, isEmptyIn, pathIn, textIn, type Variables } from './environment.ts'
 import { credentials } from './kinds.ts'
@@ -126,7 +126,8 @@ async function textOf(file: string): Promise<string> {
 }
 
 async function writeWhole(file: string, text: string, { replace }: { replace: boolean }): Promise<void> {
-  await writeAtomically(file, text, { replace }).catch(error => {
+  const written = writeAtomically(file, text, { replace }).then(() => syncFolder(dirname(file)))
+  await written.catch(error => {
     if (codeOf(error) === 'EEXIST') throw cannotStart(`${file} exists already; --force overwrites it`, error)
     throw cannotStart(`the configuration cannot be written to ${file}: ${reasonOfWrite(error, reasons)}`, error)
   })

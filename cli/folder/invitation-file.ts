@@ -12,6 +12,7 @@ import { objectOf } from '../../src/json/fields.ts'
 import { multiaddr, nullable, parsed, text, textList } from '../../src/json/values.ts'
 import { contentOf, decodeText, isEmptyIn, textIn, type Variables } from '../config/environment.ts'
 import { readText } from '../config/file.ts'
+import { codeOf } from '../files.ts'
 import { noteLine } from '../output.ts'
 
 /** The cluster to join, and a token that lets in this peer once. */
@@ -77,7 +78,7 @@ export async function joinTargetOf(folder: string): Promise<JoinTarget | undefin
       token: nullable(parsed(parseToken)).read(from.token, 'token')
     }
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    if (codeOf(error) === 'ENOENT') return undefined
     throw cannotStart(`${file} cannot be used: ${messageOf(error)}`, error)
   }
 }

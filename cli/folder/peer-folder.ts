@@ -6,7 +6,7 @@ import { cannotStart, messageOf } from '../../src/errors.ts'
 import type { ConfigChanges } from '../config/config.ts'
 import { environment, textIn, type Variables } from '../config/environment.ts'
 import { configFileOf, readText, withValuesOfFiles, writeConfig } from '../config/file.ts'
-import { makePrivateFolder } from '../files.ts'
+import { codeOf, makePrivateFolder } from '../files.ts'
 
 export function identityFileOf(folder: string): string {
   return join(folder, 'identity.json')
@@ -62,7 +62,7 @@ export async function exists(file: string): Promise<boolean> {
     await access(file)
     return true
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false
+    if (codeOf(error) === 'ENOENT') return false
     throw cannotStart(`${file} cannot be looked at: ${messageOf(error)}`, error)
   }
 }

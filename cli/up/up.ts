@@ -207,9 +207,10 @@ async function prepare(layouts: readonly PeerLayout[], consensus: Consensus): Pr
   const ids: PeerId[] = []
   for (const layout of layouts) {
     // The variables are ignored, because CLUSTER_ID and others are for a single peer.
-    const isNew = !(await exists(configFileOf(layout.folder)))
-    if (isNew) await initFolder(layout.folder, settingsOf(layout, { secret, layouts, consensus }), { force: false, variables: {} })
-    ids.push((await identityOf(layout.folder, {})).id)
+    const identity = (await exists(configFileOf(layout.folder)))
+      ? await identityOf(layout.folder, {})
+      : (await initFolder(layout.folder, settingsOf(layout, { secret, layouts, consensus }), { force: false, variables: {} })).identity
+    ids.push(identity.id)
   }
   return ids
 }

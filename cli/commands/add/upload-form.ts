@@ -2,6 +2,7 @@
  * Streams files, folders, stdin (`-`) and the content of URLs as a multipart form for Kubo, each folder before its entries. Only one chunk
  * is in memory at a time.
  */
+
 import { isUtf8 } from 'node:buffer'
 import { randomUUID } from 'node:crypto'
 import { createReadStream, type Stats } from 'node:fs'
@@ -9,6 +10,7 @@ import { lstat, readdir, readlink, stat } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
 import { invalid, messageOf } from '../../../src/errors.ts'
 import { withoutLogin } from '../../../src/secret.ts'
+import { codeOf } from '../../files.ts'
 import { noteLine } from '../../output.ts'
 
 interface FolderOptions {
@@ -179,7 +181,7 @@ async function chunksOf(source: Source): Promise<AsyncIterable<Uint8Array>> {
 function unreadable(source: Source): (error: unknown) => never {
   const name = source === '-' ? 'stdin' : `"${source}"`
   return error => {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw invalid(`${name} cannot be read: ${messageOf(error)}`)
+    if (codeOf(error) !== 'ENOENT') throw invalid(`${name} cannot be read: ${messageOf(error)}`)
     // Node.js substitutes U+FFFD for the bytes of an argument that are not UTF-8.
     const isLost = name.includes('\ufffd') && Buffer.isBuffer(source) && isUtf8(source)
     const hint = isLost ? 'its name is not UTF-8, so it can be added only with its folder, by -r' : 'expected a file or a folder'

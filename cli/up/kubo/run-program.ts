@@ -1,6 +1,8 @@
 /** Runs a program to its end and reads its output. */
+
 import { spawn } from 'node:child_process'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import { codeOf } from '../../files.ts'
 import { type Program, variablesFor } from '../program-variables.ts'
 
 interface RunOptions extends Abortable {
@@ -20,7 +22,7 @@ export function runProgram(command: string, args: readonly string[], { as, cwd, 
     child.stdout.on('data', chunk => (output += chunk))
     child.stderr.on('data', chunk => (stderr = (stderr + chunk).slice(-4_000)))
     child.on('error', error => {
-      const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT'
+      const isMissing = codeOf(error) === 'ENOENT'
       reject(isMissing ? new Error(`${command} is not installed`) : limit.aborted ? new Error('took too long') : error)
     })
     child.on('close', code =>
