@@ -77,11 +77,13 @@ export class Ctl {
     const outcome = await this.run(words, machine)
     const { exitCode, stdout, stderr } = outcome
     const call = `${machine === 0 ? '' : `peer-${machine}: `}${this.#normalise(words.join(' '))}`
+    // The client logs this only if its own timeout happens to end a poll that is in flight.
+    const isChance = (line: string) => words.includes('--wait-timeout') && line.includes('reached maximum number of retries')
     const complaint = this.#normalise(stderr).split('\n')
     this.answers.set(call, [
       `exit code ${exitCode}`,
       ...printed(stdout).map(this.#normalise),
-      ...complaint.filter(line => line !== '').map(line => `stderr: ${line}`)
+      ...complaint.filter(line => line !== '' && !isChance(line)).map(line => `stderr: ${line}`)
     ])
     return outcome
   }
