@@ -1,7 +1,8 @@
 /** Passes each call of `ClusterApi` to the part that answers it. */
-import type { ClusterApi, Signed } from '../src/api.ts'
-import { ClusterError, invalid } from '../src/errors.ts'
+import type { ClusterApi, OfOwner, Signed } from '../src/api.ts'
+import { invalid } from '../src/errors.ts'
 import { formatInvitation, reachable } from '../src/invitation.ts'
+import { requestsOf } from '../src/pin-requests.ts'
 import { Secret } from '../src/secret.ts'
 import type { PeerId } from '../src/types.ts'
 import type { Feed } from './feed/feed.ts'
@@ -15,6 +16,7 @@ import type { PinsParts } from './parts/pins.ts'
 import type { PublishingParts } from './parts/publishing.ts'
 import type { TokensParts } from './parts/tokens.ts'
 import { isSmallList, type ListLimiter } from './pins/list-limits.ts'
+import { asSeen, hasExpired, notPinned, ownRequests } from './pins/request-edits.ts'
 import { explained } from './placement/explanation.ts'
 import { planned } from './placement/plan.ts'
 
@@ -35,7 +37,7 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
   const { publishing, health, events, feed, activity, lists } = parts
   const { consensus, requireState, requireFresh } = agreed
   const { roster, candidates, absences, duties, invitations, removal, peers, secrets } = parts.peers
-  const { pins, changes, transfer } = parts.pins
+  const { pins, changes, transfer, trash, owners } = parts.pins
   const { statuses, wait, recovery, table, repositories } = parts.copies
   const { tokens } = parts.tokens
   const { publisher } = publishing
@@ -50,6 +52,9 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
     events.emit(topic, text, { author })
     return result
   }
+  /** Gives a call that names an owner the scope of that owner's token. */
+  const scoped = <Options extends OfOwner>(options: Options): Options =>
+    options.owner === undefined ? options : { ...options, scope: owners.scopeOf(options.owner) }
   return {
     id: async () => peers.own(),
     version: async () => settings.version,
@@ -85,12 +90,28 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
     outsideCopies: (cid, options) => publisher.copiesOf(cid, options),
     answerFollower: (message, options) => publishing.endpoint.answer(message, options),
     pin: (target, options) => pins.pin(target, options),
-    unpin: (target, options) => pins.unpin(target, options),
-    changePins: (requested, options) => changes.change(requested, options),
+    unpin: async (target, options = {}) => pins.unpin(target, scoped(options)),
+    changePins: (requested, options = {}) => changes.change(requested, scoped(options)),
+    async requests(cid, options = {}) {
+      await requireFresh(options)
+      const pin = await pinset.get(cid)
+      const { scope } = options
+      const own = ownRequests(pin ? requestsOf(pin) : [], scope?.prefix)
+      const requests = scope === undefined ? own : asSeen(own.filter(request => !hasExpired(request, parts.peers.nowMs())))
+      if (requests.length === 0) throw notPinned(cid)
+      return requests.toSorted((one, other) => one.created - other.created).map(request => owners.described(cid, request, options))
+    },
+    trash: ({ consistency, reader, ...query } = {}) =>
+      lists.of('pins', { signal: query.signal, reader: isSmallList(query) ? undefined : reader }, async () => {
+        await requireFresh({ consistency, signal: query.signal })
+        return trash.list(scoped(query))
+      }),
+    restoreTrash: (options = {}) => trash.restore(scoped(options)),
+    emptyTrash: (options = {}) => trash.empty(scoped(options)),
     async allocation(cid, options) {
       await requireFresh(options)
       const pin = await pinset.get(cid)
-      if (pin === undefined) throw ClusterError.traceless({ code: 'not_pinned', cid }, 'pin is not part of the pinset')
+      if (pin === undefined) throw notPinned(cid)
       return pin
     },
     allocations: ({ consistency, signal, reader, ...filter } = {}) =>

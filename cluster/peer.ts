@@ -89,7 +89,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const peers = buildPeers(core, { neighbours, onLeft })
   const pins = buildPins(core, peers)
   const copies = buildCopies(core, peers)
-  const tokens = buildTokens(core, peers)
+  const tokens = buildTokens(core, peers, pins)
   const publishing = buildPublishing(core, peers)
   const upkeep = buildUpkeep(core, { peers, pins: pins.pins, view: copies.view })
   const health = buildHealth(core, { entrance, neighbours, peers, copies, upkeep, strayError, notify })
@@ -145,7 +145,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   tasks.supervise('copies', stop => upkeep.repinner.run(stop), clock)
   tasks.spawn(clock, entrance.discovery.worker, health.disk.worker, health.episodes.worker, pins.changes.worker, ...publishing.workers)
   if (notices) tasks.supervise('notices', stop => notices.run(stop), clock)
-  tasks.spawn(clock, upkeep.expiry)
+  tasks.spawn(clock, upkeep.expiry, pins.trash.worker)
 
   const owned = opened.move()
   const lists = new ListLimiter({ clock, log })

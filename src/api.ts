@@ -9,7 +9,8 @@ import type { PinPage } from './pin-page.ts'
 import type { Requested, RequestFilter } from './pin-requests.ts'
 import type { CopiesOutside, Publication, PublishOptions } from './publications.ts'
 import type { Abortable } from './runtime/lifetime.ts'
-import type { ListedToken, MadeToken, RemovedToken, Right, TokenOptions } from './tokens.ts'
+import type { ListedToken, MadeToken, RemovedToken, Right, TokenOptions, TokenScope } from './tokens.ts'
+import type { OwnedRequest, RestoreOptions, RestoreOutcome, TrashedRequest, TrashFilter, TrashQuery } from './trash.ts'
 import type {
   ActivitySlot,
   Author,
@@ -35,6 +36,7 @@ import type {
   PinStatus,
   PinsPage,
   PlannedPeer,
+  Port,
   RepositorySize,
   SecretStatus,
   Shortage,
@@ -113,9 +115,43 @@ export interface RepositoriesOptions extends Abortable {
 
 export type CollectOptions = Pick<RepositoriesOptions, 'which' | 'signal'>
 
-export interface PinCall extends PinOptions, Abortable {
+/** Limits a call to the requests of one owner. */
+export interface Scoped {
+  /** Set by the cluster for a token with a prefix. Not available over HTTP. */
+  readonly scope?: TokenScope | undefined
+}
+
+export interface OfOwner extends Scoped {
+  /** For operators: the name of a token with a prefix. Only requests under that prefix are affected. */
+  readonly owner?: string | undefined
+}
+
+/** Selects a request of a pin, and makes a change conditional. */
+export interface RequestCall {
+  /** The id of the one request that is changed or removed, see {@link ClusterApi.requests}. */
+  readonly request?: string | undefined
+  /** Compare-and-set: changes the pin only if it still has this version; 0: only if there is no pin. */
+  readonly version?: number | undefined
+  /** With `version`: a pin that others want too may have another version, if the request still has this time. Not available over HTTP. */
+  readonly seenCreated?: number | undefined
+}
+
+export interface UnpinCall extends RequestCall, OfOwner, Signed {
+  /** Takes back the caller's own pin of a call that has failed. It does not go into the trash. Not available over HTTP. */
+  readonly isRollback?: boolean | undefined
+}
+
+/** Makes a call a new request of the pinning service, beside those that the caller has. */
+export interface ServiceRequest {
+  readonly key: string
+  readonly user: string
+  /** The request that it replaces. If that is for another CID, the caller removes it afterwards, and it is not counted for quotas. */
+  readonly replaces?: { readonly cid: Cid; readonly key: string } | undefined
+}
+
+export interface PinCall extends PinOptions, RequestCall, Scoped, Abortable {
   /**
-   * What an existing pin of the same CID keeps: with `replace`, the default, nothing; with `renew`, every option that the call leaves out.
+   * What the caller's existing request for the CID keeps: with `replace`, the default, nothing; with `renew`, every option that the call leaves out.
    * The expiry is never kept: without a new one the pin is permanent. The table is in docs/reference/pins.md.
    */
   readonly existing?: 'replace' | 'renew' | undefined
@@ -124,11 +160,10 @@ export interface PinCall extends PinOptions, Abortable {
    * hold the content. The answering peer becomes a holder, unless `userAllocations` are enough.
    */
   readonly isUploaded?: boolean | undefined
-  /**
-   * Compare-and-set: changes the pin only if it still has this version; 0: only if there is no pin. The metadata must then contain the
-   * complete list of pinning service requests.
-   */
-  readonly version?: number | undefined
+  /** Not available over HTTP. */
+  readonly service?: ServiceRequest | undefined
+  /** Takes back a call that has failed: the caller's request becomes what it is in this pin. Not available over HTTP. */
+  readonly rollBackTo?: Pin | undefined
   /** Time of the request, in Unix milliseconds. Default: now. */
   readonly timestamp?: number | undefined
   /** A pin that this one replaces. Each Kubo removes the old pin when it has the new one. */
@@ -137,7 +172,7 @@ export interface PinCall extends PinOptions, Abortable {
   readonly isQuiet?: boolean | undefined
   /** The caller, who is recorded as the pin's author. */
   readonly author?: Author | undefined
-  /** Fails with `conflict` if another pin under the quota of this prefix was agreed since `lastPin`, which is a log index. */
+  /** @deprecated Has no effect: the cluster checks quotas itself. */
   readonly quota?: { readonly prefix: string; readonly lastPin: number } | undefined
 }
 
@@ -275,12 +310,31 @@ export interface ClusterApi {
   pin(target: Cid | IpfsPath, options?: PinCall): Promise<AgreedPin>
 
   /**
-   * Removes the pin of `target` from the cluster; every peer then has its Kubo remove it.
-   * @param options.version only if the pin still has this version
-   * @returns the removed pin
+   * Moves requests for `target` into the trash: all that the caller sees, unless it names one, or an owner. With the last request the pin
+   * is removed, and every peer has its Kubo remove it.
+   * @returns the pin with the removed requests
    * @throws ClusterError `not_pinned`, `conflict` if the pin has another version, and as {@link pin}
    */
-  unpin(target: Cid | IpfsPath, options?: { version?: number | undefined } & Abortable): Promise<Pin>
+  unpin(target: Cid | IpfsPath, options?: UnpinCall): Promise<Pin>
+
+  /** Who wants `cid`, the oldest request first. @throws ClusterError `not_pinned`, `not_ready` */
+  requests(cid: Cid, options?: ReadOptions & Scoped): Promise<readonly OwnedRequest[]>
+
+  /** Removed and expired requests, the latest removal first. @throws ClusterError `invalid`, `not_ready` before the first item */
+  trash(query?: TrashQuery & OfOwner & ReadOptions): AsyncIterable<TrashedRequest>
+
+  /**
+   * Brings requests back from the trash, as they were. Yields one outcome for each request that the options select; without a filter, that
+   * is all of them. Other requests for the same CIDs stay as they are.
+   * @throws ClusterError `invalid`, `no_leader`, `not_ready`
+   */
+  restoreTrash(options?: RestoreOptions & OfOwner & Signed): AsyncIterable<RestoreOutcome>
+
+  /**
+   * Purges requests from the trash for good, and ends the hold on their content. Yields the number so far; the last item is the total.
+   * @throws ClusterError `invalid`, `no_leader`, `not_ready`
+   */
+  emptyTrash(options?: TrashFilter & OfOwner & Signed): AsyncIterable<number>
 
   /**
    * Pins and unpins many CIDs, about a hundred in each log entry. Yields one outcome for each change, in order and batch by batch; a failed
@@ -290,7 +344,10 @@ export interface ClusterApi {
    * @throws ClusterError `refused` if the key belongs to a call with other changes; with a key, `older_peers` while a member does not
    * support keys; `not_ready`
    */
-  changePins(changes: AsyncIterable<WishedChange>, options?: { readonly key?: string | undefined } & Signed): AsyncIterable<ChangeOutcome>
+  changePins(
+    changes: AsyncIterable<WishedChange>,
+    options?: { readonly key?: string | undefined } & OfOwner & Signed
+  ): AsyncIterable<ChangeOutcome>
 
   /** The agreed pin. @throws ClusterError `not_pinned`, `not_ready` */
   allocation(cid: Cid, options?: ReadOptions): Promise<Pin>
@@ -397,7 +454,7 @@ export interface ClusterApi {
 
   /**
    * Pins many CIDs, about a hundred in each log entry. Each pin keeps its options but gets holders of this cluster, and by default it never
-   * expires earlier than the existing pin. Expired pins are left out, and other pins of the cluster stay. An import is idempotent; a CID
+   * expires earlier than the existing pin. Expired requests are left out, and other pins and requests of the cluster stay. An import is idempotent; a CID
    * must not occur twice. Progress is yielded at least once a second.
    *
    * @param pins is read as fast as the pins are agreed; an error that it throws ends the import
@@ -447,7 +504,7 @@ export interface Access {
    * @returns an error instead: `unauthorized` if the token is wrong, has expired or was removed; `not_ready` while this peer cannot check
    * it
    */
-  holder(token: string, address: string): Caller | ClusterError
+  holder(token: string, address: string, port?: Port): Caller | ClusterError
 
   /** A caller without a token, with all rights: a user whose password was accepted, or anyone if the port needs none. */
   user(author: Author): Caller

@@ -19,8 +19,8 @@ export type Fault =
   | { readonly code: 'outcome_unknown' }
   /** Other clients changed the same pin concurrently, also during every retry. */
   | { readonly code: 'conflict' }
-  /** A limit on simultaneous calls or on queued data is reached. */
-  | { readonly code: 'overloaded'; readonly retryAfterMs: number }
+  /** A limit on simultaneous calls or on queued data is reached. `isFull`: etcd takes only deletions. */
+  | { readonly code: 'overloaded'; readonly retryAfterMs: number; readonly isFull?: true }
   /** This peer has no state yet, because it is joining or catching up for the first time. */
   | { readonly code: 'not_ready' }
   /** Kubo does not answer. */

@@ -23,6 +23,7 @@ export type * from './publications.ts'
 export type { Abortable } from './runtime/lifetime.ts'
 export { parseCid, parseMultiaddr, parsePeerId, parseTarget } from './text/codec.ts'
 export type * from './tokens.ts'
+export type * from './trash.ts'
 export type * from './types.ts'
 
 type Untyped<Full, Except> = {

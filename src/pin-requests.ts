@@ -1,20 +1,23 @@
 /**
- * Requests: who wants a pin, and under which name. Clients of the pinning service create them, and so do tokens with a prefix on every
- * port. They are entries in the metadata of the pin, so they are agreed, exported and imported with it. A CID can have many.
+ * Pin requests: who wants a CID, under which name, with how many copies and until when. A CID has one pin, which stays while it has a
+ * request. The requests are stored in the metadata of the pin, so they are agreed, exported and imported with it, and ipfs-cluster and
+ * earlier releases keep them. This file is that format; `cluster/pins/request-edits.ts` decides how requests change.
  *
- * A pin that was also created the ordinary way has a *base request*, whose key is empty. Without one, the pin goes with its last request.
+ * The *base request* has an empty key. It is what a caller without a prefix pins, and the pin has its name, metadata and expiry.
  */
-import { ClusterError } from './errors.ts'
 import type { Moment } from './text/moment.ts'
 import { formatTime, parseTime } from './text/time.ts'
-import type { Multiaddr, Pin, PinOptions } from './types.ts'
+import type { Multiaddr, Pin } from './types.ts'
 
 type Metadata = Readonly<Record<string, string>>
 
-export interface PinRequest {
+/** -1 in both means every peer. */
+export type Replication = Pick<Pin, 'replicationMin' | 'replicationMax'>
+
+export interface PinRequest extends Replication {
   /** Unique among the requests of one CID. Empty for the base request. */
   readonly key: string
-  /** The user or the token; empty if the port has no users. */
+  /** The user or the token that made it; empty if the port needed neither. */
   readonly user: string
   readonly name: string
   /** Unix milliseconds. */
@@ -23,9 +26,9 @@ export interface PinRequest {
   readonly origins: readonly Multiaddr[]
   /** Created by a token with a prefix on another port than the pinning service. That client sees it as the pin itself. */
   readonly isPlain?: true
-  /** Unix milliseconds. Only plain requests expire. */
+  /** Unix milliseconds; absent if it never expires. */
   readonly expireAt?: number
-  /** Bytes of the content, if they were known and counted for a quota. */
+  /** Bytes of the content, if they were known when the request was made. */
   readonly size?: number
 }
 
@@ -46,117 +49,175 @@ export interface Requested {
 
 /** Metadata keys of requests begin with this. */
 const prefix = 'pinsvc/'
-/** Metadata key that is set while the pin has no base request. An ordinary pin call removes it. */
+/** Metadata key that is set while the pin has no base request. */
 const requestsOnlyKey = 'pinsvc'
-/** Metadata key with the user or the token that made the pin or last changed it. Only a peer writes it. A request has its own user. */
+/** Metadata key with the replication and the origins of the base request, if the pin has others. */
+const baseKey = `${prefix}base`
+/** Metadata key with the user or the token that made the base request. Only a peer writes it. */
 const authorKey = 'flotilla/by'
-/** Limit for all requests of one pin, because each new one rewrites all of them. */
-export const requestsBytesMax = 256 << 10
 /** Limit for the origins of one pin. Those of the newest requests are kept. */
 const originsMax = 20
 
 /** All requests of a pin. The base request, if there is one, comes first. */
-export function requestsOf({
-  name,
-  timestamp,
-  metadata,
-  origins
-}: Pick<Pin, 'name' | 'timestamp' | 'metadata' | 'origins'>): readonly PinRequest[] {
-  const requests = Object.entries(metadata).flatMap(([key, value]) => requestIn(key, value) ?? [])
+export function requestsOf(pin: Pin): readonly PinRequest[] {
+  const { name, timestamp, metadata, expireAt } = pin
+  const requests: PinRequest[] = []
+  for (const key in metadata) {
+    const request = requestIn(key, metadata[key] ?? '', pin)
+    if (request !== undefined) requests.push(request)
+  }
   if (requestsOnlyKey in metadata && requests.length > 0) return requests
-  return [{ key: '', user: metadata[authorKey] ?? '', name, created: timestamp, meta: withoutRequests(metadata), origins }, ...requests]
+  const stored = fieldsIn(metadata[baseKey])
+  // An earlier release keeps the entry when it replaces the base request.
+  const own = stored.at === timestamp ? stored : {}
+  const base: PinRequest = {
+    key: '',
+    user: metadata[authorKey] ?? '',
+    name,
+    created: timestamp,
+    meta: withoutReserved(metadata),
+    origins: own.origins === undefined ? pin.origins : originsIn(own.origins),
+    ...replicationIn(own.copies, pin),
+    ...(expireAt !== null && { expireAt })
+  }
+  return [base, ...requests]
 }
 
-/** Parses a metadata entry. @returns `undefined` if it is not a request */
-export function requestIn(key: string, value: string): PinRequest | undefined {
-  if (!key.startsWith(prefix)) return undefined
-  try {
-    const { user, name, created, meta, origins, plain, expire, size } = JSON.parse(value) as Partial<Record<string, unknown>>
-    const ms = parseTime(String(created))
-    if (typeof ms !== 'number') return undefined
-    const expireAt = expire === undefined ? null : parseTime(String(expire))
-    return {
-      key: key.slice(prefix.length),
-      user: typeof user === 'string' ? user : '',
-      name: typeof name === 'string' ? name : '',
-      created: ms,
-      meta: Object.fromEntries(Object.entries(meta ?? {}).filter(([, text]) => typeof text === 'string')),
-      origins: Array.isArray(origins) ? (origins.filter(origin => typeof origin === 'string') as Multiaddr[]) : [],
-      ...(plain === true && { isPlain: true }),
-      ...(typeof expireAt === 'number' && { expireAt }),
-      ...(typeof size === 'number' && { size })
-    }
-  } catch {
-    // A hand-written entry.
-    return undefined
-  }
+/** Whether the pin may have other requests than the base request. Much cheaper than {@link requestsOf}. */
+export function hasRequests({ metadata }: Pick<Pin, 'metadata'>): boolean {
+  for (const key in metadata) if (key.startsWith(prefix)) return true
+  return false
 }
 
 /**
- * The options of a pin with these requests.
- * @throws ClusterError `refused` if there are too many requests
+ * Parses a metadata entry.
+ * @param pin has the replication of an entry that states none
+ * @returns `undefined` if it is not a request
  */
-export function optionsFor(
-  requests: readonly PinRequest[]
-): Required<Pick<PinOptions, 'name' | 'metadata' | 'origins'>> & { readonly timestamp: number } {
+export function requestIn(key: string, value: string, pin: Replication): PinRequest | undefined {
+  if (!key.startsWith(prefix) || key === prefix) return undefined
+  const { user, name, created, meta, origins, plain, expire, size, copies } = fieldsIn(value)
+  const ms = timeIn(created)
+  if (ms === undefined) return undefined
+  const expireAt = timeIn(expire)
+  return {
+    key: key.slice(prefix.length),
+    user: typeof user === 'string' ? user : '',
+    name: typeof name === 'string' ? name : '',
+    created: ms,
+    meta: meta ? Object.fromEntries(Object.entries(meta).filter(([, text]) => typeof text === 'string')) : {},
+    origins: originsIn(origins),
+    ...replicationIn(copies, pin),
+    ...(plain === true && { isPlain: true }),
+    ...(expireAt !== undefined && { expireAt }),
+    ...(typeof size === 'number' && { size })
+  }
+}
+
+/** Empty for a hand-written entry that is no JSON object. */
+function fieldsIn(value: string | undefined): Partial<Record<string, unknown>> {
+  try {
+    return (value && JSON.parse(value)) || {}
+  } catch {
+    return {}
+  }
+}
+
+function timeIn(value: unknown): number | undefined {
+  return typeof value === 'string' ? (parseTime(value) ?? undefined) : undefined
+}
+
+function originsIn(value: unknown): readonly Multiaddr[] {
+  return Array.isArray(value) ? (value.filter(origin => typeof origin === 'string') as Multiaddr[]) : []
+}
+
+function replicationIn(copies: unknown, { replicationMin, replicationMax }: Replication): Replication {
+  const [min, max] = Array.isArray(copies) && copies.every(Number.isSafeInteger) ? (copies as number[]) : []
+  const isValid = min !== undefined && max !== undefined && (min === -1 ? max === -1 : min > 0 && min <= max)
+  return isValid ? { replicationMin: min, replicationMax: max } : { replicationMin, replicationMax }
+}
+
+/**
+ * The pin with these requests, of which there is at least one. Its holders are not changed.
+ * @param replication of the pin. Default: the most that a request asks for
+ */
+export function withRequests(pin: Pin, requests: readonly PinRequest[], replication: Replication = mostCopies(requests)): Pin {
+  const { replicationMin, replicationMax } = replication
   const newest = requests.toSorted((one, other) => other.created - one.created)
   const base = requests.find(({ key }) => key === '')
-  const entries = requests.flatMap(({ key, user, name, created, meta, origins, isPlain, expireAt, size }) => {
-    if (key === '') return []
-    const value = {
-      ...(user !== '' && { user }),
-      ...(name !== '' && { name }),
-      created: formatTime(created),
-      ...(Object.keys(meta).length > 0 && { meta }),
-      ...(origins.length > 0 && { origins }),
-      ...(isPlain && { plain: true }),
-      ...(expireAt !== undefined && { expire: formatTime(expireAt) }),
-      ...(size !== undefined && { size })
-    }
-    return [[`${prefix}${key}`, JSON.stringify(value)] as const]
-  })
-  if (entries.reduce((bytes, [key, value]) => bytes + key.length + Buffer.byteLength(value), 0) > requestsBytesMax) {
-    throw new ClusterError(
-      { code: 'refused' },
-      `${entries.length} requests want this CID, and more than ${requestsBytesMax >> 10} KiB of them cannot be kept: remove some first`
-    )
-  }
+  const origins = [...new Set(newest.flatMap(request => request.origins))].slice(0, Math.max(originsMax, base?.origins.length ?? 0))
+  const entries: (readonly [string, string])[] = Object.entries(base?.meta ?? { [requestsOnlyKey]: 'only' })
+  if (base?.user) entries.push([authorKey, base.user])
+  const own = base && { ...copiesOf(base, replication), ...(origins.length > new Set(base.origins).size && { origins: base.origins }) }
+  if (base && own && Object.keys(own).length > 0) entries.push([baseKey, JSON.stringify({ at: base.created, ...own })])
+  for (const request of requests) if (request.key !== '') entries.push([`${prefix}${request.key}`, entryOf(request, replication)])
   const primary = base ?? newest[0]
+  const ends = (base ? [base] : requests).map(({ expireAt = Number.POSITIVE_INFINITY }) => expireAt)
+  const end = ends.reduce((one, other) => Math.max(one, other))
   return {
+    ...pin,
     name: primary?.name ?? '',
     timestamp: primary?.created ?? 0,
-    metadata: Object.fromEntries([
-      ...Object.entries(base?.meta ?? { [requestsOnlyKey]: 'only' }),
-      ...(base?.user ? [[authorKey, base.user] as const] : []),
-      ...entries
-    ]),
-    origins: [...new Set(newest.flatMap(({ origins }) => origins))].slice(0, originsMax)
+    metadata: Object.fromEntries(entries),
+    origins: requests.length === 1 && base ? base.origins : origins,
+    expireAt: Number.isFinite(end) ? end : null,
+    replicationMin,
+    replicationMax
   }
 }
 
-/**
- * When a pin with these requests expires: with its base request if it has one, else with the last request; `null`: never.
- * @param baseExpireAt when the base request expires
- */
-export function endOf(requests: readonly PinRequest[], baseExpireAt: number | null): number | null {
-  if (requests.some(({ key }) => key === '')) return baseExpireAt
-  const ends = requests.map(({ expireAt = null }) => expireAt)
-  return ends.includes(null) ? null : Math.max(...ends.map(Number))
+/** The request whose name the pin has: the base request, or else the newest. */
+export function primaryRequest(pin: Pin): PinRequest {
+  return requestsOf(pin).reduce((primary, other) => (primary.key !== '' && other.created > primary.created ? other : primary))
 }
 
-/** The pin after its base request has expired; `undefined` if no unexpired request remains. */
-export function withoutBaseRequest(pin: Pin, nowMs: number): Pin | undefined {
-  const requests = requestsOf(pin).filter(({ key, expireAt = null }) => key !== '' && (expireAt === null || expireAt > nowMs))
-  return requests.length === 0 ? undefined : { ...pin, ...optionsFor(requests), expireAt: endOf(requests, null) }
+/** The pin as if it had only this request, which lists show under its own name. */
+export function asRequested({ pin, request }: Requested): Pin {
+  return withRequests(pin, [{ ...request, key: '' }])
+}
+
+/** The id of a request in the REST API and on the command line. It is unique among the requests of one CID. */
+export function requestId({ key }: Pick<PinRequest, 'key'>): string {
+  return key === '' ? 'base' : key
+}
+
+export function mostCopies(requests: readonly Replication[]): Replication {
+  const most = (one: number, other: number) => (one === -1 || other === -1 ? -1 : Math.max(one, other))
+  return {
+    replicationMin: requests.reduce((copies, { replicationMin }) => most(copies, replicationMin), 0),
+    replicationMax: requests.reduce((copies, { replicationMax }) => most(copies, replicationMax), 0)
+  }
+}
+
+/** Bytes that a request takes in its pin. */
+export function requestBytes(request: PinRequest): number {
+  return prefix.length + request.key.length + Buffer.byteLength(entryOf(request, request))
+}
+
+function entryOf(request: PinRequest, pin: Replication): string {
+  const { user, name, created, meta, origins, isPlain, expireAt, size } = request
+  return JSON.stringify({
+    ...(user !== '' && { user }),
+    ...(name !== '' && { name }),
+    created: formatTime(created),
+    ...(Object.keys(meta).length > 0 && { meta }),
+    ...(origins.length > 0 && { origins }),
+    ...(isPlain && { plain: true }),
+    ...(expireAt !== undefined && { expire: formatTime(expireAt) }),
+    ...(size !== undefined && { size }),
+    ...copiesOf(request, pin)
+  })
+}
+
+/** Stored only if it differs from the pin's. So a request that an earlier release has written has the replication of its pin. */
+function copiesOf({ replicationMin: min, replicationMax: max }: Replication, pin: Replication): { readonly copies?: readonly number[] } {
+  return min === pin.replicationMin && max === pin.replicationMax ? {} : { copies: [min, max] }
 }
 
 /** Who made the pin, or last changed it: a user or a token. Empty if the port needed neither. */
-export function authorOf({ metadata, createdBy }: Pick<Pin, 'metadata' | 'createdBy'>): string {
-  if (createdBy !== undefined) return createdBy
-  const author = metadata[authorKey]
-  if (author !== undefined || !(requestsOnlyKey in metadata)) return author ?? ''
-  const requests = Object.entries(metadata).flatMap(([key, value]) => requestIn(key, value) ?? [])
-  return requests.toSorted((one, other) => other.created - one.created)[0]?.user ?? ''
+export function authorOf(pin: Pin): string {
+  const { metadata, createdBy } = pin
+  return createdBy ?? metadata[authorKey] ?? (requestsOnlyKey in metadata ? primaryRequest(pin).user : '')
 }
 
 /** Converts a pin from a response or an export to its stored form, which has the author in the metadata. */
@@ -171,20 +232,10 @@ export function withAuthor(metadata: Metadata, author: string): Metadata {
   return author === '' || requestsOnlyKey in rest ? rest : { ...rest, [authorKey]: author }
 }
 
-/** `given` with the requests of the existing pin in place of its own. */
-export function keepingRequests(given: Metadata | undefined, before: Metadata | undefined): Metadata | undefined {
-  const requests = Object.entries(before ?? {}).filter(([key]) => key.startsWith(prefix))
-  if (requests.length === 0 && !hasRequests(given)) return given
-  return Object.fromEntries([...Object.entries(withoutRequests(given ?? {})), ...requests])
-}
-
-function hasRequests(metadata: Metadata | undefined): boolean {
-  for (const key in metadata) if (isReserved(key)) return true
-  return false
-}
-
-function withoutRequests(metadata: Metadata): Metadata {
-  return hasRequests(metadata) ? Object.fromEntries(Object.entries(metadata).filter(([key]) => !isReserved(key))) : metadata
+/** Leaves out the keys that only a peer writes, so that the metadata of a client never pass for a request. */
+export function withoutReserved(metadata: Metadata): Metadata {
+  for (const key in metadata) if (isReserved(key)) return Object.fromEntries(Object.entries(metadata).filter(([name]) => !isReserved(name)))
+  return metadata
 }
 
 function isReserved(key: string): boolean {

@@ -22,6 +22,15 @@ export interface TokenOptions {
   readonly bytesMax?: number | undefined
 }
 
+/** The prefix and the limits that apply to the calls of a token. `null`: no limit. */
+export interface TokenScope {
+  readonly name: string
+  readonly prefix: string
+  readonly pinsMax: number | null
+  readonly bytesMax: number | null
+  readonly copiesMax?: number | null
+}
+
 /** A token without its secret. Times are Unix milliseconds. */
 export interface ListedToken {
   readonly name: string

@@ -46,7 +46,13 @@ export interface Author {
   readonly name: string
   /** The address from which the call came; empty if it is not known. */
   readonly address: string
+  /** Absent if it is not known. */
+  readonly port?: Port
 }
+
+/** The ports at which pins can be changed: the REST API, the IPFS proxy and the pinning service. */
+export const ports = ['rest', 'proxy', 'pinning'] as const
+export type Port = (typeof ports)[number]
 
 /** A pin as the cluster agreed on it. */
 export interface Pin {
@@ -560,6 +566,8 @@ export interface WishedChange {
   readonly cid: Cid | null
   /** `null` removes the pin. */
   readonly options: PinOptions | null
+  /** The id of the one request that is changed or removed. */
+  readonly request?: string
   /** Why the input could not be parsed. */
   readonly error?: string
 }

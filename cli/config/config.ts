@@ -327,6 +327,12 @@ export const rows = {
       600_000,
       'When a peer has been unreachable for this time, pins with too few other copies are copied to other peers. The same on every peer.'
     ),
+    unpinDelayMs: row(
+      'unpin_delay',
+      duration({ leastMs: 0 }),
+      0,
+      'The Kubos keep the content of removed and expired pins for this time, safe from garbage collection, so that "flotilla trash restore" brings it back. "flotilla trash empty" ends it earlier.'
+    ),
     followerIntervalMs: row(
       'follower_interval',
       duration({ leastMs: 1_000 }),

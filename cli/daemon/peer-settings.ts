@@ -87,7 +87,8 @@ export function peerSettings(
     informerIntervalMs: informer.disk.metricTtlMs,
     // Reports are small, and the default of ipfs-cluster, 15 s, is too slow for decisions about free space.
     reportIntervalMs: Math.min(2_000, cluster.monitorPingIntervalMs),
-    expiryIntervalMs: cluster.stateSyncIntervalMs
+    expiryIntervalMs: cluster.stateSyncIntervalMs,
+    unpinDelayMs: flotilla.unpinDelayMs
   }
 }
 

@@ -49,7 +49,8 @@ export function buildPeers(core: Core, { neighbours, onLeft }: { neighbours: Nei
       machines: () => pinset.machines.size > 0,
       tokens: () => pinset.tokens.byName.size > 0,
       changes: () => pinset.hasCalls,
-      publications: () => pinset.publications.size > 0
+      publications: () => pinset.publications.size > 0,
+      trash: () => pinset.hasTrashMarker || pinset.trashCounts.rows > 0
     }
   })
   const duties = new MachineDuties({ consensus, pinset, features, agreedTimeMs, emit, requireState })

@@ -2,7 +2,11 @@
 import { nameOf } from '../health/names.ts'
 import { BulkChanges } from '../pins/bulk-changes.ts'
 import { ExportImport } from '../pins/export-import.ts'
+import { Owners } from '../pins/owners.ts'
 import { Pins } from '../pins/pins.ts'
+import { Quotas } from '../pins/quotas.ts'
+import { Removals } from '../pins/removals.ts'
+import { Trash, type TrashParts } from '../pins/trash.ts'
 import { Repinner } from '../upkeep/repinning.ts'
 import { expiryWorker, Upkeep } from '../upkeep/upkeep.ts'
 import type { CopiesParts } from './copies.ts'
@@ -11,19 +15,36 @@ import type { PeersParts } from './peers.ts'
 
 export type PinsParts = ReturnType<typeof buildPins>
 
-export function buildPins({ self, clock, settings, pinset, agreed, ipfs }: Core, peers: PeersParts) {
+/** Rows that one change may write in etcd: a transaction has 128 operations, of which the peer, a quota and an idempotency key take four. */
+const etcdRowsMax = 124
+
+export function buildPins({ self, clock, settings, pinset, agreed, ipfs, emit }: Core, peers: PeersParts) {
   const { consensus, requireState, isLeader } = agreed
   const { kubo, tracker, verifier } = ipfs
-  const { candidates, agreedTimeMs, features } = peers
-  const shared = { consensus, pinset, clock, candidates, requireState }
+  const { candidates, agreedTimeMs, nowMs, features } = peers
+  const owners = new Owners(() => pinset.tokens)
+  const quotas = new Quotas({ pinset, sizeOf: (cid, options) => kubo.sizeOf(cid, options) })
+  const removals = new Removals({ pinset, features, nowMs, delayMs: () => settings.unpinDelayMs ?? 0 })
+  const shared = { consensus, pinset, clock, candidates, requireState, agreedTimeMs, prefixOf: (name: string) => owners.prefixOf(name) }
   const pins = new Pins(
-    { ...shared, self, resolve: (path, options) => kubo.resolve(path, options), tracker, verifier, agreedTimeMs },
+    { ...shared, self, resolve: (path, options) => kubo.resolve(path, options), tracker, verifier, quotas, removals },
     settings.pins
   )
+  const rowsMax = settings.etcd === null ? undefined : etcdRowsMax
+  const changes = new BulkChanges({ ...shared, pins, features, isLeader, quotas, rowsMax })
+  const contentOf: TrashParts['contentOf'] = async restored => restored.map(() => 'unknown')
+  const isSupported = () => features.has('trash')
+  const defaults = { min: settings.pins.replicationMin, max: settings.pins.replicationMax }
   return {
     pins,
-    changes: new BulkChanges({ consensus, pinset, pins, features, agreedTimeMs, isLeader, clock, requireState }),
-    transfer: new ExportImport(shared, { min: settings.pins.replicationMin, max: settings.pins.replicationMax })
+    owners,
+    quotas,
+    changes,
+    trash: new Trash(
+      { ...shared, pins, changes, owners, contentOf, isSupported, isLeader, nowMs, emit },
+      { intervalMs: settings.expiryIntervalMs }
+    ),
+    transfer: new ExportImport({ ...shared, canBatch: () => features.has('changes') }, defaults)
   }
 }
 

@@ -69,6 +69,8 @@ export interface PeerSettings {
   readonly reportIntervalMs: number
   /** Time between two checks for expired pins. */
   readonly expiryIntervalMs: number
+  /** How long the Kubos keep the content of removed pins. Default: 0. */
+  readonly unpinDelayMs?: number
 }
 
 /** What each build function needs. */

@@ -2,16 +2,18 @@
 import type { Access, ClusterApi } from '../../src/api.ts'
 import { Callers } from '../peers/callers.ts'
 import { Tokens } from '../peers/tokens.ts'
-import { Quotas } from '../pins/quotas.ts'
 import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
+import type { PinsParts } from './pins.ts'
 
 export type TokensParts = ReturnType<typeof buildTokens>
 
-export function buildTokens({ self, clock, network, pinset, agreed, ipfs, emit }: Core, { features, nowMs }: PeersParts) {
+export function buildTokens(
+  { self, clock, network, pinset, agreed, emit }: Core,
+  { features, nowMs }: PeersParts,
+  { quotas, owners }: PinsParts
+) {
   const { consensus, requireState } = agreed
-  const { kubo } = ipfs
-  const quotas = new Quotas({ pinset, sizeOf: (cid, options) => kubo.sizeOf(cid, options) })
   const tokens = new Tokens({ self, consensus, pinset, features, quotas, rpc: network, clock, nowMs, requireState, emit })
   return {
     tokens,
@@ -21,8 +23,7 @@ export function buildTokens({ self, clock, network, pinset, agreed, ipfs, emit }
         api,
         tokens: () => pinset.tokens,
         under: prefix => pinset.under(prefix),
-        resolve: (path, options) => kubo.resolve(path, options),
-        quotas,
+        owners,
         nowMs,
         requireState,
         onUse: name => tokens.noteUse(name)

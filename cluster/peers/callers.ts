@@ -7,11 +7,11 @@ import type { Access, Caller, ClusterApi } from '../../src/api.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { formatTime } from '../../src/text/time.ts'
 import { allows, type Right } from '../../src/tokens.ts'
-import type { Author } from '../../src/types.ts'
+import type { Author, Port } from '../../src/types.ts'
 import { OwnPins, type OwnPinsParts } from '../pins/own-pins.ts'
 import type { AgreedToken, Tokens } from '../state/tokens.ts'
 
-export interface CallersParts extends Omit<OwnPinsParts, 'isUnder'> {
+export interface CallersParts extends OwnPinsParts {
   readonly tokens: () => Tokens
   /** @throws ClusterError `not_ready` while this peer cannot know which tokens there are */
   readonly requireState: () => void
@@ -50,6 +50,11 @@ const rules: Readonly<Record<keyof ClusterApi, Rule>> = {
   publications: { right: 'read' },
   outsideCopies: { right: 'read' },
   exportState: { right: 'read' },
+  requests: { right: 'read' },
+  trash: { right: 'read' },
+  restoreTrash: { right: 'pin', optionsAt: 0 },
+  // Otherwise a stolen token could end the protection that the trash gives.
+  emptyTrash: { right: 'administer', optionsAt: 0 },
   pin: { right: 'pin', optionsAt: 1 },
   unpin: { right: 'pin', optionsAt: 1 },
   changePins: { right: 'pin', optionsAt: 1 },
@@ -84,16 +89,15 @@ export class Callers implements Access {
     this.#parts = parts
   }
 
-  holder(text: string, address: string): Caller | ClusterError {
+  holder(text: string, address: string, port?: Port): Caller | ClusterError {
     const hash = createHash('sha256').update(text).digest('hex')
     const token = this.#valid(hash)
     if (token instanceof ClusterError) return token
     this.#parts.onUse(token.name)
     const { name, may, prefix } = token
-    const isUnder = (other: string, prefix: string) => this.#parts.tokens().byName.get(other)?.prefix.startsWith(prefix) ?? false
     const whole = this.#parts.api
-    const api = prefix === '' ? whole : new OwnPins({ ...this.#parts, isUnder }, token)
-    const author = { name, address }
+    const api = prefix === '' ? whole : new OwnPins(this.#parts, token)
+    const author = { name, address, ...(port && { port }) }
     const requireValid = () => {
       const present = this.#valid(hash)
       if (present instanceof ClusterError) throw present

@@ -9,7 +9,7 @@ import type { ClusterMember } from '../consensus/consensus.ts'
 import type { Report } from '../health/report.ts'
 
 /** The features that this version knows. Add a name only once this version applies all operations of the feature. */
-export const features = ['invitations', 'machines', 'tokens', 'changes', 'publications'] as const
+export const features = ['invitations', 'machines', 'tokens', 'changes', 'publications', 'trash'] as const
 export type Feature = (typeof features)[number]
 
 export interface FeaturesParts {
@@ -26,6 +26,12 @@ export class Features {
 
   constructor(parts: FeaturesParts) {
     this.#parts = parts
+  }
+
+  /** Whether {@link require} would pass. */
+  has(feature: Feature): boolean {
+    const { self, members, reportOf, isInUse } = this.#parts
+    return members().every(({ id }) => id === self || (reportOf(id) ? reportOf(id)?.features?.includes(feature) : isInUse[feature]()))
   }
 
   /**

@@ -6,32 +6,48 @@
  * Changes that the earlier call has applied are not repeated.
  */
 import { createHash } from 'node:crypto'
-import type { Signed } from '../../src/api.ts'
+import type { Scoped, Signed } from '../../src/api.ts'
 import { ClusterError, invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
-import type { Author, ChangeOutcome, Cid, WishedChange } from '../../src/types.ts'
+import type { ChangeOutcome, Cid, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
+import type { Features } from '../peers/features.ts'
 import { type CallPart, callChangesMax, hashBytes, isDone } from '../state/calls.ts'
-import { decodeResult, encodeOperation, type SingleChange, type SingleOutcome } from '../state/operations.ts'
+import { encodeOperation, type PinOperation, type SingleChange, type SingleOutcome, usesTrash } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { Pins, PinsParts } from './pins.ts'
+import type { Quota } from '../state/tokens.ts'
+import { attemptsFor, type Pins, type PinsParts, type Prepared } from './pins.ts'
+import { hasQuota } from './quotas.ts'
 
-export interface BulkChangesParts extends Pick<PinsParts, 'agreedTimeMs' | 'clock' | 'requireState'> {
+export interface BulkChangesParts extends Pick<PinsParts, 'agreedTimeMs' | 'clock' | 'requireState' | 'quotas'> {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
   readonly pinset: Pick<Pinset, 'call' | 'callsBefore'>
-  readonly pins: Pick<Pins, 'prepared'>
-  /** @throws ClusterError `older_peers` while a member does not know the feature */
-  readonly features: { require(feature: 'changes', what: string): void }
+  readonly pins: Pick<Pins, 'prepare' | 'agree'>
+  readonly features: Pick<Features, 'has' | 'require'>
   readonly isLeader: () => boolean
+  /** Rows that one entry may write. Default: no limit. */
+  readonly rowsMax?: number | undefined
+}
+
+/** One change of a batch. */
+export interface BulkItem {
+  /** `null` if the input could not be parsed. */
+  readonly cid: Cid | null
+  readonly isRemoval: boolean
+  /** Called again after each conflict. @throws ClusterError if the change is not possible */
+  prepare(): Promise<Prepared>
+}
+
+export interface BulkOutcome<Item> {
+  readonly item: Item
+  readonly outcome: ChangeOutcome
 }
 
 /** Changes in one log entry. */
 const entryMax = 125
 const entryBytesMax = 192 << 10
 const entriesMax = 16
-/** Another call may change a pin after it was read. The change is then tried again, at most this often in all. */
-const attemptsMax = 8
 /** A proposal to an overloaded leader is retried for this long. */
 const retryForMs = 60_000
 const retryMs = 100
@@ -40,17 +56,20 @@ const keyLifetimeMs = 25 * 3_600_000
 const forgetMs = 3_600_000
 const forgottenMax = 1_000
 
-interface NumberedChange {
-  readonly change: WishedChange
+interface Numbered<Item extends BulkItem = BulkItem> {
+  readonly item: Item
   readonly number: number
+}
+
+interface Ready extends Prepared {
+  readonly one: Numbered
 }
 
 type Call = Omit<CallPart, 'numbers'>
 
-interface Context extends Abortable {
-  /** `null` without a key. */
-  readonly call: Call | null
-  readonly author: Author | undefined
+interface Context extends Scoped, Abortable {
+  /** Absent without a key. */
+  readonly call?: Call
 }
 
 export class BulkChanges {
@@ -63,19 +82,26 @@ export class BulkChanges {
 
   async *change(
     changes: AsyncIterable<WishedChange>,
-    { key, author, signal }: { readonly key?: string | undefined } & Signed = {}
+    { key, author, scope, signal }: { readonly key?: string | undefined } & Scoped & Signed = {}
   ): AsyncIterable<ChangeOutcome> {
-    this.#parts.requireState()
+    const { pins, features, requireState } = this.#parts
+    requireState()
+    async function* itemsOf(given: AsyncIterable<WishedChange> | Iterable<WishedChange>): AsyncIterable<BulkItem> {
+      for await (const change of given)
+        yield { cid: change.cid, isRemoval: change.options === null, prepare: () => pins.prepare(change, { author, scope, signal }) }
+    }
     if (key === undefined) {
-      yield* this.#inGroups(changes, { call: null, author, signal })
+      for await (const { outcome } of this.run(itemsOf(changes), { scope, signal })) yield outcome
       return
     }
-    this.#parts.features.require('changes', 'an idempotency key can be used')
+    features.require('changes', 'an idempotency key can be used')
     const all: WishedChange[] = []
     for await (const change of changes) {
       if (all.push(change) > callChangesMax) throw invalid(`with an idempotency key, a call has at most ${callChangesMax} changes`)
     }
-    yield* this.#inGroups(all, { call: await this.#callOf(key, all, { signal }), author, signal })
+    // Each owner has keys of its own. A header cannot contain the separator.
+    const call = await this.#callOf(scope === undefined ? key : `${scope.prefix}\0${key}`, all, { signal })
+    for await (const { outcome } of this.run(itemsOf(all), { call, scope, signal })) yield outcome
   }
 
   async #callOf(key: string, changes: readonly WishedChange[], options: Abortable): Promise<Call> {
@@ -89,12 +115,13 @@ export class BulkChanges {
     return call
   }
 
-  /** The outcomes in the order of the changes. */
-  async *#inGroups(changes: Iterable<WishedChange> | AsyncIterable<WishedChange>, context: Context): AsyncIterable<ChangeOutcome> {
-    const { signal } = context
-    const inFlight: Promise<readonly ChangeOutcome[]>[] = []
+  /** The outcomes in the order of the items. */
+  async *run<Item extends BulkItem>(items: AsyncIterable<Item>, context: Context): AsyncIterable<BulkOutcome<Item>> {
+    const { scope, signal } = context
+    const isLimited = scope !== undefined && hasQuota(scope)
+    const inFlight: Promise<readonly BulkOutcome<Item>[]>[] = []
     const busy = new Set<Cid>()
-    let group: NumberedChange[] = []
+    let group: Numbered<Item>[] = []
     const send = () => {
       if (group.length === 0) return
       const outcomes = this.#agree(group, context)
@@ -105,105 +132,122 @@ export class BulkChanges {
     }
     const take = async () => {
       const outcomes = (await inFlight.shift()) ?? []
-      for (const { cid } of outcomes) if (cid !== null) busy.delete(cid)
+      for (const { item } of outcomes) if (item.cid !== null) busy.delete(item.cid)
       return outcomes
     }
     let number = 0
-    for await (const change of changes) {
+    let wasRemoval = false
+    for await (const item of items) {
       signal?.throwIfAborted()
-      // Two changes of one pin must be applied in order.
-      if (change.cid !== null && busy.has(change.cid)) {
+      // Two changes of one pin must be applied in order. So must pins and removals under a quota, because removals make room.
+      if ((item.cid !== null && busy.has(item.cid)) || (isLimited && item.isRemoval !== wasRemoval)) {
         send()
         while (inFlight.length > 0) yield* await take()
       }
-      if (change.cid !== null) busy.add(change.cid)
-      group.push({ change, number: number++ })
+      wasRemoval = item.isRemoval
+      if (item.cid !== null) busy.add(item.cid)
+      group.push({ item, number: number++ })
       if (group.length === entryMax) send()
-      if (inFlight.length >= entriesMax) yield* await take()
+      // Entries under a quota wait for each other anyway, and the earlier changes get what is left of it.
+      if (inFlight.length >= (isLimited ? 1 : entriesMax)) yield* await take()
     }
     send()
     while (inFlight.length > 0) yield* await take()
   }
 
-  async #agree(group: readonly NumberedChange[], { call, author, signal }: Context): Promise<readonly ChangeOutcome[]> {
+  async #agree<Item extends BulkItem>(group: readonly Numbered<Item>[], context: Context): Promise<readonly BulkOutcome<Item>[]> {
+    const { pinset, features, rowsMax = Number.POSITIVE_INFINITY } = this.#parts
+    const { call, scope, signal } = context
     const outcomes = new Map<number, ChangeOutcome>()
-    const end = ({ change, number }: NumberedChange, outcome: Pick<ChangeOutcome, 'isDone'> & Partial<ChangeOutcome>) =>
-      outcomes.set(number, { cid: change.cid, change: kindOf(change), isRepeated: false, fault: null, error: '', ...outcome })
-    const fail = (one: NumberedChange, error: unknown) => {
+    const end = ({ item: { cid, isRemoval }, number }: Numbered, outcome: Pick<ChangeOutcome, 'isDone'> & Partial<ChangeOutcome>) =>
+      outcomes.set(number, { cid, change: isRemoval ? 'unpin' : 'pin', isRepeated: false, fault: null, error: '', ...outcome })
+    const fail = async (one: Numbered, error: unknown) => {
       signal?.throwIfAborted()
       if (!(error instanceof ClusterError)) throw error
-      end(one, { isDone: false, fault: error.fault.code, error: messageOf(error) })
+      // An earlier call with this key may still be running, and may just have applied it.
+      const now = call && (await pinset.call(call.id))
+      if (now && isDone(now, one.number)) end(one, { isDone: true, isRepeated: true })
+      else end(one, { isDone: false, fault: error.fault.code, error: messageOf(error) })
     }
-    let open = group
+    // COMPAT(0.2.0): members of 0.2.0 check a quota for one change only.
+    const changesMax = scope !== undefined && hasQuota(scope) && !features.has('trash') ? 1 : entryMax
+    let open: readonly Numbered[] = group
     for (let attempt = 1; open.length > 0; attempt++) {
-      const before = call && (await this.#parts.pinset.call(call.id))
-      const prepared: { readonly one: NumberedChange; readonly operation: SingleChange }[] = []
-      for (const one of open) {
-        if (before && isDone(before, one.number)) end(one, { isDone: true, isRepeated: true })
-        else {
+      const before = call && (await pinset.call(call.id))
+      const prepared = await Promise.all(
+        open.map(async one => {
           try {
-            if (attempt > attemptsMax)
-              throw new ClusterError({ code: 'conflict' }, `pin ${one.change.cid} was changed by others ${attemptsMax} times meanwhile`)
-            prepared.push({ one, operation: await this.#parts.pins.prepared(one.change, author) })
+            if (!(before && isDone(before, one.number))) return { one, ...(await one.item.prepare()) }
+            end(one, { isDone: true, isRepeated: true })
           } catch (error) {
-            // The earlier call may still be running, and may just have applied it.
-            const now = call && (await this.#parts.pinset.call(call.id))
-            if (now && isDone(now, one.number)) end(one, { isDone: true, isRepeated: true })
-            else fail(one, error)
+            await fail(one, error)
           }
-        }
-      }
-      const again: NumberedChange[] = []
-      for (const some of inEntries(prepared)) {
-        try {
-          const numbers = some.map(({ one }) => one.number)
-          const operations = some.map(({ operation }) => operation)
-          const results = await this.#propose(operations, call && { ...call, numbers }, { signal })
-          for (const [at, { one }] of some.entries()) {
-            if (results[at] === 'conflict') again.push(one)
-            else end(one, { isDone: true, isRepeated: results[at] === 'repeated' })
-          }
-        } catch (error) {
-          for (const { one } of some) fail(one, error)
+          return []
+        })
+      )
+      const again: Numbered[] = []
+      for (const entry of inEntries(prepared.flat(), { changesMax, rowsMax })) {
+        const results = await this.#agreeEntry(entry, context).catch((error: unknown) => entry.map(() => ({ error })))
+        for (const [at, ready] of entry.entries()) {
+          const { one } = ready
+          const result = results[at] ?? 'conflict'
+          if (typeof result !== 'string') await fail(one, result.error)
+          else if (result !== 'conflict') end(one, { isDone: true, isRepeated: result === 'repeated' })
+          else if (attempt < attemptsFor(ready)) again.push(one)
+          else
+            await fail(one, new ClusterError({ code: 'conflict' }, `pin ${one.item.cid} was changed by others ${attempt} times meanwhile`))
         }
       }
       open = again
     }
-    return group.map(({ number }) => outcomes.get(number) as ChangeOutcome) // each has ended
+    return group.map(({ item, number }) => ({ item, outcome: outcomes.get(number) as ChangeOutcome })) // each has ended
   }
 
-  async #propose(operations: readonly SingleChange[], call: CallPart | null, options: Abortable): Promise<readonly SingleOutcome[]> {
-    if (call === null && !this.#isKnownToAll()) return Promise.all(operations.map(operation => this.#proposeOne(operation, options)))
-    const result = await this.#proposeWithRetry(encodeOperation({ type: 'several', operations, call }), options)
+  /** Proposes the changes that the quota allows. */
+  async #agreeEntry(entry: readonly Ready[], { call, scope, signal }: Context): Promise<readonly (SingleOutcome | { error: unknown })[]> {
+    const adding = entry.filter(({ addition }) => addition !== undefined)
+    const additions = adding.flatMap(({ addition }) => addition ?? [])
+    using permit = scope && (await this.#parts.quotas?.enter(scope, additions, { signal }))
+    const refusals = new Map(adding.map((ready, at) => [ready, permit?.refusals[at]]))
+    const allowed = entry.filter(ready => refusals.get(ready) === undefined)
+    const part = call ? { ...call, numbers: allowed.map(({ one }) => one.number) } : null
+    const operations = allowed.map(({ operation }) => operation)
+    const results = operations.length === 0 ? [] : await this.#propose(operations, { call: part, quota: permit?.quota, signal })
+    let at = 0
+    return entry.map(ready => (refusals.get(ready) === undefined ? (results[at++] ?? 'conflict') : { error: refusals.get(ready) }))
+  }
+
+  async #propose(
+    given: readonly SingleChange[],
+    { call, quota, signal }: { readonly call: CallPart | null; readonly quota: Quota | undefined } & Abortable
+  ): Promise<readonly SingleOutcome[]> {
+    const [first] = given
+    // COMPAT(0.2.0): a single change carries the quota itself, and members before 0.2.0 need an entry for each change.
+    const operations = quota && given.length === 1 && first?.type === 'pin' ? [{ ...first, quota }] : given
+    if (call === null && !this.#parts.features.has('changes')) {
+      const results = await Promise.all(operations.map(operation => this.#proposeWithRetry(operation, { signal })))
+      return results.map(({ status }) => (status === 'conflict' ? 'conflict' : 'done'))
+    }
+    const result = await this.#proposeWithRetry(
+      { type: 'several', operations, call, ...(quota && operations === given && { quota }) },
+      { signal }
+    )
     if (result.status === 'other_body') throw idempotencyKeyReused()
     if (result.status !== 'several') throw new Error('several changes were answered as another operation')
     return result.outcomes
   }
 
-  async #proposeOne(operation: SingleChange, options: Abortable): Promise<SingleOutcome> {
-    return (await this.#proposeWithRetry(encodeOperation(operation), options)).status === 'conflict' ? 'conflict' : 'done'
-  }
-
   /** Retries only on `overloaded`, which guarantees that nothing was changed. After any other error the outcome is unknown. */
-  async #proposeWithRetry(operation: Uint8Array, { signal }: Abortable): Promise<ReturnType<typeof decodeResult>> {
-    const { consensus, clock } = this.#parts
+  async #proposeWithRetry(operation: PinOperation, { signal }: Abortable): Promise<Awaited<ReturnType<Pins['agree']>>['result']> {
+    const { pins, clock } = this.#parts
+    const bytes = encodeOperation(operation)
     for (const sinceMs = clock.monotonicMs(); ; ) {
       try {
-        return decodeResult((await consensus.propose(operation, { signal })).result)
+        return (await pins.agree(operation, { signal, bytes })).result
       } catch (error) {
         if (!isFault(error, 'overloaded') || clock.monotonicMs() - sinceMs > retryForMs) throw error
         await clock.sleep(retryMs, { signal })
       }
-    }
-  }
-
-  /** COMPAT(0.2.0): members before 0.2.0 need an entry for each change. This check and `#proposeOne` go after the next release. */
-  #isKnownToAll(): boolean {
-    try {
-      this.#parts.features.require('changes', 'many changes can be agreed at once')
-      return true
-    } catch {
-      return false
     }
   }
 
@@ -219,27 +263,41 @@ export class BulkChanges {
   }
 }
 
-function kindOf({ options }: WishedChange): ChangeOutcome['change'] {
-  return options === null ? 'unpin' : 'pin'
-}
-
 function idempotencyKeyReused(): ClusterError {
   return new ClusterError({ code: 'refused' }, 'this idempotency key belongs to a call with other changes: use a new key for each call')
 }
 
 /** Parts that are small enough for one entry. */
-function* inEntries<T extends { readonly operation: SingleChange }>(prepared: readonly T[]): Iterable<readonly T[]> {
+export function* inEntries<T extends Pick<Prepared, 'operation' | 'before'>>(
+  prepared: readonly T[],
+  { changesMax = entryMax, rowsMax = Number.POSITIVE_INFINITY } = {}
+): Iterable<readonly T[]> {
   let entry: T[] = []
   let bytes = 0
+  let rows = 0
   for (const one of prepared) {
-    const size = encodeOperation(one.operation).length
-    if (entry.length > 0 && bytes + size > entryBytesMax) {
+    const { operation, before } = one
+    // The row of the trash has at most the whole pin.
+    const size =
+      (operation.type === 'pin' ? approximateBytes(operation.pin) : 0) + (before && operation.removal ? approximateBytes(before) : 0)
+    const weight = usesTrash(operation) ? 2 : 1
+    if (entry.length > 0 && (bytes + size > entryBytesMax || entry.length === changesMax || rows + weight > rowsMax)) {
       yield entry
       entry = []
       bytes = 0
+      rows = 0
     }
     entry.push(one)
     bytes += size
+    rows += weight
   }
   if (entry.length > 0) yield entry
+}
+
+/** The approximate size of its record. */
+export function approximateBytes({ name, allocations, metadata, origins }: Pin): number {
+  let bytes = 100 + Buffer.byteLength(name)
+  for (const text of [...allocations, ...origins]) bytes += 3 + text.length
+  for (const key in metadata) bytes += 6 + Buffer.byteLength(key) + Buffer.byteLength(metadata[key] ?? '')
+  return bytes
 }

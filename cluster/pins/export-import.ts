@@ -2,24 +2,29 @@
  * Exports and imports all pins. An import writes many pins into each log entry, and several entries are in flight at a time. If it is
  * unknown whether an entry was committed, it is proposed again: importing is idempotent.
  *
- * How an import changes an existing pin is decided here, before the entry is proposed. The entry contains the result, so every version
- * applies it alike.
+ * An entry adds the pins that do not exist. Those that do are then merged request by request, by compare-and-set, so that an import undoes
+ * no change that was made meanwhile.
  */
 
 import type { ReadOptions } from '../../src/api.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
-import { storedForm, withoutBaseRequest } from '../../src/pin-requests.ts'
+import { hasRequests, type PinRequest, requestsOf, storedForm, withRequests } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import type { Cid, ImportOptions, ImportProgress, PeerId, Pin, StateExport } from '../../src/types.ts'
+import type { Cid, ImportOptions, ImportProgress, Pin, StateExport } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
-import { allocate, type Candidate, relocate } from '../placement/allocator.ts'
 import { type Factors, factorsOf } from '../placement/replication.ts'
-import { decodeOperation, decodeResult, encodeOperation, type Merged, type OperationResult } from '../state/operations.ts'
+import { isSameBytes } from '../state/keys.ts'
+import { decodeOperation, decodeResult, encodeOperation, type Merged, type PinOperation, type SingleChange } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { recordOf } from '../state/record.ts'
-import type { PinsParts } from './pins.ts'
+import { approximateBytes, inEntries } from './bulk-changes.ts'
+import { placed } from './holders.ts'
+import type { PinsParts, Prepared } from './pins.ts'
+import { merged, expired as withoutExpired } from './request-edits.ts'
 
-export interface ExportImportParts extends Pick<PinsParts, 'clock' | 'candidates' | 'requireState'> {
+export interface ExportImportParts extends Pick<PinsParts, 'clock' | 'candidates' | 'requireState' | 'prefixOf'> {
+  /** Whether every member has the feature `changes`. */
+  readonly canBatch?: () => boolean
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
   readonly pinset: Pick<Pinset, 'get' | 'exportSnapshot' | 'dryRun'>
 }
@@ -88,7 +93,7 @@ export class ExportImport {
     }
   }
 
-  async #merge(pins: AsyncIterable<Pin>, { isTrial, tally, expired, ...options }: Merge): Promise<void> {
+  async #merge(pins: AsyncIterable<Pin>, { tally, expired, ...options }: Merge): Promise<void> {
     const { signal } = options
     const { clock } = this.#parts
     const running = new Set<Promise<void>>()
@@ -96,10 +101,7 @@ export class ExportImport {
     let bytes = 0
     let failure: { readonly error: unknown } | undefined
     const send = () => {
-      // Keep only the bytes of an entry while it is in flight. The pins of sixteen entries would fill V8's young generation, and be
-      // promoted to the old one.
-      const entry = this.#composed(batch, options)
-        .then(operation => (isTrial ? this.#dryRun(operation) : this.#propose(operation, options)))
+      const entry = this.#importBatch(batch, options)
         .then(merged => {
           for (const key of ['added', 'replaced', 'unchanged'] as const) tally[key] += merged[key]
         })
@@ -114,14 +116,13 @@ export class ExportImport {
         signal.throwIfAborted()
         if (failure) throw failure.error
         const given = storedForm(read)
-        const nowMs = clock.wallMs()
-        const pin = given.expireAt !== null && given.expireAt <= nowMs ? withoutBaseRequest(given, nowMs) : given
+        const pin = unexpired(given, clock.wallMs())
         if (pin === undefined) {
           if (++expired.count <= expiredNamedMax) expired.first.push(given.cid)
           continue
         }
         batch.push(pin)
-        bytes += sizeOf(pin)
+        bytes += approximateBytes(pin)
         if (batch.length >= entryPinsMax || bytes >= entryBytesMax) send()
         while (running.size >= entriesMax) await Promise.race(running)
       }
@@ -132,47 +133,87 @@ export class ExportImport {
     if (failure) throw failure.error
   }
 
-  #composed(batch: readonly Pin[], options: MergeOptions): Promise<Uint8Array> {
-    return this.#withRetry(() => this.#compose(batch, options), options.signal)
-  }
-
-  async #compose(batch: readonly Pin[], { existing, factors, signal }: MergeOptions): Promise<Uint8Array> {
+  async #importBatch(batch: readonly Pin[], options: MergeOptions): Promise<Merged> {
     const candidates = this.#parts.candidates()
-    const wanted = batch.map(pin => this.#withFactors(pin, factors))
-    const dependent = wanted.filter(pin => isPlaced(pin) || (pin.expireAt !== null && existing === 'replace'))
-    const present = await this.#present(dependent, signal)
-    const records = wanted.map(pin => {
-      const before = present.get(pin.cid)
-      const extended = before !== undefined && existing === 'replace' ? endingNoEarlier(pin, before) : pin
-      return recordOf(isPlaced(extended) ? placed(extended, { before, candidates }) : extended)
-    })
-    return encodeOperation({ type: 'merge', records, existing: existing === 'keep' ? 'keep' : 'replace' })
+    const pins = batch.map(pin => this.#withFactors(pin, options.factors))
+    const records = pins.map(pin => recordOf(placed(pin, { before: undefined, candidates })))
+    const named = records.map((record, at) => (record.pin.allocations === pins[at]?.allocations ? undefined : pins[at]?.allocations))
+    // Keep only the bytes of an entry while it is in flight. The pins of sixteen entries would fill V8's young generation, and be
+    // promoted to the old one.
+    return this.#importEntry(encodeOperation({ type: 'merge', records, existing: 'keep' }), named, options)
   }
 
-  /** Those of `pins` that exist. Includes every change that was committed before the call, also by other peers. */
-  async #present(pins: readonly Pin[], signal: AbortSignal): Promise<ReadonlyMap<Cid, Pin>> {
+  /** @param named for each pin, the holders that the import names, if the entry has others */
+  async #importEntry(entry: Uint8Array, named: readonly (Pin['allocations'] | undefined)[], options: MergeOptions): Promise<Merged> {
     const { consensus, pinset } = this.#parts
-    if (pins.length === 0) return new Map()
-    await consensus.readBarrier({ signal })
-    const found = await Promise.all(pins.map(({ cid }) => pinset.get(cid)))
-    return new Map(found.filter(pin => pin !== undefined).map(pin => [pin.cid, pin]))
-  }
-
-  /** A dry run: what the operation would change now. */
-  async #dryRun(operation: Uint8Array): Promise<Merged> {
-    return mergedOf(await this.#parts.pinset.dryRun(operation))
-  }
-
-  #propose(operation: Uint8Array, options: MergeOptions): Promise<Merged> {
-    const { signal } = options
-    let next = operation
-    let isRetry = false
-    return this.#withRetry(async () => {
-      // Compose the entry again for another attempt, because pins may have changed since.
-      if (isRetry) next = await this.#compose(pinsOf(next), options)
-      isRetry = true
-      return mergedOf(decodeResult((await this.#parts.consensus.propose(next, { signal })).result))
+    const { isTrial, signal } = options
+    const result = await this.#withRetry(async () => {
+      if (!isTrial) return decodeResult((await consensus.propose(entry, { signal })).result)
+      await consensus.readBarrier({ signal })
+      return pinset.dryRun(entry)
     }, signal)
+    if (result.status !== 'merged') throw new Error('an import was answered as another operation')
+    if (result.unchanged === 0) return result
+    const decoded = decodeOperation(entry)
+    const pins =
+      decoded.type === 'merge' ? decoded.records.map(({ pin }, at) => ({ ...pin, allocations: named[at] ?? pin.allocations })) : []
+    const replaced = await this.#withRetry(() => this.#mergeExisting(pins, options), signal)
+    return { added: result.added, replaced, unchanged: Math.max(0, result.unchanged - replaced) }
+  }
+
+  /** This peer has applied the entry of these pins, so it knows every change before it. @returns how many pins were changed */
+  async #mergeExisting(pins: readonly Pin[], options: MergeOptions): Promise<number> {
+    const { pinset, candidates } = this.#parts
+    let replaced = 0
+    for (let open = pins; open.length > 0; ) {
+      options.signal.throwIfAborted()
+      const present = await Promise.all(open.map(({ cid }) => pinset.get(cid)))
+      const peers = candidates()
+      const changes = open.flatMap((given, at): (Prepared & { readonly given: Pin })[] => {
+        const before = present[at]
+        const wanted = before && this.#onto(before, given, options)
+        const pin = wanted && placed(wanted, { before, candidates: peers })
+        if (before === undefined || pin === undefined || isSameBytes(recordOf(pin).bytes, recordOf(before).bytes)) return []
+        return [{ given, before, operation: { type: 'pin', pin: { ...pin, version: 0 }, basedOn: before.version } }]
+      })
+      const again: Pin[] = []
+      for (const entry of inEntries(changes)) {
+        const operations = entry.map(({ operation }) => operation)
+        const areDone = options.isTrial ? entry.map(() => true) : await this.#propose(operations, options)
+        for (const [at, { given }] of entry.entries()) areDone[at] ? replaced++ : again.push(given)
+      }
+      open = again
+    }
+    return replaced
+  }
+
+  /** The existing pin with the requests of the imported one. `undefined` if it stays as it is. */
+  #onto(before: Pin, given: Pin, { existing }: MergeOptions): Pin | undefined {
+    if (before.type !== 'pin' || given.type !== 'pin') return existing === 'keep' ? undefined : given
+    const { prefixOf = () => undefined } = this.#parts
+    const present = requestsOf(before)
+    const resolve = (old: PinRequest, added: PinRequest): PinRequest => {
+      if (existing !== 'replace') return existing === 'keep' ? old : added
+      // An old backup must not undo what the owner of a token or a client of the pinning service has changed since.
+      const isOwned = old.key !== '' || prefixOf(old.name) !== undefined
+      return isOwned && old.created >= added.created ? old : endingNoEarlier(added, old)
+    }
+    const requests = merged(present, requestsOf(given), { prefixOf, resolve })
+    if (requests.length === present.length && requests.every((request, at) => request === present[at])) return undefined
+    const isShared = requests.length > 1 || existing === 'keep'
+    const basis =
+      isShared && (before.mode === 'recursive' || given.mode === 'direct') ? { ...before, allocations: given.allocations } : given
+    return withRequests(basis, requests)
+  }
+
+  /** @returns for each change whether it was applied */
+  async #propose(operations: readonly SingleChange[], { signal }: Abortable): Promise<readonly boolean[]> {
+    const { consensus, canBatch = () => false } = this.#parts
+    const agree = async (operation: PinOperation) => decodeResult((await consensus.propose(encodeOperation(operation), { signal })).result)
+    if (!canBatch()) return (await Promise.all(operations.map(agree))).map(({ status }) => status === 'done')
+    const result = await agree({ type: 'several', operations, call: null })
+    if (result.status !== 'several') throw new Error('an import was answered as another operation')
+    return result.outcomes.map(outcome => outcome === 'done')
   }
 
   /** Retries `work` while there is no leader or it is overloaded, for at most `retryForMs`. */
@@ -194,9 +235,10 @@ export class ExportImport {
   #withFactors(pin: Pin, given: Factors | undefined): Pin {
     if (pin.type !== 'pin') return pin
     const { min, max } = given ?? this.#factorsOf(pin)
-    const allocations = min === -1 ? [] : pin.allocations
-    const isSettled = pin.replicationMin === min && pin.replicationMax === max && pin.allocations.length === allocations.length
-    return isSettled ? pin : { ...pin, replicationMin: min, replicationMax: max, allocations }
+    const replication = { replicationMin: min, replicationMax: max }
+    const overridden = given && hasRequests(pin) && requestsOf(pin).map(request => ({ ...request, ...replication }))
+    if (overridden) return withRequests(pin, overridden)
+    return pin.replicationMin === min && pin.replicationMax === max ? pin : { ...pin, ...replication }
   }
 
   #factorsOf(pin: Pin): Factors {
@@ -209,52 +251,24 @@ export class ExportImport {
   }
 }
 
-/** Whether the pin needs allocations, because it is not on every peer. */
-function isPlaced({ type, replicationMin, allocations }: Pin): boolean {
-  return type === 'pin' ? replicationMin !== -1 : allocations.length > 0
+/** Keeps the later expiry. The imported file is older: the request may have been renewed or made permanent since. */
+function endingNoEarlier(added: PinRequest, { expireAt }: PinRequest): PinRequest {
+  const { expireAt: end, ...permanent } = added
+  return end === undefined || expireAt === undefined ? permanent : { ...added, expireAt: Math.max(end, expireAt) }
 }
 
-/**
- * Keeps the expiry of the existing pin if it is later. The imported file is older: the pin may have been renewed or made permanent since.
- */
-function endingNoEarlier(pin: Pin, { expireAt }: Pin): Pin {
-  const isEarlier = pin.expireAt !== null && (expireAt === null || expireAt > pin.expireAt)
-  return isEarlier ? { ...pin, expireAt } : pin
-}
-
-/**
- * Chooses the holders of an imported pin. Its present holders stay. If they are too few, those named in the import are added, and if these
- * are too few as well, others as for a new pin. Only members count.
- */
-function placed(pin: Pin, { before, candidates }: { readonly before: Pin | undefined; readonly candidates: readonly Candidate[] }): Pin {
-  const { cid, replicationMin: min, replicationMax: max } = pin
-  const members = (holders: readonly PeerId[] = []) =>
-    holders.filter(id => candidates.some(candidate => candidate.id === id && !candidate.isLeaving)).toSorted()
-  const present = members(before?.allocations)
-  if (pin.type !== 'pin') {
-    const current = present.length > 0 ? present : pin.allocations
-    return { ...pin, allocations: relocate({ cid, replicationMin: min, replicationMax: max, current, preferred: [], candidates }) }
-  }
-  const known = present.length >= min ? present : [...new Set([...present, ...members(pin.allocations)])]
-  const isEnough = known.length >= min && known.length <= max
-  return { ...pin, allocations: isEnough ? known.toSorted() : chosen(known, { cid, min, max, candidates }) }
-}
-
-function mergedOf(outcome: OperationResult): Merged {
-  if (outcome.status !== 'merged') throw new Error('an import was answered as another operation')
-  return outcome
-}
-
-function pinsOf(operation: Uint8Array): readonly Pin[] {
-  const decoded = decodeOperation(operation)
-  if (decoded.type !== 'merge') throw new Error('an import was written as another operation')
-  return decoded.records.map(({ pin }) => pin)
+/** `undefined` if all requests of the pin have expired. */
+function unexpired(pin: Pin, nowMs: number): Pin | undefined {
+  if (!hasRequests(pin)) return pin.expireAt === null || pin.expireAt > nowMs ? pin : undefined
+  const { requests, removed } = withoutExpired(pin, nowMs)
+  return removed.length === 0 ? pin : requests.length === 0 ? undefined : withRequests(pin, requests)
 }
 
 interface MergeOptions {
   readonly existing: NonNullable<ImportOptions['existing']>
   /** Replication factors for all pins, instead of their own. */
   readonly factors: Factors | undefined
+  readonly isTrial: boolean
   readonly signal: AbortSignal
 }
 
@@ -264,34 +278,8 @@ interface Expired {
 }
 
 interface Merge extends MergeOptions {
-  readonly isTrial: boolean
   readonly tally: { added: number; replaced: number; unchanged: number }
   readonly expired: Expired
-}
-
-/**
- * Chooses new holders: fewer than the minimum if there are no more, so that a backup can be restored before the cluster has grown. Never
- * none, because that would mean every peer.
- */
-function chosen(
-  current: readonly PeerId[],
-  { cid, min, max, candidates }: Factors & { readonly cid: Cid; readonly candidates: readonly Candidate[] }
-): readonly PeerId[] {
-  const holders = allocate({
-    cid,
-    replicationMin: 0,
-    replicationMax: max,
-    current,
-    isUnchanged: false,
-    preferred: current,
-    // Also use peers whose free space is still unknown, so that a cluster can be filled right after its start.
-    candidates: candidates.map(candidate => ({ ...candidate, freeBytes: candidate.freeBytes ?? 1 }))
-  })
-  if (holders.length > 0) return holders
-  throw new ClusterError(
-    { code: 'not_enough_peers', wanted: min, available: 0 },
-    'no member can take a pin now: all are full, or not reached'
-  )
 }
 
 async function* stoppedBy<T>(items: AsyncIterable<T>, signal: AbortSignal | undefined): AsyncIterable<T> {
@@ -299,10 +287,4 @@ async function* stoppedBy<T>(items: AsyncIterable<T>, signal: AbortSignal | unde
     signal?.throwIfAborted()
     yield item
   }
-}
-
-/** The approximate size of its record in bytes. */
-function sizeOf({ name, allocations, metadata, origins }: Pin): number {
-  const texts = [name, ...allocations, ...origins, ...Object.entries(metadata).flat()]
-  return texts.reduce((bytes, text) => bytes + 3 + text.length, 100)
 }

@@ -1,54 +1,34 @@
 /**
- * The cluster as the owner of a token with a prefix sees it: only pins whose names begin with the prefix.
- *
- * A CID has one pin in the cluster, and several owners may want it. So each has a request in the metadata of the pin
- * (`src/pin-requests.ts`), with a name and metadata of its own. The pin is removed with the last request, and no owner sees the requests of
- * others. A pin that was created without a token also belongs to the owner, if its name begins with the prefix.
+ * The cluster as the owner of a token with a prefix sees it: only requests whose names begin with the prefix, and their pins. Changes are
+ * passed on with the scope of the token, see `request-edits.ts`.
  */
-import { randomBytes } from 'node:crypto'
-import type { AgreedPin, ClusterApi, ListOptions, PinCall, ReadOptions, StatusesOptions } from '../../src/api.ts'
-import { ClusterError, invalid, isFault } from '../../src/errors.ts'
+import type { AgreedPin, ClusterApi, ListOptions, PinCall, ReadOptions, StatusesOptions, UnpinCall } from '../../src/api.ts'
+import { ClusterError, isFault } from '../../src/errors.ts'
 import type { Change, FeedOptions, FeedPage } from '../../src/feed.ts'
-import { optionsOf } from '../../src/pin-options.ts'
 import { pagesOf } from '../../src/pin-page.ts'
-import { endOf, optionsFor, type PinRequest, type Requested, requestsOf } from '../../src/pin-requests.ts'
+import { type Requested, requestsOf } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { cidBytes, isPath } from '../../src/text/codec.ts'
+import { cidBytes } from '../../src/text/codec.ts'
 import { type Moment, momentOf } from '../../src/text/moment.ts'
-import { underPrefix } from '../../src/tokens.ts'
-import type { Cid, ClusterEvent, IpfsPath, Pin, PinFilter, PinOptions, PinQuery, PinStatus, PinsPage, ShownPin } from '../../src/types.ts'
+import { type TokenScope, underPrefix } from '../../src/tokens.ts'
+import type { TrashFilter } from '../../src/trash.ts'
+import type { Cid, ClusterEvent, IpfsPath, Pin, PinFilter, PinQuery, PinStatus, PinsPage, ShownPin } from '../../src/types.ts'
 import { fits } from '../state/listing.ts'
 import type { NameIndexEntry } from '../state/request-rows.ts'
-import { renewed } from './kept-options.ts'
 import { ownPage } from './own-page.ts'
-import { requireVersion } from './pins.ts'
-import type { Quotas, TokenScope } from './quotas.ts'
+import type { Owners } from './owners.ts'
+import { notPinned, ownRequests, shareOf } from './request-edits.ts'
 
 export interface OwnPinsParts {
   /** The whole cluster. */
   readonly api: ClusterApi
   /** Index entries of the pins and requests whose names begin with a prefix. */
   readonly under: (prefix: string) => AsyncIterable<NameIndexEntry>
-  readonly resolve: (path: IpfsPath, options: Abortable) => Promise<Cid>
-  readonly quotas: Pick<Quotas, 'enter'>
+  readonly owners: Pick<Owners, 'isUnder'>
   /** Cluster time, in Unix milliseconds. */
   readonly nowMs: () => number
-  /** Whether a token has this prefix, to filter events by their author. */
-  readonly isUnder: (token: string, prefix: string) => boolean
 }
 
-/** An owner's share of a pin. */
-interface Share {
-  /** The pin with only the owner's requests. */
-  readonly pin: Pin
-  readonly own: readonly PinRequest[]
-  readonly others: readonly PinRequest[]
-  /** Key of the request that the owner sees as the pin itself. */
-  readonly base: string | undefined
-}
-
-/** Other owners may change the same pin concurrently. */
-const attemptsMax = 16
 /** Pins read at a time. */
 const pageMax = 100
 const statusPageMax = 1_000
@@ -64,127 +44,35 @@ export class OwnPins implements ClusterApi {
 
   // ---- changes ----
 
-  async pin(target: Cid | IpfsPath, options: PinCall = {}): Promise<AgreedPin> {
-    const cid = await this.#cidOf(target, options)
-    let isProposed = false
-    try {
-      for (let attempt = 1; ; attempt++) {
-        try {
-          return await this.#pin(cid, options, () => (isProposed = true))
-        } catch (error) {
-          if (!isFault(error, 'conflict') || options.version !== undefined || attempt === attemptsMax) throw error
-        }
-      }
-    } catch (error) {
-      // The upload left a pin in Kubo. No pin has version -1, so this call fails, and its only effect is that the peer removes that copy.
-      if (options.isUploaded && !isProposed)
-        await this.#parts.api.pin(cid, { isUploaded: true, version: -1, signal: options.signal }).catch(() => {})
-      throw error
-    }
+  pin(target: Cid | IpfsPath, options: PinCall = {}): Promise<AgreedPin> {
+    return this.#parts.api.pin(target, { ...options, scope: this.#scope })
   }
 
-  async #pin(cid: Cid, options: PinCall, onPropose: () => void): Promise<AgreedPin> {
-    const { api, quotas, nowMs } = this.#parts
-    const before = await this.#agreed(cid, options)
-    const share = before && this.#shareOf(before)
-    requireVersion(cid, share?.pin, options.version)
-    const source = options.pinUpdate ? await this.allocation(options.pinUpdate, options) : undefined
-    const wanted = renewed(options, { before: share?.pin, source, nowMs })
-    this.#check(wanted, options, share)
-    const asked = requestsOf({
-      name: wanted.name ?? '',
-      timestamp: options.timestamp ?? Math.round(nowMs()),
-      metadata: wanted.metadata ?? {},
-      origins: wanted.origins ?? []
-    })
-    using permit = await quotas.enter(this.#scope, cid, { isNew: share === undefined, signal: options.signal })
-    const own = asked.map(request => this.#stored(request, { share, expireAt: wanted.expireAt ?? null, size: permit.size }))
-    const others = share?.others ?? (before ? this.#othersIn(before) : [])
-    const all = [...others, ...own]
-    const baseExpireAt = own.some(({ key }) => key === '') ? (wanted.expireAt ?? null) : (before?.expireAt ?? null)
-    onPropose()
-    const { replaced: _, ...pin } = await api.pin(cid, {
-      ...(before !== undefined && others.length > 0 ? shared(before, wanted) : alone(wanted, options, source)),
-      ...optionsFor(all),
-      expireAt: endOf(all, baseExpireAt),
-      version: before?.version ?? 0,
-      isUploaded: options.isUploaded,
-      isQuiet: options.isQuiet,
-      quota: permit.quota,
-      signal: options.signal
-    })
-    const after = this.#shareOf(pin)
-    return { ...(after?.pin ?? pin), replaced: share?.pin ?? null }
+  unpin(target: Cid | IpfsPath, options?: UnpinCall): Promise<Pin> {
+    return this.#parts.api.unpin(target, this.#scoped(options))
   }
 
-  #check(wanted: PinOptions, { version }: PinCall, share: Share | undefined): void {
-    if (wanted.expireAt != null && wanted.expireAt <= this.#parts.nowMs())
-      throw invalid('pin.ExpireAt set before current time: expected a time in the future')
-    if (share?.pin.mode === 'recursive' && wanted.mode === 'direct' && version === undefined) {
-      const message = 'cannot repin a CID which is already pinned in recursive mode (new pin is pinned as direct). Unpin it first.'
-      throw new ClusterError({ code: 'refused' }, message)
-    }
+  changePins(...[changes, options]: Parameters<ClusterApi['changePins']>): ReturnType<ClusterApi['changePins']> {
+    return this.#parts.api.changePins(changes, this.#scoped(options))
   }
 
-  /** A request of the owner in its stored form. */
-  #stored(
-    request: PinRequest,
-    { share, expireAt, size }: { readonly share: Share | undefined; readonly expireAt: number | null; readonly size: number | null }
-  ): PinRequest {
-    const { name: user, prefix } = this.#scope
-    const isBase = request.key === ''
-    const key = isBase ? (share?.base ?? randomBytes(8).toString('hex')) : request.key
-    const known = share?.own.find(one => one.key === key)
-    const bytes = known?.size ?? size
-    const { isPlain: _plain, expireAt: _end, size: _size, ...rest } = request
-    return {
-      ...rest,
-      key,
-      user: isBase ? user : request.user || user,
-      name: underPrefix(prefix, request.name),
-      ...(isBase && { isPlain: true }),
-      ...(isBase && expireAt !== null && { expireAt }),
-      ...(bytes !== null && { size: bytes })
-    }
+  requests(...[cid, options]: Parameters<ClusterApi['requests']>): ReturnType<ClusterApi['requests']> {
+    return this.#parts.api.requests(cid, this.#scoped(options))
   }
 
-  async unpin(target: Cid | IpfsPath, { version, signal }: { version?: number | undefined } & Abortable = {}): Promise<Pin> {
-    const cid = await this.#cidOf(target, { signal })
-    for (let attempt = 1; ; attempt++) {
-      const before = await this.#agreed(cid, { signal })
-      const share = before && this.#shareOf(before)
-      if (before === undefined || share === undefined) throw notPinned(cid)
-      requireVersion(cid, before, version)
-      const call = { version: before.version, signal }
-      try {
-        if (share.others.length === 0) await this.#parts.api.unpin(cid, call)
-        else {
-          const expireAt = endOf(share.others, before.expireAt)
-          await this.#parts.api.pin(cid, { ...optionsOf(before), ...optionsFor(share.others), expireAt, ...call })
-        }
-        return share.pin
-      } catch (error) {
-        if (!isFault(error, 'conflict') || version !== undefined || attempt === attemptsMax) throw error
-      }
-    }
+  trash(query: Parameters<ClusterApi['trash']>[0] = {}): ReturnType<ClusterApi['trash']> {
+    return this.#parts.api.trash(this.#scoped(this.#named(query)))
   }
 
-  /** One at a time: each may rewrite the requests of a pin, which other owners change concurrently. */
-  async *changePins(...[changes, { key, signal } = {}]: Parameters<ClusterApi['changePins']>): ReturnType<ClusterApi['changePins']> {
-    if (key !== undefined)
-      throw new ClusterError({ code: 'refused' }, 'a token for some of the pins cannot use an idempotency key: leave out Idempotency-Key')
-    for await (const { cid, options, error } of changes) {
-      const outcome = { cid, change: options === null ? 'unpin' : 'pin', isDone: true, isRepeated: false, fault: null, error: '' } as const
-      try {
-        if (cid === null) throw invalid(error ?? 'a change names a CID')
-        await (options === null ? this.unpin(cid, { signal }) : this.pin(cid, { ...options, signal }))
-        yield outcome
-      } catch (failure) {
-        signal?.throwIfAborted()
-        if (!(failure instanceof ClusterError)) throw failure
-        yield { ...outcome, isDone: false, fault: failure.fault.code, error: failure.message }
-      }
-    }
+  restoreTrash(options: Parameters<ClusterApi['restoreTrash']>[0] = {}): ReturnType<ClusterApi['restoreTrash']> {
+    return this.#parts.api.restoreTrash(this.#scoped(this.#named(options)))
+  }
+
+  /** @throws ClusterError `unauthorized` if the call names another owner */
+  #scoped<Options extends object>(options: Options | undefined): Options & { readonly scope: TokenScope } {
+    const { owner = this.#scope.name, ...rest } = { ...options } as Options & { readonly owner?: string | undefined }
+    if (owner !== this.#scope.name) this.#refuse()
+    return { ...(rest as Options), scope: this.#scope }
   }
 
   async recover(cid: Cid, options?: { local?: boolean | undefined } & Abortable): Promise<PinStatus> {
@@ -196,9 +84,11 @@ export class OwnPins implements ClusterApi {
   async cancel(cid: Cid, options?: { local?: boolean | undefined } & Abortable): Promise<PinStatus> {
     const before = await this.#agreed(cid, options)
     const share = before && this.#shareOf(before)
-    if (share === undefined) throw notPinned(cid)
+    if (before === undefined || share === undefined) throw notPinned(cid)
     const { api } = this.#parts
-    return visibleStatus(share.others.length > 0 ? await api.status(cid, options) : await api.cancel(cid, options), share.pin)
+    const requests = requestsOf(before)
+    const isShared = ownRequests(requests, this.#scope.prefix).length < requests.length
+    return visibleStatus(isShared ? await api.status(cid, options) : await api.cancel(cid, options), share)
   }
 
   async *recoverAll(options: { local?: boolean | undefined } & Abortable = {}): AsyncIterable<PinStatus> {
@@ -233,13 +123,14 @@ export class OwnPins implements ClusterApi {
 
   async #withCopies(cids: readonly Cid[], { signal }: Abortable): Promise<readonly ShownPin[]> {
     const agreed = await Promise.all(cids.map(cid => this.#agreed(cid, { signal })))
-    const shares = new Map(agreed.flatMap(pin => (pin === undefined ? [] : [[pin.cid, this.#shareOf(pin)] as const])))
+    const byCid = new Map(agreed.flatMap(pin => (pin === undefined ? [] : [[pin.cid, pin] as const])))
     const visible: ShownPin[] = []
-    for await (const { cid, peers } of this.#parts.api.statuses({ cids: [...shares.keys()], isRecorded: true, signal })) {
-      const share = shares.get(cid)
-      if (share === undefined) continue
-      const size = share.own.find(request => request.size !== undefined)?.size ?? null
-      visible.push({ ...share.pin, size, copies: new Map([...peers].filter(([, { status }]) => status !== 'remote')) })
+    for await (const { cid, peers } of this.#parts.api.statuses({ cids: [...byCid.keys()], isRecorded: true, signal })) {
+      const pin = byCid.get(cid)
+      const share = pin && this.#shareOf(pin)
+      if (pin === undefined || share === undefined) continue
+      const size = requestsOf(pin).find(request => request.size !== undefined)?.size ?? null
+      visible.push({ ...share, size, copies: new Map([...peers].filter(([, { status }]) => status !== 'remote')) })
     }
     return visible
   }
@@ -262,7 +153,7 @@ export class OwnPins implements ClusterApi {
   }
 
   /** A name to look for may lack the prefix, as when the pin was made. */
-  #named<Filter extends PinFilter>(filter: Filter): Filter {
+  #named<Filter extends Pick<PinFilter, 'name'> & Pick<TrashFilter, 'namePrefix'>>(filter: Filter): Filter {
     const { prefix } = this.#scope
     return {
       ...filter,
@@ -302,7 +193,7 @@ export class OwnPins implements ClusterApi {
 
   async status(cid: Cid, options?: { local?: boolean | undefined } & ReadOptions): Promise<PinStatus> {
     const agreed = await this.#agreed(cid, options)
-    const pin = agreed && this.#shareOf(agreed)?.pin
+    const pin = agreed && this.#shareOf(agreed)
     const status = await this.#parts.api.status(cid, options)
     // Without any pin, a peer may still be removing its copy, and the owner may be waiting for that.
     return agreed === undefined ? status : pin === undefined ? hidden(status, this.#parts.nowMs()) : visibleStatus(status, pin)
@@ -381,7 +272,7 @@ export class OwnPins implements ClusterApi {
   }
 
   #isOwnEvent({ author }: ClusterEvent): boolean {
-    return author !== undefined && this.#parts.isUnder(author.name, this.#scope.prefix)
+    return author !== undefined && this.#parts.owners.isUnder(author.name, this.#scope.prefix)
   }
 
   async *feed({ search, ...options }: FeedOptions = {}): AsyncIterable<FeedPage> {
@@ -405,7 +296,7 @@ export class OwnPins implements ClusterApi {
     switch (item.kind) {
       case 'pin': {
         const { kind, cid } = item
-        const pin = item.pin && this.#shareOf(item.pin)?.pin
+        const pin = item.pin && this.#shareOf(item.pin)
         if (pin) known.add(cid)
         if (pin) return { kind, cid, name: pin.name, pin }
         return known.delete(cid) ? { kind, cid, name: this.#scope.prefix, pin: null } : undefined
@@ -443,6 +334,7 @@ export class OwnPins implements ClusterApi {
   repositories = this.#refuse
   collectGarbage = this.#refuse
   importPins = this.#refuse
+  emptyTrash = this.#refuse
   secretStatus = this.#refuse
   replaceSecret = this.#refuse
   endOldSecret = this.#refuse
@@ -480,7 +372,7 @@ export class OwnPins implements ClusterApi {
 
   async #own(cid: Cid, options?: ReadOptions): Promise<Pin | undefined> {
     const pin = await this.#agreed(cid, options)
-    return pin && this.#shareOf(pin)?.pin
+    return pin && this.#shareOf(pin)
   }
 
   async #agreed(cid: Cid, { consistency, signal }: ReadOptions = {}): Promise<Pin | undefined> {
@@ -492,37 +384,8 @@ export class OwnPins implements ClusterApi {
     }
   }
 
-  #cidOf(target: Cid | IpfsPath, options: Abortable): Promise<Cid> | Cid {
-    return isPath(target) ? this.#parts.resolve(target, options) : target
-  }
-
-  /** The unexpired requests of a pin. */
-  #present(pin: Pin): readonly PinRequest[] {
-    const nowMs = this.#parts.nowMs()
-    return requestsOf(pin).filter(({ key, expireAt }) => {
-      const end = key === '' ? pin.expireAt : (expireAt ?? null)
-      return end === null || end > nowMs
-    })
-  }
-
-  #othersIn(pin: Pin): readonly PinRequest[] {
-    return this.#present(pin).filter(({ name }) => !name.startsWith(this.#scope.prefix))
-  }
-
-  /** `undefined` if the owner has no request for the pin. */
-  #shareOf(pin: Pin): Share | undefined {
-    const { prefix } = this.#scope
-    const own = this.#present(pin).filter(({ name }) => name.startsWith(prefix))
-    if (own.length === 0 || pin.type !== 'pin') return undefined
-    const newest = own.filter(({ isPlain }) => isPlain).toSorted((one, other) => other.created - one.created)[0]
-    const base = own.find(({ key }) => key === '') ?? newest
-    // Strips the internal fields.
-    const visible = own.map(({ isPlain: _, expireAt: _end, size: _size, ...request }) => {
-      if (request.key !== base?.key) return request
-      return { ...request, key: '', user: request.key === '' ? '' : request.user }
-    })
-    const expireAt = base === undefined ? null : base.key === '' ? pin.expireAt : (base.expireAt ?? null)
-    return { pin: { ...pin, ...optionsFor(visible), pinUpdate: null, expireAt }, own, others: this.#othersIn(pin), base: base?.key }
+  #shareOf(pin: Pin): Pin | undefined {
+    return shareOf(pin, this.#scope.prefix, this.#parts.nowMs())
   }
 }
 
@@ -533,37 +396,8 @@ const resumeReset: Change = {
   reason: 'the reader was away, and has a part of the pins'
 }
 
-/** Options of a pin that only this owner wants. */
-function alone(wanted: PinOptions, { userAllocations, replaces }: PinCall, source: Pin | undefined): PinCall {
-  const { mode, replicationMin, replicationMax } = wanted
-  const like = source && { userAllocations: source.allocations, replaces: source.cid }
-  return {
-    mode: mode ?? 'recursive',
-    ...(replicationMin !== undefined && { replicationMin }),
-    ...(replicationMax !== undefined && { replicationMax }),
-    ...(userAllocations && { userAllocations }),
-    ...(replaces && { replaces }),
-    ...like
-  }
-}
-
-/** Options of a pin that others want too: its mode and replication are never reduced. */
-function shared(before: Pin, { mode, replicationMin = 0, replicationMax = 0 }: PinOptions): PinCall {
-  const isMore = (one: number, other: number) => other !== -1 && (one === -1 || one > other)
-  const isLarger = isMore(replicationMin, before.replicationMin) && !isMore(before.replicationMax, replicationMax)
-  return {
-    mode: before.mode === 'direct' && mode === 'direct' ? 'direct' : 'recursive',
-    replicationMin: isLarger ? replicationMin : before.replicationMin,
-    replicationMax: isLarger ? replicationMax : before.replicationMax
-  }
-}
-
 function cidsOf(entries: readonly { readonly cid: Cid }[]): Cid[] {
   return entries.map(({ cid }) => cid)
-}
-
-function notPinned(cid: Cid): ClusterError {
-  return ClusterError.traceless({ code: 'not_pinned', cid }, 'pin is not part of the pinset')
 }
 
 function visibleStatus(status: PinStatus, { name, metadata, origins, timestamp }: Pin): PinStatus {

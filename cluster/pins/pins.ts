@@ -1,23 +1,40 @@
 /**
- * Pins and unpins: checks the call, chooses the holders, and has the change agreed. It changes only the pinset; the trackers then change
- * Kubo.
+ * Changes pins and their requests, for all ports: reads the pin, has `request-edits.ts` decide, chooses the holders, and has the change
+ * agreed in one step. It changes only the pinset; the trackers then change Kubo.
  */
-import type { AgreedPin, PinCall } from '../../src/api.ts'
-import { ClusterError, invalid } from '../../src/errors.ts'
-import { withAuthor, withoutBaseRequest } from '../../src/pin-requests.ts'
+import type { AgreedPin, PinCall, Scoped, Signed, UnpinCall } from '../../src/api.ts'
+import { ClusterError, invalid, isFault, refused } from '../../src/errors.ts'
+import { hasRequests, type PinRequest, requestsOf, withRequests } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { Mutexes } from '../../src/runtime/mutexes.ts'
 import { isPath } from '../../src/text/codec.ts'
-import { lastMs } from '../../src/text/time.ts'
+import type { RemovalReason } from '../../src/trash.ts'
 import type { Author, Cid, IpfsPath, PeerId, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { CopyVerifier } from '../copies/verify.ts'
 import { allocate, asPresent, type Candidate, canTake, moveTo, relocate } from '../placement/allocator.ts'
-import { factorsOf } from '../placement/replication.ts'
 import { decodeResult, encodeOperation, type PinOperation, type SingleChange } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
-import { renewed } from './kept-options.ts'
+import { placed } from './holders.ts'
+import type { Addition, Quotas } from './quotas.ts'
+import type { Removals } from './removals.ts'
+import {
+  asSeen,
+  capped,
+  type Edit,
+  expired,
+  hasExpired,
+  merged,
+  notPinned,
+  ownRequests,
+  type PinEdit,
+  type PrefixOf,
+  pinned,
+  shareOf,
+  unpinned
+} from './request-edits.ts'
 
 export interface PinsParts {
   readonly self: PeerId
@@ -34,6 +51,18 @@ export interface PinsParts {
   readonly verifier: Pick<CopyVerifier, 'among'>
   /** Cluster time: the wall-clock time that a majority of the voters has reached. `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null
+  /** Without these three there is no trash, and there are no tokens. */
+  readonly removals?: Pick<Removals, 'of'>
+  readonly quotas?: Pick<Quotas, 'sizeOf' | 'enter'>
+  readonly prefixOf?: PrefixOf
+}
+
+/** A change that is ready to be proposed. */
+export interface Prepared {
+  readonly operation: SingleChange
+  readonly before: Pin | undefined
+  /** Set if an owner gets a CID that it did not have, which counts for its quotas. */
+  readonly addition?: Addition | undefined
 }
 
 export interface PinsSettings {
@@ -44,12 +73,16 @@ export interface PinsSettings {
 
 /** Another call may change the pin after it was read. The change is then tried again, at most this often in all. */
 const attemptsMax = 8
+/** The same for a pin with several owners. Each conflict means that the change of another peer was agreed. */
+const sharedAttemptsMax = 2_000
 /** Pins that are changed in parallel, so that their entries share writes of the log. */
 const relocationsMax = 16
 
 export class Pins {
   readonly #parts: PinsParts
   readonly #settings: PinsSettings
+  /** After a conflict, changes of one pin through this peer wait for each other, because all but one would be conflicts again. */
+  readonly #locks = new Mutexes<Cid>()
 
   constructor(parts: PinsParts, settings: PinsSettings) {
     this.#parts = parts
@@ -70,34 +103,102 @@ export class Pins {
     }
   }
 
-  #pin(cid: Cid, options: PinCall): Promise<AgreedPin> {
-    const { signal, version } = options
-    return this.#change(cid, { signal }, async before => {
-      requireVersion(cid, before, version)
-      const pin = await this.#compose(cid, options, before)
-      return {
-        operation: { type: 'pin', pin, basedOn: before?.version ?? 0, ...(options.quota && { quota: options.quota }) },
-        isLastTry: options.quota !== undefined,
-        answer: index => ({ ...pin, version: index, replaced: before ?? null })
+  async #pin(cid: Cid, call: PinCall): Promise<AgreedPin> {
+    const { scope, signal } = call
+    this.#parts.requireState()
+    // Once for all attempts, because Kubo may take seconds.
+    const size = scope === undefined || call.version === -1 ? null : await this.#sizeOf(cid, call)
+    return this.#change<AgreedPin>(cid, { scope, signal }, async before => {
+      const prepared = await this.#preparePin(cid, call, { before, size })
+      const { operation } = prepared
+      const answer = (version: number) => {
+        const pin = operation.type === 'pin' ? { ...operation.pin, version } : (before as Pin) // only an existing pin is removed
+        return { ...(this.#seen(pin, call) ?? pin), replaced: (before && this.#seen(before, call)) ?? null }
       }
+      return { ...prepared, answer }
     })
   }
 
-  /** The operation of one change, as the pin is now. @throws ClusterError if the change is not possible */
-  async prepared({ cid, options, error }: WishedChange, author?: Author): Promise<SingleChange> {
+  async unpin(target: Cid | IpfsPath, call: UnpinCall = {}): Promise<Pin> {
+    const cid = await this.#resolve(target, call)
+    return this.#change(cid, call, async present => {
+      const edit = unpinned(cid, present, call)
+      const before = present as Pin // there is one, or `unpinned` throws
+      const answer = () => {
+        if (edit.requests.length === 0 && call.scope === undefined) return before
+        const kept = new Set(edit.requests.map(({ key }) => key))
+        const gone = requestsOf(before).filter(({ key }) => !kept.has(key))
+        return call.scope ? { ...withRequests(before, asSeen(gone)), pinUpdate: null } : withRequests(before, gone)
+      }
+      return { operation: this.#removal(before, edit, { reason: 'removed', author: call.author }), answer }
+    })
+  }
+
+  /** One change of a batch, as the pin is now. @throws ClusterError if the change is not possible */
+  async prepare({ cid, options, request, error }: WishedChange, { author, scope, signal }: Scoped & Signed): Promise<Prepared> {
     if (cid === null) throw invalid(error ?? 'a change names a CID')
+    const size = options === null || scope === undefined ? null : await this.#sizeOf(cid, { scope, signal })
     const before = await this.#parts.pinset.get(cid)
-    if (options === null) return removalOf(cid, before)
-    return { type: 'pin', pin: await this.#compose(cid, { ...options, author }, before), basedOn: before?.version ?? 0 }
+    if (options !== null) return this.#preparePin(cid, { ...options, request, author, scope }, { before, size })
+    const edit = unpinned(cid, before, { request, scope })
+    return { operation: this.#removal(before as Pin, edit, { reason: 'removed', author }), before } // there is one, or `unpinned` throws
   }
 
-  async unpin(target: Cid | IpfsPath, { version, signal }: { version?: number | undefined } & Abortable = {}): Promise<Pin> {
-    const cid = await this.#resolve(target, { signal })
-    return this.#change(cid, { signal }, async before => {
-      if (before !== undefined) requireVersion(cid, before, version)
-      const operation = removalOf(cid, before)
-      return { operation, answer: () => before as Pin } // there is one, or `removalOf` throws
+  /**
+   * Brings requests of a row of the trash back, on the peers that held them if the pin has none. Passed expiries are dropped.
+   * @returns no change if there is nothing to restore. `existing`: keys of the requests whose owners have pinned the CID again
+   */
+  async prepareRestore(
+    { id, pin, requests }: { readonly id: Uint8Array; readonly pin: Pin; readonly requests: readonly PinRequest[] },
+    { scope, signal }: Scoped & Abortable
+  ): Promise<{ readonly prepared?: Prepared; readonly existing: readonly string[] }> {
+    const { pinset, candidates, prefixOf = () => undefined } = this.#parts
+    const { cid } = pin
+    const nowMs = this.#nowMs()
+    const before = await pinset.get(cid)
+    const present = before === undefined ? [] : requestsOf(before)
+    const wanted = requests.map(request => {
+      const { expireAt: _, ...permanent } = request
+      return { ...(hasExpired(request, nowMs) ? permanent : request), ...capped(request, scope) }
     })
+    const existing: string[] = []
+    const resolve = (kept: PinRequest, { key }: PinRequest) => {
+      existing.push(key)
+      return kept
+    }
+    const all = merged(present, wanted, { prefixOf, resolve })
+    const change = wanted.map(({ key }) => key).filter(key => !existing.includes(key))
+    if (change.length === 0) return { existing }
+    if (before !== undefined && before.type !== pin.type) throw refused('the CID is pinned with another tracking method')
+    const basis =
+      before === undefined ? { ...pin, pinUpdate: null } : pin.mode === 'recursive' ? { ...before, ...depthOf(pin.mode) } : before
+    const next = placed({ ...withRequests(basis, all), allocations: pin.allocations, version: 0 }, { before, candidates: candidates() })
+    const isAddition = scope !== undefined && ownRequests(present, scope.prefix).length === 0
+    const addition = isAddition ? { cid, size: wanted[0]?.size ?? (await this.#sizeOf(cid, { scope, signal })) } : undefined
+    const operation: SingleChange = { type: 'pin', pin: next, basedOn: before?.version ?? 0, restored: { id, change } }
+    return { prepared: { operation, before, addition }, existing }
+  }
+
+  /**
+   * Has an operation agreed. While etcd is full it takes only deletions, so removals then skip the trash, unless their content must be held.
+   * @param bytes the encoded operation
+   */
+  async agree(
+    operation: PinOperation,
+    { signal, bytes = encodeOperation(operation) }: Abortable & { readonly bytes?: Uint8Array }
+  ): Promise<{ readonly index: number; readonly result: ReturnType<typeof decodeResult> }> {
+    try {
+      const { index, result } = await this.#parts.consensus.propose(bytes, { signal })
+      return { index, result: decodeResult(result) }
+    } catch (error) {
+      if (!isFault(error, 'overloaded') || !error.fault.isFull) throw error
+      const changes = operation.type === 'several' ? operation.operations : operation.type === 'unpin' ? [operation] : []
+      if (!changes.some(({ removal }) => removal)) throw error
+      if (changes.some(({ removal }) => removal?.heldUntil))
+        throw refused('etcd is full, so it cannot record the removal that flotilla.unpin_delay needs. "flotilla health" has the steps')
+      const operations = changes.map(({ removal: _, ...change }) => change)
+      return this.agree(operation.type === 'several' ? { ...operation, operations } : (operations[0] as SingleChange), { signal }) // not empty
+    }
   }
 
   /**
@@ -162,10 +263,10 @@ export class Pins {
   }
 
   /**
-   * Removes pins that have expired by the clocks of a majority. The leader does this for all. If a change cannot be agreed now, the next
-   * call tries again. If a pin also belongs to requests of the pinning service, it stays for these, because they do not expire.
+   * Removes requests that have expired by the clocks of a majority. The leader does this for all. If a change cannot be agreed now, the next
+   * call tries again.
    *
-   * @returns how many pins were removed
+   * @returns how many requests were removed
    */
   async expire({ signal }: Abortable = {}): Promise<number> {
     let gone = 0
@@ -174,14 +275,12 @@ export class Pins {
     for await (const cid of this.#parts.pinset.expired(nowMs)) {
       signal?.throwIfAborted()
       const pin = await this.#parts.pinset.get(cid)
-      if (pin?.expireAt == null || pin.expireAt > nowMs) continue
-      const rest = withoutBaseRequest(pin, nowMs)
-      const basedOn = pin.version
-      const operation: PinOperation = rest === undefined ? { type: 'unpin', cid, basedOn } : { type: 'pin', pin: rest, basedOn }
+      const edit = pin && expired(pin, nowMs)
+      if (pin === undefined || !edit?.removed.length) continue
       try {
-        const { result } = await this.#parts.consensus.propose(encodeOperation(operation), { signal })
-        // A conflict means that the pin was renewed meanwhile, so it has not expired.
-        if (decodeResult(result).status === 'done') gone++
+        const { result } = await this.agree(this.#removal(pin, edit, { reason: 'expired' }), { signal })
+        // After a conflict the next call decides again: the request may have been renewed.
+        if (result.status === 'done') gone += edit.removed.length
       } catch (error) {
         if (error instanceof ClusterError) return gone
         throw error
@@ -191,89 +290,110 @@ export class Pins {
   }
 
   /** Reads the pin, decides, and has the change agreed. If the pin was changed in between, starts again. */
-  async #change<Answer>(cid: Cid, { signal }: Abortable, decide: (before: Pin | undefined) => Promise<Decision<Answer>>): Promise<Answer> {
-    this.#parts.requireState()
-    for (let attempt = 1; attempt <= attemptsMax; attempt++) {
-      const before = await this.#parts.pinset.get(cid)
-      const { operation, answer, isLastTry } = await decide(before)
+  async #change<Answer>(
+    cid: Cid,
+    { scope, signal }: Scoped & Abortable,
+    decide: (before: Pin | undefined) => Promise<Decision<Answer>>
+  ): Promise<Answer> {
+    const { pinset, quotas, requireState } = this.#parts
+    requireState()
+    using locks = new DisposableStack()
+    for (let attempt = 1; ; attempt++) {
+      if (attempt === 2) locks.use(await this.#locks.lock(cid, { signal }))
+      const before = await pinset.get(cid)
+      const { operation, answer, addition } = await decide(before)
       if (operation === null) return answer(before?.version ?? 0)
-      const { index, result } = await this.#parts.consensus.propose(encodeOperation(operation), { signal })
-      if (decodeResult(result).status === 'done') return answer(index)
-      if (isLastTry)
-        throw new ClusterError({ code: 'conflict' }, `pin ${cid} has been changed meanwhile, or another pin under the same limit`)
+      using permit = scope && addition && (await quotas?.enter(scope, [addition], { signal }))
+      if (permit?.refusals[0]) throw permit.refusals[0]
+      const guarded = operation.type === 'pin' && permit?.quota ? { ...operation, quota: permit.quota } : operation
+      const { index, result } = await this.agree(guarded, { signal })
+      if (result.status === 'done') return answer(index)
+      if (attempt >= attemptsFor({ before, addition }))
+        throw new ClusterError({ code: 'conflict' }, `pin ${cid} was changed by others ${attempt} times while this change was tried`)
     }
-    throw new ClusterError({ code: 'conflict' }, `pin ${cid} was changed by others ${attemptsMax} times while this change was tried`)
   }
 
-  #resolve(target: Cid | IpfsPath, options: Abortable): Promise<Cid> | Cid {
-    return isPath(target) ? this.#parts.resolve(target, options) : target
+  #resolve(target: Cid | IpfsPath, { signal }: Abortable): Promise<Cid> | Cid {
+    return isPath(target) ? this.#parts.resolve(target, { signal }) : target
   }
 
-  async #compose(cid: Cid, options: PinCall, before: Pin | undefined): Promise<Pin> {
-    const { clock, agreedTimeMs } = this.#parts
-    const wallMs = clock.wallMs()
-    const nowMs = () => agreedTimeMs() ?? wallMs
-    const source = options.pinUpdate ? await this.#source(options.pinUpdate) : undefined
-    const wanted = renewed(options, { before, source, nowMs })
-    const { min, max } = factorsOf(wanted, { min: this.#settings.replicationMin, max: this.#settings.replicationMax })
-    const mode = wanted.mode ?? 'recursive'
-    const expireAt = wanted.expireAt ?? null
-    if (expireAt !== null && expireAt <= nowMs()) {
-      throw invalid('pin.ExpireAt set before current time: expected a time in the future')
-    }
-    if (options.expireInMs !== undefined && expireAt !== null && expireAt > lastMs) {
-      throw invalid('expire-in duration too long: the pin would expire after the year 9999')
-    }
-    if (before !== undefined && before.type !== 'pin')
-      refuse('cannot repin CID with different tracking method, clear state with pin rm to proceed')
-    // A caller that names a version may do this: it rolls back its own change of a direct pin.
-    if (before?.mode === 'recursive' && mode === 'direct' && options.version === undefined) {
-      refuse('cannot repin a CID which is already pinned in recursive mode (new pin is pinned as direct). Unpin it first.')
-    }
-    // The holders of the source have most of the blocks already.
-    const held = before ?? source
+  #nowMs(): number {
+    return this.#parts.agreedTimeMs() ?? this.#parts.clock.wallMs()
+  }
+
+  /** The pin as the caller sees it. */
+  #seen(pin: Pin, { scope }: Scoped): Pin | undefined {
+    return scope === undefined ? pin : shareOf(pin, scope.prefix, this.#nowMs())
+  }
+
+  /** Looked up only for a CID that the owner does not have yet. */
+  async #sizeOf(cid: Cid, { scope, signal }: Scoped & Abortable): Promise<number | null> {
+    const { pinset, quotas } = this.#parts
+    if (scope === undefined || quotas === undefined) return null
+    const pin = await pinset.get(cid)
+    return pin && ownRequests(requestsOf(pin), scope.prefix).length > 0 ? null : quotas.sizeOf(scope, cid, { signal })
+  }
+
+  async #preparePin(cid: Cid, call: PinCall, { before, size }: { before: Pin | undefined; size: number | null }): Promise<Prepared> {
+    const { pinUpdate, scope, service } = call
+    const source = pinUpdate ? await this.#source(pinUpdate, call) : undefined
+    const defaults = { min: this.#settings.replicationMin, max: this.#settings.replicationMax }
+    const wallMs = this.#parts.clock.wallMs()
+    const edit = pinned(call, { cid, before, source, nowMs: () => this.#nowMs(), wallMs, defaults, size })
+    if (before !== undefined && call.rollBackTo !== undefined)
+      return { operation: this.#removal({ ...before, ...depthOf(edit.mode) }, edit, { reason: 'removed' }), before }
+    const operation = { type: 'pin', pin: this.#compose(cid, call, { edit, before, source }), basedOn: before?.version ?? 0 } as const
+    const addition = scope !== undefined && edit.isNew ? { cid, size, replaces: pinUpdate ?? service?.replaces?.cid } : undefined
+    return { operation, before, addition }
+  }
+
+  #compose(cid: Cid, call: PinCall, { edit, before, source }: { edit: PinEdit; before: Pin | undefined; source: Pin | undefined }): Pin {
+    const pinUpdate = edit.mayPlace ? (call.replaces ?? call.pinUpdate ?? null) : null
+    const pin = withRequests({ ...newPin, cid, ...depthOf(edit.mode), pinUpdate }, edit.requests)
+    const { replicationMin: min, replicationMax: max } = pin
     // A pin on every peer needs no allocation.
-    const candidates = min === -1 ? [] : this.#parts.candidates()
+    if (min === -1) return pin
+    const candidates = this.#parts.candidates()
+    const userAllocations = edit.mayPlace ? (call.userAllocations ?? []) : []
     const chosen = allocate({
       cid,
       replicationMin: min,
       replicationMax: max,
-      current: held?.allocations ?? [],
+      // The holders of the source have most of the blocks already.
+      current: (before ?? source)?.allocations ?? [],
       // Holders that a new pin takes over from its source must be alive.
       isUnchanged: before !== undefined && before.replicationMin === min && before.replicationMax === max,
       // An uploaded pin has its content on this peer already, so a copy here costs nothing.
-      preferred: [...(options.userAllocations ?? []), ...(options.isUploaded ? [this.#parts.self] : [])],
+      preferred: [...userAllocations, ...(call.isUploaded ? [this.#parts.self] : [])],
       candidates
     })
-    const { userAllocations = [] } = options
-    const isMoved = before !== undefined && min !== -1 && userAllocations.length > 0
-    const allocations = isMoved ? moveTo(userAllocations, chosen, { replicationMax: max, candidates }) : chosen
-    return {
-      cid,
-      type: 'pin',
-      name: wanted.name ?? '',
-      mode,
-      replicationMin: min,
-      replicationMax: max,
-      allocations,
-      expireAt,
-      metadata: options.version === undefined ? withAuthor(wanted.metadata ?? {}, options.author?.name ?? '') : (wanted.metadata ?? {}),
-      pinUpdate: options.replaces ?? options.pinUpdate ?? null,
-      origins: wanted.origins ?? [],
-      maxDepth: mode === 'direct' ? 0 : -1,
-      reference: null,
-      shardSize: 0,
-      timestamp: options.timestamp ?? wallMs,
-      version: 0
+    const isMoved = before !== undefined && userAllocations.length > 0
+    return { ...pin, allocations: isMoved ? moveTo(userAllocations, chosen, { replicationMax: max, candidates }) : chosen }
+  }
+
+  /** The operation that leaves a pin with the requests of `edit`. It never fails for lack of peers. */
+  #removal(before: Pin, edit: Edit, cause: { reason: RemovalReason; author?: Author | undefined }): SingleChange {
+    const removal = this.#parts.removals?.of(before, edit, cause)
+    const common = { basedOn: before.version, ...(removal && { removal }) }
+    if (edit.requests.length === 0) return { type: 'unpin', cid: before.cid, ...common }
+    const basis = { ...before, version: 0 }
+    const pin = withRequests(basis, edit.requests)
+    if (pin.replicationMin === before.replicationMin && pin.replicationMax === before.replicationMax) return { type: 'pin', pin, ...common }
+    try {
+      return { type: 'pin', pin: placed(pin, { before, candidates: this.#parts.candidates() }), ...common }
+    } catch (error) {
+      if (!isFault(error, 'not_enough_peers')) throw error
+      return { type: 'pin', pin: withRequests(basis, edit.requests, before), ...common }
     }
   }
 
   /** The pin whose options an update copies (`pinUpdate`). */
-  async #source(cid: Cid): Promise<Pin> {
+  async #source(cid: Cid, view: Scoped): Promise<Pin> {
     const pin = await this.#parts.pinset.get(cid)
-    if (pin === undefined) throw new ClusterError({ code: 'not_pinned', cid }, 'pin is not part of the pinset')
-    if (pin.type !== 'pin') refuse('this pin type cannot be updated')
-    return pin
+    const seen = pin && this.#seen(pin, view)
+    if (seen === undefined) throw notPinned(cid)
+    if (seen.type !== 'pin') throw refused('this pin type cannot be updated')
+    return seen
   }
 }
 
@@ -286,26 +406,34 @@ export type Cause = 'gone' | 'lost' | 'filling'
 interface Decision<Answer> {
   /** `null` if the pin needs no change. */
   readonly operation: PinOperation | null
-  /** The decision depends on more than this pin, so only the caller can decide again. */
-  readonly isLastTry?: boolean
+  readonly addition?: Addition | undefined
   /** The result for the caller, once the operation was applied at `index`. */
   readonly answer: (index: number) => Answer
 }
 
 const unchanged: Decision<boolean> = { operation: null, answer: () => false }
 
-function removalOf(cid: Cid, before: Pin | undefined): SingleChange {
-  if (before === undefined) throw new ClusterError({ code: 'not_pinned', cid }, 'pin is not part of the pinset')
-  if (before.type === 'shard-pin') refuse('cannot unpin a shard directly. Unpin content root CID instead')
-  return { type: 'unpin', cid, basedOn: before.version }
+const newPin: Omit<Pin, 'cid' | 'mode' | 'maxDepth'> = {
+  type: 'pin',
+  name: '',
+  replicationMin: 0,
+  replicationMax: 0,
+  allocations: [],
+  expireAt: null,
+  metadata: {},
+  pinUpdate: null,
+  origins: [],
+  reference: null,
+  shardSize: 0,
+  timestamp: 0,
+  version: 0
 }
 
-/** @throws ClusterError `conflict` if a version is given, and the pin is at another one */
-export function requireVersion(cid: Cid, before: Pin | undefined, version: number | undefined): void {
-  if (version !== undefined && version !== (before?.version ?? 0))
-    throw new ClusterError({ code: 'conflict' }, `pin ${cid} has been changed meanwhile`)
+function depthOf(mode: Pin['mode']): Pick<Pin, 'mode' | 'maxDepth'> {
+  return { mode, maxDepth: mode === 'direct' ? 0 : -1 }
 }
 
-function refuse(message: string): never {
-  throw new ClusterError({ code: 'refused' }, message)
+/** How often a change is tried. Many owners may change one pin, and many calls may share one quota. */
+export function attemptsFor({ before, addition }: Pick<Prepared, 'before' | 'addition'>): number {
+  return addition !== undefined || (before !== undefined && hasRequests(before)) ? sharedAttemptsMax : attemptsMax
 }

@@ -4,9 +4,12 @@
  * The size of a pin is known once a Kubo has the root block of its content. Until then it counts as 0, and later calls look it up again. On
  * this peer, calls under one prefix are serialized. Between peers the log decides, see `state/tokens.ts`.
  */
-import { ClusterError } from '../../src/errors.ts'
+
+import { type ClusterError, refused } from '../../src/errors.ts'
 import { requestsOf } from '../../src/pin-requests.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
+import { Mutexes } from '../../src/runtime/mutexes.ts'
+import type { TokenScope } from '../../src/tokens.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Quota } from '../state/tokens.ts'
@@ -17,20 +20,21 @@ export interface QuotasParts {
   readonly sizeOf: (cid: Cid, options: Abortable) => Promise<number>
 }
 
-/** The prefix and the quotas of the caller's token. */
-export interface TokenScope {
-  readonly name: string
-  readonly prefix: string
-  readonly pinsMax: number | null
-  readonly bytesMax: number | null
+/** A CID that an owner is about to get. */
+export interface Addition {
+  readonly cid: Cid
+  /** Bytes of the content; `null` if they are unknown, or are not counted. */
+  readonly size: number | null
+  /** A CID of the owner that this one replaces, and that is therefore not counted. */
+  readonly replaces?: Cid | undefined
 }
 
-/** Permission for one pin. The next call under the same prefix waits until it is disposed of. */
+/** Permission for one log entry. The next call under the same prefix waits until it is disposed of. */
 interface Permit extends Disposable {
   /** `undefined` if no limit applies. */
   readonly quota: Quota | undefined
-  /** Bytes of the content; `null` if they are unknown, or are not counted. */
-  readonly size: number | null
+  /** For each addition, why it is refused. */
+  readonly refusals: readonly (ClusterError | undefined)[]
 }
 
 /** Time to find the size of new content. Kubo may have to fetch its root block. */
@@ -39,12 +43,12 @@ const sizeMs = 5_000
 const remeasureMax = 20
 const remeasureMs = 1_000
 
-const unlimited: Permit = { quota: undefined, size: null, [Symbol.dispose]: () => {} }
+const unlimited: Permit = { quota: undefined, refusals: [], [Symbol.dispose]: () => {} }
 
 export class Quotas {
   readonly #parts: QuotasParts
   readonly #tallies = new Map<string, Tally>()
-  readonly #queues = new Map<string, Promise<void>>()
+  readonly #locks = new Mutexes<string>()
 
   constructor(parts: QuotasParts) {
     this.#parts = parts
@@ -69,39 +73,31 @@ export class Quotas {
     return { pins, bytes }
   }
 
-  /**
-   * Checks that the token may create one more pin.
-   * @param options.isNew whether the owner does not have the CID yet; other changes use no quota
-   * @throws ClusterError `refused` if a quota is reached
-   */
-  async enter(scope: TokenScope, cid: Cid, { isNew, signal }: { readonly isNew: boolean } & Abortable): Promise<Permit> {
-    const { prefix, pinsMax, bytesMax } = scope
-    if (!isNew || (pinsMax === null && bytesMax === null)) return unlimited
-    const size = bytesMax === null ? null : await this.#sizeOf(cid, deadline(sizeMs, signal))
-    const unlock = await this.#lock(prefix)
-    try {
-      const tally = await this.#tally(prefix)
-      if (bytesMax !== null) await this.#measure(tally, deadline(remeasureMs, signal))
-      // No `await` from here on: the counts and `lastPin` must be from the same moment.
-      requireQuota(tally, scope, size)
-      const lastPin = this.#parts.pinset.tokens.lastPins.get(prefix) ?? 0
-      return { quota: { prefix, lastPin }, size, [Symbol.dispose]: unlock }
-    } catch (error) {
-      unlock()
-      throw error
-    }
+  /** The size that a new request of this token is stored with. */
+  async sizeOf({ bytesMax }: TokenScope, cid: Cid, { signal }: Abortable): Promise<number | null> {
+    return bytesMax === null ? null : this.#sizeOf(cid, deadline(sizeMs, signal))
   }
 
-  /** A mutex for each prefix. @returns the function that unlocks it */
-  async #lock(prefix: string): Promise<() => void> {
-    const before = this.#queues.get(prefix)
-    const { promise, resolve } = Promise.withResolvers<void>()
-    this.#queues.set(prefix, promise)
-    await before
-    return () => {
-      if (this.#queues.get(prefix) === promise) this.#queues.delete(prefix)
-      resolve()
-    }
+  /** Checks the additions in their order. Each counts for those after it. */
+  async enter(scope: TokenScope, additions: readonly Addition[], { signal }: Abortable): Promise<Permit> {
+    const { pinset } = this.#parts
+    const { prefix, bytesMax } = scope
+    if (!hasQuota(scope) || additions.length === 0) return unlimited
+    using held = new DisposableStack()
+    held.use(await this.#locks.lock(prefix, { signal }))
+    const tally = await this.#tally(prefix)
+    if (bytesMax !== null) await this.#measure(tally, deadline(remeasureMs, signal))
+    const replaced = await Promise.all(additions.map(({ replaces }) => replaces && pinset.get(replaces)))
+    // No `await` from here on: the counts and `lastPin` must be from the same moment.
+    let { pins, bytes } = tally
+    const refusals = additions.map(({ size }, at) => {
+      const freed = tally.bytesOf(replaced[at])
+      const refusal = refusalOf({ pins: pins - Number(freed !== undefined), bytes: bytes - (freed ?? 0) }, scope, size)
+      if (refusal === undefined) [pins, bytes] = [pins + 1, bytes + (size ?? 0)]
+      return refusal
+    })
+    const lock = held.move()
+    return { quota: { prefix, lastPin: pinset.tokens.lastPins.get(prefix) ?? 0 }, refusals, [Symbol.dispose]: () => lock.dispose() }
   }
 
   /** The first call counts the pins of the prefix; from then on the tally is updated with every change. */
@@ -140,16 +136,17 @@ export class Quotas {
   }
 }
 
-function requireQuota({ pins, bytes }: Tally, { name, pinsMax, bytesMax }: TokenScope, size: number | null): void {
+export function hasQuota({ pinsMax, bytesMax }: TokenScope): boolean {
+  return pinsMax !== null || bytesMax !== null
+}
+
+function refusalOf({ pins, bytes }: Pick<Tally, 'pins' | 'bytes'>, scope: TokenScope, size: number | null): ClusterError | undefined {
+  const { name, pinsMax, bytesMax } = scope
   if (pinsMax !== null && pins >= pinsMax)
-    throw new ClusterError({ code: 'refused' }, `the token ${name} allows ${pinsMax} pins, and there are ${pins}: remove some first`)
-  if (bytesMax !== null && (bytes >= bytesMax || bytes + (size ?? 0) > bytesMax)) {
-    const more = size === null ? '' : `, and this one has ${size}`
-    throw new ClusterError(
-      { code: 'refused' },
-      `the token ${name} allows ${bytesMax} bytes, and its pins have ${bytes}${more}: remove some first`
-    )
-  }
+    return refused(`the token ${name} allows ${pinsMax} pins, and there are ${pins}: remove some first`)
+  if (bytesMax === null || (bytes < bytesMax && bytes + (size ?? 0) <= bytesMax)) return undefined
+  const more = size === null ? '' : `, and this one has ${size}`
+  return refused(`the token ${name} allows ${bytesMax} bytes, and its pins have ${bytes}${more}: remove some first`)
 }
 
 /** Counts the pins under one prefix, and their bytes. */
@@ -198,6 +195,12 @@ class Tally {
     if (wasCounted && old === next) return
     if (wasCounted) this.#count(cid, old, -1)
     this.#count(cid, next, 1)
+  }
+
+  /** What a pin counts; `undefined` if it does not belong to the prefix. */
+  bytesOf(pin: Pin | undefined): number | undefined {
+    const size = this.#sizeIn(pin)
+    return size === null ? ((pin && this.#unsized.get(pin.cid)) ?? 0) : size
   }
 
   unmeasured(max: number): readonly Cid[] {

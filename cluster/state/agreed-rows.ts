@@ -3,6 +3,7 @@
  * other rows are few: they are stored as they are, and the in-memory registry is then reloaded.
  */
 
+import { batches } from '../../src/runtime/batches.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { usedKey } from './calls.ts'
@@ -12,13 +13,15 @@ import { pins } from './pin-rows.ts'
 import { decodePin, endsInVersion, recordOf, withVersion } from './record.ts'
 import type { AgreedRow } from './state-machine.ts'
 import type { Range, Row, Rows, WriteOp } from './store.ts'
+import { agreedValue, rowOfValue, type TrashChange, type TrashRow, TrashRows, trashKey, trashPrefix } from './trash.ts'
 
 /** Key prefixes of the agreed rows other than pins, see `keys.ts`. */
 const callLetter = 'y'
-const registryLetters = 'afiobeh'
+const registryLetters = 'afiobehz'
 
 export interface ClassifiedRows {
   readonly pins: readonly (AgreedRow & { readonly cid: Cid; readonly cidBytes: Uint8Array })[]
+  readonly trash: readonly (AgreedRow & { readonly id: Uint8Array })[]
   readonly calls: readonly WriteOp[]
   /** Rows that are also cached in memory. */
   readonly registryRows: readonly WriteOp[]
@@ -26,14 +29,21 @@ export interface ClassifiedRows {
 
 /** @throws Error for a row of a later version */
 export function classifyRows(rows: readonly AgreedRow[]): ClassifiedRows {
-  const found = { pins: [] as ClassifiedRows['pins'][number][], calls: [] as WriteOp[], registryRows: [] as WriteOp[] }
+  const found = {
+    pins: [] as ClassifiedRows['pins'][number][],
+    trash: [] as ClassifiedRows['trash'][number][],
+    calls: [] as WriteOp[],
+    registryRows: [] as WriteOp[]
+  }
   for (const row of rows) {
     const { key, value } = row
     const letter = key[1] === 0x2f ? String.fromCharCode(key[0] ?? 0) : ''
     if (letter === pins[0]) {
       const cidBytes = key.subarray(pins.length)
       found.pins.push({ ...row, cidBytes, cid: cidFromBytes(cidBytes) })
-    } else if (letter !== '' && (callLetter + registryLetters).includes(letter)) {
+    } else if (letter === trashPrefix[0] && key.length > trashPrefix.length)
+      found.trash.push({ ...row, id: key.subarray(trashPrefix.length) })
+    else if (letter !== '' && (callLetter + registryLetters).includes(letter)) {
       const write: WriteOp = value === null ? { type: 'delete', key } : { type: 'put', key, value }
       if (letter !== callLetter) found.registryRows.push(write)
       else found.calls.push(write, ...(value === null ? [] : [{ type: 'put', key: usedKey, value: Buffer.alloc(1) } as const]))
@@ -54,9 +64,18 @@ export function changesOf(rows: ClassifiedRows['pins'], present: Map<Cid, Pin | 
   })
 }
 
-/** The pins of one state that another one lacks, a few hundred at a time, as writes of agreed rows. */
-export async function* pinsMissing(
-  state: Pick<Rows, 'pages'>,
+/** @param present the current rows by `keyText` of their ids; the changes are applied to this map @throws Error for a damaged row */
+export function trashChangesOf(rows: ClassifiedRows['trash'], present: Map<string, TrashRow | undefined>): readonly TrashChange[] {
+  return rows.map(({ id, value, index }) => {
+    const change = { id, before: present.get(keyText(id)), after: value === null ? undefined : rowOfValue(id, value, index) }
+    present.set(keyText(id), change.after)
+    return change
+  })
+}
+
+/** The pins and the rows of the trash that another state lacks, a few hundred at a time, as writes of agreed rows. */
+export async function* rowsMissing(
+  state: Rows,
   other: Pick<Rows, 'getMany'>
 ): AsyncIterable<readonly (WriteOp & { readonly type: 'put' })[]> {
   for await (const page of state.pages(prefixRange(pins))) {
@@ -68,6 +87,11 @@ export async function* pinsMissing(
       const pin = { ...decodePin(cidFromBytes(key.subarray(pins.length)), value), version: 0 }
       return { type: 'put', key, value: recordOf(pin).bytes }
     })
+  }
+  for await (const page of batches(new TrashRows(state).list(), 200)) {
+    const found = await other.getMany(page.map(({ id }) => trashKey(id)))
+    const missing = page.filter((_, at) => found[at] === undefined)
+    if (missing.length > 0) yield missing.map(row => ({ type: 'put', key: trashKey(row.id), value: agreedValue(row) }))
   }
 }
 

@@ -7,12 +7,13 @@ import { type CallRecord, callKey, isDone, recorded, writeCall } from './calls.t
 import { isSameBytes, keyText } from './keys.ts'
 import { changedMachines, type Machines } from './machines.ts'
 import type { Note } from './notes.ts'
-import type { OperationResult, PinOperation } from './operations.ts'
+import type { OperationResult, PinOperation, SingleChange } from './operations.ts'
 import { changedPublications, type Publications } from './publications.ts'
-import { type PinRecord, recordOf, withVersion } from './record.ts'
+import { encodePin, type PinRecord, recordOf, withVersion } from './record.ts'
 import type { SkippedEntry } from './skipped.ts'
 import type { WriteOp } from './store.ts'
-import { changedTokens, pinnedUnder, type Tokens } from './tokens.ts'
+import { changedTokens, pinnedUnder, type Quota, type Tokens } from './tokens.ts'
+import { edited, type Removal, type TrashChange, type TrashEdit, type TrashRow, trashMarker } from './trash.ts'
 import type { Unreadable } from './unreadable.ts'
 
 export interface PinChange {
@@ -34,10 +35,21 @@ export interface Registry {
   readonly machines: Machines
   readonly tokens: Tokens
   readonly publications: Publications
+  /** Whether the marker of the trash is agreed. */
+  readonly hasTrash: boolean
+}
+
+/** The stored rows that the operations refer to. The draft changes these maps. */
+export interface Loaded {
+  readonly pins: Map<Cid, Pin | undefined>
+  /** Both by `keyText` of the id. */
+  readonly calls: Map<string, CallRecord>
+  readonly trash: Map<string, TrashRow | undefined>
 }
 
 export class Draft {
   readonly changes: PinChange[] = []
+  readonly trashChanges: TrashChange[] = []
   readonly notes: { readonly index: number; readonly note: Note }[] = []
   readonly skipped: SkippedEntry[] = []
   /** Must be written after the notes, because they may delete some. */
@@ -50,10 +62,11 @@ export class Draft {
   hasCalls = false
   readonly #calls: Map<string, CallRecord>
   readonly #present: Map<Cid, Pin | undefined>
+  readonly #trash: Loaded['trash']
 
-  /** @param present the stored pins that the operations refer to, and `calls` likewise; the operations change both maps */
-  constructor(present: Map<Cid, Pin | undefined>, registry: Registry, calls = new Map<string, CallRecord>()) {
-    this.#present = present
+  constructor({ pins, calls, trash }: Loaded, registry: Registry) {
+    this.#present = pins
+    this.#trash = trash
     this.registry = registry
     this.#calls = calls
   }
@@ -61,9 +74,12 @@ export class Draft {
   apply(operation: PinOperation | Unreadable, index: number): OperationResult {
     switch (operation.type) {
       case 'pin':
-        return this.#pin(operation, index)
       case 'unpin':
-        return this.#change(operation.cid, undefined, operation.basedOn, index)
+        return this.#change(operation, index)
+      case 'trash':
+        for (const edit of operation.edits) this.#editTrash(edit, index)
+        if (operation.edits.length > 0) return { status: 'done' }
+        return this.#update({ hasTrash: true, writes: [{ type: 'put', key: trashMarker, value: Buffer.alloc(1) }] })
       case 'merge':
         return this.#merge(operation, index)
       case 'note':
@@ -92,19 +108,47 @@ export class Draft {
     }
   }
 
-  #pin({ pin, record, basedOn, quota }: Extract<PinOperation, { type: 'pin' }>, index: number): OperationResult {
-    if (quota !== undefined && (this.registry.tokens.lastPins.get(quota.prefix) ?? 0) !== quota.lastPin)
-      return { status: 'conflict', version: this.#present.get(pin.cid)?.version ?? 0 }
-    const result = this.#change(pin.cid, record ?? recordOf(pin), basedOn, index)
-    if (quota !== undefined && result.status === 'done') this.#update(pinnedUnder(this.registry.tokens, quota.prefix, index))
-    return result
+  #change(operation: SingleChange, index: number): OperationResult {
+    const { basedOn, removal, restored } = operation
+    const isPin = operation.type === 'pin'
+    const cid = isPin ? operation.pin.cid : operation.cid
+    const quota = isPin ? operation.quota : undefined
+    const before = this.#present.get(cid)
+    const version = before?.version ?? 0
+    if (basedOn !== version || !this.#isCurrent(quota) || (restored && !this.#isInTrash(restored))) return { status: 'conflict', version }
+    const change = this.#put(cid, isPin ? (operation.record ?? recordOf(operation.pin)) : undefined, index)
+    if (quota !== undefined) this.#update(pinnedUnder(this.registry.tokens, quota.prefix, index))
+    if (removal !== undefined) this.#addToTrash(removal, change)
+    if (restored !== undefined) this.#editTrash(restored, index)
+    return { status: 'done' }
   }
 
-  #change(cid: Cid, after: PinRecord | undefined, basedOn: number, index: number): OperationResult {
-    const version = this.#present.get(cid)?.version ?? 0
-    if (basedOn !== version) return { status: 'conflict', version }
-    this.#put(cid, after, index)
-    return { status: 'done' }
+  #isCurrent(quota: Quota | undefined): boolean {
+    return quota === undefined || (this.registry.tokens.lastPins.get(quota.prefix) ?? 0) === quota.lastPin
+  }
+
+  #isInTrash({ id, change }: TrashEdit): boolean {
+    const row = this.#trash.get(keyText(id))
+    return row !== undefined && (typeof change === 'string' || !change.some(key => row.taken.includes(key)))
+  }
+
+  #addToTrash(removal: Removal, { cidBytes, before, index }: PinChange): void {
+    if (before === undefined) return
+    const { stamp, by, address, port, reason, heldUntil, count } = removal
+    const id = Buffer.concat([stamp, cidBytes])
+    const record = removal.record ?? encodePin(before)
+    this.#putTrash(id, { id, by, address, port, reason, heldUntil, count, record, taken: [], version: index })
+  }
+
+  #editTrash(edit: TrashEdit, index: number): void {
+    const row = this.#trash.get(keyText(edit.id))
+    if (row !== undefined) this.#putTrash(edit.id, edited(row, edit, index))
+  }
+
+  #putTrash(id: Uint8Array, after: TrashRow | undefined): void {
+    const name = keyText(id)
+    this.trashChanges.push({ id, before: this.#trash.get(name), after })
+    this.#trash.set(name, after)
   }
 
   #update({ writes, isDone = true, ...parts }: Partial<Registry> & { writes: readonly WriteOp[]; isDone?: boolean }): OperationResult {
@@ -119,17 +163,19 @@ export class Draft {
     return denial === null ? { status: 'done' } : { status: 'denied', denial }
   }
 
-  #several({ operations, call }: Extract<PinOperation, { type: 'several' }>, index: number): OperationResult {
+  #several({ operations, call, quota }: Extract<PinOperation, { type: 'several' }>, index: number): OperationResult {
     const before = call === null ? undefined : this.#calls.get(keyText(call.id))
     if (call && before && !isSameBytes(before.body, call.body)) return { status: 'other_body' }
     const done: number[] = []
+    const isCurrent = this.#isCurrent(quota)
     const outcomes = operations.map((operation, at) => {
       const number = call?.numbers[at] ?? 0
       if (before && isDone(before, number)) return 'repeated'
-      if (this.apply(operation, index).status !== 'done') return 'conflict'
+      if (!isCurrent || this.#change(operation, index).status !== 'done') return 'conflict'
       done.push(number)
       return 'done'
     })
+    if (quota !== undefined && done.length > 0) this.#update(pinnedUnder(this.registry.tokens, quota.prefix, index))
     if (call !== null) {
       const record = recorded(before ?? { at: call.at, body: call.body, done: new Uint8Array() }, done)
       this.#calls.set(keyText(call.id), record)
@@ -153,12 +199,14 @@ export class Draft {
     return { status: 'merged', added, replaced, unchanged: records.length - added - replaced }
   }
 
-  #put(cid: Cid, given: PinRecord | undefined, index: number): void {
+  #put(cid: Cid, given: PinRecord | undefined, index: number): PinChange {
     const before = this.#present.get(cid)
     const after = given && { ...given.pin, version: index }
     this.#present.set(cid, after)
     const bytes = given?.cid ?? cidBytes(cid)
-    this.changes.push({ cid, cidBytes: bytes, before, after, record: given && withVersion(given.bytes, index), index })
+    const change = { cid, cidBytes: bytes, before, after, record: given && withVersion(given.bytes, index), index }
+    this.changes.push(change)
+    return change
   }
 }
 

@@ -28,6 +28,9 @@
  * | `n/` name, 0, time, cid bytes | empty: the name index, of pins that have a name | state/pin-rows.ts |
  * | `d/` time, cid bytes | empty: the time index, by the time of the request | state/pin-rows.ts |
  * | `w/` user, 0, name, 0, time, cid bytes | empty: the index of pinning service requests | state/request-rows.ts |
+ * | `v/` expiry, cid bytes | empty: the expiry index of requests other than the base request | state/request-rows.ts |
+ * | `z/` time, 6 bytes, cid bytes | the trash: requests that one change removed; the bare prefix: all members support it | state/trash.ts |
+ * | `t/c/`, `t/e/`, `t/n` | held rows of the trash by CID and by the end of the hold, and the number of rows | state/trash.ts |
  * | `y/` hash of a key | what a call with that idempotency key has done; without a hash: there was one | state/calls.ts |
  * | `a/` index | time and text of a note: a forced recovery, or a removed peer | state/notes.ts |
  * | `i/` hash | an invitation, by the hash of its token | state/admission.ts |
@@ -37,7 +40,7 @@
  * | `e/` prefix | index of the last pin that was agreed under the quota of this prefix | state/tokens.ts |
  * | `h/` name | a published pinset, with its secret key and its current list | state/publications.ts |
  * | `u/` index | an entry that no peer could read, and pins that it named | state/skipped.ts |
- * | `p/count` | number of pins; one more byte if the request index is complete | state/summary.ts |
+ * | `p/count` | number of pins; one more byte with the version of the request indexes that are complete | state/summary.ts |
  * | `p/hash` | index of the last change (if the folder was of format 1: of that or a later entry), hash of all pins | state/summary.ts |
  */
 import type { Range } from './store.ts'

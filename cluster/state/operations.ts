@@ -16,18 +16,27 @@ import { decodePin, encodePin, endsInVersion, type PinRecord } from './record.ts
 import { requireRoundTrip, requireWhole } from './round-trip.ts'
 import { operationBytesMax } from './state-machine.ts'
 import { fieldsOfToken, isQuota, type Quota, type TokenChange, tokenOfFields } from './tokens.ts'
+import { editOfFields, fieldsOfEdit, fieldsOfRemoval, type Removal, removalOfFields, type TrashEdit } from './trash.ts'
 import { type Unreadable, unreadable } from './unreadable.ts'
 
 /** What a bulk change does to a pin that exists and differs. */
 export type Existing = 'replace' | 'keep'
+
+/** What a change of a pin does to the trash, if it is applied. May be proposed only if every member has the feature `trash`. */
+interface WithTrash {
+  /** The requests that the change removes. */
+  readonly removal?: Removal
+  /** The requests that it restores. The change is a conflict if one of them is no longer in the trash. */
+  readonly restored?: TrashEdit
+}
 
 export type PinOperation =
   /**
    * Sets a pin. `pin.version` is ignored, because the index of the entry becomes the version. `record` caches the encoded pin. With a
    * `quota`, it is applied only if that is still current; this may be proposed only if every member has the feature `tokens`.
    */
-  | { readonly type: 'pin'; readonly pin: Pin; readonly basedOn: number; readonly record?: PinRecord; readonly quota?: Quota }
-  | { readonly type: 'unpin'; readonly cid: Cid; readonly basedOn: number }
+  | ({ readonly type: 'pin'; readonly pin: Pin; readonly basedOn: number; readonly record?: PinRecord; readonly quota?: Quota } & WithTrash)
+  | ({ readonly type: 'unpin'; readonly cid: Cid; readonly basedOn: number } & WithTrash)
   /**
    * Many pins in one entry, whatever their versions. A pin that is the same already stays untouched, so the same pins can be sent again.
    */
@@ -41,9 +50,12 @@ export type PinOperation =
   | { readonly type: 'token'; readonly change: TokenChange }
   /**
    * Many changes in one entry, each with its own outcome. Changes that the call has already applied are skipped. This and `forget` may be
-   * proposed only if every member has the feature `changes`.
+   * proposed only if every member has the feature `changes`. A `quota` that is not current makes all changes conflicts; it needs the
+   * feature `trash`.
    */
-  | { readonly type: 'several'; readonly operations: readonly SingleChange[]; readonly call: CallPart | null }
+  | { readonly type: 'several'; readonly operations: readonly SingleChange[]; readonly call: CallPart | null; readonly quota?: Quota }
+  /** Edits rows of the trash; those that do not exist are skipped. Without edits it records that every member has the feature `trash`. */
+  | { readonly type: 'trash'; readonly edits: readonly TrashEdit[] }
   /** Removes the records of old calls. */
   | { readonly type: 'forget'; readonly ids: readonly Uint8Array[] }
   /** May be proposed only if every member has the feature `publications`. */
@@ -93,6 +105,7 @@ export function encodeOperation(op: PinOperation): Uint8Array {
 }
 
 function requireOperationRoundTrip(op: PinOperation): void {
+  if ('removal' in op && op.removal && removalOfFields(fieldsOfRemoval(op.removal)) === undefined) throw invalid('a removal needs a time')
   switch (op.type) {
     case 'pin':
       requireRoundTrip(op.pin)
@@ -107,6 +120,7 @@ function requireOperationRoundTrip(op: PinOperation): void {
       for (const operation of op.operations) requireOperationRoundTrip(operation)
       return
     case 'forget':
+    case 'trash':
       return
     case 'note':
       if (!Number.isSafeInteger(op.note.at) || !op.note.text.isWellFormed()) throw invalid('a note needs a time and a text')
@@ -129,11 +143,11 @@ function requireOperationRoundTrip(op: PinOperation): void {
 function bytesOf(op: PinOperation): Uint8Array {
   switch (op.type) {
     case 'pin':
-      return op.quota === undefined
-        ? encode([1, cidBytes(op.pin.cid), encodePin(op.pin), op.basedOn])
-        : encode([8, cidBytes(op.pin.cid), encodePin(op.pin), op.basedOn, op.quota.prefix, op.quota.lastPin])
-    case 'unpin':
-      return encode([2, cidBytes(op.cid), op.basedOn])
+    case 'unpin': {
+      const { removal, restored } = op
+      if (!usesTrash(op)) return encode(fieldsOfSingle(op))
+      return encode([12, fieldsOfSingle(op), removal ? fieldsOfRemoval(removal) : null, restored ? fieldsOfEdit(restored) : null])
+    }
     case 'merge':
       return encode([3, op.records.flatMap(({ cid, bytes }) => [cid, bytes]), op.existing === 'keep' ? 1 : 0])
     case 'note':
@@ -144,13 +158,28 @@ function bytesOf(op: PinOperation): Uint8Array {
       return encode([6, ...fieldsOfMachine(op.change)])
     case 'token':
       return encode([7, ...fieldsOfToken(op.change)])
-    case 'several':
-      return encode([9, op.operations.map(bytesOf), fieldsOfPart(op.call)])
+    case 'several': {
+      const { operations, call, quota } = op
+      if (quota === undefined && !operations.some(usesTrash)) return encode([9, operations.map(bytesOf), fieldsOfPart(call)])
+      return encode([13, operations.map(bytesOf), fieldsOfPart(call), quota ? [quota.prefix, quota.lastPin] : null])
+    }
+    case 'trash':
+      return encode([14, op.edits.map(fieldsOfEdit)])
     case 'forget':
       return encode([10, [...op.ids]])
     case 'publication':
       return encode([11, ...fieldsOfPublication(op.change)])
   }
+}
+
+function fieldsOfSingle(op: SingleChange): readonly unknown[] {
+  if (op.type === 'unpin') return [2, cidBytes(op.cid), op.basedOn]
+  const fields = [cidBytes(op.pin.cid), encodePin(op.pin), op.basedOn]
+  return op.quota === undefined ? [1, ...fields] : [8, ...fields, op.quota.prefix, op.quota.lastPin]
+}
+
+export function usesTrash({ removal, restored }: SingleChange): boolean {
+  return removal !== undefined || restored !== undefined
 }
 
 /**
@@ -194,14 +223,43 @@ function operationOfFields(fields: readonly unknown[]): PinOperation | undefined
     const operation = isQuota({ prefix, lastPin }) ? pinOf(cid, rest.slice(0, 2)) : undefined
     return operation && { ...operation, quota: { prefix: prefix as string, lastPin: lastPin as number } }
   }
-  if (type === 9 && rest.length === 1 && Array.isArray(cid)) {
-    const operations = cid.flatMap(bytes => singleChangeOf(bytes) ?? [])
-    const call = partOfFields(rest[0], cid.length)
-    if (operations.length === cid.length && call !== undefined) return { type: 'several', operations, call }
+  if (type === 9 && rest.length === 1) {
+    const operation = severalOf(cid, rest[0])
+    return operation?.operations.some(usesTrash) ? undefined : operation
   }
   if (type === 10 && rest.length === 0 && Array.isArray(cid) && cid.every(isHash)) return { type: 'forget', ids: cid }
   if (type === 11) return withChange('publication', publicationOfFields(fields.slice(1)))
+  if (type === 12 && rest.length === 2) return withTrashOf(cid, rest)
+  if (type === 13 && rest.length === 2) {
+    const operation = severalOf(cid, rest[0])
+    if (rest[1] === null) return operation
+    const [prefix, lastPin, ...more] = Array.isArray(rest[1]) ? (rest[1] as readonly unknown[]) : []
+    if (!isQuota({ prefix, lastPin }) || more.length > 0) return undefined
+    return operation && { ...operation, quota: { prefix: prefix as string, lastPin: lastPin as number } }
+  }
+  if (type === 14 && rest.length === 0 && Array.isArray(cid)) {
+    const edits = cid.flatMap(edit => editOfFields(edit) ?? [])
+    if (edits.length === cid.length) return { type: 'trash', edits }
+  }
   return undefined
+}
+
+function severalOf(list: unknown, part: unknown): Extract<PinOperation, { readonly type: 'several' }> | undefined {
+  if (!Array.isArray(list)) return undefined
+  const operations = list.flatMap(bytes => singleChangeOf(bytes) ?? [])
+  const call = partOfFields(part, list.length)
+  return operations.length === list.length && call !== undefined ? { type: 'several', operations, call } : undefined
+}
+
+function withTrashOf(fields: unknown, [removed, edit]: readonly unknown[]): SingleChange | undefined {
+  const change =
+    Array.isArray(fields) && [1, 2, 8].includes(fields[0]) ? (operationOfFields(fields) as SingleChange | undefined) : undefined
+  const removal = removed === null ? null : removalOfFields(removed)
+  const restored = edit === null ? null : editOfFields(edit)
+  if (change === undefined || removal === undefined || restored === undefined) return undefined
+  // Throws for a damaged record, which must not reach a row.
+  if (removal?.record) decodePin(change.type === 'pin' ? change.pin.cid : change.cid, removal.record)
+  return { ...change, ...(removal && { removal }), ...(restored && { restored }) }
 }
 
 function withChange<Type extends string, Change>(type: Type, change: Change | undefined): { type: Type; change: Change } | undefined {

@@ -14,9 +14,9 @@ import { Recent } from '../../src/runtime/recent.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin, PinFilter, StateExport } from '../../src/types.ts'
 import { type Admission, emptyAdmission, readAdmission } from './admission.ts'
-import { changesOf, classifyRows, pinsMissing, rowsAfter } from './agreed-rows.ts'
+import { changesOf, classifyRows, rowsAfter, rowsMissing, trashChangesOf } from './agreed-rows.ts'
 import { type CallRecord, callKey, callsBefore, decodeCall, usedKey } from './calls.ts'
-import { Draft, type PinChange, type Registry } from './draft.ts'
+import { Draft, type Loaded, type PinChange, type Registry } from './draft.ts'
 import { isSameBytes, key, keyText, numberKey, numberOf, prefixRange } from './keys.ts'
 import { fits, isOrdered, listed } from './listing.ts'
 import { type Machines, readMachines } from './machines.ts'
@@ -27,7 +27,7 @@ import { cidOfTimeKey, expiries, pinKey, pins, writesFor } from './pin-rows.ts'
 import { agreedWrites, guardsOf } from './plan.ts'
 import { type Publications, readPublications } from './publications.ts'
 import { decodePin } from './record.ts'
-import { cidsUnder, type NameIndexEntry, requested, requestWrites } from './request-rows.ts'
+import { cidsUnder, type NameIndexEntry, requestExpiries, requested, requestWrites } from './request-rows.ts'
 import { describeSkipped, readSkipped, type SkippedEntry, skippedAfter, writeSkipped } from './skipped.ts'
 import type { Space, Spaces } from './spaces.ts'
 import type { AgreedRow, Applied, Operation, Plan, RowMachine, StateMachine, Step } from './state-machine.ts'
@@ -40,11 +40,13 @@ import {
   hashKey,
   hashText,
   readSummary,
+  requestRowsVersion,
   type Summary,
   summaryOf,
   writeSummary
 } from './summary.ts'
 import { noTokens, readTokens, type Tokens } from './tokens.ts'
+import { readTrashCounts, type TrashChange, type TrashCounts, type TrashRow, TrashRows, trashMarker, trashWrites } from './trash.ts'
 import type { Unreadable } from './unreadable.ts'
 import { Watchers } from './watchers.ts'
 
@@ -52,7 +54,9 @@ import { Watchers } from './watchers.ts'
 const recentMax = 512
 
 export class Pinset implements StateMachine, RowMachine {
+  readonly trash: TrashRows
   readonly #state: Rows
+  readonly #trashListeners = new Set<(changes: readonly TrashChange[]) => void>()
   readonly #listeners = new Set<(changes: readonly PinChange[]) => void>()
   /** Pins as they are stored. `null`: there is none. A promise: it is being read. */
   #recent = new Recent<Cid, Pin | null | Promise<Pin | undefined>>(recentMax)
@@ -63,14 +67,23 @@ export class Pinset implements StateMachine, RowMachine {
   readonly #pages: PinPages
   #summary = emptySummary
   #hasCalls = false
+  #trashCounts: TrashCounts = { rows: 0, held: 0 }
   #skipped: readonly SkippedEntry[] = []
-  #registry: Registry = { admission: emptyAdmission, admissionStamp: null, machines: new Map(), tokens: noTokens, publications: new Map() }
+  #registry: Registry = {
+    admission: emptyAdmission,
+    admissionStamp: null,
+    machines: new Map(),
+    tokens: noTokens,
+    publications: new Map(),
+    hasTrash: false
+  }
   /** Index of the latest skipped entry that was in the state when this peer started. */
   #lastSkippedAtStart = 0
 
   constructor({ state }: { readonly state: Rows & Pick<Spaces, 'prefixedPages'> }) {
     this.#state = state
     this.#pages = new PinPages({ state })
+    this.trash = new TrashRows(state)
   }
 
   /** Loads the in-memory parts of the state. Call it once, before anything is applied. */
@@ -116,6 +129,15 @@ export class Pinset implements StateMachine, RowMachine {
   /** Published pinsets, with their secret keys. */
   get publications(): Publications {
     return this.#registry.publications
+  }
+
+  get trashCounts(): TrashCounts {
+    return this.#trashCounts
+  }
+
+  /** Whether it is agreed that all members support the trash. */
+  get hasTrashMarker(): boolean {
+    return this.#registry.hasTrash
   }
 
   /** Whether a call with an idempotency key was ever agreed. */
@@ -221,7 +243,7 @@ export class Pinset implements StateMachine, RowMachine {
   }
 
   #requireRequestRows(): void {
-    if (this.#summary.hasRequestRows) return
+    if (this.#summary.requestRows > 0) return
     throw new ClusterError(
       { code: 'not_ready' },
       'this peer prepares the requests of the pinning service after an upgrade: try again in a few seconds'
@@ -230,24 +252,30 @@ export class Pinset implements StateMachine, RowMachine {
 
   /** Whether an older version has left the request index incomplete. Call {@link addedRequestRows} after the backfill. */
   get lacksRequestRows(): boolean {
-    return !this.#summary.hasRequestRows
+    return this.#summary.requestRows < requestRowsVersion
   }
 
   /** Marks the request index as complete: in memory now, and in the store with the next change. */
   addedRequestRows(): void {
-    this.#summary = { ...this.#summary, hasRequestRows: true }
+    this.#summary = { ...this.#summary, requestRows: requestRowsVersion }
   }
 
-  /** Pins that have expired at `nowMs`, the oldest first. */
+  /** Pins with a request that has expired at `nowMs`. A CID may come twice, and is only a hint. */
   async *expired(nowMs: number): AsyncIterable<Cid> {
-    const range = { gte: key(expiries), lt: numberKey(expiries, nowMs + 1) }
-    for await (const [row] of this.#state.rows(range)) yield cidOfTimeKey(row)
+    for (const prefix of [expiries, requestExpiries])
+      for await (const [row] of this.#state.rows({ gte: key(prefix), lt: numberKey(prefix, nowMs + 1) })) yield cidOfTimeKey(row)
   }
 
   /** Called with every batch of changes, in order, after it is stored. Must neither throw nor wait. */
   onChange(listener: (changes: readonly PinChange[]) => void): Disposable {
     this.#listeners.add(listener)
     return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
+  }
+
+  /** As {@link onChange}, for the trash. Called after the listeners for the pins of the same batch. */
+  onTrashChange(listener: (changes: readonly TrashChange[]) => void): Disposable {
+    this.#trashListeners.add(listener)
+    return { [Symbol.dispose]: () => this.#trashListeners.delete(listener) }
   }
 
   /** Called with a pin that was proposed. It may never be committed. Must neither throw nor wait. */
@@ -270,7 +298,7 @@ export class Pinset implements StateMachine, RowMachine {
   /** A dry run: the result that an operation would have now. */
   async dryRun(data: Uint8Array): Promise<OperationResult> {
     const operation = decodeOperation(data)
-    return new Draft(await this.#load(pinRefsOf(operation)), this.#registry).apply(operation, 0)
+    return new Draft(await this.#loadAll([operation]), this.#registry).apply(operation, 0)
   }
 
   expect(data: Uint8Array): void {
@@ -287,14 +315,14 @@ export class Pinset implements StateMachine, RowMachine {
 
   async apply(operations: readonly Operation[]): Promise<Applied> {
     const decoded = operations.map(({ index, data }) => ({ index, operation: decodeOperation(data) }))
-    const calls = await this.#loadCalls(decoded.map(({ operation }) => operation))
-    const registry = this.#registry
-    const draft = new Draft(await this.#load(decoded.flatMap(({ operation }) => pinRefsOf(operation))), registry, calls)
+    const draft = new Draft(await this.#loadAll(decoded.map(({ operation }) => operation)), this.#registry)
     const results = decoded.map(({ index, operation }) => encodeResult(draft.apply(operation, index)))
     const { changes, notes } = draft
     const skipped = skippedAfter(this.#skipped, draft.skipped, changes)
+    const trash = trashWrites(draft.trashChanges, this.#trashCounts)
     const writes = [
       ...pinWrites(changes),
+      ...trash.writes,
       ...notes.map(writeNote),
       ...draft.admissionWrites,
       ...draft.otherWrites,
@@ -311,7 +339,9 @@ export class Pinset implements StateMachine, RowMachine {
         this.#skipped = skipped
         this.#registry = draft.registry
         this.#hasCalls ||= draft.hasCalls
+        this.#trashCounts = trash.counts
         this.#committed(changes, summaries)
+        this.#trashCommitted(draft.trashChanges)
       }
     }
   }
@@ -319,28 +349,32 @@ export class Pinset implements StateMachine, RowMachine {
   async plan(data: Uint8Array, index: number): Promise<Plan> {
     const operation = decodeOperation(data)
     if (operation.type === 'unreadable') throw new Error(`a change that was made here cannot be read: ${operation.cause}`)
-    const calls = await this.#loadCalls([operation])
-    const present = await this.#load(pinRefsOf(operation))
+    const loaded = await this.#loadAll([operation])
     // No `await` from here on: the guards must describe the in-memory state that the draft reads.
-    const pins = new Map([...present].map(([cid, pin]) => [cid, { bytes: cidBytes(cid), pin }]))
-    const basis = { pins, registry: this.#registry, calls: new Map(calls) }
-    const draft = new Draft(present, this.#registry, calls)
+    const pins = new Map([...loaded.pins].map(([cid, pin]) => [cid, { bytes: cidBytes(cid), pin }]))
+    const trash = trashIdsOf(operation).map(id => ({ id, version: loaded.trash.get(keyText(id))?.version ?? 0 }))
+    const basis = { pins, trash, registry: this.#registry, calls: new Map(loaded.calls) }
+    const draft = new Draft(loaded, this.#registry)
     const result = encodeResult(draft.apply(operation, index))
     return { guards: guardsOf(operation, basis), writes: agreedWrites(draft, index), result }
   }
 
   async applyRows(rows: readonly AgreedRow[]): Promise<Step> {
-    const { pins, calls, registryRows } = classifyRows(rows)
+    const { pins, trash: trashRows, calls, registryRows } = classifyRows(rows)
+    const trashChanges = trashChangesOf(trashRows, await this.#loadTrash(trashRows.map(({ id }) => id)))
+    const trash = trashWrites(trashChanges, this.#trashCounts)
     const changes = changesOf(pins, await this.#load(pins.map(({ cid, cidBytes }) => ({ cid, bytes: cidBytes }))))
     const registry = registryRows.length === 0 ? undefined : await readRegistry(rowsAfter(this.#state, registryRows))
     const summaries = summariesAfter(this.#summary, changes)
     const last = summaries.at(-1)
     return {
-      writes: [...pinWrites(changes), ...calls, ...registryRows, ...(last ? writeSummary(last) : [])],
+      writes: [...pinWrites(changes), ...trash.writes, ...calls, ...registryRows, ...(last ? writeSummary(last) : [])],
       committed: () => {
         if (registry !== undefined) this.#registry = registry
         this.#hasCalls ||= calls.length > 0
+        this.#trashCounts = trash.counts
         this.#committed(changes, summaries)
+        this.#trashCommitted(trashChanges)
       }
     }
   }
@@ -349,8 +383,8 @@ export class Pinset implements StateMachine, RowMachine {
     return new Pinset({ state: space })
   }
 
-  missingIn(state: Pick<Rows, 'getMany'>): ReturnType<typeof pinsMissing> {
-    return pinsMissing(this.#state, state)
+  missingIn(state: Pick<Rows, 'getMany'>): ReturnType<typeof rowsMissing> {
+    return rowsMissing(this.#state, state)
   }
 
   async adopt(state: Rows): Promise<() => void> {
@@ -365,7 +399,8 @@ export class Pinset implements StateMachine, RowMachine {
     }
   }
 
-  #setCached({ summary, skipped, hasCalls, registry }: CachedState): void {
+  #setCached({ summary, skipped, hasCalls, registry, trashCounts }: CachedState): void {
+    this.#trashCounts = trashCounts
     this.#registry = registry
     this.#hasCalls = hasCalls
     this.#skipped = skipped
@@ -382,14 +417,30 @@ export class Pinset implements StateMachine, RowMachine {
   #committed(changes: readonly PinChange[], summaries: readonly Summary[]): void {
     for (const summary of summaries) this.#hashHistory.add(summary)
     // The backfill of the request index may have finished since the summaries were computed.
-    const { hasRequestRows } = this.#summary
-    this.#summary = { ...(summaries.at(-1) ?? this.#summary), hasRequestRows }
+    const { requestRows } = this.#summary
+    this.#summary = { ...(summaries.at(-1) ?? this.#summary), requestRows }
     // Only cached pins are updated. Otherwise an import, or changes from other peers, would evict the recently read ones.
     for (const { cid, after } of changes) if (this.#recent.get(cid) !== undefined) this.#recent.set(cid, after ?? null)
     if (changes.length === 0) return
     this.#pages.apply(changes)
     for (const listener of this.#listeners) listener(changes)
     for (const { cid } of changes) this.#watchers.notify(cid)
+  }
+
+  #trashCommitted(changes: readonly TrashChange[]): void {
+    if (changes.length > 0) for (const listener of this.#trashListeners) listener(changes)
+  }
+
+  async #loadAll(operations: readonly (PinOperation | Unreadable)[]): Promise<Loaded> {
+    const calls = await this.#loadCalls(operations)
+    const ids = operations.flatMap(trashIdsOf)
+    const trash = ids.length === 0 ? new Map() : await this.#loadTrash(ids)
+    return { calls, trash, pins: await this.#load(operations.flatMap(pinRefsOf)) }
+  }
+
+  async #loadTrash(ids: readonly Uint8Array[]): Promise<Map<string, TrashRow | undefined>> {
+    const rows = await this.trash.get(ids)
+    return new Map(ids.map((id, at) => [keyText(id), rows[at]]))
   }
 
   async #loadCalls(operations: readonly (PinOperation | Unreadable)[]): Promise<Map<string, CallRecord>> {
@@ -426,6 +477,7 @@ interface CachedState {
   readonly summary: Summary
   readonly skipped: readonly SkippedEntry[]
   readonly hasCalls: boolean
+  readonly trashCounts: TrashCounts
 }
 
 async function readCachedState(state: Rows): Promise<CachedState> {
@@ -433,6 +485,7 @@ async function readCachedState(state: Rows): Promise<CachedState> {
     summary: await readSummary(state),
     skipped: await readSkipped(state),
     hasCalls: (await state.get(usedKey)) !== undefined,
+    trashCounts: await readTrashCounts(state),
     registry: await readRegistry(state)
   }
 }
@@ -440,7 +493,9 @@ async function readCachedState(state: Rows): Promise<CachedState> {
 async function readRegistry(state: Pick<Rows, 'rows'>): Promise<Registry> {
   let admissionStamp: number | null = null
   for await (const [, value] of state.rows(prefixRange('f/'))) admissionStamp = numberOf('', value)
+  const markers = await Array.fromAsync(state.rows({ gte: trashMarker, lt: Buffer.concat([trashMarker, Buffer.alloc(1)]) }))
   return {
+    hasTrash: markers.length > 0,
     admission: await readAdmission(state),
     admissionStamp,
     machines: await readMachines(state),
@@ -466,6 +521,7 @@ function pinRefsOf(operation: PinOperation | Unreadable): readonly PinRef[] {
     case 'several':
       return operation.operations.flatMap(pinRefsOf)
     case 'forget':
+    case 'trash':
     case 'note':
     case 'admission':
     case 'machine':
@@ -474,6 +530,13 @@ function pinRefsOf(operation: PinOperation | Unreadable): readonly PinRef[] {
     case 'unreadable':
       return []
   }
+}
+
+/** The existing rows of the trash that an operation changes. */
+function trashIdsOf(operation: PinOperation | Unreadable): readonly Uint8Array[] {
+  if (operation.type === 'trash') return operation.edits.map(({ id }) => id)
+  if (operation.type === 'several') return operation.operations.flatMap(trashIdsOf)
+  return 'restored' in operation && operation.restored ? [operation.restored.id] : []
 }
 
 /** The rows of the changed pins, and of their indexes. */

@@ -16,18 +16,21 @@ import { recordOf } from './record.ts'
 import type { Guard } from './state-machine.ts'
 import type { WriteOp } from './store.ts'
 import { lastPinRow, tokenRow } from './tokens.ts'
+import { agreedValue, trashKey } from './trash.ts'
 
 /** The state that the draft was made from. */
 export interface Basis {
   readonly pins: ReadonlyMap<Cid, { readonly bytes: Uint8Array; readonly pin: Pin | undefined }>
   readonly registry: Registry
   readonly calls: ReadonlyMap<string, CallRecord>
+  readonly trash: readonly { readonly id: Uint8Array; readonly version: number }[]
 }
 
 /** The rows that `operation` reads. */
 export function guardsOf(operation: PinOperation, basis: Basis): readonly Guard[] {
   const guards = [...basis.pins.values()].map(({ bytes, pin }): Guard => ({ key: pinKey(bytes), changedAt: pin?.version ?? 0 }))
-  return [...guards, ...valueGuardsOf(operation, basis)]
+  const trash = basis.trash.map(({ id, version }): Guard => ({ key: trashKey(id), changedAt: version }))
+  return [...guards, ...trash, ...valueGuardsOf(operation, basis)]
 }
 
 function valueGuardsOf(operation: PinOperation, basis: Basis): readonly Guard[] {
@@ -37,8 +40,11 @@ function valueGuardsOf(operation: PinOperation, basis: Basis): readonly Guard[] 
     case 'pin':
       return operation.quota === undefined ? [] : [lastPinRow(operation.quota.prefix, tokens)]
     case 'several': {
-      const { call } = operation
-      const limited = operation.operations.flatMap(one => valueGuardsOf(one, basis))
+      const { call, quota } = operation
+      const limited = [
+        ...operation.operations.flatMap(one => valueGuardsOf(one, basis)),
+        ...(quota ? [lastPinRow(quota.prefix, tokens)] : [])
+      ]
       if (call === null) return limited
       const before = calls.get(keyText(call.id))
       return [...limited, { key: callKey(call.id), value: before ? recordRow(before) : null }]
@@ -52,9 +58,10 @@ function valueGuardsOf(operation: PinOperation, basis: Basis): readonly Guard[] 
       const { change } = operation
       return [publicationRow(change.verb === 'add' ? change.publication.name : change.name, publications)]
     }
-    // No guards besides the pins: the last write of a duty wins, and expired call records are unused.
+    // No guards besides pins and rows of the trash: the last write of a duty wins, and expired call records are unused.
     case 'machine':
     case 'forget':
+    case 'trash':
     case 'unpin':
     case 'merge':
       return []
@@ -71,6 +78,10 @@ export function agreedWrites(draft: Draft, index: number): readonly WriteOp[] {
       // The version of a pin is the revision of its row, which is not known yet.
       return after === undefined ? { type: 'delete', key } : { type: 'put', key, value: recordOf(after).bytes }
     }),
+    ...draft.trashChanges.map(
+      ({ id, after }): WriteOp =>
+        after ? { type: 'put', key: trashKey(id), value: agreedValue(after) } : { type: 'delete', key: trashKey(id) }
+    ),
     ...admissions,
     ...(admissions.length > 0 ? [writeStamp(index)] : []),
     ...otherWrites.filter(({ key }) => !isSameBytes(key, usedKey))

@@ -13,10 +13,10 @@ import { byNamePrefix, headOf, nameBytes, pinKey, timeKey } from './pin-rows.ts'
 import { decodePin } from './record.ts'
 import type { Range, Rows, WriteOp } from './store.ts'
 
-type Metadata = Pin['metadata']
-
 /** Must sort after the prefix of the pins, because an export reads all rows from the pin count to the last pin. */
 const prefix = 'w/'
+/** Prefix of the expiry times of requests, with the layout of the pins' expiry index. */
+export const requestExpiries = 'v/'
 const zero = new Uint8Array(1)
 const value = Buffer.alloc(1)
 const none: readonly WriteOp[] = []
@@ -27,23 +27,28 @@ const pageMax = 100
 const firstStep = 64
 const lastStep = 1_000
 
-/** Changes only the rows of requests that were added or removed, because a pin can have a thousand. */
+/** Changes only the rows that differ, because a pin can have a thousand requests. */
 export function requestWrites({ cidBytes, before, after }: Pick<PinChange, 'cidBytes' | 'before' | 'after'>): readonly WriteOp[] {
-  const removed = keysOf(before?.metadata, after?.metadata, cidBytes)
-  const added = keysOf(after?.metadata, before?.metadata, cidBytes)
+  const removed = keysOf(before, after, cidBytes)
+  const added = keysOf(after, before, cidBytes)
   if (removed.length + added.length === 0) return none
-  return [...removed.map((key): WriteOp => ({ type: 'delete', key })), ...added.map((key): WriteOp => ({ type: 'put', key, value }))]
+  // A request that stays may have the same time as a removed one, and so share a row with it.
+  const kept = new Set(removed.length === 0 ? [] : keysOf(after, undefined, cidBytes).map(keyText))
+  const deletions = removed.filter(key => !kept.has(keyText(key))).map((key): WriteOp => ({ type: 'delete', key }))
+  return [...deletions, ...added.map((key): WriteOp => ({ type: 'put', key, value }))]
 }
 
-/** Keys of the requests in `metadata` that are not in `known`. */
-function keysOf(metadata: Metadata | undefined, known: Metadata | undefined, cid: Uint8Array): readonly Uint8Array[] {
+/** Keys of the requests of `pin` that `known` does not have. */
+function keysOf(pin: Pin | undefined, known: Pin | undefined, cid: Uint8Array): readonly Uint8Array[] {
   const keys: Uint8Array[] = []
-  for (const entry in metadata) {
-    const text = metadata[entry] ?? ''
-    const request = text === known?.[entry] ? undefined : requestIn(entry, text)
+  if (pin === undefined) return keys
+  for (const entry in pin.metadata) {
+    const text = pin.metadata[entry] ?? ''
+    const request = text === known?.metadata[entry] ? undefined : requestIn(entry, text, pin)
     if (request === undefined) continue
-    const { user, name, created } = request
+    const { user, name, created, expireAt } = request
     for (const owner of new Set(['', user])) for (const label of new Set(['', name])) keys.push(rowOf(owner, label, created, cid))
+    if (expireAt !== undefined) keys.push(timeKey(requestExpiries, expireAt, cid))
   }
   return keys
 }

@@ -14,8 +14,8 @@ export interface Summary {
   readonly index: number
   /** 128 bits. */
   readonly hash: bigint
-  /** Whether the request index is complete. A version that does not maintain it clears this flag with its first change. */
-  readonly hasRequestRows: boolean
+  /** The version of the request indexes that are complete; 0: none. An earlier release lowers it with its first change. */
+  readonly requestRows: number
 }
 
 /** The first and the last row of the summary. Both sort before the pins. */
@@ -23,8 +23,9 @@ export const countKey = key('p/count')
 export const hashKey = key('p/hash')
 const countBytes = 8
 const hashBytes = 16
-const withRequestRows = Buffer.from([1])
-export const emptySummary: Summary = { count: 0, index: 0, hash: 0n, hasRequestRows: true }
+/** 1: by user, name and time. 2: also by expiry. */
+export const requestRowsVersion = 2
+export const emptySummary: Summary = { count: 0, index: 0, hash: 0n, requestRows: requestRowsVersion }
 
 export async function readSummary(rows: Pick<Rows, 'get'>): Promise<Summary> {
   return summaryOf(await rows.get(countKey), await rows.get(hashKey))
@@ -33,25 +34,25 @@ export async function readSummary(rows: Pick<Rows, 'get'>): Promise<Summary> {
 export function summaryOf(count: Uint8Array | undefined, value: Uint8Array | undefined): Summary {
   if (count === undefined || value === undefined) return emptySummary
   const number = BigInt(`0x${Buffer.from(value.subarray(8)).toString('hex')}`)
-  return { count: numberOf('', count), index: numberOf('', value), hash: number, hasRequestRows: count.length > countBytes }
+  return { count: numberOf('', count), index: numberOf('', value), hash: number, requestRows: count[countBytes] ?? 0 }
 }
 
-export function writeSummary({ count, index, hash, hasRequestRows }: Summary): WriteOp[] {
+export function writeSummary({ count, index, hash, requestRows }: Summary): WriteOp[] {
   const number = Buffer.from(hash.toString(16).padStart(2 * hashBytes, '0'), 'hex')
   return [
-    { type: 'put', key: countKey, value: numberKey('', count, hasRequestRows ? withRequestRows : undefined) },
+    { type: 'put', key: countKey, value: numberKey('', count, requestRows > 0 ? Uint8Array.of(requestRows) : undefined) },
     { type: 'put', key: hashKey, value: Buffer.concat([numberKey('', index), number]) }
   ]
 }
 
-export function changed({ count, hash, hasRequestRows }: Summary, { cidBytes, before, after, record, index }: PinChange): Summary {
+export function changed({ count, hash, requestRows }: Summary, { cidBytes, before, after, record, index }: PinChange): Summary {
   const gone = before === undefined ? 0n : hashOf(cidBytes, encodePin(before))
   const here = record === undefined ? 0n : hashOf(cidBytes, record)
   return {
     count: count + Number(after !== undefined) - Number(before !== undefined),
     index,
     hash: BigInt.asUintN(8 * hashBytes, hash - gone + here),
-    hasRequestRows
+    requestRows
   }
 }
 

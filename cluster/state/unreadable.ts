@@ -32,7 +32,7 @@ export interface Unreadable {
 }
 
 /** The highest type of an operation that this version knows. */
-const latestType = 11
+const latestType = 14
 /** The most items of a list whose length fits into its first byte, and also the largest number that takes one byte. */
 const shortMax = 23
 
@@ -48,6 +48,7 @@ export function unreadable(data: Uint8Array, error: unknown): Unreadable {
   const fields = decoded(data)
   if (type < 1 || !Array.isArray(fields)) return skipped('its bytes are damaged')
   const [, subject, record] = fields as readonly unknown[]
+  if (type === 12 || type === 13) return withTrash(type === 12 ? [subject] : Array.isArray(subject) ? subject.map(decoded) : [])
   const pairs = type === 3 ? pairsOf(subject) : type === 9 ? pinsIn(subject) : [[subject, record] as const]
   const cids = pairs.flatMap(([cid]) => cidOf(cid) ?? [])
   if (type === 2 || (type > 3 && type !== 8 && type !== 9)) return skipped('its fields are not those of its type', type === 2 ? cids : [])
@@ -57,6 +58,17 @@ export function unreadable(data: Uint8Array, error: unknown): Unreadable {
     if (number > layout) throw newer(`a pin of layout ${number}`)
   }
   return skipped(causeOf(pairs) ?? 'its fields are not those of its type', cids)
+}
+
+/** @param changes the fields of the single changes in an operation that uses the trash */
+function withTrash(changes: readonly unknown[]): Unreadable {
+  const singles = changes.filter(Array.isArray).map(fields => (fields[0] === 12 && Array.isArray(fields[1]) ? fields[1] : fields))
+  for (const [, , record] of singles)
+    if (record instanceof Uint8Array && numberOf(record) > layout) throw newer(`a pin of layout ${numberOf(record)}`)
+  return skipped(
+    'its fields are not those of its type',
+    singles.flatMap(([, cid]) => cidOf(cid) ?? [])
+  )
 }
 
 function newer(what: string): Error {

@@ -120,7 +120,8 @@ class ApiServer implements OpenServer {
 
   constructor(parts: ApiServerParts, service: Service, settings: ApiServerSettings, addRoutes: AddRoutes) {
     const { basicAuth, isTokenRequired = false } = settings
-    const callers = new Callers({ authentication: new Authentication(basicAuth), access: parts.access, isTokenRequired })
+    const port = service.name === 'rest' ? 'rest' : service.name === 'pinsvc' ? 'pinning' : undefined
+    const callers = new Callers({ authentication: new Authentication(basicAuth), access: parts.access, isTokenRequired, port })
     this.#app = createApp(parts, service, settings, callers)
     this.#app.decorate(stoppingName, this.#stopping.signal)
     addRoutes(this.#app, callers)

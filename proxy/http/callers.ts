@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Access, Caller, ClusterApi } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { tokenIn } from '../../src/tokens.ts'
+import type { Port } from '../../src/types.ts'
 import type { Authentication, Unauthorized } from './auth.ts'
 
 const tokenNeeded = 'unauthorized: this port needs a token (flotilla.require_token)'
@@ -13,6 +14,8 @@ interface CallersParts {
   readonly access: Access | undefined
   /** Whether a port without passwords refuses callers without a token. */
   readonly isTokenRequired: boolean
+  /** Absent for servers that change no pins. */
+  readonly port?: Port | undefined
 }
 
 export class Callers {
@@ -37,7 +40,7 @@ export class Callers {
       if (!isTokenRequired || authentication.userCount > 0) return authentication.refusal(authorization)
       return { ...authentication.missing, message: tokenNeeded, isWrong: authorization !== undefined }
     }
-    const owner = access?.holder(token, addressOf(request))
+    const owner = access?.holder(token, addressOf(request), this.#parts.port)
     if (owner === undefined || owner instanceof ClusterError) {
       // A password may look like a token.
       if (authentication.userCount > 0 && authentication.refusal(authorization) === undefined) return undefined
@@ -53,11 +56,11 @@ export class Callers {
    * @param api the unrestricted cluster, for servers that accept no tokens
    */
   async of(request: IncomingMessage, api: ClusterApi): Promise<Caller> {
-    const { authentication, access } = this.#parts
+    const { authentication, access, port } = this.#parts
     const owner = this.#tokenOwners.get(request)
     if (owner !== undefined) return owner
     const name = authentication.userCount === 0 ? undefined : await authentication.userOf(request.headers.authorization)
-    const author = { name: name ?? '', address: addressOf(request) }
+    const author = { name: name ?? '', address: addressOf(request), ...(port && { port }) }
     return access?.user(author) ?? { author, may: 'administer', prefix: '', api }
   }
 

@@ -167,7 +167,7 @@ class IpfsProxy implements OpenServer {
       return refuse(403, refusal)
     }
     const token = this.#tokens && tokenIn(headerOf(head.headers, 'authorization'))
-    const caller = token === undefined ? undefined : this.#tokens?.holder(token, address)
+    const caller = token === undefined ? undefined : this.#tokens?.holder(token, address, 'proxy')
     if (caller instanceof ClusterError) return this.#denyToken(caller)
     const denial = caller === undefined ? this.#checkSecret(head, path) : checkToken(caller, head, path)
     return denial ?? this.#route(head, { path, ports, caller })

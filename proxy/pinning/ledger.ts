@@ -1,12 +1,8 @@
-/**
- * Creates, replaces and removes the pin requests of users. They are stored in the pin of their CID, which stays as long as it has a request.
- * Updates are compare-and-swap on the pin's version, and are computed again after a conflict.
- */
+/** Creates, finds, replaces and removes the pin requests of the users of the pinning service. */
 import { randomBytes } from 'node:crypto'
-import type { ClusterApi } from '../../src/api.ts'
-import { ClusterError, ignoreNotPinned, isFault } from '../../src/errors.ts'
-import { optionsOf } from '../../src/pin-options.ts'
-import { endOf, optionsFor, type PinRequest, type Requested, requestsOf } from '../../src/pin-requests.ts'
+import type { ClusterApi, PinCall, ServiceRequest } from '../../src/api.ts'
+import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
+import { type PinRequest, type Requested, requestId, requestsOf } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { tryCid } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
@@ -22,7 +18,6 @@ export interface RequestOwner {
 
 type Api = Pick<ClusterApi, 'allocation' | 'pin' | 'unpin' | 'statuses'>
 
-const attemptsMax = 8
 const ownId = /^([0-9a-f]{16})-(.+)$/
 
 /** The id of a request. For a pin that was not made by a request it is the CID, as in ipfs-cluster, whose clients may have stored such ids. */
@@ -64,30 +59,30 @@ export class Ledger {
   }
 
   /** @throws ClusterError as `ClusterApi.pin` */
-  async add(wantedPin: WantedPin, owner: RequestOwner): Promise<Requested> {
-    const request = this.#request(wantedPin, owner)
-    return { pin: await this.#change(wantedPin.cid, present => [...present, request]), request }
+  add(wantedPin: WantedPin, owner: RequestOwner): Promise<Requested> {
+    return this.#add(wantedPin, owner)
   }
 
   /**
-   * Removes the old request only when the new pin is agreed.
+   * Removes the old request only when the new pin is agreed. The new one gets as many copies, on the same peers.
    * @throws ClusterError as {@link find} and {@link add}
    */
   async replace(id: string, wantedPin: WantedPin, owner: RequestOwner): Promise<Requested> {
     const old = await this.#findOwn(id, owner)
-    const request = this.#request(wantedPin, owner)
-    const others = (present: readonly PinRequest[]) => present.filter(({ key }) => key !== old.request.key)
-    if (old.pin.cid === wantedPin.cid) return { pin: await this.#change(wantedPin.cid, present => [...others(present), request]), request }
-    const like = { ...old.pin, cid: (await this.#isPinned(old.pin)) ? old.pin.cid : (old.pin.pinUpdate ?? old.pin.cid) }
-    const pin = await this.#change(wantedPin.cid, present => [...present, request], like)
-    await this.#change(old.pin.cid, others)
-    return { pin, request }
+    const { cid, allocations, pinUpdate } = old.pin
+    const { key, replicationMin, replicationMax } = old.request
+    const like = { replicationMin, replicationMax, userAllocations: allocations }
+    if (cid === wantedPin.cid) return this.#add(wantedPin, owner, { like, replaces: { cid, key } })
+    const replaces = (await this.#isPinned(old.pin)) ? cid : (pinUpdate ?? cid)
+    const added = await this.#add(wantedPin, owner, { like: { ...like, replaces }, replaces: { cid, key } })
+    await this.#api.unpin(cid, { request: requestId(old.request) }).catch(ignoreNotPinned)
+    return added
   }
 
   /** @throws ClusterError as {@link find} */
   async remove(id: string, owner: RequestOwner): Promise<void> {
     const { pin, request } = await this.#findOwn(id, owner)
-    await this.#change(pin.cid, present => present.filter(({ key }) => key !== request.key))
+    await this.#api.unpin(pin.cid, { request: requestId(request) })
   }
 
   /** Finds a request that the user may remove. */
@@ -100,40 +95,21 @@ export class Ledger {
     )
   }
 
-  #request({ name, origins, meta }: WantedPin, { user }: RequestOwner): PinRequest {
-    return { key: randomBytes(8).toString('hex'), user, name, created: this.#times.next(), meta, origins }
+  async #add(
+    { cid, name, origins, meta }: WantedPin,
+    { user }: RequestOwner,
+    { like, replaces }: { readonly like?: PinCall; readonly replaces?: ServiceRequest['replaces'] } = {}
+  ): Promise<Requested> {
+    const key = randomBytes(8).toString('hex')
+    const call = { ...like, name, origins, metadata: meta, timestamp: this.#times.next(), service: { key, user, replaces } }
+    const pin = await this.#api.pin(cid, call)
+    return { pin, request: requestsOf(pin).find(request => request.key === key) as PinRequest } // just added
   }
 
   async #isPinned(pin: Pin): Promise<boolean> {
     for await (const status of this.#api.statuses({ cids: [pin.cid], isRecorded: true })) return stateOf(pin, status).state === 'pinned'
     return false
   }
-
-  /**
-   * @param decide computes the new requests of the pin from its present ones
-   * @param like the pin that a new one replaces: the new one gets as many copies, on the same peers
-   * @returns the new pin, or the old one if it was removed
-   */
-  async #change(cid: Cid, decide: (present: readonly PinRequest[]) => readonly PinRequest[], like?: Pin): Promise<Pin> {
-    for (let attempt = 1; ; attempt++) {
-      const before = await this.#api.allocation(cid, {}).catch(ignoreNotPinned)
-      const hasExpired = before?.expireAt != null && before.expireAt <= Date.now()
-      const wanted = decide(before === undefined ? [] : requestsOf(before).filter(({ key }) => key !== '' || !hasExpired))
-      const version = before?.version ?? 0
-      try {
-        if (wanted.length === 0) return before === undefined ? throwNotPinned(cid) : await this.#api.unpin(cid, { version })
-        const expireAt = endOf(wanted, before?.expireAt ?? null)
-        const options = before === undefined ? like && placementOf(like) : optionsOf(before)
-        return await this.#api.pin(cid, { ...options, ...optionsFor(wanted), mode: 'recursive', expireAt, version })
-      } catch (error) {
-        if (!isFault(error, 'conflict') || attempt === attemptsMax) throw error
-      }
-    }
-  }
-}
-
-function placementOf({ cid, replicationMin, replicationMax, allocations }: Pin) {
-  return { replicationMin, replicationMax, userAllocations: allocations, replaces: cid }
 }
 
 /** @param key `undefined` if the id is only a CID */
@@ -143,8 +119,4 @@ function selectRequest(present: readonly PinRequest[], key: string | undefined, 
   const directPin = present.find(request => request.key === '')
   const [newest] = own.toSorted((one, other) => other.created - one.created)
   return isAlone ? (directPin ?? newest) : (newest ?? directPin)
-}
-
-function throwNotPinned(cid: Cid): never {
-  throw new ClusterError({ code: 'not_pinned', cid }, `${cid} is no longer pinned`)
 }

@@ -267,9 +267,11 @@ async function sizeOf(kubo: Upstream, roots: readonly Root[]): Promise<Pick<Adde
 
 /** Removes the pins that this upload made, and has Kubo remove its own pins of the other roots. Pins that existed before stay. */
 async function rollBack({ api, log }: UploadParts, roots: readonly Root[], pins: readonly AgreedPin[]): Promise<void> {
-  for (const { cid, version, replaced } of pins) {
+  for (const { cid, version, timestamp, replaced } of pins) {
     if (replaced !== null) continue
-    await api.unpin(cid, { version }).catch(error => log.warn({ cid, reason: messageOf(error) }, 'a pin of a failed upload stays'))
+    await api
+      .unpin(cid, { version, seenCreated: timestamp, isRollback: true })
+      .catch(error => log.warn({ cid, reason: messageOf(error) }, 'a pin of a failed upload stays'))
   }
   for (const { cid } of roots.slice(pins.length)) {
     // No pin has this version, so the cluster changes nothing. The peer then removes Kubo's pin of an upload that is not kept.

@@ -1,5 +1,5 @@
 /** Metrics, alerts, events and the connection graph, with their JSON. Apart from events, it is that of ipfs-cluster. */
-import { type Author, type ClusterEvent, eventKinds, type PeerId, type ProblemMark } from '../types.ts'
+import { type Author, type ClusterEvent, eventKinds, type PeerId, type ProblemMark, ports } from '../types.ts'
 import { computed, converted, field, object, optional } from './fields.ts'
 import { problemCode } from './problems.ts'
 import { choice, flag, number, peerId, record, text, textMap, texts, time, timeOrZero } from './values.ts'
@@ -58,7 +58,11 @@ export const graphJson = object<ConnectionGraph, 'trust'>({
   kubos: field('cluster_to_ipfs', textMap)
 })
 
-const authorJson = object<Author>({ name: field('name', text), address: field('address', text) })
+export const authorJson = object<Author>({
+  name: field('name', text),
+  address: field('address', text),
+  port: optional('port', choice(ports, 'rest'))
+})
 const problemJson = object<ProblemMark>({ id: field('id', text), code: field('code', problemCode), since: field('since', timeOrZero) })
 
 /** A line of `GET /events`. */

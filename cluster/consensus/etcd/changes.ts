@@ -333,5 +333,5 @@ export class Changes {
 }
 
 function fullError(message: string): ClusterError {
-  return new ClusterError({ code: 'overloaded', retryAfterMs: 30_000 }, message)
+  return new ClusterError({ code: 'overloaded', retryAfterMs: 30_000, isFull: true }, message)
 }

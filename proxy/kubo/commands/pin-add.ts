@@ -1,7 +1,7 @@
 /** `pin/add` and `pin/update`, with Kubo's arguments and answers. The pins are made in the cluster. */
 import type { AgreedPin, PinCall } from '../../../src/api.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
-import { optionsOf } from '../../../src/pin-options.ts'
+import { hasRequests, primaryRequest, requestId } from '../../../src/pin-requests.ts'
 import { deadline, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Cid, FetchProgress, Pin } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
@@ -108,11 +108,11 @@ async function undo(
   const done = Promise.withResolvers<void>()
   tasks.run('roll back a pin', async stop => {
     try {
-      const { cid, version, replaced } = await pinning
-      const options = { version, signal: deadline(undoTimeoutMs, stop) }
-      const hasExpired = replaced?.expireAt != null && replaced.expireAt <= Date.now()
-      if (replaced && !hasExpired) await api.pin(cid, { ...optionsOf(replaced), ...options })
-      else if (replaced || !keepsNew) await api.unpin(cid, options)
+      const { cid, version, timestamp, replaced } = await pinning
+      const options = { version, seenCreated: timestamp, signal: deadline(undoTimeoutMs, stop) }
+      const hasExpired = replaced?.expireAt != null && replaced.expireAt <= Date.now() && !hasRequests(replaced)
+      if (replaced && !hasExpired) await api.pin(cid, { rollBackTo: replaced, ...options })
+      else if (replaced || !keepsNew) await api.unpin(cid, { isRollback: !replaced, ...options })
     } catch {
       // The change was never agreed, was replaced, or cannot be undone without a leader. The pin then stays, as if the client had left later.
     } finally {
@@ -151,10 +151,11 @@ function announceOption({ call }: CommandContext): Pick<PinCall, 'isQuiet'> {
   return call.flag('fast-provide-root', true) ? {} : { isQuiet: true }
 }
 
-/** Removes `pin` unless it has been changed since. */
-async function unpinUnchanged({ api, signal }: CommandContext, { cid, version }: Pin): Promise<void> {
+/** Removes the request whose options an update has copied, unless it has been changed since. The requests of other owners stay. */
+async function unpinUnchanged({ api, signal }: CommandContext, pin: Pin): Promise<void> {
+  const request = primaryRequest(pin)
   try {
-    await api.unpin(cid, { version, signal })
+    await api.unpin(pin.cid, { request: requestId(request), version: pin.version, seenCreated: request.created, signal })
   } catch (error) {
     if (!isFault(error, 'conflict') && !isFault(error, 'not_pinned')) throw error
   }

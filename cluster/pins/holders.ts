@@ -1,0 +1,53 @@
+/** Chooses holders where too few peers must not be an error: for imports, restores, and pins that lose a request. */
+import { ClusterError } from '../../src/errors.ts'
+import type { Cid, PeerId, Pin } from '../../src/types.ts'
+import { allocate, type Candidate, relocate } from '../placement/allocator.ts'
+import type { Factors } from '../placement/replication.ts'
+
+/**
+ * The present holders stay. If they are too few, those that `pin` names are added, and if these
+ * are too few as well, others as for a new pin. Only members count.
+ */
+export function placed(
+  pin: Pin,
+  { before, candidates }: { readonly before: Pin | undefined; readonly candidates: readonly Candidate[] }
+): Pin {
+  const { cid, replicationMin: min, replicationMax: max } = pin
+  if (pin.type === 'pin' ? min === -1 : pin.allocations.length === 0)
+    return pin.allocations.length === 0 ? pin : { ...pin, allocations: [] }
+  const members = (holders: readonly PeerId[] = []) =>
+    holders.filter(id => candidates.some(candidate => candidate.id === id && !candidate.isLeaving)).toSorted()
+  const present = members(before?.allocations)
+  if (pin.type !== 'pin') {
+    const current = present.length > 0 ? present : pin.allocations
+    return { ...pin, allocations: relocate({ cid, replicationMin: min, replicationMax: max, current, preferred: [], candidates }) }
+  }
+  const known = present.length >= min ? present : [...new Set([...present, ...members(pin.allocations)])]
+  const isEnough = known.length >= min && known.length <= max
+  return { ...pin, allocations: isEnough ? known.toSorted() : chosen(known, { cid, min, max, candidates }) }
+}
+
+/**
+ * Chooses new holders: fewer than the minimum if there are no more, so that a backup can be restored before the cluster has grown. Never
+ * none, because that would mean every peer.
+ */
+function chosen(
+  current: readonly PeerId[],
+  { cid, min, max, candidates }: Factors & { readonly cid: Cid; readonly candidates: readonly Candidate[] }
+): readonly PeerId[] {
+  const holders = allocate({
+    cid,
+    replicationMin: 0,
+    replicationMax: max,
+    current,
+    isUnchanged: false,
+    preferred: current,
+    // Also use peers whose free space is still unknown, so that a cluster can be filled right after its start.
+    candidates: candidates.map(candidate => ({ ...candidate, freeBytes: candidate.freeBytes ?? 1 }))
+  })
+  if (holders.length > 0) return holders
+  throw new ClusterError(
+    { code: 'not_enough_peers', wanted: min, available: 0 },
+    'no member can take a pin now: all are full, or not reached'
+  )
+}

@@ -1,0 +1,62 @@
+/** Says who owns a request: the token under whose prefix its name is. */
+import type { OfOwner } from '../../src/api.ts'
+import { refused } from '../../src/errors.ts'
+import { type PinRequest, requestId } from '../../src/pin-requests.ts'
+import type { TokenScope } from '../../src/tokens.ts'
+import type { OwnedRequest } from '../../src/trash.ts'
+import type { Cid } from '../../src/types.ts'
+import type { Tokens } from '../state/tokens.ts'
+
+interface PrefixIndex {
+  readonly of: Tokens['byName']
+  /** The first name of a token for each prefix. */
+  readonly names: ReadonlyMap<string, string>
+  /** Lengths of the prefixes, the longest first. */
+  readonly lengths: readonly number[]
+}
+
+export class Owners {
+  readonly #tokens: () => Pick<Tokens, 'byName'>
+  #index: PrefixIndex | undefined
+
+  constructor(tokens: () => Pick<Tokens, 'byName'>) {
+    this.#tokens = tokens
+  }
+
+  /** The longest prefix of a token that `name` begins with. */
+  prefixOf(name: string): string | undefined {
+    const { names, lengths } = this.#current()
+    return lengths.map(length => name.slice(0, length)).find(prefix => names.has(prefix))
+  }
+
+  /** Whether a token with this name exists, and its prefix begins with `prefix`. */
+  isUnder(token: string, prefix: string): boolean {
+    return this.#tokens().byName.get(token)?.prefix.startsWith(prefix) ?? false
+  }
+
+  /** The prefix of a token, for an operator who acts on its requests. No limits apply. @throws ClusterError `refused` */
+  scopeOf(owner: string): TokenScope {
+    const { prefix = '' } = this.#tokens().byName.get(owner) ?? {}
+    if (prefix === '') throw refused(`there is no token ${owner.slice(0, 100)} with a prefix: "flotilla token ls" lists them`)
+    return { name: owner, prefix, pinsMax: null, bytesMax: null }
+  }
+
+  /** A token with a prefix does not get the names of other users. */
+  described(cid: Cid, request: PinRequest, view: OfOwner = {}): OwnedRequest {
+    const { name, meta: metadata, origins, replicationMin, replicationMax, expireAt = null, created: createdAt, user } = request
+    const prefix = this.prefixOf(name)
+    const isByOwner = prefix === undefined || this.#tokens().byName.get(user)?.prefix === prefix
+    const owner = isByOwner ? user : (this.#current().names.get(prefix) ?? '')
+    const createdBy = view.scope === undefined || view.owner !== undefined || this.isUnder(user, view.scope.prefix) ? user : ''
+    return { cid, id: requestId(request), owner, name, metadata, origins, replicationMin, replicationMax, expireAt, createdAt, createdBy }
+  }
+
+  #current(): PrefixIndex {
+    const { byName } = this.#tokens()
+    if (this.#index?.of === byName) return this.#index
+    const tokens = [...byName.values()].filter(({ prefix }) => prefix !== '').sort((one, other) => (one.name < other.name ? 1 : -1))
+    const lengths = [...new Set(tokens.map(({ prefix }) => prefix.length))].sort((one, other) => other - one)
+    this.#index = { of: byName, names: new Map(tokens.map(({ prefix, name }) => [prefix, name])), lengths }
+    return this.#index
+  }
+}

@@ -1,0 +1,67 @@
+/** Decides what the trash records of removed requests, and whether a removal may go ahead if the trash cannot take it. */
+import { randomInt } from 'node:crypto'
+import { refused } from '../../src/errors.ts'
+import { withRequests } from '../../src/pin-requests.ts'
+import type { RemovalReason } from '../../src/trash.ts'
+import type { Author, Pin } from '../../src/types.ts'
+import type { Features } from '../peers/features.ts'
+import { numberKey } from '../state/keys.ts'
+import type { Pinset } from '../state/pinset.ts'
+import { encodePin } from '../state/record.ts'
+import type { Removal } from '../state/trash.ts'
+import type { Edit } from './request-edits.ts'
+
+export interface RemovalsParts {
+  readonly pinset: Pick<Pinset, 'trashCounts'>
+  readonly features: Pick<Features, 'has' | 'require'>
+  /** `flotilla.unpin_delay`, in milliseconds. */
+  readonly delayMs: () => number
+  /** Cluster time, in whole Unix milliseconds. */
+  readonly nowMs: () => number
+}
+
+/** Held rows are never purged early. With this many, removals are refused instead. */
+export const heldRowsMax = 10_000_000
+const serialBytes = 6
+const textMax = 200
+
+export class Removals {
+  readonly #parts: RemovalsParts
+  /** Makes stamps unique. It begins at random, so that those of other peers differ. */
+  #serial = randomInt(2 ** 47)
+
+  constructor(parts: RemovalsParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * @returns `undefined` if nothing is removed, or if a member has a version without the trash
+   * @throws ClusterError `older_peers` or `refused` if the content would have to be held, and cannot be
+   */
+  of(
+    before: Pin,
+    { requests, removed }: Edit,
+    { reason, author }: { reason: RemovalReason; author?: Author | undefined }
+  ): Removal | undefined {
+    const { pinset, features, delayMs, nowMs } = this.#parts
+    if (removed.length === 0) return undefined
+    const holdMs = delayMs()
+    if (holdMs > 0) features.require('trash', 'flotilla.unpin_delay is set, so pins can be removed')
+    else if (!features.has('trash')) return undefined
+    if (holdMs > 0 && pinset.trashCounts.held >= heldRowsMax)
+      throw refused(`the content of ${heldRowsMax} removed pins is held, and no more can be: "flotilla trash empty" ends that`)
+    const at = nowMs()
+    const serial = Buffer.allocUnsafe(serialBytes)
+    serial.writeUIntBE(this.#serial++, 0, serialBytes)
+    return {
+      stamp: numberKey('', at, serial),
+      by: (author?.name ?? '').slice(0, textMax).toWellFormed(),
+      address: author?.address ?? '',
+      port: author?.port ?? '',
+      reason,
+      heldUntil: holdMs > 0 ? at + Math.round(holdMs) : null,
+      count: removed.length,
+      record: requests.length === 0 ? null : encodePin(withRequests(before, removed))
+    }
+  }
+}

@@ -1,0 +1,298 @@
+/**
+ * Decides what a call does to the requests of a pin. This is the only place that decides it, for all ports, and it is pure: `pins.ts`
+ * gives it the pin as it is when the change is agreed. docs/reference/pins.md has the same rules as a table.
+ *
+ * A request belongs to the owner of a prefix if its name begins with that prefix. Each owner has one *ordinary* request for a CID, which
+ * pinning the CID again replaces, and any number of requests at the pinning service. For callers without a prefix it is the base request.
+ */
+import { randomBytes } from 'node:crypto'
+import type { PinCall, UnpinCall } from '../../src/api.ts'
+import { ClusterError, invalid, refused } from '../../src/errors.ts'
+import {
+  type PinRequest,
+  primaryRequest,
+  type Replication,
+  requestBytes,
+  requestId,
+  requestsOf,
+  withoutReserved,
+  withRequests
+} from '../../src/pin-requests.ts'
+import { lastMs } from '../../src/text/time.ts'
+import { type TokenScope, underPrefix } from '../../src/tokens.ts'
+import type { Cid, Pin, PinMode } from '../../src/types.ts'
+import { type Factors, factorsOf } from '../placement/replication.ts'
+
+export interface Edit {
+  /** All requests afterwards. None: the pin is removed. */
+  readonly requests: readonly PinRequest[]
+  /** Those that go into the trash. */
+  readonly removed: readonly PinRequest[]
+}
+
+export interface PinContext {
+  readonly cid: Cid
+  readonly before: Pin | undefined
+  /** The pin that `pinUpdate` names, as the caller sees it. */
+  readonly source: Pin | undefined
+  /** Cluster time, in Unix milliseconds. */
+  readonly nowMs: () => number
+  /** This peer's time, which the request gets. */
+  readonly wallMs: number
+  readonly defaults: Factors
+  /** Bytes of the content; `null` if they are unknown. */
+  readonly size: number | null
+}
+
+export interface PinEdit extends Edit {
+  readonly mode: PinMode
+  /** Whether the caller had no request for the CID. */
+  readonly isNew: boolean
+  /** Whether the caller may choose the holders, because that affects no other owner or it is an operator. */
+  readonly mayPlace: boolean
+}
+
+/**
+ * Limits for the requests of one CID, in bytes, because each change rewrites all of them in one log entry. An owner's first
+ * {@link smallBytes} are refused only at {@link pinBytesMax}, so owners with large requests cannot lock out a thousand others.
+ */
+export const ownerBytesMax = 256 << 10
+const smallBytes = 512
+const largeBytesMax = 2 * ownerBytesMax
+export const pinBytesMax = 1 << 20
+
+/** @throws ClusterError `invalid`, `refused`, `conflict`, `not_pinned` */
+export function pinned(call: PinCall, context: PinContext): PinEdit {
+  const { cid, before, source, size } = context
+  const { scope, service, rollBackTo } = call
+  const present = before === undefined ? [] : requestsOf(before)
+  const own = ownRequests(present, scope?.prefix)
+  const old =
+    service && service.replaces?.cid !== cid
+      ? undefined
+      : select(own, { scope, request: service?.replaces ? requestId(service.replaces) : call.request }, cid)
+  requireUnchanged(cid, { before: own.length > 0 ? before : undefined, request: old, count: present.length }, call)
+  const others = present.filter(request => request !== old)
+  const mayPlace = service === undefined ? own.length === present.length : before === undefined
+  const edit = { removed: [], isNew: own.length === 0, mayPlace }
+  if (rollBackTo !== undefined) {
+    const earlier = requestsOf(rollBackTo).find(({ key }) => key === '')
+    const requests = earlier && old ? [...others, { ...earlier, ...storedFieldsOf(old) }] : others
+    // Another owner may have asked for the recursive pin since.
+    return { ...edit, requests, mode: before?.version === call.version ? rollBackTo.mode : (before?.mode ?? rollBackTo.mode) }
+  }
+  const slot = old && !service ? storedFieldsOf(old) : newSlot(call)
+  const bytes = own.find(request => request.size !== undefined)?.size ?? size
+  const request = { ...asked(call, old, context), ...slot, ...(bytes !== null && slot.key !== '' && { size: bytes }) }
+  const requests = [...others, request]
+  if (request.key !== '') requireRoom(request, { old, others, prefix: scope?.prefix })
+  const mode = source?.mode ?? call.mode ?? (call.existing === 'renew' && own.length > 0 ? before?.mode : undefined) ?? 'recursive'
+  if (before !== undefined && before.type !== 'pin')
+    throw refused('cannot repin CID with different tracking method, clear state with pin rm to proceed')
+  if (before?.mode === 'recursive' && mode === 'direct' && own.length > 0)
+    throw refused('cannot repin a CID which is already pinned in recursive mode (new pin is pinned as direct). Unpin it first.')
+  return { ...edit, requests, mode: before?.mode === 'recursive' ? 'recursive' : mode }
+}
+
+/** Removes one request if the call names it, and else all that the caller sees. @throws ClusterError `not_pinned`, `conflict`, `refused` */
+export function unpinned(cid: Cid, before: Pin | undefined, call: UnpinCall): Edit {
+  const present = before === undefined ? [] : requestsOf(before)
+  const own = ownRequests(present, call.scope?.prefix)
+  const isOne = call.request !== undefined || call.isRollback
+  const request = isOne ? select(own, call, cid) : undefined
+  const gone = isOne ? (request ? [request] : []) : own
+  if (gone.length === 0) throw notPinned(cid)
+  requireUnchanged(cid, { before, request, count: present.length }, call)
+  if (before?.type === 'shard-pin') throw refused('cannot unpin a shard directly. Unpin content root CID instead')
+  return { requests: gone === present ? [] : present.filter(one => !gone.includes(one)), removed: call.isRollback ? [] : gone }
+}
+
+export function expired(pin: Pin, nowMs: number): Edit {
+  const present = requestsOf(pin)
+  return { requests: present.filter(one => !hasExpired(one, nowMs)), removed: present.filter(one => hasExpired(one, nowMs)) }
+}
+
+/** The longest prefix of a token that a name begins with. */
+export type PrefixOf = (name: string) => string | undefined
+
+/**
+ * Adds requests from the trash or from an import to those of a pin, which all stay.
+ * @param resolve chooses between a present request and the one that would take its place
+ */
+export function merged(
+  present: readonly PinRequest[],
+  added: readonly PinRequest[],
+  { prefixOf, resolve }: { readonly prefixOf: PrefixOf; readonly resolve: (present: PinRequest, added: PinRequest) => PinRequest }
+): readonly PinRequest[] {
+  const ownerOf = ({ key, name, user }: PinRequest) => {
+    const prefix = prefixOf(name)
+    return prefix !== undefined ? `prefix ${prefix}` : key === '' ? 'operator' : `user ${user}`
+  }
+  const requests = [...present]
+  const positions = new Map<string, number>()
+  const identitiesOf = (request: PinRequest) => [
+    ...(request.key === '' ? [] : [request.key]),
+    ...(isOrdinary(request) ? [ownerOf(request)] : [])
+  ]
+  for (const [at, request] of present.entries()) for (const identity of identitiesOf(request)) positions.set(identity, at)
+  for (const request of added) {
+    const at = identitiesOf(request).reduce<number | undefined>((found, identity) => found ?? positions.get(identity), undefined)
+    const old = at === undefined ? undefined : present[at]
+    if (at !== undefined && old !== undefined) {
+      const chosen = resolve(old, request)
+      const { key, isPlain } = requests[at] ?? old
+      if (chosen !== old) requests[at] = { ...chosen, key, ...(isPlain && { isPlain }) }
+      continue
+    }
+    // Two base requests of different owners: the one under a prefix becomes a plain request, which its owner cannot tell from it.
+    const baseAt = request.key === '' ? requests.findIndex(({ key }) => key === '') : -1
+    const base = requests[baseAt]
+    if (base !== undefined && prefixOf(request.name) === undefined) requests[baseAt] = { ...base, key: newKey(), isPlain: true }
+    requests.push(base !== undefined && prefixOf(request.name) !== undefined ? { ...request, key: newKey(), isPlain: true } : request)
+  }
+  return requests
+}
+
+/** The pin as the owner of a prefix sees it: with its unexpired requests only. `undefined` if it has none. */
+export function shareOf(pin: Pin, prefix: string, nowMs: number): Pin | undefined {
+  const own = ownRequests(requestsOf(pin), prefix).filter(request => !hasExpired(request, nowMs))
+  if (own.length === 0 || pin.type !== 'pin') return undefined
+  return { ...withRequests(pin, asSeen(own)), pinUpdate: null }
+}
+
+/** An owner's requests without internal fields. Its ordinary request is the base request, without the name of an operator who made it. */
+export function asSeen(own: readonly PinRequest[]): readonly PinRequest[] {
+  const ordinary = ordinaryOf(own)
+  return own.map(request => {
+    const { isPlain: _, size: _size, ...seen } = request
+    return request === ordinary ? { ...seen, key: '', user: request.key === '' ? '' : request.user } : seen
+  })
+}
+
+/** @param prefix `undefined` for a caller that sees all requests */
+export function ownRequests(requests: readonly PinRequest[], prefix: string | undefined): readonly PinRequest[] {
+  return prefix === undefined ? requests : requests.filter(({ name }) => name.startsWith(prefix))
+}
+
+export function hasExpired({ expireAt }: PinRequest, nowMs: number): boolean {
+  return expireAt !== undefined && expireAt <= nowMs
+}
+
+/** Lowers a replication to the cap of a token. */
+export function capped({ replicationMin, replicationMax }: Replication, scope: TokenScope | undefined): Replication {
+  const cap = scope?.copiesMax ?? null
+  const lowered = (copies: number) => (cap !== null && (copies === -1 || copies > cap) ? cap : copies)
+  return { replicationMin: lowered(replicationMin), replicationMax: lowered(replicationMax) }
+}
+
+export function notPinned(cid: Cid): ClusterError {
+  return ClusterError.traceless({ code: 'not_pinned', cid }, 'pin is not part of the pinset')
+}
+
+/** The request that a call names, or else the caller's ordinary one. @throws ClusterError `not_pinned` if a named one does not exist */
+function select(own: readonly PinRequest[], { request: id, scope }: Pick<PinCall, 'request' | 'scope'>, cid: Cid): PinRequest | undefined {
+  const ordinary = scope === undefined ? own.find(({ key }) => key === '') : ordinaryOf(own)
+  if (id === undefined) return ordinary
+  const request = id === requestId({ key: '' }) ? ordinary : own.find(({ key }) => key === id && id !== '')
+  if (request !== undefined) return request
+  throw new ClusterError({ code: 'not_pinned', cid }, `${cid} has no request ${id.slice(0, 100)}: "flotilla pin requests" lists them`)
+}
+
+function ordinaryOf(own: readonly PinRequest[]): PinRequest | undefined {
+  return own.find(({ key }) => key === '') ?? own.filter(isOrdinary).toSorted((one, other) => other.created - one.created)[0]
+}
+
+function isOrdinary({ key, isPlain }: PinRequest): boolean {
+  return key === '' || isPlain === true
+}
+
+type Slot = Pick<PinRequest, 'key' | 'isPlain' | 'size'>
+
+function storedFieldsOf({ key, isPlain, size }: PinRequest): Slot {
+  return { key, ...(isPlain && { isPlain }), ...(size !== undefined && { size }) }
+}
+
+function newSlot({ scope, service }: PinCall): Slot {
+  if (service !== undefined) return { key: service.key }
+  return scope === undefined ? { key: '' } : { key: newKey(), isPlain: true }
+}
+
+function newKey(): string {
+  return randomBytes(8).toString('hex')
+}
+
+/** The options of the request. @param old the request that it replaces */
+function asked(call: PinCall, old: PinRequest | undefined, { source, nowMs, wallMs, defaults }: PinContext): Omit<PinRequest, 'key'> {
+  const { scope, service, expireInMs } = call
+  // An update pins other content with the options of the old pin. As in ipfs-cluster, only a new name and a new expiry can be given.
+  const copied = source && primaryRequest(source)
+  const kept = copied ?? (call.existing === 'renew' ? old : undefined)
+  const given: PinCall = copied ? (call.name ? { name: call.name } : {}) : call
+  const end = call.expireAt === undefined && expireInMs !== undefined ? Math.round(nowMs() + expireInMs) : call.expireAt
+  const expireAt = end ?? copied?.expireAt
+  const { min, max } = factorsOf(
+    {
+      replicationMin: given.replicationMin ?? kept?.replicationMin ?? 0,
+      replicationMax: given.replicationMax ?? kept?.replicationMax ?? 0
+    },
+    defaults
+  )
+  if (expireAt !== undefined && expireAt <= nowMs()) throw invalid('pin.ExpireAt set before current time: expected a time in the future')
+  if (expireInMs !== undefined && expireAt !== undefined && expireAt > lastMs)
+    throw invalid('expire-in duration too long: the pin would expire after the year 9999')
+  const replication = capped({ replicationMin: min, replicationMax: max }, scope)
+  const isOverCap =
+    (given.replicationMin && replication.replicationMin !== min) || (given.replicationMax && replication.replicationMax !== max)
+  if (isOverCap && service === undefined)
+    throw refused(`the token ${scope?.name} allows ${scope?.copiesMax} copies of a pin: ask for fewer`)
+  // A request that is changed by its id stays its owner's.
+  const isEdited = call.request !== undefined && old !== undefined
+  return {
+    user: isEdited ? old.user : (service?.user ?? scope?.name ?? call.author?.name ?? ''),
+    name: underPrefix(scope?.prefix ?? '', given.name ?? kept?.name ?? ''),
+    created: isEdited ? old.created : (call.timestamp ?? wallMs),
+    meta: service ? (given.metadata ?? {}) : withoutReserved(given.metadata ?? kept?.meta ?? {}),
+    origins: given.origins ?? kept?.origins ?? [],
+    ...replication,
+    ...(expireAt !== undefined && { expireAt })
+  }
+}
+
+/**
+ * The version of a pin also changes with the requests of other owners. So on a shared pin it is enough that the request still has the time
+ * which the caller has seen.
+ */
+function requireUnchanged(
+  cid: Cid,
+  { before, request, count }: { readonly before: Pin | undefined; readonly request: PinRequest | undefined; readonly count: number },
+  { version, seenCreated }: Pick<UnpinCall, 'version' | 'seenCreated'>
+): void {
+  if (version === undefined || version === (before?.version ?? 0)) return
+  if (count > 1 && request !== undefined && request.created === seenCreated) return
+  throw new ClusterError({ code: 'conflict' }, `pin ${cid} has been changed meanwhile`)
+}
+
+function requireRoom(
+  request: PinRequest,
+  {
+    old,
+    others,
+    prefix
+  }: { readonly old: PinRequest | undefined; readonly others: readonly PinRequest[]; readonly prefix: string | undefined }
+): void {
+  const bytes = requestBytes(request)
+  if (old !== undefined && bytes <= requestBytes(old)) return
+  const bytesOf = (requests: readonly PinRequest[]) => requests.reduce((sum, one) => sum + (one.key === '' ? 0 : requestBytes(one)), bytes)
+  const own = prefix === undefined ? others.filter(({ user }) => user === request.user) : ownRequests(others, prefix)
+  const ownBytes = bytesOf(own)
+  if (ownBytes > ownerBytesMax)
+    throw refused(
+      `${own.length + 1} requests of yours want this CID, and more than ${ownerBytesMax >> 10} KiB of them cannot be kept: remove some first`
+    )
+  const total = bytesOf(others)
+  if (total > pinBytesMax) throw refused('so many owners want this CID that no further request can be kept')
+  if (total > largeBytesMax && ownBytes > smallBytes)
+    throw refused(
+      `so many owners want this CID that your requests for it can have only ${smallBytes} bytes: shorten the name or the metadata`
+    )
+}
