@@ -170,7 +170,7 @@ class IpfsProxy implements OpenServer {
     const caller = token === undefined ? undefined : this.#tokens?.holder(token, address, 'proxy')
     if (caller instanceof ClusterError) return this.#denyToken(caller)
     const denial = caller === undefined ? this.#checkSecret(head, path) : checkToken(caller, head, path)
-    return denial ?? this.#route(head, { path, ports, caller })
+    return denial ?? this.#route(head, { path, ports, caller, address })
   }
 
   /** @returns the refusal for a client without a token; `undefined` if it may call */
@@ -181,13 +181,18 @@ class IpfsProxy implements OpenServer {
   }
 
   /** Decides whether the cluster or Kubo answers an authorized request. */
-  #route(head: RequestHead, { path, ports, caller }: { path: string | undefined; ports: Ports; caller: Caller | undefined }): Decision {
+  #route(
+    head: RequestHead,
+    { path, ports, caller, address }: { path: string | undefined; ports: Ports; caller: Caller | undefined; address: string }
+  ): Decision {
     const runner = caller === undefined ? this.#runner : this.#tokenRunner
     // Kubo refuses such a request, whatever its command is.
     if (head.method !== 'POST' || head.hasUnknownExpectation) return runner.pass(head, ports)
     const found = readCall(head.target)
-    if (found !== undefined && this.#isForCluster(found, head))
-      return { kind: 'serve', serve: exchange => runner.run(exchange, found, ports, caller) }
+    if (found !== undefined && this.#isForCluster(found, head)) {
+      const author = caller?.author ?? { name: '', address, port: 'proxy' }
+      return { kind: 'serve', serve: exchange => runner.run(exchange, found, ports, { caller, author }) }
+    }
     const unreadable = unreadableCall(head.target, head.headers)
     if (unreadable !== undefined) return { kind: 'serve', serve: exchange => runner.refuse(exchange, unreadable, ports) }
     if (caller !== undefined && caller.may !== 'administer') {

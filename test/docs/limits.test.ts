@@ -5,9 +5,11 @@ import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { configKeys } from '../../cli/config/config.ts'
 import { listLimits } from '../../cluster/pins/list-limits.ts'
+import { heldRowsMax } from '../../cluster/pins/removals.ts'
+import { ownerBytesMax, pinBytesMax } from '../../cluster/pins/request-edits.ts'
+import { trashKeepMs, trashRowsMax } from '../../cluster/pins/trash.ts'
 import { listLimits as pageLimits } from '../../proxy/pinning/listing.ts'
 import { readAheadLimits } from '../../proxy/rest/read-ahead.ts'
-import { requestsBytesMax } from '../../src/pin-requests.ts'
 
 const root = resolve(import.meta.dirname, '../..')
 const page = readFileSync(join(root, 'docs/reference/limits.md'), 'utf8')
@@ -38,7 +40,10 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['head of a REST request', kib(defaultOf('api.restapi.max_header_bytes') + constantOf('proxy/http/api-server.ts', 'graceBytes'))],
   ['body of a REST request', kib(constantOf('proxy/http/api-server.ts', 'bodyMaxBytes'))],
   ['pin that a client of the pinning service', kib(constantOf('proxy/http/api-server.ts', 'bodyMaxBytes'))],
-  ['requests of the pinning service for one CID', `${kib(requestsBytesMax)}, which is some hundred`],
+  ['requests of one owner for one CID', `${kib(ownerBytesMax)}, which is some hundred`],
+  ['requests of all owners for one CID', `${pinBytesMax >> 20} MiB`],
+  ['removals in the trash', `${trashKeepMs / 86_400_000} days, and ${trashRowsMax.toLocaleString('en')}`],
+  ['removals whose content is held', heldRowsMax.toLocaleString('en')],
   ['results of the pinning service', `${pageLimits.countedMax}, or ${pageLimits.beyondMax} beyond the page`],
   ['results beyond', `${pageLimits.tiedMax}`],
   ['requests that the pinning service looks at', `${pageLimits.scannedMax}`],

@@ -2,7 +2,7 @@
  * The smallest implementation of `ClusterApi`, for tests of the HTTP servers and the client: three peers without a network, which agree at once.
  * Their Kubos pin at once, or when the test calls `release`.
  */
-import { renewed } from '../../cluster/pins/kept-options.ts'
+import { asSeen, hasExpired, merged, notPinned, ownRequests, pinned, shareOf, unpinned } from '../../cluster/pins/request-edits.ts'
 import { fits } from '../../cluster/state/listing.ts'
 import type {
   Access,
@@ -13,23 +13,35 @@ import type {
   EventsOptions,
   FollowOptions,
   InviteOptions,
+  OfOwner,
   PinCall,
   ReadOptions,
   RepositoriesOptions,
+  Scoped,
   Signed,
   StatusesOptions,
+  UnpinCall,
   Which
 } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { FeedOptions, FeedPage } from '../../src/feed.ts'
 import { type PinPage, pagesOf } from '../../src/pin-page.ts'
-import { type Requested, type RequestFilter, requestsOf, withAuthor } from '../../src/pin-requests.ts'
+import { type PinRequest, type Requested, type RequestFilter, requestsOf, withRequests } from '../../src/pin-requests.ts'
 import { type CopiesOutside, linkText, type Publication, type PublishOptions, requirePublicationName } from '../../src/publications.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Secret } from '../../src/secret.ts'
 import { cidBytes, isPath, parseTarget } from '../../src/text/codec.ts'
 import { type Moment, momentOf } from '../../src/text/moment.ts'
 import type { ListedToken, MadeToken, RemovedToken, TokenOptions } from '../../src/tokens.ts'
+import type {
+  ContentState,
+  OwnedRequest,
+  RestoreOptions,
+  RestoreOutcome,
+  TrashedRequest,
+  TrashFilter,
+  TrashQuery
+} from '../../src/trash.ts'
 import type {
   ActivitySlot,
   ChangeOutcome,
@@ -49,7 +61,6 @@ import type {
   PeerStatus,
   Pin,
   PinFilter,
-  PinOptions,
   PinPlacement,
   PinProgress,
   PinQuery,
@@ -64,8 +75,9 @@ import type {
   WishedChange
 } from '../../src/types.ts'
 import { pageIn } from './memory-pin-search.ts'
-
 import { MemoryTokens } from './memory-tokens.ts'
+import { MemoryTrash } from './memory-trash.ts'
+import { examplePin } from './pins.ts'
 
 export const memoryPeers = [
   '12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN',
@@ -178,7 +190,7 @@ export class MemoryCluster implements ClusterApi {
     this.#invitations.splice(index, 1)
   }
 
-  readonly known = new MemoryTokens(this.pins, resolve)
+  readonly known = new MemoryTokens(this.pins)
   readonly access: Access = this.known.accessTo(this)
 
   async addToken(name: string, options: TokenOptions & Signed = {}): Promise<MadeToken> {
@@ -250,72 +262,116 @@ export class MemoryCluster implements ClusterApi {
     return memoryPeers.filter(peer => chosen.has(peer))
   }
 
-  async pin(target: Cid | IpfsPath, { signal, ...asked }: PinCall = {}): Promise<AgreedPin> {
+  async pin(target: Cid | IpfsPath, call: PinCall = {}): Promise<AgreedPin> {
+    const { signal, scope } = call
     this.#enter(signal)
     const cid = resolve(target)
-    const before = this.pins.get(cid)
-    if (asked.version !== undefined && asked.version !== (before?.version ?? 0))
-      throw new ClusterError({ code: 'conflict' }, 'changed meanwhile')
-    const options: PinOptions = {
-      ...renewed(asked, { before, source: asked.pinUpdate ? this.#agreed(asked.pinUpdate) : undefined, nowMs: Date.now }),
-      pinUpdate: asked.pinUpdate ?? null
+    const size = scope === undefined ? null : await this.known.quotas.sizeOf(scope, cid, {})
+    const seen = (pin: Pin | undefined) => (scope && pin ? shareOf(pin, scope.prefix, this.known.nowMs()) : pin)
+    if (scope && !seen(this.pins.get(cid))) {
+      using permit = await this.known.quotas.enter(scope, [{ cid, size, replaces: call.pinUpdate ?? call.service?.replaces?.cid }], {})
+      if (permit.refusals[0]) throw permit.refusals[0]
     }
-    const everywhere = options.replicationMin === undefined && options.replicationMax === undefined
-    const replicationMin = everywhere ? -1 : (options.replicationMin ?? 1)
-    const replicationMax = everywhere ? -1 : (options.replicationMax ?? memoryPeers.length)
-    if (replicationMin > replicationMax) throw new ClusterError({ code: 'invalid' }, 'replication minimum is larger than the maximum')
-    if ((options.expireAt ?? Infinity) < Date.now()) throw new ClusterError({ code: 'invalid' }, 'the pin would be expired already')
+    const before = this.pins.get(cid)
+    const source = call.pinUpdate ? (seen(this.#agreed(call.pinUpdate)) ?? throwing(notPinned(call.pinUpdate))) : undefined
+    // Unlike a real cluster, this one accepts a call with only one of the factors.
+    const { replicationMin, replicationMax } = call
+    const defaults = (replicationMin || replicationMax || -1) === -1 ? { min: -1, max: -1 } : { min: 1, max: memoryPeers.length }
+    const context = { cid, before, source, nowMs: () => this.known.nowMs(), wallMs: Date.now(), defaults, size }
+    const { requests, mode } = pinned(call, context)
+    const pinUpdate = call.replaces ?? call.pinUpdate ?? null
+    const basis = { ...examplePin, cid, mode, maxDepth: mode === 'direct' ? 0 : -1, pinUpdate }
+    const pin = this.#store(basis, requests, call.userAllocations)
+    if (call.isUploaded) this.uploaded.push(cid)
+    return { ...(seen(pin) ?? pin), replaced: seen(before) ?? null }
+  }
+
+  #store(basis: Pin, requests: readonly PinRequest[], preferred?: readonly PeerId[]): Pin {
+    const wanted = requests.length === 0 ? basis : withRequests(basis, requests)
+    const { cid, replicationMin, replicationMax } = wanted
     if (replicationMin > memoryPeers.length) {
       const fault = { code: 'not_enough_peers', wanted: replicationMin, available: memoryPeers.length } as const
       throw new ClusterError(fault, `only ${memoryPeers.length} of ${replicationMin} peers can take this pin`)
     }
-    const mode = options.mode ?? 'recursive'
-    const pin: Pin = {
-      cid,
-      type: 'pin',
-      name: options.name ?? '',
-      mode,
-      replicationMin,
-      replicationMax,
-      allocations: replicationMax === -1 ? [] : this.#holders(asked.userAllocations, replicationMax),
-      expireAt: options.expireAt ?? null,
-      metadata: asked.version === undefined ? withAuthor(options.metadata ?? {}, asked.author?.name ?? '') : (options.metadata ?? {}),
-      pinUpdate: asked.replaces ?? options.pinUpdate ?? null,
-      origins: options.origins ?? [],
-      maxDepth: mode === 'direct' ? 0 : -1,
-      reference: null,
-      shardSize: 0,
-      timestamp: asked.timestamp ?? Date.now(),
-      version: ++this.#version
-    }
-    this.pins.set(cid, pin)
-    if (asked.isUploaded) this.uploaded.push(cid)
-    this.#changed()
-    return { ...pin, replaced: before ?? null }
-  }
-
-  async unpin(target: Cid | IpfsPath, { version, signal }: { version?: number | undefined } & Abortable = {}): Promise<Pin> {
-    this.#enter(signal)
-    const pin = this.#agreed(resolve(target))
-    if (version !== undefined && version !== pin.version) throw new ClusterError({ code: 'conflict' }, 'changed meanwhile')
-    this.pins.delete(pin.cid)
+    const pin = { ...wanted, allocations: replicationMax === -1 ? [] : this.#holders(preferred, replicationMax), version: ++this.#version }
+    if (requests.length === 0) this.pins.delete(cid)
+    else this.pins.set(cid, pin)
     this.#changed()
     return pin
   }
 
-  async *changePins(changes: AsyncIterable<WishedChange>, { signal }: Abortable = {}): AsyncIterable<ChangeOutcome> {
+  #scoped<Options extends OfOwner>(options: Options): Options {
+    return options.owner === undefined ? options : { ...options, scope: this.known.owners.scopeOf(options.owner) }
+  }
+
+  async unpin(target: Cid | IpfsPath, options: UnpinCall = {}): Promise<Pin> {
+    this.#enter(options.signal)
+    const call = this.#scoped(options)
+    const pin = this.#agreed(resolve(target))
+    const { requests, removed } = unpinned(pin.cid, pin, call)
+    this.#store(pin, requests)
+    this.trashed.add(pin, removed, call.author)
+    if (removed.length === 0 || (requests.length === 0 && !call.scope)) return pin
+    return withRequests(pin, call.scope ? asSeen(removed) : removed)
+  }
+
+  async *changePins(changes: AsyncIterable<WishedChange>, { signal, ...rest }: OfOwner & Signed = {}): AsyncIterable<ChangeOutcome> {
     this.#enter(signal)
-    for await (const { cid, options, error = '' } of changes) {
+    const { scope, author } = this.#scoped(rest)
+    for await (const { cid, options, request, error = '' } of changes) {
       const change = options === null ? 'unpin' : 'pin'
       try {
         if (cid === null) throw new ClusterError({ code: 'invalid' }, error)
-        await (options === null ? this.unpin(cid) : this.pin(cid, options))
+        await (options === null ? this.unpin(cid, { request, scope, author }) : this.pin(cid, { ...options, request, scope, author }))
         yield { cid, change, isDone: true, isRepeated: false, fault: null, error: '' }
       } catch (error) {
         if (!(error instanceof ClusterError)) throw error
         yield { cid, change, isDone: false, isRepeated: false, fault: error.fault.code, error: error.message }
       }
     }
+  }
+
+  async requests(cid: Cid, options: ReadOptions & Scoped = {}): Promise<readonly OwnedRequest[]> {
+    this.#enter(options.signal, options.consistency)
+    const own = ownRequests(requestsOf(this.#agreed(cid)), options.scope?.prefix)
+    if (own.length === 0) throw notPinned(cid)
+    const requests = (options.scope ? asSeen(own) : own).toSorted((one, other) => one.created - other.created)
+    return requests.map(request => this.known.owners.described(cid, request, options))
+  }
+
+  readonly trashed = new MemoryTrash(this.known.owners)
+  /** What a restore says about the content of a CID. Default: `present`. */
+  readonly contents = new Map<Cid, ContentState>()
+
+  async *trash(query: TrashQuery & OfOwner & ReadOptions = {}): AsyncIterable<TrashedRequest> {
+    this.#enter(query.signal, query.consistency)
+    yield* this.#stream(this.trashed.select(this.#scoped(query)).map(({ shown }) => shown))
+  }
+
+  async *restoreTrash(options: RestoreOptions & OfOwner & Signed = {}): AsyncIterable<RestoreOutcome> {
+    this.#enter(options.signal)
+    for (const entry of this.trashed.select(this.#scoped(options))) {
+      const { pin, request, shown } = entry
+      const before = this.pins.get(pin.cid)
+      const present = before === undefined ? [] : requestsOf(before)
+      const { expireAt: _, ...permanent } = request
+      const isExpired = hasExpired(request, this.known.nowMs())
+      const prefixOf = (name: string) => this.known.owners.prefixOf(name)
+      const requests = merged(present, [isExpired ? permanent : request], { prefixOf, resolve: kept => kept })
+      const result = isExpired && !options.withExpired ? 'expired' : requests.length === present.length ? 'exists' : 'restored'
+      if (result === 'restored') {
+        this.#store(before ?? pin, requests)
+        this.trashed.remove([entry])
+      }
+      yield { request: shown, result, content: result === 'restored' ? (this.contents.get(pin.cid) ?? 'present') : null, error: '' }
+    }
+  }
+
+  async *emptyTrash(options: TrashFilter & OfOwner & Signed = {}): AsyncIterable<number> {
+    this.#enter(options.signal)
+    const gone = this.trashed.select(this.#scoped(options))
+    this.trashed.remove(gone)
+    yield gone.length
   }
 
   async allocation(cid: Cid, { consistency, signal }: ReadOptions = {}): Promise<Pin> {
@@ -669,4 +725,8 @@ function resolve(target: Cid | IpfsPath): Cid {
   if (!isPath(bare)) return bare
   if (target.startsWith('/ipns/example')) return ipnsTarget
   throw new ClusterError({ code: 'kubo_error', status: 500, kuboCode: 0 }, `cannot resolve ${target}: no link by that name`)
+}
+
+function throwing(error: Error): never {
+  throw error
 }

@@ -1,13 +1,14 @@
 /** The tokens of a cluster in memory, with the real rules for their holders. */
 import { Callers } from '../../cluster/peers/callers.ts'
 import { Tokens } from '../../cluster/peers/tokens.ts'
+import { Owners } from '../../cluster/pins/owners.ts'
 import { Quotas } from '../../cluster/pins/quotas.ts'
 import { decodeOperation, encodeResult } from '../../cluster/state/operations.ts'
 import { changedTokens, noTokens } from '../../cluster/state/tokens.ts'
 import type { Access, ClusterApi } from '../../src/api.ts'
 import { requestsOf } from '../../src/pin-requests.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
-import type { Cid, IpfsPath, PeerId, Pin } from '../../src/types.ts'
+import type { Cid, PeerId, Pin } from '../../src/types.ts'
 
 export class MemoryTokens {
   /** The time that the cluster agrees on, in Unix milliseconds. */
@@ -15,14 +16,13 @@ export class MemoryTokens {
   /** Bytes of the content of every CID. */
   size = 1_000
   readonly #pins: ReadonlyMap<Cid, Pin>
-  readonly #resolve: (path: IpfsPath) => Cid
+  readonly owners = new Owners(() => this.#agreed)
   #agreed = noTokens
   #index = 0
   readonly #service: Tokens
 
-  constructor(pins: ReadonlyMap<Cid, Pin>, resolve: (path: IpfsPath) => Cid) {
+  constructor(pins: ReadonlyMap<Cid, Pin>) {
     this.#pins = pins
-    this.#resolve = resolve
     const propose = async (data: Uint8Array) => {
       const operation = decodeOperation(data)
       if (operation.type !== 'token') throw new Error('only tokens are agreed here')
@@ -35,7 +35,7 @@ export class MemoryTokens {
       consensus: { propose, readBarrier: async () => {}, members: [], status: () => assertUnused() },
       pinset: this.#pinset,
       features: { require: () => {} },
-      quotas: { use: prefix => this.#quotas.use(prefix) },
+      quotas: { use: prefix => this.quotas.use(prefix) },
       rpc: { self: 'self' as PeerId, call: () => assertUnused(), handle: () => {} },
       clock: systemClock,
       nowMs: () => this.nowMs(),
@@ -53,8 +53,7 @@ export class MemoryTokens {
       api,
       tokens: () => this.#agreed,
       under: prefix => this.#pinset.under(prefix),
-      resolve: async path => this.#resolve(path),
-      quotas: { enter: (...call) => this.#quotas.enter(...call) },
+      owners: this.owners,
       nowMs: () => this.nowMs(),
       requireState: () => {},
       onUse: name => this.#service.noteUse(name)
@@ -62,7 +61,7 @@ export class MemoryTokens {
   }
 
   /** Counts anew for each call. */
-  get #quotas(): Quotas {
+  get quotas(): Quotas {
     return new Quotas({ pinset: this.#pinset, sizeOf: async () => this.size })
   }
 

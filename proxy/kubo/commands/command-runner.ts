@@ -1,8 +1,10 @@
 /** Serves the requests of one class of clients: runs a command of the table, or translates a request that passes to Kubo. */
+
 import type { Caller, ClusterApi } from '../../../src/api.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { Limit, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
+import type { Author } from '../../../src/types.ts'
 import { Gate } from '../admission/gate.ts'
 import { HeadTranslator } from '../admission/head-translator.ts'
 import type { Ports } from '../admission/origins.ts'
@@ -27,6 +29,11 @@ interface CommandRunnerParts {
   readonly clock: Clock
   readonly tasks: Tasks
   readonly upstream: Upstream
+}
+
+interface Client {
+  readonly caller: Caller | undefined
+  readonly author: Author
 }
 
 interface CommandRunnerSettings {
@@ -59,9 +66,9 @@ export class CommandRunner {
 
   /**
    * Checks the client as Kubo would, runs the command and writes its answer.
-   * @param caller the owner of a token; `undefined` for a client that may do everything
+   * @param client.caller the owner of a token; `undefined` for a client that may do everything
    */
-  async run(exchange: Exchange, { command, call }: CommandCall, ports: Ports, caller?: Caller): Promise<void> {
+  async run(exchange: Exchange, { command, call }: CommandCall, ports: Ports, { caller, author }: Client): Promise<void> {
     const { head, response } = exchange
     // A call ends when its client leaves or its `timeout` is over, with Kubo's messages. Each call has a signal of its own: Node compares a new listener
     // with all earlier ones of the same signal, so a shared one would take quadratic time.
@@ -81,6 +88,7 @@ export class CommandRunner {
     const { api, upstream, tasks, log } = this.#parts
     const context: CallContext = {
       api: caller?.api ?? api,
+      author,
       call,
       kubo: new ForCaller(upstream, authorization),
       waitFor,

@@ -4,7 +4,7 @@ import { ignoreNotPinned, isFault, messageOf, tryParse } from '../../../src/erro
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { isPath, parseTarget, tryCid } from '../../../src/text/codec.ts'
-import type { Cid, FetchProgress, Pin } from '../../../src/types.ts'
+import type { Author, Cid, FetchProgress, Pin } from '../../../src/types.ts'
 import { kuboError, type Upstream } from '../http/upstream.ts'
 import type { Call } from './call.ts'
 import type { CommandAnswer } from './command-answer.ts'
@@ -16,6 +16,8 @@ export const waitLevels = ['committed', 'min', 'all'] as const satisfies readonl
 /** The context of every command. */
 export interface CallContext {
   readonly api: ClusterApi
+  /** The client, for the trash. A token is its own author. */
+  readonly author: Author
   readonly call: Call
   readonly kubo: KuboForClient
   readonly waitFor: ProxyWaitLevel

@@ -152,10 +152,10 @@ function announceOption({ call }: CommandContext): Pick<PinCall, 'isQuiet'> {
 }
 
 /** Removes the request whose options an update has copied, unless it has been changed since. The requests of other owners stay. */
-async function unpinUnchanged({ api, signal }: CommandContext, pin: Pin): Promise<void> {
+async function unpinUnchanged({ api, author, signal }: CommandContext, pin: Pin): Promise<void> {
   const request = primaryRequest(pin)
   try {
-    await api.unpin(pin.cid, { request: requestId(request), version: pin.version, seenCreated: request.created, signal })
+    await api.unpin(pin.cid, { request: requestId(request), version: pin.version, seenCreated: request.created, author, signal })
   } catch (error) {
     if (!isFault(error, 'conflict') && !isFault(error, 'not_pinned')) throw error
   }

@@ -12,7 +12,7 @@ const checkMs = 10
 const checksMax = 500
 
 export async function pinRemove(context: CommandContext): Promise<void> {
-  const { api, call, answer, kubo, signal, args } = context
+  const { api, author, call, answer, kubo, signal, args } = context
   const isRecursive = call.flag('recursive', true)
   const removed: Cid[] = []
   for (const argument of args) {
@@ -20,7 +20,7 @@ export async function pinRemove(context: CommandContext): Promise<void> {
     try {
       const pin = await api.allocation(cid, { signal })
       if (pin.mode === 'recursive' && !isRecursive) throw kuboError(`${cidText(cid, call.cidBase)} is pinned recursively`)
-      await api.unpin(cid, { signal })
+      await api.unpin(cid, { author, signal })
       await waitUntilRemoved(context, cid)
     } catch (error) {
       if (!isFault(error, 'not_pinned')) throw error

@@ -15,7 +15,14 @@ function refusal(reports: Readonly<Record<string, Pick<Report, 'version' | 'feat
     self: a,
     members: () => members,
     reportOf: peer => reports[peer],
-    isInUse: { invitations: () => isInUse, machines: () => false, tokens: () => false, changes: () => false, publications: () => false }
+    isInUse: {
+      invitations: () => isInUse,
+      machines: () => false,
+      tokens: () => false,
+      changes: () => false,
+      publications: () => false,
+      trash: () => false
+    }
   })
   try {
     features.require('invitations', 'peers can be invited one by one')

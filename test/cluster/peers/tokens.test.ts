@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { Callers } from '../../../cluster/peers/callers.ts'
 import { Features } from '../../../cluster/peers/features.ts'
 import { Tokens } from '../../../cluster/peers/tokens.ts'
+import { Owners } from '../../../cluster/pins/owners.ts'
 import { Pins } from '../../../cluster/pins/pins.ts'
 import { Quotas } from '../../../cluster/pins/quotas.ts'
 import type { ClusterApi } from '../../../src/api.ts'
@@ -29,7 +30,8 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       machines: () => false,
       tokens: () => pinset.tokens.byName.size > 0,
       changes: () => false,
-      publications: () => false
+      publications: () => false,
+      trash: () => false
     }
   })
   const parts = { self, consensus, pinset, features, quotas, rpc, clock: systemClock, nowMs, requireState: () => {}, emit: () => {} }
@@ -55,7 +57,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
     }
   } as unknown as ClusterApi
   const callers = new Callers({
-    ...{ api, quotas, nowMs, requireState: () => {}, resolve: () => assert.fail(), onUse: name => tokens.noteUse(name) },
+    ...{ api, owners: new Owners(() => pinset.tokens), nowMs, requireState: () => {}, onUse: name => tokens.noteUse(name) },
     tokens: () => pinset.tokens,
     under: prefix => pinset.under(prefix)
   })

@@ -4,7 +4,7 @@ import { Pins } from '../../../cluster/pins/pins.ts'
 import type { Candidate } from '../../../cluster/placement/allocator.ts'
 import { decodeOperation, encodeResult } from '../../../cluster/state/operations.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
-import { optionsFor, requestsOf } from '../../../src/pin-requests.ts'
+import { requestsOf, withRequests } from '../../../src/pin-requests.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
 import type { Cid, IpfsPath, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
@@ -205,8 +205,8 @@ test('what has expired goes; what was renewed meanwhile stays and is not counted
 test('a pin that has expired goes on with the requests of the pinning service that want it', async () => {
   const agreed = new Agreed()
   await agreed.verbs.pin(cid, { name: 'by hand' })
-  const made = { created: 1_000, meta: {}, origins: [], user: '' }
-  const wanted = optionsFor([
+  const made = { created: 1_000, meta: {}, origins: [], user: '', replicationMin: -1, replicationMax: -1 }
+  const wanted = withRequests(agreed.pins.get(cid) as Pin, [
     { ...made, key: '', name: 'by hand' },
     { ...made, key: 'k', name: 'remote' }
   ])

@@ -1,48 +1,168 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { renewed } from '../../../cluster/pins/kept-options.ts'
+import { expired, merged, pinned, shareOf, unpinned } from '../../../cluster/pins/request-edits.ts'
+import type { PinCall } from '../../../src/api.ts'
+import { isFault } from '../../../src/errors.ts'
+import { optionsOf } from '../../../src/pin-options.ts'
+import { type PinRequest, requestId, requestsOf, withRequests } from '../../../src/pin-requests.ts'
 import type { Pin } from '../../../src/types.ts'
 import { examplePin } from '../../support/pins.ts'
 
-const before: Pin = { ...examplePin, name: 'old', metadata: { a: 'b' }, replicationMin: 2, replicationMax: 3, expireAt: 5_000 }
+const { cid } = examplePin
+const scopeOf = (name: string, copiesMax: number | null = null) => ({ name, prefix: `${name}/`, pinsMax: null, bytesMax: null, copiesMax })
+const [a, b] = [scopeOf('a'), scopeOf('b')]
+const copies = (count: number) => ({ replicationMin: count, replicationMax: count })
+let wallMs = 100
+
+function after(before: Pin | undefined, call: PinCall, source?: Pin): Pin {
+  const context = { cid, before, source, nowMs: () => 1_000, wallMs: ++wallMs, defaults: { min: 2, max: 2 }, size: null }
+  const { requests, mode } = pinned(call, context)
+  return withRequests({ ...examplePin, mode, version: (before?.version ?? 0) + 1 }, requests)
+}
+const afterAll = (...calls: PinCall[]) => calls.reduce<Pin | undefined>((pin, call) => after(pin, call), undefined) as Pin
+const namesOf = (requests: readonly PinRequest[]) => requests.map(({ name }) => name).sort()
+
+const old = after(undefined, { name: 'old', metadata: { a: 'b' }, replicationMin: 2, replicationMax: 3, expireAt: 5_000 })
 const kept = { name: 'old', mode: 'recursive', metadata: { a: 'b' }, replicationMin: 2, replicationMax: 3, origins: [], expireAt: null }
 
 test('a pin becomes what the options say', () => {
-  assert.deepEqual(renewed({ name: 'new' }, { before, source: undefined, nowMs: () => 1_000 }), { name: 'new' })
+  assert.deepEqual(optionsOf(after(old, { name: 'new' })), { ...kept, name: 'new', metadata: {}, ...copies(2) })
 })
 
 test('a renewed pin keeps what the options leave out, but not its expiry', () => {
-  const at = { before, source: undefined, nowMs: () => 1_000 }
-  assert.deepEqual(renewed({ existing: 'renew' }, at), kept)
-  assert.deepEqual(renewed({ existing: 'renew', name: '', metadata: undefined } as never, at), { ...kept, name: '' })
-  assert.deepEqual(renewed({ existing: 'renew', expireAt: 9_000, replicationMax: 5 }, at), { ...kept, expireAt: 9_000, replicationMax: 5 })
-  assert.deepEqual(renewed({ existing: 'renew', name: 'first' }, { before: undefined, source: undefined, nowMs: () => 1_000 }), {
-    name: 'first'
-  })
+  assert.deepEqual(optionsOf(after(old, { existing: 'renew' })), kept)
+  assert.deepEqual(optionsOf(after(old, { existing: 'renew', name: '', metadata: undefined } as never)), { ...kept, name: '' })
+  const given = { expireAt: 9_000, replicationMax: 5 }
+  assert.deepEqual(optionsOf(after(old, { existing: 'renew', ...given })), { ...kept, ...given })
 })
 
 test('a duration counts from now, and an explicit expiry overrides it', () => {
-  const at = { before: undefined, source: undefined, nowMs: () => 1_000 }
-  assert.deepEqual(renewed({ expireInMs: 500 }, at), { expireAt: 1_500 })
-  assert.deepEqual(renewed({ expireInMs: 500, expireAt: null }, at), { expireAt: null })
-  assert.deepEqual(renewed({ existing: 'renew', expireInMs: 500 }, { ...at, before }), { ...kept, expireAt: 1_500 })
+  assert.equal(after(undefined, { expireInMs: 500 }).expireAt, 1_500)
+  assert.equal(after(undefined, { expireInMs: 500, expireAt: null }).expireAt, null)
+  assert.equal(after(old, { existing: 'renew', expireInMs: 500 }).expireAt, 1_500)
 })
 
 test('an update takes everything over, the end too; only a name and an end can be given with it', () => {
-  const at = { before: undefined, source: before, nowMs: () => 1_000 }
-  assert.deepEqual(renewed({ metadata: { c: 'd' }, replicationMin: 1, replicationMax: 1 }, at), { ...kept, expireAt: 5_000 })
-  assert.deepEqual(renewed({ name: 'v2', expireAt: 9_000 }, at), { ...kept, name: 'v2', expireAt: 9_000 })
+  assert.deepEqual(optionsOf(after(undefined, { metadata: { c: 'd' }, ...copies(1) }, old)), { ...kept, expireAt: 5_000 })
+  assert.deepEqual(optionsOf(after(undefined, { name: 'v2', expireAt: 9_000 }, old)), { ...kept, name: 'v2', expireAt: 9_000 })
 })
 
-test('requests of the pinning service survive any pin call, and no other call can create them', () => {
-  const request = { 'pinsvc/k': '{"created":"2026-05-11T10:17:41Z"}' }
-  const requested = { ...before, metadata: { ...request, pinsvc: 'only' } }
-  const at = { before: requested, source: undefined, nowMs: () => 1_000 }
-  assert.deepEqual(renewed({ metadata: { a: 'b' } }, at).metadata, { a: 'b', ...request })
-  assert.deepEqual(renewed({}, at).metadata, request)
-  assert.deepEqual(renewed({ existing: 'renew' }, at).metadata, request)
-  assert.deepEqual(renewed({ metadata: { ...request, a: 'b' } }, { ...at, before }).metadata, { a: 'b' })
-  assert.deepEqual(renewed({}, { ...at, before: undefined, source: requested }).metadata, {})
-  // Who names the version has seen them.
-  assert.deepEqual(renewed({ metadata: requested.metadata, version: 1 }, { ...at, before }).metadata, requested.metadata)
+test('requests of others survive any pin call, and no metadata passes for one', () => {
+  const remote = after(undefined, { name: 'remote', service: { key: 'k', user: 'ann' } })
+  assert.deepEqual(namesOf(requestsOf(after(remote, { name: 'own' }))), ['own', 'remote'])
+  assert.deepEqual(after(undefined, { metadata: { ...remote.metadata, a: 'b', 'flotilla/by': 'x' } }).metadata, { a: 'b' })
+  assert.deepEqual(after(undefined, {}, remote).metadata, {})
+})
+
+test('an operator who renews the CID of a customer does not take over its name', () => {
+  const pin = afterAll({ scope: a, name: 'x', metadata: { secret: 'yes' } }, { existing: 'renew' })
+  assert.deepEqual(namesOf(requestsOf(pin)), ['', 'a/x'])
+  assert.deepEqual(requestsOf(pin)[0]?.meta, {})
+})
+
+test('a pin has the most copies that a request asks for, and each request keeps its own', () => {
+  const pin = afterAll({ scope: b, ...copies(1) }, { scope: a }, { ...copies(1), name: 'operator' })
+  assert.equal(pin.replicationMin, 2, 'a request without options gets the configured ones')
+  assert.deepEqual([shareOf(pin, 'a/', 0)?.replicationMin, shareOf(pin, 'b/', 0)?.replicationMin], [2, 1])
+  const everywhere = after(pin, { scope: a, ...copies(-1) })
+  assert.deepEqual([everywhere.replicationMin, everywhere.replicationMax], [-1, -1])
+  assert.equal(withRequests(everywhere, unpinned(cid, everywhere, { scope: a }).requests).replicationMax, 1)
+})
+
+test('a request that an earlier release has written has the copies of its pin', () => {
+  const shared = afterAll({ ...copies(1), name: 'operator' }, { scope: a, ...copies(3) })
+  // An earlier release replaces the base request, and keeps the entry that was about the old one.
+  const replaced = { ...shared, timestamp: shared.timestamp + 1, ...copies(4) }
+  assert.deepEqual(
+    requestsOf(replaced).map(({ replicationMin }) => replicationMin),
+    [4, 4]
+  )
+})
+
+test('a cap on copies lowers the default, and refuses a call that asks for more', () => {
+  const scope = scopeOf('a', 1)
+  assert.equal(after(undefined, { scope }).replicationMax, 1)
+  for (const count of [2, -1]) assert.throws(() => after(undefined, { scope, ...copies(count) }), /the token a allows 1 cop/)
+})
+
+test('an owner sees neither the origins nor the author of other requests', () => {
+  const origins = ['/ip4/10.0.0.1/tcp/4001'] as never
+  const pin = afterAll({ name: 'a/by the operator', author: { name: 'root', address: '' } }, { scope: b, origins })
+  assert.deepEqual(pin.origins, origins)
+  const share = shareOf(pin, 'a/', 0)
+  assert.deepEqual([share?.name, share?.origins, share?.metadata], ['a/by the operator', [], {}])
+})
+
+test('a removal takes all that the caller sees, or the one request that it names', () => {
+  const pin = afterAll(
+    { name: 'operator' },
+    { scope: a, name: 'x' },
+    { scope: a, name: 'y', service: { key: 'k', user: 'a' } },
+    { scope: b }
+  )
+  assert.deepEqual(namesOf(unpinned(cid, pin, {}).requests), [])
+  assert.deepEqual(namesOf(unpinned(cid, pin, { scope: a }).removed), ['a/x', 'a/y'])
+  assert.deepEqual(namesOf(unpinned(cid, pin, { scope: a, request: 'base' }).removed), ['a/x'])
+  assert.deepEqual(namesOf(unpinned(cid, pin, { request: 'base' }).removed), ['operator'])
+  assert.deepEqual(namesOf(unpinned(cid, pin, { request: 'k' }).removed), ['a/y'])
+  for (const call of [{ scope: b, request: 'k' }, { scope: scopeOf('c') }, { request: '' }])
+    assert.throws(
+      () => unpinned(cid, pin, call),
+      error => isFault(error, 'not_pinned')
+    )
+})
+
+test('a request that is changed by its id stays with its owner', () => {
+  const pin = afterAll({ scope: a, name: 'x' })
+  const [request] = requestsOf(pin) as [PinRequest]
+  assert.deepEqual(requestsOf(after(pin, { request: requestId(request), existing: 'renew', ...copies(3) })), [{ ...request, ...copies(3) }])
+})
+
+test('a failed call is taken back although another owner has pinned the CID since, but not after a later call of its own owner', () => {
+  const first = afterAll({ scope: a, name: 'first', ...copies(1) })
+  const failed = after(first, { scope: a, name: 'failed' })
+  const call = { scope: a, rollBackTo: shareOf(first, 'a/', 0), version: failed.version, seenCreated: failed.timestamp }
+  const shared = after(failed, { scope: b, name: 'later' })
+  assert.deepEqual(requestsOf(after(shared, call)).at(-1), requestsOf(first)[0])
+  assert.deepEqual(namesOf(requestsOf(after(shared, call))), ['a/first', 'b/later'])
+  assert.throws(() => after(after(shared, { scope: a, name: 'again' }), call), /changed meanwhile/)
+})
+
+test('each request expires by itself', () => {
+  const pin = afterAll({ name: 'operator', expireAt: 3_000 }, { scope: a, expireAt: 2_000 }, { scope: b })
+  assert.deepEqual(namesOf(expired(pin, 2_000).removed), ['a/'])
+  assert.deepEqual(namesOf(expired(pin, 3_000).requests), ['b/'])
+  assert.equal(shareOf(pin, 'a/', 2_000), undefined)
+})
+
+test('a thousand owners share a CID that two others have filled as far as they can', () => {
+  let pin = old
+  for (const scope of [a, b]) {
+    const add = (at: number) => after(pin, { scope, metadata: { m: 'x'.repeat(20_000) }, service: { key: `${scope.name}${at}`, user: '' } })
+    for (let at = 0; at < 13; at++) pin = add(at)
+    assert.throws(() => add(13), /14 requests of yours want this CID/)
+  }
+  const [{ meta: _, ...request }] = requestsOf(afterAll({ scope: a, name: 'n'.repeat(300) })) as [PinRequest]
+  const many = Array.from({ length: 999 }, (_, at) => ({ ...request, meta: {}, key: `key ${at}`, name: `${at}/${request.name}` }))
+  pin = after(withRequests(pin, [...requestsOf(pin), ...many]), { scope: scopeOf('last'), name: 'mine' })
+  assert.equal(shareOf(pin, 'last/', 0)?.name, 'last/mine')
+  assert.throws(() => after(pin, { scope: scopeOf('large'), name: 'n'.repeat(600) }), /can have only 512 bytes/)
+})
+
+test('merged requests take the place of those of the same owner, and of no other', () => {
+  const prefixOf = (name: string) => /^[ab]\//.exec(name)?.[0]
+  const requests = (...calls: PinCall[]) => requestsOf(afterAll(...calls))
+  const merge = (present: readonly PinRequest[], added: readonly PinRequest[]) =>
+    requestsOf(withRequests(examplePin, merged(present, added, { prefixOf, resolve: (_, one) => one })))
+  assert.deepEqual(namesOf(merge(requests({ scope: a, name: 'new' }, { scope: b }), requests({ scope: a, name: 'old' }))), ['a/old', 'b/'])
+  assert.deepEqual(namesOf(merge(requests({ scope: a, name: 'new' }), requests({ name: 'a/exported' }))), ['a/exported'])
+  const [operators, customers] = [requests({ name: 'operator' }), requests({ name: 'a/by the operator' })]
+  for (const both of [merge(operators, customers), merge(customers, operators)])
+    assert.deepEqual(
+      both.map(({ key, name, isPlain }) => [key === '', name, isPlain]),
+      [
+        [true, 'operator', undefined],
+        [false, 'a/by the operator', true]
+      ]
+    )
 })

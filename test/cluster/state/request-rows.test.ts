@@ -4,7 +4,7 @@ import { Pinset } from '../../../cluster/state/pinset.ts'
 import { backfillRequestIndex } from '../../../cluster/state/request-backfill.ts'
 import { countKey } from '../../../cluster/state/summary.ts'
 import { isFault } from '../../../src/errors.ts'
-import { optionsFor, type PinRequest, type Requested, type RequestFilter } from '../../../src/pin-requests.ts'
+import { type PinRequest, type Requested, type RequestFilter, withRequests } from '../../../src/pin-requests.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import { type Moment, momentOf } from '../../../src/text/moment.ts'
 import type { Pin } from '../../../src/types.ts'
@@ -14,8 +14,17 @@ import { PinsetWorld } from '../../support/pinset-world.ts'
 import { collect } from '../../support/stream.ts'
 
 const start = Date.parse('2026-05-11T10:17:41Z')
-const request = (name: string, created: number, user = ''): PinRequest => ({ key: `k${name}`, user, name, created, meta: {}, origins: [] })
-const wanted = (seed: number, ...requests: PinRequest[]): Pin => ({ ...examplePin, cid: testCid(seed), ...optionsFor(requests) })
+const request = (name: string, created: number, user = ''): PinRequest => ({
+  key: `k${name}`,
+  user,
+  name,
+  created,
+  meta: {},
+  origins: [],
+  replicationMin: -1,
+  replicationMax: -1
+})
+const wanted = (seed: number, ...requests: PinRequest[]): Pin => withRequests({ ...examplePin, cid: testCid(seed) }, requests)
 const namesOf = async (world: PinsetWorld, filter: RequestFilter = {}) =>
   (await collect(world.pinset.requested(filter))).map(({ request }) => request.name)
 const momentIn = ({ pin, request }: Requested): Moment => momentOf(request.created, cidBytes(pin.cid))

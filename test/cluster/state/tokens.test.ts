@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { decodeOperation, encodeOperation } from '../../../cluster/state/operations.ts'
 import { Pinset } from '../../../cluster/state/pinset.ts'
 import { type AgreedToken, fieldsOfToken, type TokenChange, tokenOfFields } from '../../../cluster/state/tokens.ts'
-import { optionsFor, type PinRequest } from '../../../src/pin-requests.ts'
+import { type PinRequest, withRequests } from '../../../src/pin-requests.ts'
 import { inline } from '../../support/cids.ts'
 import { examplePin } from '../../support/pins.ts'
 import { PinsetWorld } from '../../support/pinset-world.ts'
@@ -72,8 +72,17 @@ test('of two pins that were decided on the same count, the second does nothing',
 
 test('pins are found by a prefix of any name that a request gave them', async () => {
   await using world = await PinsetWorld.open()
-  const request = (key: string, name: string, created: number): PinRequest => ({ key, user: 'x', name, created, meta: {}, origins: [] })
-  const shared = { ...pin('shared'), ...optionsFor([request('1', 'site/x', 2_000), request('2', 'blog/y', 3_000)]) }
+  const request = (key: string, name: string, created: number): PinRequest => ({
+    key,
+    user: 'x',
+    name,
+    created,
+    meta: {},
+    origins: [],
+    replicationMin: -1,
+    replicationMax: -1
+  })
+  const shared = withRequests(pin('shared'), [request('1', 'site/x', 2_000), request('2', 'blog/y', 3_000)])
   await world.merge({ ...pin('site/own'), timestamp: 1_000 }, pin('sit'), shared)
   const under = async (prefix: string) => (await collect(world.pinset.under(prefix))).map(({ cid, created }) => [cid, created])
   assert.deepEqual(await under('site/'), [
