@@ -33,7 +33,6 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, emit }:
   const rowsMax = settings.etcd === null ? undefined : etcdRowsMax
   const changes = new BulkChanges({ ...shared, pins, features, isLeader, quotas, rowsMax })
   const contentOf: TrashParts['contentOf'] = async restored => restored.map(() => 'unknown')
-  const isSupported = () => features.has('trash')
   const defaults = { min: settings.pins.replicationMin, max: settings.pins.replicationMax }
   return {
     pins,
@@ -41,7 +40,7 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, emit }:
     quotas,
     changes,
     trash: new Trash(
-      { ...shared, pins, changes, owners, contentOf, isSupported, isLeader, nowMs, emit },
+      { ...shared, pins, changes, owners, contentOf, features, isLeader, nowMs, emit },
       { intervalMs: settings.expiryIntervalMs }
     ),
     transfer: new ExportImport({ ...shared, canBatch: () => features.has('changes') }, defaults)

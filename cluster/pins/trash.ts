@@ -10,6 +10,7 @@ import type { ContentState, RestoreOptions, RestoreOutcome, TrashedRequest, Tras
 import { type Pin, ports } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { EmitEvent } from '../health/events.ts'
+import type { Features } from '../peers/features.ts'
 import { keyText } from '../state/keys.ts'
 import { encodeOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -27,8 +28,7 @@ export interface TrashParts {
   readonly owners: Pick<Owners, 'described' | 'isUnder'>
   /** Asks the Kubos of all members, without fetching anything. One result for each pin. */
   readonly contentOf: (pins: readonly Pick<Pin, 'cid' | 'mode'>[], options: Abortable) => Promise<readonly ContentState[]>
-  /** Whether every member has the feature `trash`. */
-  readonly isSupported: () => boolean
+  readonly features: Pick<Features, 'has' | 'require'>
   readonly isLeader: () => boolean
   /** Cluster time; `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null
@@ -176,9 +176,9 @@ export class Trash {
 
   /** If a change cannot be agreed now, the next run tries again. */
   async upkeep({ signal }: Abortable = {}): Promise<void> {
-    const { pinset, isLeader, isSupported, agreedTimeMs } = this.#parts
+    const { pinset, isLeader, features, agreedTimeMs } = this.#parts
     const nowMs = agreedTimeMs()
-    if (!isLeader() || nowMs === null || !isSupported()) return
+    if (!isLeader() || nowMs === null || !features.has('trash')) return
     try {
       if (!pinset.hasTrashMarker && pinset.trashCounts.rows === 0) await this.#propose([], { signal })
       if (pinset.trashCounts.rows === 0) return
@@ -230,8 +230,10 @@ export class Trash {
 
   /** The barrier makes visible what was just removed through another peer. */
   async #enter({ signal }: Abortable): Promise<void> {
-    this.#parts.requireState()
-    await this.#parts.consensus.readBarrier({ signal })
+    const { requireState, consensus, pinset, features } = this.#parts
+    requireState()
+    await consensus.readBarrier({ signal })
+    if (pinset.trashCounts.rows > 0) features.require('trash', 'the trash can be changed')
   }
 
   /** The latest removals first; within a row, by the ids of the requests. */

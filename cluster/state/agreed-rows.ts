@@ -3,15 +3,16 @@
  * other rows are few: they are stored as they are, and the in-memory registry is then reloaded.
  */
 
+import { requestsOf, withRequests } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { usedKey } from './calls.ts'
 import type { PinChange } from './draft.ts'
-import { keyText, prefixRange } from './keys.ts'
+import { isSameBytes, keyText, prefixRange } from './keys.ts'
 import { pins } from './pin-rows.ts'
 import { decodePin, endsInVersion, recordOf, withVersion } from './record.ts'
-import type { AgreedRow } from './state-machine.ts'
+import type { AgreedRow, MissingRow } from './state-machine.ts'
 import type { Range, Row, Rows, WriteOp } from './store.ts'
 import { agreedValue, rowOfValue, type TrashChange, type TrashRow, TrashRows, trashKey, trashPrefix } from './trash.ts'
 
@@ -73,26 +74,35 @@ export function trashChangesOf(rows: ClassifiedRows['trash'], present: Map<strin
   })
 }
 
-/** The pins and the rows of the trash that another state lacks, a few hundred at a time, as writes of agreed rows. */
-export async function* rowsMissing(
-  state: Rows,
-  other: Pick<Rows, 'getMany'>
-): AsyncIterable<readonly (WriteOp & { readonly type: 'put' })[]> {
+/** The pins, requests and rows of the trash that another state lacks, a few hundred at a time, as writes of agreed rows. */
+export async function* rowsMissing(state: Rows, other: Pick<Rows, 'getMany'>): AsyncIterable<readonly MissingRow[]> {
   for await (const page of state.pages(prefixRange(pins))) {
     const found = await other.getMany(page.map(([key]) => key))
-    const missing = page.filter((_, at) => found[at] === undefined)
-    if (missing.length === 0) continue
-    yield missing.map(([key, value]) => {
-      // The version will be the revision of the new row.
-      const pin = { ...decodePin(cidFromBytes(key.subarray(pins.length)), value), version: 0 }
-      return { type: 'put', key, value: recordOf(pin).bytes }
+    const missing = page.flatMap(([key, value], at): MissingRow[] => {
+      const older = found[at]
+      if (older !== undefined && isSameBytes(older, value)) return []
+      const cid = cidFromBytes(key.subarray(pins.length))
+      const present = older && decodePin(cid, older)
+      const pin = present ? withLaterRequests(present, decodePin(cid, value)) : decodePin(cid, value)
+      return pin === present ? [] : [{ type: 'put', key, value: recordOf(pin).bytes, changedAt: present?.version ?? 0 }]
     })
+    if (missing.length > 0) yield missing
   }
   for await (const page of batches(new TrashRows(state).list(), 200)) {
     const found = await other.getMany(page.map(({ id }) => trashKey(id)))
     const missing = page.filter((_, at) => found[at] === undefined)
-    if (missing.length > 0) yield missing.map(row => ({ type: 'put', key: trashKey(row.id), value: agreedValue(row) }))
+    if (missing.length > 0) yield missing.map(row => ({ type: 'put', key: trashKey(row.id), value: agreedValue(row), changedAt: 0 }))
   }
+}
+
+/** `older` with the requests that only `newer` has. It keeps its holders if they are for as many copies. */
+function withLaterRequests(older: Pin, newer: Pin): Pin {
+  const present = requestsOf(older)
+  const keys = new Set(present.map(({ key }) => key))
+  const added = requestsOf(newer).filter(({ key }) => !keys.has(key))
+  if (added.length === 0) return older
+  const pin = withRequests(newer.mode === 'recursive' ? newer : older, [...present, ...added])
+  return { ...pin, allocations: (pin.replicationMax === older.replicationMax ? older : newer).allocations }
 }
 
 /** A view of the rows with pending writes applied. Only for small ranges. */

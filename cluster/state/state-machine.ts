@@ -69,6 +69,9 @@ export interface AgreedRow {
   readonly index: number
 }
 
+/** A row to write back, if the last change of its key still has the index `changedAt`; 0: if there is none. */
+export type MissingRow = WriteOp & { readonly type: 'put'; readonly changedAt: number }
+
 export interface RowMachine extends Adopting {
   /** @param index above that of every row applied so far, and not above the one that the change will get */
   plan(data: Uint8Array, index: number): Promise<Plan>
@@ -77,5 +80,5 @@ export interface RowMachine extends Adopting {
   /** A new machine on an empty space, to build a whole state there. */
   within(space: Space): Pick<RowMachine, 'applyRows'>
   /** Rows that must not get lost, and that are missing in another state. */
-  missingIn(state: Pick<Rows, 'getMany'>): AsyncIterable<readonly (WriteOp & { readonly type: 'put' })[]>
+  missingIn(state: Pick<Rows, 'getMany'>): AsyncIterable<readonly MissingRow[]>
 }

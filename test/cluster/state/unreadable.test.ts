@@ -77,13 +77,14 @@ test('an operation that only a later version knows stops the peer, as the others
   await using world = await PinsetWorld.open()
   const record = decode(encodePin(a)) as unknown[]
   const later = [
-    encode([12, 'anything']),
+    encode([22, 'anything']),
     encode([23]),
     // Also where a later version uses what this one cannot decode.
-    new Uint8Array([0x82, 12, 0xc1, 0]),
+    new Uint8Array([0x82, 22, 0xc1, 0]),
     encode([1, cidBytes(a.cid), encode(record.with(0, 2)), 0]),
     encode([3, [cidBytes(b.cid), encodePin(b), cidBytes(a.cid), encode([2, 'other'])], 0]),
-    encode([9, [pinned(b), encode([1, cidBytes(a.cid), encode(record.with(0, 2)), 0])], null])
+    encode([9, [pinned(b), encode([1, cidBytes(a.cid), encode(record.with(0, 2)), 0])], null]),
+    encode([12, [1, cidBytes(a.cid), encode(record.with(0, 2)), 0], null, null])
   ]
   using _expecting = world.pinset.onExpected(() => assert.fail('nothing that can be prepared'))
   for (const data of later) {

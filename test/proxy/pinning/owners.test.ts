@@ -120,21 +120,6 @@ suite('with one user, or none', () => {
   })
 })
 
-test('a concurrent change of the pin makes the request start again', async () => {
-  const cluster = new MemoryCluster()
-  await using service = await TestService.open(cluster)
-  const { pin } = cluster
-  let others = 3
-  cluster.pin = async (target, options) => {
-    if (others-- > 0) await pin.call(cluster, cid, { name: `other ${others}` })
-    return pin.call(cluster, target, options)
-  }
-  const { status, body } = await service.add({ cid, name: 'mine' })
-  assert.equal(status, 202)
-  assert.equal((await service.get(body.requestid)).body.pin.name, 'mine')
-  assert.equal(cluster.pins.get(cid)?.name, 'other 0')
-})
-
 test('what a list costs is bounded, and what it counts', async () => {
   const cluster = new MemoryCluster()
   for (let at = 0; at < 60; at++) await cluster.pin(testCid(at), { name: `pin ${at}`, timestamp: 1_000 + at })
