@@ -45,12 +45,12 @@ import type {
   WishedChange
 } from './types.ts'
 
-export interface FollowOptions extends Abortable {
+export interface FollowOptions extends Scoped, Abortable {
   readonly until?: WaitLevel | undefined
   readonly isBlind?: boolean | undefined
 }
 
-/** The number of copies that a call waits for: `min` is the pin's replication minimum, `all` every allocated peer. */
+/** The number of copies that a call waits for: `min` is the replication minimum of the caller's request, `all` every allocated peer. */
 export type WaitLevel = 'min' | 'all'
 
 /** Which peers are asked: every member, this one, or all but this one. */

@@ -1,6 +1,7 @@
 /** Waits until a pin has enough copies, or until it is certain that it will not get them, and reports the progress meanwhile. */
 import type { FollowOptions } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'
+import { hasRequests, mostCopies, requestsOf } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Limit } from '../../src/runtime/lifetime.ts'
 import { Wakeup } from '../../src/runtime/worker.ts'
@@ -72,7 +73,7 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: Follow
     for (;;) {
       signal?.throwIfAborted()
       const woken = changed.reset()
-      const pin = await pinset.get(cid)
+      const pin = withOwnMinimum(await pinset.get(cid), options)
       if (pin === undefined) throw new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned`)
       const all = members()
       const holders = all.filter(({ id }) => holds(id, pin))
@@ -93,4 +94,12 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: Follow
     consumed.resolve()
     await Promise.all(polls.values())
   }
+}
+
+/** A caller does not wait for the copies that other owners ask for. `undefined` if the owner of a prefix no longer has a request. */
+function withOwnMinimum(pin: Pin | undefined, { scope }: FollowOptions): Pin | undefined {
+  if (pin === undefined || !hasRequests(pin)) return pin
+  const own = requestsOf(pin).filter(({ key, name }) => (scope === undefined ? key === '' : name.startsWith(scope.prefix)))
+  if (own.length === 0) return scope === undefined ? pin : undefined
+  return { ...pin, replicationMin: mostCopies(own).replicationMin }
 }

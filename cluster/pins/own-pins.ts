@@ -229,7 +229,7 @@ export class OwnPins implements ClusterApi {
 
   async *follow(...[cid, options]: Parameters<ClusterApi['follow']>): ReturnType<ClusterApi['follow']> {
     await this.allocation(cid, { signal: options?.signal })
-    yield* this.#parts.api.follow(cid, options)
+    yield* this.#parts.api.follow(cid, { ...options, scope: this.#scope })
   }
 
   async explain(cid: Cid, options?: Abortable): ReturnType<ClusterApi['explain']> {

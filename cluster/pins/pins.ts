@@ -357,7 +357,8 @@ export class Pins {
     const userAllocations = edit.mayPlace ? (call.userAllocations ?? []) : []
     const chosen = allocate({
       cid,
-      replicationMin: min,
+      // A call does not fail because another owner asks for more copies than are possible now. The leader adds holders later.
+      replicationMin: edit.replicationMin,
       replicationMax: max,
       // The holders of the source have most of the blocks already.
       current: (before ?? source)?.allocations ?? [],

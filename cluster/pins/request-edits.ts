@@ -46,6 +46,8 @@ export interface PinContext {
 
 export interface PinEdit extends Edit {
   readonly mode: PinMode
+  /** The copies that the call itself needs. */
+  readonly replicationMin: number
   /** Whether the caller had no request for the CID. */
   readonly isNew: boolean
   /** Whether the caller may choose the holders, because that affects no other owner or it is an operator. */
@@ -79,7 +81,12 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
     const earlier = requestsOf(rollBackTo).find(({ key }) => key === '')
     const requests = earlier && old ? [...others, { ...earlier, ...storedFieldsOf(old) }] : others
     // Another owner may have asked for the recursive pin since.
-    return { ...edit, requests, mode: before?.version === call.version ? rollBackTo.mode : (before?.mode ?? rollBackTo.mode) }
+    return {
+      ...edit,
+      requests,
+      replicationMin: 0,
+      mode: before?.version === call.version ? rollBackTo.mode : (before?.mode ?? rollBackTo.mode)
+    }
   }
   const slot = old && !service ? storedFieldsOf(old) : newSlot(call)
   const bytes = own.find(request => request.size !== undefined)?.size ?? size
@@ -91,7 +98,7 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
     throw refused('cannot repin CID with different tracking method, clear state with pin rm to proceed')
   if (before?.mode === 'recursive' && mode === 'direct' && own.length > 0)
     throw refused('cannot repin a CID which is already pinned in recursive mode (new pin is pinned as direct). Unpin it first.')
-  return { ...edit, requests, mode: before?.mode === 'recursive' ? 'recursive' : mode }
+  return { ...edit, requests, replicationMin: request.replicationMin, mode: before?.mode === 'recursive' ? 'recursive' : mode }
 }
 
 /** Removes one request if the call names it, and else all that the caller sees. @throws ClusterError `not_pinned`, `conflict`, `refused` */

@@ -29,6 +29,7 @@ class World {
   delayMs = 0
   hasTrash = true
   isFull = false
+  isThirdAlive = true
   /** Called once, before the next proposal. */
   meanwhile: (() => Promise<unknown>) | undefined
 
@@ -52,7 +53,8 @@ class World {
       if (!has(feature)) throw new ClusterError({ code: 'older_peers' }, `${what} once peer-3 is upgraded`)
     }
     const owners = new Owners(() => ({ byName: new Map([a, b].map(token => [token.name, token as never])) }))
-    const candidates = () => ['p1', 'p2', 'p3'].map(id => ({ id: id as never, isAlive: true, freeBytes: 1_000 }))
+    const candidates = () =>
+      ['p1', 'p2', 'p3'].map(id => ({ id: id as never, isAlive: id !== 'p3' || this.isThirdAlive, freeBytes: 1_000 }))
     const parts = {
       ...{ self, consensus, pinset, owners, candidates, nowMs, agreedTimeMs: nowMs, features: { has, require }, clock: systemClock },
       ...{ requireState: () => {}, isLeader: () => true, emit: () => {}, prefixOf: (name: string) => owners.prefixOf(name) }
@@ -72,7 +74,7 @@ class World {
     return {
       ...{ pinset, pins, changes, trash, get },
       names: async (of = cid) => ((pin?: Pin) => (pin ? requestsOf(pin).map(({ name }) => name) : []).sort())(await get(of)),
-      listed: async (query = {}) => (await get(), collect(trash.list(query))),
+      listed: (query = {}) => get().then(() => collect(trash.list(query))),
       results: async (options = {}) => (await collect(trash.restore(options))).map(({ request, result }) => `${request.name} ${result}`),
       exported: async () => collect((await transfer.export({ consistency: 'linearizable' })).pins),
       imported: async (given: Pin[], options?: ImportOptions) => (await collect(transfer.import(streamOf(given), options))).at(-1)
@@ -182,6 +184,17 @@ for (const engine of ['raft', 'etcd'] as const) {
       await other.get()
       await Promise.all(scopes.map((scope, at) => (at % 2 ? one : other).pins.unpin(cid, { scope })))
       assert.deepEqual([await one.names(), (await one.listed()).length], [[], 60])
+    })
+
+    test('the copies that one owner asks for keep no other from pinning or unpinning while a peer is down', async () => {
+      await using opened = await open()
+      const { one, world } = opened
+      await one.pins.pin(cid, { scope: a, replicationMin: 3, replicationMax: 3 })
+      world.isThirdAlive = false
+      await one.pins.pin(cid, { scope: b })
+      assert.equal((await one.get())?.allocations.length, 3)
+      await one.pins.unpin(cid, { scope: b })
+      assert.deepEqual(await one.names(), ['a/'])
     })
 
     test('where the trash cannot take a removal, it goes ahead only if no content must be held', async () => {

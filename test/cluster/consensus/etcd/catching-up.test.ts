@@ -90,16 +90,33 @@ test('a peer that has listed everything again watches etcd while it still delete
 test('pins that a restored backup of etcd lacks are put back by the peers, also by one that comes later', { skip }, async () => {
   await using peers = await EtcdPeers.open()
   const [first] = [await peers.start(1), await peers.start(2)]
-  await pin(first, 'in the backup')
+  const basedOn = await pin(first, 'in the backup')
   const backup = `${peers.servers.folderOf(0)}.backup`
   await peers.servers.ctl('snapshot', 'save', backup)
   await pin(first, 'after the backup')
+  const metadata = { 'pinsvc/k': '{"name":"a later owner","created":"2026-05-11T10:17:41Z"}' }
+  const shared = { ...examplePin, cid: inline('in the backup'), name: 'in the backup', metadata }
+  await propose(first, { type: 'pin', pin: shared, basedOn })
+  const cid = inline('removed after the backup')
+  const removal = {
+    stamp: new Uint8Array(14),
+    by: '',
+    address: '',
+    port: '',
+    reason: 'removed',
+    heldUntil: 1,
+    count: 1,
+    record: null
+  } as const
+  await propose(first, { type: 'unpin', cid, basedOn: await pin(first, 'removed after the backup'), removal })
   await peers.get(2).kill()
   await peers.servers.kill(0)
   await peers.servers.restore(0, backup)
   await peers.servers.begin(0)
   await until('it is followed', () => first.consensus.status().isAvailable)
   assert.ok(await first.pinset.get(inline('after the backup')))
+  assert.deepEqual((await first.pinset.get(shared.cid))?.metadata, metadata)
+  assert.equal((await first.pinset.trash.held(cid)).length, 1)
   // What this peer has in etcd is as old as the backup, so its first change may be refused.
   await until('changes are made again', () => pin(first, 'other history').catch(() => undefined))
   // The revisions pass that of the copy which is away, with other changes.
