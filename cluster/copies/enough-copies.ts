@@ -16,7 +16,7 @@ export interface KnownPeer {
 
 /**
  * Counts the copies of a pin. A pin on every peer needs a copy on each reachable peer, and at least one: a peer that is down gets its copy
- * when it is back.
+ * when it is back. If the caller itself has asked for fewer copies, these are enough.
  *
  * @throws ClusterError `pin_failed` if too few peers are left that could still pin it
  */
@@ -24,7 +24,7 @@ export function progressOf(pin: Pin, holders: readonly KnownPeer[], copies: Read
   const isEverywhere = pin.allocations.length === 0
   const reachable = holders.filter(({ id, isAlive }) => isAlive && copies.get(id)?.status !== 'cluster_error')
   const required = isEverywhere
-    ? countKubos(reachable)
+    ? Math.min(countKubos(reachable), waitFor === 'min' && pin.replicationMin > 0 ? pin.replicationMin : Number.POSITIVE_INFINITY)
     : waitFor === 'all'
       ? Math.max(pin.replicationMin, countKubos(holders))
       : pin.replicationMin

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Copy } from '../../../cluster/copies/copy.ts'
 import { type WaitParts, waitForCopies } from '../../../cluster/copies/wait.ts'
+import { requestsOf, withRequests } from '../../../src/pin-requests.ts'
 import type { PeerId, Pin } from '../../../src/types.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { peerId } from '../../support/newcomer.ts'
@@ -37,4 +38,28 @@ test('a wait ends even if a peer answers at the moment of its end', { timeout: 5
     for await (const _ of waitForCopies(parts, pin.cid, { until: 'all', signal: leaving.signal })) leaving.abort(new Error('enough'))
   })()
   await assert.rejects(all, /enough/)
+})
+
+test('a caller waits for the copies of its own request, not for those that another owner asks for', async () => {
+  const [base = assert.fail()] = requestsOf(examplePin)
+  for (const copies of [2, -1]) {
+    const requests = [
+      { ...base, key: 'a', name: 'a/', replicationMin: 1, replicationMax: 1 },
+      { ...base, key: 'b', name: 'b/', replicationMin: copies, replicationMax: copies }
+    ]
+    const pin = withRequests({ ...examplePin, allocations: copies === -1 ? [] : [first, second] }, requests)
+    const parts: WaitParts = {
+      pinset: { get: async () => pin, watch: () => ({ [Symbol.dispose]: () => {} }) },
+      view: { copy: async peer => copyOf(peer) },
+      clock: new ManualClock(),
+      members: () => [first, second].map(id => ({ id, name: id, ipfsId: id, ipfsAddresses: [], isAlive: true })),
+      requireState: () => {}
+    }
+    const wantedBy = async (prefix: string) => {
+      const scope = { name: prefix, prefix, pinsMax: null, bytesMax: null }
+      for await (const { wanted } of waitForCopies(parts, pin.cid, { scope })) return wanted
+    }
+    assert.deepEqual([await wantedBy('a/'), await wantedBy('b/')], [1, 2])
+    await assert.rejects(wantedBy('c/'), /was unpinned/)
+  }
 })
