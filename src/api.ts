@@ -9,7 +9,20 @@ import type { PinPage } from './pin-page.ts'
 import type { Requested, RequestFilter } from './pin-requests.ts'
 import type { CopiesOutside, Publication, PublishOptions } from './publications.ts'
 import type { Abortable } from './runtime/lifetime.ts'
-import type { ListedToken, MadeToken, RemovedToken, Right, TokenOptions, TokenScope } from './tokens.ts'
+import type {
+  ChangedToken,
+  CustomerRemoval,
+  ListedToken,
+  MadeToken,
+  RemovedToken,
+  Right,
+  RotatedToken,
+  RotateOptions,
+  TokenAllowance,
+  TokenEdit,
+  TokenOptions,
+  TokenScope
+} from './tokens.ts'
 import type { OwnedRequest, RestoreOptions, RestoreOutcome, TrashedRequest, TrashFilter, TrashQuery } from './trash.ts'
 import type {
   ActivitySlot,
@@ -241,6 +254,28 @@ export interface ClusterApi {
 
   /** All tokens by name, without their secrets. @throws ClusterError `no_leader`, `not_ready` */
   tokens(options?: Abortable): Promise<readonly ListedToken[]>
+
+  /** @throws ClusterError `refused` if there is no such token; `no_leader`, `not_ready` */
+  token(name: string, options?: Abortable): Promise<ListedToken>
+
+  /**
+   * Changes the right, the expiry or the limits of a token in one step. They apply from its next call on, also on open connections. Returns
+   * when the reachable members have confirmed it.
+   * @throws ClusterError `refused` if there is no such token, or it is being removed; `older_peers`, `invalid`, `no_leader`, `not_ready`
+   */
+  changeToken(name: string, options: TokenEdit & Signed): Promise<ChangedToken>
+
+  /** Gives a token a new secret, and ends the previous one, also in open feeds. @throws ClusterError as {@link changeToken} */
+  rotateToken(name: string, options?: RotateOptions & Signed): Promise<RotatedToken>
+
+  /**
+   * Revokes a token with a prefix, and then moves its requests into the trash. Those of other owners stay, also under a longer prefix.
+   * Yields progress; the last item has `done`. If the call is interrupted, the token stays listed, and a repeated call continues.
+   *
+   * @param options.isTrial a dry run: only checks whether it is possible, and counts the pins
+   * @throws ClusterError `refused` if there is no such token, or another one has the same prefix; `older_peers`, `no_leader`, `not_ready`
+   */
+  removeCustomer(name: string, options?: { readonly isTrial?: boolean | undefined } & Signed): AsyncIterable<CustomerRemoval>
 
   /**
    * Revokes a token on all peers. Returns when the reachable members have confirmed it. Its pins stay.
@@ -481,7 +516,10 @@ export interface ClusterApi {
   /** The state of the whole cluster, with problems as sentences. Works without a quorum. */
   overview(options?: Abortable): Promise<Overview>
 
-  /** How many pins are under-replicated. `null` while they are being counted. Works without a quorum, and is cheap. */
+  /**
+   * How many pins are under-replicated; for a token with a prefix, how many of its own. `null` while they are being counted. Works without
+   * a quorum, and is cheap.
+   */
   shortage(options?: Abortable): Promise<Shortage | null>
 
   /** Pins added and copies completed in the last day, in ten-minute buckets, the oldest first. */
@@ -496,6 +534,8 @@ export interface Caller {
   readonly prefix: string
   /** The cluster, as this caller may see and change it. Calls beyond its rights throw ClusterError `unauthorized`. */
   readonly api: ClusterApi
+  /** Absent for a caller without a token. */
+  readonly allowance?: () => Promise<TokenAllowance>
 }
 
 export interface Access {

@@ -20,6 +20,25 @@ export interface TokenOptions {
   readonly pinsMax?: number | undefined
   /** Quota on the bytes of these pins, as far as their sizes are known. */
   readonly bytesMax?: number | undefined
+  /** The most copies that a request of this token gets. */
+  readonly copiesMax?: number | undefined
+}
+
+/** A change of a token. What is absent stays as it is, and `null` lifts a limit. Existing pins are not affected. */
+export interface TokenEdit {
+  readonly may?: Right | undefined
+  /** Validity in milliseconds from now, also for a token that has expired. `null`: until the token is removed. */
+  readonly forMs?: number | null | undefined
+  readonly pinsMax?: number | null | undefined
+  readonly bytesMax?: number | null | undefined
+  readonly copiesMax?: number | null | undefined
+  /** Ends the previous secret now, before its grace period is over. */
+  readonly endsGrace?: boolean | undefined
+}
+
+export interface RotateOptions {
+  /** The previous secret stays valid for this many milliseconds, at most 30 days. Default: it ends at once. */
+  readonly graceMs?: number | undefined
 }
 
 /** The prefix and the limits that apply to the calls of a token. `null`: no limit. */
@@ -31,25 +50,40 @@ export interface TokenScope {
   readonly copiesMax?: number | null
 }
 
-/** A token without its secret. Times are Unix milliseconds. */
-export interface ListedToken {
+/** The limits of a token, and what is used of them. Times are Unix milliseconds. */
+export interface TokenAllowance {
+  /** `null`: it does not expire. */
+  readonly expireAt: number | null
+  /** `null`: no limit. */
+  readonly pinsMax: number | null
+  readonly bytesMax: number | null
+  readonly copiesMax?: number | null
+  /** Pins whose names begin with the prefix, and their known bytes. `null` for a token without a prefix. */
+  readonly pins: number | null
+  readonly bytes: number | null
+  /** Those of the pins whose size is not known yet, and is therefore missing in `bytes`. */
+  readonly unsizedPins?: number | null
+  /** Until then the secret before the last rotation is valid too. `null`: only the present secret is. */
+  readonly graceUntil?: number | null
+}
+
+/** A token without its secret. */
+export interface ListedToken extends TokenAllowance {
   readonly name: string
   readonly may: Right
   readonly prefix: string
   readonly createdAt: number
   /** The user or the token that made it; empty if the port needed neither. */
   readonly createdBy: string
-  /** `null`: it does not expire. */
-  readonly expireAt: number | null
   readonly isExpired: boolean
-  /** `null`: no limit. */
-  readonly pinsMax: number | null
-  readonly bytesMax: number | null
-  /** Pins whose names begin with the prefix, and their known bytes. `null` for a token without a prefix. */
-  readonly pins: number | null
-  readonly bytes: number | null
   /** Approximate time of the last use that the reachable peers have seen since they started. `null` if there was none. */
   readonly lastUsedAt: number | null
+  /** The token has ended, and the removal of its pins is running or was interrupted. */
+  readonly isRemoving?: boolean
+  /** Who else can see and remove its pins, or whose pins it can, as sentences. Absent if there are none. */
+  readonly warnings?: readonly string[]
+  /** Information that is no cause for concern, as sentences. Absent if there is none. */
+  readonly notes?: readonly string[]
 }
 
 /** A new token with its secret, which only its creator receives. */
@@ -63,8 +97,28 @@ export interface RemovedToken {
   readonly unconfirmed: readonly string[]
 }
 
-/** What the caller may do. */
-export interface CallerRights {
+/** A token after a change. Members that did not confirm the change follow once they reach the others again. */
+export interface ChangedToken extends ListedToken, RemovedToken {}
+
+/** A token with its new secret. */
+export interface RotatedToken extends MadeToken, RemovedToken {}
+
+/** Progress of the removal of a token together with its pins. */
+export interface CustomerRemoval extends RemovedToken {
+  readonly prefix: string
+  /** Pins under the prefix when the call began, including those that are left out. */
+  readonly pins: number
+  /** Pins whose requests this call has moved into the trash. */
+  readonly removed: number
+  /** Pins with requests that stay, because they belong to a token with a longer prefix. */
+  readonly leftOut: number
+  /** When the token ended, in Unix milliseconds. Restoring the trash under the prefix from this time on brings the pins back. */
+  readonly since: number
+  readonly done: boolean
+}
+
+/** What the caller may do. A token also gets its limits, unless the peer has a version that does not report them. */
+export interface CallerRights extends Partial<TokenAllowance> {
   /** The user, or the name of the token; empty if the port needs neither. */
   readonly name: string
   readonly may: Right

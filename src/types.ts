@@ -248,6 +248,8 @@ export interface Shortage {
   readonly unreachable: number
   /** Of these: new pins that no peer has fetched yet. */
   readonly arriving: number
+  /** Only for a token with a prefix: its pins with a copy in the status `pin_error`. Most of them are in the counts above, too. */
+  readonly failed?: number
 }
 
 /** The counts of {@link Shortage} whose pins can be listed. */
@@ -387,6 +389,8 @@ export interface PeerHealth {
   readonly pinning: number
   readonly failed: number
   readonly pinned: number
+  /** Set for a token with a prefix. The four counts above cover all owners, so they are hidden: 0 here, and `null` in JSON. */
+  readonly hasHiddenCounts?: boolean
   /** Empty while its Kubo answers. */
   readonly kuboError: string
   /**

@@ -3,18 +3,19 @@
  * rights.
  */
 import { createHash } from 'node:crypto'
-import type { Access, Caller, ClusterApi } from '../../src/api.ts'
+import type { Access, Caller, ClusterApi, PinCall, UnpinCall } from '../../src/api.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { formatTime } from '../../src/text/time.ts'
-import { allows, type Right } from '../../src/tokens.ts'
+import { allows, type Right, type TokenAllowance, type TokenScope } from '../../src/tokens.ts'
 import type { Author, Port } from '../../src/types.ts'
 import { OwnPins, type OwnPinsParts } from '../pins/own-pins.ts'
-import type { AgreedToken, Tokens } from '../state/tokens.ts'
+import { type AgreedToken, removingHash, type Tokens } from '../state/tokens.ts'
 
 export interface CallersParts extends OwnPinsParts {
   readonly tokens: () => Tokens
   /** @throws ClusterError `not_ready` while this peer cannot know which tokens there are */
   readonly requireState: () => void
+  readonly allowanceOf: (token: AgreedToken) => Promise<TokenAllowance>
   /** Called with the name of a token each time it is used. */
   readonly onUse: (token: string) => void
 }
@@ -23,8 +24,10 @@ interface Rule {
   readonly right: Right
   /** Index of the options argument, to which the caller is added as `author`. */
   readonly optionsAt?: number
-  /** The result is an endless stream, so the token is checked again for each item. */
+  /** The result is a stream that can last for hours, so the token is checked again for each item. */
   readonly isEndless?: true
+  /** So is the first argument. */
+  readonly hasEndlessInput?: true
 }
 
 /** What each call needs. A new call does not compile until it is here, and in `OwnPins`. */
@@ -57,7 +60,7 @@ const rules: Readonly<Record<keyof ClusterApi, Rule>> = {
   emptyTrash: { right: 'administer', optionsAt: 0 },
   pin: { right: 'pin', optionsAt: 1 },
   unpin: { right: 'pin', optionsAt: 1 },
-  changePins: { right: 'pin', optionsAt: 1 },
+  changePins: { right: 'pin', optionsAt: 1, hasEndlessInput: true },
   recover: { right: 'pin' },
   recoverAll: { right: 'pin' },
   cancel: { right: 'pin' },
@@ -70,12 +73,16 @@ const rules: Readonly<Record<keyof ClusterApi, Rule>> = {
   setDuty: { right: 'administer', optionsAt: 2 },
   addToken: { right: 'administer', optionsAt: 1 },
   tokens: { right: 'administer' },
+  token: { right: 'administer' },
+  changeToken: { right: 'administer', optionsAt: 1 },
+  rotateToken: { right: 'administer', optionsAt: 1 },
+  removeCustomer: { right: 'administer', optionsAt: 1 },
   publish: { right: 'administer', optionsAt: 1 },
   unpublish: { right: 'administer', optionsAt: 1 },
   answerFollower: { right: 'administer' },
   removeToken: { right: 'administer', optionsAt: 1 },
   collectGarbage: { right: 'administer', optionsAt: 0 },
-  importPins: { right: 'administer', optionsAt: 1 },
+  importPins: { right: 'administer', optionsAt: 1, hasEndlessInput: true },
   secretStatus: { right: 'administer' },
   replaceSecret: { right: 'administer', optionsAt: 0 },
   endOldSecret: { right: 'administer', optionsAt: 0 }
@@ -96,18 +103,25 @@ export class Callers implements Access {
     this.#parts.onUse(token.name)
     const { name, may, prefix } = token
     const whole = this.#parts.api
-    const api = prefix === '' ? whole : new OwnPins(this.#parts, token)
+    const api = prefix === '' ? whole : new OwnPins(this.#parts, new LiveScope(token, this.#parts.tokens))
     const author = { name, address, ...(port && { port }) }
-    const requireValid = () => {
+    const current = () => {
       const present = this.#valid(hash)
       if (present instanceof ClusterError) throw present
+      return present
     }
-    return { author, may, prefix, api: restricted(api, { author, may, requireValid }) }
+    return {
+      author,
+      may,
+      prefix,
+      api: restricted(api, { author, may, current }),
+      allowance: async () => this.#parts.allowanceOf(current())
+    }
   }
 
   user(author: Author): Caller {
     const may = 'administer'
-    return { author, may, prefix: '', api: restricted(this.#parts.api, { author, may, requireValid: () => {} }) }
+    return { author, may, prefix: '', api: restricted(this.#parts.api, { author, may }) }
   }
 
   #valid(hash: string): AgreedToken | ClusterError {
@@ -118,43 +132,96 @@ export class Callers implements Access {
       return error instanceof ClusterError ? error : new ClusterError({ code: 'not_ready' }, messageOf(error))
     }
     const { byName } = tokens()
-    if (this.#byHash.of !== byName) this.#byHash = { of: byName, tokens: new Map([...byName.values()].map(token => [token.hash, token])) }
+    if (this.#byHash.of !== byName) this.#byHash = { of: byName, tokens: new Map([...byName.values()].flatMap(hashEntriesOf)) }
     const token = this.#byHash.tokens.get(hash)
-    if (token === undefined)
-      return new ClusterError({ code: 'unauthorized' }, 'the token is not valid: it was removed, or is from another cluster')
+    if (token === undefined || (token.hash !== hash && (token.previous?.until ?? 0) <= nowMs()))
+      return new ClusterError({ code: 'unauthorized' }, 'the token is not valid: it was removed or replaced, or is from another cluster')
     if (token.expireAt !== null && token.expireAt <= nowMs())
       return new ClusterError({ code: 'unauthorized' }, `the token ${token.name} has expired on ${formatTime(token.expireAt)}`)
     return token
   }
 }
 
+function hashEntriesOf(token: AgreedToken): readonly (readonly [string, AgreedToken])[] {
+  return [[token.hash, token], ...(token.previous ? [[token.previous.hash, token] as const] : [])]
+}
+
+/** The scope of a token with its limits as they are now, for calls that last, such as uploads and batches. */
+class LiveScope implements TokenScope {
+  readonly name: string
+  readonly prefix: string
+  readonly #first: AgreedToken
+  readonly #tokens: () => Tokens
+
+  constructor(token: AgreedToken, tokens: () => Tokens) {
+    this.name = token.name
+    this.prefix = token.prefix
+    this.#first = token
+    this.#tokens = tokens
+  }
+
+  /** 0 once the token is removed, so that a call under way adds nothing behind the removal of its pins. */
+  get pinsMax(): number | null {
+    const token = this.#present()
+    return token === undefined ? 0 : token.pinsMax
+  }
+
+  get bytesMax(): number | null {
+    return (this.#present() ?? this.#first).bytesMax
+  }
+
+  get copiesMax(): number | null {
+    return (this.#present() ?? this.#first).copiesMax ?? null
+  }
+
+  #present(): AgreedToken | undefined {
+    const token = this.#tokens().byName.get(this.name)
+    return token?.createdAt === this.#first.createdAt && token.hash !== removingHash ? token : undefined
+  }
+}
+
 interface Restrictions {
   readonly author: Author
   readonly may: Right
-  /** @throws ClusterError once the token has expired or was removed */
-  readonly requireValid: () => void
+  /** The caller's token as it is now. @throws ClusterError once the secret is no longer valid */
+  readonly current?: () => AgreedToken
 }
 
 /** `api` with the rules above. */
-function restricted(api: ClusterApi, { author, may, requireValid }: Restrictions): ClusterApi {
+function restricted(api: ClusterApi, { author, may, current }: Restrictions): ClusterApi {
+  const requireRight = (own: Right, needed: Right) => {
+    if (allows(own, needed)) return
+    throw new ClusterError(
+      { code: 'unauthorized', isKnown: true },
+      `the token ${author.name} may ${own}, and this needs the right to ${needed}`
+    )
+  }
   return new Proxy(api, {
     get(target, name) {
       const call: unknown = Reflect.get(target, name, target)
       const rule = Object.hasOwn(rules, name) ? rules[name as keyof ClusterApi] : undefined
       if (rule === undefined || typeof call !== 'function') return undefined
-      const { right, optionsAt, isEndless } = rule
+      const { right, optionsAt, isEndless, hasEndlessInput } = rule
+      const requireValid = () => requireRight(current?.().may ?? may, right)
       return (...given: readonly unknown[]) => {
-        if (!allows(may, right)) {
-          const message = `the token ${author.name} may ${may}, and this needs the right to ${right}`
-          throw new ClusterError({ code: 'unauthorized', isKnown: true }, message)
-        }
+        // A change can come long after its request was authenticated, as at the end of an upload.
+        if (right === 'read' || isRollback(given[1])) requireRight(may, right)
+        else requireValid()
         const args = [...given]
         if (optionsAt !== undefined) args[optionsAt] = { ...(args[optionsAt] as object | undefined), author }
+        // The casts follow from the types of these calls.
+        if (hasEndlessInput && current) args[0] = whileValid(args[0] as AsyncIterable<unknown>, requireValid)
         const answer: unknown = Reflect.apply(call, target, args)
-        return isEndless ? whileValid(answer as AsyncIterable<unknown>, requireValid) : answer // by the types of these calls
+        return isEndless ? whileValid(answer as AsyncIterable<unknown>, requireValid) : answer
       }
     }
   })
+}
+
+/** A server may still take back a call that has failed because its token ended. */
+function isRollback(options: unknown): boolean {
+  const { isRollback, rollBackTo } = (options ?? {}) as PinCall & UnpinCall
+  return isRollback === true || rollBackTo !== undefined
 }
 
 async function* whileValid(items: AsyncIterable<unknown>, requireValid: () => void): AsyncGenerator<unknown, void, undefined> {
@@ -162,4 +229,6 @@ async function* whileValid(items: AsyncIterable<unknown>, requireValid: () => vo
     requireValid()
     yield item
   }
+  // A batch holds its last changes back until its input ends.
+  requireValid()
 }

@@ -251,7 +251,15 @@ export class OwnPins implements ClusterApi {
   /** Without counts and problems, which cover the pins of all owners. */
   async overview(options?: Abortable): ReturnType<ClusterApi['overview']> {
     const overview = await this.#parts.api.overview(options)
-    const peers = overview.peers.map(peer => ({ ...peer, freeBytes: null, queued: 0, pinning: 0, failed: 0, pinned: 0 }))
+    const peers = overview.peers.map(peer => ({
+      ...peer,
+      freeBytes: null,
+      queued: 0,
+      pinning: 0,
+      failed: 0,
+      pinned: 0,
+      hasHiddenCounts: true
+    }))
     const cids = await this.#cids()
     return { ...overview, peers, pins: cids.size, copies: {}, problems: [], problemDetails: [] }
   }
@@ -325,6 +333,10 @@ export class OwnPins implements ClusterApi {
   plan = this.#refuse
   addToken = this.#refuse
   tokens = this.#refuse
+  token = this.#refuse
+  changeToken = this.#refuse
+  rotateToken = this.#refuse
+  removeCustomer = this.#refuse
   removeToken = this.#refuse
   publish = this.#refuse
   publications = this.#refuse

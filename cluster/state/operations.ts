@@ -15,7 +15,7 @@ import { fieldsOfPublication, type PublicationChange, publicationOfFields } from
 import { decodePin, encodePin, endsInVersion, type PinRecord } from './record.ts'
 import { requireRoundTrip, requireWhole } from './round-trip.ts'
 import { operationBytesMax } from './state-machine.ts'
-import { fieldsOfToken, isQuota, type Quota, type TokenChange, tokenOfFields } from './tokens.ts'
+import { fieldsOfToken, isQuota, type Quota, swapOfFields, type TokenChange, tokenOfFields } from './tokens.ts'
 import { editOfFields, fieldsOfEdit, fieldsOfRemoval, type Removal, removalOfFields, type TrashEdit } from './trash.ts'
 import { type Unreadable, unreadable } from './unreadable.ts'
 
@@ -46,7 +46,7 @@ export type PinOperation =
   | { readonly type: 'admission'; readonly change: AdmissionChange }
   /** May be proposed only if every member has the feature `machines`. */
   | { readonly type: 'machine'; readonly change: MachineChange }
-  /** May be proposed only if every member has the feature `tokens`. */
+  /** May be proposed only if every member has the feature `tokens`; a swap needs the feature `trash`. */
   | { readonly type: 'token'; readonly change: TokenChange }
   /**
    * Many changes in one entry, each with its own outcome. Changes that the call has already applied are skipped. This and `forget` may be
@@ -132,7 +132,8 @@ function requireOperationRoundTrip(op: PinOperation): void {
       if (machineOfFields(fieldsOfMachine(op.change)) === undefined) throw invalid('the duty of a peer needs a peer and a time')
       return
     case 'token':
-      if (tokenOfFields(fieldsOfToken(op.change)) === undefined) throw invalid('a token needs a name, a hash, a right and times')
+      if ((op.change.verb === 'swap' ? swapOfFields : tokenOfFields)(fieldsOfToken(op.change)) === undefined)
+        throw invalid('a token needs a name, a hash, a right and times')
       return
     case 'publication':
       if (publicationOfFields(fieldsOfPublication(op.change)) === undefined)
@@ -157,7 +158,7 @@ function bytesOf(op: PinOperation): Uint8Array {
     case 'machine':
       return encode([6, ...fieldsOfMachine(op.change)])
     case 'token':
-      return encode([7, ...fieldsOfToken(op.change)])
+      return encode([op.change.verb === 'swap' ? 15 : 7, ...fieldsOfToken(op.change)])
     case 'several': {
       const { operations, call, quota } = op
       if (quota === undefined && !operations.some(usesTrash)) return encode([9, operations.map(bytesOf), fieldsOfPart(call)])
@@ -218,6 +219,7 @@ function operationOfFields(fields: readonly unknown[]): PinOperation | undefined
   if (type === 5) return withChange('admission', changeOfFields(fields.slice(1)))
   if (type === 6) return withChange('machine', machineOfFields(fields.slice(1)))
   if (type === 7) return withChange('token', tokenOfFields(fields.slice(1)))
+  if (type === 15) return withChange('token', swapOfFields(fields.slice(1)))
   if (type === 8 && fields.length === 6) {
     const [prefix, lastPin] = fields.slice(4)
     const operation = isQuota({ prefix, lastPin }) ? pinOf(cid, rest.slice(0, 2)) : undefined

@@ -15,7 +15,7 @@ import { publicationRow } from './publications.ts'
 import { recordOf } from './record.ts'
 import type { Guard } from './state-machine.ts'
 import type { WriteOp } from './store.ts'
-import { lastPinRow, tokenRow } from './tokens.ts'
+import { lastPinRow, nameIn, tokenRow } from './tokens.ts'
 import { agreedValue, trashKey } from './trash.ts'
 
 /** The state that the draft was made from. */
@@ -53,7 +53,7 @@ function valueGuardsOf(operation: PinOperation, basis: Basis): readonly Guard[] 
     case 'admission':
       return [{ key: stampKey, value: admissionStamp === null ? null : writeStamp(admissionStamp).value }]
     case 'token':
-      return [tokenRow(operation.change.verb === 'add' ? operation.change.token.name : operation.change.name, tokens)]
+      return [tokenRow(nameIn(operation.change), tokens)]
     case 'publication': {
       const { change } = operation
       return [publicationRow(change.verb === 'add' ? change.publication.name : change.name, publications)]

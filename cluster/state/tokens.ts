@@ -4,6 +4,7 @@
  * Pin quotas are enforced by compare-and-set. The proposer counts the pins of the prefix, and names the last pin that was agreed under its
  * quota. If another one was agreed meanwhile, the operation does nothing, and the proposer counts again.
  */
+import { createHash } from 'node:crypto'
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { type Right, rights } from '../../src/tokens.ts'
@@ -22,12 +23,28 @@ export interface AgreedToken {
   readonly bytesMax: number | null
   readonly createdAt: number
   readonly createdBy: string
+  readonly copiesMax?: number | undefined
+  /** The secret before the last rotation, and the end of its grace period. */
+  readonly previous?: { readonly hash: string; readonly until: number } | undefined
 }
+
+/** The hash of a token whose pins are being removed. No secret has it. */
+export const removingHash = '0'.repeat(64)
 
 export type TokenChange =
   | { readonly verb: 'add'; readonly token: AgreedToken }
-  /** Also the way to replace a token: remove it, and add another with the same name. */
   | { readonly verb: 'remove'; readonly name: string }
+  | TokenSwap
+
+/** Compare-and-set of one token. Only this change can carry `copiesMax` and `previous`. */
+export interface TokenSwap {
+  readonly verb: 'swap'
+  readonly name: string
+  /** {@link digestOf} the token as the proposer has seen it. `null`: there must be none. */
+  readonly basedOn: string | null
+  /** `null` removes it. */
+  readonly token: AgreedToken | null
+}
 
 /** The precondition of a pin under a quota. */
 export interface Quota {
@@ -47,7 +64,7 @@ export const noTokens: Tokens = { byName: new Map(), lastPins: new Map() }
 interface TokensStep {
   readonly tokens: Tokens
   readonly writes: readonly WriteOp[]
-  /** `false`: nothing was changed, because the name is taken, or there is no such token. */
+  /** `false`: nothing was changed, because the name is taken, there is no such token, or it has been changed meanwhile. */
   readonly isDone: boolean
 }
 
@@ -56,9 +73,10 @@ const lastPinPrefix = 'e/'
 const textMax = 200
 const text = z.string().max(textMax)
 const whole = z.int().nonnegative()
+const hashBytes = z.custom<Uint8Array>(value => value instanceof Uint8Array && value.length === 32)
 const shape = z.tuple([
   text.min(1),
-  z.custom<Uint8Array>(value => value instanceof Uint8Array && value.length === 32),
+  hashBytes,
   z
     .int()
     .min(0)
@@ -70,22 +88,36 @@ const shape = z.tuple([
   whole,
   text
 ])
+const firstFields = 9
+/** These follow only if one of them is set, so that 0.2.0 can read all other rows. */
+const laterShape = z.tuple([whole.min(1).nullable(), z.tuple([hashBytes, whole]).nullable()])
+const swapShape = z.tuple([text.min(1), hashBytes.nullable(), z.unknown()])
 
 export function changedTokens(before: Tokens, change: TokenChange): TokensStep {
+  const name = nameIn(change)
+  if (!isApplicable(change, before.byName.get(name))) return { tokens: before, writes: [], isDone: false }
   const byName = new Map(before.byName)
-  if (change.verb === 'add') {
-    const { token } = change
-    if (byName.has(token.name)) return { tokens: before, writes: [], isDone: false }
-    byName.set(token.name, token)
-    return {
-      tokens: { ...before, byName },
-      writes: [{ type: 'put', key: rowOf(tokenPrefix, token.name), value: encode(fieldsOf(token)) }],
-      isDone: true
-    }
-  }
-  const isDone = byName.delete(change.name)
-  const writes: WriteOp[] = isDone ? [{ type: 'delete', key: rowOf(tokenPrefix, change.name) }] : []
-  return { tokens: isDone ? { ...before, byName } : before, writes, isDone }
+  if (change.verb === 'remove' || change.token === null) byName.delete(name)
+  else byName.set(name, change.token)
+  const tokens = { ...before, byName }
+  const { key, value } = tokenRow(name, tokens)
+  return { tokens, writes: [value === null ? { type: 'delete', key } : { type: 'put', key, value }], isDone: true }
+}
+
+function isApplicable(change: TokenChange, present: AgreedToken | undefined): boolean {
+  if (change.verb === 'swap') return change.basedOn === (present ? digestOf(present) : null)
+  return (change.verb === 'add') === (present === undefined)
+}
+
+export function nameIn(change: TokenChange): string {
+  return change.verb === 'add' ? change.token.name : change.name
+}
+
+/** The SHA-256 of the token's row. */
+export function digestOf(token: AgreedToken): string {
+  return createHash('sha256')
+    .update(encode(fieldsOf(token)))
+    .digest('hex')
 }
 
 /** Records a pin that was agreed under a quota. */
@@ -128,17 +160,29 @@ function rowOf(prefix: string, name: string): Uint8Array {
 
 /** Encodes a change as the fields that follow the type of an operation. */
 export function fieldsOfToken(change: TokenChange): readonly unknown[] {
-  return change.verb === 'add' ? fieldsOf(change.token) : [change.name]
+  if (change.verb !== 'swap') return change.verb === 'add' ? fieldsOf(change.token) : [change.name]
+  const { name, basedOn, token } = change
+  return [name, basedOn === null ? null : Buffer.from(basedOn, 'hex'), token && fieldsOf(token)]
 }
 
-/** The inverse of `fieldsOfToken`; `undefined` if the fields are invalid. */
+/** The inverse of `fieldsOfToken` for `add` and `remove`; `undefined` if the fields are invalid. */
 export function tokenOfFields(fields: readonly unknown[]): TokenChange | undefined {
   if (fields.length === 1) {
     const name = text.min(1).safeParse(fields[0])
     return name.success ? { verb: 'remove', name: name.data } : undefined
   }
-  const token = tokenOf(fields)
+  const token = fields.length === firstFields ? tokenOf(fields) : undefined
   return token && { verb: 'add', token }
+}
+
+/** The same for `swap`. */
+export function swapOfFields(fields: readonly unknown[]): TokenSwap | undefined {
+  const read = swapShape.safeParse(fields)
+  if (!read.success) return undefined
+  const [name, basedOn, row] = read.data
+  const token = row === null ? null : tokenOf(row)
+  if (token === undefined || (token !== null && token.name !== name)) return undefined
+  return { verb: 'swap', name, basedOn: basedOn && hexOf(basedOn), token }
 }
 
 export function isQuota({ prefix, lastPin }: { readonly prefix: unknown; readonly lastPin: unknown }): boolean {
@@ -146,14 +190,28 @@ export function isQuota({ prefix, lastPin }: { readonly prefix: unknown; readonl
 }
 
 function fieldsOf(token: AgreedToken): readonly unknown[] {
-  const { name, hash, may, prefix, expireAt, pinsMax, bytesMax, createdAt, createdBy } = token
-  return [name, Buffer.from(hash, 'hex'), rights.indexOf(may), prefix, expireAt, pinsMax, bytesMax, createdAt, createdBy]
+  const { name, hash, may, prefix, expireAt, pinsMax, bytesMax, createdAt, createdBy, copiesMax, previous } = token
+  const first = [name, Buffer.from(hash, 'hex'), rights.indexOf(may), prefix, expireAt, pinsMax, bytesMax, createdAt, createdBy]
+  if (copiesMax === undefined && previous === undefined) return first
+  return [...first, copiesMax ?? null, previous ? [Buffer.from(previous.hash, 'hex'), previous.until] : null]
 }
 
 function tokenOf(fields: unknown): AgreedToken | undefined {
-  const read = shape.safeParse(fields)
-  if (!read.success) return undefined
-  const [name, hash, right, prefix, expireAt, pinsMax, bytesMax, createdAt, createdBy] = read.data
+  if (!Array.isArray(fields)) return undefined
+  const first = shape.safeParse(fields.slice(0, firstFields))
+  const later = laterShape.safeParse(fields.length === firstFields ? [null, null] : fields.slice(firstFields))
+  if (!first.success || !later.success) return undefined
+  const [name, hash, right, prefix, expireAt, pinsMax, bytesMax, createdAt, createdBy] = first.data
+  const [copiesMax, previous] = later.data
   const may = rights[right]
-  return may && { name, hash: Buffer.from(hash).toString('hex'), may, prefix, expireAt, pinsMax, bytesMax, createdAt, createdBy }
+  if (may === undefined) return undefined
+  return {
+    ...{ name, hash: hexOf(hash), may, prefix, expireAt, pinsMax, bytesMax, createdAt, createdBy },
+    ...(copiesMax !== null && { copiesMax }),
+    ...(previous !== null && { previous: { hash: hexOf(previous[0]), until: previous[1] } })
+  }
+}
+
+function hexOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('hex')
 }

@@ -1,7 +1,7 @@
 /** A route of the REST API as data: its description, and the handler. `routes.ts` lists all of them. */
 import type { FastifyReply } from 'fastify'
 import type { z } from 'zod'
-import type { ClusterApi } from '../../src/api.ts'
+import type { Caller, ClusterApi } from '../../src/api.ts'
 import type { Described, Json } from '../../src/json/fields.ts'
 import type { CallerRights, Right } from '../../src/tokens.ts'
 import type { Method, RouteCall } from '../http/paths.ts'
@@ -9,7 +9,7 @@ import type { Method, RouteCall } from '../http/paths.ts'
 export interface RestCall<Query extends z.ZodObject = z.ZodObject> extends RouteCall {
   /** The cluster, as this caller may see and change it. */
   readonly api: ClusterApi
-  readonly caller: CallerRights
+  readonly caller: CallerRights & Pick<Caller, 'allowance'>
   /** The query, parsed by the route's `query` schema. Empty without a schema. */
   readonly options: z.output<Query>
 }

@@ -42,9 +42,12 @@ export function addRoutes(app: FastifyInstance, { api, callers }: { api: Cluster
     async (call, reply) => {
       const caller = right === null ? undefined : await callers?.of(reply.request.raw, api)
       if (caller !== undefined && right !== null) requireRight(caller, right)
-      const { author: { name } = { name: '' }, may = 'administer', prefix = '' } = caller ?? {}
+      const { author: { name } = { name: '' }, may = 'administer', prefix = '', allowance } = caller ?? {}
       const options = query ? readOptions(schemaOf(query), call.query) : {}
-      const document = await answer({ ...call, api: caller?.api ?? api, caller: { name, may, prefix }, options }, reply)
+      const document = await answer(
+        { ...call, api: caller?.api ?? api, caller: { name, may, prefix, ...(allowance && { allowance }) }, options },
+        reply
+      )
       if (answers === undefined) sendEmpty(reply)
       else if (!isStream) sendJson(reply, 200, document as Json) // such a route returns its document
     }

@@ -335,7 +335,7 @@ async function failureOf(reply: HttpReply, server: Server, call: Call): Promise<
     unsent.add(error)
     return error
   }
-  if (reported === undefined && reply.statusCode === 404 && call.isRecent)
+  if (reported === undefined && [404, 405].includes(reply.statusCode) && call.isRecent)
     return new ClusterError({ code: 'older_peers' }, `the peer at ${server.label} has a version that does not know this call: upgrade it`)
   const fault = reported ?? faultOfStatus(reply, call.cid)
   return new ClusterError(fault, failure.message)

@@ -34,7 +34,15 @@ import { outsideCopiesJson, publicationJson } from '../json/publications.ts'
 import { collectedJson, repositorySizeJson } from '../json/repositories.ts'
 import { secretStatusJson } from '../json/secret.ts'
 import { shortageJson } from '../json/shortage.ts'
-import { callerJson, newTokenJson, removedTokenJson, tokenJson } from '../json/tokens.ts'
+import {
+  callerJson,
+  changedTokenJson,
+  customerRemovalJson,
+  newTokenJson,
+  removedTokenJson,
+  rotatedTokenJson,
+  tokenJson
+} from '../json/tokens.ts'
 import { list, texts } from '../json/values.ts'
 import { exportBytes } from '../pin-files/lines.ts'
 import { type PinPage, pagesOf } from '../pin-page.ts'
@@ -42,7 +50,18 @@ import type { CopiesOutside, Publication, PublishOptions } from '../publications
 import type { Abortable } from '../runtime/lifetime.ts'
 import { utf8Bytes } from '../text/bytes.ts'
 import { isPath } from '../text/codec.ts'
-import type { CallerRights, ListedToken, MadeToken, RemovedToken, TokenOptions } from '../tokens.ts'
+import type {
+  CallerRights,
+  ChangedToken,
+  CustomerRemoval,
+  ListedToken,
+  MadeToken,
+  RemovedToken,
+  RotatedToken,
+  RotateOptions,
+  TokenEdit,
+  TokenOptions
+} from '../tokens.ts'
 import type {
   ActivitySlot,
   ChangeOutcome,
@@ -137,18 +156,58 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     await this.#calls.perform(`/invitations/${encodeURIComponent(id)}`, { method: 'DELETE', isRecent: true, signal })
   }
 
-  async addToken(name: string, { may, prefix, forMs, pinsMax, bytesMax, signal }: TokenOptions & Abortable = {}): Promise<MadeToken> {
-    const query = queryOf({ may, prefix, for: durationText(forMs), 'max-pins': pinsMax, 'max-bytes': bytesMax, name })
-    return this.#calls.document('/tokens', { method: 'POST', query, isRecent: true, signal }, newTokenJson)
+  async addToken(name: string, { signal, ...options }: TokenOptions & Abortable = {}): Promise<MadeToken> {
+    const { may, prefix, forMs, pinsMax, bytesMax, copiesMax } = options
+    const query = queryOf({
+      may,
+      prefix,
+      for: durationText(forMs),
+      'max-pins': pinsMax,
+      'max-bytes': bytesMax,
+      'max-copies': copiesMax,
+      name
+    })
+    const made = await this.#calls.document('/tokens', { method: 'POST', query, isRecent: true, signal }, newTokenJson)
+    // COMPAT(0.2.0): such a peer ignores the option. Nobody has seen the secret yet.
+    if (copiesMax === undefined || made.copiesMax === copiesMax) return made
+    await this.removeToken(name, { signal })
+    throw new ClusterError({ code: 'older_peers' }, 'the peer has a version that cannot limit the copies of a token: upgrade it')
   }
 
-  /** The identity and the rights of this client. */
+  /** The identity and the rights of this client; for a token also its limits and usage. */
   async caller(options: Abortable = {}): Promise<CallerRights> {
     return this.#calls.document('/caller', { ...options, isRecent: true }, callerJson)
   }
 
   async tokens(options: Abortable = {}): Promise<readonly ListedToken[]> {
     return this.#calls.document('/tokens', { ...options, isRecent: true }, list(tokenJson))
+  }
+
+  async token(name: string, options: Abortable = {}): Promise<ListedToken> {
+    return this.#calls.document(`/tokens/${encodeURIComponent(name)}`, { ...options, isRecent: true }, tokenJson)
+  }
+
+  async changeToken(name: string, { signal, ...edit }: TokenEdit & Abortable): Promise<ChangedToken> {
+    const { may, forMs, pinsMax, bytesMax, copiesMax, endsGrace } = edit
+    const limits = { for: forMs === null ? null : durationText(forMs), 'max-pins': pinsMax, 'max-bytes': bytesMax, 'max-copies': copiesMax }
+    const given = Object.entries(limits).map(([key, value]) => [key, value === null ? 'unlimited' : value])
+    const call: Call = {
+      method: 'POST',
+      query: queryOf({ may, ...Object.fromEntries(given), 'end-grace': endsGrace }),
+      isRecent: true,
+      signal
+    }
+    return this.#calls.document(`/tokens/${encodeURIComponent(name)}`, call, changedTokenJson)
+  }
+
+  async rotateToken(name: string, { graceMs, signal }: RotateOptions & Abortable = {}): Promise<RotatedToken> {
+    const call: Call = { method: 'POST', query: queryOf({ grace: durationText(graceMs) }), isRecent: true, signal }
+    return this.#calls.document(`/tokens/${encodeURIComponent(name)}/rotate`, call, rotatedTokenJson)
+  }
+
+  removeCustomer(name: string, { isTrial, signal }: { isTrial?: boolean | undefined } & Abortable = {}): AsyncIterable<CustomerRemoval> {
+    const call: Call = { method: isTrial ? 'GET' : 'DELETE', isRecent: true, isLong: true, mayPause: true, isLast: isDone, signal }
+    return this.#calls.lines(`/customers/${encodeURIComponent(name)}${isTrial ? '/removal' : ''}`, call, customerRemovalJson)
   }
 
   async removeToken(name: string, { signal }: Abortable = {}): Promise<RemovedToken> {

@@ -21,7 +21,7 @@ import { followerCopiesJson, outsideCopiesJson, publicationJson } from './public
 import { collectedJson, repositorySizeJson } from './repositories.ts'
 import { peerSecretJson, secretStatusJson } from './secret.ts'
 import { shortageJson } from './shortage.ts'
-import { callerJson, newTokenJson, removedTokenJson, tokenJson } from './tokens.ts'
+import { callerJson, changedTokenJson, customerRemovalJson, newTokenJson, removedTokenJson, rotatedTokenJson, tokenJson } from './tokens.ts'
 
 /** With an `id`, a schema becomes a component of the OpenAPI document. `isOurs` marks a field that ipfs-cluster lacks. */
 type Meta = { readonly id?: string; readonly description?: string; readonly isOurs?: true }
@@ -191,12 +191,26 @@ component(tokenJson, 'Token', 'A token, without its secret.', {
   expire_at: 'empty: it does not expire',
   pins: 'pins under the prefix',
   bytes: 'bytes of these pins, as far as they are known',
+  max_copies: 'most copies of each new pin',
+  unsized_pins: 'those of the pins whose size is not known yet',
+  grace_until: 'until when the secret before the last rotation is valid too; empty: it is not',
+  removing: 'the token has ended, and the removal of its pins is running or was interrupted',
+  warnings: 'who else can see and remove its pins, or whose pins it can, in sentences',
+  notes: 'what is worth knowing but no cause for concern, in sentences',
   last_used: 'about when, as far as the peers that answer know; empty: not since they started'
 })
 component(newTokenJson, 'MadeToken', 'A new token.', { token: 'the secret, which no other answer has' })
 component(removedTokenJson, 'RemovedToken', 'What became of a token that was removed.')
 describeFields(removedTokenJson, { unconfirmed: 'members that did not confirm it, and may accept the token until they reach the others' })
-component(callerJson, 'Caller', 'What the caller may do.', {
+component(changedTokenJson, 'ChangedToken', 'A token after a change.')
+component(rotatedTokenJson, 'RotatedToken', 'A token with its new secret.')
+component(customerRemovalJson, 'CustomerRemoval', 'Progress of the removal of a token with its pins.', {
+  pins: 'pins under the prefix when the call began',
+  removed: 'pins whose requests this call has moved into the trash',
+  left_out: 'pins with requests that stay, because they belong to a token with a longer prefix',
+  since: 'when the token ended: restoring the trash under the prefix from this time on brings the pins back'
+})
+component(callerJson, 'Caller', 'What the caller may do. Only a token has limits and usage, as in Token.', {
   name: 'the user, or the name of the token; empty if the port needs neither',
   prefix: 'the prefix of the names of its pins; empty: all pins'
 })
@@ -237,6 +251,7 @@ describeFields(peerHealthJson, {
   kubo_error: 'why its Kubo does not answer',
   inspection_age_ms: 'within this time, the blocks of all its pins were checked',
   records_age_ms: 'time since its records were compared with its Kubo',
+  pinned: '`null` for a token with a prefix, like `queued`, `pinning`, `failed` and `free_bytes`',
   silent_ms: 'time since its last message'
 })
 component(overviewJson, 'Overview', 'The state of the whole cluster.', {
@@ -264,7 +279,8 @@ describeFields(shortageJson, {
   pins: 'all pins',
   short: 'pins with fewer copies than asked for',
   unreachable: 'of these: pins that had a copy, or may have one, and none can be reached',
-  arriving: 'of these: new pins that no peer has had yet'
+  arriving: 'of these: new pins that no peer has had yet',
+  failed: 'only for a token with a prefix, for which all counts are of its own pins: those with a copy in `pin_error`'
 })
 component(metricJson, 'Metric')
 describeFields(metricJson, {

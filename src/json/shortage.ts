@@ -3,21 +3,22 @@
  * hidden, missing or older than the latest pins.
  */
 import type { Overview, Shortage } from '../types.ts'
-import { converted, field, object } from './fields.ts'
+import { converted, field, object, optional } from './fields.ts'
 import { count, nullable } from './values.ts'
 
-const countsJson = object<Record<keyof Shortage, number | null>>({
+const countsJson = object<Record<Exclude<keyof Shortage, 'failed'>, number | null> & Pick<Shortage, 'failed'>>({
   ageMs: field('age_ms', nullable(count)),
   pins: field('pins', nullable(count)),
   short: field('short', nullable(count)),
   unreachable: field('unreachable', nullable(count)),
-  arriving: field('arriving', nullable(count))
+  arriving: field('arriving', nullable(count)),
+  failed: optional('failed', count)
 })
 
 /** `GET /health/pins`. */
 export const shortageJson = converted(countsJson, {
-  read: ({ ageMs, pins, short, unreachable, arriving }): Shortage | null =>
-    ageMs === null ? null : { ageMs, pins: pins ?? 0, short: short ?? 0, unreachable: unreachable ?? 0, arriving: arriving ?? 0 },
+  read: ({ ageMs, pins, short, unreachable, arriving, ...rest }): Shortage | null =>
+    ageMs === null ? null : { ageMs, pins: pins ?? 0, short: short ?? 0, unreachable: unreachable ?? 0, arriving: arriving ?? 0, ...rest },
   write: shortage => shortage ?? { ageMs: null, pins: null, short: null, unreachable: null, arriving: null }
 })
 

@@ -203,6 +203,26 @@ export class MemoryCluster implements ClusterApi {
     return this.known.service.list()
   }
 
+  async token(name: string, { signal }: Abortable = {}): ReturnType<ClusterApi['token']> {
+    this.#enter(signal)
+    return this.known.service.get(name)
+  }
+
+  async changeToken(...[name, options]: Parameters<ClusterApi['changeToken']>): ReturnType<ClusterApi['changeToken']> {
+    this.#enter(options.signal)
+    return this.known.service.change(name, options)
+  }
+
+  async rotateToken(...[name, options]: Parameters<ClusterApi['rotateToken']>): ReturnType<ClusterApi['rotateToken']> {
+    this.#enter(options?.signal)
+    return this.known.service.rotate(name, options)
+  }
+
+  async *removeCustomer(...[name, options]: Parameters<ClusterApi['removeCustomer']>): ReturnType<ClusterApi['removeCustomer']> {
+    this.#enter(options?.signal)
+    yield* this.known.removeCustomer(this, name, options)
+  }
+
   async removeToken(name: string, { signal }: Signed = {}): Promise<RemovedToken> {
     this.#enter(signal)
     return this.known.service.remove(name)

@@ -1,5 +1,7 @@
 /** The tokens of a cluster in memory, with the real rules for their holders. */
+import type { ConsensusStatus } from '../../cluster/consensus/consensus.ts'
 import { Callers } from '../../cluster/peers/callers.ts'
+import { removeCustomer } from '../../cluster/peers/customer-removal.ts'
 import { Tokens } from '../../cluster/peers/tokens.ts'
 import { Owners } from '../../cluster/pins/owners.ts'
 import { Quotas } from '../../cluster/pins/quotas.ts'
@@ -32,7 +34,7 @@ export class MemoryTokens {
     }
     this.#service = new Tokens({
       self: 'self' as PeerId,
-      consensus: { propose, readBarrier: async () => {}, members: [], status: () => assertUnused() },
+      consensus: { propose, readBarrier: async () => {}, members: [], status: () => ({ applied: this.#index }) as ConsensusStatus },
       pinset: this.#pinset,
       features: { require: () => {} },
       quotas: { use: prefix => this.quotas.use(prefix) },
@@ -44,8 +46,13 @@ export class MemoryTokens {
     })
   }
 
-  get service(): Pick<Tokens, 'add' | 'list' | 'remove'> {
+  get service(): Tokens {
     return this.#service
+  }
+
+  removeCustomer(api: ClusterApi, ...call: Parameters<ClusterApi['removeCustomer']>): ReturnType<ClusterApi['removeCustomer']> {
+    const parts = { tokens: this.#service, consensus: { readBarrier: async () => {} }, pinset: this.#pinset, owners: this.owners }
+    return removeCustomer({ ...parts, changePins: api.changePins.bind(api), nowMs: () => this.nowMs(), emit: () => {} }, ...call)
   }
 
   accessTo(api: ClusterApi): Access {
@@ -56,6 +63,7 @@ export class MemoryTokens {
       owners: this.owners,
       nowMs: () => this.nowMs(),
       requireState: () => {},
+      allowanceOf: token => this.#service.allowanceOf(token),
       onUse: name => this.#service.noteUse(name)
     })
   }

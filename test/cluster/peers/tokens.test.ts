@@ -57,7 +57,14 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
     }
   } as unknown as ClusterApi
   const callers = new Callers({
-    ...{ api, owners: new Owners(() => pinset.tokens), nowMs, requireState: () => {}, onUse: name => tokens.noteUse(name) },
+    ...{
+      api,
+      owners: new Owners(() => pinset.tokens),
+      nowMs,
+      requireState: () => {},
+      allowanceOf: () => assert.fail('unused'),
+      onUse: name => tokens.noteUse(name)
+    },
     tokens: () => pinset.tokens,
     under: prefix => pinset.under(prefix)
   })
