@@ -36,6 +36,8 @@ export interface RouteDescription<Query extends z.ZodObject = z.ZodObject> {
    * because clients of ipfs-cluster send some that have no effect.
    */
   readonly query?: Schema<Query>
+  /** Refuses unknown, empty and repeated parameters, because a filter that is lost would select more. */
+  readonly isStrict?: boolean
   /** The JSON document of the response, or of each line of a stream. Without it the response is 204. */
   readonly answers?: Schema<z.ZodType> | Described
   readonly isStream?: boolean

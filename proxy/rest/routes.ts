@@ -8,7 +8,7 @@ import type { Callers } from '../http/callers.ts'
 import { addPath, type Handler, withRawBodies } from '../http/paths.ts'
 import { sendEmpty, sendJson } from '../http/reply.ts'
 import { uploadRoute } from './add-options.ts'
-import { readOptions } from './options/read-options.ts'
+import { readOptions, refuseIgnored } from './options/read-options.ts'
 import { type RestRoute, type RouteDescription, schemaOf } from './route.ts'
 import { bulkChangeRoutes } from './routes/bulk-changes.ts'
 import { descriptionRoute, tokenRoute } from './routes/description.ts'
@@ -17,12 +17,16 @@ import { healthRoutes } from './routes/health.ts'
 import { peerRoutes } from './routes/peers.ts'
 import { pinRoutes } from './routes/pins.ts'
 import { publicationRoutes } from './routes/publications.ts'
+import { requestRoutes } from './routes/requests.ts'
 import { stateRoutes } from './routes/state.ts'
 import { tokenRoutes } from './routes/tokens.ts'
+import { trashRoutes } from './routes/trash.ts'
 
 export const routes: readonly RestRoute[] = [
   ...pinRoutes,
+  ...requestRoutes,
   ...bulkChangeRoutes,
+  ...trashRoutes,
   ...healthRoutes,
   ...feedRoutes,
   ...peerRoutes,
@@ -38,11 +42,12 @@ export const described: readonly RouteDescription[] = [...routes, uploadRoute, t
 /** @param parts.callers identifies callers. Without it, every caller may do everything. */
 export function addRoutes(app: FastifyInstance, { api, callers }: { api: ClusterApi; callers?: Callers | undefined }): void {
   const handlerOf =
-    ({ right, query, answers, isStream, answer }: RestRoute): Handler =>
+    ({ right, query, answers, isStream, isStrict, answer }: RestRoute): Handler =>
     async (call, reply) => {
       const caller = right === null ? undefined : await callers?.of(reply.request.raw, api)
       if (caller !== undefined && right !== null) requireRight(caller, right)
       const { author: { name } = { name: '' }, may = 'administer', prefix = '', allowance } = caller ?? {}
+      if (isStrict) refuseIgnored(query && schemaOf(query), call.query)
       const options = query ? readOptions(schemaOf(query), call.query) : {}
       const document = await answer(
         { ...call, api: caller?.api ?? api, caller: { name, may, prefix, ...(allowance && { allowance }) }, options },

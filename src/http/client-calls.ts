@@ -9,9 +9,11 @@ import type {
   EventsOptions,
   FollowOptions,
   InviteOptions,
+  OfOwner,
   PinCall,
   ReadOptions,
   RepositoriesOptions,
+  RequestCall,
   StatusesOptions
 } from '../api.ts'
 import { ClusterError, invalid } from '../errors.ts'
@@ -20,6 +22,7 @@ import { type AddedFile, type AddOptions, addedFileJson, writeAddOptions } from 
 import { outcomeJson, requestedChangeToJson } from '../json/changes.ts'
 import { indexHeader } from '../json/fault.ts'
 import { pagesFromJson, writeFeedOptions } from '../json/feed.ts'
+import type { Codec, Json } from '../json/fields.ts'
 import { importProgressJson } from '../json/import.ts'
 import { invitationJson, newInvitationJson } from '../json/invitations.ts'
 import { type Alert, alertJson, type ConnectionGraph, eventJson, graphJson, type Metric, metricJson } from '../json/monitoring.ts'
@@ -43,6 +46,16 @@ import {
   rotatedTokenJson,
   tokenJson
 } from '../json/tokens.ts'
+import {
+  hasFilter,
+  purgedJson,
+  purgeJson,
+  requestJson,
+  restoreJson,
+  restoreOutcomeJson,
+  trashedJson,
+  trashQueryJson
+} from '../json/trash.ts'
 import { list, texts } from '../json/values.ts'
 import { exportBytes } from '../pin-files/lines.ts'
 import { type PinPage, pagesOf } from '../pin-page.ts'
@@ -62,6 +75,7 @@ import type {
   TokenEdit,
   TokenOptions
 } from '../tokens.ts'
+import type { OwnedRequest, RestoreOptions, RestoreOutcome, TrashedRequest, TrashFilter, TrashQuery } from '../trash.ts'
 import type {
   ActivitySlot,
   ChangeOutcome,
@@ -96,6 +110,10 @@ import type { UploadProgress } from './transport.ts'
 
 /** CIDs in one request, so that its head fits into the 4 KiB that a peer accepts. */
 const cidsMax = 40
+const queryBytesMax = 2_048
+
+type RequestChoice = Pick<RequestCall, 'request' | 'version'>
+type Owner = Pick<OfOwner, 'owner'>
 
 /** A file for {@link ClientCalls.upload}, with a relative path such as `site/index.html`. */
 export interface FileToAdd {
@@ -237,29 +255,80 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     throw invalid('followers are answered at the port of the gateway: ask there')
   }
 
-  async pin(target: Cid | IpfsPath, { signal, ...options }: PinOptions & Abortable = {}): Promise<Pin> {
-    // Callers that use this class as a `ClusterApi` may pass these options, so they must be sent.
-    const { existing = 'replace', isUploaded = false, isQuiet = false, version, timestamp, replaces }: PinCall = options
-    if (existing !== 'replace' || isUploaded || isQuiet || [version, timestamp, replaces].some(value => value !== undefined))
-      throw invalid(
-        'existing, isUploaded, isQuiet, version, timestamp and replaces are for programs in the process of a peer: leave them out'
-      )
+  /** With `request`, it changes that request, which keeps the options that are not given, except its expiry. */
+  async pin(target: Cid | IpfsPath, { signal, ...options }: PinOptions & RequestChoice & Abortable = {}): Promise<Pin> {
+    // Callers that use this class as a `ClusterApi` may pass all options of a `PinCall`.
+    const { request, version, existing }: PinCall = options
+    refuseLocal(options, ['isUploaded', 'isQuiet', 'timestamp', 'replaces', 'service', 'rollBackTo'])
+    refuseLocal({ existing: existing === (request === undefined ? 'renew' : 'replace') }, ['existing'])
     const call: Call = { method: 'POST', query: writePinOptions(options), isRepeatable: true, signal }
-    return this.#calls.document(`/pins${pathOf(target)}`, call, pinJson)
+    if (request === undefined) {
+      refuseLocal(options, ['version'])
+      return this.#calls.document(`/pins${pathOf(target)}`, call, pinJson)
+    }
+    if (options.pinUpdate) throw invalid('an update cannot change one request: leave out pinUpdate or request')
+    if (version !== undefined) call.query?.set('version', `${version}`)
+    return this.#calls.document(requestsPath(target, request), { ...call, isRecent: true }, pinJson)
   }
 
-  async unpin(target: Cid | IpfsPath, { version, signal }: { version?: number | undefined } & Abortable = {}): Promise<Pin> {
-    const cid = isPath(target) ? {} : { cid: target }
-    const query = queryOf({ version })
-    return this.#calls.document(`/pins${pathOf(target)}`, { method: 'DELETE', query, signal, ...cid }, pinJson)
+  async unpin(target: Cid | IpfsPath, options: RequestChoice & Owner & Abortable = {}): Promise<Pin> {
+    refuseLocal(options, ['isRollback'])
+    const { request, owner, version, signal } = options
+    const query = queryOf({ version, owner: owner === undefined ? undefined : checkedName(owner, 'owner') })
+    const call: Call = { method: 'DELETE', query, signal, ...(!isPath(target) && { cid: target }) }
+    if (request === undefined && owner === undefined) return this.#calls.document(`/pins${pathOf(target)}`, call, pinJson)
+    return this.#calls.document(requestsPath(target, request), { ...call, isRecent: true }, pinJson)
   }
 
-  changePins(
+  async *changePins(
     changes: AsyncIterable<WishedChange>,
-    { key, signal }: { key?: string | undefined } & Abortable = {}
+    options: { key?: string | undefined } & Owner & Abortable = {}
   ): AsyncIterable<ChangeOutcome> {
+    refuseLocal(options)
+    const { key, owner, signal } = options
+    const path = owner === undefined ? '/pins/changes' : `/owners/${encodeURIComponent(checkedName(owner, 'owner'))}/changes`
     const headers = key === undefined ? {} : { 'idempotency-key': key }
-    return this.#calls.send('/pins/changes', bytesOfChanges(changes), { headers, isRecent: true, isLong: true, signal }, outcomeJson)
+    yield* this.#calls.send(path, bytesOfChanges(changes), { headers, isRecent: true, isLong: true, signal }, outcomeJson)
+  }
+
+  async requests(cid: Cid, options: ReadOptions = {}): Promise<readonly OwnedRequest[]> {
+    refuseLocal(options)
+    const { consistency, signal } = options
+    return this.#calls.document(requestsPath(cid), { query: queryOf({ consistency }), isRecent: true, signal }, list(requestJson))
+  }
+
+  async *trash({ consistency, signal, ...filter }: TrashQuery & Owner & ReadOptions = {}): AsyncIterable<TrashedRequest> {
+    refuseLocal(filter)
+    const json = trashQueryJson.write({ ...filter, namePrefix: filter.namePrefix || undefined, cursor: filter.cursor || undefined })
+    const call = { query: queryOf({ consistency }), isRecent: true, isLong: true, mayPause: true, signal }
+    const query = new URLSearchParams(call.query)
+    for (const [name, value] of Object.entries(json)) query.set(name.replace('_', '-'), `${value}`)
+    // A `GET` can fail over to another peer, but its query cannot express every list.
+    const isShort = `${query}`.length <= queryBytesMax && filter.cids?.length !== 0 && filter.entries === undefined
+    yield* isShort
+      ? this.#calls.lines('/trash', { ...call, query }, trashedJson)
+      : this.#calls.send('/trash/search', bytesOfJson(json), call, trashedJson)
+  }
+
+  restoreTrash({ signal, ...options }: RestoreOptions & Owner & Abortable = {}): AsyncIterable<RestoreOutcome> {
+    return this.#changeTrash('/trash/restore', { options, body: restoreJson, signal }, restoreOutcomeJson)
+  }
+
+  emptyTrash({ signal, ...options }: TrashFilter & Owner & Abortable = {}): AsyncIterable<number> {
+    return this.#changeTrash('/trash/empty', { options, body: purgeJson, signal }, purgedJson)
+  }
+
+  async *#changeTrash<T>(
+    path: string,
+    { options, body, signal }: { readonly options: TrashFilter; readonly body: typeof purgeJson } & Abortable,
+    answer: Codec<T>
+  ): AsyncIterable<T> {
+    refuseLocal(options)
+    // In a program without types, a misspelled filter would select the whole trash.
+    const unknown = Object.keys(options).find(key => !(key in body.fields) && key !== 'author' && key !== 'scope')
+    if (unknown !== undefined) throw invalid(`${unknown} is no option of this call`)
+    const json = body.write({ ...options, isAll: hasFilter(options) ? undefined : true })
+    yield* this.#calls.send(path, bytesOfJson(json), { isRecent: true, isLong: true, mayPause: true, signal }, answer)
   }
 
   async allocation(cid: Cid, { consistency, signal }: ReadOptions = {}): Promise<Pin> {
@@ -455,6 +524,27 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
 
 async function* bytesOfChanges(changes: AsyncIterable<WishedChange>): AsyncGenerator<Uint8Array, void, undefined> {
   for await (const change of changes) yield utf8Bytes(`${JSON.stringify(requestedChangeToJson(change))}\n`)
+}
+
+async function* bytesOfJson(json: Json): AsyncGenerator<Uint8Array, void, undefined> {
+  yield utf8Bytes(JSON.stringify(json))
+}
+
+/** Refuses options that HTTP does not carry. Without them, the call would do something else than was asked. */
+function refuseLocal(options: object, names: readonly string[] = []): void {
+  const given = ['scope', 'seenCreated', ...names].find(name => ![undefined, false].includes(Reflect.get(options, name)))
+  if (given !== undefined) throw invalid(`${given} is for programs in the process of a peer: leave it out`)
+}
+
+function requestsPath(target: Cid | IpfsPath, request?: string): string {
+  if (isPath(target)) throw invalid('a request or an owner needs the CID of the pin, not a path')
+  return `/pins/${target}/requests${request === undefined ? '' : `/${encodeURIComponent(checkedName(request, 'request'))}`}`
+}
+
+/** A browser or a proxy resolves dots in a path, and the call would reach the route for all requests. */
+function checkedName(name: string, option: string): string {
+  if (/^\.{0,2}$/.test(name)) throw invalid(`"${name}" is no ${option}: give one, or leave the option out`)
+  return name
 }
 
 /** `/<cid>`, or the path with every segment escaped. */

@@ -41,7 +41,12 @@ const { name, metadata, ...otherOptions } = optionsJson.fields
 const optionFields = [name, metadata, ...Object.values(otherOptions)]
 const optionNames = optionFields.map(({ name }) => name)
 
-export const requestedChangeJson = describedObject([optional('pin', cid), optional('unpin', cid), ...optionFields])
+export const requestedChangeJson = describedObject([
+  optional('pin', cid),
+  optional('unpin', cid),
+  optional('request', text),
+  ...optionFields
+])
 
 const resultJson = object<Omit<ChangeOutcome, 'cid' | 'change'>>({
   isDone: field('done', flag),
@@ -61,8 +66,10 @@ export const outcomeJson: Codec<ChangeOutcome, Json> = {
   write: ({ cid, change, isDone, isRepeated, fault, error }) => ({ [change]: cid, done: isDone, repeated: isRepeated, fault, error })
 }
 
-export function requestedChangeToJson({ cid, options }: WishedChange): Json {
-  return options === null ? { unpin: cid } : { pin: cid, ...optionsJson.write(options) }
+export function requestedChangeToJson({ cid, options, request }: WishedChange): Json {
+  // A peer of 0.2.0 refuses a line with this field, so it cannot remove more than was asked.
+  const one = request !== undefined && { request }
+  return options === null ? { unpin: cid, ...one } : { pin: cid, ...one, ...optionsJson.write(options) }
 }
 
 /** Never throws: a line that cannot be read becomes a change with an error. */
@@ -91,9 +98,11 @@ export function unreadableChange(text: string, error: string): WishedChange {
 function changeOf(from: Json): WishedChange {
   if ((from.pin === undefined) === (from.unpin === undefined)) throw invalid('a change has one of the fields "pin" and "unpin", with a CID')
   const kind = from.pin === undefined ? 'unpin' : 'pin'
-  const unknown = Object.keys(from).find(key => key !== kind && !(kind === 'pin' && optionNames.includes(key)))
+  const unknown = Object.keys(from).find(key => key !== kind && key !== 'request' && !(kind === 'pin' && optionNames.includes(key)))
   if (unknown !== undefined) throw invalid(`the field "${unknown}" is not one of ${kind === 'pin' ? optionNames.join(', ') : 'a removal'}`)
-  return { cid: parsed(typedCid).read(from[kind], kind), options: kind === 'pin' ? optionsOf(from) : null }
+  const change = { cid: parsed(typedCid).read(from[kind], kind), options: kind === 'pin' ? optionsOf(from) : null }
+  // An empty id is an error: without one, a removal is for all requests.
+  return from.request === undefined ? change : { ...change, request: parsed(id => id).read(from.request, 'request') }
 }
 
 /** Leaves out empty options, so that the defaults apply. */

@@ -22,6 +22,7 @@ import { collectedJson, repositorySizeJson } from './repositories.ts'
 import { peerSecretJson, secretStatusJson } from './secret.ts'
 import { shortageJson } from './shortage.ts'
 import { callerJson, changedTokenJson, customerRemovalJson, newTokenJson, removedTokenJson, rotatedTokenJson, tokenJson } from './tokens.ts'
+import { purgedJson, purgeJson, requestJson, restoreJson, restoreOutcomeJson, trashedJson, trashQueryJson } from './trash.ts'
 
 /** With an `id`, a schema becomes a component of the OpenAPI document. `isOurs` marks a field that ipfs-cluster lacks. */
 type Meta = { readonly id?: string; readonly description?: string; readonly isOurs?: true }
@@ -117,8 +118,40 @@ component(pinsPageJson, 'PinsPage', 'A part of the pins that match, as a table s
 component(requestedChangeJson, 'WishedChange', 'One of many changes.', {
   expire_in: 'time after which the pin ends, such as `48h30m`',
   pin: 'the CID to pin; each line has this or `unpin`',
-  unpin: 'the CID whose pin is removed'
+  unpin: 'the CID whose pin is removed',
+  request: 'the id of the one request that is changed or removed'
 })
+component(requestJson, 'PinRequest', 'The wish of one owner to keep a CID pinned.', {
+  id: 'unique among the requests of the CID',
+  owner: 'the token under whose prefix the name is; without one, the user that made the request',
+  expire_at: 'empty: it does not expire',
+  created_by: 'the user or the token that made it; empty if the port needed neither'
+})
+component(trashedJson, 'TrashedRequest', 'A request that was removed or has expired.', {
+  entry: 'unique in the trash, where a CID can be many times',
+  removed: 'the time of the removal',
+  removed_by: 'who removed it, from which address and through which port',
+  held_until: 'the Kubos keep the content until then; empty: they do not, or no longer'
+})
+component(trashQueryJson, 'TrashQuery', 'Selects requests in the trash. A request must match all given fields.', {
+  cids: 'an empty list selects nothing',
+  entries: 'values of `entry`; an empty list selects nothing',
+  owner: 'a token with a prefix',
+  removed_by: 'a user or a token; empty: callers that needed neither, and expiry',
+  since: 'the earliest time of the removal',
+  until: 'the latest time of the removal',
+  cursor: 'the last `entry` of the page before'
+})
+component(purgeJson, 'TrashSelection', 'A filter, or `all`.', { all: 'instead of a filter: every request that the caller sees' })
+component(restoreJson, 'RestoreSelection', 'A filter, or `all`.', {
+  expired: 'also restores requests whose expiry has passed; they come back without one'
+})
+component(restoreOutcomeJson, 'RestoreOutcome', 'What became of one request in the trash.', {
+  result: '`exists`: its owner has pinned the CID again; only a `restored` request leaves the trash',
+  content: '`present`: a Kubo has every block; `gone`: none has; `unknown`: not all have answered; `null` unless it was restored',
+  error: 'why it has failed'
+})
+describeFields(purgedJson, { purged: 'requests so far; the last line has the total' })
 component(outcomeJson, 'ChangeOutcome', 'What became of one of many changes.', {
   repeated: 'an earlier call with the same key has made the change',
   fault: 'the kind of the error',

@@ -17,6 +17,7 @@ const notes: Readonly<Record<keyof Omit<OptionNotes, 'description'>, true>> = {
   otherNames: true,
   unless: true,
   prefix: true,
+  mayBeEmpty: true,
   isGeneral: true,
   isOurs: true
 }

@@ -19,6 +19,8 @@ const pathParameters: Readonly<Record<string, { readonly description: string; re
   path: { description: 'the rest of the path', example: 'bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy' },
   peer: { description: 'the id of a peer', example: '12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN' },
   id: { description: 'the id of an invitation', example: '3f9a5c02' },
+  request: { description: 'the id of a request', example: 'base' },
+  owner: { description: 'the name of a token with a prefix', example: 'alice' },
   name: { description: 'a name', example: 'freespace' }
 }
 

@@ -19,6 +19,8 @@ export interface OptionNotes {
   readonly unless?: string
   /** The option collects all parameters with this prefix, such as `meta-KEY=VALUE`. */
   readonly prefix?: string
+  /** An empty value has a meaning, and does not count as missing. */
+  readonly mayBeEmpty?: boolean
   /** Many routes have it, and the reference explains it once for all. */
   readonly isGeneral?: boolean
   /** ipfs-cluster does not have it. */

@@ -13,9 +13,10 @@ export function readOptions<Schema extends z.ZodObject>(schema: Schema, query: Q
   const options: Readonly<Record<string, z.ZodType>> = schema.shape
   const given: Record<string, unknown> = {}
   for (const [name, option] of Object.entries(options)) {
-    const { prefix, otherNames = [] } = notesOf(option)
+    const { prefix, otherNames = [], mayBeEmpty } = notesOf(option)
     const value = prefix === undefined ? textOf(query, [name, ...otherNames]) : prefixedEntries(query, { name, prefix })
     if (value !== undefined) given[name] = value
+    else if (mayBeEmpty && query[name] !== undefined) given[name] = ''
   }
   for (const name of Object.keys(given)) {
     const { unless } = notesOf(options[name])
@@ -24,6 +25,26 @@ export function readOptions<Schema extends z.ZodObject>(schema: Schema, query: Q
   const { data, error } = schema.safeParse(given)
   if (error === undefined) return data
   throw invalid(issueMessage(error.issues[0]))
+}
+
+/** For a strict route. @throws ClusterError `invalid` for a parameter that {@link readOptions} would ignore */
+export function refuseIgnored(schema: z.ZodObject | undefined, query: Query): void {
+  const options: Readonly<Record<string, z.ZodType>> = schema?.shape ?? {}
+  for (const [name, value] of Object.entries(query)) {
+    if (name === 'form') continue
+    if (!Object.hasOwn(options, name)) {
+      const known = schema ? `expected ${alternatives(Object.keys(options))}` : 'this route takes its options as JSON in the body'
+      throw invalid(`parameter ${name.slice(0, 100)} is unknown: ${known}`)
+    }
+    if (typeof value !== 'string') throw invalid(`parameter ${name} is given twice`)
+    if (/^,*$/.test(value) && !notesOf(options[name]).mayBeEmpty)
+      throw invalid(`parameter ${name} is empty: give it a value, or leave it out`)
+  }
+}
+
+/** Refuses options on a route that would ignore them, and change the requests of all owners. @throws ClusterError `invalid` */
+export function refuseOwnerOptions({ owner, request }: Query, instead: string): void {
+  if (owner !== undefined || request !== undefined) throw invalid(`this route has no parameters owner and request: use ${instead}`)
 }
 
 /** Cached, because zod rebuilds `meta()` at each call, which took 5 % of the time of a pin. */

@@ -6,29 +6,40 @@ import { outcomeJson, requestedChangeJson, unreadableChange } from '../../../src
 import { changesInFile } from '../../../src/pin-files/change-files.ts'
 import type { ChangeOutcome, WishedChange } from '../../../src/types.ts'
 import { sendLines } from '../../http/reply.ts'
+import { refuseOwnerOptions } from '../options/read-options.ts'
 import { ReadAhead } from '../read-ahead.ts'
 import { type RestRoute, route } from '../route.ts'
 
 const keyLengthMax = 255
 
+const changesRoute = route({
+  method: 'POST',
+  path: '/pins/changes',
+  right: 'pin',
+  summary: 'pins and unpins many CIDs',
+  body: { type: 'application/json', description: 'a change on each line', schema: requestedChangeJson },
+  answers: outcomeJson,
+  isStream: true,
+  errors: { 409: 'the `Idempotency-Key` belongs to a call with other changes' },
+  answer: async ({ api, params: { owner }, query, body, signal }, reply) => {
+    refuseOwnerOptions(query, 'POST /owners/{owner}/changes, or the field "request" of a change')
+    const key = reply.request.headers['idempotency-key']
+    if (key !== undefined && (typeof key !== 'string' || key === '' || key.length > keyLengthMax))
+      throw invalid(`Idempotency-Key invalid: expected a text of at most ${keyLengthMax} characters`)
+    using bytes = new ReadAhead(body, reply.raw)
+    await sendLines(reply, outcomesOf(changesInFile(bytes), { api, key, owner, signal }), outcomeJson.write)
+  }
+})
+
 export const bulkChangeRoutes: readonly RestRoute[] = [
-  route({
-    method: 'POST',
-    path: '/pins/changes',
-    right: 'pin',
-    summary: 'pins and unpins many CIDs',
-    body: { type: 'application/json', description: 'a change on each line', schema: requestedChangeJson },
-    answers: outcomeJson,
-    isStream: true,
-    errors: { 409: 'the `Idempotency-Key` belongs to a call with other changes' },
-    answer: async ({ api, body, signal }, reply) => {
-      const key = reply.request.headers['idempotency-key']
-      if (key !== undefined && (typeof key !== 'string' || key === '' || key.length > keyLengthMax))
-        throw invalid(`Idempotency-Key invalid: expected a text of at most ${keyLengthMax} characters`)
-      using bytes = new ReadAhead(body, reply.raw)
-      await sendLines(reply, outcomesOf(changesInFile(bytes), { api, key, signal }), outcomeJson.write)
-    }
-  })
+  changesRoute,
+  {
+    ...changesRoute,
+    path: '/owners/:owner/changes',
+    id: 'change_owner_pins',
+    summary: 'pins and unpins many CIDs, only under the prefix of a token',
+    errors: { 409: `${changesRoute.errors?.[409]}, or there is no such token with a prefix` }
+  }
 ]
 
 /**
@@ -37,7 +48,7 @@ export const bulkChangeRoutes: readonly RestRoute[] = [
  */
 async function* outcomesOf(
   changes: AsyncIterable<WishedChange>,
-  { api, key, signal }: { readonly api: ClusterApi; readonly key: string | undefined; readonly signal: AbortSignal }
+  { api, key, owner, signal }: { readonly api: ClusterApi } & NonNullable<Parameters<ClusterApi['changePins']>[1]>
 ): AsyncIterable<ChangeOutcome> {
   let failure: ClusterError | undefined
   const readable = async function* () {
@@ -54,6 +65,6 @@ async function* outcomesOf(
       yield unreadableChange('', failure.message)
     }
   }
-  yield* api.changePins(readable(), { key, signal })
+  yield* api.changePins(readable(), { key, ...(owner !== undefined && { owner }), signal })
   if (failure !== undefined) throw failure
 }

@@ -15,6 +15,7 @@ import { consistencyOptions, localOptions, localReadOptions, pinFilter, pinFilte
 import { count, oneOf } from '../options/kinds.ts'
 import { pinOptions, pinOptionsOf } from '../options/pin-options.ts'
 import { pinQuery } from '../options/pin-query.ts'
+import { refuseOwnerOptions } from '../options/read-options.ts'
 import { type RestCall, type RestRoute, route } from '../route.ts'
 
 const unpinOptions = lazy(() =>
@@ -55,7 +56,8 @@ function pinAndUnpinRoutes(
       method: 'POST',
       query: pinOptions,
       errors: { 404: 'the pin in `pin-update` does not exist', 409: 'fewer peers than `replication-min` can take the pin' },
-      answer: async ({ api, params, options: asked, signal }) => {
+      answer: async ({ api, params, query, options: asked, signal }) => {
+        refuseOwnerOptions(query, 'POST /pins/{cid}/requests/{request}')
         const target = targetOf(params)
         const options = pinOptionsOf(asked)
         const pin = pinToJson(await api.pin(parseTarget(target), { ...options, signal }).catch(error => rethrowUnresolved(target, error)))
@@ -69,7 +71,8 @@ function pinAndUnpinRoutes(
       method: 'DELETE',
       query: unpinOptions,
       errors: { ...notPinned, 409: 'the pin has changed since `version`' },
-      answer: async ({ api, params, options: { version }, signal }) => {
+      answer: async ({ api, params, query, options: { version }, signal }) => {
+        refuseOwnerOptions(query, 'DELETE /pins/{cid}/requests?owner=TOKEN or DELETE /pins/{cid}/requests/{request}')
         const target = targetOf(params)
         return pinToJson(await api.unpin(parseTarget(target), { version, signal }).catch(error => rethrowUnresolved(target, error)))
       }

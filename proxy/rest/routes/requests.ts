@@ -1,0 +1,79 @@
+/**
+ * Routes for the requests of a pin. They have paths of their own, because a peer of 0.2.0 ignores an unknown option, and would remove the
+ * requests of all owners.
+ */
+import { z } from 'zod'
+import { invalid } from '../../../src/errors.ts'
+import { pinJson, pinToJson } from '../../../src/json/pins.ts'
+import { requestJson } from '../../../src/json/trash.ts'
+import { list } from '../../../src/json/values.ts'
+import { parseCid } from '../../../src/text/codec.ts'
+import { lazy } from '../lazy-schema.ts'
+import { consistencyOptions } from '../options/filters.ts'
+import { count, text } from '../options/kinds.ts'
+import { pinOptions, pinOptionsOf } from '../options/pin-options.ts'
+import { type RestRoute, route } from '../route.ts'
+
+const version = () => count().meta({ description: 'only if the pin has not changed since this version' })
+const removalOptions = lazy(() =>
+  z.object({ owner: text().meta({ description: 'only requests under the prefix of this token' }), version: version() })
+)
+const editOptions = lazy(() => pinOptions().omit({ 'pin-update': true, 'shard-size': true }).extend({ version: version() }))
+
+const errors = { 404: 'the pin has no such request', 409: 'the pin has changed since `version`' } as const
+const removalErrors = { ...errors, 409: `${errors[409]}, or \`owner\` is no token with a prefix` } as const
+
+export const requestRoutes: readonly RestRoute[] = [
+  route({
+    method: 'GET',
+    path: '/pins/:cid/requests',
+    id: 'requests',
+    right: 'read',
+    summary: 'lists who wants a CID, the oldest request first',
+    query: consistencyOptions,
+    answers: list(requestJson),
+    errors: { 404: 'the CID is not pinned' },
+    answer: async ({ api, params, consistency, signal }) =>
+      (await api.requests(parseCid(params.cid ?? ''), { consistency, signal })).map(requestJson.write)
+  }),
+  route({
+    method: 'DELETE',
+    path: '/pins/:cid/requests',
+    id: 'unpin_owner',
+    right: 'pin',
+    summary: 'removes the requests of one `owner` for a CID',
+    query: removalOptions,
+    isStrict: true,
+    answers: pinJson,
+    errors: removalErrors,
+    answer: async ({ api, params, options: { owner, version }, signal }) => {
+      if (owner === undefined) throw invalid('parameter owner is missing: name a token, or put the id of a request into the path')
+      return pinToJson(await api.unpin(parseCid(params.cid ?? ''), { owner, version, signal }))
+    }
+  }),
+  route({
+    method: 'POST',
+    path: '/pins/:cid/requests/:request',
+    id: 'edit_request',
+    right: 'pin',
+    summary: 'changes one request; it keeps the options that are not given, except its expiry',
+    query: editOptions,
+    answers: pinJson,
+    errors: { ...errors, 409: `${errors[409]}, or fewer peers than \`replication-min\` can take it` },
+    answer: async ({ api, params: { cid = '', request = '' }, options, signal }) =>
+      pinToJson(await api.pin(parseCid(cid), { ...pinOptionsOf(options), request, existing: 'renew', version: options.version, signal }))
+  }),
+  route({
+    method: 'DELETE',
+    path: '/pins/:cid/requests/:request',
+    id: 'unpin_request',
+    right: 'pin',
+    summary: 'removes one request',
+    query: removalOptions,
+    isStrict: true,
+    answers: pinJson,
+    errors: removalErrors,
+    answer: async ({ api, params: { cid = '', request = '' }, options, signal }) =>
+      pinToJson(await api.unpin(parseCid(cid), { ...options, request, signal }))
+  })
+]
