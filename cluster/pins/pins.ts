@@ -339,7 +339,7 @@ export class Pins {
     const source = pinUpdate ? await this.#source(pinUpdate, call) : undefined
     const defaults = { min: this.#settings.replicationMin, max: this.#settings.replicationMax }
     const wallMs = this.#parts.clock.wallMs()
-    const edit = pinned(call, { cid, before, source, nowMs: () => this.#nowMs(), wallMs, defaults, size })
+    const edit = pinned(call, { cid, before, source, nowMs: () => this.#nowMs(), wallMs, defaults, size, prefixOf: this.#parts.prefixOf })
     if (before !== undefined && call.rollBackTo !== undefined)
       return { operation: this.#removal({ ...before, ...depthOf(edit.mode) }, edit, { reason: 'removed' }), before }
     const operation = { type: 'pin', pin: this.#compose(cid, call, { edit, before, source }), basedOn: before?.version ?? 0 } as const

@@ -40,6 +40,7 @@ export interface PinContext {
   /** This peer's time, which the request gets. */
   readonly wallMs: number
   readonly defaults: Factors
+  readonly prefixOf?: PrefixOf | undefined
   /** Bytes of the content; `null` if they are unknown. */
   readonly size: number | null
 }
@@ -93,7 +94,7 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
   const request = { ...asked(call, old, context), ...slot, ...(bytes !== null && slot.key !== '' && { size: bytes }) }
   const requests = [...others, request]
   if (request.key !== '') requireRoom(request, { old, others, prefix: scope?.prefix })
-  const mode = source?.mode ?? call.mode ?? (call.existing === 'renew' && own.length > 0 ? before?.mode : undefined) ?? 'recursive'
+  const mode = source?.mode ?? call.mode ?? (isRenewal(call) && own.length > 0 ? before?.mode : undefined) ?? 'recursive'
   if (before !== undefined && before.type !== 'pin')
     throw refused('cannot repin CID with different tracking method, clear state with pin rm to proceed')
   if (before?.mode === 'recursive' && mode === 'direct' && own.length > 0)
@@ -224,16 +225,24 @@ function newSlot({ scope, service }: PinCall): Slot {
   return scope === undefined ? { key: '' } : { key: newKey(), isPlain: true }
 }
 
+function isRenewal({ existing, request }: PinCall): boolean {
+  return existing === 'renew' || request !== undefined
+}
+
 function newKey(): string {
   return randomBytes(8).toString('hex')
 }
 
 /** The options of the request. @param old the request that it replaces */
-function asked(call: PinCall, old: PinRequest | undefined, { source, nowMs, wallMs, defaults }: PinContext): Omit<PinRequest, 'key'> {
+function asked(
+  call: PinCall,
+  old: PinRequest | undefined,
+  { source, nowMs, wallMs, defaults, prefixOf }: PinContext
+): Omit<PinRequest, 'key'> {
   const { scope, service, expireInMs } = call
   // An update pins other content with the options of the old pin. As in ipfs-cluster, only a new name and a new expiry can be given.
   const copied = source && primaryRequest(source)
-  const kept = copied ?? (call.existing === 'renew' ? old : undefined)
+  const kept = copied ?? (isRenewal(call) ? old : undefined)
   const given: PinCall = copied ? (call.name ? { name: call.name } : {}) : call
   const end = call.expireAt === undefined && expireInMs !== undefined ? Math.round(nowMs() + expireInMs) : call.expireAt
   const expireAt = end ?? copied?.expireAt
@@ -254,9 +263,13 @@ function asked(call: PinCall, old: PinRequest | undefined, { source, nowMs, wall
     throw refused(`the token ${scope?.name} allows ${scope?.copiesMax} copies of a pin: ask for fewer`)
   // A request that is changed by its id stays its owner's.
   const isEdited = call.request !== undefined && old !== undefined
+  const name = underPrefix(scope?.prefix ?? '', given.name ?? kept?.name ?? '')
+  const prefix = isEdited && scope === undefined ? prefixOf?.(old.name) : undefined
+  if (prefix !== undefined && !name.startsWith(prefix))
+    throw refused(`the request belongs to a customer, so its name must begin with ${prefix}`)
   return {
     user: isEdited ? old.user : (service?.user ?? scope?.name ?? call.author?.name ?? ''),
-    name: underPrefix(scope?.prefix ?? '', given.name ?? kept?.name ?? ''),
+    name,
     created: isEdited ? old.created : (call.timestamp ?? wallMs),
     meta: service ? (given.metadata ?? {}) : withoutReserved(given.metadata ?? kept?.meta ?? {}),
     origins: given.origins ?? kept?.origins ?? [],

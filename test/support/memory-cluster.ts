@@ -298,7 +298,7 @@ export class MemoryCluster implements ClusterApi {
     const { replicationMin, replicationMax } = call
     const defaults = (replicationMin || replicationMax || -1) === -1 ? { min: -1, max: -1 } : { min: 1, max: memoryPeers.length }
     const context = { cid, before, source, nowMs: () => this.known.nowMs(), wallMs: Date.now(), defaults, size }
-    const { requests, mode } = pinned(call, context)
+    const { requests, mode } = pinned(call, { ...context, prefixOf: name => this.known.owners.prefixOf(name) })
     const pinUpdate = call.replaces ?? call.pinUpdate ?? null
     const basis = { ...examplePin, cid, mode, maxDepth: mode === 'direct' ? 0 : -1, pinUpdate }
     const pin = this.#store(basis, requests, call.userAllocations)

@@ -12,10 +12,11 @@ const { cid } = examplePin
 const scopeOf = (name: string, copiesMax: number | null = null) => ({ name, prefix: `${name}/`, pinsMax: null, bytesMax: null, copiesMax })
 const [a, b] = [scopeOf('a'), scopeOf('b')]
 const copies = (count: number) => ({ replicationMin: count, replicationMax: count })
+const prefixOf = (name: string) => /^[ab]\//.exec(name)?.[0]
 let wallMs = 100
 
 function after(before: Pin | undefined, call: PinCall, source?: Pin): Pin {
-  const context = { cid, before, source, nowMs: () => 1_000, wallMs: ++wallMs, defaults: { min: 2, max: 2 }, size: null }
+  const context = { cid, before, source, nowMs: () => 1_000, wallMs: ++wallMs, defaults: { min: 2, max: 2 }, size: null, prefixOf }
   const { requests, mode } = pinned(call, context)
   return withRequests({ ...examplePin, mode, version: (before?.version ?? 0) + 1 }, requests)
 }
@@ -115,7 +116,8 @@ test('a removal takes all that the caller sees, or the one request that it names
 test('a request that is changed by its id stays with its owner', () => {
   const pin = afterAll({ scope: a, name: 'x' })
   const [request] = requestsOf(pin) as [PinRequest]
-  assert.deepEqual(requestsOf(after(pin, { request: requestId(request), existing: 'renew', ...copies(3) })), [{ ...request, ...copies(3) }])
+  assert.deepEqual(requestsOf(after(pin, { request: requestId(request), ...copies(3) })), [{ ...request, ...copies(3) }])
+  assert.throws(() => after(pin, { request: requestId(request), name: 'b/x' }), /its name must begin with a\//)
 })
 
 test('a failed call is taken back although another owner has pinned the CID since, but not after a later call of its own owner', () => {
@@ -150,7 +152,6 @@ test('a thousand owners share a CID that two others have filled as far as they c
 })
 
 test('merged requests take the place of those of the same owner, and of no other', () => {
-  const prefixOf = (name: string) => /^[ab]\//.exec(name)?.[0]
   const requests = (...calls: PinCall[]) => requestsOf(afterAll(...calls))
   const merge = (present: readonly PinRequest[], added: readonly PinRequest[]) =>
     requestsOf(withRequests(examplePin, merged(present, added, { prefixOf, resolve: (_, one) => one })))
