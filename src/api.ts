@@ -389,10 +389,10 @@ export interface ClusterApi {
 
   /**
    * The agreed pins, from one consistent snapshot and with constant memory. Ordered by CID, or as the filter asks; a filter by name or time
-   * reads only the matching pins.
+   * reads only the matching pins. A name or an owner selects any request of a pin, see {@link Pin.matched}; each pin comes once.
    * @throws ClusterError `not_ready` before the first item; `invalid` if the filter contradicts itself
    */
-  allocations(options?: PinFilter & ReadOptions): AsyncIterable<Pin>
+  allocations(options?: PinFilter & Scoped & ReadOptions): AsyncIterable<Pin>
 
   /**
    * All agreed pins of every type, ordered by CID, from one consistent snapshot and with constant memory. Many pins come in one item, each
@@ -407,7 +407,7 @@ export interface ClusterApi {
    *
    * @throws ClusterError `invalid`; `not_ready`
    */
-  findPins(query?: PinQuery & ListOptions): Promise<PinsPage>
+  findPins(query?: PinQuery & Scoped & ListOptions): Promise<PinsPage>
 
   /**
    * Why `cid` is on its peers, and why not on the others. For a CID that is not pinned: where it would go.
@@ -469,7 +469,7 @@ export interface ClusterApi {
    * once: where the peer cannot guarantee that, an item of the kind `reset` says which lists to read again.
    * @throws ClusterError `not_ready`, also later if this peer cannot continue
    */
-  feed(options?: FeedOptions): AsyncIterable<FeedPage>
+  feed(options?: FeedOptions & Scoped): AsyncIterable<FeedPage>
 
   /** The size of each Kubo repository, one item for each peer when it answers. */
   repositories(options?: RepositoriesOptions): AsyncIterable<RepositorySize>

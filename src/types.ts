@@ -79,6 +79,11 @@ export interface Pin {
   readonly version: number
   /** The user or token that created or last changed the pin. Set in REST responses and exports; the cluster stores it in the metadata. */
   readonly createdBy?: string
+  /**
+   * Only in lists that select by name, metadata or owner: the ids of the requests that match. The pin is shown with only these requests.
+   * Absent if it has only a base request, unless the list is of an owner.
+   */
+  readonly matched?: readonly string[]
 }
 
 /** The statuses of ipfs-cluster (api/types.go of ipfs-cluster 1.1.6). */
@@ -498,8 +503,10 @@ export interface StayingPins {
   readonly everywhere: number
 }
 
-/** Selects and orders pins. A pin must match all given fields. */
+/** Selects and orders pins. A pin must match all given fields; name, owner and time must fit the same request. */
 export interface PinFilter {
+  /** The name of a token with a prefix: selects the requests under that prefix. Without a time or an order, they come by name. */
+  readonly owner?: string | undefined
   readonly types?: readonly PinType[] | undefined
   /** The exact name. */
   readonly name?: string | undefined
@@ -517,8 +524,10 @@ export interface PinFilter {
 export const pinOrders = ['newest', 'oldest', 'name', 'name-descending'] as const
 export type PinOrder = (typeof pinOrders)[number]
 
-/** Selects and orders pins. A pin must match all given fields. */
+/** Selects and orders pins. A pin must match all given fields; name, metadata, owner and time must fit the same request. */
 export interface PinQuery {
+  /** The name of a token with a prefix: selects the requests under that prefix. */
+  readonly owner?: string | undefined
   /** A substring of the name, case-insensitive. */
   readonly search?: string | undefined
   /** Entries that the metadata must have. */
@@ -562,6 +571,10 @@ export interface ShownPin extends Pin {
   readonly size: number | null
   /** The status of each copy. For a peer that does not answer it is `cluster_error`, which means unknown. */
   readonly copies: ReadonlyMap<PeerId, PeerStatus>
+  /** The first three owners of the pin, whatever the query selects. Empty text stands for callers without a name. Only for operators. */
+  readonly owners?: readonly string[]
+  /** The number of all its owners. */
+  readonly ownerCount?: number
 }
 
 /** One pin or unpin of a batch, see `changePins`. */

@@ -338,7 +338,8 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
   allocations({ consistency, signal, ...filter }: PinFilter & ReadOptions = {}): AsyncIterable<Pin> {
     const query = writePinFilter(filter)
     if (consistency) query.set('consistency', consistency)
-    return this.#calls.lines('/allocations', { query, signal }, pinJson)
+    const pins = this.#calls.lines('/allocations', { query, signal }, pinJson)
+    return filter.owner === undefined ? pins : ofOwner(pins, filter.owner)
   }
 
   pinPages(options: ReadOptions = {}): AsyncIterable<PinPage> {
@@ -346,9 +347,11 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
   }
 
   async findPins({ signal, ...query }: PinQuery & Abortable = {}): Promise<PinsPage> {
+    requireOwnerName(query.owner)
     const call = { query: writePinQuery(query), isRecent: true, signal }
-    const { shortage, cid, ...page } = await this.#calls.document('/pins/page', call, pinsPageJson)
-    // COMPAT(0.2.0): such a peer ignores these two filters. This check and their echo in the page go after the next release.
+    const { shortage, cid, owner, ...page } = await this.#calls.document('/pins/page', call, pinsPageJson)
+    // COMPAT(0.2.0): such a peer ignores these three filters. This check and their echo in the page go after the next release.
+    if (owner !== query.owner) throw ownerIgnored()
     if ((!query.shortage || shortage === query.shortage) && (!query.cid || cid === query.cid)) return page
     throw new ClusterError({ code: 'older_peers' }, 'the peer has a version that cannot choose pins by shortage or by CID: upgrade it')
   }
@@ -564,4 +567,22 @@ function relativePathOf(file: File): string {
 
 function isDone({ done }: { readonly done: boolean }): boolean {
   return done
+}
+
+/** COMPAT(0.2.0): such a peer ignores the owner and lists all pins, none of which says what has matched. */
+async function* ofOwner(pins: AsyncIterable<Pin>, owner: string): AsyncGenerator<Pin, void, undefined> {
+  requireOwnerName(owner)
+  for await (const pin of pins) {
+    if (pin.matched === undefined) throw ownerIgnored()
+    yield pin
+  }
+}
+
+/** An empty name mostly comes from an unset variable, and would select all pins. */
+function requireOwnerName(owner: string | undefined): void {
+  if (owner === '') throw invalid('the owner is empty: expected the name of a token with a prefix')
+}
+
+function ownerIgnored(): ClusterError {
+  return new ClusterError({ code: 'older_peers' }, 'the peer has a version that cannot choose pins by owner: upgrade it')
 }

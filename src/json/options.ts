@@ -89,8 +89,9 @@ export function commaList(text: string): readonly string[] {
 }
 
 /** The filter of lists of pins. Only the key `filter` exists in ipfs-cluster. */
-export function writePinFilter({ types, name, namePrefix, after, before, order, limit }: PinFilter): URLSearchParams {
-  return queryOf({ filter: types, name, 'name-prefix': namePrefix, after: timeText(after), before: timeText(before), order, limit })
+export function writePinFilter({ types, owner, name, namePrefix, after, before, order, limit }: PinFilter): URLSearchParams {
+  const times = { after: timeText(after), before: timeText(before) }
+  return queryOf({ filter: types, owner, name, 'name-prefix': namePrefix, ...times, order, limit })
 }
 
 /** @param header the value of `X-Flotilla-Consistency`, used if the query has none @throws ClusterError `invalid` */

@@ -70,7 +70,8 @@ export const pinFields = [
   field('reference', nullableCid),
   field('timestamp', timeOrZero),
   optional('version', integer),
-  optional('created_by', text)
+  optional('created_by', text),
+  optional('matched', texts)
 ]
 
 export const pinJson: Codec<Pin, Json> = {
@@ -165,7 +166,8 @@ export function pinToJson(pin: Pin) {
     reference: pin.reference,
     timestamp: timeOrZero.write(pin.timestamp),
     ...(pin.version !== 0 && { version: pin.version }),
-    ...(author !== '' && { created_by: author })
+    ...(author !== '' && { created_by: author }),
+    ...(pin.matched !== undefined && { matched: pin.matched })
   }
 }
 
@@ -200,7 +202,8 @@ export function pinFromJson(value: unknown): Pin {
     shardSize: integer.read(from.shard_size, 'shard_size'),
     timestamp: timeOrZero.read(from.timestamp, 'timestamp'),
     version: integer.read(from.version, 'version'),
-    ...(author !== '' && { createdBy: author })
+    ...(author !== '' && { createdBy: author }),
+    ...(from.matched != null && { matched: texts.read(from.matched, 'matched') })
   }
 }
 

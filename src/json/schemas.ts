@@ -81,7 +81,8 @@ component(pinJson, 'Pin', 'A pin, as the peers have agreed on it.', {
   max_depth: '-1 is recursive, 0 is direct',
   timestamp: 'the time of the request',
   version: ours('grows with every change'),
-  created_by: ours('the user or the token that made the pin, or last changed it')
+  created_by: ours('the user or the token that made the pin, or last changed it'),
+  matched: ours('in a list by name, metadata or owner: the ids of the requests that match; the pin is shown with only these')
 })
 component(fetchProgressJson, 'FetchProgress', 'What a Kubo has fetched of a pin.', {
   nodes: 'number of fetched blocks',
@@ -106,14 +107,17 @@ component(pinProgressJson, 'PinProgress', 'How far a pin is, over all its holder
 })
 describeFields(pinWithCopiesJson, {
   size: 'bytes, as the root of the content states them; `null` if no holder knows',
-  peer_map: 'the status of each copy, by the id of its peer'
+  peer_map: 'the status of each copy, by the id of its peer',
+  owners: 'the first three owners of the pin; empty text stands for callers without a name; not for a token with a prefix',
+  owner_count: 'the number of all its owners'
 })
 component(pinsPageJson, 'PinsPage', 'A part of the pins that match, as a table shows them.', {
   total: 'number of all pins that match, on all pages',
   total_is_exact: '`false`: there are at least `total`',
   next: 'the `cursor` of the next page; `null` behind the last one',
   shortage: 'the option of this name; a peer of version 0.2.0 ignores it, and leaves it out',
-  cid: 'the option of this name, likewise'
+  cid: 'the option of this name, likewise',
+  owner: 'the option of this name, likewise'
 })
 component(requestedChangeJson, 'WishedChange', 'One of many changes.', {
   expire_in: 'time after which the pin ends, such as `48h30m`',

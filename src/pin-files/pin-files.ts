@@ -284,7 +284,7 @@ function fromLegacyFormat({ recursive, ...from }: Json, notes: PinFileNotes): Js
 
 const pinFieldNames = pinFields.map(({ name }) => name)
 /** A pin in a page also has what was observed of its copies. */
-const knownFields = new Set([...pinFieldNames, 'size', 'peer_map'])
+const knownFields = new Set([...pinFieldNames, 'size', 'peer_map', 'owners', 'owner_count'])
 const unknownFieldsMax = 20
 const fieldLengthMax = 100
 

@@ -25,6 +25,7 @@ export const pinFilter = lazy(() =>
       description: 'types, with commas between them: `pin`, `meta-pin`, `clusterdag-pin`, `shard-pin`, `all`',
       examples: ['pin']
     }),
+    owner: text().meta({ description: 'only the requests under the prefix of this token', isOurs: true }),
     name: text().meta({ description: 'only pins of this name', isOurs: true }),
     'name-prefix': text().meta({ description: 'only pins whose name begins so', isOurs: true }),
     after: parsed(parseTimestamp).meta({
@@ -40,8 +41,8 @@ export const pinFilter = lazy(() =>
 )
 
 export function pinFilterOf(asked: OutputOf<typeof pinFilter>): PinFilter {
-  const { filter: types, name, after, before, order, limit } = asked
-  return { types, name, namePrefix: asked['name-prefix'], after, before, order, limit }
+  const { filter: types, owner, name, after, before, order, limit } = asked
+  return { types, owner, name, namePrefix: asked['name-prefix'], after, before, order, limit }
 }
 
 export const statusOptions = lazy(() =>

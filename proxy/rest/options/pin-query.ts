@@ -9,6 +9,7 @@ import { count, oneOf, option, parsed, text } from './kinds.ts'
 
 export const pinQuery = lazy(() =>
   z.object({
+    owner: text().meta({ description: 'only the requests under the prefix of this token' }),
     search: text().meta({ description: 'a part of the name; case is ignored', examples: ['holiday'] }),
     metadata: z
       .custom<Readonly<Record<string, string>>>()

@@ -204,7 +204,9 @@ export const pinRoutes: readonly RestRoute[] = [
     summary: 'shows a page of the pins, with search, total, sizes and the status of each copy',
     query: pinQuery,
     answers: pinsPageJson,
-    answer: async ({ api, options, signal, reader }) =>
-      pinsPageJson.write({ ...(await api.findPins({ ...options, signal, reader })), shortage: options.shortage, cid: options.cid })
+    async answer({ api, options, signal, reader }) {
+      const { shortage, cid, owner } = options
+      return pinsPageJson.write({ ...(await api.findPins({ ...options, signal, reader })), shortage, cid, owner })
+    }
   })
 ]
