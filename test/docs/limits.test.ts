@@ -47,6 +47,7 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['results of the pinning service', `${pageLimits.countedMax}, or ${pageLimits.beyondMax} beyond the page`],
   ['results beyond', `${pageLimits.tiedMax}`],
   ['requests that the pinning service looks at', `${pageLimits.scannedMax}`],
+  ['filter in the body', mib(constantOf('proxy/rest/routes/trash.ts', 'trashFilterBytesMax'))],
   ['line of an import', mib(constantOf('src/pin-files/lines.ts', 'lineBytesMax'))],
   [
     'body of `POST /pins/changes`',

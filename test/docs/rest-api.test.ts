@@ -70,6 +70,8 @@ test('the examples have the fields that the API answers with', async () => {
   await fetch(`${server.url}/pins/${cid}?name=site&replication-min=1&replication-max=2&meta-owner=ann`, { method: 'POST', headers })
   await cluster.addToken('site', { prefix: 'site/' })
   await cluster.publish('books')
+  await cluster.pin(testCid(2))
+  await fetch(`${server.url}/pins/${testCid(2)}`, { method: 'DELETE', headers })
   let compared = 0
   for (const { routes, example } of sections) {
     const [method = '', path = ''] = routes[0]?.split(' ') ?? []

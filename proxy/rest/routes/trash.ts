@@ -24,7 +24,7 @@ import { count, list, parsed, text } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
 /** Room for 200,000 CIDs or entries. */
-export const trashFilterBytesMax = 16 << 20
+const trashFilterBytesMax = 16 << 20
 
 const trashOptions = lazy(() =>
   consistencyOptions().extend({
