@@ -142,6 +142,8 @@ export interface PinStatus {
   readonly metadata: Readonly<Record<string, string>>
   /** One entry for each peer that was asked, sorted by peer id. */
   readonly peers: ReadonlyMap<PeerId, PeerStatus>
+  /** The CID is not pinned, but the Kubos keep their copies until this time (`flotilla.unpin_delay`). Only in the status of one CID. */
+  readonly heldUntil?: number | undefined
 }
 
 /** Progress of a pin over all its peers. */
@@ -406,6 +408,20 @@ export interface PeerHealth {
   readonly recordsAgeMs: number | null
   /** Milliseconds since the last message from the peer; 0 for the answering peer. */
   readonly silentMs: number
+  /** Its part of {@link HeldSpace.bytes}. Absent if its Kubo keeps no content of removed pins, or if it does not answer. */
+  readonly heldBytes?: number
+}
+
+/** Content of removed pins that the Kubos keep for `flotilla.unpin_delay`. */
+export interface HeldSpace {
+  /** Removals whose content is held. A CID that was removed twice counts twice. */
+  readonly pins: number
+  /** Copies that the Kubos keep for that reason alone. */
+  readonly copies: number
+  /** The sum of the sizes of these copies. Blocks that they share with other pins are included, so less may become free. */
+  readonly bytes: number
+  /** `false`: there are at least that many copies and bytes. A peer does not answer or is still counting, or some sizes are unknown. */
+  readonly isComplete: boolean
 }
 
 /** The state of the whole cluster, for administrators. */
@@ -427,6 +443,8 @@ export interface Overview {
   readonly problemDetails?: readonly Problem[]
   /** Information that is not a problem, as sentences. Absent if there is none. */
   readonly notes?: readonly string[]
+  /** Absent if nothing is held, and for a token with a prefix. */
+  readonly held?: HeldSpace
 }
 
 /** Which secrets of the network a member knows. */

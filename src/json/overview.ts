@@ -1,5 +1,5 @@
 /** The state of the whole cluster as JSON. ipfs-cluster does not have it. */
-import { machineDuties, type Overview, type PeerHealth, statuses } from '../types.ts'
+import { type HeldSpace, machineDuties, type Overview, type PeerHealth, statuses } from '../types.ts'
 import { converted, field, object, optional } from './fields.ts'
 import { problemJson } from './problems.ts'
 import { choice, count, flag, list, nullable, number, partialRecord, peerId, text, textMap, texts } from './values.ts'
@@ -24,7 +24,8 @@ const peerFieldsJson = object<Omit<PeerHealth, Counts | 'hasHiddenCounts'> & Rec
   recordsAgeMs: field('records_age_ms', nullable(number)),
   silentMs: field('silent_ms', number),
   duty: optional('duty', choice(machineDuties, 'full')),
-  tags: optional('tags', textMap)
+  tags: optional('tags', textMap),
+  heldBytes: optional('held_bytes', number)
 })
 
 export const peerHealthJson = converted(peerFieldsJson, {
@@ -33,6 +34,13 @@ export const peerHealthJson = converted(peerFieldsJson, {
     ...(pinned === null && { hasHiddenCounts: true })
   }),
   write: peer => (peer.hasHiddenCounts ? { ...peer, queued: null, pinning: null, failed: null, pinned: null } : peer)
+})
+
+export const heldSpaceJson = object<HeldSpace>({
+  pins: field('pins', count),
+  copies: field('copies', count),
+  bytes: field('bytes', number),
+  isComplete: field('is_complete', flag)
 })
 
 /** `GET /health/overview`. */
@@ -48,5 +56,6 @@ export const overviewJson = object<Overview>({
   copies: field('copies', partialRecord(statuses, count)),
   problems: field('problems', texts),
   problemDetails: optional('problem_details', list(problemJson)),
-  notes: optional('notes', texts)
+  notes: optional('notes', texts),
+  held: optional('held', heldSpaceJson)
 })

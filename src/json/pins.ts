@@ -122,7 +122,8 @@ export const pinStatusJson = {
     origins: field('origins', multiaddrs),
     created: field('created', timeOrZero),
     metadata: field('metadata', metadata),
-    peers: field('peer_map', copiesJson)
+    peers: field('peer_map', copiesJson),
+    heldUntil: optional('held_until', timeOrZero)
   }),
   write: pinStatusToJson
 }
@@ -215,7 +216,8 @@ export function pinStatusToJson(status: PinStatus): Json {
     origins: status.origins,
     created: timeOrZero.write(status.created),
     metadata: sortedOrNull(withAuthor(status.metadata, '')),
-    peer_map: Object.fromEntries([...status.peers].map(([peer, one]) => [peer, peerStatusToJson(one)]))
+    peer_map: Object.fromEntries([...status.peers].map(([peer, one]) => [peer, peerStatusToJson(one)])),
+    ...(status.heldUntil !== undefined && { held_until: timeOrZero.write(status.heldUntil) })
   }
 }
 

@@ -11,7 +11,7 @@ import type { Described, Row, SchemaTools } from './fields.ts'
 import { importProgressJson } from './import.ts'
 import { invitationJson, newInvitationJson } from './invitations.ts'
 import { alertJson, eventJson, graphJson, metricJson } from './monitoring.ts'
-import { overviewJson, peerHealthJson } from './overview.ts'
+import { heldSpaceJson, overviewJson, peerHealthJson } from './overview.ts'
 import { kuboJson, peerInfoJson, versionJson } from './peers.ts'
 import { pinsPageJson, pinWithCopiesJson } from './pin-query.ts'
 import { fetchProgressJson, peerStatusJson, pinJson, pinProgressJson, pinStatusJson } from './pins.ts'
@@ -98,7 +98,10 @@ component(peerStatusJson, 'Copy', 'The status of a pin on one peer.', {
   next_attempt: ours('the time of the next attempt, after a failure'),
   progress: ours('what was fetched, while the Kubo fetches')
 })
-component(pinStatusJson, 'PinStatus', 'The status of a pin on each peer.', { peer_map: 'the status on each peer, by its id' })
+component(pinStatusJson, 'PinStatus', 'The status of a pin on each peer.', {
+  peer_map: 'the status on each peer, by its id',
+  held_until: ours('the CID is not pinned, but the Kubos keep their copies until then')
+})
 component(pinProgressJson, 'PinProgress', 'How far a pin is, over all its holders.', {
   nodes: 'number of fetched blocks, over all holders',
   pinned: 'complete copies',
@@ -289,7 +292,14 @@ describeFields(peerHealthJson, {
   inspection_age_ms: 'within this time, the blocks of all its pins were checked',
   records_age_ms: 'time since its records were compared with its Kubo',
   pinned: '`null` for a token with a prefix, like `queued`, `pinning`, `failed` and `free_bytes`',
-  silent_ms: 'time since its last message'
+  silent_ms: 'time since its last message',
+  held_bytes: 'the size of the content of removed pins that its Kubo keeps'
+})
+component(heldSpaceJson, 'HeldSpace', 'Content of removed pins that the Kubos keep for `flotilla.unpin_delay`.', {
+  pins: 'removals whose content is held',
+  copies: 'copies that are kept for that reason alone',
+  bytes: 'the sum of their sizes, including blocks that they share with other pins',
+  is_complete: '`false`: there are at least that many copies and bytes'
 })
 component(overviewJson, 'Overview', 'The state of the whole cluster.', {
   pins: 'number of agreed pins',
