@@ -152,7 +152,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const api = clusterApi(core, { peers, pins, tokens, publishing, copies, health, events, feed, activity, lists })
   return {
     ...api,
-    access: tokens.accessTo(api),
+    access: tokens.accessTo(api, copies, health),
     peerId: self,
     clusterId: consensus.status().clusterId,
     pinRequests: () => kubo.pinRequests,

@@ -1,19 +1,41 @@
-/** `flotilla token`: makes, lists and removes tokens with limited rights. */
+/** `flotilla token`: makes, changes, lists and removes tokens with limited rights. */
 
+import type { FlotillaClient } from '../../src/client.ts'
 import { invalid } from '../../src/errors.ts'
-import { newTokenJson, removedTokenJson, tokenJson } from '../../src/json/tokens.ts'
-import { type ListedToken, type Right, requireTokenName, rights } from '../../src/tokens.ts'
+import {
+  callerJson,
+  changedTokenJson,
+  customerRemovalJson,
+  newTokenJson,
+  removedTokenJson,
+  rotatedTokenJson,
+  tokenJson
+} from '../../src/json/tokens.ts'
+import { formatTime } from '../../src/text/time.ts'
+import {
+  type CallerRights,
+  type CustomerRemoval,
+  type ListedToken,
+  type RemovedToken,
+  type Right,
+  requireTokenName,
+  rights
+} from '../../src/tokens.ts'
 import { command, group } from '../command.ts'
-import { connect } from '../connection.ts'
+import { canAsk, confirm } from '../confirm.ts'
+import { type CommonOptions, connect } from '../connection.ts'
 import { parseSize, parseValidity } from '../option-values.ts'
-import { ago, momentOf, noteLine, printJson, printLine, printLines, sizeOf, tableOf } from '../output.ts'
+import { ago, counted, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, section, sizeOf, tableOf } from '../output.ts'
+
+const nameArgument = { type: 'string', demandOption: true, describe: 'Name of the token' } as const
+const unlimited = 'unlimited'
 
 const addCommand = command({
   command: 'add <name>',
   describe: 'Make a token and print it; it is not shown again',
   builder: parser =>
     parser
-      .positional('name', { type: 'string', demandOption: true, describe: 'Name of the token, in lists and on what it changes' })
+      .positional('name', { ...nameArgument, describe: 'Name of the token, in lists and on what it changes' })
       .option('may', { choices: rights, default: 'pin' as Right, describe: 'What the token allows; each right includes those before it' })
       .option('prefix', { type: 'string', describe: 'Limit the token to pins whose names begin with this' })
       .option('for', {
@@ -22,25 +44,25 @@ const addCommand = command({
       })
       .option('max-pins', { type: 'number', describe: 'Most pins under the prefix' })
       .option('max-bytes', { type: 'string', describe: 'Most bytes of these pins, such as 10GB' })
+      .option('max-copies', { type: 'number', describe: 'Most copies of each pin' })
       .example('$0 token add site --prefix site/ --for 90d --max-pins 1000', 'a token for one customer')
       .epilogue(
         'All ports of all peers accept the token: as "Authorization: Bearer TOKEN", as the password of any user, and as the key of a pinning service. ' +
           'For flotilla itself, put it into the variable FLOTILLA_TOKEN, or a file with it into FLOTILLA_TOKEN_FILE.'
       ),
-  async handler({ name, may, prefix, for: time, 'max-pins': pinsMax, 'max-bytes': size, ...options }) {
+  async handler({ name, may, prefix, for: time, 'max-pins': pinsMax, 'max-bytes': size, 'max-copies': copiesMax, ...options }) {
     requireTokenName(name)
     // An empty prefix mostly comes from an unset variable in a script, and the customer would get the pins of everybody.
     if (prefix === '') throw invalid('--prefix is empty: leave it out for a token for all pins')
     await using client = connect(options)
     const made = await client.addToken(name, {
-      may,
-      ...(prefix !== undefined && { prefix }),
+      ...{ may, prefix, pinsMax, copiesMax },
       ...(time !== undefined && { forMs: parseValidity('--for', time) }),
-      ...(pinsMax !== undefined && { pinsMax }),
       ...(size !== undefined && { bytesMax: parseSize('--max-bytes', size) })
     })
     if (options.json) printJson(newTokenJson.write(made))
     else printLine(made.token.reveal())
+    noteRemarks([made])
     noteLine('Ports without passwords go on answering callers without a token, who may do everything there: see flotilla.require_token.')
   }
 })
@@ -52,22 +74,203 @@ const listCommand = command({
     await using client = connect(options)
     const tokens = await client.tokens()
     if (options.json) for (const token of tokens) printJson(tokenJson.write(token))
-    else if (tokens.length > 0)
-      printLines(tableOf(['NAME', 'MAY', 'PREFIX', 'PINS', 'BYTES', 'MADE', 'BY', 'UNTIL', 'LAST USED'], tokens.map(rowOf)))
+    else if (tokens.length > 0) {
+      printLines(tableOf(['NAME', 'MAY', 'PREFIX', 'PINS', 'BYTES', 'COPIES', 'MADE', 'BY', 'UNTIL', 'LAST USED'], tokens.map(rowOf)))
+      if (tokens.some(({ unsizedPins }) => unsizedPins)) noteLine('+: the size of some pins is not known yet, and they are not counted.')
+      noteRemarks(tokens)
+    }
   }
 })
 
+const showCommand = command({
+  command: 'show [name]',
+  describe: 'Show the limits of a token and what it uses; without a name, of the one that you use',
+  builder: parser => parser.positional('name', { type: 'string', describe: 'Name of the token [default: that in FLOTILLA_TOKEN]' }),
+  async handler({ name, ...options }) {
+    if (name !== undefined) requireTokenName(name)
+    await using client = connect(options)
+    if (name === undefined) return showCaller(await client.caller(), options)
+    const token = await client.token(name)
+    if (options.json) return printJson(tokenJson.write(token))
+    printLines(describeToken(token))
+    noteRemarks([token])
+  }
+})
+
+const setCommand = command({
+  command: 'set <name>',
+  describe: 'Change the right, the validity or the limits of a token; its secret and its pins stay',
+  builder: parser =>
+    parser
+      .positional('name', nameArgument)
+      .option('may', { choices: rights, describe: 'What the token allows' })
+      .option('for', { type: 'string', describe: `Validity from now on, such as 90d, or its last day (2027-05-11), or "${unlimited}"` })
+      .option('max-pins', { type: 'string', describe: `Most pins under the prefix, or "${unlimited}"` })
+      .option('max-bytes', { type: 'string', describe: `Most bytes of these pins, such as 10GB, or "${unlimited}"` })
+      .option('max-copies', { type: 'string', describe: `Most copies of each new pin, or "${unlimited}"` })
+      .option('end-grace', { type: 'boolean', describe: 'End the previous secret now, see "token rotate --grace"' })
+      .example('$0 token set site --for 1y --max-bytes 50GB --max-pins unlimited', 'a larger plan for another year'),
+  async handler({ name, may, 'end-grace': endsGrace, ...options }) {
+    requireTokenName(name)
+    const limit = (option: 'for' | 'max-pins' | 'max-bytes' | 'max-copies', parse: (option: string, text: string) => number) => {
+      const text = options[option]
+      return text === undefined ? undefined : text.toLowerCase() === unlimited ? null : parse(`--${option}`, text)
+    }
+    const limits = {
+      forMs: limit('for', parseValidity),
+      pinsMax: limit('max-pins', parseCount),
+      bytesMax: limit('max-bytes', parseSize),
+      copiesMax: limit('max-copies', parseCount)
+    }
+    if (may === undefined && !endsGrace && Object.values(limits).every(value => value === undefined))
+      throw invalid('nothing to change: give --for, --may, --max-pins, --max-bytes or --max-copies')
+    await using client = connect(options)
+    const token = await client.changeToken(name, { may, endsGrace, ...limits })
+    if (options.json) return printJson(changedTokenJson.write(token))
+    printLines(describeToken(token))
+    const isOver = (used: number | null, max: number | null) => used !== null && max !== null && used > max
+    if (isOver(token.pins, token.pinsMax) || isOver(token.bytes, token.bytesMax))
+      noteLine('The token is over its limit: its pins stay, and new ones are refused.')
+    noteUnconfirmed(token, 'may apply the previous settings')
+  }
+})
+
+const rotateCommand = command({
+  command: 'rotate <name>',
+  describe: 'Give a token a new secret and print it; the previous one ends on all peers',
+  builder: parser =>
+    parser
+      .positional('name', nameArgument)
+      .option('grace', {
+        type: 'string',
+        describe: 'Keep the previous secret valid for this long, such as 1h or 7d [default: end it now]'
+      }),
+  async handler({ name, grace, ...options }) {
+    requireTokenName(name)
+    const graceMs = grace === undefined ? undefined : parseValidity('--grace', grace)
+    await using client = connect(options)
+    const token = await client.rotateToken(name, { graceMs })
+    if (options.json) return printJson(rotatedTokenJson.write(token))
+    printLine(token.token.reveal())
+    if (!token.graceUntil) noteLine('The previous secret has ended.')
+    else noteLine(`The previous secret is valid until ${momentOf(token.graceUntil)}, or until "flotilla token set ${name} --end-grace".`)
+    if (token.isExpired) noteLine(`The token has expired: "flotilla token set ${name} --for 90d" makes it valid again.`)
+    noteUnconfirmed(token, 'may accept only the previous secret')
+  }
+})
+
+const removeCommand = command({
+  command: 'rm <name>',
+  describe: 'End a token on all peers at once; by default its pins stay',
+  builder: parser =>
+    parser
+      .positional('name', nameArgument)
+      .option('with-pins', {
+        type: 'boolean',
+        default: false,
+        describe: 'Also move its pins into the trash. Repeat it if it is interrupted'
+      })
+      .option('yes', { alias: 'y', type: 'boolean', default: false, describe: 'Do not ask at a terminal' }),
+  async handler({ name, 'with-pins': withPins, yes, ...options }) {
+    await using client = connect(options)
+    if (withPins) return removeWithPins(client, name, { ...options, yes })
+    const removed = await client.removeToken(name)
+    if (options.json) printJson(removedTokenJson.write(removed))
+    else noteUnconfirmed(removed, 'may accept the token')
+  }
+})
+
+export const tokenCommand = group('token', [addCommand, listCommand, showCommand, setCommand, rotateCommand, removeCommand])
+
+async function removeWithPins(
+  client: FlotillaClient,
+  name: string,
+  { yes, json }: { readonly yes: boolean } & CommonOptions
+): Promise<void> {
+  requireTokenName(name)
+  if (!yes && canAsk()) {
+    const { warnings = [] } = await client.token(name)
+    for await (const { pins, prefix } of client.removeCustomer(name, { isTrial: true })) {
+      for (const warning of warnings) noteLine(`Warning: ${warning}`)
+      await confirm(`End the token ${name}, and remove its pins (${pins} under ${prefix})?`)
+    }
+  }
+  using progress = new ProgressLine()
+  let last: CustomerRemoval | undefined
+  try {
+    for await (last of client.removeCustomer(name)) progress.show(`${last.removed} of ${counted(last.pins, 'pin')} removed`)
+  } catch (error) {
+    progress.clear()
+    if (last) noteLine(`The token has ended, and ${last.removed} of its pins are removed. The same command continues. ${undoOf(last)}`)
+    throw error
+  }
+  progress.clear()
+  if (last === undefined) return
+  if (json) return printJson(customerRemovalJson.write(last))
+  printLine(`The token ${name} was removed with ${counted(last.removed, 'pin')}.`)
+  if (last.leftOut > 0) noteLine(`Requests of tokens with longer prefixes stay, for ${counted(last.leftOut, 'pin')}.`)
+  noteLine(`${undoOf(last)} Without flotilla.unpin_delay, the next garbage collection deletes their content.`)
+  noteUnconfirmed(last, 'may accept the token')
+}
+
+function undoOf({ prefix, since }: CustomerRemoval): string {
+  return `To bring the pins back: flotilla trash restore --name-prefix ${shellWord(prefix)} --since ${formatTime(since)}`
+}
+
+function shellWord(text: string): string {
+  return /^\w[\w./@-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
+}
+
+function showCaller(caller: CallerRights, { json }: CommonOptions): void {
+  if (json) printJson(callerJson.write(caller))
+  else if (caller.expireAt !== undefined) printLines(describeToken(caller))
+  else if (caller.may === 'administer')
+    throw invalid('you use no token, or the peer has a version that does not report it: give a name from "flotilla token ls"')
+  // COMPAT(0.2.0): such a peer reports only the right and the prefix.
+  else printLines([...section(caller.name, rightRows(caller)), 'The peer has a version that does not report limits.'])
+}
+
+function describeToken(token: CallerRights & Partial<ListedToken>): readonly string[] {
+  const { name, prefix, expireAt, isExpired, isRemoving, graceUntil, unsizedPins, createdAt, createdBy, lastUsedAt } = token
+  const { pins = null, pinsMax = null, bytes = null, bytesMax = null, copiesMax = null } = token
+  const usage = [
+    ['Pins', `${pins} of ${pinsMax ?? unlimited}`],
+    [
+      'Bytes',
+      `${sizeOf(bytes)} of ${bytesMax === null ? unlimited : sizeOf(bytesMax)}${unsizedPins ? `, and ${counted(unsizedPins, 'pin')} of unknown size` : ''}`
+    ],
+    ['Copies', copiesMax === null ? unlimited : `at most ${copiesMax} of each new pin`]
+  ]
+  const validity = !expireAt ? 'until it is removed' : `${isExpired ? 'no, expired on' : 'until'} ${momentOf(expireAt)}`
+  return section(name, [
+    ...rightRows(token),
+    ...(prefix === '' ? [] : usage),
+    ['Valid', isRemoving ? 'no, it is being removed' : validity],
+    ...(graceUntil ? [['Previous secret', `valid until ${momentOf(graceUntil)}`]] : []),
+    ...(createdAt === undefined ? [] : [['Made', `${momentOf(createdAt)}${createdBy ? ` by ${createdBy}` : ''}`]]),
+    ...(lastUsedAt ? [['Last used', ago(lastUsedAt)]] : [])
+  ])
+}
+
+function rightRows({ may, prefix }: CallerRights): readonly (readonly string[])[] {
+  return [
+    ['May', may],
+    ['Prefix', prefix || 'none: all pins']
+  ]
+}
+
 function rowOf(token: ListedToken): readonly string[] {
-  const { name, may, prefix, pins, pinsMax, bytes, bytesMax, createdAt, createdBy, expireAt, isExpired, lastUsedAt } = token
+  const { name, may, prefix, pins, pinsMax, bytes, bytesMax, copiesMax, createdAt, createdBy, expireAt, lastUsedAt } = token
   return [
     name,
     may,
     prefix || '-',
     pins === null ? '-' : pinsMax === null ? String(pins) : `${pins} of ${pinsMax}`,
-    bytesMax === null ? '-' : `${sizeOf(bytes)} of ${sizeOf(bytesMax)}`,
+    `${sizeOf(bytes)}${token.unsizedPins ? '+' : ''}${bytesMax === null ? '' : ` of ${sizeOf(bytesMax)}`}`,
+    copiesMax ? `max ${copiesMax}` : '-',
     dayOf(createdAt),
     createdBy || '-',
-    expireAt === null ? '-' : isExpired ? 'expired' : dayOf(expireAt),
+    token.isRemoving ? 'removing' : token.isExpired ? 'expired' : expireAt === null ? '-' : dayOf(expireAt),
     lastUsedAt === null ? '-' : ago(lastUsedAt)
   ]
 }
@@ -76,18 +279,24 @@ function dayOf(ms: number): string {
   return momentOf(ms).slice(0, 10)
 }
 
-const removeCommand = command({
-  command: 'rm <name>',
-  describe: 'End a token on all peers at once; its pins stay',
-  builder: parser => parser.positional('name', { type: 'string', demandOption: true, describe: 'Name of the token' }),
-  async handler({ name, ...options }) {
-    await using client = connect(options)
-    const removed = await client.removeToken(name)
-    if (options.json) return printJson(removedTokenJson.write(removed))
-    const { unconfirmed } = removed
-    if (unconfirmed.length > 0)
-      noteLine(`${unconfirmed.join(', ')} did not confirm it, and may accept the token until the others are reached again.`)
-  }
-})
+/** Tokens that overlap have the same sentence, which is printed once. */
+function noteRemarks(tokens: readonly ListedToken[]): void {
+  const lines = tokens.flatMap(({ name, isRemoving, warnings = [], notes = [] }) => [
+    ...(isRemoving
+      ? [`The pins of ${name} are being removed. If that was interrupted, "flotilla token rm ${name} --with-pins" continues.`]
+      : []),
+    ...warnings.map(warning => `Warning: ${warning}`),
+    ...notes
+  ])
+  for (const line of new Set(lines)) noteLine(line)
+}
 
-export const tokenCommand = group('token', [addCommand, listCommand, removeCommand])
+function noteUnconfirmed({ unconfirmed }: RemovedToken, consequence: string): void {
+  if (unconfirmed.length > 0)
+    noteLine(`${unconfirmed.join(', ')} did not confirm it, and ${consequence} until the others are reached again.`)
+}
+
+function parseCount(option: string, text: string): number {
+  if (!/^\d{1,15}$/.test(text)) throw invalid(`${option} takes a number in digits alone, such as 1000, or "${unlimited}", not "${text}"`)
+  return Number(text)
+}

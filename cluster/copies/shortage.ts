@@ -116,7 +116,7 @@ export class ShortageCounter {
   }
 
   #validCount(): Count | null {
-    return this.#last?.membersKey === keyOf(this.#parts.members()) ? this.#last : null
+    return this.#last?.membersKey === membersKeyOf(this.#parts.members()) ? this.#last : null
   }
 
   async #listHere(kind: ShortageFilter, after: Cid | null, options: Abortable): Promise<CidPage> {
@@ -142,14 +142,14 @@ export class ShortageCounter {
     const members = this.#parts.members()
     const tally = () => new PinTally({ keptMax: this.#keptMax, isSorted: true })
     const tallies = { short: tally(), unreachable: tally(), arriving: tally() }
-    const count = { membersKey: keyOf(members), atMs: clock.monotonicMs(), pins: pinset.count, tallies }
+    const count = { membersKey: membersKeyOf(members), atMs: clock.monotonicMs(), pins: pinset.count, tallies }
     const needsScan = members.some(({ isSilent }) => isSilent) || isAnyUnplaced()
     if (!needsScan && !members.some(({ isBusy }) => isBusy)) return count
     const snapshot = await this.#snapshot(members, options)
     const areAllListed = !needsScan && snapshot.peers.every(({ isComplete, error }) => isComplete && error === '')
     const pins = areAllListed ? pinsOf(pinset, sortedAfter(exceptionalCids(snapshot.peers), null)) : this.#scan(options)
     for await (const batch of batches(pins, queryPinsMax)) {
-      if (keyOf(this.#parts.members()) !== count.membersKey) return null
+      if (membersKeyOf(this.#parts.members()) !== count.membersKey) return null
       const classify = this.#classifier(members, await snapshot.about(batch))
       for (const pin of batch) {
         const kind = classify(pin)
@@ -177,32 +177,52 @@ export class ShortageCounter {
     }
   }
 
-  /** `arriving`: no holder has had the pin yet. `unreachable`: no copy can be reached. `short`: some can. `null`: there are enough. */
   #classifier(members: readonly CopyHolder[], peers: readonly PeerCopies[]): (pin: Pin) => ShortageKind | null {
-    const kubos = new Map(members.map(({ id, kubo }) => [id, kubo]))
-    const everyPeer = [...kubos.keys()]
-    const byPeer = new Map(peers.map(copies => [copies.peer, copies]))
-    return pin => {
-      const { cid, type, allocations, replicationMin } = pin
-      // A meta-pin only refers to other pins and has no content.
-      if (type === 'meta-pin') return null
-      const expected: string[] = []
-      const intact: string[] = []
-      let wasHeld = false
-      for (const id of allocations.length === 0 ? everyPeer : allocations) {
-        const kubo = kubos.get(id) ?? id
-        if (!expected.includes(kubo)) expected.push(kubo)
-        const copies = byPeer.get(id)
-        const lack = copies ? copies.lackOf(pin) : 'unknown'
-        if (lack === null && !intact.includes(kubo)) intact.push(kubo)
-        wasHeld ||= lack === 'lost' || (lack === 'unknown' && kubos.has(id) && !this.#parts.wasWithout(id, cid))
-      }
-      if (intact.length >= Math.max(allocations.length === 0 ? 1 : replicationMin, expected.length)) return null
-      return intact.length > 0 ? 'short' : wasHeld ? 'unreachable' : 'arriving'
-    }
+    const countOf = copyCounter(members, peers, this.#parts.wasWithout)
+    return pin => kindOf(countOf(pin))
   }
 }
 
-function keyOf(members: readonly CopyHolder[]): string {
+/** The copies of one pin, in Kubos. */
+export interface CopyCount {
+  readonly intact: number
+  readonly wanted: number
+  /** A holder that has no intact copy now has had one, or may have one. */
+  readonly wasHeld: boolean
+}
+
+export function copyCounter(
+  members: readonly CopyHolder[],
+  peers: readonly PeerCopies[],
+  wasWithout: ShortageCounterParts['wasWithout']
+): (pin: Pin) => CopyCount {
+  const kubos = new Map(members.map(({ id, kubo }) => [id, kubo]))
+  const everyPeer = [...kubos.keys()]
+  const byPeer = new Map(peers.map(copies => [copies.peer, copies]))
+  return pin => {
+    const { cid, type, allocations, replicationMin } = pin
+    // A meta-pin only refers to other pins and has no content.
+    if (type === 'meta-pin') return { intact: 0, wanted: 0, wasHeld: false }
+    const expected: string[] = []
+    const intact: string[] = []
+    let wasHeld = false
+    for (const id of allocations.length === 0 ? everyPeer : allocations) {
+      const kubo = kubos.get(id) ?? id
+      if (!expected.includes(kubo)) expected.push(kubo)
+      const copies = byPeer.get(id)
+      const lack = copies ? copies.lackOf(pin) : 'unknown'
+      if (lack === null && !intact.includes(kubo)) intact.push(kubo)
+      wasHeld ||= lack === 'lost' || (lack === 'unknown' && kubos.has(id) && !wasWithout(id, cid))
+    }
+    return { intact: intact.length, wanted: Math.max(allocations.length === 0 ? 1 : replicationMin, expected.length), wasHeld }
+  }
+}
+
+/** `arriving`: no holder has had the pin yet. `unreachable`: no copy can be reached. `short`: some can. `null`: there are enough. */
+export function kindOf({ intact, wanted, wasHeld }: CopyCount): ShortageKind | null {
+  return intact >= wanted ? null : intact > 0 ? 'short' : wasHeld ? 'unreachable' : 'arriving'
+}
+
+export function membersKeyOf(members: readonly CopyHolder[]): string {
   return members.map(({ id, kubo, isSilent }) => `${id} ${kubo} ${isSilent}`).join()
 }

@@ -137,6 +137,11 @@ export class PeerCopies {
     return this.#clock.monotonicMs() - this.#receivedMs
   }
 
+  /** Whether the peer had applied the log up to `index` when it answered. */
+  hasApplied(index: number): boolean {
+    return this.isKnown && this.#applied >= index
+  }
+
   /** A copy that is simply pinned has the timestamp of the pin, as in ipfs-cluster. */
   statusOf({ cid, version, timestamp }: Pin): Copy {
     const exception = this.exceptions.get(cid)

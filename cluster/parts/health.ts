@@ -1,7 +1,7 @@
 /** Builds the health reports between peers, and what operators see of them: the overview, alerts and notifications. */
 import { statfs } from 'node:fs/promises'
 import type { NoticeReceiver } from '../../src/notice.ts'
-import type { PeerId } from '../../src/types.ts'
+import type { Cid, PeerId } from '../../src/types.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import { type CopyHolder, ShortageCounter } from '../copies/shortage.ts'
 import { Agreement } from '../health/agreement.ts'
@@ -32,11 +32,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
     const { bsize, blocks, bavail } = await statfs(settings.dataFolder)
     return { freeBytes: bavail * bsize, bytes: blocks * bsize }
   })
-  const shortPins = new ShortageCounter({
-    rpc: network,
-    leader: () => status().leader,
-    pinset,
-    view,
+  const holders = {
     members: () => {
       const own = {
         kuboError: tracker.kuboError || informer.identity.error,
@@ -46,7 +42,20 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
       }
       return roster.peers.map(peer => copyHolder(peer, peer.id === self ? own : monitor.of(peer.id)?.report))
     },
-    wasWithout: (peer, cid) => missing.wasWithout(peer, cid),
+    wasWithout: (peer: PeerId, cid: Cid) => missing.wasWithout(peer, cid),
+    areAllPlaced() {
+      const { leader } = status()
+      if (leader === self) return upkeep.upkeep.short.count === 0
+      const report = leader === null ? undefined : monitor.of(leader)?.report
+      return report !== undefined && report.short === undefined
+    }
+  }
+  const shortPins = new ShortageCounter({
+    rpc: network,
+    leader: () => status().leader,
+    pinset,
+    view,
+    ...holders,
     isAnyUnplaced: () => upkeep.upkeep.short.count > 0,
     listUnplaced(kind, after) {
       if (!isLeader()) return undefined
@@ -104,7 +113,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
       hasTokens: pinset.tokens.byName.size > 0
     }
   }
-  return { disk, shortPins, reporter, episodes, notices, overview: () => overview(observed(), problem => episodes.dated(problem)) }
+  return { disk, holders, shortPins, reporter, episodes, notices, overview: () => overview(observed(), problem => episodes.dated(problem)) }
 }
 
 /** What is known of the copies of a member. */

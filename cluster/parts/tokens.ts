@@ -3,30 +3,36 @@ import type { Access, ClusterApi } from '../../src/api.ts'
 import { Callers } from '../peers/callers.ts'
 import { type CustomerRemovalParts, removeCustomer } from '../peers/customer-removal.ts'
 import { Tokens } from '../peers/tokens.ts'
+import { OwnShortages } from '../pins/own-shortage.ts'
+import type { CopiesParts } from './copies.ts'
 import type { Core } from './core.ts'
+import type { HealthParts } from './health.ts'
 import type { PeersParts } from './peers.ts'
 import type { PinsParts } from './pins.ts'
 
 export type TokensParts = ReturnType<typeof buildTokens>
 
 export function buildTokens(
-  { self, clock, network, pinset, agreed, emit }: Core,
+  { self, clock, network, pinset, agreed, tasks, emit }: Core,
   { features, nowMs }: PeersParts,
   { quotas, owners, changes }: PinsParts
 ) {
   const { consensus, requireState } = agreed
   const tokens = new Tokens({ self, consensus, pinset, features, quotas, rpc: network, clock, nowMs, requireState, emit })
+  const pinsUnder = async (prefix: string) => (await quotas.use(prefix)).pins
   const removal: CustomerRemovalParts = { tokens, consensus, pinset, owners, changePins: (...call) => changes.change(...call), nowMs, emit }
   return {
     tokens,
     removeCustomer: (...call: Parameters<ClusterApi['removeCustomer']>) => removeCustomer(removal, ...call),
     /** @param api the whole cluster */
-    accessTo: (api: ClusterApi): Access =>
+    accessTo: (api: ClusterApi, { view }: CopiesParts, { holders }: HealthParts): Access =>
       new Callers({
         api,
         tokens: () => pinset.tokens,
         under: prefix => pinset.under(prefix),
         owners,
+        pinsUnder,
+        shortages: new OwnShortages({ ...holders, pinset, pinsUnder, view, tasks, clock }),
         nowMs,
         requireState,
         allowanceOf: token => tokens.allowanceOf(token),

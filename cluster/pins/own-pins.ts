@@ -15,7 +15,10 @@ import type { TrashFilter } from '../../src/trash.ts'
 import type { Cid, ClusterEvent, IpfsPath, Pin, PinFilter, PinQuery, PinStatus, PinsPage, ShownPin } from '../../src/types.ts'
 import { fits } from '../state/listing.ts'
 import type { NameIndexEntry } from '../state/request-rows.ts'
+import { ownOverview } from './own-overview.ts'
 import { ownPage } from './own-page.ts'
+import { ownShortPage } from './own-short-page.ts'
+import type { OwnShortages } from './own-shortage.ts'
 import type { Owners } from './owners.ts'
 import { notPinned, ownRequests, shareOf } from './request-edits.ts'
 
@@ -25,6 +28,8 @@ export interface OwnPinsParts {
   /** Index entries of the pins and requests whose names begin with a prefix. */
   readonly under: (prefix: string) => AsyncIterable<NameIndexEntry>
   readonly owners: Pick<Owners, 'isUnder'>
+  readonly pinsUnder: (prefix: string) => Promise<number>
+  readonly shortages: Pick<OwnShortages, 'of' | 'candidates' | 'select'>
   /** Cluster time, in Unix milliseconds. */
   readonly nowMs: () => number
 }
@@ -116,6 +121,7 @@ export class OwnPins implements ClusterApi {
   }
 
   async findPins({ signal, reader, ...query }: PinQuery & ListOptions = {}): Promise<PinsPage> {
+    if (query.shortage !== undefined) return this.#shortPage({ ...query, signal })
     await this.#enter({ signal, reader })
     const pins = this.#read([...(await this.#cids())], signal)
     return ownPage(pins, query, some => this.#withCopies(some, { signal }))
@@ -248,28 +254,23 @@ export class OwnPins implements ClusterApi {
     return this.#parts.api.version(options)
   }
 
-  /** Without counts and problems, which cover the pins of all owners. */
   async overview(options?: Abortable): ReturnType<ClusterApi['overview']> {
-    const overview = await this.#parts.api.overview(options)
-    const peers = overview.peers.map(peer => ({
-      ...peer,
-      freeBytes: null,
-      queued: 0,
-      pinning: 0,
-      failed: 0,
-      pinned: 0,
-      hasHiddenCounts: true
-    }))
-    const cids = await this.#cids()
-    return { ...overview, peers, pins: cids.size, copies: {}, problems: [], problemDetails: [] }
+    const { api, shortages, pinsUnder, nowMs } = this.#parts
+    const count = await shortages.of(this.#scope.prefix, options)
+    return ownOverview(await api.overview(options), { pins: await pinsUnder(this.#scope.prefix), count, nowMs: nowMs() })
+  }
+
+  async shortage(options?: Abortable): ReturnType<ClusterApi['shortage']> {
+    return (await this.#parts.shortages.of(this.#scope.prefix, options))?.shortage ?? null
+  }
+
+  #shortPage(query: PinQuery & Abortable): Promise<PinsPage> {
+    const { prefix } = this.#scope
+    const shown = (cids: readonly Cid[], options: Abortable) => this.#withCopies(cids, options)
+    return ownShortPage({ prefix, shortages: this.#parts.shortages, page: some => this.findPins(some), shown }, query)
   }
 
   /** Hidden, because the counts cover the pins of all owners. */
-  async shortage(): ReturnType<ClusterApi['shortage']> {
-    return null
-  }
-
-  /** Hidden, like the shortage. */
   async activity(): ReturnType<ClusterApi['activity']> {
     return []
   }

@@ -327,7 +327,7 @@ describeFields(shortageJson, {
   short: 'pins with fewer copies than asked for',
   unreachable: 'of these: pins that had a copy, or may have one, and none can be reached',
   arriving: 'of these: new pins that no peer has had yet',
-  failed: 'only for a token with a prefix, for which all counts are of its own pins: those with a copy in `pin_error`'
+  failed: 'only for a token with a prefix, for which all counts are of its own pins: those of the short ones with a copy in `pin_error`'
 })
 component(metricJson, 'Metric')
 describeFields(metricJson, {

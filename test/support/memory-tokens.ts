@@ -10,13 +10,15 @@ import { changedTokens, noTokens } from '../../cluster/state/tokens.ts'
 import type { Access, ClusterApi } from '../../src/api.ts'
 import { requestsOf } from '../../src/pin-requests.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
-import type { Cid, PeerId, Pin } from '../../src/types.ts'
+import type { Cid, PeerId, Pin, Shortage } from '../../src/types.ts'
 
 export class MemoryTokens {
   /** The time that the cluster agrees on, in Unix milliseconds. */
   nowMs = (): number => Date.now()
   /** Bytes of the content of every CID. */
   size = 1_000
+  /** The state of the pins of every token with a prefix. */
+  ownShortage: Shortage | null = null
   readonly #pins: ReadonlyMap<Cid, Pin>
   readonly owners = new Owners(() => this.#agreed)
   #agreed = noTokens
@@ -61,6 +63,12 @@ export class MemoryTokens {
       tokens: () => this.#agreed,
       under: prefix => this.#pinset.under(prefix),
       owners: this.owners,
+      pinsUnder: async prefix => (await this.quotas.use(prefix)).pins,
+      shortages: {
+        of: async () => this.ownShortage && { shortage: this.ownShortage, since: { short: 1, unreachable: 1, arriving: 1, failed: 1 } },
+        candidates: async () => [],
+        select: async () => new Set()
+      },
       nowMs: () => this.nowMs(),
       requireState: () => {},
       allowanceOf: token => this.#service.allowanceOf(token),

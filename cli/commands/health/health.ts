@@ -14,7 +14,7 @@ import { Failed, momentOf, noteLine, printJson, printLine } from '../../output.t
 import { outsideCopies } from '../follower-copies.ts'
 import { graphCommand } from './graph.ts'
 import { alertsCommand, metricsCommand } from './metrics.ts'
-import { restrictedNote, restrictedProblems } from './restricted-view.ts'
+import { restrictedView } from './restricted-view.ts'
 
 export const healthCommand = command({
   builder: parser =>
@@ -38,14 +38,15 @@ export const healthCommand = command({
     if (options.alive) return mustAnswer(options)
     if (options.notify) return (await import('./notify.ts')).sendTest(options)
     await using client = connect(options)
-    const overview = await client.overview()
-    const visible = await restrictedProblems(client, overview)
-    const { problemDetails = [] } = overview
-    const problems = visible ?? overview.problems
-    const notes = [...(overview.notes ?? []), ...(visible ? [restrictedNote] : [])]
+    const first = await client.overview()
+    const own = await restrictedView(client, first)
+    const overview = own?.overview ?? first
+    const { problems, problemDetails = [] } = overview
+    const isIncomplete = own !== undefined && !own.isComplete
+    const notes = [...(overview.notes ?? []), ...(isIncomplete ? [own.summary] : [])]
     if (options.json)
       printJson({
-        healthy: visible?.length === 0 ? null : problems.length === 0,
+        healthy: problems.length > 0 ? false : isIncomplete ? null : true,
         problems,
         ...(problemDetails.length > 0 && { details: problemDetails.map(problemJson.write) }),
         ...(notes.length > 0 && { notes })

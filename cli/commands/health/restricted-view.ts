@@ -1,22 +1,62 @@
-/** `health` and `status` for a token with a prefix, from which the peer hides the cluster's problems and figures. */
+/** `health` and `status` for a token with a prefix, which sees the state of its own pins and not that of the cluster. */
 import type { FlotillaClient } from '../../../src/client.ts'
 import { isFault } from '../../../src/errors.ts'
-import { type Overview, pageLimitMax } from '../../../src/types.ts'
+import { hasAllCopies } from '../../../src/json/shortage.ts'
+import { type Overview, pageLimitMax, type Shortage } from '../../../src/types.ts'
+import { counted } from '../../output.ts'
 
-export const restrictedNote =
-  'Whether the cluster is healthy is not known: a token with a prefix does not see its problems. "flotilla status --filter error" lists your pins with errors.'
+export interface RestrictedView {
+  /** With the problems of the caller's pins. */
+  readonly overview: Overview
+  /** Whether all of them are known to have their copies. */
+  readonly isComplete: boolean
+  /** What else is known of them. */
+  readonly summary: string
+}
 
-/** The problems that such a token can see for itself. @returns `undefined` if the client sees all problems */
-export async function restrictedProblems(client: FlotillaClient, overview: Overview): Promise<readonly string[] | undefined> {
+/** The peer waits two seconds for its count in each call. */
+const attemptsMax = 5
+
+/** @returns `undefined` if the client sees the whole cluster */
+export async function restrictedView(client: FlotillaClient, first: Overview): Promise<RestrictedView | undefined> {
+  if (!first.peers.some(({ hasHiddenCounts }) => hasHiddenCounts)) return viewOfOlderPeer(client, first)
+  let shortage: Shortage | null = null
+  for (let attempt = 0; shortage === null && attempt < attemptsMax; attempt++) shortage = await client.shortage()
+  const overview = await client.overview()
+  const isComplete = hasAllCopies(shortage, overview)
+  return { overview, isComplete, summary: summaryOf(shortage, isComplete) }
+}
+
+function summaryOf(shortage: Shortage | null, isComplete: boolean): string {
+  if (shortage === null) return 'Whether your pins have their copies is not known yet: they are being counted.'
+  const { pins, short, unreachable, arriving } = shortage
+  if (isComplete) return pins === 0 ? 'There is nothing to check.' : 'All your pins have their copies.'
+  if (short === 0) return 'The copies of your latest pins are not counted yet.'
+  const kinds = [
+    [pins - short, 'all copies'],
+    [short - unreachable - arriving, 'too few'],
+    [arriving, 'none yet'],
+    [unreachable, 'none that can be reached']
+  ] as const
+  const parts = kinds.flatMap(([count, what]) => (count === 0 ? [] : [`${count} with ${what}`]))
+  return `Copies of your ${counted(pins, 'pin')}: ${parts.join(', ')}. "flotilla status --shortage short" lists the incomplete ones.`
+}
+
+/** COMPAT(0.2.0): such a peer hides all problems from the token, so these are the ones that it can see for itself. */
+async function viewOfOlderPeer(client: FlotillaClient, overview: Overview): Promise<RestrictedView | undefined> {
   // A peer that reports problems hides none. Further calls are avoided, since it may be in trouble.
   if (overview.problems.length > 0 || !(await hasPrefix(client))) return undefined
   const { pins: failed } = await client.findPins({ status: ['pin_error'], limit: pageLimitMax })
   const down = overview.peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '')
-  return [
+  const problems = [
     ...(overview.leader === null ? ['No peer leads, so pins cannot be changed.'] : []),
     ...down.map(({ id, name }) => `${name || id} is out of service, so some of your pins may have fewer copies, or none.`),
     ...(failed.length > 0 ? ['A copy of at least one of your pins has failed.'] : [])
   ]
+  const { problemDetails: _none, ...known } = overview
+  const summary =
+    'Whether your pins have their copies is not known: the peer has a version that does not count them for a token with a prefix.'
+  return { overview: { ...known, problems }, isComplete: false, summary }
 }
 
 async function hasPrefix(client: FlotillaClient): Promise<boolean> {

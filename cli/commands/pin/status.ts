@@ -26,7 +26,7 @@ import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { counted, momentOf, printJson, printLine, printLines, roleOf, roughly, sizeOf, tableOf } from '../../output.ts'
 import { copiesOutside, outsideCopies } from '../follower-copies.ts'
-import { restrictedNote, restrictedProblems } from '../health/restricted-view.ts'
+import { type RestrictedView, restrictedView } from '../health/restricted-view.ts'
 import { noteOtherVersion } from './other-version.ts'
 import { fetchedText } from './progress.ts'
 
@@ -91,8 +91,8 @@ async function show(client: FlotillaClient, { cid, filter, shortage, ...options 
   }
   if (cid === undefined) {
     const overview = await client.overview()
-    const visible = await restrictedProblems(client, overview)
-    if (visible !== undefined) return showRestricted({ ...overview, problems: visible }, options)
+    const own = await restrictedView(client, overview)
+    if (own !== undefined) return showRestricted(own, options)
     if (options.json) printJson(overviewJson.write(overview))
     else printLines([...describeOverview(overview, await shortageOf(client)), ...(await outsideCopies(client)).flatMap(line => ['', line])])
     return
@@ -103,12 +103,11 @@ async function show(client: FlotillaClient, { cid, filter, shortage, ...options 
   if ([...status.peers.values()].some(one => one.status.startsWith('unpin'))) await noteOtherVersion(client, cid)
 }
 
-/** Without the figures of the peers, which are zeros for a token with a prefix. */
-function showRestricted(overview: Overview, { json }: CommonOptions): void {
+/** Without the figures of the peers, which are hidden from a token with a prefix. */
+function showRestricted({ overview, summary }: RestrictedView, { json }: CommonOptions): void {
   const { peers, pins, problems, notes = [] } = overview
   if (json) {
-    const { problemDetails: _none, ...known } = overview
-    printJson(overviewJson.write({ ...known, notes: [...notes, restrictedNote] }))
+    printJson(overviewJson.write({ ...overview, notes: [...notes, summary] }))
     return
   }
   const rows = peers.toSorted(byName).map(peer => peerRow(peer).slice(0, 2))
@@ -118,7 +117,7 @@ function showRestricted(overview: Overview, { json }: CommonOptions): void {
     `You have ${counted(pins, 'pin')}.`,
     '',
     ...(problems.length > 0 ? ['Problems:', ...problems.map(problem => `- ${problem}`), ''] : []),
-    restrictedNote
+    summary
   ])
 }
 

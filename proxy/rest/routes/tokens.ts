@@ -111,6 +111,7 @@ export const tokenRoutes: readonly RestRoute[] = [
     id: 'change_token',
     summary: 'changes the right, the expiry or the limits of a token',
     query: editOptions,
+    isStrict: true,
     answers: changedTokenJson,
     errors: { 409: cannotChange },
     answer: async ({ api, params, options, signal }) => {
@@ -127,6 +128,7 @@ export const tokenRoutes: readonly RestRoute[] = [
     id: 'rotate_token',
     summary: 'gives a token a new secret',
     query: rotateOptions,
+    isStrict: true,
     answers: rotatedTokenJson,
     errors: { 409: cannotChange },
     answer: async ({ api, params, options, signal }) =>

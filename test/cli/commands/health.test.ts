@@ -6,27 +6,55 @@ import { start } from '../../support/command.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { openTestServer } from '../../support/rest.ts'
 
-test('a token with a prefix gets no claim that the cluster is healthy, and fails on what it can see', async () => {
+test('a token with a prefix is told the state of its own pins, and is reassured only by a count that covers them', async () => {
   const cluster = new MemoryCluster()
   const example = await cluster.overview()
-  let overview = { ...example, peers: example.peers.slice(0, 2), problems: ['A Kubo is full.'] }
+  let overview = { ...example, peers: example.peers.slice(0, 2), problems: ['A Kubo is full.'], notes: ['Other owners have 7 pins.'] }
   cluster.overview = async () => overview
   const token = (await cluster.addToken('site', { prefix: 'site/' })).token.reveal()
+  await cluster.pin(testCid(1), { name: 'site/page' })
   await using server = await openTestServer(cluster)
   const run = (...words: string[]) => start([...words, '--host', server.url], { FLOTILLA_TOKEN: token })
-  const unknown = /healthy is not known: a token with a prefix/
+  const healthy = async () => JSON.parse((await run('health', '--json')).out).healthy
+  const unknown = /have their copies is not known yet/
 
-  const [text, json, status] = await Promise.all([run('health'), run('health', '--json'), run('status')])
-  assert.deepEqual([text.code, text.out, JSON.parse(json.out).healthy], [0, '', null])
+  const [text, isHealthy, status] = await Promise.all([run('health'), healthy(), run('status')])
+  assert.deepEqual([text.code, text.out, isHealthy], [0, '', null])
   assert.match(text.err, unknown)
   assert.match(status.out, unknown)
-  assert.doesNotMatch(status.out, /FAILED|copies: none|Kubo is full/)
+  assert.doesNotMatch(status.out, /FAILED|copies: none|Kubo is full|Other owners/)
+
+  const counted = { ageMs: 0, pins: 1, short: 0, unreachable: 0, arriving: 0, failed: 0 }
+  cluster.known.ownShortage = { ...counted, pins: 0 }
+  assert.equal(await healthy(), null)
+  cluster.known.ownShortage = counted
+  assert.equal(await healthy(), true)
+
+  overview = { ...overview, peers: [...example.peers] }
+  cluster.known.ownShortage = { ...counted, short: 1, unreachable: 1, failed: 1 }
+  const [down, listed] = await Promise.all([run('health', '--json'), run('status', '--json')])
+  assert.deepEqual([down.code, JSON.parse(down.out).healthy], [1, false])
+  for (const { out } of [down, listed])
+    assert.match(JSON.parse(out).problems.join(), /1 of your pins has no copy that can be reached.*failed/)
+  const { free_bytes, queued, pinning, pinned, failed } = JSON.parse(listed.out).peers[0]
+  assert.deepEqual([free_bytes, queued, pinning, pinned, failed], [null, null, null, null, null])
+})
+
+test('COMPAT(0.2.0): at a peer that hides everything from the token, it gets no claim of health, and fails on what it can see', async () => {
+  const cluster = new MemoryCluster()
+  const example = await cluster.overview()
+  let overview = { ...example, peers: example.peers.slice(0, 2), problems: [], problemDetails: [] }
+  cluster.overview = async () => overview
+  cluster.access.holder = () => ({ author: { name: 'site', address: '' }, may: 'pin', prefix: 'site/', api: cluster })
+  await using server = await openTestServer(cluster)
+  const run = (...words: string[]) => start([...words, '--json', '--host', server.url], { FLOTILLA_TOKEN: 'flotilla_00' })
+  assert.equal(JSON.parse((await run('health')).out).healthy, null)
 
   overview = { ...overview, peers: [...example.peers], leader: null }
   await cluster.pin(testCid(1), { name: 'site/page' })
   cluster.held.add(testCid(1))
   cluster.failures.set(testCid(1), 'nobody has it')
-  const [down, listed] = await Promise.all([run('health', '--json'), run('status', '--json')])
+  const down = await run('health')
   assert.deepEqual([down.code, JSON.parse(down.out).healthy], [1, false])
-  for (const { out } of [down, listed]) assert.match(JSON.parse(out).problems.join(), /No peer leads.*peer-2 is out of service.*has failed/)
+  assert.match(JSON.parse(down.out).problems.join(), /No peer leads.*peer-2 is out of service.*has failed/)
 })

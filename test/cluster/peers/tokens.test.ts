@@ -62,6 +62,8 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       owners: new Owners(() => pinset.tokens),
       nowMs,
       requireState: () => {},
+      pinsUnder: () => assert.fail('unused'),
+      shortages: {} as never,
       allowanceOf: () => assert.fail('unused'),
       onUse: name => tokens.noteUse(name)
     },

@@ -1,8 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { decode } from 'cborg'
 import { decodeOperation, encodeOperation } from '../../../cluster/state/operations.ts'
 import { Pinset } from '../../../cluster/state/pinset.ts'
-import { type AgreedToken, fieldsOfToken, type TokenChange, tokenOfFields } from '../../../cluster/state/tokens.ts'
+import {
+  type AgreedToken,
+  digestOf,
+  fieldsOfToken,
+  swapOfFields,
+  type TokenChange,
+  tokenOfFields,
+  tokenRow
+} from '../../../cluster/state/tokens.ts'
 import { type PinRequest, withRequests } from '../../../src/pin-requests.ts'
 import { inline } from '../../support/cids.ts'
 import { examplePin } from '../../support/pins.ts'
@@ -13,10 +22,13 @@ const token: AgreedToken = {
   ...{ name: 'site', hash: 'ab'.repeat(32), may: 'pin', prefix: 'site/', expireAt: null, pinsMax: 2, bytesMax: null },
   ...{ createdAt: 1_000, createdBy: 'ann' }
 }
+const capped: AgreedToken = { ...token, copiesMax: 2, previous: { hash: 'cd'.repeat(32), until: 9_000 } }
 const changes: readonly TokenChange[] = [
   { verb: 'add', token },
   { verb: 'add', token: { ...token, name: 'all', may: 'read', prefix: '', expireAt: 5_000, pinsMax: null, bytesMax: 10 } },
-  { verb: 'remove', name: 'site' }
+  { verb: 'remove', name: 'site' },
+  { verb: 'swap', name: 'site', basedOn: null, token: capped },
+  { verb: 'swap', name: 'site', basedOn: digestOf(capped), token: null }
 ]
 const pin = (name: string) => ({ ...examplePin, cid: inline(name), name, metadata: {}, expireAt: null })
 
@@ -55,6 +67,21 @@ test('tokens are there again after a start; a name is given once, and is free af
   await world.apply({ type: 'token', change: { verb: 'remove', name: 'site' } })
   assert.equal(world.pinset.tokens.byName.size, 0)
   assert.deepEqual(await world.pinset.dryRun(encodeOperation(add)), { status: 'done' })
+})
+
+test('only a swap carries the later fields, and a row has them only while they are set', async () => {
+  assert.throws(() => encodeOperation({ type: 'token', change: { verb: 'add', token: capped } }), /a token needs/)
+  assert.equal(swapOfFields(fieldsOfToken(changes[3]!).with(0, 'other')), undefined)
+  await using world = await PinsetWorld.open()
+  const swap = (before: AgreedToken | null, after: AgreedToken) =>
+    ({ type: 'token', change: { verb: 'swap', name: 'site', basedOn: before && digestOf(before), token: after } }) as const
+  // The second and the third are based on a token that is no longer there.
+  await world.apply(swap(null, capped), swap(null, token), swap(token, token))
+  const again = new Pinset({ state: world.state })
+  await again.start()
+  assert.deepEqual([...again.tokens.byName.values()], [capped])
+  await world.apply(swap(capped, token))
+  assert.deepEqual(tokenOfFields(decode(tokenRow('site', world.pinset.tokens).value!)), changes[0])
 })
 
 test('of two pins that were decided on the same count, the second does nothing', async () => {
