@@ -224,12 +224,13 @@ export class Publisher {
     // A peer that leads again later starts with a full build.
     for (const name of this.#states.keys()) if (!isLeader() || !pinset.publications.has(name)) this.#states.delete(name)
     for (const name of [...pinset.publications.keys()]) if (isLeader()) await this.#update(name, { signal })
-    return pinset.publications.size === 0 ? idleMs : intervalMs
+    return Math.min(pinset.publications.size === 0 ? idleMs : intervalMs, this.#settings.renewMs)
   }
 
   /** Puts the IPNS records into the network while this peer leads. */
-  async #announceAll(signal: AbortSignal): Promise<void> {
+  async #announceAll(signal: AbortSignal): Promise<number> {
     for (const [name, state] of [...this.#states]) await this.#put(name, state, { signal })
+    return Math.min(idleMs, this.#settings.renewMs)
   }
 
   async #update(name: string, { signal }: Abortable): Promise<void> {
