@@ -1,0 +1,79 @@
+/** `flotilla token` and its routes, against a cluster in memory. */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { test } from 'node:test'
+import { testCid } from '../../support/cids.ts'
+import { bin, runner, start } from '../../support/command.ts'
+import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { openTestServer } from '../../support/rest.ts'
+
+test('add warns of an overlapping prefix and of existing pins, and ls repeats the overlap once', async () => {
+  const cluster = new MemoryCluster()
+  await cluster.addToken('ann', { prefix: 'ann' })
+  await cluster.addToken('bob', { prefix: 'bob/' })
+  for (const name of ['annals', 'bob/site']) await cluster.pin(testCid(name), { name })
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
+  const [anna, ci] = await Promise.all([
+    run('token', 'add', 'anna', '--prefix', 'anna', '--max-copies', '2'),
+    run('token', 'add', 'ci', '--prefix', 'bob/')
+  ])
+  assert.match(anna.out, /^flotilla_\w+\n$/)
+  assert.match(
+    anna.err,
+    /^Warning: .*ann sees the pins of anna, can remove them.*\nWarning: 1 existing pin has a name that begins with "anna"/
+  )
+  assert.match(ci.err, /^The tokens bob and ci have the prefix "bob\/", so they are one customer/)
+  assert.doesNotMatch(ci.err, /Warning/)
+  const { out, err } = await run('token', 'ls')
+  assert.match(out, /^anna +pin +anna +1 .* max 2 /m)
+  assert.equal(err.match(/^Warning/gm)?.length, 1)
+})
+
+test('set changes only what is named, and says in one sentence what is wrong with a value', async () => {
+  const cluster = new MemoryCluster()
+  const { token } = await cluster.addToken('ann', { prefix: 'ann/', pinsMax: 5, bytesMax: 1_000, forMs: 60_000 })
+  await cluster.pin(testCid(1), { name: 'ann/site' })
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
+  const changed = await run('token', 'set', 'ann', '--max-pins', '0', '--for', 'unlimited')
+  assert.match(changed.out, /Pins +1 of 0\n.* of 1000 B.*\n.*\n +Valid +until it is removed/)
+  assert.match(changed.err, /over its limit/)
+  const own = (...words: string[]) => start(['token', ...words, '--host', server.url], { FLOTILLA_TOKEN: token.reveal() })
+  const [shown, ...wrong] = await Promise.all([
+    own('show', '--json'),
+    own('set', 'ann', '--max-pins', '9'),
+    run('token', 'set', 'ann'),
+    run('token', 'set', 'ann', '--max-pins', ''),
+    run('token', 'set', 'bob', '--max-pins', '1'),
+    run('token', 'rotate', 'ann', '--grace', '1y')
+  ])
+  const { max_pins, max_bytes, max_copies, expire_at, pins } = JSON.parse(shown.out)
+  assert.deepEqual([max_pins, max_bytes, max_copies, expire_at, pins], [0, 1_000, null, '', 1])
+  const expected = [/right to administer/, /nothing to change/, /digits alone/, /no token bob/, /at most 30 days/]
+  for (const [at, { code, err }] of wrong.entries()) assert.ok(code > 0 && expected[at]?.test(err), err)
+  // A mistyped limit must not be left out of a change that succeeds.
+  assert.equal((await fetch(`${server.url}/tokens/ann?for=1h&max_pins=9`, { method: 'POST' })).status, 400)
+})
+
+test('rm --with-pins asks at a terminal, and removes nothing unless the answer is yes', async () => {
+  const cluster = new MemoryCluster()
+  await cluster.addToken('ann', { prefix: "ann's " })
+  await cluster.pin(testCid(1), { name: "ann's site" })
+  await using server = await openTestServer(cluster)
+  async function answered(answer: string): Promise<string> {
+    const child = spawn('script', ['-qec', `'${process.execPath}' '${bin}' token rm ann --with-pins --host ${server.url}`, '/dev/null'])
+    let seen = ''
+    child.stdout.on('data', chunk => {
+      seen += chunk
+      if (seen.endsWith('[y/N] ')) child.stdin.write(`${answer}\n`)
+    })
+    await once(child, 'close')
+    return seen
+  }
+  assert.match(await answered(''), /remove its pins \(1 under ann's \)\?.*nothing was changed/s)
+  assert.deepEqual([cluster.pins.size, (await cluster.token('ann')).isRemoving], [1, false])
+  assert.match(await answered('y'), /was removed with 1 pin\..*trash restore --name-prefix 'ann'\\''s ' --since/s)
+  assert.deepEqual([cluster.pins.size, await cluster.tokens()], [0, []])
+})
