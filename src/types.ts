@@ -255,7 +255,7 @@ export interface Shortage {
   readonly unreachable: number
   /** Of these: new pins that no peer has fetched yet. */
   readonly arriving: number
-  /** Only for a token with a prefix: its pins with a copy in the status `pin_error`. Most of them are in the counts above, too. */
+  /** Only for a token with a prefix: those of the short pins that have a copy in the status `pin_error`. */
   readonly failed?: number
 }
 
@@ -554,7 +554,7 @@ export interface PinQuery {
   readonly peer?: PeerId | undefined
   /** Pins with a copy in one of these states: on `peer` if that is given, else on any holder. */
   readonly status?: readonly Status[] | undefined
-  /** The pins that {@link Shortage} or a problem counts under this name. They come in the order of their CIDs, so `order` must be absent. */
+  /** The pins that {@link Shortage} or a problem counts under this name. For an operator they come in the order of their CIDs, so `order` must be absent. */
   readonly shortage?: ShortageFilter | undefined
   /** A prefix of the CID, optionally followed by `...` or `…` and a suffix. The order is as for `shortage`. */
   readonly cid?: string | undefined

@@ -173,7 +173,7 @@ const removeCommand = command({
       .option('yes', { alias: 'y', type: 'boolean', default: false, describe: 'Do not ask at a terminal' }),
   async handler({ name, 'with-pins': withPins, yes, ...options }) {
     await using client = connect(options)
-    if (withPins) return removeWithPins(client, name, { ...options, yes })
+    if (withPins) return await removeWithPins(client, name, { ...options, yes })
     const removed = await client.removeToken(name)
     if (options.json) printJson(removedTokenJson.write(removed))
     else noteUnconfirmed(removed, 'may accept the token')

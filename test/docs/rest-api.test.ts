@@ -69,6 +69,7 @@ test('the examples have the fields that the API answers with', async () => {
   const cid = testCid(1)
   await fetch(`${server.url}/pins/${cid}?name=site&replication-min=1&replication-max=2&meta-owner=ann`, { method: 'POST', headers })
   await cluster.addToken('site', { prefix: 'site/' })
+  await cluster.addToken('freespace', { prefix: 'freespace/' })
   await cluster.publish('books')
   await cluster.pin(testCid(2))
   await fetch(`${server.url}/pins/${testCid(2)}`, { method: 'DELETE', headers })

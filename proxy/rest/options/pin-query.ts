@@ -21,7 +21,7 @@ export const pinQuery = lazy(() =>
     }),
     shortage: oneOf(shortageFilters).meta({
       description:
-        'only the pins that `GET /health/pins` counts under this name, or those of the problems `pins-cannot-move` (`stuck`) and `too-few-peers-for-pins` (`unplaced`); in the order of their CIDs; not for a token with a prefix'
+        'only the pins that `GET /health/pins` counts under this name, or those of the problems `pins-cannot-move` (`stuck`) and `too-few-peers-for-pins` (`unplaced`); in the order of their CIDs; a token with a prefix gets its own, in any order, and not the last two'
     }),
     cid: text().meta({ description: 'the beginning of the CID, and behind `...` its end; in the order of CIDs', examples: ['bafybeig'] }),
     peer: parsed(parsePeerId).meta({ description: 'only pins that this peer should hold; with `status`, its copies alone count' }),
