@@ -149,6 +149,24 @@ export const findCopies = endpoint('copies/find', {
   timeoutMs: 30_000
 })
 
+/** Pins in one request of {@link findContent}, and the time that Kubo has for them. */
+export const contentMax = 250
+export const contentMs = 15_000
+
+/** Whether the peer's Kubo can read every block of these pins, pinned or not. It fetches nothing. `unsure`: it has not found out in time. */
+export const findContent = endpoint('copies/content', {
+  request: z.array(tuple({ cid: binaryCid, mode })).max(contentMax),
+  response: findings,
+  timeoutMs: contentMs + 10_000
+})
+
+/** After {@link findContent}: the peer pins `kept`, which no holder has yet, and counts `gone`, which no Kubo has, as lost. */
+export const settleContent = endpoint('copies/settle', {
+  request: tuple({ kept: z.array(binaryCid).max(contentMax), gone: z.array(binaryCid).max(contentMax) }),
+  response: empty,
+  timeoutMs: contentMs + 10_000
+})
+
 /**
  * The id of the peer's Kubo if the peer is a holder of the pin at `version` or later and that Kubo has it; otherwise `null`. With
  * `readsBlocks`, Kubo must also read every block: only that answer permits the removal of another copy.

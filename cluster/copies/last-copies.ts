@@ -8,11 +8,12 @@ import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { namedMax } from '../health/names.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
+import { pinOfRow } from '../state/trash.ts'
 import { findMax } from './endpoints.ts'
 import type { CopyVerifier } from './verify.ts'
 
 export interface LastCopiesParts {
-  readonly pinset: Pick<Pinset, 'list'>
+  readonly pinset: Pick<Pinset, 'list' | 'get' | 'trash'>
   readonly verifier: Pick<CopyVerifier, 'find'>
   /** The members that stay. */
   readonly others: () => readonly PeerId[]
@@ -33,13 +34,15 @@ export interface LastCopiesOptions extends Abortable {
   readonly copies?: 'one' | 'minimum'
   /** The time that the other Kubos have left to read the blocks of their copies. Beyond it, their daily scrub is trusted. */
   readonly readMs?: (() => number) | undefined
+  /** Looks at the removed pins that the trash holds instead. Their copies count on any peer, and are never fetched. */
+  readonly isHeld?: boolean
 }
 
 export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options: LastCopiesOptions): Promise<LastCopies> {
   const named: Cid[] = []
   let count = 0
   let isKnown = true
-  for await (const batch of batches(parts.pinset.list(), findMax)) {
+  for await (const batch of batches(options.isHeld ? heldPins(parts.pinset) : parts.pinset.list(), findMax)) {
     options.signal?.throwIfAborted()
     // A meta-pin only refers to other pins and has no content.
     const pins = batch.filter(({ type }) => type !== 'meta-pin')
@@ -55,6 +58,18 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
   return { count, named, isKnown }
 }
 
+/** For each held CID, a pin that keeps what all its removed pins kept, on all their holders. Left out if the present pin keeps as much. */
+async function* heldPins(pinset: LastCopiesParts['pinset']): AsyncIterable<Pin> {
+  for await (const cid of pinset.trash.heldCids()) {
+    const [present, rows] = await Promise.all([pinset.get(cid), pinset.trash.held(cid)])
+    const removed = rows.map(pinOfRow)
+    const widest = removed.find(({ mode }) => mode === 'recursive') ?? removed[0]
+    if (widest === undefined || present?.mode === 'recursive' || present?.mode === widest.mode) continue
+    const isEverywhere = removed.some(({ allocations }) => allocations.length === 0)
+    yield { ...widest, allocations: isEverywhere ? [] : removed.flatMap(({ allocations }) => allocations) }
+  }
+}
+
 /**
  * Each pin is looked up on one holder after the other, until enough copies are found. In each pass every Kubo gets a different share of the
  * pins, so all of them work in parallel.
@@ -62,7 +77,7 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
 async function withTooFewCopies(
   pins: readonly Pin[],
   { verifier, others }: LastCopiesParts,
-  { copies = 'one', readMs, signal }: LastCopiesOptions
+  { copies = 'one', readMs, isHeld, signal }: LastCopiesOptions
 ): Promise<readonly Pin[]> {
   const counts = new Map<Pin, number>()
   const peers = others()
@@ -73,7 +88,7 @@ async function withTooFewCopies(
   for (let pass = 0; pass < peers.length && !pins.every(hasEnough); pass++) {
     await Promise.all(
       peers.map(async (peer, index) => {
-        const asked = pins.filter((pin, at) => (at + pass) % peers.length === index && !hasEnough(pin) && holds(peer, pin))
+        const asked = pins.filter((pin, at) => (at + pass) % peers.length === index && !hasEnough(pin) && (isHeld || holds(peer, pin)))
         const findings = asked.length === 0 ? [] : await verifier.find(peer, asked, { readMs: readMs?.(), signal })
         for (const [at, pin] of asked.entries()) if (findings?.[at] === 'yes') counts.set(pin, (counts.get(pin) ?? 0) + 1)
       })

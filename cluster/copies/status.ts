@@ -16,7 +16,9 @@ import { type CopiesView, exceptionalCids } from './view.ts'
 
 export interface StatusParts {
   readonly self: PeerId
-  readonly pinset: Pick<Pinset, 'get' | 'list' | 'onChange' | 'onReplaced'>
+  readonly pinset: Pick<Pinset, 'get' | 'list' | 'onChange' | 'onReplaced' | 'trashCounts'> & {
+    readonly trash: Pick<Pinset['trash'], 'held'>
+  }
   readonly view: Pick<CopiesView, 'copy' | 'snapshot'>
   readonly clock: Clock
   /** All members, sorted by id. */
@@ -53,16 +55,18 @@ export class PinStatuses {
     const { self, pinset, view, clock, requireState } = this.#parts
     requireState()
     const pin = await pinset.get(cid)
+    const rows = pin === undefined && pinset.trashCounts.held > 0 ? await pinset.trash.held(cid) : []
     const scope = this.#scope(local)
     const copies = await Promise.all(
       scope.members.map(({ id }) => {
         if (pin !== undefined && !holds(id, pin)) return plainCopy('remote', clock.wallMs())
         // No peer has to hold a CID that is not pinned. Only this peer is asked, because it may still be removing its copy.
-        if (pin === undefined && id !== self) return plainCopy('unpinned', clock.wallMs())
+        if (pin === undefined && (id !== self || rows.length > 0)) return plainCopy('unpinned', clock.wallMs())
         return view.copy(id, pin ?? { cid, version: 0 }, { signal })
       })
     )
-    return this.#status(cid, pin, scope, copies)
+    const status = this.#status(cid, pin, scope, copies)
+    return rows.length === 0 ? status : { ...status, heldUntil: rows.reduce((end, { heldUntil }) => Math.max(end, heldUntil ?? 0), 0) }
   }
 
   async *many({ cids, isRecorded, filter, local = false, signal }: StatusesOptions = {}): AsyncIterable<PinStatus> {

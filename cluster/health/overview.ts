@@ -2,6 +2,7 @@
 import type { Overview, PeerHealth, PeerId, Problem, Role, Status } from '../../src/types.ts'
 import type { ConsensusStatus } from '../consensus/consensus.ts'
 import { etcdNotes } from './etcd-problems.ts'
+import { delayNotes, heldSpace } from './held-space.ts'
 import type { DetectedProblem } from './problem.ts'
 import { type Observed, problemsOf } from './problems.ts'
 
@@ -12,7 +13,9 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
   const peers = peersOf(observed, consensus)
   const problems = problemsOf(observed, peers)
   const answering = peers.filter(({ role }) => role !== 'unreachable')
-  const notes = etcdNotes(answering, peer => observed.known(peer)?.report)
+  const reportOf = (peer: PeerId) => observed.known(peer)?.report
+  const notes = [...etcdNotes(answering, reportOf), ...delayNotes(peers, reportOf)]
+  const { heldPins = 0 } = observed
   return {
     clusterId: consensus.clusterId,
     answeredBy: self,
@@ -25,7 +28,8 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
     copies: copiesOf(peers),
     problems: problems.map(({ sentences }) => sentences),
     ...(dated && { problemDetails: problems.map(dated) }),
-    ...(notes.length > 0 && { notes })
+    ...(notes.length > 0 && { notes }),
+    ...(heldPins > 0 && { held: heldSpace(heldPins, peers, reportOf) })
   }
 }
 
@@ -56,6 +60,7 @@ function peersOf({ self, isConnected, known, dutyOf }: Observed, consensus: Cons
       pinning: counts?.pinning ?? 0,
       failed: counts?.failed ?? 0,
       pinned: counts?.pinned ?? 0,
+      ...(isReached && last?.report.held && { heldBytes: last.report.held.bytes }),
       kuboError: isReached ? (last?.report.kuboError ?? '') : '',
       inspectionAgeMs: isReached ? (last?.report.inspectionAgeMs ?? null) : null,
       recordsAgeMs: isReached && last?.report.recordsAgeMs != null ? Math.round(last.report.recordsAgeMs + last.ageMs) : null,

@@ -5,6 +5,7 @@ import type { MachineDuty, PeerHealth, PeerId } from '../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'
 import { connectivityProblems } from './connectivity-problems.ts'
 import { etcdProblems } from './etcd-problems.ts'
+import { adviceForHeld } from './held-space.ts'
 import { refusedScrub, unconnectedKubos, unfitKubo, unreadablePins } from './kubo-problems.ts'
 import type { LastReport } from './monitor.ts'
 import { namedPeersMax, namesOf } from './names.ts'
@@ -20,6 +21,8 @@ export interface Observed {
   readonly isConnected: (peer: PeerId) => boolean
   readonly known: (peer: PeerId) => LastReport | undefined
   readonly pins: () => number
+  /** Removals whose content is held. */
+  readonly heldPins?: number
   /** Why this peer is not ready. Called only in that case. */
   readonly whyNotReady: () => string
   /** A hint how to add pins, shown while the cluster has none. */
@@ -207,21 +210,21 @@ const failedPins: PeerCheck = ({ id, name, failed, freeBytes }, report) => {
     const advice = ['"flotilla status --filter error" says which and why', '"flotilla pin recover <cid>" retries now']
     problems.push(detected('pins-failed', ofPeer(id, 'mending', { pins: failed }), what, ...advice))
   }
-  if (freeBytes === 0) problems.push(fullKubo({ id, name }, report.kuboDiskBytes))
+  if (freeBytes === 0) problems.push(fullKubo({ id, name }, report))
   return problems
 }
 
-/** @param diskBytes free bytes on Kubo's disk, if that is less than `Datastore.StorageMax` allows */
-function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, diskBytes: number | undefined): DetectedProblem {
+function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, { kuboDiskBytes: diskBytes, held }: Report): DetectedProblem {
   if (diskBytes === undefined)
     return detected(
       'kubo-full',
       ofPeer(id, 'act'),
       `${name}: its Kubo is full (Datastore.StorageMax), so it takes no new pins`,
-      adviceForSpace
+      adviceForSpace,
+      ...adviceForHeld(held)
     )
   const what = `${name}: the disk of its Kubo is full, ${Math.floor(diskBytes / 2 ** 20)} MiB are left, so it takes no new pins`
-  const advice = ['free up disk space, add a peer, or remove pins', adviceForOtherDisk]
+  const advice = ['free up disk space, add a peer, or remove pins', ...adviceForHeld(held), adviceForOtherDisk]
   return detected('kubo-full', ofPeer(id, 'act', { free_bytes: diskBytes }), what, ...advice)
 }
 
@@ -286,10 +289,16 @@ const nearlyFullDisk: PeerCheck = ({ id, name }, { scarceBytes: bytes }) => {
 /** A Kubo with less than this share of `Datastore.StorageMax` left is nearly full. Kubo's garbage collection starts at the same level. */
 const lowShare = 0.1
 
-const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, { maxBytes }) => {
+const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, { maxBytes, held }) => {
   if (!freeBytes || maxBytes === undefined || freeBytes >= maxBytes * lowShare) return []
   const what = `${name}: its Kubo will be full soon, ${Math.floor((100 * freeBytes) / maxBytes)} % of Datastore.StorageMax are free`
-  return detected('kubo-nearly-full', ofPeer(id, 'later', { free_bytes: freeBytes, max_bytes: maxBytes }), what, adviceForSpace)
+  return detected(
+    'kubo-nearly-full',
+    ofPeer(id, 'later', { free_bytes: freeBytes, max_bytes: maxBytes }),
+    what,
+    adviceForSpace,
+    ...adviceForHeld(held)
+  )
 }
 
 /** The cluster has no secret, accepts two, or shares its secret with another cluster. */

@@ -54,6 +54,10 @@ const shape = z.object({
     })
     .optional(),
   counts: z.object({ queued: z.number(), pinning: z.number(), failed: z.number(), unpinning: z.number(), pinned: z.number() }),
+  /** Its `flotilla.unpin_delay`. Absent if that is 0. */
+  unpinDelayMs: z.number().optional(),
+  /** The copies that its Kubo keeps only for the trash, their size, and how many have no known size. */
+  held: z.object({ copies: z.number(), bytes: z.number(), unsized: z.number() }).optional(),
   /** Members whose Kubos have had no connection to its own Kubo for a while. */
   kubosMissed: z.array(z.string().transform(parsePeerId)).optional(),
   /** Members whose Kubos reach its own Kubo only through a tunnel between the peers. */

@@ -287,12 +287,13 @@ export class Kubo implements AsyncDisposable {
   }
 
   /**
-   * The size of all blocks in bytes, as the root block states it. Fetches the root if it is missing.
+   * The size of all blocks in bytes, as the root block states it. Fetches the root if it is missing, unless `isOffline`.
    *
    * @throws ClusterError if the CID is not a file or folder
    */
-  async sizeOf(cid: Cid, { signal }: Abortable = {}): Promise<number> {
-    return (await this.#transport.json(`files/stat?arg=/ipfs/${cid}`, schemas.filesStat, { signal })).CumulativeSize
+  async sizeOf(cid: Cid, { isOffline = false, signal }: { readonly isOffline?: boolean } & Abortable = {}): Promise<number> {
+    return (await this.#transport.json(`files/stat?arg=/ipfs/${cid}${isOffline ? '&offline=true' : ''}`, schemas.filesStat, { signal }))
+      .CumulativeSize
   }
 
   /** How many nodes announce a CID, at most {@link providersMax}. May take long, because it asks the routing system. */

@@ -64,6 +64,7 @@ export function buildCopies(
       // COMPAT(0.2.0): remove this line after the next release.
       serveOlderPeers(rpc, { pinset, tracker })
       verifier.start()
+      ipfs.restored.start()
       recovery.start()
       repositories.start()
       ipfs.subscriptions.use(index.start())

@@ -102,6 +102,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
       isConnected: peer => network.isConnected(peer),
       known: peer => (peer === self ? own : monitor.of(peer)),
       pins: () => pinset.count,
+      heldPins: pinset.trashCounts.held,
       whyNotReady: whyNot,
       wayToPins: settings.wayToPins ?? null,
       differs: peer => agreement.differs(peer),

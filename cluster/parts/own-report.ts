@@ -21,7 +21,7 @@ export interface ReportSources {
 }
 
 export function ownReport(
-  { settings: { version, invitesOnly }, clock, pinset, network, agreed, ipfs }: Core,
+  { settings: { version, invitesOnly, unpinDelayMs = 0 }, clock, pinset, network, agreed, ipfs }: Core,
   { neighbours, peers: { roster, absences, removal }, copies: { lost }, upkeep: { upkeep, repinner }, strayError }: ReportSources,
   { disk, episodes, notices, shortPins }: { disk: DiskSpace; episodes: Episodes; notices: Notices | undefined; shortPins: ShortageCounter }
 ): Report {
@@ -32,7 +32,7 @@ export function ownReport(
   const { kuboGoneMs } = tracker
   const counted = agreed.isLeader() ? shortPins.own : undefined
   const restoring = repinner.reportSection
-  const { pinning, queued, failed, unpinning, pinned } = tracker.counts()
+  const { pinning, queued, failed, unpinning, pinned, held } = tracker.counts()
   return {
     ...roster.ownSummary,
     version,
@@ -55,6 +55,8 @@ export function ownReport(
     ...(notices && { notices: notices.reportSection }),
     ...(counted !== undefined && { shortage: counted }),
     counts: { pinning, queued, failed, unpinning, pinned },
+    ...(unpinDelayMs > 0 && { unpinDelayMs }),
+    ...(held && { held }),
     ...(lost.reportSection && { lost: lost.reportSection }),
     ...(tracker.inspectionError && { inspectionError: tracker.inspectionError }),
     inspectionAgeMs: tracker.inspectionAgeMs,

@@ -18,13 +18,16 @@ export type PinsParts = ReturnType<typeof buildPins>
 /** Rows that one change may write in etcd: a transaction has 128 operations, of which the peer, a quota and an idempotency key take four. */
 const etcdRowsMax = 124
 
-export function buildPins({ self, clock, settings, pinset, agreed, ipfs, emit }: Core, peers: PeersParts) {
+export function buildPins({ self, clock, settings, pinset, agreed, ipfs, monitor, emit }: Core, peers: PeersParts) {
   const { consensus, requireState, isLeader } = agreed
   const { kubo, tracker, verifier } = ipfs
   const { candidates, agreedTimeMs, nowMs, features } = peers
   const owners = new Owners(() => pinset.tokens)
   const quotas = new Quotas({ pinset, sizeOf: (cid, options) => kubo.sizeOf(cid, options) })
-  const removals = new Removals({ pinset, features, nowMs, delayMs: () => settings.unpinDelayMs ?? 0 })
+  // The longest delay of any member applies, so that it does not matter which peer takes a removal.
+  const delayMs = () =>
+    consensus.members.reduce((ms, { id }) => Math.max(ms, monitor.of(id)?.report.unpinDelayMs ?? 0), settings.unpinDelayMs ?? 0)
+  const removals = new Removals({ pinset, features, nowMs, delayMs })
   const shared = { consensus, pinset, clock, candidates, requireState, agreedTimeMs, prefixOf: (name: string) => owners.prefixOf(name) }
   const pins = new Pins(
     { ...shared, self, resolve: (path, options) => kubo.resolve(path, options), tracker, verifier, quotas, removals },
@@ -32,7 +35,7 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, emit }:
   )
   const rowsMax = settings.etcd === null ? undefined : etcdRowsMax
   const changes = new BulkChanges({ ...shared, pins, features, isLeader, quotas, rowsMax })
-  const contentOf: TrashParts['contentOf'] = async restored => restored.map(() => 'unknown')
+  const contentOf: TrashParts['contentOf'] = (restored, options) => ipfs.restored.of(restored, options)
   const defaults = { min: settings.pins.replicationMin, max: settings.pins.replicationMax }
   return {
     pins,

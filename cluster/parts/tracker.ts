@@ -4,6 +4,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { kuboHostAndPort } from '../../src/text/address.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { MissingPins } from '../copies/missing-pins.ts'
+import { RestoredContent } from '../copies/restored-content.ts'
 import { CopyVerifier } from '../copies/verify.ts'
 import { Informer } from '../health/informer.ts'
 import { KuboSetup } from '../health/kubo-setup.ts'
@@ -21,11 +22,12 @@ export type IpfsParts = ReturnType<typeof buildTracker>
 
 export function buildTracker({ self, clock, log, settings, opened, store, network, pinset, monitor, emit, later }: Foundation, kubo: Kubo) {
   const onChange = () => later.parts.reporter.schedule()
+  const readBarrier = (options: Abortable) => later.parts.consensus.readBarrier(options)
   const desired = new DesiredPins({
     isHolder: pin => holds(self, pin),
     confirm: (peer, pin, options) => verifier.confirm(peer, pin, options),
     pinset,
-    readBarrier: options => later.parts.consensus.readBarrier(options),
+    readBarrier,
     kuboId: () => informer.identity.id,
     kuboOf: peer => monitor.of(peer)?.report.ipfsId
   })
@@ -36,6 +38,9 @@ export function buildTracker({ self, clock, log, settings, opened, store, networ
         store,
         wanted: options => desired.wanted(options),
         wantedPin: cid => desired.wantedPin(cid),
+        holds: desired,
+        sizeOf: ({ cid, mode }, { signal }) =>
+          mode === 'direct' ? kubo.blocks.size(cid, { isOffline: true, signal }) : kubo.sizeOf(cid, { isOffline: true, signal }),
         isSpare: (cid, options) => desired.isSpare(cid, options),
         space: () => informer.watchSpace(),
         async onNoSpace(cid, bytes) {
@@ -84,6 +89,15 @@ export function buildTracker({ self, clock, log, settings, opened, store, networ
     proxyKubo,
     gateway,
     verifier,
+    restored: new RestoredContent({
+      rpc: network,
+      pinset,
+      kubo,
+      tracker,
+      isRecorded,
+      readBarrier,
+      members: () => later.parts.consensus.members.map(({ id }) => ({ id, isAlive: network.isConnected(id) }))
+    }),
     missing: new MissingPins({ tracker, pinset, isRecorded, known: peer => monitor.of(peer), clock }),
     /** Whether this Kubo once had the pin, and does not have it whole now. */
     async isLost(cid: Cid) {

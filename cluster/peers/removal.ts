@@ -1,6 +1,6 @@
 /**
  * Removes a peer from the cluster: another one, this one, or the leader, even if it does not answer. Unless it is forced, this is refused
- * if it would cost the majority or the only copy of a pin.
+ * if it would cost the majority or the only copy of a pin, also of a removed one that the trash holds.
  *
  * First the peer is marked as leaving, so that it gets no new pins. Then its pins are reallocated, and the new holders fetch what only it
  * has. Once it holds no pins, it loses its membership. If a peer that has not seen the mark allocates a pin to it at the last moment, the
@@ -104,6 +104,7 @@ export class PeerRemoval {
     if (objection && !force) throw refused(`${objection.reason}. If they are lost for good: ${byForce(peer)}`)
     using _marked = this.#mark(peer)
     if (!force) await this.#awaitCopies(peer, { signal })
+    if (!force) await this.#requireHeldCopies(peer, { signal })
     await this.#vacate(peer, { signal })
     await beforeRemoval?.()
     await consensus.removeMember(peer, { signal })
@@ -146,6 +147,18 @@ export class PeerRemoval {
     const readUntilMs = clock.monotonicMs() + readingMs
     await this.#awaitFetches(peer, { copies: 'one', readMs: () => Math.max(0, Math.ceil(readUntilMs - clock.monotonicMs())), signal })
     if (peer === self || isConnected(peer)) await this.#awaitFetches(peer, { copies: 'minimum', signal })
+  }
+
+  /** Held copies do not move, so there is nothing to wait for. Call it last: pins may be removed while the others fetch. */
+  async #requireHeldCopies(peer: PeerId, { signal }: Abortable): Promise<void> {
+    const { consensus, lastCopies } = this.#parts
+    await consensus.readBarrier({ signal })
+    const { count, named, isKnown } = await lastCopies(peer, { isHeld: true, signal })
+    if (count === 0) return
+    throw refused(
+      `it ${isKnown ? 'has' : 'does not answer, and may have'} the only copy of ${count} removed ${count === 1 ? 'pin' : 'pins'} (${namesOf(named, count)}) whose content flotilla.unpin_delay holds. ` +
+        `Wait until the delay is over, bring ${count === 1 ? 'it' : 'them'} back with "flotilla trash restore", or give the content up with "flotilla trash empty". To remove the peer anyway: ${byForce(peer)}`
+    )
   }
 
   async #awaitFetches(peer: PeerId, options: LastCopiesOptions & { readonly copies: 'one' | 'minimum' }): Promise<void> {

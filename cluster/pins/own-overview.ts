@@ -13,7 +13,7 @@ export function ownOverview(
   const found = problemsOf(whole, own)
   return {
     ...{ clusterId, answeredBy, leader, term, voters, votersReached },
-    peers: whole.peers.map(peer => ({ ...peer, ...hidden })),
+    peers: whole.peers.map(({ heldBytes: _, ...peer }) => ({ ...peer, ...hidden })),
     pins: own.pins,
     copies: {},
     problems: found.map(({ sentences }) => sentences),

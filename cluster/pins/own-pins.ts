@@ -200,7 +200,8 @@ export class OwnPins implements ClusterApi {
   async status(cid: Cid, options?: { local?: boolean | undefined } & ReadOptions): Promise<PinStatus> {
     const agreed = await this.#agreed(cid, options)
     const pin = agreed && this.#shareOf(agreed)
-    const status = await this.#parts.api.status(cid, options)
+    // A hold may be that of another owner.
+    const { heldUntil: _, ...status } = await this.#parts.api.status(cid, options)
     // Without any pin, a peer may still be removing its copy, and the owner may be waiting for that.
     return agreed === undefined ? status : pin === undefined ? hidden(status, this.#parts.nowMs()) : visibleStatus(status, pin)
   }

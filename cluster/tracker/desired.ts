@@ -1,11 +1,13 @@
 /**
  * Decides which pins this peer should hold, and which copies its Kubo may remove. A copy is removed only if its pin no longer exists,
- * or if enough other holders have it: as many as the minimum have had their Kubo read all its blocks.
+ * or if enough other holders have it: as many as the minimum have had their Kubo read all its blocks. No copy is removed while the trash
+ * holds its CID.
  */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { Pinset } from '../state/pinset.ts'
+import { cidOfRow, type TrashRows } from '../state/trash.ts'
 import type { Tracker, Wanted } from './tracker-api.ts'
 
 export interface DesiredPinsParts {
@@ -13,7 +15,9 @@ export interface DesiredPinsParts {
   readonly isHolder: (pin: Pin) => boolean
   /** Has another holder ask its Kubo for the copy. @returns the peer id of that Kubo; `null` unless the copy is confirmed */
   readonly confirm: (peer: PeerId, pin: Pin, options: { readsBlocks: boolean } & Abortable) => Promise<string | null>
-  readonly pinset: Pick<Pinset, 'get' | 'list' | 'onChange' | 'onExpected' | 'onReplaced'>
+  readonly pinset: Pick<Pinset, 'get' | 'list' | 'onChange' | 'onExpected' | 'onReplaced' | 'onTrashChange' | 'trashCounts' | 'watch'> & {
+    readonly trash: Pick<TrashRows, 'held' | 'heldCids'>
+  }
   /** Resolves once this peer has applied everything that was committed before the call. */
   readonly readBarrier: (options: Abortable) => Promise<void>
   /** The peer id of this peer's Kubo. `null` until it is known. */
@@ -22,10 +26,12 @@ export interface DesiredPinsParts {
   readonly kuboOf?: (peer: PeerId) => string | null | undefined
 }
 
-type DrivenTracker = Pick<Tracker, 'start' | 'want' | 'prefetch' | 'release' | 'recover' | 'hasPin'> & AsyncDisposable
+type DrivenTracker = Pick<Tracker, 'start' | 'want' | 'prefetch' | 'release' | 'review' | 'recover' | 'hasPin'> & AsyncDisposable
 
 /** Number of recent updates (`pin/update`) that are remembered. */
 const successorsMax = 1_000
+/** If the pin changes during this many read barriers in a row, the removal of its copy is deferred. */
+const readsMax = 3
 
 export class DesiredPins {
   readonly #parts: DesiredPinsParts
@@ -48,6 +54,18 @@ export class DesiredPins {
     return pin && this.#parts.isHolder(pin) ? pin : undefined
   }
 
+  /** The CIDs whose copies are held, in the order of CID bytes, after `after`. */
+  async *held(options: { after?: Cid | undefined }): AsyncIterable<Cid> {
+    const { pinset } = this.#parts
+    if (pinset.trashCounts.held > 0) yield* pinset.trash.heldCids(options)
+  }
+
+  /** By the state of this peer, which may be old. That is enough to keep a copy: the end of the hold is passed to the tracker. */
+  async isHeld(cid: Cid): Promise<boolean> {
+    const { pinset } = this.#parts
+    return pinset.trashCounts.held > 0 && (await pinset.trash.held(cid)).length > 0
+  }
+
   /** Once {@link onStatus} has started `tracker`, passes every change of the pinset to it. */
   start(tracker: DrivenTracker): Disposable {
     const { pinset } = this.#parts
@@ -62,6 +80,12 @@ export class DesiredPins {
           if (after && this.#parts.isHolder(after)) tracker.want(after)
           else if (before && this.#parts.isHolder(before)) tracker.release(cid, index)
         }
+      })
+    )
+    subscriptions.use(
+      pinset.onTrashChange(changes => {
+        if (!this.#isStarted) return
+        for (const { before, after } of changes) if (before?.heldUntil != null && after?.heldUntil == null) tracker.review(cidOfRow(before))
       })
     )
     subscriptions.use(pinset.onExpected(pin => this.#isStarted && this.#parts.isHolder(pin) && tracker.prefetch(pin.cid)))
@@ -88,23 +112,42 @@ export class DesiredPins {
 
   /** Whether Kubo may remove its copy of `cid` now. `false` if that cannot be found out. */
   async isSpare(cid: Cid, { signal }: Abortable): Promise<boolean> {
-    const { pinset, readBarrier } = this.#parts
+    const { pinset } = this.#parts
     try {
-      // The state of this peer may be old, if it has just started or is partitioned.
-      await readBarrier({ signal })
-      const pin = await pinset.get(cid)
+      const agreed = await this.#agreed(cid, { signal })
+      if (agreed === undefined || agreed.isHeld) return false
+      const { pin } = agreed
       if (pin === undefined) return !(await this.#awaitsSuccessor(cid, { signal }))
       if (pin.type === 'meta-pin') return true
       if (this.#parts.isHolder(pin)) return false
       // This is repeated until the slowest holder has fetched the pin. The others must not read all its blocks each time.
       if (pin.allocations.length > 1 && !(await this.#areEnough(pin, { readsBlocks: false, signal }))) return false
       if (!(await this.#areEnough(pin, { readsBlocks: true, signal }))) return false
-      // The pin may have come back to this peer while the others were reading.
+      // The pin may have come back to this peer while the others were reading. A new hold also changes its version.
       return (await pinset.get(cid))?.version === pin.version
     } catch {
       signal?.throwIfAborted()
       return false
     }
+  }
+
+  /**
+   * The pin and the hold of a CID at one moment after the call. The state of this peer may be old, if it has just started or is partitioned,
+   * and two reads may see different states. A hold begins only with a change of the pin, so both are current if there was none until a
+   * later barrier.
+   *
+   * @returns `undefined` if the pin keeps changing
+   */
+  async #agreed(cid: Cid, { signal }: Abortable): Promise<{ readonly pin: Pin | undefined; readonly isHeld: boolean } | undefined> {
+    const { pinset, readBarrier } = this.#parts
+    for (let reads = 0; reads < readsMax; reads++) {
+      let hasChanged = false
+      using _watching = pinset.watch(cid, () => (hasChanged = true))
+      const [pin, isHeld] = await Promise.all([pinset.get(cid), this.isHeld(cid)])
+      await readBarrier({ signal })
+      if (!hasChanged) return { pin, isHeld }
+    }
+    return undefined
   }
 
   /** Whether the holders that confirm their copies have as many Kubos as the minimum of the pin. */

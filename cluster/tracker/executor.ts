@@ -2,13 +2,14 @@
  * Runs one attempt of an operation: has Kubo pin or unpin, and writes the result into the record. Each CID is looked up in Kubo first,
  * because to pin it again would rename a manual pin (see also `Kubo.pin`), and to unpin it might remove one.
  */
+import { isFault } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, FetchProgress, Multiaddr, PinMode } from '../../src/types.ts'
 import { isPinnedRecursively, type Kubo } from '../kubo/kubo.ts'
-import { isDamage, type NamedPin, nameInKubo } from '../kubo/kubo-pin.ts'
+import { isDamage, type KuboPin, type NamedPin, nameInKubo } from '../kubo/kubo-pin.ts'
 import type { PinNames } from '../kubo/pin-names.ts'
 import { Lookups } from './lookups.ts'
 import type { AttemptEvent, Operation } from './operation.ts'
@@ -44,6 +45,10 @@ export interface ExecutorParts {
   readonly onReadmitted: () => void
   /** Whether Kubo may remove its copy of a CID now. `false` if that cannot be found out. */
   readonly isSpare: (cid: Cid, options: Abortable) => Promise<boolean>
+  /** Whether the trash holds a CID, so that its copy stays. */
+  readonly isHeld: (cid: Cid) => Promise<boolean>
+  /** The bytes of a copy that Kubo has. It fetches nothing. */
+  readonly sizeOf: (pin: KuboPin, options: Abortable) => Promise<number | null>
   readonly clock: Clock
   readonly log: Log
 }
@@ -202,19 +207,23 @@ export class Executor {
 
   /**
    * @param onRemoving called right before Kubo removes a pin that it has
-   * @returns `false` if the copy has to stay for now, because other holders do not have theirs yet
+   * @returns `deferred` if the copy has to stay for now, because other holders do not have theirs yet; `held` if it stays for the trash
    * @throws the error of Kubo, or the signal's reason
    */
-  async unpin(attempt: Attempt, onRemoving: () => void): Promise<boolean> {
-    const { kubo, names, records, isSpare } = this.#parts
+  async unpin(attempt: Attempt, onRemoving: () => void): Promise<'done' | 'deferred' | 'held'> {
+    const { kubo, names, records, isSpare, isHeld } = this.#parts
     const { signal } = attempt
-    const { cid, followsPin } = attempt.operation()
+    const { cid } = attempt.operation()
     const before = await this.#readRecord(attempt, cid)
-    if (before === undefined) return true
+    if (before === undefined) return 'done'
     if (!(before.isOurs || attempt.operation().isAdopted)) {
       // A manual pin stays in Kubo, and no longer counts as a copy of the cluster.
       if (before.version > 0 || before.error !== '') await this.#write(attempt, before, { ...before, version: 0, error: '' })
-      return true
+      return 'done'
+    }
+    if (await isHeld(cid)) {
+      await this.#hold(attempt, before)
+      return 'held'
     }
     const mayRemove = await isSpare(cid, { signal })
     signal.throwIfAborted()
@@ -223,21 +232,58 @@ export class Executor {
       const name = before.name ?? (await names.nameOf({ cid, mode: before.mode }, { signal })) ?? undefined
       signal.throwIfAborted()
       // A running sweep skips records that have an operation. Without a newer generation it would conclude that Kubo has lost the pin.
-      await this.#write(attempt, before, { ...before, generation: records.generation, name })
-      return false
+      await this.#write(attempt, before, { ...before, generation: records.generation, name, heldBytes: undefined })
+      return 'deferred'
     }
     if (await this.#isManual(cid, before, { signal })) {
       await this.#write(attempt, before, { ...before, isOurs: false, version: 0, error: '' })
-      return true
+      return 'done'
     }
     attempt.report({ type: 'calling' })
     if (before.isPinned) onRemoving()
     await kubo.unpin(cid, { signal })
-    if (attempt.isCurrent() && followsPin) this.#interrupted.set(cid, true)
+    await this.#recordUnpinned(attempt, before)
+    return 'done'
+  }
+
+  async #recordUnpinned(attempt: Attempt, before: CopyRecord): Promise<void> {
+    if (!attempt.isCurrent()) return
+    const { cid, followsPin } = attempt.operation()
+    if (followsPin) this.#interrupted.set(cid, true)
     // Kubo may still complete an interrupted pin, so that stays ours until it was unpinned once more. The record is not deleted, because
     // a list that Kubo is sending may still contain the pin.
-    if (attempt.isCurrent()) await this.#write(attempt, before, { ...before, ...this.newRecord(before.mode), isOurs: followsPin })
-    return true
+    await this.#write(attempt, before, { ...before, ...this.newRecord(before.mode), isOurs: followsPin })
+  }
+
+  /** Records that the copy is held. It then needs no operation until the hold ends. */
+  async #hold(attempt: Attempt, before: CopyRecord): Promise<void> {
+    const { names, records } = this.#parts
+    const { signal } = attempt
+    const { cid, followsPin } = attempt.operation()
+    // A pin that was interrupted may have been completed or not.
+    const mode = before.isPinned && !followsPin ? before.mode : await this.#modeInKubo(cid, { signal })
+    if (mode === null) return this.#recordUnpinned(attempt, before)
+    // As for a deferred unpin, the name tells a later manual pin from ours.
+    const name = before.name ?? (await names.nameOf({ cid, mode }, { signal })) ?? undefined
+    const heldBytes = before.heldBytes ?? (await this.#sizeOf({ cid, mode }, { signal }))
+    signal.throwIfAborted()
+    const held = { isOurs: true, isPinned: true, version: 0, generation: records.generation, mode, name, heldBytes }
+    await this.#write(attempt, before, { ...before, ...held, error: before.isDamaged ? before.error : '' })
+  }
+
+  async #modeInKubo(cid: Cid, options: Abortable): Promise<PinMode | null> {
+    for (const mode of ['recursive', 'direct'] as const) if (await this.#parts.kubo.hasPin({ cid, mode }, options)) return mode
+    return null
+  }
+
+  /** `null` if it is unknown, which must not keep a copy from being recorded as held. */
+  async #sizeOf(pin: KuboPin, { signal }: Abortable): Promise<number | null> {
+    try {
+      return await this.#parts.sizeOf(pin, { signal })
+    } catch (error) {
+      if (signal?.aborted || isFault(error, 'kubo_unreachable')) throw error
+      return null
+    }
   }
 
   /** Writes a failure or cancellation into the record, so that it survives a restart, unless the operation has changed meanwhile. */

@@ -1,7 +1,7 @@
 /** The status of a pin on this peer: from its operation or, if there is none, from its record. */
 import type { FetchProgress } from '../../src/types.ts'
 import { type Operation, stallMs, statusOf } from './operation.ts'
-import type { CopyRecord } from './records.ts'
+import { type CopyRecord, isHeldCopy } from './records.ts'
 import type { LocalStatus, Wanted } from './tracker-api.ts'
 
 /** @param nowMs on the monotonic clock @param kuboError why a queued operation waits, if Kubo does not answer */
@@ -54,7 +54,7 @@ export function statusFromRecord(
 ): LocalStatus {
   const rest = { error: '', attemptCount: 0, priorityPin: false, timestamp: record?.timestamp ?? wallMs, progress: null }
   if (wanted === null) {
-    if (!record?.isOurs || !record.isPinned) return { ...rest, status: 'unpinned' }
+    if (!record?.isOurs || !record.isPinned || isHeldCopy(record)) return { ...rest, status: 'unpinned' }
     if (record.error) return { ...rest, status: 'unpin_error', error: record.error, attemptCount: record.attempts ?? 1 }
     return isBehind ? { ...rest, status: 'unpin_queued', error: kuboError } : { ...rest, status: 'unpinned' }
   }

@@ -6,19 +6,21 @@
  * - A refill compares only wanted pins and records, while there is a backlog: operations that did not fit into memory.
  * - The removal check notices pins that were removed in Kubo by hand. It is cheaper than a sweep, because it writes nothing.
  *
+ * A copy that the trash holds needs one operation, which records that. From then on it is no difference, until the hold ends.
+ *
  * Lists go stale while they are read, so every difference passes through {@link Reconciler.reconcile}, which reads that CID again.
  */
 
 import { isFault, messageOf } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
-import { deadline } from '../../src/runtime/lifetime.ts'
+import { deadline, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Wakeup } from '../../src/runtime/worker.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
-import { type CopyRecord, cancelledError, hasMode, meets, type Records } from './records.ts'
+import { type CopyRecord, cancelledError, hasMode, isHeldCopy, meets, type Records } from './records.ts'
 import type { Wanted } from './tracker-api.ts'
 
 export interface ReconcilerParts {
@@ -26,6 +28,9 @@ export interface ReconcilerParts {
   readonly records: Records
   readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<Wanted>
   readonly wantedPin: (cid: Cid) => Promise<Wanted | undefined>
+  /** The CIDs that the trash holds, in the same order. */
+  readonly held: (options: { after?: Cid | undefined }) => AsyncIterable<Cid>
+  readonly isHeld: (cid: Cid) => Promise<boolean>
   /** Whether an operation owns the record of `cid`. Such CIDs are skipped. */
   readonly isOwned: (cid: Cid) => boolean
   /** Whether Kubo answers, and there is a record for each of its pins. */
@@ -86,6 +91,10 @@ const listRestFactor = 20
 const listedPinMsMax = 0.1
 /** If more pins were removed, a sweep is cheaper than a lookup for each. */
 const removedMax = 100
+/** CIDs that wait for a review. A refill finds the others. */
+const reviewsMax = 5_000
+/** Reviews that read at the same time. */
+const reviewsAtOnce = 16
 
 export class Reconciler {
   /** Operations that are not in memory. Estimates: a CID that changes several times during a pass is counted each time. */
@@ -93,8 +102,10 @@ export class Reconciler {
   readonly #parts: ReconcilerParts
   readonly #settings: ReconcilerSettings
   readonly #wakeup = new Wakeup()
-  /** CIDs that {@link reconcile} is reading. One is removed if an operation for it is dropped meanwhile. */
-  readonly #reconciling = new Set<Cid>()
+  /** CIDs that {@link reconcile} is reading, each with its latest read. One is removed if an operation for it is dropped meanwhile. */
+  readonly #reconciling = new Map<Cid, Promise<unknown>>()
+  readonly #reviews = new Set<Cid>()
+  readonly #reviewWakeup = new Wakeup()
   /** True at first, because nothing is known before the first sweep. */
   #isBehind = true
   /** The pass over the backlog continues after this CID. */
@@ -166,13 +177,42 @@ export class Reconciler {
     if (this.#isBehind) this.#wakeup.wake()
   }
 
+  /** Has `cid` reconciled soon. Returns at once. */
+  review(cid: Cid): void {
+    if (this.#reviews.size < reviewsMax) this.#reviews.add(cid)
+    else this.#leaveToRefill()
+    this.#reviewWakeup.wake()
+  }
+
+  /** The loop of {@link review}. */
+  async runReviews(signal: AbortSignal): Promise<void> {
+    for (;;) {
+      const woken = this.#reviewWakeup.reset()
+      const cids = [...this.#reviews.values().take(reviewsAtOnce)]
+      for (const cid of cids) this.#reviews.delete(cid)
+      if (cids.length === 0) await unlessAborted(woken, signal)
+      else if (this.#parts.hasCapacity()) await Promise.all(cids.map(cid => this.reconcile(cid)))
+      else this.#leaveToRefill()
+      signal.throwIfAborted()
+    }
+  }
+
+  #leaveToRefill(): void {
+    this.fallBehind()
+    this.wake()
+  }
+
   /** Reads the wanted pin and the record of `cid`, and starts the operation that is needed, if any. */
   async reconcile(cid: Cid): Promise<void> {
-    const { wantedPin, records, isOwned, schedule } = this.#parts
-    this.#reconciling.add(cid)
-    const [pin, record] = await Promise.all([wantedPin(cid), records.get(cid)])
+    const { wantedPin, records, isHeld, isOwned, schedule } = this.#parts
+    const reading = Promise.all([wantedPin(cid), records.get(cid), isHeld(cid)])
+    this.#reconciling.set(cid, reading)
+    const [pin, record, isInHold] = await reading
+    // A later call decides, because the hold may have ended since this one has read it.
+    if ((this.#reconciling.get(cid) ?? reading) !== reading) return
     // An operation has started meanwhile, or was dropped. In the second case the next pass finds it.
     if (!this.#reconciling.delete(cid) || isOwned(cid)) return
+    if (pin === undefined && isInHold && record && isHeldCopy(record)) return
     // It has failed since the merge read its record, and is already counted.
     if (records.hasFailed(record)) return
     if (pin ? record && meets(record, pin) : !(record?.isOurs && record.isPinned)) return
@@ -334,35 +374,52 @@ export class Reconciler {
         if (isOwned(cid)) return now && { ...now, generation: sweep }
         const timestamp = now?.isPinned && now.mode === mode ? now.timestamp : clock.wallMs()
         // A damaged copy stays damaged, because Kubo lists pins even if their blocks are missing.
-        const { isDamaged = false, error = '', version = 0, name = names?.get(cid) } = now ?? {}
+        const { isDamaged = false, error = '', version = 0, name = names?.get(cid), heldBytes } = now ?? {}
         // The cluster never makes a direct pin recursive without an operation, so that was done by hand.
         const isOurs = (now?.isOurs ?? false) && !(now?.isPinned && now.mode === 'direct' && mode === 'recursive')
-        return { isOurs, isPinned: true, isDamaged, mode, version, generation: sweep, timestamp, error: isDamaged ? error : '', name }
+        return {
+          isOurs,
+          isPinned: true,
+          isDamaged,
+          mode,
+          version,
+          generation: sweep,
+          timestamp,
+          error: isDamaged ? error : '',
+          name,
+          heldBytes
+        }
       })
       names?.clear()
     }
   }
 
   /**
-   * Merges snapshots of the records and the wanted pins.
+   * Merges snapshots of the records, the wanted pins and the held CIDs.
    *
    * @param options.sweep the generation of the running sweep: older records are pins that Kubo no longer has. Without it, all are trusted
    */
   async *#merge({ after, sweep, signal }: { after?: Cid | undefined; sweep?: number; signal: AbortSignal }): AsyncIterable<Finding> {
     const records = this.#parts.records.all({ after: after && cidBytes(after) })[Symbol.asyncIterator]()
+    const held = new SortedCids(this.#parts.held({ after }))
+    const unwanted = async (entry: readonly [Uint8Array, CopyRecord]) => {
+      const [key, record] = entry
+      const isLost = sweep !== undefined && record.generation < sweep
+      return !isLost && isHeldCopy(record) && (await held.has(key)) ? [] : this.#unwanted(entry, sweep)
+    }
     try {
       let next = await records.next()
       for await (const pin of this.#parts.wanted({ after })) {
         signal.throwIfAborted()
         const key = cidBytes(pin.cid)
-        for (; !next.done && Buffer.compare(next.value[0], key) < 0; next = await records.next()) yield* this.#unwanted(next.value, sweep)
+        for (; !next.done && Buffer.compare(next.value[0], key) < 0; next = await records.next()) yield* await unwanted(next.value)
         const record = !next.done && Buffer.compare(next.value[0], key) === 0 ? next.value[1] : undefined
         if (record) next = await records.next()
         yield* this.#wanted(pin, record, sweep)
       }
-      for (; !next.done; next = await records.next()) yield* this.#unwanted(next.value, sweep)
+      for (; !next.done; next = await records.next()) yield* await unwanted(next.value)
     } finally {
-      await records.return?.()
+      await Promise.all([records.return?.(), held.close()])
     }
   }
 
@@ -440,6 +497,29 @@ export class Reconciler {
 
 function isWantedCopy({ isPinned, version }: CopyRecord): boolean {
   return isPinned && version > 0
+}
+
+/** Looks up keys, in ascending order, in a list of CIDs with that order. The list is opened by the first lookup. */
+class SortedCids {
+  readonly #cids: AsyncIterator<Cid>
+  /** `null` after the end. */
+  #current: Uint8Array | null = new Uint8Array()
+
+  constructor(cids: AsyncIterable<Cid>) {
+    this.#cids = cids[Symbol.asyncIterator]()
+  }
+
+  async has(key: Uint8Array): Promise<boolean> {
+    while (this.#current !== null && Buffer.compare(this.#current, key) < 0) {
+      const next = await this.#cids.next()
+      this.#current = next.done ? null : cidBytes(next.value)
+    }
+    return this.#current !== null && Buffer.compare(this.#current, key) === 0
+  }
+
+  async close(): Promise<void> {
+    await this.#cids.return?.()
+  }
 }
 
 /**

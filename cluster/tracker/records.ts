@@ -33,6 +33,16 @@ export interface CopyRecord {
    * replaced by a manual pin. Absent if it is not known. May be one of two names ({@link eitherName}).
    */
   readonly name?: string | undefined
+  /** Set if Kubo keeps this copy only because the trash holds its CID: its size, or `null` if that is unknown. Dropped if there is a `version`. */
+  readonly heldBytes?: number | null | undefined
+}
+
+/** The copies that are held in this Kubo. */
+export interface HeldCopies {
+  readonly copies: number
+  readonly bytes: number
+  /** Copies whose size is unknown. */
+  readonly unsized: number
 }
 
 export interface RecordChange {
@@ -89,12 +99,18 @@ export class Records {
     this.#sweeps = value === undefined ? 0 : numberOf('', value)
   }
 
-  /** The number of wanted pins that Kubo holds. Exact once all records were listed from the beginning. */
-  get held(): number {
-    return this.#counts.held
+  /** The number of wanted pins that Kubo has. Exact once all records were listed from the beginning. */
+  get pinned(): number {
+    return this.#counts.pinned
   }
 
-  /** The number of wanted pins that Kubo once had, and does not have whole now. As exact as {@link held}. */
+  /** As exact as {@link pinned}. */
+  get held(): HeldCopies {
+    const { held: copies, heldBytes: bytes, unsized } = this.#counts
+    return { copies, bytes, unsized }
+  }
+
+  /** The number of wanted pins that Kubo once had, and does not have whole now. As exact as {@link pinned}. */
   get lost(): number {
     return this.#counts.lost
   }
@@ -197,8 +213,8 @@ export class Records {
   }
 
   /**
-   * Lists the records after `after`, by CID bytes, as they were at the first step. A list that is read from beginning to end corrects `held`
-   * and `lost`.
+   * Lists the records after `after`, by CID bytes, as they were at the first step. A list that is read from beginning to end corrects the
+   * counts.
    */
   async *all({ after }: { after?: Uint8Array | undefined } = {}): AsyncIterable<readonly [cid: Uint8Array, CopyRecord]> {
     // Records written while the list is being opened may or may not be in it. Count them separately.
@@ -252,21 +268,37 @@ export function isLost({ isPinned, isDamaged, version, error }: CopyRecord): boo
   return version > 0 && (!isPinned || isDamaged) && error !== cancelledError
 }
 
-/** Counts records with a wanted pin. */
+/** Whether the record stands for a copy that is held. */
+export function isHeldCopy({ heldBytes, isOurs, isPinned, version }: CopyRecord): boolean {
+  return heldBytes !== undefined && isOurs && isPinned && version === 0
+}
+
+/** Counts records with a wanted pin, and held copies. */
 class Counts {
+  pinned = 0
   held = 0
+  heldBytes = 0
+  unsized = 0
   lost = 0
   unreadable = 0
 
   correct({ by, from }: { readonly by: Counts; readonly from: Counts }): void {
+    this.pinned += by.pinned - from.pinned
     this.held += by.held - from.held
+    this.heldBytes += by.heldBytes - from.heldBytes
+    this.unsized += by.unsized - from.unsized
     this.lost += by.lost - from.lost
     this.unreadable += by.unreadable - from.unreadable
   }
 
   add(record: CopyRecord | null | undefined, step: 1 | -1 = 1): void {
+    if (record && isHeldCopy(record)) {
+      this.held += step
+      if (record.heldBytes == null) this.unsized += step
+      else this.heldBytes += step * record.heldBytes
+    }
     if (!record || record.version === 0) return
-    if (record.isPinned && !record.isDamaged) this.held += step
+    if (record.isPinned && !record.isDamaged) this.pinned += step
     else if (isLost(record)) this.lost += step
     if (record.isDamaged && isLost(record) && isUnreadable(record.error)) this.unreadable += step
   }
@@ -277,8 +309,11 @@ const headerBytes = 25
 const attemptsMax = 15
 /** Stored instead of the attempts if the text of the record is only a name. Beside an error, the name comes after it and a zero byte. */
 const namedFlag = 1
+/** A held copy has no version, so that field has its size instead: this number minus the bytes, or -1 if they are unknown. */
+const heldBase = -2
 
-function encode({ isOurs, isPinned, isDamaged, mode, version, generation, timestamp, error, attempts = 1, name }: CopyRecord): Uint8Array {
+function encode(record: CopyRecord): Uint8Array {
+  const { isOurs, isPinned, isDamaged, mode, version, generation, timestamp, error, attempts = 1, name, heldBytes } = record
   const isNamed = error === '' && name !== undefined
   const reason = Buffer.from(error).subarray(0, errorBytesMax)
   const text = isNamed ? Buffer.from(name) : Buffer.concat([reason, Buffer.from(name === undefined ? '' : `\0${name}`)])
@@ -287,7 +322,7 @@ function encode({ isOurs, isPinned, isDamaged, mode, version, generation, timest
   // Records of older versions have no attempts.
   if (error !== '' && attempts > 1) value[0] |= Math.min(attempts, attemptsMax) << 4
   if (isNamed) value[0] |= namedFlag << 4
-  value.writeDoubleBE(version, 1)
+  value.writeDoubleBE(isHeldCopy(record) ? heldBase - (heldBytes ?? -1) : version, 1)
   value.writeDoubleBE(generation, 9)
   value.writeDoubleBE(timestamp, 17)
   text.copy(value, headerBytes)
@@ -302,16 +337,18 @@ function decode(value: Uint8Array): CopyRecord {
   const end = attempts === namedFlag ? 0 : text.indexOf('\0')
   const error = end < 0 ? text : text.slice(0, end)
   const name = attempts === namedFlag ? text : end < 0 ? undefined : text.slice(end + 1)
+  const version = bytes.readDoubleBE(1)
   return {
     isOurs: (flags & 1) !== 0,
     isPinned: (flags & 2) !== 0,
     isDamaged: (flags & 8) !== 0,
     mode: flags & 4 ? 'direct' : 'recursive',
-    version: bytes.readDoubleBE(1),
+    version: Math.max(0, version),
     generation: bytes.readDoubleBE(9),
     timestamp: bytes.readDoubleBE(17),
     error,
     ...(attempts > namedFlag && { attempts }),
-    ...(name !== undefined && { name })
+    ...(name !== undefined && { name }),
+    ...(version < 0 && { heldBytes: version > heldBase ? null : heldBase - version })
   }
 }

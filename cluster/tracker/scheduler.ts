@@ -23,7 +23,7 @@ export interface SchedulerParts {
   readonly executor: Executor
   readonly monitor: FetchMonitor
   /** Counts what does not fit into memory, and finds it again later. */
-  readonly backlog: Pick<Reconciler, 'drop' | 'onEvicted' | 'wake'>
+  readonly backlog: Pick<Reconciler, 'drop' | 'onEvicted' | 'wake' | 'review'>
   readonly tasks: Tasks
   readonly onUnreachable: (reason: string) => void
   readonly emit?: (topic: string, text: string) => void
@@ -207,21 +207,23 @@ export class Scheduler {
   }
 
   async #attempt(cid: Cid): Promise<void> {
-    const { executor, monitor } = this.#parts
+    const { executor, monitor, backlog } = this.#parts
     const operation = this.dispatch(cid, { type: 'start' })
     if (operation?.state.name !== 'preparing') return
     const abort = new AbortController()
     this.#aborts.set(cid, abort)
     const attempt = this.#attemptOf(operation, abort)
+    let isHeld = false
     try {
       if (operation.pin) {
         using _monitored = monitor.watch(attempt)
         await monitor.requireSpace(attempt, operation.pin)
         await executor.pin(attempt, operation.pin)
       } else {
-        const isDone = await executor.unpin(attempt, () => this.#justUnpinned.set(cid, true))
+        const outcome = await executor.unpin(attempt, () => this.#justUnpinned.set(cid, true))
+        isHeld = outcome === 'held'
         // Kubo may complete an interrupted pin a moment later.
-        if (attempt.isCurrent() && (!isDone || operation.followsPin)) this.#defer(operation)
+        if (attempt.isCurrent() && (outcome === 'deferred' || operation.followsPin)) this.#defer(operation)
       }
     } catch (error) {
       this.#aborts.delete(cid)
@@ -229,6 +231,8 @@ export class Scheduler {
     }
     this.#aborts.delete(cid)
     this.dispatch(cid, { type: 'succeeded' })
+    // If the hold has ended during the attempt, the reconciler has skipped the CID.
+    if (isHeld) backlog.review(cid)
   }
 
   #attemptOf(started: Operation, abort: AbortController): Attempt {

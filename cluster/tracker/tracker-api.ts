@@ -1,6 +1,7 @@
 /** The tracker as the rest of the peer sees it. It makes this peer's Kubo hold the wanted pins, and reports their status. */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, FetchProgress, Multiaddr, PinMode, Status } from '../../src/types.ts'
+import type { HeldCopies } from './records.ts'
 
 /** A pin that this peer should hold. */
 export interface Wanted {
@@ -50,6 +51,8 @@ export interface TrackerCounts {
   readonly lost: number
   /** Those among them with blocks that Kubo cannot read. Absent if there are none. */
   readonly unreadable?: number
+  /** Copies that stay only because the trash holds them. Absent if there are none. */
+  readonly held?: HeldCopies
 }
 
 export interface Tracker extends AsyncDisposable {
@@ -59,6 +62,10 @@ export interface Tracker extends AsyncDisposable {
   want(pin: Wanted): void
   /** Removes a pin from Kubo as soon as no needed copy is lost by that. Manual pins stay. Returns at once. */
   release(cid: Cid, version: number): void
+  /** Call it if a hold of `cid` has ended: its copy may have to go now. Returns at once. */
+  review(cid: Cid): void
+  /** Call it for a restored pin whose content no Kubo has. While it is wanted and missing here, it counts as lost instead of new. */
+  markGone(cid: Cid): Promise<void>
   /** Stops fetching a pin that is still wanted, until {@link recover}, or {@link want} with a newer version. */
   cancel(cid: Cid): void
   /** Takes ownership of the pin that Kubo has made for an upload, so that it is removed if it is not wanted here. */

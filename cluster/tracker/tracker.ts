@@ -29,6 +29,12 @@ export interface TrackerParts extends FetchMonitorParts, Pick<ExecutorParts, 'is
   readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<Wanted>
   /** The current pin of a CID, if this peer should hold it. */
   readonly wantedPin: (cid: Cid) => Promise<Wanted | undefined>
+  /** The CIDs that the trash holds, in the same order as `wanted`. Without it nothing is held. */
+  readonly holds?: {
+    held(options: { after?: Cid | undefined }): AsyncIterable<Cid>
+    isHeld(cid: Cid): Promise<boolean>
+  }
+  readonly sizeOf?: ExecutorParts['sizeOf']
   /** Records an event (`cluster/health/events.ts`). */
   readonly emit?: (topic: string, text: string) => void
   /** Called when nothing is left to pin or to unpin. */
@@ -46,6 +52,7 @@ export interface TrackerSettings extends SchedulerSettings, ExecutorSettings, Re
 const confirmMs = 3_000
 /** The longest wait for the operation of a renewed pin before its blocks are checked. */
 const renewalMs = 30_000
+const noHolds: NonNullable<TrackerParts['holds']> = { async *held() {}, isHeld: async () => false }
 
 export class KuboTracker implements Tracker {
   readonly #parts: TrackerParts
@@ -67,6 +74,8 @@ export class KuboTracker implements Tracker {
   constructor(parts: TrackerParts, settings: TrackerSettings) {
     this.#parts = parts
     const { concurrentPins, stalledMax = 200 } = settings
+    const { holds = noHolds, sizeOf = async () => null } = parts
+    const isHeld = (cid: Cid) => holds.isHeld(cid)
     const tasks = new Tasks(logFailures(parts.log))
     const records = new Records(parts.store)
     const queue = new Queue({ main: concurrentPins, long: concurrentPins, stalled: stalledMax, quick: 4 })
@@ -92,6 +101,8 @@ export class KuboTracker implements Tracker {
     const reconciler = new Reconciler(
       {
         ...detector,
+        held: options => holds.held(options),
+        isHeld,
         hasCapacity: () => this.#scheduler.hasCapacity,
         schedule: (cid, pin, history) => this.#scheduler.dispatch(cid, { type: 'schedule', pin, history })
       },
@@ -103,7 +114,10 @@ export class KuboTracker implements Tracker {
     // The scheduler has the executor perform the operations.
     const names = new PinNames({ ...parts, isUnpinning: cid => this.#scheduler.operations.get(cid)?.pin === null })
     const isSpare = async (cid: Cid, options: Abortable) => (await parts.isSpare(cid, options)) && !this.#keeping.includes(cid)
-    const executor = new Executor({ ...parts, records, names, queue, isSpare, onReadmitted: () => reconciler.onReadmitted() }, settings)
+    const executor = new Executor(
+      { ...parts, records, names, queue, isSpare, isHeld, sizeOf, onReadmitted: () => reconciler.onReadmitted() },
+      settings
+    )
     const monitor = new FetchMonitor(parts, queue)
     this.#names = names
     this.#executor = executor
@@ -150,6 +164,7 @@ export class KuboTracker implements Tracker {
     this.#tasks.supervise('presence', stop => this.#presence.watch(stop), clock)
     this.#tasks.supervise('removals', stop => this.#reconciler.watchRemovals(stop), clock)
     this.#tasks.supervise('reconciler', stop => this.#reconciler.run(stop), clock)
+    this.#tasks.supervise('reviews', stop => this.#reconciler.runReviews(stop), clock)
     this.#tasks.supervise('retry', stop => this.#scheduler.run(stop), clock)
     this.#tasks.supervise('scrubber', stop => this.#scrubber.run(stop), clock)
     this.#tasks.supervise('postponed checks', stop => this.#scrubber.retryPostponed(stop), clock)
@@ -161,6 +176,22 @@ export class KuboTracker implements Tracker {
 
   release(cid: Cid, version: number): void {
     this.#scheduler.release(cid, version)
+  }
+
+  review(cid: Cid): void {
+    this.#reconciler.review(cid)
+  }
+
+  async markGone(cid: Cid): Promise<void> {
+    const wanted = await this.#parts.wantedPin(cid)
+    if (wanted === undefined) return
+    await this.#records.updateAll([cid], (_, now) => {
+      const operation = this.#scheduler.operations.get(cid)
+      if (now?.isPinned || operation?.pin === null || operation?.state.name === 'cancelled') return undefined
+      // The operation is the only writer of its record, so it begins anew and reads this one.
+      if (operation) this.#scheduler.dispatch(cid, { type: 'schedule', pin: operation.pin, history: {} })
+      return { ...(now ?? this.#executor.newRecord(wanted.mode)), version: wanted.version }
+    })
   }
 
   cancel(cid: Cid): void {
@@ -311,14 +342,16 @@ export class KuboTracker implements Tracker {
   counts(): TrackerCounts {
     const { queued, pinning, failed, unpinning } = this.#scheduler.counts
     const { pins, unpins, failures } = this.#reconciler.backlog
+    const { held } = this.#records
     return {
       queued: queued + pins,
       pinning,
       failed: failed + failures,
       unpinning: unpinning + unpins,
-      pinned: this.#records.held,
+      pinned: this.#records.pinned,
       lost: this.#records.lost,
-      ...(this.#records.unreadable > 0 && { unreadable: this.#records.unreadable })
+      ...(this.#records.unreadable > 0 && { unreadable: this.#records.unreadable }),
+      ...(held.copies > 0 && { held })
     }
   }
 

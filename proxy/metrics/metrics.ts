@@ -55,6 +55,16 @@ export const gauges: Readonly<Record<string, GaugeRow>> = {
     unit: 'pins',
     help: 'Pins of the cluster that had a copy, or may have one, and of which none can be reached; absent while they are being counted',
     read: (_, shortage) => shortage?.unreachable
+  },
+  flotilla_pins_held: {
+    unit: 'pins',
+    help: 'Removed pins of the cluster whose content the Kubos keep for flotilla.unpin_delay',
+    read: ({ held }) => held?.pins ?? 0
+  },
+  flotilla_held_bytes: {
+    unit: 'bytes',
+    help: 'Size of that content in the Kubo of this peer, as far as it is known',
+    read: overview => own(overview)?.heldBytes ?? 0
   }
 }
 

@@ -49,6 +49,8 @@ export class CopiesWorld {
     const world = this
     const unused = () => ({ [Symbol.dispose]() {} })
     this.pinset = {
+      trash: { held: async () => [] },
+      trashCounts: { rows: 0, held: 0 },
       get: async (cid: Cid) => this.pins.get(cid),
       async *list({ after }: { readonly after?: Cid | undefined } = {}) {
         world.scans++

@@ -36,6 +36,8 @@ export async function detectorParts(cids: readonly Cid[]) {
     clock: new ManualClock(),
     wanted: ({ after }: { after?: Cid | undefined }) => streamOf(pins.filter(({ cid }) => after === undefined || order(cid, after) > 0)),
     wantedPin: async (cid: Cid) => pins.find(pin => pin.cid === cid),
+    held: () => streamOf<Cid>([]),
+    isHeld: async () => false,
     isOwned: (cid: Cid) => owned.has(cid),
     isReady: () => true,
     onUnreachable: assert.fail,

@@ -13,6 +13,7 @@ import { lockOwnerOf } from '../../folder/lock.ts'
 import { Failed, momentOf, noteLine, printJson, printLine } from '../../output.ts'
 import { outsideCopies } from '../follower-copies.ts'
 import { graphCommand } from './graph.ts'
+import { describeHeld } from './held.ts'
 import { alertsCommand, metricsCommand } from './metrics.ts'
 import { restrictedView } from './restricted-view.ts'
 
@@ -43,7 +44,11 @@ export const healthCommand = command({
     const overview = own?.overview ?? first
     const { problems, problemDetails = [] } = overview
     const isIncomplete = own !== undefined && !own.isComplete
-    const notes = [...(overview.notes ?? []), ...(isIncomplete ? [own.summary] : [])]
+    const notes = [
+      ...(overview.notes ?? []),
+      ...(overview.held ? [describeHeld(overview.held)] : []),
+      ...(isIncomplete ? [own.summary] : [])
+    ]
     if (options.json)
       printJson({
         healthy: problems.length > 0 ? false : isIncomplete ? null : true,

@@ -26,6 +26,7 @@ import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { counted, momentOf, printJson, printLine, printLines, roleOf, roughly, sizeOf, tableOf } from '../../output.ts'
 import { copiesOutside, outsideCopies } from '../follower-copies.ts'
+import { describeHeld } from '../health/held.ts'
 import { type RestrictedView, restrictedView } from '../health/restricted-view.ts'
 import { noteOtherVersion } from './other-version.ts'
 import { fetchedText } from './progress.ts'
@@ -173,6 +174,7 @@ function describeOverview(overview: Overview, shortage: Shortage | null): readon
     ...tableOf(['PEER', 'ROLE', 'LAG', 'FREE', 'QUEUED', 'PINNING', 'PINNED', 'FAILED', 'CHECKED'], peers.toSorted(byName).map(peerRow)),
     '',
     `${counted(overview.pins, 'pin')} agreed; copies: ${copiesOf(overview)}`,
+    ...(overview.held ? [describeHeld(overview.held)] : []),
     '',
     ...describeHealth(overview, shortage)
   ]
@@ -207,7 +209,13 @@ export function describeStatus(status: PinStatus): readonly string[] {
     status.name === '' ? status.cid : `${status.cid}  ${status.name}`,
     '',
     ...tableOf(['PEER', 'STATUS', 'SINCE'], rows),
-    ...(reasons.length > 0 ? ['', ...reasons] : [])
+    ...(reasons.length > 0 ? ['', ...reasons] : []),
+    ...(status.heldUntil === undefined
+      ? []
+      : [
+          '',
+          `It was removed, and its copies are held until ${momentOf(status.heldUntil)}: "flotilla trash restore ${status.cid}" brings it back.`
+        ])
   ]
 }
 

@@ -42,6 +42,10 @@ class Member {
         this.#listeners.add(listener)
         return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
       },
+      onTrashChange: () => ({ [Symbol.dispose]: () => {} }),
+      watch: () => ({ [Symbol.dispose]: () => {} }),
+      trashCounts: { rows: 0, held: 0 },
+      trash: { held: async () => [], heldCids: async function* () {} },
       onExpected: () => ({ [Symbol.dispose]: () => {} }),
       onReplaced: () => ({ [Symbol.dispose]: () => {} })
     }
@@ -58,6 +62,7 @@ class Member {
       start: () => void this.trackerCalls.push('start'),
       [Symbol.asyncDispose]: async () => void this.trackerCalls.push('stop'),
       prefetch: () => {},
+      review: () => {},
       want: ({ version }: { version: number }) => void this.trackerCalls.push(`want ${version}`),
       release: (_cid: Cid, index: number) => void this.trackerCalls.push(`release ${index}`),
       recover: async () => 0,

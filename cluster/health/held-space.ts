@@ -1,0 +1,41 @@
+/** What the overview says about the content that the Kubos keep for `flotilla.unpin_delay`, and about that setting. */
+import { formatDuration } from '../../src/text/codec.ts'
+import type { HeldSpace, PeerHealth } from '../../src/types.ts'
+import { namedPeersMax } from './names.ts'
+import type { ReportOf } from './problem.ts'
+import type { Report } from './report.ts'
+
+/** @param pins removals whose content is held */
+export function heldSpace(pins: number, peers: readonly PeerHealth[], reportOf: ReportOf): HeldSpace {
+  const space = { pins, copies: 0, bytes: 0, isComplete: true }
+  for (const { id, role, lagEntries, recordsAgeMs } of peers) {
+    const report = role === 'unreachable' ? undefined : reportOf(id)
+    const { copies = 0, bytes = 0, unsized = 0 } = report?.held ?? {}
+    space.copies += copies
+    space.bytes += bytes
+    // A copy is counted once its peer has applied the removal, and has run the operation for it.
+    space.isComplete &&= unsized === 0 && lagEntries === 0 && recordsAgeMs !== null && report?.counts.unpinning === 0
+  }
+  return space
+}
+
+/** For a Kubo that runs out of space. */
+export function adviceForHeld(held: Report['held']): readonly string[] {
+  if (held === undefined) return []
+  const mebibytes = Math.floor(held.bytes / 2 ** 20)
+  const size = mebibytes === 0 ? '' : ` (${held.unsized > 0 ? 'at least ' : ''}${mebibytes} MiB)`
+  const what = `${held.copies} removed ${held.copies === 1 ? 'pin' : 'pins'}${size}`
+  return [`It keeps the content of ${what}: "flotilla trash empty" and then "flotilla ipfs gc" free that space for good`]
+}
+
+/** The longest delay applies, but a peer knows it only once it has had a report of a member that has it. */
+export function delayNotes(peers: readonly PeerHealth[], reportOf: ReportOf): readonly string[] {
+  const delays = peers.flatMap(({ id, name }) => (reportOf(id) ? [{ name, ms: reportOf(id)?.unpinDelayMs ?? 0 }] : []))
+  const longestMs = Math.max(0, ...delays.map(({ ms }) => ms))
+  const names = delays.filter(({ ms }) => ms < longestMs).map(({ name }) => name)
+  if (names.length === 0) return []
+  const listed = `${names.slice(0, namedPeersMax).join(', ')}${names.length > namedPeersMax ? ' and others' : ''}`
+  return [
+    `flotilla.unpin_delay is shorter than ${formatDuration(longestMs)} on ${listed}. The longest applies, but not on a peer that starts while all peers with that setting are down: set the same on all.`
+  ]
+}
