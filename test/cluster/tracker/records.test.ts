@@ -80,13 +80,13 @@ test('pins that Kubo had and does not have whole are counted, and cancelled or n
     { cid: inline('new'), before: undefined, after: { ...gone, version: 0 } },
     { cid: inline('there'), before: undefined, after: record }
   ])
-  assert.deepEqual([records.lost, records.held], [2, 1])
+  assert.deepEqual([records.lost, records.pinned], [2, 1])
   // Another start counts them by reading the records.
   const next = new Records(store)
   await collect(next.all())
-  assert.deepEqual([next.lost, next.held], [2, 1])
+  assert.deepEqual([next.lost, next.pinned], [2, 1])
   await next.write([{ cid: a, before: gone, after: record }])
-  assert.deepEqual([next.lost, next.held], [1, 2])
+  assert.deepEqual([next.lost, next.pinned], [1, 2])
 })
 
 test('a record of version 0.1.0 is read as it was meant', async () => {
@@ -125,9 +125,9 @@ test('the sum of what is held is exact, whatever is written while it is counted'
   await records.write(
     cids.slice(0, 2_000).map((cid, index) => ({ cid, before: undefined, after: { ...record, version: index % 2 === 0 ? 7 : 0 } }))
   )
-  assert.equal(records.held, 1_000)
+  assert.equal(records.pinned, 1_000)
   const again = new Records(store)
-  assert.equal(again.held, 0, 'not known yet')
+  assert.equal(again.pinned, 0, 'not known yet')
   let step = 2_000
   const writes: Promise<void>[] = [again.write([{ cid: cids[2_999] ?? a, before: undefined, after: record }])]
   for await (const _row of again.all()) {
@@ -136,7 +136,7 @@ test('the sum of what is held is exact, whatever is written while it is counted'
   }
   await Promise.all(writes)
   const held = (await collect(again.all())).filter(([, { version, isPinned }]) => version > 0 && isPinned).length
-  assert.equal(again.held, held)
+  assert.equal(again.pinned, held)
   assert.ok(held > 1_800)
 })
 
@@ -158,11 +158,11 @@ test('a record that is stored and not yet acknowledged is counted once', async (
   const write = records.write([{ cid: a, before: undefined, after: record }])
   await stored.promise
   assert.equal((await collect(records.all())).length, 1)
-  assert.equal(records.held, 1)
+  assert.equal(records.pinned, 1)
   acknowledge.resolve()
   await write
   await collect(records.all())
-  assert.equal(records.held, 1)
+  assert.equal(records.pinned, 1)
 })
 
 test('a sweep has a number that no record carries yet, also after a restart with the clock set back', async () => {
