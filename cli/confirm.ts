@@ -1,19 +1,41 @@
 /** Asks before a step that is hard to take back. Scripts are never asked. */
+import { closeSync, openSync } from 'node:fs'
 import { createInterface } from 'node:readline'
+import { ReadStream } from 'node:tty'
 import { refused } from '../src/errors.ts'
 import { visible } from './output.ts'
 
-export function canAsk(): boolean {
-  return process.stdin.isTTY && process.stderr.isTTY
+/** The keyboard of the process, if stdin is a list. */
+const controllingTerminal = '/dev/tty'
+
+interface Input {
+  /** The command has read a list from stdin. */
+  readonly isList?: boolean
 }
 
-/** @throws ClusterError `refused` unless the answer is yes */
-export async function confirm(question: string): Promise<void> {
+export function canAsk({ isList }: Input = {}): boolean {
+  if (!process.stderr.isTTY) return false
+  if (!isList) return process.stdin.isTTY === true
+  try {
+    closeSync(openSync(controllingTerminal, 'r'))
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** Only if {@link canAsk}. @throws ClusterError `refused` unless the answer is yes */
+export async function confirm(question: string, { isList }: Input = {}): Promise<void> {
+  const input = isList ? new ReadStream(openSync(controllingTerminal, 'r')) : process.stdin
   process.stderr.write(`${visible(question)} [y/N] `)
-  using lines = createInterface({ input: process.stdin, terminal: false })
-  for await (const line of lines) {
-    if (/^\s*y(es)?\s*$/i.test(line)) return
-    break
+  try {
+    using lines = createInterface({ input, terminal: false })
+    for await (const answer of lines) {
+      if (/^\s*y(es)?\s*$/i.test(answer)) return
+      break
+    }
+  } finally {
+    if (isList) input.destroy()
   }
   throw refused('nothing was changed')
 }

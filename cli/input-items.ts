@@ -10,7 +10,7 @@ export interface InputItems<Item> extends AsyncDisposable {
   /** At least 1, unless there are no arguments. */
   readonly count: number
   readonly isList: boolean
-  /** Can be read once. */
+  /** Can be read more than once. */
   readonly items: AsyncIterable<Item>
 }
 
@@ -21,8 +21,16 @@ interface Readers<Item> {
   readonly parseList: (bytes: AsyncIterable<Uint8Array>) => AsyncIterable<Item>
 }
 
+interface ItemWork<Item, Result> {
+  readonly call: (item: Item) => Promise<Result>
+  readonly show: (result: Result, position: number) => void
+  /** Names an item in an error. Default: its text. */
+  readonly label?: (item: Item) => string
+  readonly json: boolean
+}
+
 /** Concurrent calls for a list, so that consensus can batch the changes. */
-const callsMax = 16
+export const callsMax = 16
 
 /** @throws ClusterError `invalid`, `refused` if an argument or a line cannot be read */
 export async function inputItems<Item>(args: readonly string[], { parseArgument, parseList }: Readers<Item>): Promise<InputItems<Item>> {
@@ -39,7 +47,7 @@ export async function inputItems<Item>(args: readonly string[], { parseArgument,
   return {
     count: args.length - lists + (stored?.count ?? 0),
     isList: stored !== undefined,
-    items: all(),
+    items: { [Symbol.asyncIterator]: all },
     [Symbol.asyncDispose]: async () => stored?.input[Symbol.asyncDispose]()
   }
 }
@@ -73,7 +81,7 @@ export function warnIfIndirect(count: number): void {
  */
 export async function forEachItem<Item, Result>(
   { items, isList, count }: InputItems<Item>,
-  { call, show, json }: { call: (item: Item) => Promise<Result>; show: (result: Result, position: number) => void; json: boolean }
+  { call, show, label = String, json }: ItemWork<Item, Result>
 ): Promise<void> {
   let [done, failed] = [0, 0]
   const finish = async ([item, result]: readonly [Item, Promise<Result>]) => {
@@ -87,7 +95,7 @@ export async function forEachItem<Item, Result>(
         throw new ClusterError(error.fault, `${error.message} (after at least ${done} of ${count}: ${way})`, { cause: error })
       }
       failed++
-      const message = error.message.includes(String(item)) ? error.message : `${item}: ${error.message}`
+      const message = error.message.includes(label(item)) ? error.message : `${label(item)}: ${error.message}`
       if (json) printJson({ error: { code: error.code, message } })
       else noteLine(`flotilla: ${message}`)
     }

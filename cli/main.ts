@@ -69,6 +69,7 @@ const commands = [
   lazy('version', 'Show the version of the contacted peer', () => import('./commands/version.ts')),
   lazy('add <paths..>', 'Upload files and folders, and pin them', () => import('./commands/add/add.ts')),
   lazy('pin', 'Add, remove, update, list and repair pins', () => import('./commands/pin/pin.ts')),
+  lazy('trash', 'List, restore and purge removed pins', () => import('./commands/trash/trash.ts')),
   lazy('status [cid]', 'Show the state of the cluster, or the status of one pin on each peer', () => import('./commands/pin/status.ts')),
   lazy('peers', 'List, invite, drain and remove members', () => import('./commands/peers/peers.ts')),
   lazy('leave', 'Remove the contacted peer from the cluster, and stop it', () => import('./commands/peers/leave.ts')),

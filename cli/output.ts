@@ -103,6 +103,11 @@ export function counted(count: number, noun: string): string {
   return count === 1 ? `1 ${noun}` : `${count} ${noun}s`
 }
 
+/** Quotes text for a command that a person will paste into a shell. */
+export function shellWord(text: string): string {
+  return /^\w[\w./@-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
+}
+
 /** A line that is overwritten in place. It appears only on a terminal. */
 export class ProgressLine implements Disposable {
   readonly #isShown = process.stderr.isTTY

@@ -25,7 +25,20 @@ import { command, group } from '../command.ts'
 import { canAsk, confirm } from '../confirm.ts'
 import { type CommonOptions, connect } from '../connection.ts'
 import { parseSize, parseValidity } from '../option-values.ts'
-import { ago, counted, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, section, sizeOf, tableOf } from '../output.ts'
+import {
+  ago,
+  counted,
+  momentOf,
+  noteLine,
+  ProgressLine,
+  printJson,
+  printLine,
+  printLines,
+  section,
+  shellWord,
+  sizeOf,
+  tableOf
+} from '../output.ts'
 
 const nameArgument = { type: 'string', demandOption: true, describe: 'Name of the token' } as const
 const unlimited = 'unlimited'
@@ -139,12 +152,10 @@ const rotateCommand = command({
   command: 'rotate <name>',
   describe: 'Give a token a new secret and print it; the previous one ends on all peers',
   builder: parser =>
-    parser
-      .positional('name', nameArgument)
-      .option('grace', {
-        type: 'string',
-        describe: 'Keep the previous secret valid for this long, such as 1h or 7d [default: end it now]'
-      }),
+    parser.positional('name', nameArgument).option('grace', {
+      type: 'string',
+      describe: 'Keep the previous secret valid for this long, such as 1h or 7d [default: end it now]'
+    }),
   async handler({ name, grace, ...options }) {
     requireTokenName(name)
     const graceMs = grace === undefined ? undefined : parseValidity('--grace', grace)
@@ -215,10 +226,6 @@ async function removeWithPins(
 
 function undoOf({ prefix, since }: CustomerRemoval): string {
   return `To bring the pins back: flotilla trash restore --name-prefix ${shellWord(prefix)} --since ${formatTime(since)}`
-}
-
-function shellWord(text: string): string {
-  return /^\w[\w./@-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 }
 
 function showCaller(caller: CallerRights, { json }: CommonOptions): void {

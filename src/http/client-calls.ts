@@ -260,12 +260,9 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     // Callers that use this class as a `ClusterApi` may pass all options of a `PinCall`.
     const { request, version, existing }: PinCall = options
     refuseLocal(options, ['isUploaded', 'isQuiet', 'timestamp', 'replaces', 'service', 'rollBackTo'])
-    refuseLocal({ existing: existing === (request === undefined ? 'renew' : 'replace') }, ['existing'])
+    if (request === undefined) refuseLocal({ existing: existing === 'renew', version }, ['existing', 'version'])
     const call: Call = { method: 'POST', query: writePinOptions(options), isRepeatable: true, signal }
-    if (request === undefined) {
-      refuseLocal(options, ['version'])
-      return this.#calls.document(`/pins${pathOf(target)}`, call, pinJson)
-    }
+    if (request === undefined) return this.#calls.document(`/pins${pathOf(target)}`, call, pinJson)
     if (options.pinUpdate) throw invalid('an update cannot change one request: leave out pinUpdate or request')
     if (version !== undefined) call.query?.set('version', `${version}`)
     return this.#calls.document(requestsPath(target, request), { ...call, isRecent: true }, pinJson)
@@ -297,6 +294,14 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     return this.#calls.document(requestsPath(cid), { query: queryOf({ consistency }), isRecent: true, signal }, list(requestJson))
   }
 
+  /** The requests for those of `cids` that are pinned. Much faster than {@link requests} for each. */
+  async *requestsFor(cids: readonly Cid[], { consistency, signal }: ReadOptions = {}): AsyncIterable<OwnedRequest> {
+    for (let at = 0; at < cids.length; at += cidsMax) {
+      const query = queryOf({ cids: cids.slice(at, at + cidsMax), consistency })
+      yield* this.#calls.lines('/requests', { query, isRecent: true, signal }, requestJson)
+    }
+  }
+
   async *trash({ consistency, signal, ...filter }: TrashQuery & Owner & ReadOptions = {}): AsyncIterable<TrashedRequest> {
     refuseLocal(filter)
     const json = trashQueryJson.write({ ...filter, namePrefix: filter.namePrefix || undefined, cursor: filter.cursor || undefined })
@@ -324,9 +329,11 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     answer: Codec<T>
   ): AsyncIterable<T> {
     refuseLocal(options)
-    // In a program without types, a misspelled filter would select the whole trash.
-    const unknown = Object.keys(options).find(key => !(key in body.fields) && key !== 'author' && key !== 'scope')
-    if (unknown !== undefined) throw invalid(`${unknown} is no option of this call`)
+    // In a program without types, a filter that is misspelled or null would select the whole trash.
+    for (const [name, value] of Object.entries(options)) {
+      if (value === null) throw invalid(`${name} is null: give it a value, or leave it out`)
+      if (value !== undefined && !(name in body.fields) && name !== 'author') throw invalid(`${name} is no option of this call`)
+    }
     const json = body.write({ ...options, isAll: hasFilter(options) ? undefined : true })
     yield* this.#calls.send(path, bytesOfJson(json), { isRecent: true, isLong: true, mayPause: true, signal }, answer)
   }

@@ -7,7 +7,7 @@ import { ClusterError, invalid, messageOf } from '../errors.ts'
 import { fromHeaderText, streamErrorTrailer } from '../json/fault.ts'
 import { type Json, objectOf } from '../json/fields.ts'
 import { pinFields, pinFromJson, pinTypes } from '../json/pins.ts'
-import { textField } from '../json/values.ts'
+import { textField, texts } from '../json/values.ts'
 import { tryCid } from '../text/codec.ts'
 import { typedCid, typedTarget } from '../text/typed-cid.ts'
 import type { Cid, IpfsPath, Pin } from '../types.ts'
@@ -80,8 +80,18 @@ export async function* pinsInFile(bytes: AsyncIterable<Uint8Array>, notes: PinFi
  * @throws ClusterError `invalid` with the line number, `refused` if there are none
  */
 export async function* cidsInFile(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Cid, void, undefined> {
-  const notes = { isExport: true, isList: false, indirect: 0, needsOnlyCids: true }
-  for await (const { cid } of pinsInFile(bytes, notes)) yield cid
+  for await (const { cid } of listedInFile(bytes)) yield cid
+}
+
+/** A CID in a list, with the requests that the line is about if it is not about all. */
+export interface Listed extends Pick<Pin, 'cid' | 'matched'> {
+  /** Set in a list of the trash. */
+  readonly entry?: string
+}
+
+/** As {@link cidsInFile}. */
+export function listedInFile(bytes: AsyncIterable<Uint8Array>): AsyncIterable<Listed> {
+  return pinsInFile(bytes, { isExport: true, isList: false, indirect: 0, needsOnlyCids: true })
 }
 
 /**
@@ -289,7 +299,7 @@ const unknownFieldsMax = 20
 const fieldLengthMax = 100
 
 function pinOf(from: Json, notes: PinFileNotes): Pin {
-  if (notes.needsOnlyCids && from.cid !== undefined) return plainPin(textField(from, 'cid'), {})
+  if (notes.needsOnlyCids && from.cid !== undefined) return { ...plainPin(textField(from, 'cid'), {}), ...requestsNamedIn(from) }
   // Every export and list has these two fields; a hand-written file does not.
   const isByProgram = from.max_depth !== undefined && from.timestamp !== undefined
   if (from.peer_map !== undefined && !isByProgram)
@@ -302,6 +312,12 @@ function pinOf(from: Json, notes: PinFileNotes): Pin {
   }
   requireKnownChoices(from)
   return pinFromJson(from)
+}
+
+/** Of a pin in a filtered list, of a request, or of an entry in the trash. */
+function requestsNamedIn({ matched, id, owner, entry }: Json): Omit<Listed, 'cid'> {
+  if (matched != null) return { matched: texts.read(matched, 'matched') }
+  return { ...(typeof id === 'string' && owner !== undefined && { matched: [id] }), ...(typeof entry === 'string' && { entry }) }
 }
 
 function noteUnknown(field: string, notes: PinFileNotes): void {

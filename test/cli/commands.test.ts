@@ -315,6 +315,7 @@ suite('the help of every command says what it is for, and what is its own', () =
     'status',
     'health'
   ]
+  commands.push('pin requests', 'pin edit', 'trash ls', 'trash restore', 'trash empty')
   commands.push('add', 'ipfs gc', 'health metrics', 'health alerts', 'health graph')
   // Those work on this machine, not on a peer that answers.
   const local = ['up', 'init', 'daemon']

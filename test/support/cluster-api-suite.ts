@@ -20,6 +20,11 @@ interface Subject extends AsyncDisposable {
 /** A CID that is never pinned. */
 const unpinned = parseCid('bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy')
 
+async function customer(api: ClusterApi, name: string): Promise<AsyncDisposable> {
+  await api.addToken(name, { prefix: `${name}/` })
+  return { [Symbol.asyncDispose]: async () => void (await api.removeToken(name)) }
+}
+
 export function clusterApiSuite(name: string, open: () => Promise<Subject>, { skip = false }: { skip?: string | false } = {}): void {
   suite(`${name} keeps the promises of ClusterApi`, { skip }, () => {
     test('the peer that answers describes itself as a member', async () => {
@@ -176,6 +181,60 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       const second = await subject.api.pin(cid, { name: 'second' })
       await assert.rejects(subject.api.unpin(cid, { version: first.version }), error => isFault(error, 'conflict'))
       assert.deepEqual(await subject.api.unpin(cid, { version: second.version }), itself(second))
+    })
+
+    test('a request is changed and removed alone, by its id or by its owner', async () => {
+      await using subject = await open()
+      const { api } = subject
+      await using _alice = await customer(api, 'alice')
+      await using _bob = await customer(api, 'bob')
+      const cid = await subject.nextCid()
+      await api.pin(cid, { name: 'site' })
+      for (const owner of ['alice', 'bob'])
+        await collect(api.changePins(streamOf([{ cid, options: { name: 'logo', metadata: { of: owner } } }]), { owner }))
+      const shown = async () => (await api.requests(cid)).map(({ owner, name, metadata }) => `${name} ${owner} ${metadata.of}`).sort()
+      assert.deepEqual(await shown(), ['alice/logo alice alice', 'bob/logo bob bob', 'site  undefined'])
+      const { id: request = '' } = (await api.requests(cid)).find(({ owner }) => owner === 'alice') ?? {}
+
+      await api.pin(cid, { request, name: 'alice/icon' })
+      assert.equal((await api.unpin(cid, { owner: 'bob' })).name, 'bob/logo')
+      assert.deepEqual(await shown(), ['alice/icon alice alice', 'site  undefined'])
+      await assert.rejects(api.unpin(cid, { owner: 'bob' }), error => isFault(error, 'not_pinned'))
+      await assert.rejects(api.unpin(cid, { owner: 'nobody' }), error => isFault(error, 'refused'))
+      await assert.rejects(api.unpin(cid, { request: 'none' }), error => isFault(error, 'not_pinned'))
+      await assert.rejects(api.unpin(cid, { request, version: 0 }), error => isFault(error, 'conflict'))
+      await collect(api.changePins(streamOf([{ cid, options: null, request: 'base' }])))
+      assert.deepEqual(await shown(), ['alice/icon alice alice'])
+      await api.unpin(cid, { request })
+      await assert.rejects(api.requests(cid), error => isFault(error, 'not_pinned'))
+    })
+
+    test('removed requests are in the trash until they are restored as they were, or purged', async () => {
+      await using subject = await open()
+      const { api } = subject
+      const cids = [await subject.nextCid(), await subject.nextCid()] as const
+      for (const cid of cids) await api.pin(cid, { name: `trashed/${cid}`, metadata: { a: 'b' }, expireAt: Date.now() + 3_600_000 })
+      const before = await api.requests(cids[0])
+      for (const cid of cids) await api.unpin(cid)
+      const listed = await collect(api.trash({ cids }))
+      assert.deepEqual(listed.map(({ cid }) => cid).sort(), cids.toSorted())
+      assert.deepEqual(await collect(api.trash({ cids, limit: 1 })), listed.slice(0, 1))
+      assert.deepEqual(await collect(api.trash({ namePrefix: 'trashed/', cursor: listed[0]?.entry })), listed.slice(1))
+      for (const filter of [{ cids: [] }, { entries: [] }, { cids, removedBy: 'nobody' }, { cids, until: 1_000 }]) {
+        assert.deepEqual(await collect(api.trash(filter)), [])
+        assert.deepEqual(await collect(api.restoreTrash(filter)), [])
+        assert.deepEqual(await collect(api.emptyTrash(filter)), [0])
+      }
+
+      const request = listed.find(({ cid }) => cid === cids[0]) ?? assert.fail()
+      const outcomes = await collect(api.restoreTrash({ entries: [request.entry], removedBy: '', since: request.removedAt }))
+      assert.deepEqual(
+        outcomes.map(({ request, result }) => ({ request, result })),
+        [{ request, result: 'restored' }]
+      )
+      assert.deepEqual(await api.requests(cids[0]), before)
+      assert.equal((await collect(api.emptyTrash({ cids }))).at(-1), 1)
+      assert.deepEqual(await collect(api.trash({ cids })), [])
     })
 
     test('an impossible pin is refused before anything is agreed', async () => {

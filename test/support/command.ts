@@ -35,3 +35,18 @@ export async function onTerminal(url: string, ...words: readonly string[]): Prom
   const { stdout } = await promisify(execFile)('script', ['-qec', command, '/dev/null'])
   return stdout.replaceAll('\r\n', '\n')
 }
+
+/**
+ * Runs a line of the shell on a terminal, and types `answer` if it asks. In the line, `flotilla` calls the peer at `url`.
+ * @returns what a person sees, without progress lines
+ */
+export async function answeredOnTerminal(url: string, line: string, answer: string): Promise<string> {
+  const script = `flotilla() { '${process.execPath}' '${bin}' "$@"; }; ${line}; echo "exit $?"`
+  const running = promisify(execFile)('script', ['-qec', script, '/dev/null'], { env: { PATH: process.env.PATH, FLOTILLA_HOST: url } })
+  let seen = ''
+  running.child.stdout?.on('data', chunk => {
+    seen += chunk
+    if (seen.endsWith('[y/N] ')) running.child.stdin?.write(`${answer}\n`)
+  })
+  return (await running).stdout.replaceAll('\r\n', '\n').replace(/^.*\r.\[K/gm, '')
+}

@@ -1,11 +1,12 @@
-/** `flotilla pin add|rm|update|ls|recover`: changes and lists the pins of the cluster. */
+/** `flotilla pin add|ls`, and the list of all `pin` commands. */
 
 import type { FlotillaClient } from '../../../src/client.ts'
 import { invalid } from '../../../src/errors.ts'
 import { pinToJson } from '../../../src/json/pins.ts'
 import { cidsInFile, targetsInFile } from '../../../src/pin-files/pin-files.ts'
+import { hasRequests, withoutReserved } from '../../../src/pin-requests.ts'
 import { typedCid, typedTarget } from '../../../src/text/typed-cid.ts'
-import { type Cid, type IpfsPath, type Pin, type PinFilter, pageLimitMax } from '../../../src/types.ts'
+import { type Pin, type PinFilter, pageLimitMax } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { forEachItem, inputItems, warnIfIndirect } from '../../input-items.ts'
@@ -15,6 +16,8 @@ import { pinExplainCommand } from './explain.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from './options.ts'
 import { withVersionHint } from './other-version.ts'
 import { pinCancelCommand, pinRecoverCommand } from './recover.ts'
+import { pinRemoveCommand } from './remove.ts'
+import { describeRequests, factorsOf, ownerCount, pinEditCommand, pinRequestsCommand, requestsIn } from './requests.ts'
 import { pinUpdateCommand } from './update.ts'
 import { printAgreed, waitAndPrint, waitOption, warnIfNotAllocated } from './wait.ts'
 
@@ -73,27 +76,6 @@ const addCommand = command({
 /** Most pins that `--wait` accepts, because they are kept in memory. */
 const awaitedMax = 10_000
 
-const removeCommand = command({
-  command: ['rm <targets..>', 'remove <targets..>'],
-  describe: 'Unpin CIDs from the cluster',
-  builder: parser =>
-    parser.positional('targets', {
-      type: 'string',
-      array: true,
-      demandOption: true,
-      describe: 'CIDs or paths; - reads a list from stdin'
-    }),
-  async handler(options) {
-    await using input = await inputItems(options.targets, { parseArgument: typedTarget, parseList: cidsInFile })
-    await using client = connect(options)
-    await forEachItem<Cid | IpfsPath, Pin>(input, {
-      call: target => withVersionHint(client, client.unpin(target)),
-      show: pin => (options.json ? printJson(pinToJson(pin)) : printLine(`${pin.cid}  unpinned`)),
-      json: options.json
-    })
-  }
-})
-
 const listCommand = command({
   command: ['ls [cids..]', 'list [cids..]'],
   describe: 'List pins. For the copies on each peer: flotilla status',
@@ -127,12 +109,15 @@ const listCommand = command({
     await using client = connect(options)
     if (input.count > 0)
       return await forEachItem(input, {
-        call: cid => withVersionHint(client, client.allocation(cid)),
-        show: (pin, position) => {
+        async call(cid) {
+          const pin = await withVersionHint(client, client.allocation(cid))
+          return { pin, requests: process.stdout.isTTY && !options.json ? await describeRequests(client, pin) : [] }
+        },
+        show: ({ pin, requests }, position) => {
           if (options.json) printJson(pinToJson(pin))
           // Scripts expect one line per pin, as in the full list.
           else if (!process.stdout.isTTY) printLine(lineOf(pin))
-          else printLines([...(position === 0 ? [] : ['']), ...describePin(pin)])
+          else printLines([...(position === 0 ? [] : ['']), ...describePin(pin), ...requests])
         },
         json: options.json
       })
@@ -182,24 +167,20 @@ function filterOf({ name, namePrefix, search, after, before, order, limit }: Lis
 
 export const pinCommand = group('pin', [
   addCommand,
-  removeCommand,
+  pinRemoveCommand,
   pinUpdateCommand,
+  pinEditCommand,
   listCommand,
+  pinRequestsCommand,
   pinRecoverCommand,
   pinCancelCommand,
   pinExplainCommand
 ])
 
 function lineOf(pin: Pin): string {
-  return `${pin.cid}  ${factorsOf(pin)}${pin.name && `  ${pin.name}`}`
-}
-
-function factorsOf(pin: Pin): string {
-  if (pin.replicationMin === -1) return 'everywhere'
-  if (pin.replicationMax === 1) return '1 copy'
-  return pin.replicationMin === pin.replicationMax
-    ? `${pin.replicationMin} copies`
-    : `${pin.replicationMin} to ${pin.replicationMax} copies`
+  // Only on a terminal, because scripts take the rest of the line as the name.
+  const owners = process.stdout.isTTY && hasRequests(pin) ? ownerCount(requestsIn(pin)) : 1
+  return `${pin.cid}  ${factorsOf(pin)}${pin.name && `  ${pin.name}`}${owners > 1 ? `  (${owners} owners)` : ''}`
 }
 
 function describePin(pin: Pin): readonly string[] {
@@ -214,7 +195,7 @@ function describePin(pin: Pin): readonly string[] {
     ['expires', pin.expireAt === null ? 'never' : momentOf(pin.expireAt)],
     ['replaces', pin.pinUpdate ?? ''],
     ...pin.origins.map(origin => ['origin', origin] as const),
-    ...Object.entries(pin.metadata).map(([key, value]) => ['meta', `${key}=${value}`] as const)
+    ...Object.entries(withoutReserved(pin.metadata)).map(([key, value]) => ['meta', `${key}=${value}`] as const)
   ]
   return fields.filter(([, value]) => value !== '').map(([key, value]) => `${key.padEnd(9)}${value}`)
 }

@@ -30,6 +30,7 @@ import { describeHeld } from '../health/held.ts'
 import { type RestrictedView, restrictedView } from '../health/restricted-view.ts'
 import { noteOtherVersion } from './other-version.ts'
 import { fetchedText } from './progress.ts'
+import { describeRequests } from './requests.ts'
 
 export const statusCommand = command({
   builder: parser =>
@@ -101,6 +102,7 @@ async function show(client: FlotillaClient, { cid, filter, shortage, ...options 
   const status = await client.status(cid, { local: options.local })
   if (options.json) printJson(pinStatusToJson(status))
   else printLines([...describeStatus(status), ...[await copiesOutside(client, cid)].flatMap(line => (line === '' ? [] : ['', line]))])
+  if (!options.json) printLines(await describeRequests(client, status))
   if ([...status.peers.values()].some(one => one.status.startsWith('unpin'))) await noteOtherVersion(client, cid)
 }
 

@@ -3,14 +3,18 @@
  * requests of all owners.
  */
 import { z } from 'zod'
-import { invalid } from '../../../src/errors.ts'
+import type { ClusterApi, ReadOptions } from '../../../src/api.ts'
+import { invalid, isFault } from '../../../src/errors.ts'
 import { pinJson, pinToJson } from '../../../src/json/pins.ts'
 import { requestJson } from '../../../src/json/trash.ts'
 import { list } from '../../../src/json/values.ts'
 import { parseCid } from '../../../src/text/codec.ts'
+import type { OwnedRequest } from '../../../src/trash.ts'
+import type { Cid } from '../../../src/types.ts'
+import { sendLines } from '../../http/reply.ts'
 import { lazy } from '../lazy-schema.ts'
 import { consistencyOptions } from '../options/filters.ts'
-import { count, text } from '../options/kinds.ts'
+import { list as commaList, count, text } from '../options/kinds.ts'
 import { pinOptions, pinOptionsOf } from '../options/pin-options.ts'
 import { type RestRoute, route } from '../route.ts'
 
@@ -19,6 +23,10 @@ const removalOptions = lazy(() =>
   z.object({ owner: text().meta({ description: 'only requests under the prefix of this token' }), version: version() })
 )
 const editOptions = lazy(() => pinOptions().omit({ 'pin-update': true, 'shard-size': true }).extend({ version: version() }))
+
+const cidsOptions = lazy(() =>
+  consistencyOptions().extend({ cids: commaList(parseCid).meta({ description: 'the CIDs, with commas between them' }) })
+)
 
 const errors = { 404: 'the pin has no such request', 409: 'the pin has changed since `version`' } as const
 const removalErrors = { ...errors, 409: `${errors[409]}, or \`owner\` is no token with a prefix` } as const
@@ -35,6 +43,20 @@ export const requestRoutes: readonly RestRoute[] = [
     errors: { 404: 'the CID is not pinned' },
     answer: async ({ api, params, consistency, signal }) =>
       (await api.requests(parseCid(params.cid ?? ''), { consistency, signal })).map(requestJson.write)
+  }),
+  route({
+    method: 'GET',
+    path: '/requests',
+    id: 'requests_for',
+    right: 'read',
+    summary: 'lists who wants each of several CIDs',
+    query: cidsOptions,
+    answers: requestJson,
+    isStream: true,
+    answer: ({ api, options: { cids }, consistency, signal }, reply) => {
+      if (cids === undefined) throw invalid('parameter cids is missing: expected CIDs with commas between them')
+      return sendLines(reply, requestsFor(api, cids, { consistency, signal }), requestJson.write)
+    }
   }),
   route({
     method: 'DELETE',
@@ -61,7 +83,7 @@ export const requestRoutes: readonly RestRoute[] = [
     answers: pinJson,
     errors: { ...errors, 409: `${errors[409]}, or fewer peers than \`replication-min\` can take it` },
     answer: async ({ api, params: { cid = '', request = '' }, options, signal }) =>
-      pinToJson(await api.pin(parseCid(cid), { ...pinOptionsOf(options), request, existing: 'renew', version: options.version, signal }))
+      pinToJson(await api.pin(parseCid(cid), { ...pinOptionsOf(options), request, version: options.version, signal }))
   }),
   route({
     method: 'DELETE',
@@ -77,3 +99,8 @@ export const requestRoutes: readonly RestRoute[] = [
       pinToJson(await api.unpin(parseCid(cid), { ...options, request, signal }))
   })
 ]
+
+async function* requestsFor(api: ClusterApi, cids: readonly Cid[], options: ReadOptions): AsyncIterable<OwnedRequest> {
+  const lists = cids.map(cid => api.requests(cid, options).catch(error => (isFault(error, 'not_pinned') ? [] : Promise.reject(error))))
+  for (const requests of await Promise.all(lists)) yield* requests
+}

@@ -1,0 +1,111 @@
+/** `flotilla pin requests` and `flotilla pin edit`: shows who wants a CID, and changes one request. */
+import type { FlotillaClient } from '../../../src/client.ts'
+import { invalid, isFault, refused } from '../../../src/errors.ts'
+import { requestJson } from '../../../src/json/trash.ts'
+import { hasRequests, type Replication, requestId, requestsOf, storedForm } from '../../../src/pin-requests.ts'
+import { typedCid } from '../../../src/text/typed-cid.ts'
+import type { OwnedRequest } from '../../../src/trash.ts'
+import type { Cid, Pin } from '../../../src/types.ts'
+import { command } from '../../command.ts'
+import { connect } from '../../connection.ts'
+import { counted, momentOf, printJson, printLines, tableOf } from '../../output.ts'
+import { allocationsOf, pinOptionsOf, withPinOptions } from './options.ts'
+import { withVersionHint } from './other-version.ts'
+import { printAgreed, warnIfNotAllocated } from './wait.ts'
+
+export const pinRequestsCommand = command({
+  command: 'requests <cid>',
+  describe: 'List who wants a CID, under which name and with how many copies',
+  builder: parser => parser.positional('cid', { type: 'string', demandOption: true, describe: 'CID of the pin' }),
+  async handler(options) {
+    const cid = typedCid(options.cid)
+    await using client = connect(options)
+    const requests = await withVersionHint(client, client.requests(cid))
+    if (options.json) for (const request of requests) printJson(requestJson.write(request))
+    else printLines(requestTable(requests))
+  }
+})
+
+export const pinEditCommand = command({
+  command: 'edit <cid>',
+  describe: 'Change one request for a CID; it keeps what is not given',
+  builder: parser =>
+    withPinOptions(
+      parser
+        .positional('cid', { type: 'string', demandOption: true, describe: 'CID of the pin' })
+        .option('request', { type: 'string', nargs: 1, describe: 'Id of the request, from "pin requests"; needed if there are several' })
+    )
+      .option('permanent', { type: 'boolean', describe: 'Remove the expiry' })
+      .conflicts('permanent', 'expire-in')
+      .example('$0 pin edit bafybei… --request 5f2c9e01b7a43d68 --rmin 3 --rmax 3', 'three copies for one owner')
+      .epilogue('--meta replaces all metadata of the request.'),
+  async handler(options) {
+    const cid = typedCid(options.cid)
+    const wanted = pinOptionsOf(options)
+    if (Object.keys(wanted).length === 0 && !options.permanent && options.allocations === undefined)
+      throw invalid('there is nothing to change: give --name, --meta, --rmin, --rmax, --allocations, --expire-in or --permanent')
+    await using client = connect(options)
+    const { id, expireAt } = chosen(await withVersionHint(client, client.requests(cid)), options.request)
+    // The peer keeps every option but the expiry.
+    const expiry = expireAt !== null && !options.permanent && !options.expireIn && { expireAt }
+    const asked = { ...expiry, ...wanted, ...(await allocationsOf(client, options)) }
+    const pin = await client.pin(cid, { ...asked, request: id })
+    warnIfNotAllocated(pin, asked)
+    printAgreed(pin, options)
+  }
+})
+
+function chosen(requests: readonly OwnedRequest[], id: string | undefined): OwnedRequest {
+  const [request, other] = requests.filter(request => (id ?? request.id) === request.id)
+  if (request !== undefined && other === undefined) return request
+  const problem = id === undefined ? `has ${requests.length} requests, so choose one by --request` : `has no request "${id}"`
+  throw refused(`the pin ${problem}: "flotilla pin requests ${requests[0]?.cid}" lists them`)
+}
+
+/** The requests for those of `cids` that are pinned. */
+export async function requestsFor(client: FlotillaClient, cids: readonly Cid[]): Promise<readonly OwnedRequest[]> {
+  try {
+    return await Array.fromAsync(client.requestsFor(cids))
+  } catch (error) {
+    if (!isFault(error, 'older_peers')) throw error
+  }
+  // COMPAT(0.2.0): such a peer has the requests only in its pins.
+  const pins = cids.map(cid => client.allocation(cid).catch(error => (isFault(error, 'not_pinned') ? undefined : Promise.reject(error))))
+  return (await Promise.all(pins)).flatMap(pin => (pin === undefined ? [] : requestsIn(pin)))
+}
+
+/** The requests in the metadata of a pin. Their owners are the users that made them, because only a peer knows the prefixes. */
+export function requestsIn(pin: Pin): readonly OwnedRequest[] {
+  return requestsOf(storedForm(pin)).map(({ key, user, meta, created, expireAt = null, ...request }) => {
+    return { ...request, cid: pin.cid, id: requestId({ key }), owner: user, metadata: meta, expireAt, createdAt: created, createdBy: user }
+  })
+}
+
+/** Lines for a person, if the metadata of a pin or a status contain requests. */
+export async function describeRequests(client: FlotillaClient, pin: Pick<Pin, 'cid' | 'metadata'>): Promise<readonly string[]> {
+  const requests = hasRequests(pin) ? await requestsFor(client, [pin.cid]) : []
+  if (requests.length === 0) return []
+  const table = requestTable(requests.slice(0, shownMax))
+  const more = requests.length > shownMax ? [`and ${requests.length - shownMax} more: flotilla pin requests ${pin.cid}`] : []
+  return ['', `${counted(requests.length, 'request')} of ${counted(ownerCount(requests), 'owner')}:`, ...table, ...more]
+}
+
+const shownMax = 10
+
+export function ownerCount(requests: readonly OwnedRequest[]): number {
+  return new Set(requests.map(({ owner }) => owner)).size
+}
+
+function requestTable(requests: readonly OwnedRequest[]): readonly string[] {
+  const rows = requests.map(request => {
+    const { id, owner, name, createdAt, expireAt } = request
+    return [id, owner || '-', factorsOf(request), momentOf(createdAt).slice(0, 10), expireAt === null ? 'never' : momentOf(expireAt), name]
+  })
+  return tableOf(['REQUEST', 'OWNER', 'COPIES', 'ADDED', 'EXPIRES', 'NAME'], rows)
+}
+
+export function factorsOf({ replicationMin: min, replicationMax: max }: Replication): string {
+  if (min === -1) return 'everywhere'
+  if (max === 1) return '1 copy'
+  return min === max ? `${min} copies` : `${min} to ${max} copies`
+}

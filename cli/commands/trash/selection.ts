@@ -1,0 +1,97 @@
+/** The options by which all `flotilla trash` commands select requests. */
+import type { Argv } from 'yargs'
+import type { OfOwner } from '../../../src/api.ts'
+import { invalid } from '../../../src/errors.ts'
+import { hasFilter } from '../../../src/json/trash.ts'
+import { type Listed, listedInFile } from '../../../src/pin-files/pin-files.ts'
+import { batches } from '../../../src/runtime/batches.ts'
+import { typedCid } from '../../../src/text/typed-cid.ts'
+import type { TrashFilter } from '../../../src/trash.ts'
+import { inputItems } from '../../input-items.ts'
+import { parsePastTime } from '../../option-values.ts'
+
+export type Filter = TrashFilter & Pick<OfOwner, 'owner'>
+
+export interface Selection extends AsyncDisposable {
+  /** One for each call: a long list takes several. Can be read more than once. */
+  readonly filters: AsyncIterable<Filter>
+  readonly isList: boolean
+  readonly isAll: boolean
+}
+
+type TextOptions = 'namePrefix' | 'owner' | 'by' | 'since' | 'until'
+type SelectionArguments = Readonly<Record<TextOptions, string | undefined> & Record<'cids' | 'entry', readonly string[] | undefined>>
+
+/** CIDs or entries in one call. Each call reads the whole trash. */
+const listedMax = 100_000
+
+export function withFilters<T>(parser: Argv<T>) {
+  const text = { type: 'string', nargs: 1 } as const
+  return parser
+    .positional('cids', {
+      type: 'string',
+      array: true,
+      describe: 'Only requests for these CIDs; - reads CIDs, or the entries that "trash ls --json" prints, from stdin'
+    })
+    .option('entry', { ...text, array: true, describe: 'Only this entry of "trash ls --long"; can be repeated' })
+    .option('name-prefix', { ...text, describe: 'Only requests whose names begin with this text' })
+    .option('owner', { ...text, describe: 'Only requests under the prefix of this token' })
+    .option('by', { ...text, describe: 'Only what this user or token has removed; "" for callers without a login, and for expiry' })
+    .option('since', {
+      ...text,
+      describe:
+        'Only removals at this time or later: a time (2026-05-11T10:17:41Z), a date in the local time zone (2026-05-11), or a duration before now (2h, 3d)'
+    })
+    .option('until', { ...text, describe: 'Only removals at this time or earlier; the same formats as --since' })
+}
+
+/** Options of the commands that change the trash. */
+export function withExplicitFilters<T>(parser: Argv<T>) {
+  return withFilters(parser)
+    .option('all', { type: 'boolean', default: false, describe: 'Instead of a filter: every request in the trash' })
+    .option('dry-run', { type: 'boolean', default: false, describe: 'List the selected requests, and change nothing' })
+}
+
+/** @throws ClusterError `invalid` */
+export async function selectionOf({ cids = [], entry, namePrefix, owner, by, since, until }: SelectionArguments): Promise<Selection> {
+  // An empty value mostly comes from an unset variable in a script.
+  const empty = Object.entries({ 'name-prefix': namePrefix, owner }).find(([, value]) => value === '')
+  if (empty !== undefined) throw invalid(`--${empty[0]} is empty: give it a value, or leave it out`)
+  if (entry !== undefined && cids.length > 0) throw invalid('give either CIDs or --entry, not both')
+  const filter: Filter = {
+    entries: entry,
+    namePrefix,
+    owner,
+    removedBy: by,
+    since: since === undefined ? undefined : parsePastTime('--since', since, 'start'),
+    until: until === undefined ? undefined : endOfSecond(parsePastTime('--until', until, 'end'), until)
+  }
+  if ((filter.since ?? -Infinity) > (filter.until ?? Infinity)) throw invalid(`--since ${since} is later than --until ${until}`)
+  const input = await inputItems<Listed>(cids, { parseArgument: text => ({ cid: typedCid(text) }), parseList: listedInFile })
+  async function* filters(): AsyncGenerator<Filter, void, undefined> {
+    if (cids.length === 0) yield filter
+    for await (const batch of batches(input.items, listedMax)) {
+      const entries = batch.flatMap(({ entry }) => entry ?? [])
+      const bare = batch.flatMap(({ cid, entry }) => (entry === undefined ? cid : []))
+      if (entries.length > 0) yield { ...filter, entries }
+      if (bare.length > 0) yield { ...filter, cids: bare }
+    }
+  }
+  return {
+    filters: { [Symbol.asyncIterator]: filters },
+    isList: input.isList,
+    isAll: cids.length === 0 && !hasFilter(filter),
+    [Symbol.asyncDispose]: () => input[Symbol.asyncDispose]()
+  }
+}
+
+/** @throws ClusterError `invalid` */
+export function requireExplicit({ isAll }: Selection, { all }: { readonly all: boolean }): void {
+  if (isAll && !all) throw invalid('which requests? Give CIDs, a filter such as --by or --since, or --all')
+  if (all && !isAll) throw invalid('give either a filter or --all, not both')
+}
+
+/** `trash ls` prints whole seconds, and a removal that it shows at the given time is meant too. */
+function endOfSecond(ms: number, typed: string): number {
+  return ms % 1_000 === 0 && !/:\d\d\.\d/.test(typed) ? ms + 999 : ms
+}

@@ -1,0 +1,160 @@
+/** `flotilla trash ls|restore|empty`: lists removed and expired requests, brings them back, and purges them. */
+import type { FlotillaClient } from '../../../src/client.ts'
+import { invalid, refused } from '../../../src/errors.ts'
+import { purgedJson, trashedJson } from '../../../src/json/trash.ts'
+import { batches } from '../../../src/runtime/batches.ts'
+import type { TrashedRequest } from '../../../src/trash.ts'
+import { command, group } from '../../command.ts'
+import { canAsk, confirm } from '../../confirm.ts'
+import { connect } from '../../connection.ts'
+import { counted, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
+import { nothingSelected, restore } from './restore.ts'
+import { requireExplicit, type Selection, selectionOf, withExplicitFilters, withFilters } from './selection.ts'
+
+const listCommand = command({
+  command: ['ls [cids..]', 'list [cids..]'],
+  describe: 'List removed and expired pin requests, the latest first',
+  builder: parser =>
+    withFilters(parser)
+      .option('limit', { type: 'number', describe: 'Largest number of requests to list' })
+      .option('long', { type: 'boolean', default: false, describe: 'Also show the address of the caller, and the entry' })
+      .example('$0 trash ls --since 2h', 'what was removed in the last two hours, and by whom')
+      .epilogue('HELD is the time for which the Kubos still keep the content: see flotilla.unpin_delay.'),
+  async handler({ limit, ...options }) {
+    if (limit !== undefined && !(Number.isInteger(limit) && limit >= 0)) throw invalid('--limit takes a number of requests')
+    await using selection = await selectionOf(options)
+    await using client = connect(options)
+    const { requests } = await print(selected(client, selection, limit), options)
+    if (requests === 0 && limit !== 0 && !options.json) noteLine(selection.isAll ? 'The trash is empty.' : 'Nothing in the trash matches.')
+  }
+})
+
+const restoreCommand = command({
+  command: 'restore [cids..]',
+  describe: 'Bring requests back as they were, and say whose content is gone',
+  builder: parser =>
+    withExplicitFilters(parser)
+      .option('expired', { type: 'boolean', default: false, describe: 'Also restore requests whose expiry has passed, without an expiry' })
+      .example('$0 trash restore --by cleanup-job --since 1h', 'undoes what one token has removed')
+      .example('$0 trash restore --owner alice --dry-run', 'shows what would come back for one customer')
+      .epilogue('The exit code is 1 if a request has failed, if content is gone, or if nothing could be restored.'),
+  async handler(options) {
+    await using selection = await selectionOf(options)
+    requireExplicit(selection, options)
+    await using client = connect(options)
+    if (!options.dryRun) return await restore(client, selection, options)
+    const { requests, expired } = await print(selected(client, selection), options)
+    const leftOut = expired > 0 && !options.expired ? `; ${expired} expired, and would be restored only with --expired` : ''
+    noteLine(`${counted(requests, 'request')} selected${leftOut}. Nothing was changed.`)
+  }
+})
+
+const emptyCommand = command({
+  command: 'empty [cids..]',
+  describe: 'Purge requests for good, and let the Kubos delete their content',
+  builder: parser =>
+    withExplicitFilters(parser)
+      .option('yes', { alias: 'y', type: 'boolean', default: false, describe: 'Do not ask; a script needs this' })
+      .example('$0 trash empty --until 7d', 'purges what was removed more than a week ago'),
+  async handler(options) {
+    await using selection = await selectionOf(options)
+    requireExplicit(selection, options)
+    if (!options.yes && !options.dryRun && !canAsk(selection))
+      throw invalid('this cannot be undone: add --yes to do it, or --dry-run to see what it selects')
+    await using client = connect(options)
+    if (options.dryRun) return noteLine(`This would purge ${describeTotals(await print(selected(client, selection), options))}.`)
+    const until = options.yes ? undefined : await confirmedUntil(client, selection)
+    using progress = new ProgressLine()
+    let purged = 0
+    for await (const filter of selection.filters) {
+      const before = purged
+      for await (const count of client.emptyTrash({ ...filter, until: until ?? filter.until })) {
+        purged = before + count
+        progress.show(`${purged} purged`)
+      }
+    }
+    progress.clear()
+    if (options.json) printJson(purgedJson.write(purged))
+    else printLine(`${counted(purged, 'request')} purged`)
+  }
+})
+
+export const trashCommand = group('trash', [listCommand, restoreCommand, emptyCommand])
+
+async function* selected(client: FlotillaClient, { filters }: Selection, limit?: number): AsyncIterable<TrashedRequest> {
+  let left = limit
+  for await (const filter of filters) {
+    for await (const request of client.trash({ ...filter, limit: left })) {
+      if (left !== undefined) left--
+      yield request
+    }
+  }
+}
+
+/** @returns the time of the latest removal that the person has confirmed, so that later ones are not purged unseen */
+async function confirmedUntil(client: FlotillaClient, selection: Selection): Promise<number> {
+  const totals = new Totals()
+  {
+    using progress = new ProgressLine()
+    for await (const request of selected(client, selection))
+      if (totals.add(request) % rowsMax === 0) progress.show(`${totals.requests} counted`)
+  }
+  if (totals.requests === 0) throw refused(nothingSelected(selection))
+  await confirm(`Purge ${describeTotals(totals)}? This cannot be undone.`, selection)
+  return totals.latestRemoval
+}
+
+class Totals {
+  requests = 0
+  held = 0
+  expired = 0
+  latestRemoval = 0
+
+  /** @returns the number of requests so far */
+  add({ heldUntil, expireAt, removedAt }: TrashedRequest): number {
+    if (heldUntil !== null) this.held++
+    if (expireAt !== null && expireAt <= Date.now()) this.expired++
+    this.latestRemoval = Math.max(this.latestRemoval, removedAt)
+    return ++this.requests
+  }
+}
+
+function describeTotals({ requests, held }: Totals): string {
+  return `${counted(requests, 'request')}${held > 0 ? `, and stop holding the content of ${held}` : ''}`
+}
+
+/** Rows that are aligned together. The trash may have millions. */
+const rowsMax = 1_000
+
+async function print(requests: AsyncIterable<TrashedRequest>, { json, long = false }: { json: boolean; long?: boolean }): Promise<Totals> {
+  const totals = new Totals()
+  const head = ['REMOVED', 'BY', 'PORT', 'HELD', 'OWNER', ...(long ? ['ADDRESS', 'ENTRY'] : []), 'CID', 'NAME']
+  for await (const batch of batches(requests, rowsMax)) {
+    if (json) for (const request of batch) printJson(trashedJson.write(request))
+    else
+      printLines(
+        tableOf(
+          head,
+          batch.map(request => rowOf(request, { long }))
+        ).slice(totals.requests === 0 ? 0 : 1)
+      )
+    for (const request of batch) totals.add(request)
+  }
+  return totals
+}
+
+function rowOf(
+  { cid, name, owner, entry, removedAt, removedBy, reason, heldUntil }: TrashedRequest,
+  { long }: { long: boolean }
+): string[] {
+  return [
+    momentOf(removedAt),
+    reason === 'expired' ? '(expired)' : removedBy.name || '-',
+    removedBy.port ?? '-',
+    heldUntil === null ? '-' : roughly(Math.max(0, heldUntil - Date.now())),
+    owner || '-',
+    ...(long ? [removedBy.address || '-', entry] : []),
+    cid,
+    name
+  ]
+}
