@@ -5,6 +5,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
+import { FlotillaClient } from '../../src/client.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import { pythonWith } from '../support/client-programs.ts'
@@ -53,9 +54,9 @@ suite('programs of the guide', () => {
         const url = urlOf(socketAddressOf(daemon.rest))
         await writeFile(join(folder, file), text.replace("'flotilla'", "'../../../src/index.ts'").replaceAll('http://127.0.0.1:9094', url))
       }
-      const run = async (heading: string) => {
+      const run = async (heading: string, variables = {}) => {
         await write(heading)
-        const { stdout } = await promisify(execFile)(command, [file], { cwd: folder })
+        const { stdout } = await promisify(execFile)(command, [file], { cwd: folder, env: { ...process.env, ...variables } })
         return stdout.trim()
       }
       assert.equal(await run('Upload a file and wait for its copies'), cid)
@@ -70,6 +71,15 @@ suite('programs of the guide', () => {
       assert.equal(await run('Unpin'), 'removed greeting')
       await until('it tells the change', () => said.includes(`unpinned ${cid}`))
       assert.equal(await run('Unpin'), 'was not pinned')
+
+      await using operator = daemon.client()
+      const token = (await operator.addToken('site', { prefix: 'site/' })).token.reveal()
+      await using customer = new FlotillaClient({ address: daemon.rest, token })
+      await customer.pin(cid, { name: 'greeting' })
+      await customer.unpin(cid)
+      assert.equal(await run('Undo an unpin, with a token', { FLOTILLA_TOKEN: token }), 'site/greeting restored present')
+      await operator.unpin(cid)
+      await operator.removeToken('site')
     })
   }
 })

@@ -48,5 +48,5 @@ export async function answeredOnTerminal(url: string, line: string, answer: stri
     seen += chunk
     if (seen.endsWith('[y/N] ')) running.child.stdin?.write(`${answer}\n`)
   })
-  return (await running).stdout.replaceAll('\r\n', '\n').replace(/^.*\r.\[K/gm, '')
+  return (await running).stdout.replaceAll('\r\n', '\n').replace(/[^\n]*\r.\[K/g, '')
 }

@@ -144,7 +144,7 @@ async function affectedBy(client: FlotillaClient, { items, count }: InputItems<R
     for (const [cid, requests] of Map.groupBy(await requestsFor(client, [...byCid.keys()]), ({ cid }) => cid))
       affected.add(requests.filter(({ id }) => byCid.get(cid)?.includes(id) ?? true))
     done += batch.length
-    progress.show(`looking up the owners: ${done} of ${count}`)
+    if (done < count) progress.show(`looking up the owners: ${done} of ${count}`)
   }
   return affected
 }
