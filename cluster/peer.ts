@@ -37,6 +37,8 @@ export interface Peer extends ClusterApi, AsyncDisposable {
   readonly access: Access
   /** How many pins this peer has requested from its Kubo, and how many requests failed. */
   pinRequests(): PinRequests
+  /** Number of removals in the trash. */
+  trashSize(): number
   /** Announces to other peers and to clients which ports of this peer are open. */
   offer(services: PeerServices): void
   /**
@@ -102,6 +104,8 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   later.set({ consensus, invitations, pins: pins.pins, roster, reporter, shortPins: health.shortPins })
 
   await removalTime.start()
+  ipfs.subscriptions.use(await health.massRemovals.start())
+  tasks.supervise('removal events', stop => pins.removalEvents.run(stop), clock)
   peers.start()
   copies.start()
   health.shortPins.start()
@@ -141,6 +145,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   tasks.supervise('lost pins', stop => copies.lost.run(stop), clock)
   tasks.supervise('activity', stop => activity.run(stop), clock)
   tasks.supervise('short pins', stop => health.shortPins.run(stop), clock)
+  tasks.supervise('mass removals', stop => health.massRemovals.run(stop), clock)
   tasks.supervise('upkeep', stop => upkeep.upkeep.run(stop), clock)
   tasks.supervise('copies', stop => upkeep.repinner.run(stop), clock)
   tasks.spawn(clock, entrance.discovery.worker, health.disk.worker, health.episodes.worker, pins.changes.worker, ...publishing.workers)
@@ -155,6 +160,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
     access: tokens.accessTo(api, copies, health),
     peerId: self,
     clusterId: consensus.status().clusterId,
+    trashSize: () => pinset.trashCounts.rows,
     pinRequests: () => kubo.pinRequests,
     offer: services => peers.offer(services),
     serveHttp: accept => network.serveSockets('/libp2p-http', accept, { isOpen: true }),

@@ -36,7 +36,7 @@ interface Servers extends AsyncDisposable {
   readonly services: PeerServices
 }
 
-interface ServersParts extends Pick<RestParts, 'serveHttp'>, Pick<MetricsParts, 'pinRequests'> {
+interface ServersParts extends Pick<RestParts, 'serveHttp'>, Pick<MetricsParts, 'pinRequests' | 'trashSize'> {
   readonly api: ClusterApi
   /** Authorizes callers. Without it, every authenticated caller may do everything. */
   readonly access?: Access | undefined
@@ -44,10 +44,13 @@ interface ServersParts extends Pick<RestParts, 'serveHttp'>, Pick<MetricsParts, 
 }
 
 /** @throws ClusterError `cannot_start` if one cannot listen. Nothing is left open then. */
-export async function openServers({ api, access, log, serveHttp, pinRequests }: ServersParts, settings: ServersSettings): Promise<Servers> {
+export async function openServers(
+  { api, access, log, serveHttp, pinRequests, trashSize }: ServersParts,
+  settings: ServersSettings
+): Promise<Servers> {
   await using opened = new AsyncDisposableStack()
   // prom-client is loaded only if the metrics are served.
-  const metrics = settings.metrics ? new (await import('./metrics/metrics.ts')).Metrics({ api, pinRequests }) : undefined
+  const metrics = settings.metrics ? new (await import('./metrics/metrics.ts')).Metrics({ api, pinRequests, trashSize }) : undefined
   const served = { api, access, log, metrics }
   const metricsServer: OpenServer | null = opened.use(
     settings.metrics && metrics ? await openMetricsServer({ metrics, log }, settings.metrics) : null

@@ -31,6 +31,7 @@ export const problemTitles: Readonly<Record<ProblemCode, string>> = {
   'kubos-not-connected': 'Kubos are not connected to each other',
   'kubos-relayed': 'Kubos are connected only through their peers',
   'disk-nearly-full': 'The disk of a peer is nearly full',
+  'mass-removal': 'Many pins were removed in a short time',
   'pins-failed': 'Pins have failed, and will be retried',
   'pins-lost': 'A Kubo has lost pins, and is fetching them again',
   'pins-unreadable': 'A Kubo cannot read some of its pins',

@@ -190,6 +190,7 @@ export const problemCodes = [
   'kubos-not-connected',
   'kubos-relayed',
   'disk-nearly-full',
+  'mass-removal',
   'pins-failed',
   'pins-lost',
   'pins-unreadable',
@@ -235,6 +236,8 @@ export interface Problem {
   readonly text: string
   /** Remedies, or what the cluster does by itself. */
   readonly help: readonly Help[]
+  /** For `mass-removal`, if the requests are in the trash: their filter, with the figures `since_ms` and `until_ms`. */
+  readonly removedBy?: string
 }
 
 /** Identifies the problem that begins or ends with an event. `id` and `since` are the same in both events. */

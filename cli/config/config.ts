@@ -333,6 +333,13 @@ export const rows = {
       0,
       'The Kubos keep the content of removed and expired pins for this time, safe from garbage collection, so that "flotilla trash restore" brings it back. "flotilla trash empty" ends it earlier.'
     ),
+    massRemovalThreshold: row(
+      'mass_removal_threshold',
+      integer({ least: -1 }),
+      0,
+      'Number of pin requests that one author must remove within an hour to raise the problem mass-removal. 0 is a tenth of the pins, but at least 10 and at most 10,000; -1 switches it off. The same on every peer.',
+      rare
+    ),
     followerIntervalMs: row(
       'follower_interval',
       duration({ leastMs: 1_000 }),

@@ -197,6 +197,7 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
         api: peer,
         access: peer.access,
         log,
+        trashSize: () => peer.trashSize(),
         pinRequests: () => peer.pinRequests(),
         serveHttp: servesMembersPort(config) ? accept => peer.serveHttp(accept) : undefined
       },

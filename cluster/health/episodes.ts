@@ -3,10 +3,10 @@
  * the reports, so a new leader continues with them. There are two subscribers: `emitAlerts` below, and `notices.ts`.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
-import type { Worker } from '../../src/runtime/worker.ts'
-import type { PeerId, Problem } from '../../src/types.ts'
+import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
+import type { PeerId, Problem, ProblemCode } from '../../src/types.ts'
 import type { EmitEvent } from './events.ts'
-import { type DetectedProblem, idOf } from './problem.ts'
+import { type DetectedProblem, idOf, isImmediate } from './problem.ts'
 import type { Report } from './report.ts'
 
 /** This peer's view of the other members. */
@@ -48,7 +48,9 @@ const reportedMax = 50
 const inheritedMsMax = 60_000
 
 export class Episodes {
-  readonly worker: Worker = { name: 'problems', intervalMs: 5_000, isDelayed: true, work: () => this.check() }
+  /** Causes a check now. */
+  readonly wakeup = new Wakeup()
+  readonly worker: Worker = { name: 'problems', intervalMs: 5_000, isDelayed: true, wakeup: this.wakeup, work: () => this.check() }
   readonly #parts: EpisodesParts
   readonly #ongoing = new Map<string, Episode>()
   readonly #subscribers: Subscriber[] = []
@@ -67,8 +69,8 @@ export class Episodes {
 
   /** Adds the id and the start time. Opens an episode if the problem is newer than the last check. */
   dated(problem: DetectedProblem): Problem {
-    const { id, code, urgency, since, peers, figures, text, help } = this.#observe(problem).problem
-    return { id, code, urgency, since, peers, figures, text, help }
+    const { id, code, urgency, since, peers, figures, text, help, removedBy } = this.#observe(problem).problem
+    return { id, code, urgency, since, peers, figures, text, help, ...(removedBy !== undefined && { removedBy }) }
   }
 
   check(): void {
@@ -103,13 +105,21 @@ export class Episodes {
 }
 
 /** The subscriber that emits an event when a problem begins and when it ends. Only the leader emits, so each event appears once. */
-export function emitAlerts({ isLeader, emit, clock }: { isLeader: () => boolean; emit: EmitEvent; clock: Clock }): Subscriber {
+export function emitAlerts({
+  isLeader,
+  emit,
+  clock
+}: {
+  isLeader: (code: ProblemCode) => boolean
+  emit: EmitEvent
+  clock: Clock
+}): Subscriber {
   const announced = new WeakSet<Episode>()
   return episodes => {
-    for (const episode of isLeader() ? episodes : []) {
+    for (const episode of episodes) {
       const { id, code, since, text, sentences } = episode.problem
-      // A problem counts only if two checks have seen it.
-      if (episode.checks < 2) continue
+      // Most problems count only if two checks have seen them.
+      if (!isLeader(code) || (episode.checks < 2 && !isImmediate(code))) continue
       if (episode.end !== null) emit('alert ends', text.replace(/\.$/, ''), { kind: 'alert_ends', problem: { id, code, since } })
       else if (!announced.has(episode) && clock.monotonicMs() - episode.firstSeenMs <= inheritedMsMax)
         emit('alert begins', sentences, { kind: 'alert_begins', problem: { id, code, since } })

@@ -1,7 +1,7 @@
 /** The endpoints by which a peer reads the events of another one. */
 
 import { z } from 'zod'
-import { type ClusterEvent, eventKinds } from '../../src/types.ts'
+import { type ClusterEvent, eventKinds, ports } from '../../src/types.ts'
 import { converted, endpoint, tuple, typed } from '../net/endpoint.ts'
 
 /** An event of one peer. Its number increases monotonically, also across restarts, and is roughly its time in Unix milliseconds. */
@@ -31,7 +31,7 @@ const event = z.object({
   timestamp: z.number(),
   kind: z.enum(eventKinds).catch('decision'),
   text: z.string(),
-  author: z.object({ name: z.string(), address: z.string() }).optional(),
+  author: z.object({ name: z.string(), address: z.string(), port: z.enum(ports).optional().catch(undefined) }).optional(),
   problem: z.object({ id: z.string(), code: z.string(), since: z.number() }).optional()
 })
 

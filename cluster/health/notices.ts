@@ -11,7 +11,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { runWorker, Wakeup } from '../../src/runtime/worker.ts'
 import { type PeerId, type Problem, urgencies } from '../../src/types.ts'
 import type { Episode, Episodes, Membership } from './episodes.ts'
-import { codeOf } from './problem.ts'
+import { codeOf, isImmediate } from './problem.ts'
 import type { Report } from './report.ts'
 import { Resends } from './resends.ts'
 import type { SentNotification, SentNotifications } from './sent-notifications.ts'
@@ -27,7 +27,7 @@ export interface NoticesParts extends Membership {
   readonly clock: Clock
 }
 
-/** Shorter problems, such as the restart of a peer, cause no notification. */
+/** Shorter problems, such as the restart of a peer, cause no notification, unless they are immediate. */
 const durationMsMin = 30_000
 /** A problem that recurs within this time has not ended. The time doubles with each recurrence, which damps flapping. */
 const quietMs = 60_000
@@ -72,7 +72,10 @@ export class Notices {
   }
 
   get reportSection(): NonNullable<Report['notices']> {
-    return { told: this.#parts.sent.rows, ...(this.#failure && { error: this.#failure.error, failedAt: this.#failure.at }) }
+    const { told = [], toldRemovals = [] } = Object.groupBy(this.#parts.sent.rows, ([id]) =>
+      codeOf(id) === 'mass-removal' ? 'toldRemovals' : 'told'
+    )
+    return { told, toldRemovals, ...(this.#failure && { error: this.#failure.error, failedAt: this.#failure.at }) }
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -87,15 +90,20 @@ export class Notices {
     const { clock, others, sent, receiver } = this.#parts
     // A removed peer no longer speaks for the cluster.
     if (this.#ongoing.some(({ problem }) => problem.code === 'removed')) return
-    for (const { report } of others()) if (report?.notices) sent.merge(report.notices.told)
+    for (const { report } of others()) if (report?.notices) sent.merge([...report.notices.told, ...(report.notices.toldRemovals ?? [])])
     sent.forget(clock.wallMs())
     this.#updateIncidents()
-    if (!this.#isSender()) return this.#resends.settle(clock.monotonicMs())
-    if (clock.monotonicMs() < this.#nextMs) return
-    const batch = this.#batchOf(this.#due())
-    const isLate = this.#failure !== null
+    if (!this.#isSender(notices => notices.toldRemovals !== undefined)) return this.#resends.settle(clock.monotonicMs())
+    // COMPAT(0.2.0): if a peer of that version is the sender, this one sends the problems that it does not know.
+    const isSender = this.#isSender(() => true)
+    const isOwn = ({ code }: NoticedProblem) => isSender || code === 'mass-removal'
+    const due = this.#due().filter(isOwn)
+    const isUrgent = this.#failure === null && due.some(({ code, status }) => status === 'begins' && isImmediate(code))
+    if (clock.monotonicMs() < this.#nextMs && !isUrgent) return
+    const batch = this.#batchOf(due)
+    const isLate = this.#failure !== null && isSender
     if ((batch.length > 0 || isLate) && (await this.#send(batch, { signal }))) this.#markSent(batch)
-    if (receiver.needsRepeats && this.#failure === null) await this.#resend({ signal })
+    if (receiver.needsRepeats && this.#failure === null) await this.#resend(isOwn, { signal })
   }
 
   #updateIncidents(): void {
@@ -146,7 +154,7 @@ export class Notices {
   #isSettled(id: string, { firstSeenMs, end }: Incident): boolean {
     const last = this.#parts.sent.byProblem.get(id)
     if (end === null || (last !== undefined && !last.isOver)) return false
-    const wasShort = end.ms - firstSeenMs < durationMsMin && this.#parts.clock.monotonicMs() - end.ms >= quietMs
+    const wasShort = end.ms - firstSeenMs < durationMsOf(id) && this.#parts.clock.monotonicMs() - end.ms >= quietMs
     return wasShort || (last !== undefined && last.at >= end.at)
   }
 
@@ -160,10 +168,10 @@ export class Notices {
       const last = sent.byProblem.get(id)
       const isOpen = this.#isOpen(id)
       if (incident.end === null) {
-        if (!isOpen && nowMs - incident.firstSeenMs >= durationMsMin) begins.push(this.#describe(id, incident))
+        if (!isOpen && nowMs - incident.firstSeenMs >= durationMsOf(id)) begins.push(this.#describe(id, incident))
         continue
       }
-      const hasLasted = isOpen || incident.end.ms - incident.firstSeenMs >= durationMsMin
+      const hasLasted = isOpen || incident.end.ms - incident.firstSeenMs >= durationMsOf(id)
       // Without a leader this peer sees fewer problems than others, so a missing one may not be over.
       if (hasLasted && leader() !== null && nowMs - incident.end.ms >= quietMsOf(last) && !this.#isHidden(incident))
         ends.push(this.#describe(id, incident))
@@ -180,13 +188,13 @@ export class Notices {
     return [{ ...first, text: titleOf(first.id), peers: [], help: [{ text: 'The health of the cluster has the details.' }] }]
   }
 
-  async #resend({ signal }: Abortable): Promise<void> {
+  async #resend(isOwn: (problem: NoticedProblem) => boolean, { signal }: Abortable): Promise<void> {
     const { clock } = this.#parts
     // This includes problems that are gone, until their end has been sent.
     const open = [...this.#incidents].flatMap(([id, incident]) =>
       this.#isOpen(id) && incident.problem !== null ? [this.#describe(id, { ...incident, end: null })] : []
     )
-    const due = this.#resends.due(open, clock.monotonicMs())
+    const due = this.#resends.due(open, clock.monotonicMs()).filter(isOwn)
     if (due.length > 0 && (await this.#send(due, { signal }))) this.#resends.settle(clock.monotonicMs())
   }
 
@@ -197,10 +205,10 @@ export class Notices {
   }
 
   /** Elects the sender among peers with a receiver: no failed delivery or the oldest failure first, then the leader, then the lowest id. */
-  #isSender(): boolean {
+  #isSender(isRival: (notices: NonNullable<Report['notices']>) => boolean): boolean {
     const { self, others, leader } = this.#parts
     const rivals = others().flatMap(({ id, isConnected, report }) =>
-      isConnected && report?.notices ? [{ id, failedAt: report.notices.failedAt ?? 0 }] : []
+      isConnected && report?.notices && isRival(report.notices) ? [{ id, failedAt: report.notices.failedAt ?? 0 }] : []
     )
     const own = { id: self, failedAt: this.#failure?.at ?? 0 }
     const [first] = [own, ...rivals].sort(
@@ -267,6 +275,11 @@ export class Notices {
       help: end === null ? known.help : []
     }
   }
+}
+
+/** How long a problem must last before it is sent. */
+function durationMsOf(id: string): number {
+  return isImmediate(codeOf(id)) ? 0 : durationMsMin
 }
 
 function titleOf(id: string): string {

@@ -47,6 +47,11 @@ export function ofPeer(id: PeerId, urgency: Urgency, figures: DetectedProblem['f
   return { about: id, peers: [id], urgency, figures }
 }
 
+/** Whether a problem is announced at once, because it does not pass by itself and waiting makes it worse. */
+export function isImmediate(code: string | undefined): boolean {
+  return code === 'mass-removal'
+}
+
 /** The same on all peers, and for every recurrence. */
 export function idOf({ code, about }: Pick<DetectedProblem, 'code' | 'about'>): string {
   return about === '' ? code : `${code}-${createHash('sha256').update(about).digest('hex').slice(0, 10)}`

@@ -40,6 +40,7 @@ export interface Observed {
   readonly dutyOf: (peer: PeerId) => MachineDuty
   /** The cluster has tokens for clients. */
   readonly hasTokens?: boolean
+  readonly massRemovals?: readonly DetectedProblem[]
 }
 
 type Peers = readonly PeerHealth[]
@@ -60,6 +61,7 @@ export function problemsOf(observed: Observed, peers: Peers): readonly DetectedP
   return [
     ...differingStates(peers, observed),
     ...pinsNowhere(peers, reportOf),
+    ...(observed.massRemovals ?? []),
     ...unavailable(consensus, observed),
     ...(consensus.problems ?? []).map(text => detectedIn('log-entry-skipped', { about: text, urgency: 'act' }, text)),
     ...(consensus.limitation === undefined ? [] : [detectedIn('etcd-full', { urgency: 'act' }, consensus.limitation)]),

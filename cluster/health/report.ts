@@ -5,6 +5,7 @@
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { parsePeerId } from '../../src/text/codec.ts'
+import { massRemovalRows } from './mass-removals.ts'
 import { sentRows } from './sent-notifications.ts'
 
 const shape = z.object({
@@ -108,7 +109,16 @@ const shape = z.object({
   /** The ids of the problems that it sees, each with its start time in Unix milliseconds. */
   problems: z.array(z.tuple([z.string(), z.number()])).optional(),
   /** From peers that send notifications (`notices.ts`): what has been sent, and why the last delivery failed. */
-  notices: z.object({ told: sentRows, error: z.string().optional(), failedAt: z.number().optional() }).optional(),
+  notices: z
+    .object({
+      told: sentRows,
+      /** COMPAT(0.2.0): the rows of mass removals. That version does not see these problems, so it would announce their end. */
+      toldRemovals: sentRows.optional(),
+      error: z.string().optional(),
+      failedAt: z.number().optional()
+    })
+    .optional(),
+  massRemovals: massRemovalRows.optional(),
   /** From the leader only: how many pins have too few copies. `null` while it is counting. */
   shortage: z
     .object({ ageMs: z.number(), pins: z.number(), short: z.number(), unreachable: z.number(), arriving: z.number() })

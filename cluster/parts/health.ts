@@ -1,12 +1,13 @@
 /** Builds the health reports between peers, and what operators see of them: the overview, alerts and notifications. */
 import { statfs } from 'node:fs/promises'
 import type { NoticeReceiver } from '../../src/notice.ts'
-import type { Cid, PeerId } from '../../src/types.ts'
+import type { Cid, PeerId, ProblemCode } from '../../src/types.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import { type CopyHolder, ShortageCounter } from '../copies/shortage.ts'
 import { Agreement } from '../health/agreement.ts'
 import { DiskSpace } from '../health/disk-space.ts'
 import { Episodes, emitAlerts, type Membership } from '../health/episodes.ts'
+import { MassRemovals } from '../health/mass-removals.ts'
 import { Notices } from '../health/notices.ts'
 import { overview, problems } from '../health/overview.ts'
 import type { Observed } from '../health/problems.ts'
@@ -23,7 +24,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
   const { self, clock, log, settings, opened, network, pinset, monitor, emit } = core
   const { consensus, members, whyNot, isLeader } = core.agreed
   const { tracker, informer, missing } = core.ipfs
-  const { roster, absences, duties, secrets } = sources.peers
+  const { roster, absences, duties, secrets, features, nowMs } = sources.peers
   const { lost, view } = sources.copies
   const { upkeep, entrance, notify } = sources
   const status = () => consensus.status()
@@ -77,7 +78,25 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
         .map(({ id, name }) => ({ id, name: name || id, isConnected: network.isConnected(id), report: monitor.of(id)?.report }))
   }
   const episodes: Episodes = new Episodes({ ...membership, detect: () => problems(observed()), clock })
-  episodes.subscribe(emitAlerts({ isLeader, emit, clock }))
+  const massRemovals = new MassRemovals(
+    {
+      ...{ pinset, nowMs, folder: settings.dataFolder, clock, log },
+      isTrashOff: () => !features.has('trash') || status().limitation !== undefined,
+      onChange() {
+        episodes.wakeup.wake()
+        reporter.schedule()
+      }
+    },
+    { threshold: settings.massRemovalThreshold ?? 0 }
+  )
+  // COMPAT(0.2.0): a leader of that version does not know mass removals, so the first of the newer members announces them.
+  const announces = (code: ProblemCode) => {
+    if (code !== 'mass-removal' || isLeader()) return isLeader()
+    const newer = membership.others().filter(({ id, isConnected }) => isConnected && monitor.of(id)?.report.features?.includes('trash'))
+    const { leader } = status()
+    return leader !== null && monitor.of(leader) !== undefined && newer.every(({ id }) => id !== leader && id > self)
+  }
+  episodes.subscribe(emitAlerts({ isLeader: announces, emit, clock }))
   const notices: Notices | undefined =
     notify &&
     new Notices({
@@ -85,10 +104,12 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
       sent: new SentNotifications({ folder: settings.dataFolder, log }),
       scheduleReport: () => reporter.schedule()
     })
-  const report = (): Report => ownReport(core, sources, { disk, episodes, notices, shortPins })
+  const report = (): Report => ownReport(core, sources, { disk, episodes, notices, shortPins, massRemovals })
   const onReport = (peer: PeerId, received: Report) => {
     monitor.receive(peer, received)
     agreement.compare(peer, received)
+    if (received.massRemovals && received.applied <= status().applied)
+      massRemovals.merge(received.massRemovals, { isLeader: peer === status().leader })
   }
   const reporter: ReportSender = opened.use(
     new ReportSender({ rpc: network, monitor, clock, log, onReport, report, members }, { intervalMs: settings.reportIntervalMs })
@@ -111,10 +132,20 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
       otherClusters: entrance.discovery.otherClusters,
       awayMs: peer => absences.of(peer),
       dutyOf: peer => duties.of(peer),
+      massRemovals: massRemovals.problems,
       hasTokens: pinset.tokens.byName.size > 0
     }
   }
-  return { disk, holders, shortPins, reporter, episodes, notices, overview: () => overview(observed(), problem => episodes.dated(problem)) }
+  return {
+    disk,
+    holders,
+    shortPins,
+    reporter,
+    episodes,
+    notices,
+    massRemovals,
+    overview: () => overview(observed(), problem => episodes.dated(problem))
+  }
 }
 
 /** What is known of the copies of a member. */

@@ -2,6 +2,7 @@
 import type { ShortageCounter } from '../copies/shortage.ts'
 import type { DiskSpace } from '../health/disk-space.ts'
 import type { Episodes } from '../health/episodes.ts'
+import type { MassRemovals } from '../health/mass-removals.ts'
 import type { Notices } from '../health/notices.ts'
 import type { Report } from '../health/report.ts'
 import type { Neighbours } from '../kubo/neighbours.ts'
@@ -20,14 +21,23 @@ export interface ReportSources {
   readonly strayError: () => string | null
 }
 
+interface HealthSources {
+  readonly disk: DiskSpace
+  readonly episodes: Episodes
+  readonly notices: Notices | undefined
+  readonly shortPins: ShortageCounter
+  readonly massRemovals: MassRemovals
+}
+
 export function ownReport(
   { settings: { version, invitesOnly, unpinDelayMs = 0 }, clock, pinset, network, agreed, ipfs }: Core,
   { neighbours, peers: { roster, absences, removal }, copies: { lost }, upkeep: { upkeep, repinner }, strayError }: ReportSources,
-  { disk, episodes, notices, shortPins }: { disk: DiskSpace; episodes: Episodes; notices: Notices | undefined; shortPins: ShortageCounter }
+  { disk, episodes, notices, shortPins, massRemovals }: HealthSources
 ): Report {
   const { tracker, informer, kuboSetup, proxyKubo, gateway, missing } = ipfs
   const etcdMembers = agreed.consensus.etcdMembers?.()
   const problems = episodes.reportSection
+  const removals = massRemovals.reportSection
   const stray = strayError()
   const { kuboGoneMs } = tracker
   const counted = agreed.isLeader() ? shortPins.own : undefined
@@ -52,6 +62,7 @@ export function ownReport(
     ...(informer.scarceDiskBytes !== null && { kuboDiskBytes: informer.scarceDiskBytes }),
     ...(informer.maxBytes !== null && { maxBytes: informer.maxBytes }),
     ...(problems.length > 0 && { problems }),
+    ...(removals.length > 0 && { massRemovals: removals }),
     ...(notices && { notices: notices.reportSection }),
     ...(counted !== undefined && { shortage: counted }),
     counts: { pinning, queued, failed, unpinning, pinned },

@@ -1,5 +1,6 @@
 /** Builds what changes the pinset: calls of clients, imports, and what the leader does at intervals. */
 import { nameOf } from '../health/names.ts'
+import { RemovalEvents } from '../health/removal-events.ts'
 import { BulkChanges } from '../pins/bulk-changes.ts'
 import { ExportImport } from '../pins/export-import.ts'
 import { Owners } from '../pins/owners.ts'
@@ -29,8 +30,9 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, monitor
     consensus.members.reduce((ms, { id }) => Math.max(ms, monitor.of(id)?.report.unpinDelayMs ?? 0), settings.unpinDelayMs ?? 0)
   const removals = new Removals({ pinset, features, nowMs, delayMs })
   const shared = { consensus, pinset, clock, candidates, requireState, agreedTimeMs, prefixOf: (name: string) => owners.prefixOf(name) }
+  const removalEvents = new RemovalEvents({ pinset, isLeader, emit, clock })
   const pins = new Pins(
-    { ...shared, self, resolve: (path, options) => kubo.resolve(path, options), tracker, verifier, quotas, removals },
+    { ...shared, self, resolve: (path, options) => kubo.resolve(path, options), tracker, verifier, quotas, removals, removalEvents },
     settings.pins
   )
   const rowsMax = settings.etcd === null ? undefined : etcdRowsMax
@@ -42,6 +44,7 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, monitor
     owners,
     quotas,
     changes,
+    removalEvents,
     trash: new Trash(
       { ...shared, pins, changes, owners, contentOf, features, isLeader, nowMs, emit },
       { intervalMs: settings.expiryIntervalMs }

@@ -71,6 +71,8 @@ export interface PeerSettings {
   readonly expiryIntervalMs: number
   /** How long the Kubos keep the content of removed pins. Default: 0. */
   readonly unpinDelayMs?: number
+  /** `flotilla.mass_removal_threshold`. Default: 0. */
+  readonly massRemovalThreshold?: number
 }
 
 /** What each build function needs. */

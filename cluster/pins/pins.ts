@@ -13,9 +13,11 @@ import type { RemovalReason } from '../../src/trash.ts'
 import type { Author, Cid, IpfsPath, PeerId, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { CopyVerifier } from '../copies/verify.ts'
+import type { RemovalEvents } from '../health/removal-events.ts'
 import { allocate, asPresent, type Candidate, canTake, moveTo, relocate } from '../placement/allocator.ts'
 import { decodeResult, encodeOperation, type PinOperation, type SingleChange } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
+import { authorOfRemoval, type Removal } from '../state/trash.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 import { placed } from './holders.ts'
 import type { Addition, Quotas } from './quotas.ts'
@@ -55,6 +57,7 @@ export interface PinsParts {
   readonly removals?: Pick<Removals, 'of'>
   readonly quotas?: Pick<Quotas, 'sizeOf' | 'enter'>
   readonly prefixOf?: PrefixOf
+  readonly removalEvents?: Pick<RemovalEvents, 'addUntrashed'>
 }
 
 /** A change that is ready to be proposed. */
@@ -83,6 +86,8 @@ export class Pins {
   readonly #settings: PinsSettings
   /** After a conflict, changes of one pin through this peer wait for each other, because all but one would be conflicts again. */
   readonly #locks = new Mutexes<Cid>()
+  /** What an operation without a row in the trash removes, for the event that follows once it is agreed. */
+  readonly #untrashed = new WeakMap<PinOperation, { readonly count: number; readonly author: Author | undefined }>()
 
   constructor(parts: PinsParts, settings: PinsSettings) {
     this.#parts = parts
@@ -188,15 +193,24 @@ export class Pins {
     { signal, bytes = encodeOperation(operation) }: Abortable & { readonly bytes?: Uint8Array }
   ): Promise<{ readonly index: number; readonly result: ReturnType<typeof decodeResult> }> {
     try {
-      const { index, result } = await this.#parts.consensus.propose(bytes, { signal })
-      return { index, result: decodeResult(result) }
+      const { index, result: encoded } = await this.#parts.consensus.propose(bytes, { signal })
+      const result = decodeResult(encoded)
+      for (const [at, change] of (operation.type === 'several' ? operation.operations : [operation]).entries()) {
+        const removed = this.#untrashed.get(change)
+        if (removed && (result.status === 'several' ? result.outcomes[at] : result.status) === 'done')
+          this.#parts.removalEvents?.addUntrashed(removed.count, removed.author)
+      }
+      return { index, result }
     } catch (error) {
       if (!isFault(error, 'overloaded') || !error.fault.isFull) throw error
       const changes = operation.type === 'several' ? operation.operations : operation.type === 'unpin' ? [operation] : []
       if (!changes.some(({ removal }) => removal)) throw error
       if (changes.some(({ removal }) => removal?.heldUntil))
         throw refused('etcd is full, so it cannot record the removal that flotilla.unpin_delay needs. "flotilla health" has the steps')
-      const operations = changes.map(({ removal: _, ...change }) => change)
+      const operations = changes.map(({ removal, ...change }) => {
+        if (removal?.reason === 'removed') this.#untrashed.set(change, { count: removal.count, author: authorOfRemoval(removal) })
+        return change
+      })
       return this.agree(operation.type === 'several' ? { ...operation, operations } : (operations[0] as SingleChange), { signal }) // not empty
     }
   }
@@ -375,6 +389,13 @@ export class Pins {
   /** The operation that leaves a pin with the requests of `edit`. It never fails for lack of peers. */
   #removal(before: Pin, edit: Edit, cause: { reason: RemovalReason; author?: Author | undefined }): SingleChange {
     const removal = this.#parts.removals?.of(before, edit, cause)
+    const operation = this.#without(before, edit, removal)
+    if (removal === undefined && cause.reason === 'removed' && edit.removed.length > 0)
+      this.#untrashed.set(operation, { count: edit.removed.length, author: cause.author })
+    return operation
+  }
+
+  #without(before: Pin, edit: Edit, removal: Removal | undefined): SingleChange {
     const common = { basedOn: before.version, ...(removal && { removal }) }
     if (edit.requests.length === 0) return { type: 'unpin', cid: before.cid, ...common }
     const basis = { ...before, version: 0 }

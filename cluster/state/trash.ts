@@ -6,7 +6,7 @@
 import { decode, encode } from 'cborg'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import { type RemovalReason, removalReasons } from '../../src/trash.ts'
-import type { Cid, Pin } from '../../src/types.ts'
+import { type Author, type Cid, type Pin, ports } from '../../src/types.ts'
 import { key, numberKey, numberOf, prefixRange } from './keys.ts'
 import { decodePin } from './record.ts'
 import type { Range, Rows, WriteOp } from './store.ts'
@@ -71,6 +71,11 @@ export function trashKey(id: Uint8Array): Uint8Array {
 
 export function removedAt({ id }: Pick<TrashRow, 'id'>): number {
   return numberOf('', id)
+}
+
+export function authorOfRemoval({ by, address, port }: Pick<Removal, 'by' | 'address' | 'port'>): Author {
+  const known = ports.find(one => one === port)
+  return { name: by, address, ...(known && { port: known }) }
 }
 
 export function cidOfRow({ id }: Pick<TrashRow, 'id'>): Cid {

@@ -16,6 +16,8 @@ export interface MetricsParts {
   readonly api: Pick<ClusterApi, 'overview' | 'shortage' | 'publications'>
   /** Pins that this peer has requested from its Kubo since it started, and requests that failed. Without this function these metrics are absent. */
   readonly pinRequests?: (() => PinRequests) | undefined
+  /** Number of removals in the trash. */
+  readonly trashSize?: (() => number) | undefined
 }
 
 interface PinRequests {
@@ -30,7 +32,7 @@ interface Metric {
 
 interface GaugeRow extends Metric {
   /** Without a result the sample is left out. */
-  readonly read: (overview: Overview, shortage: Shortage | null) => number | undefined
+  readonly read: (overview: Overview, shortage: Shortage | null, trashSize: number | undefined) => number | undefined
 }
 
 /** Current values. */
@@ -55,6 +57,17 @@ export const gauges: Readonly<Record<string, GaugeRow>> = {
     unit: 'pins',
     help: 'Pins of the cluster that had a copy, or may have one, and of which none can be reached; absent while they are being counted',
     read: (_, shortage) => shortage?.unreachable
+  },
+  flotilla_trash_removals: {
+    unit: 'removals',
+    help: 'Removals in the trash; each has the requests that one call or expiry took from one pin',
+    read: (_overview, _shortage, trashSize) => trashSize
+  },
+  flotilla_mass_removed_requests: {
+    unit: 'requests',
+    help: 'Pin requests of the present problems mass-removal that are neither restored nor purged',
+    read: ({ problemDetails = [] }) =>
+      problemDetails.reduce((sum, { code, figures }) => sum + (code === 'mass-removal' ? (figures.requests ?? 0) : 0), 0)
   },
   flotilla_pins_held: {
     unit: 'pins',
@@ -139,6 +152,7 @@ export const clientCounters = {
 export class Metrics {
   readonly #registry = new Registry()
   readonly #api: MetricsParts['api']
+  readonly #trashSize: MetricsParts['trashSize']
   readonly #gauges: readonly (readonly [Gauge, GaugeRow['read']])[]
   readonly #publications: readonly (readonly [Gauge<'pinset'>, PublicationRow['read']])[]
   readonly #problems: Gauge<'code'>
@@ -146,9 +160,10 @@ export class Metrics {
   readonly #unreplicated: Counter<'command' | 'fate'>
   readonly #refusedSecrets: Counter<'door'>
 
-  constructor({ api, pinRequests }: MetricsParts) {
+  constructor({ api, pinRequests, trashSize }: MetricsParts) {
     const registers = [this.#registry]
     this.#api = api
+    this.#trashSize = trashSize
     this.#gauges = Object.entries(gauges).map(([name, { help, read }]) => [new Gauge({ name, help, registers }), read])
     const labelNames = ['pinset'] as const
     this.#publications = Object.entries(publicationGauges).map(([name, row]) => [
@@ -209,7 +224,7 @@ export class Metrics {
       }
     }
     for (const [gauge, read] of this.#gauges) {
-      const value = read(overview, shortage)
+      const value = read(overview, shortage, this.#trashSize?.())
       if (value === undefined) gauge.remove()
       else gauge.set(value)
     }

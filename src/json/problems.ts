@@ -18,10 +18,15 @@ export const problemJson: Codec<Problem, Json> = {
     peers: field('peers', textList(peerId)),
     figures: field('figures', record(number)),
     text: field('text', text),
-    help: field('help', list(helpJson))
+    help: field('help', list(helpJson)),
+    removedBy: optional('removed_by', text)
   }),
   // On the wire, `since` comes last.
-  write: ({ since, ...problem }) => ({ ...problem, since: timeOrZero.write(since) })
+  write: ({ since, removedBy, ...problem }) => ({
+    ...problem,
+    ...(removedBy !== undefined && { removed_by: removedBy }),
+    since: timeOrZero.write(since)
+  })
 }
 
 /** An item of `GET /health/activity`. */

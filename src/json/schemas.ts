@@ -314,7 +314,8 @@ component(problemJson, 'Problem', 'One thing that is wrong.', {
   urgency: '`act`: a person has to act; `mending`: the cluster repairs it by itself; `later`: it can wait',
   peers: 'the peers that have it; empty if it concerns the whole cluster',
   text: 'what is wrong',
-  help: 'what helps, or what happens by itself, with the command if there is one'
+  help: 'what helps, or what happens by itself, with the command if there is one',
+  removedBy: 'for `mass-removal`: the author whose removals are in the trash; empty for callers without a login'
 })
 describeFields(activitySlotJson, {
   time: 'when the ten minutes begin',

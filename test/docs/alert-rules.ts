@@ -1,4 +1,5 @@
 /** The alert rules for Prometheus, printed from the table of problem codes: `docs/production/flotilla.rules.yml`. */
+import { isImmediate } from '../../cluster/health/problem.ts'
 import { problemAges } from '../../proxy/metrics/metrics.ts'
 import { alertNameOf, problemTitles } from '../../src/problem-titles.ts'
 import { problemCodes } from '../../src/types.ts'
@@ -15,10 +16,13 @@ const onAllPeers = 'max without (instance, pod)'
 const advice = '"flotilla health" says why, and what to do.'
 
 export function alertRules({ afterSeconds, forSeconds }: AlertTimes = { afterSeconds: 120, forSeconds: 300 }): string {
-  const lasting = (selector: string) => `${onAllPeers} (${problemAges.name}{${selector}}) > ${afterSeconds}`
+  const lasting = (selector: string, code?: string) =>
+    `${onAllPeers} (${problemAges.name}{${selector}}) ${isImmediate(code) ? '>= 0' : `> ${afterSeconds}`}`
   const ofPeer = (text: string) => `'${text}{{ with $labels.peer }} ({{ . }}){{ end }}'`
   const rules = [
-    ...problemCodes.map(code => rule(alertNameOf(code), { expression: lasting(`code="${code}"`), summary: ofPeer(problemTitles[code]) })),
+    ...problemCodes.map(code =>
+      rule(alertNameOf(code), { expression: lasting(`code="${code}"`, code), summary: ofPeer(problemTitles[code]) })
+    ),
     // A newer peer may know problems that this file does not.
     rule('FlotillaProblem', {
       expression: lasting(`code!~"${problemCodes.join('|')}"`),
