@@ -331,7 +331,8 @@ export const rows = {
       'unpin_delay',
       duration({ leastMs: 0 }),
       0,
-      'The Kubos keep the content of removed and expired pins for this time, safe from garbage collection, so that "flotilla trash restore" brings it back. "flotilla trash empty" ends it earlier.'
+      'The Kubos keep the content of removed and expired pins for this time, safe from garbage collection, so that "flotilla trash restore" brings it back. "flotilla trash empty" ends it earlier.',
+      rare
     ),
     massRemovalThreshold: row(
       'mass_removal_threshold',

@@ -7,14 +7,14 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { ContentState, RestoreOptions, RestoreOutcome, TrashedRequest, TrashFilter, TrashQuery } from '../../src/trash.ts'
-import { type Pin, ports } from '../../src/types.ts'
+import type { Pin } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { EmitEvent } from '../health/events.ts'
 import type { Features } from '../peers/features.ts'
 import { keyText } from '../state/keys.ts'
 import { encodeOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { cidOfRow, pinOfRow, removedAt, stampBytes, type TrashEdit, type TrashRow } from '../state/trash.ts'
+import { authorOfRemoval, cidOfRow, pinOfRow, removedAt, stampBytes, type TrashEdit, type TrashRow } from '../state/trash.ts'
 import type { BulkChanges, BulkItem } from './bulk-changes.ts'
 import type { Owners } from './owners.ts'
 import type { Pins } from './pins.ts'
@@ -267,10 +267,9 @@ export class Trash {
     }
   }
 
-  #authorOf({ by, address, port }: TrashRow, { scope, owner }: OfOwner): TrashedRequest['removedBy'] {
-    if (scope !== undefined && owner === undefined && !this.#parts.owners.isUnder(by, scope.prefix)) return { name: '', address: '' }
-    const known = ports.find(name => name === port)
-    return { name: by, address, ...(known && { port: known }) }
+  #authorOf(row: TrashRow, { scope, owner }: OfOwner): TrashedRequest['removedBy'] {
+    if (scope !== undefined && owner === undefined && !this.#parts.owners.isUnder(row.by, scope.prefix)) return { name: '', address: '' }
+    return authorOfRemoval(row)
   }
 }
 

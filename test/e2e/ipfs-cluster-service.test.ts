@@ -9,12 +9,16 @@ import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { test } from 'node:test'
 import { foreignPins } from '../../cli/daemon/foreign-pins.ts'
+import { pinFromJson } from '../../src/json/pins.ts'
 import { exportBytes } from '../../src/pin-files/lines.ts'
+import { type PinRequest, requestsOf, storedForm, withRequests } from '../../src/pin-requests.ts'
 import type { Pin } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
 import { bin } from '../support/command.ts'
 import { ipfsClusterFolder, withoutIpfsCluster } from '../support/optional-programs.ts'
 import { examplePin } from '../support/pins.ts'
+import { isKnown, released, releasedProgram } from '../support/releases.ts'
+import { streamOf } from '../support/stream.ts'
 
 const program = join(ipfsClusterFolder, 'ipfs-cluster-service')
 const skip = withoutIpfsCluster
@@ -53,6 +57,47 @@ for (const [consensus, count] of [
     await run(program, ['--config', go, 'state', 'export', '--file', at('back.json')])
     assert.ok(isSame(await linesOf(at('back.json')), expected), 'what came back is another one')
   })
+}
+
+test('pins with several owners, one with a thousand, go through ipfs-cluster and 0.2.0 and come back with all', {
+  skip: skip || (!(await isKnown(released)) && `the released commit ${released} is not in this clone`)
+}, async () => {
+  await using folder = await temporaryFolder()
+  const at = (name: string) => join(folder.path, name)
+  const shared = [sharedPin(3), sharedPin(1_000)]
+  await pipeline(Readable.from(exportBytes(streamOf(shared))), createWriteStream(at('made')))
+  /** Imports a file into a new folder, and exports it again. 0.2.0 has to accept the service.json of this version. */
+  const through = async (flotilla: string, from: string, to: string) => {
+    const own = { FLOTILLA_PATH: at(`${to}.peer`) }
+    await run(process.execPath, [bin, 'init'], own)
+    await run(process.execPath, [flotilla, 'state', 'import', '--offline', '--file', at(from)], own)
+    await run(process.execPath, [flotilla, 'state', 'export', '--offline', '--file', at(to)], own)
+  }
+  await through(bin, 'made', 'new')
+  await run(program, ['--config', at('go'), 'init', '--consensus', 'raft'])
+  await run(program, ['--config', at('go'), 'state', 'import', '--force', at('new')])
+  await run(program, ['--config', at('go'), 'state', 'export', '--file', at('of-go')])
+  await through(await releasedProgram(released), 'new', 'of-release')
+  for (const file of ['of-go', 'of-release']) {
+    await through(bin, file, `${file}-back`)
+    const back = (await linesOf(at(`${file}-back`))).map(line => storedForm(pinFromJson(JSON.parse(line))))
+    const requests = (pins: readonly Pin[]) => new Map(pins.map(pin => [pin.cid, new Map(requestsOf(pin).map(one => [one.key, one]))]))
+    assert.deepEqual(requests(back), requests(shared), file)
+  }
+})
+
+/** The operator and customers, each with a replication of its own. */
+function sharedPin(owners: number): Pin {
+  const requests = Array.from({ length: owners }, (_, number): PinRequest => {
+    const copies = number === 1 ? -1 : 1 + (number % 3)
+    return {
+      ...{ user: `user-${number}`, name: `user-${number}/<Zürich> & "file"`, created: 1_700_000_000_123 + number, origins: [] },
+      ...{ meta: { note: 'n'.repeat(200) }, replicationMin: copies, replicationMax: copies },
+      ...(number === 0 ? { key: '' } : { key: number.toString(16).padStart(16, '0'), ...(number % 2 === 0 && { isPlain: true }) }),
+      ...(number % 2 === 0 && { expireAt: Date.UTC(2130, 1, 2, 3, 4, 5) })
+    }
+  })
+  return withRequests({ ...examplePin, cid: inline(`${owners} owners`), allocations: [] }, requests)
 }
 
 async function* pins(count: number): AsyncGenerator<Pin> {

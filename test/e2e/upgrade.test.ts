@@ -7,11 +7,12 @@ import { ownVersion } from '../../cli/own-version.ts'
 import { FlotillaClient } from '../../src/client.ts'
 import { isFault } from '../../src/errors.ts'
 import { parseCid } from '../../src/text/codec.ts'
-import type { Cid, PeerStatus, PinQuery, Shortage, Status } from '../../src/types.ts'
+import type { Cid, ClusterEvent, PeerStatus, PinQuery, Shortage, Status } from '../../src/types.ts'
 import { inline, testCid } from '../support/cids.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { checkDuration } from '../support/long-run.ts'
 import { isKnown, released, releasedProgram, releases } from '../support/releases.ts'
+import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
 const reason = (await isKnown(released)) ? false : `the released commit ${released} is not in this clone`
@@ -59,14 +60,23 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
   }
   const owned = inline('of a token')
   await ofSite(0, client => client.pin(owned, { name: 'site/index' }))
-  for (const number of [0, 1, 2]) {
+  const customers = { ann: await addCustomer(first, 'ann'), bob: await addCustomer(first, 'bob') }
+  const restart = async (number: number, program?: string) => {
     down = number
     await cluster.terminate(number)
-    cluster.restart(number)
+    cluster.restart(number, program)
     await using client = cluster.client(number)
     const isBack = async () => (await client.overview()).votersReached === 3 && (await client.allocation(files[0] as Cid)) !== undefined
     await until(`peer ${number} is back`, () => isBack().catch(() => false), 60_000)
     down = null
+  }
+  for (const number of [0, 1, 2]) {
+    await restart(number)
+    // An old peer leads beside one new peer, and a new one beside two. A leader that stops hands over to one of the others.
+    const leader = await cluster.leader(number)
+    if (number === 0 && leader === 0) await restart(0)
+    if (number === 1 && leader === 2) await restart(2, await releasedProgram(released))
+    await using client = cluster.client(number)
     const seen = await ofSite(number, client => Array.fromAsync(client.allocations()))
     assert.deepEqual(
       seen.map(({ name }) => name),
@@ -77,7 +87,15 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
     for (const cid of files.slice(0, 3))
       await client.pin(cid, { name: `step ${number}`, replicationMin: 1 + (number % 2), replicationMax: 2 })
     if (number < 2) await checkCopiesInMixedCluster(cluster, number)
+    if (number < 2) await checkOwnersInMixedCluster(cluster, number, customers)
   }
+  await until('removals go into the trash', async () => (await collect(first.trash({ limit: 1 }))).length > 0)
+  await ofSite(2, client => client.unpin(owned))
+  const restored = await collect(first.restoreTrash({ removedBy: 'site' }))
+  assert.deepEqual(
+    restored.map(({ request, result }) => [request.name, request.owner, result]),
+    [['site/index', 'site', 'restored']]
+  )
   await Promise.race([load, until('the load has made 50 pins', () => wanted.size > 50)])
   hasEnded = true
   await load
@@ -111,6 +129,54 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
   assert.deepEqual(versions, [ownVersion(), ownVersion(), ownVersion()])
   assert.ok(!(ownVersion() in releases), 'this version has the number of an earlier release')
 })
+
+async function addCustomer(client: FlotillaClient, name: string): Promise<string> {
+  return (await client.addToken(name, { may: 'pin', prefix: `${name}/` })).token.reveal()
+}
+
+/** Owners change one pin through a new and an old peer in turn. The old one rewrites the entries of the others, without their replication. */
+async function checkOwnersInMixedCluster(cluster: LocalCluster, step: number, tokens: Record<'ann' | 'bob', string>): Promise<void> {
+  const [recent, old] = [0, 2]
+  const cid = inline(`shared ${step}`)
+  await using operator = cluster.client(recent)
+  const copies = (count: number) => ({ replicationMin: count, replicationMax: count })
+  const asked = new Map<string, number>()
+  const change = async (peer: number, owner: 'ann' | 'bob' | 'operator', count: number | null) => {
+    await using client = new FlotillaClient({ address: cluster.peer(peer).rest, ...(owner !== 'operator' && { token: tokens[owner] }) })
+    // The peer first learns of the last change.
+    await collect(client.allocations({ consistency: 'linearizable', limit: 1 }))
+    if (count === null) await client.unpin(cid)
+    else await client.pin(cid, { name: `${owner}/file`, metadata: { of: owner }, ...copies(count) })
+    if (count === null) asked.delete(owner)
+    else asked.set(owner, count)
+    const what = `after ${owner} asked peer ${peer} for ${count}`
+    const requests = await operator.requests(cid, { consistency: 'linearizable' })
+    assert.deepEqual(
+      requests.map(({ name, metadata }) => [name, metadata]).sort(),
+      [...asked.keys()].sort().map(name => [`${name}/file`, { of: name }]),
+      what
+    )
+    for (const { metadata, replicationMin } of requests) assert.ok(replicationMin >= (asked.get(metadata.of ?? '') ?? 0), what)
+    assert.ok((await operator.allocation(cid)).allocations.length >= Math.max(...asked.values()), what)
+  }
+  await change(recent, 'operator', 1)
+  await change(recent, 'ann', 3)
+  assert.ok('pinsvc/base' in (await operator.allocation(cid)).metadata)
+  await change(old, 'bob', 2)
+  await change(recent, 'bob', 1)
+  await change(old, 'bob', null)
+  await change(recent, 'bob', 2)
+  await change(recent, 'operator', 1)
+  await change(old, 'operator', 3)
+  await change(recent, 'ann', null)
+  await change(old, 'ann', 1)
+  await change(recent, 'bob', null)
+  await change(old, 'ann', null)
+  // An operation of the trash would have stopped the old peer, which has applied all of this.
+  assert.deepEqual(await collect(operator.trash()), [])
+  const isReported = ({ author, text }: ClusterEvent) => author?.name === 'ann' && text.includes('cannot be restored')
+  await until('the removal has an event', async () => (await collect(operator.events())).some(isReported), 30_000)
+}
 
 /** Every peer, old or new, gives the true copies on all three: in a wait, a status, the lists, the table, the counts and the feed. */
 async function checkCopiesInMixedCluster(cluster: LocalCluster, step: number): Promise<void> {

@@ -14,6 +14,8 @@ export interface Daemon {
   readonly client: FlotillaClient
   /** Multiaddress of the REST API. */
   readonly rest: string
+  /** URL of the pinning service. */
+  readonly pinning: string
   /** Host and port of the metrics, if the test turns them on. */
   readonly metrics: string
 }
@@ -40,11 +42,12 @@ export class Daemons implements AsyncDisposable {
    * Starts a peer. Peer 0 founds the cluster, the others join through it.
    * @param special more environment variables
    * @param options.gateway address of Kubo's gateway; the peer then opens its own
+   * @param options.command starts this daemon, such as one of another version
    */
   async start(
     number: number,
     special: Readonly<Record<string, string>> = {},
-    { gateway }: { readonly gateway?: string } = {}
+    { gateway, command = this.#command }: { readonly gateway?: string; readonly command?: Command } = {}
   ): Promise<Daemon> {
     const at = (peer: number, offset: number) => `/ip4/127.0.0.1/tcp/${this.#port + 10 * peer + offset}`
     const variables = {
@@ -64,9 +67,10 @@ export class Daemons implements AsyncDisposable {
     await initFolder(variables.FLOTILLA_PATH, changes, { force: true, variables: {} })
     const words = number === 0 ? [] : ['--bootstrap', at(0, 2)]
     const daemon = {
-      process: new DaemonProcess([...this.#command, ...words], { env: { ...process.env, ...variables } }),
+      process: new DaemonProcess([...command, ...words], { env: { ...process.env, ...variables } }),
       client: new FlotillaClient({ address: at(number, 0) }),
       rest: at(number, 0),
+      pinning: `http://127.0.0.1:${this.#port + 10 * number + 3}`,
       metrics: `127.0.0.1:${this.#port + 10 * number + 4}`
     }
     this.#running.push(daemon)

@@ -322,3 +322,17 @@ test('there an alert ends if its severity changes, and under each severity if th
   await world.start(a)
   assert.deepEqual(await receives(120), ['act ends', 'later ends', 'mending ends', 'undefined ends'])
 })
+
+test('a mass removal is sent at once, also right after another message, and only once', async () => {
+  await using world = await World.open(a, b, c)
+  world.problems = [problem('kubo-full', b)]
+  await world.pass({ seconds: 35 })
+  world.problems.push(problem('mass-removal'))
+  await world.pass({ seconds: 5 })
+  const both = ['kubo-full begins (peer-a)', 'mass-removal begins (peer-a)']
+  assert.deepEqual(world.received, both)
+  world.leader = b
+  await world.start(a)
+  await world.pass({ seconds: 600 })
+  assert.deepEqual(world.received, both)
+})
