@@ -4,20 +4,20 @@
  */
 import { readFile, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { z } from 'zod'
+import type { z } from 'zod'
 import { messageOf } from '../../src/errors.ts'
 import { requestsOf } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { runWorker, Wakeup } from '../../src/runtime/worker.ts'
-import { hasExpired } from '../pins/request-edits.ts'
 import type { PinChange } from '../state/draft.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { pinOfRow, removedAt, type TrashChange, type TrashRow } from '../state/trash.ts'
 import type { DetectedProblem } from './problem.ts'
 import { type Burst, RemovalRates, type RemovalRatesParts, windowMs } from './removal-rates.ts'
 import { massRemovalProblem } from './removal-texts.ts'
+import { massRemovalRows } from './report.ts'
 
 export interface MassRemovalsParts extends Pick<RemovalRatesParts, 'isTrashOff' | 'nowMs'> {
   readonly pinset: Pick<Pinset, 'onChange' | 'onTrashChange' | 'onReplaced' | 'trash' | 'get' | 'count'>
@@ -29,10 +29,6 @@ export interface MassRemovalsParts extends Pick<RemovalRatesParts, 'isTrashOff' 
   readonly log: Log
 }
 
-/** The format in the file and in reports. */
-export const massRemovalRows = z.array(
-  z.object({ by: z.string().nullable(), key: z.number(), since: z.number(), last: z.number(), requests: z.number(), held: z.number() })
-)
 type Row = z.infer<typeof massRemovalRows>[number]
 
 /** It covers its author's removals from `since` until one window after `last`, the time at which the threshold was last passed. */
@@ -230,7 +226,9 @@ export class MassRemovals {
     const keys = new Set([...row.taken, ...present.map(({ key }) => key)])
     const users = new Set(present.map(({ user }) => user))
     const nowMs = this.#parts.nowMs()
-    return requestsOf(removed).filter(request => !keys.has(request.key) && !users.has(request.user) && !hasExpired(request, nowMs)).length
+    return requestsOf(removed).filter(
+      request => !keys.has(request.key) && !users.has(request.user) && (request.expireAt ?? Number.POSITIVE_INFINITY) > nowMs
+    ).length
   }
 
   get #file(): string {

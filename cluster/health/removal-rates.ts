@@ -7,7 +7,6 @@
 import { authorOf, hasRequests, requestIn, requestsOf } from '../../src/pin-requests.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, Pin } from '../../src/types.ts'
-import { hasExpired } from '../pins/request-edits.ts'
 import type { PinChange } from '../state/draft.ts'
 import { cidOfRow, removedAt, type TrashChange } from '../state/trash.ts'
 
@@ -157,5 +156,5 @@ function authorsOfNew(before: Pin | undefined, after: Pin): readonly string[] {
 function removedCount(before: Pin, after: Pin | undefined, nowMs: number): number {
   if (after !== undefined && !hasRequests(before)) return 0
   const kept = new Set(after && requestsOf(after).map(({ key }) => key))
-  return requestsOf(before).filter(request => !kept.has(request.key) && !hasExpired(request, nowMs)).length
+  return requestsOf(before).filter(({ key, expireAt = Number.POSITIVE_INFINITY }) => !kept.has(key) && expireAt > nowMs).length
 }

@@ -5,8 +5,12 @@
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { parsePeerId } from '../../src/text/codec.ts'
-import { massRemovalRows } from './mass-removals.ts'
 import { sentRows } from './sent-notifications.ts'
+
+/** See `mass-removals.ts`, whose file has the same format. */
+export const massRemovalRows = z.array(
+  z.object({ by: z.string().nullable(), key: z.number(), since: z.number(), last: z.number(), requests: z.number(), held: z.number() })
+)
 
 const shape = z.object({
   name: z.string(),

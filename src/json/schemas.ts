@@ -315,7 +315,7 @@ component(problemJson, 'Problem', 'One thing that is wrong.', {
   peers: 'the peers that have it; empty if it concerns the whole cluster',
   text: 'what is wrong',
   help: 'what helps, or what happens by itself, with the command if there is one',
-  removedBy: 'for `mass-removal`: the author whose removals are in the trash; empty for callers without a login'
+  removed_by: 'for `mass-removal`: the author whose removals are in the trash; empty for callers without a login'
 })
 describeFields(activitySlotJson, {
   time: 'when the ten minutes begin',

@@ -154,8 +154,8 @@ for (const engine of ['raft', 'etcd'] as const) {
     await world.start(0, 'new', { CLUSTER_STATESYNCINTERVAL: '1h' })
     await requireOwners(0)
     await world.pinAndRemove(0, 'mixed')
-    const [untrashed] = await until('a notification', () => world.massRemovals.length > 0 && world.massRemovals, timeoutMs)
-    assert.match(untrashed?.text ?? '', /were removed and are not in the trash/)
+    const untrashed = await until('a notification', () => world.massRemovals[0], timeoutMs)
+    assert.match(untrashed.text, /were removed and are not in the trash/)
     const requests = Array.from({ length: 1_000 }, (_, number): PinRequest => {
       const name = `owner-${number}`
       const copies = { replicationMin: 1, replicationMax: 1 + (number % 2) }
@@ -185,8 +185,8 @@ for (const engine of ['raft', 'etcd'] as const) {
     })
 
     await world.start(1, 'new')
-    const [expired] = await until('the expiry', () => collect(client.trash()).then(rows => rows.length > 0 && rows), timeoutMs)
-    assert.deepEqual([expired?.name, expired?.owner, expired?.reason], ['bob/short', 'bob', 'expired'])
+    const expired = await until('the expiry', async () => (await collect(client.trash()))[0], timeoutMs)
+    assert.deepEqual([expired.name, expired.owner, expired.reason], ['bob/short', 'bob', 'expired'])
     // A new member has only the log, or the keys in etcd.
     await world.start(2, 'new')
     for (const number of [0, 1, 2]) await requireOwners(number)
