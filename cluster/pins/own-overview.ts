@@ -1,5 +1,5 @@
 /** The overview for a token with a prefix. Its problems are those of the owner's pins, and it has no figure that covers other owners. */
-import type { Overview, Problem } from '../../src/types.ts'
+import type { Overview, PeerHealth, Problem } from '../../src/types.ts'
 import { type DetectedProblem, detected, idOf } from '../health/problem.ts'
 import type { OwnCount } from './own-shortage.ts'
 
@@ -9,15 +9,26 @@ export function ownOverview(
   own: { readonly pins: number; readonly count: OwnCount | null; readonly nowMs: number }
 ): Overview {
   const { clusterId, answeredBy, leader, term, voters, votersReached } = whole
-  const hidden = { freeBytes: null, queued: 0, pinning: 0, failed: 0, pinned: 0, hasHiddenCounts: true }
   const found = problemsOf(whole, own)
   return {
     ...{ clusterId, answeredBy, leader, term, voters, votersReached },
-    peers: whole.peers.map(({ heldBytes: _, ...peer }) => ({ ...peer, ...hidden })),
+    peers: whole.peers.map(visiblePeer),
     pins: own.pins,
     copies: {},
     problems: found.map(({ sentences }) => sentences),
     problemDetails: found.map(({ about, sentences: _, ...problem }) => ({ id: idOf({ code: problem.code, about }), ...problem }))
+  }
+}
+
+/** Names what is shown, so that a figure which is added later stays hidden. */
+function visiblePeer(peer: PeerHealth): PeerHealth {
+  const { id, name, role, isVoter, duty, tags, lagEntries, appliedIndex, stateHash, kuboError, inspectionAgeMs, recordsAgeMs, silentMs } =
+    peer
+  return {
+    ...{ id, name, role, isVoter, lagEntries, appliedIndex, stateHash, kuboError, inspectionAgeMs, recordsAgeMs, silentMs },
+    ...{ freeBytes: null, queued: 0, pinning: 0, failed: 0, pinned: 0, hasHiddenCounts: true },
+    ...(duty && { duty }),
+    ...(tags && { tags })
   }
 }
 

@@ -42,7 +42,7 @@ async function opened() {
 const sent = (token: string) => ({ authorization: `Bearer ${token}` })
 
 suite('the REST API', () => {
-  const values: Readonly<Record<string, string>> = { cid, peer: memoryPeers[1], name: 'freespace', id: 'id 1' }
+  const values: Readonly<Record<string, string>> = { cid, peer: memoryPeers[1], name: 'freespace', id: 'id 1', request: 'base', owner: 'b' }
   const pathOf = ({ path }: RestRoute, known = values) =>
     path.replace(/:(\w+)/g, (_, name) => known[name] ?? assert.fail(`this test needs a value for ${path}`)).replace('*', known.cid ?? '')
   const ask = async (url: string, route: RestRoute, headers: Readonly<Record<string, string>>, known = values) => {

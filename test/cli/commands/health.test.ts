@@ -30,14 +30,14 @@ test('a token with a prefix is told the state of its own pins, and is reassured 
   cluster.known.ownShortage = counted
   assert.equal(await healthy(), true)
 
-  overview = { ...overview, peers: [...example.peers] }
+  overview = { ...overview, peers: example.peers.map(peer => ({ ...peer, heldBytes: 7 })) }
   cluster.known.ownShortage = { ...counted, short: 1, unreachable: 1, failed: 1 }
   const [down, listed] = await Promise.all([run('health', '--json'), run('status', '--json')])
   assert.deepEqual([down.code, JSON.parse(down.out).healthy], [1, false])
   for (const { out } of [down, listed])
     assert.match(JSON.parse(out).problems.join(), /1 of your pins has no copy that can be reached.*failed/)
-  const { free_bytes, queued, pinning, pinned, failed } = JSON.parse(listed.out).peers[0]
-  assert.deepEqual([free_bytes, queued, pinning, pinned, failed], [null, null, null, null, null])
+  const { free_bytes, queued, pinning, pinned, failed, held_bytes } = JSON.parse(listed.out).peers[0]
+  assert.deepEqual([free_bytes, queued, pinning, pinned, failed, held_bytes], [null, null, null, null, null, undefined])
 })
 
 test('COMPAT(0.2.0): at a peer that hides everything from the token, it gets no claim of health, and fails on what it can see', async () => {
