@@ -165,7 +165,8 @@ export interface ServiceRequest {
 export interface PinCall extends PinOptions, RequestCall, Scoped, Abortable {
   /**
    * What the caller's existing request for the CID keeps: with `replace`, the default, nothing; with `renew`, every option that the call leaves out.
-   * The expiry is never kept: without a new one the pin is permanent. The table is in docs/reference/pins.md.
+   * The expiry is not kept: without a new one the pin is permanent. A call with `request` keeps all that it leaves out, also the expiry.
+   * The table is in docs/reference/pins.md.
    */
   readonly existing?: 'replace' | 'renew' | undefined
   /**

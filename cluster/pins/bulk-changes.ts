@@ -44,8 +44,8 @@ export interface BulkOutcome<Item> {
   readonly outcome: ChangeOutcome
 }
 
-/** Changes in one log entry. */
-const entryMax = 125
+/** Changes in one log entry. They fit into one transaction of etcd, or into two if each also writes a row of the trash. */
+const entryMax = 124
 const entryBytesMax = 192 << 10
 const entriesMax = 16
 /** A proposal to an overloaded leader is retried for this long. */

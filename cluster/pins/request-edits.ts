@@ -70,30 +70,22 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
   const { scope, service, rollBackTo } = call
   const present = before === undefined ? [] : requestsOf(before)
   const own = ownRequests(present, scope?.prefix)
-  const old =
-    service && service.replaces?.cid !== cid
-      ? undefined
-      : select(own, { scope, request: service?.replaces ? requestId(service.replaces) : call.request }, cid)
+  const { old, slot, others } = targetOf(call, { present, own }, context)
   requireUnchanged(cid, { before: own.length > 0 ? before : undefined, request: old, count: present.length }, call)
-  const others = present.filter(request => request !== old)
   const mayPlace = service === undefined ? own.length === present.length : before === undefined
   const edit = { removed: [], isNew: own.length === 0, mayPlace }
   if (rollBackTo !== undefined) {
-    const earlier = requestsOf(rollBackTo).find(({ key }) => key === '')
-    const requests = earlier && old ? [...others, { ...earlier, ...storedFieldsOf(old) }] : others
+    const isLatest = before?.version === call.version
+    const earlier = requestsOf(rollBackTo)
+    const base = earlier.find(({ key }) => key === '')
+    const requests = isLatest && scope === undefined ? earlier : base && old ? [...others, { ...base, ...slot }] : others
     // Another owner may have asked for the recursive pin since.
-    return {
-      ...edit,
-      requests,
-      replicationMin: 0,
-      mode: before?.version === call.version ? rollBackTo.mode : (before?.mode ?? rollBackTo.mode)
-    }
+    return { ...edit, requests, replicationMin: 0, mode: isLatest ? rollBackTo.mode : (before?.mode ?? rollBackTo.mode) }
   }
-  const slot = old && !service ? storedFieldsOf(old) : newSlot(call)
   const bytes = own.find(request => request.size !== undefined)?.size ?? size
   const request = { ...asked(call, old, context), ...slot, ...(bytes !== null && slot.key !== '' && { size: bytes }) }
   const requests = [...others, request]
-  if (request.key !== '') requireRoom(request, { old, others, prefix: scope?.prefix })
+  if (request.key !== '') requireRoom(request, { old, others, prefix: scope?.prefix ?? context.prefixOf?.(request.name) })
   const mode = source?.mode ?? call.mode ?? (isRenewal(call) && own.length > 0 ? before?.mode : undefined) ?? 'recursive'
   if (before !== undefined && before.type !== 'pin')
     throw refused('cannot repin CID with different tracking method, clear state with pin rm to proceed')
@@ -220,9 +212,35 @@ function storedFieldsOf({ key, isPlain, size }: PinRequest): Slot {
   return { key, ...(isPlain && { isPlain }), ...(size !== undefined && { size }) }
 }
 
-function newSlot({ scope, service }: PinCall): Slot {
-  if (service !== undefined) return { key: service.key }
-  return scope === undefined ? { key: '' } : { key: newKey(), isPlain: true }
+interface Target {
+  /** The request that the call replaces. */
+  readonly old: PinRequest | undefined
+  readonly slot: Slot
+  /** The requests that stay. */
+  readonly others: readonly PinRequest[]
+}
+
+/** Which request a pin call sets. An operator who gives a name under a prefix sets the ordinary request of that customer. */
+function targetOf(
+  { scope, service, request, name }: PinCall,
+  { present, own }: { readonly present: readonly PinRequest[]; readonly own: readonly PinRequest[] },
+  { cid, source, prefixOf = () => undefined }: PinContext
+): Target {
+  const replacing = (old: PinRequest | undefined, slot: Slot) => ({ old, slot, others: present.filter(one => one !== old) })
+  if (service !== undefined) {
+    const { key, replaces } = service
+    return replacing(replaces?.cid === cid ? select(own, { scope, request: requestId(replaces) }, cid) : undefined, { key })
+  }
+  const isByName = scope === undefined && request === undefined && present.length > 0
+  const owner = isByName ? prefixOf(name || (source?.name ?? '')) : undefined
+  const old = isByName
+    ? ordinaryOf(present.filter(one => prefixOf(one.name) === owner && (owner !== undefined || one.key === '')))
+    : select(own, { scope, request }, cid)
+  if (old !== undefined) return replacing(old, storedFieldsOf(old))
+  const base = present.find(({ key }) => key === '')
+  if (scope !== undefined || (owner !== undefined && base !== undefined)) return replacing(undefined, { key: newKey(), isPlain: true })
+  // A base request under a prefix stays its customer's.
+  return { old, slot: { key: '' }, others: present.map(one => (one === base ? { ...one, key: newKey(), isPlain: true } : one)) }
 }
 
 function isRenewal({ existing, request }: PinCall): boolean {
@@ -245,7 +263,7 @@ function asked(
   const kept = copied ?? (isRenewal(call) ? old : undefined)
   const given: PinCall = copied ? (call.name ? { name: call.name } : {}) : call
   const end = call.expireAt === undefined && expireInMs !== undefined ? Math.round(nowMs() + expireInMs) : call.expireAt
-  const expireAt = end ?? copied?.expireAt
+  const expireAt = end ?? (call.request !== undefined && end === undefined ? old : copied)?.expireAt
   const { min, max } = factorsOf(
     {
       replicationMin: given.replicationMin ?? kept?.replicationMin ?? 0,

@@ -78,12 +78,20 @@ export const requestRoutes: readonly RestRoute[] = [
     path: '/pins/:cid/requests/:request',
     id: 'edit_request',
     right: 'pin',
-    summary: 'changes one request; it keeps the options that are not given, except its expiry',
+    summary: 'changes one request; it keeps the options that are not given, and `expire-at=0001-01-01T00:00:00Z` makes it permanent',
     query: editOptions,
     answers: pinJson,
     errors: { ...errors, 409: `${errors[409]}, or fewer peers than \`replication-min\` can take it` },
     answer: async ({ api, params: { cid = '', request = '' }, options, signal }) =>
-      pinToJson(await api.pin(parseCid(cid), { ...pinOptionsOf(options), request, version: options.version, signal }))
+      pinToJson(
+        await api.pin(parseCid(cid), {
+          ...(options['expire-at'] === null && { expireAt: null }),
+          ...pinOptionsOf(options),
+          request,
+          version: options.version,
+          signal
+        })
+      )
   }),
   route({
     method: 'DELETE',

@@ -61,6 +61,17 @@ test('an operator who renews the CID of a customer does not take over its name',
   assert.deepEqual(requestsOf(pin)[0]?.meta, {})
 })
 
+test('what an operator has pinned for a customer is that customer’s request, whatever the operator pins later', () => {
+  const given = afterAll({ name: 'a/imported', metadata: { k: 'v' } })
+  for (const call of [{}, { existing: 'renew' }, { name: 'b/same content' }] as const) {
+    const pin = after(given, call)
+    assert.equal(requestsOf(pin).length, 2)
+    assert.deepEqual([shareOf(pin, 'a/', 0)?.name, shareOf(pin, 'a/', 0)?.metadata.k], ['a/imported', 'v'])
+    assert.deepEqual(requestsOf(after(pin, { rollBackTo: given, version: pin.version })), requestsOf(given))
+  }
+  assert.deepEqual(namesOf(requestsOf(afterAll({ scope: a, name: 'x' }, { name: 'mine' }, { name: 'a/y' }))), ['a/y', 'mine'])
+})
+
 test('a pin has the most copies that a request asks for, and each request keeps its own', () => {
   const pin = afterAll({ scope: b, ...copies(1) }, { scope: a }, { ...copies(1), name: 'operator' })
   assert.equal(pin.replicationMin, 2, 'a request without options gets the configured ones')
@@ -114,9 +125,10 @@ test('a removal takes all that the caller sees, or the one request that it names
 })
 
 test('a request that is changed by its id stays with its owner', () => {
-  const pin = afterAll({ scope: a, name: 'x' })
+  const pin = afterAll({ scope: a, name: 'x', expireAt: 5_000 })
   const [request] = requestsOf(pin) as [PinRequest]
   assert.deepEqual(requestsOf(after(pin, { request: requestId(request), ...copies(3) })), [{ ...request, ...copies(3) }])
+  assert.equal(after(pin, { request: requestId(request), expireAt: null }).expireAt, null)
   assert.throws(() => after(pin, { request: requestId(request), name: 'b/x' }), /its name must begin with a\//)
 })
 
