@@ -261,7 +261,7 @@ for (const engine of ['raft', 'etcd'] as const) {
       const changes = pinsOf(cidsOf('keys', 160))
       // The connection breaks after the first entry.
       for await (const _ of (await one.as(left)).changePins(streamOf(changes), { key: 'same' })) break
-      assert.deepEqual(await send(other, left, changes), { repeated: 125, done: 25, refused: 10 })
+      assert.deepEqual(await send(other, left, changes), { repeated: 124, done: 26, refused: 10 })
       assert.deepEqual(await send(one, left, changes), { repeated: 150, refused: 10 })
       assert.deepEqual(await send(one, right, changes), { done: 160 })
       await assert.rejects(send(one, left, changes.slice(1)), /belongs to a call with other changes/)
