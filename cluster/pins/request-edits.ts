@@ -83,7 +83,13 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
     return { ...edit, requests, replicationMin: 0, mode: isLatest ? rollBackTo.mode : (before?.mode ?? rollBackTo.mode) }
   }
   const bytes = own.find(request => request.size !== undefined)?.size ?? size
-  const request = { ...asked(call, old, context), ...slot, ...(bytes !== null && slot.key !== '' && { size: bytes }) }
+  const isForCustomer = slot.isPlain && scope === undefined && call.request === undefined
+  const request = {
+    ...asked(call, old, context),
+    ...slot,
+    ...(isForCustomer && { user: '' }),
+    ...(bytes !== null && slot.key !== '' && { size: bytes })
+  }
   const requests = [...others, request]
   if (request.key !== '') requireRoom(request, { old, others, prefix: scope?.prefix ?? context.prefixOf?.(request.name) })
   const mode = source?.mode ?? call.mode ?? (isRenewal(call) && own.length > 0 ? before?.mode : undefined) ?? 'recursive'
@@ -147,8 +153,8 @@ export function merged(
     // Two base requests of different owners: the one under a prefix becomes a plain request, which its owner cannot tell from it.
     const baseAt = request.key === '' ? requests.findIndex(({ key }) => key === '') : -1
     const base = requests[baseAt]
-    if (base !== undefined && prefixOf(request.name) === undefined) requests[baseAt] = { ...base, key: newKey(), isPlain: true }
-    requests.push(base !== undefined && prefixOf(request.name) !== undefined ? { ...request, key: newKey(), isPlain: true } : request)
+    if (base !== undefined && prefixOf(request.name) === undefined) requests[baseAt] = asPlain(base)
+    requests.push(base !== undefined && prefixOf(request.name) !== undefined ? asPlain(request) : request)
   }
   return requests
 }
@@ -240,7 +246,12 @@ function targetOf(
   const base = present.find(({ key }) => key === '')
   if (scope !== undefined || (owner !== undefined && base !== undefined)) return replacing(undefined, { key: newKey(), isPlain: true })
   // A base request under a prefix stays its customer's.
-  return { old, slot: { key: '' }, others: present.map(one => (one === base ? { ...one, key: newKey(), isPlain: true } : one)) }
+  return { old, slot: { key: '' }, others: present.map(one => (one === base ? asPlain(one) : one)) }
+}
+
+/** Moves a customer's request out of the place of the base request. The customer must not learn the name of the operator who made it. */
+function asPlain(base: PinRequest): PinRequest {
+  return { ...base, key: newKey(), isPlain: true, user: '' }
 }
 
 function isRenewal({ existing, request }: PinCall): boolean {

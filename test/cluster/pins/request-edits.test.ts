@@ -103,6 +103,9 @@ test('an owner sees neither the origins nor the author of other requests', () =>
   assert.deepEqual(pin.origins, origins)
   const share = shareOf(pin, 'a/', 0)
   assert.deepEqual([share?.name, share?.origins, share?.metadata], ['a/by the operator', [], {}])
+  for (const name of ['mine', 'b/given'])
+    for (const prefix of ['a/', 'b/'])
+      assert.doesNotMatch(JSON.stringify(shareOf(after(pin, { name, author: { name: 'root', address: '' } }), prefix, 0)), /root/)
 })
 
 test('a removal takes all that the caller sees, or the one request that it names', () => {
