@@ -68,8 +68,8 @@ export function requestsOf(pin: Pin): readonly PinRequest[] {
   }
   if (requestsOnlyKey in metadata && requests.length > 0) return requests
   const stored = fieldsIn(metadata[baseKey])
-  // An earlier release keeps the entry when it replaces the base request.
-  const own = stored.at === timestamp ? stored : {}
+  // An earlier release keeps the entry when it replaces the base request. ipfs-cluster cuts the time of a pin to whole seconds.
+  const own = typeof stored.at === 'number' && [stored.at, stored.at - (stored.at % 1_000)].includes(timestamp) ? stored : {}
   const base: PinRequest = {
     key: '',
     user: metadata[authorKey] ?? '',

@@ -50,7 +50,7 @@ export function massRemovalProblem({ by, key, since, until, requests, held }: Ma
     return detected(
       'mass-removal',
       attributes,
-      `${were(requests)} removed and ${requests === 1 ? 'is' : 'are'} not in the trash: ${whyNoTrash}`,
+      `At least ${were(requests)} removed and ${requests === 1 ? 'is' : 'are'} not in the trash: ${whyNoTrash}`,
       `If that was a mistake, ${stopCollections}`,
       'Then import a backup',
       'For the authors, see "flotilla events"'
@@ -61,7 +61,10 @@ export function massRemovalProblem({ by, key, since, until, requests, held }: Ma
   const undo = `To undo it: "${restoreCommand({ by, since, until })}"`
   const advice = held < requests ? `Until then, ${stopCollections}` : 'The Kubos keep the content for flotilla.unpin_delay'
   const risk = held < requests ? ', whose content a garbage collection would delete' : ''
-  return { ...detected('mass-removal', attributes, `${what}${risk}`, undo, advice), removedBy: by }
+  return {
+    ...detected('mass-removal', attributes, `${what}${risk}`, undo, advice, 'If it was meant, this message ends after a day'),
+    removedBy: by
+  }
 }
 
 function restoreCommand({ by, since, until }: Selection): string {

@@ -244,8 +244,10 @@ export class StatusWatch implements AsyncDisposable {
     })
     for (const { name, client } of this.#sites) {
       const signal = deadline(askMs)
-      const { problems } = await client.overview({ signal })
-      flaws.push(...problems.map(problem => `health of ${name} says "${problem}"`))
+      const { problems, problemDetails = [] } = await client.overview({ signal })
+      // The load may well remove a tenth of the pins.
+      const faults = problems.filter((_, at) => problemDetails[at]?.code !== 'mass-removal')
+      flaws.push(...faults.map(problem => `health of ${name} says "${problem}"`))
       const list = await listOf(client, signal)
       for (const { id, name: holder } of this.#sites) {
         const unlisted = cids.filter(cid => statusText(list.get(cid), id) !== 'pinned')

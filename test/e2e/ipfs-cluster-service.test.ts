@@ -81,7 +81,10 @@ test('pins with several owners, one with a thousand, go through ipfs-cluster and
   for (const file of ['of-go', 'of-release']) {
     await through(bin, file, `${file}-back`)
     const back = (await linesOf(at(`${file}-back`))).map(line => storedForm(pinFromJson(JSON.parse(line))))
-    const requests = (pins: readonly Pin[]) => new Map(pins.map(pin => [pin.cid, new Map(requestsOf(pin).map(one => [one.key, one]))]))
+    // ipfs-cluster cuts the time of a pin, which is that of its base request, to whole seconds.
+    const comparable = (one: PinRequest) => (one.key === '' ? { ...one, created: Math.floor(one.created / 1_000) } : one)
+    const requests = (pins: readonly Pin[]) =>
+      new Map(pins.map(pin => [pin.cid, new Map(requestsOf(pin).map(one => [one.key, comparable(one)]))]))
     assert.deepEqual(requests(back), requests(shared), file)
   }
 })

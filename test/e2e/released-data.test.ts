@@ -30,7 +30,7 @@ class World implements AsyncDisposable {
   readonly #opened = new AsyncDisposableStack()
   readonly #peers: Daemon[] = []
   readonly #notices: Notice[] = []
-  #launch: (number: number, version: 'old' | 'new', special: Readonly<Record<string, string>>) => Promise<Daemon> = () => assert.fail()
+  launch: (number: number, version: 'old' | 'new', special: Readonly<Record<string, string>>) => Promise<Daemon> = () => assert.fail()
 
   static async open(engine: 'raft' | 'etcd'): Promise<World> {
     const world = new World()
@@ -52,7 +52,7 @@ class World implements AsyncDisposable {
       CLUSTER_FLOTILLA_NOTIFYURL: `http://127.0.0.1:${(receiver.address() as AddressInfo).port}/`,
       ...(etcd && { CLUSTER_ETCD_ENDPOINTS: etcd.endpoints.join(), CLUSTER_ETCD_LEASE: '5s' })
     }
-    world.#launch = (number, version, special) =>
+    world.launch = (number, version, special) =>
       daemons.start(
         number,
         { ...variables, CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubos[number]?.api ?? '', ...special },
@@ -73,7 +73,7 @@ class World implements AsyncDisposable {
   /** Stops the peer if it runs, starts it, and waits until it knows all others. */
   async start(number: number, version: 'old' | 'new', special: Readonly<Record<string, string>> = {}): Promise<void> {
     await this.#peers[number]?.process.stop()
-    const { process, client } = (this.#peers[number] = await this.#launch(number, version, special))
+    const { process, client } = (this.#peers[number] = await this.launch(number, version, special))
     await process.logs('ready')
     const isBack = async () => {
       const { leader, peers } = await client.overview()
@@ -211,5 +211,12 @@ for (const engine of ['raft', 'etcd'] as const) {
     assert.equal((await collect(client.restoreTrash({ removedBy: 'ann', since: Date.parse(since) }))).length, 12)
     for (const number of [0, 1, 2]) await until('the problem ends', async () => (await problemsOf(number))?.length === 0, timeoutMs)
     assert.equal(world.massRemovals.length, 2)
+
+    // The upgrade notes say that there is no way back.
+    await world.peer(2).process.stop()
+    await client.unpin(expiring)
+    const { process: returned } = await world.launch(2, 'old', {})
+    await until('the old peer stops', () => !returned.isRunning, timeoutMs).finally(() => console.log(returned.output.slice(-1200)))
+    assert.notEqual(await returned.ended(), 0)
   })
 }

@@ -162,7 +162,7 @@ test('a mass removal is a problem at once, over all ports and after a restart, u
   assert.deepEqual(world.texts, [
     'ann has removed 10 pin requests, whose content a garbage collection would delete. ' +
       'To undo it: "flotilla trash restore --by ann --since 2023-11-14T22:13:20Z". ' +
-      'Until then, collect no garbage, and stop Kubos that run with --enable-gc.'
+      'Until then, collect no garbage, and stop Kubos that run with --enable-gc. If it was meant, this message ends after a day.'
   ])
   const ids = world.mass.problems.map(idOf)
   await world.remove(10, 20)
@@ -219,7 +219,7 @@ test('a mass removal that the trash could not take says so, and ends after an ho
   await using world = await World.open(20)
   world.hasTrash = false
   await world.remove(0, 10)
-  assert.match(world.texts.join(), /^10 pin requests were removed and are not in the trash.*collect no garbage.*import a backup/)
+  assert.match(world.texts.join(), /^At least 10 pin requests were removed and are not in the trash.*collect no garbage.*import a backup/)
   world.clock.jump(windowMs)
   assert.deepEqual(world.texts, [])
 })

@@ -29,6 +29,8 @@ class World {
   delayMs = 0
   hasTrash = true
   isFull = false
+  /** What the events are told of removals that skip the trash. */
+  readonly untrashed: unknown[] = []
   isThirdAlive = true
   /** Called once, before the next proposal. */
   meanwhile: (() => Promise<unknown>) | undefined
@@ -62,7 +64,11 @@ class World {
     const removals = new Removals({ ...parts, delayMs: () => this.delayMs })
     const tracker = { adopt: async () => {}, reconcile: async () => {} }
     const defaults = { replicationMin: 2, replicationMax: 2 }
-    const pins = new Pins({ ...parts, removals, tracker, resolve: () => assert.fail(), verifier: { among: async () => [] } }, defaults)
+    const removalEvents = { addUntrashed: (...removed: unknown[]) => void this.untrashed.push(removed) }
+    const pins = new Pins(
+      { ...parts, removals, removalEvents, tracker, resolve: () => assert.fail(), verifier: { among: async () => [] } },
+      defaults
+    )
     const changes = new BulkChanges({ ...parts, pins, rowsMax: 124 })
     const contentOf = async (some: readonly unknown[]) => some.map(() => 'present' as const)
     const trash = new Trash({ ...parts, pins, changes, contentOf }, { intervalMs: day, rowsMax: 400 })
@@ -205,8 +211,16 @@ for (const engine of ['raft', 'etcd'] as const) {
         Object.assign(world, state, { delayMs: day })
         await assert.rejects(one.pins.unpin(cid), error => isFault(error, refusal) && /unpin_delay/.test(error.message))
         world.delayMs = 0
-        await one.pins.unpin(cid)
+        await one.pins.unpin(cid, { author: by('ann') })
         Object.assign(world, { hasTrash: true, isFull: false })
+        await one.pins.pin(cid)
+        Object.assign(world, state)
+        await collect(one.changes.change(streamOf([cid, testCid('absent')].map(cid => ({ cid, options: null }))), { author: by('bob') }))
+        Object.assign(world, { hasTrash: true, isFull: false })
+        assert.deepEqual(world.untrashed.splice(0), [
+          [1, by('ann')],
+          [1, by('bob')]
+        ])
         assert.deepEqual([await one.names(), await one.listed()], [[], []])
       }
     })
