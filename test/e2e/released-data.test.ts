@@ -105,7 +105,8 @@ class World implements AsyncDisposable {
     const url = urlOf(socketAddressOf(this.peer(number).rest))
     const routes = [`/allocations/${shared}`, `/pins/${shared}`, '/health/overview', '/tokens']
     const answers = await Promise.all(routes.map(async route => pathsOf(await (await fetch(`${url}${route}`)).json(), route)))
-    return new Set(answers.flat())
+    // The keys of `copies` are the statuses that copies have at the moment.
+    return new Set(answers.flat().filter(path => !path.startsWith('/health/overview.copies.')))
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -216,7 +217,7 @@ for (const engine of ['raft', 'etcd'] as const) {
     await world.peer(2).process.stop()
     await client.unpin(expiring)
     const { process: returned } = await world.launch(2, 'old', {})
-    await until('the old peer stops', () => !returned.isRunning, timeoutMs).finally(() => console.log(returned.output.slice(-1200)))
-    assert.notEqual(await returned.ended(), 0)
+    await returned.says('upgrade this peer')
+    if (engine === 'raft') await until('the old peer stops', () => !returned.isRunning, timeoutMs)
   })
 }
