@@ -4,7 +4,7 @@ import { invalid } from '../src/errors.ts'
 import { formatInvitation, reachable } from '../src/invitation.ts'
 import { requestsOf } from '../src/pin-requests.ts'
 import { Secret } from '../src/secret.ts'
-import type { PeerId } from '../src/types.ts'
+import type { PeerId, Pin } from '../src/types.ts'
 import type { Feed } from './feed/feed.ts'
 import type { Activity } from './health/activity.ts'
 import type { Events } from './health/events.ts'
@@ -19,6 +19,7 @@ import { isSmallList, type ListLimiter } from './pins/list-limits.ts'
 import { asSeen, hasExpired, notPinned, ownRequests } from './pins/request-edits.ts'
 import { explained } from './placement/explanation.ts'
 import { planned } from './placement/plan.ts'
+import { withMatched } from './state/pin-match.ts'
 
 export interface ClusterApiParts {
   readonly peers: PeersParts
@@ -118,17 +119,22 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
       if (pin === undefined) throw notPinned(cid)
       return pin
     },
-    allocations: ({ consistency, signal, reader, ...filter } = {}) =>
+    allocations: ({ consistency, signal, reader, owner, scope, ...filter } = {}) =>
       lists.of('pins', { signal, reader: isSmallList(filter) ? undefined : reader }, async () => {
         await requireFresh({ consistency, signal })
-        return pinset.find(filter)
+        const found = pinset.find(filter, { view: owners.viewOf({ owner, scope }, parts.peers.nowMs()), signal })
+        return owner === undefined ? found : allWithMatched(found)
       }),
     pinPages: (options = {}) =>
       lists.of('pins', options, async () => {
         await requireFresh(options)
         return pinset.pages()
       }),
-    findPins: query => table.findPins(query),
+    async findPins({ owner, scope, ...query } = {}) {
+      requireState()
+      const page = await table.findPins(query, owners.viewOf({ owner, scope }, parts.peers.nowMs()))
+      return owner === undefined ? page : { ...page, pins: page.pins.map(withMatched) }
+    },
     async explain(cid) {
       requireState()
       return explained(cid, await pinset.get(cid), {
@@ -140,10 +146,10 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
         factors: { min: settings.pins.replicationMin, max: settings.pins.replicationMax }
       })
     },
-    requested: ({ consistency, signal, reader, ...filter } = {}) =>
+    requested: ({ consistency, signal, reader, scope, ...filter } = {}) =>
       lists.of('requests', { signal, reader }, async () => {
         await requireFresh({ consistency, signal })
-        return pinset.requested(filter)
+        return pinset.requested({ ...filter, prefix: scope?.prefix })
       }),
     async status(cid, options) {
       await requireFresh(options)
@@ -195,4 +201,8 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
     shortage: async () => health.shortPins.current,
     activity: options => activity.all(options)
   }
+}
+
+async function* allWithMatched(pins: AsyncIterable<Pin>): AsyncGenerator<Pin, void, undefined> {
+  for await (const pin of pins) yield withMatched(pin)
 }

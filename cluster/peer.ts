@@ -90,7 +90,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const { neighbours } = kubos
   const peers = buildPeers(core, { neighbours, onLeft })
   const pins = buildPins(core, peers)
-  const copies = buildCopies(core, peers)
+  const copies = buildCopies(core, peers, pins)
   const tokens = buildTokens(core, peers, pins)
   const publishing = buildPublishing(core, peers)
   const upkeep = buildUpkeep(core, { peers, pins: pins.pins, view: copies.view })

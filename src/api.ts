@@ -420,7 +420,7 @@ export interface ClusterApi {
    * Requests of the pinning service, the newest first. They are read lazily. Not available over HTTP.
    * @throws ClusterError `not_ready` before the first item
    */
-  requested(options?: RequestFilter & ReadOptions): AsyncIterable<Requested>
+  requested(options?: RequestFilter & Scoped & ReadOptions): AsyncIterable<Requested>
 
   /** The status of `cid` on each peer; `unpinned` everywhere if the CID is not pinned. `local` asks only this peer. */
   status(cid: Cid, options?: { local?: boolean | undefined } & ReadOptions): Promise<PinStatus>

@@ -5,6 +5,7 @@
  * Format of a pin: 1 byte of flags, 2 bytes for the length of the CID, the CID; if it has a name, 4 bytes for the length of the name, and
  * the name in UTF-8. Numbers are big-endian.
  */
+import { isShared } from './pin-requests.ts'
 import { utf8Text } from './text/bytes.ts'
 import { cidBytes, cidFromBytes } from './text/codec.ts'
 import type { Brand, Cid, Pin } from './types.ts'
@@ -17,6 +18,8 @@ export interface PinOutline {
   readonly isDirect: boolean
   /** Whether the type is `pin`, which is the type of all pins that users make. */
   readonly isPlain: boolean
+  /** Whether it may have several requests, and so other names. */
+  readonly isShared: boolean
   /** UTF-8. */
   readonly name: Uint8Array
 }
@@ -24,14 +27,16 @@ export interface PinOutline {
 const direct = 1
 const named = 2
 const other = 4
+const shared = 8
 const headBytes = 3
 const nothing = new Uint8Array()
 const text = new TextEncoder()
 /** Approximate size of a page, which has a few hundred pins. */
 export const pageBytes = 16 << 10
 
-export function outlineOf({ mode, type, name }: Pick<Pin, 'mode' | 'type' | 'name'>): PinOutline {
-  return { isDirect: mode === 'direct', isPlain: type === 'pin', name: name === '' ? nothing : text.encode(name) }
+export function outlineOf(pin: Pick<Pin, 'mode' | 'type' | 'name' | 'metadata'>): PinOutline {
+  const { mode, type, name } = pin
+  return { isDirect: mode === 'direct', isPlain: type === 'pin', isShared: isShared(pin), name: name === '' ? nothing : text.encode(name) }
 }
 
 /** Iterates over a page without allocating. Its properties describe the current pin. */
@@ -39,6 +44,7 @@ export class PinCursor implements Omit<PinOutline, 'name'> {
   readonly page: PinPage
   isDirect = false
   isPlain = false
+  isShared = false
   /** Offsets of the current pin and its parts. */
   start = 0
   cidStart = 0
@@ -58,6 +64,7 @@ export class PinCursor implements Omit<PinOutline, 'name'> {
     this.start = at
     this.isDirect = (flags & direct) !== 0
     this.isPlain = (flags & other) === 0
+    this.isShared = (flags & shared) !== 0
     this.cidStart = at + headBytes
     this.cidEnd = this.cidStart + ((page[at + 1] ?? 0) << 8) + (page[at + 2] ?? 0)
     this.nameStart = this.cidEnd
@@ -109,7 +116,7 @@ export class PageWriter {
   }
 
   /** Adds a pin. @param bytes end with its CID @param start where the CID begins */
-  add(bytes: Uint8Array, start: number, { isDirect, isPlain, name }: PinOutline): void {
+  add(bytes: Uint8Array, start: number, { isDirect, isPlain, isShared, name }: PinOutline): void {
     const cidLength = bytes.length - start
     if (cidLength > 0xffff) throw new Error(`a CID of ${cidLength} bytes is none`)
     const isNamed = name.length > 0
@@ -117,7 +124,7 @@ export class PageWriter {
     if (end > this.#buffer.length) this.#grow(end)
     const buffer = this.#buffer
     let at = this.#length
-    buffer[at++] = (isDirect ? direct : 0) | (isNamed ? named : 0) | (isPlain ? 0 : other)
+    buffer[at++] = (isDirect ? direct : 0) | (isNamed ? named : 0) | (isPlain ? 0 : other) | (isShared ? shared : 0)
     buffer[at++] = cidLength >> 8
     buffer[at++] = cidLength
     for (let from = start; from < bytes.length; from++) buffer[at++] = bytes[from] ?? 0

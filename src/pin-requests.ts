@@ -57,9 +57,20 @@ const baseKey = `${prefix}base`
 const authorKey = 'flotilla/by'
 /** Limit for the origins of one pin. Those of the newest requests are kept. */
 const originsMax = 20
+/** The requests of pins that have many. Parsing a thousand takes milliseconds, and every listener of a change asks for them. */
+const parsed = new WeakMap<Pin, readonly PinRequest[]>()
+const manyRequests = 8
 
 /** All requests of a pin. The base request, if there is one, comes first. */
 export function requestsOf(pin: Pin): readonly PinRequest[] {
+  const known = parsed.get(pin)
+  if (known !== undefined) return known
+  const requests = parseRequests(pin)
+  if (requests.length >= manyRequests) parsed.set(pin, requests)
+  return requests
+}
+
+function parseRequests(pin: Pin): readonly PinRequest[] {
   const { name, timestamp, metadata, expireAt } = pin
   const requests: PinRequest[] = []
   for (const key in metadata) {
@@ -87,6 +98,13 @@ export function requestsOf(pin: Pin): readonly PinRequest[] {
 export function hasRequests({ metadata }: Pick<Pin, 'metadata'>): boolean {
   for (const key in metadata) if (key.startsWith(prefix)) return true
   return false
+}
+
+/** Whether the pin may have several requests. `cluster/state/outline.ts` reads the same from a record. */
+export function isShared({ metadata }: Pick<Pin, 'metadata'>): boolean {
+  let requests = 1
+  for (const key in metadata) requests += key === requestsOnlyKey ? -1 : Number(key.startsWith(prefix))
+  return requests > 1
 }
 
 /**
@@ -168,7 +186,12 @@ export function withRequests(pin: Pin, requests: readonly PinRequest[], replicat
 
 /** The request whose name the pin has: the base request, or else the newest. */
 export function primaryRequest(pin: Pin): PinRequest {
-  return requestsOf(pin).reduce((primary, other) => (primary.key !== '' && other.created > primary.created ? other : primary))
+  return primaryOf(requestsOf(pin))
+}
+
+/** As {@link primaryRequest}, among some requests in the order of {@link requestsOf}. There is at least one. */
+export function primaryOf(requests: readonly PinRequest[]): PinRequest {
+  return requests.reduce((primary, other) => (primary.key !== '' && other.created > primary.created ? other : primary))
 }
 
 /** The pin as if it had only this request, which lists show under its own name. */

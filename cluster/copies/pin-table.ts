@@ -16,10 +16,10 @@ import {
   type Status
 } from '../../src/types.ts'
 import { holds } from '../placement/allocator.ts'
-import { compare, isEmpty, meets, type PageOptions, type PinFinder } from '../state/pin-finder.ts'
+import { compare, type PageOptions, type PinFinder } from '../state/pin-finder.ts'
+import { type Criteria, isEmpty, type OwnerView, selected } from '../state/pin-match.ts'
 import { indexKeyOf, isNameIndexKey } from '../state/pin-rows.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { Criteria } from '../state/search-run.ts'
 import { type CidPage, pinsOf } from './cid-pages.ts'
 import { operationStatuses } from './copy.ts'
 import type { KnownPeer } from './enough-copies.ts'
@@ -27,11 +27,13 @@ import type { ShortageCounter } from './shortage.ts'
 import { type CopiesView, exceptionalCids } from './view.ts'
 
 export interface PinTableParts {
-  readonly finder: Pick<PinFinder, 'page'>
+  readonly finder: Pick<PinFinder, 'page' | 'cidsUnder'>
   readonly pinset: Pick<Pinset, 'get'>
   readonly view: Pick<CopiesView, 'readQuickly'>
   readonly shortPins: Pick<ShortageCounter, 'list'>
   readonly cidsLike: (pattern: CidPattern, after: Cid | null) => Promise<CidPage>
+  /** Each owner of a pin once. */
+  readonly ownersOf: (pin: Pin) => readonly string[]
   /** All members, sorted by id. */
   readonly members: () => readonly KnownPeer[]
   /** @throws ClusterError `not_ready` */
@@ -42,6 +44,10 @@ export interface PinTableParts {
 const limitDefault = 50
 /** Time limit of a filtered scan. The page then ends with the pins found so far. */
 const scanMs = 300
+/** Owners that are named with a pin. */
+const ownersMax = 3
+
+type Show = Required<Pick<PageOptions, 'show'>>
 
 /** Where a page begins, and how many pins the pages before it had. */
 interface Cursor {
@@ -65,19 +71,24 @@ export class PinTable {
     this.#parts = parts
   }
 
-  async findPins({ signal, ...query }: PinQuery & ListOptions = {}): Promise<PinsPage> {
+  /** @param view what the `owner` of the query stands for, or the scope of the caller */
+  async findPins({ signal, ...query }: PinQuery & ListOptions = {}, view?: OwnerView): Promise<PinsPage> {
     this.#parts.requireState()
     const { search, metadata, peer, status, after, before } = query
     const criteria: Criteria = {
+      ...(view && { prefix: view.prefix }),
       ...(search && { part: search }),
       ...(metadata && Object.keys(metadata).length > 0 && { metadata }),
       ...(peer && { peer }),
       ...(after !== undefined && { after }),
       ...(before !== undefined && { before })
     }
-    if (query.shortage !== undefined || query.cid !== undefined) return this.#inCidOrder(query, criteria, { signal })
+    if (query.shortage !== undefined && view?.shareOf)
+      throw invalid('copies are counted for the whole cluster, and this token is for some of the pins: choose them by status')
+    const show = (pin: Pin, criteria: Criteria) => this.#shown(pin, criteria, view)
+    if (query.shortage !== undefined || query.cid !== undefined) return this.#inCidOrder(query, criteria, { show, signal })
     const { offset, ...requested } = requestedPage(query)
-    const options = { ...requested, signal }
+    const options = { ...requested, show, signal }
     const found = status === undefined ? await this.#page(criteria, options) : await this.#withStatus(new Set(status), criteria, options)
     const { pins, next, total, atLeast = 0 } = found
     const returned = offset + pins.length
@@ -89,9 +100,16 @@ export class PinTable {
     }
   }
 
+  #shown(pin: Pin, criteria: Criteria, view: OwnerView | undefined): (Pin & Pick<ShownPin, 'owners' | 'ownerCount'>) | undefined {
+    const shown = selected(pin, criteria, view)
+    if (shown === undefined || view?.shareOf) return shown
+    const owners = this.#parts.ownersOf(pin)
+    return { ...shown, owners: owners.slice(0, ownersMax), ownerCount: owners.length }
+  }
+
   /** A page of the pins that have too few copies, or whose CIDs match a pattern. */
-  async #inCidOrder(query: PinQuery, criteria: Criteria, options: Abortable): Promise<PinsPage> {
-    const { pinset, shortPins, cidsLike } = this.#parts
+  async #inCidOrder(query: PinQuery, criteria: Criteria, options: Show & Abortable): Promise<PinsPage> {
+    const { pinset, shortPins } = this.#parts
     const { shortage, status, order, cursor, ...rest } = query
     if (order !== undefined)
       throw invalid('pins that are chosen by shortage or by cid come in the order of their CIDs: leave out the order')
@@ -102,26 +120,44 @@ export class PinTable {
     const pins: ShownPin[] = []
     const endMs = performance.now() + scanMs
     let counted: number | null = null
+    const pageAfter =
+      shortage === undefined ? await this.#cidSource(pattern, criteria) : (after: Cid | null) => shortPins.list(shortage, after, options)
+    const isOwn = criteria.prefix !== undefined && shortage === undefined
+    // The cursor of an owner is one of its own pins, so its page does not end before it has one.
+    const isLate = () => performance.now() >= endMs && (!isOwn || pins.length > 0)
     do {
       options.signal?.throwIfAborted()
-      const part = shortage === undefined ? await cidsLike(pattern, after) : await shortPins.list(shortage, after, options)
+      const part = await pageAfter(after)
       counted = part.total
       after = part.next
       const cids = part.cids.filter(cid => matchesCid(pattern, cid))
       for (let at = 0; at < cids.length; ) {
         const some = cids.slice(at, at + limit - pins.length)
         at += some.length
-        const agreed = (await Promise.all(some.map(cid => pinset.get(cid)))).flatMap(pin => (pin && meets(pin, criteria) ? [pin] : []))
+        const agreed = (await Promise.all(some.map(cid => pinset.get(cid)))).flatMap(pin => (pin && options.show(pin, criteria)) ?? [])
         pins.push(...(await this.#withCopies(agreed, options)).filter(pin => wanted === undefined || hasStatus(pin, wanted, criteria)))
-        if (at === cids.length || (pins.length < limit && performance.now() < endMs)) continue
+        if (at === cids.length || (pins.length < limit && !isLate())) continue
         after = some.at(-1) ?? after
         break
       }
-    } while (after !== null && pins.length < limit && performance.now() < endMs)
+    } while (after !== null && pins.length < limit && !isLate())
+    if (isOwn && after !== null) after = pins.at(-1)?.cid ?? after
     offset += pins.length
     const isUnfiltered = query.cid === undefined && status === undefined && isEmpty(criteria)
     const total = after === null ? offset : isUnfiltered ? counted : null
     return { pins, total: total ?? offset, isTotalExact: total !== null, next: after && `${after}.${offset}` }
+  }
+
+  /** Pages of the CIDs that may match. */
+  async #cidSource(pattern: CidPattern, { prefix }: Criteria): Promise<(after: Cid | null) => Promise<CidPage>> {
+    const { finder, cidsLike } = this.#parts
+    const isCommon = prefix !== undefined && (await cidsLike(pattern, null)).next !== null
+    const own = isCommon ? await finder.cidsUnder(prefix) : undefined
+    if (own === undefined) return after => cidsLike(pattern, after)
+    return async after => {
+      const cids = after === null ? own : own.filter(cid => Buffer.compare(cidBytes(cid), cidBytes(after)) > 0)
+      return { cids, next: null, total: null }
+    }
   }
 
   async #page(criteria: Criteria, options: PageOptions): Promise<Matches> {
@@ -151,7 +187,7 @@ export class PinTable {
     })
   }
 
-  async #withStatus(wanted: ReadonlySet<Status>, criteria: Criteria, options: PageOptions): Promise<Matches> {
+  async #withStatus(wanted: ReadonlySet<Status>, criteria: Criteria, options: PageOptions & Show): Promise<Matches> {
     const few = wanted.isSubsetOf(operationStatuses) ? await this.#exceptions(wanted, criteria, options) : undefined
     if (few !== undefined) return few
     // The status is a common one, or a peer has too many exceptions to list, so scan.
@@ -170,14 +206,14 @@ export class PinTable {
   }
 
   /** `undefined` if a peer has more such copies than it can list. */
-  async #exceptions(wanted: ReadonlySet<Status>, criteria: Criteria, options: PageOptions): Promise<Matches | undefined> {
+  async #exceptions(wanted: ReadonlySet<Status>, criteria: Criteria, options: PageOptions & Show): Promise<Matches | undefined> {
     const { pinset, view } = this.#parts
     const { isByName, isReverse, indexKey, limit, signal } = options
     const asked = this.#parts.members().filter(({ id }) => criteria.peer === undefined || criteria.peer === id)
     const peers = await Promise.all(asked.map(member => view.readQuickly(member, { statuses: [...wanted] }, { signal })))
     if (peers.some(({ isKnown, isComplete }) => isKnown && !isComplete)) return undefined
     const pins = (await Array.fromAsync(pinsOf(pinset, exceptionalCids(peers))))
-      .filter(pin => meets(pin, criteria))
+      .flatMap(pin => options.show(pin, criteria) ?? [])
       .map(pin => ({ pin, indexKey: indexKeyOf(pin, cidBytes(pin.cid), isByName) }))
     const sorted = pins.sort((one, other) => compare(one.indexKey, other.indexKey, isReverse))
     const rest = sorted.filter(one => indexKey === null || compare(one.indexKey, indexKey, isReverse) > 0)
@@ -216,12 +252,12 @@ function parseCidCursor(text: string | undefined): { readonly after: Cid | null;
 
 const wrongCursor = 'this cursor is not of a page in this order: expected "next" of the page before'
 
-export function formatCursor({ indexKey, offset }: Cursor): string {
+function formatCursor({ indexKey, offset }: Cursor): string {
   return `${Buffer.from(indexKey ?? []).toString('base64url')}.${offset}`
 }
 
 /** @throws ClusterError `invalid` for a limit or a cursor that does not fit */
-export function requestedPage({ order = 'newest', limit = limitDefault, cursor }: PinQuery) {
+function requestedPage({ order = 'newest', limit = limitDefault, cursor }: PinQuery) {
   if (!Number.isInteger(limit) || limit < 1 || limit > pageLimitMax) throw invalid(`a page has 1 to ${pageLimitMax} pins`)
   const isByName = order === 'name' || order === 'name-descending'
   return { isByName, isReverse: order === 'newest' || order === 'name-descending', limit, ...parseCursor(cursor, isByName) }

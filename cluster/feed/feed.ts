@@ -1,15 +1,16 @@
 /** The feed of changes. It runs a broadcaster from the first reader until the last one leaves, and applies each reader's filter. */
-import type { Change, FeedFilter, FeedOptions, FeedPage, ResetItem } from '../../src/feed.ts'
+import type { Scoped } from '../../src/api.ts'
+import type { FeedOptions, FeedPage, ResetItem } from '../../src/feed.ts'
 import { unlessAborted } from '../../src/runtime/lifetime.ts'
-import type { Cid } from '../../src/types.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { Broadcaster, type BroadcasterParts } from './broadcaster.ts'
 import { formatCursor, parseCursor } from './cursor.ts'
+import { filteredItems, type ItemFilter } from './item-filter.ts'
 import type { Page } from './page-builder.ts'
 import { recordPinChanges } from './pin-log.ts'
 import { UnreadCopies } from './unread-copies.ts'
 
-export interface FeedParts extends Omit<BroadcasterParts, 'pins' | 'pinset'> {
+export interface FeedParts extends Omit<BroadcasterParts, 'pins' | 'requests' | 'pinset'> {
   readonly pinset: Pick<Pinset, 'get' | 'index' | 'onChange' | 'onReplaced'>
   readonly clusterId: () => string
   /** @throws ClusterError `not_ready` */
@@ -30,12 +31,14 @@ export class Feed implements AsyncDisposable {
   #ending: Promise<void> = Promise.resolve()
 
   constructor(parts: FeedParts) {
-    const pins = recordPinChanges(parts.pinset, { opened: this.#opened, onChange: () => this.#broadcaster?.wake() })
-    this.#parts = { ...parts, pins }
+    const logs = recordPinChanges(parts.pinset, { opened: this.#opened, onChange: () => this.#broadcaster?.wake() })
+    this.#parts = { ...parts, ...logs }
   }
 
-  async *pages({ since, signal, ...filter }: FeedOptions = {}): AsyncGenerator<FeedPage, void, undefined> {
+  /** A `scope` only selects the items. Their pins are whole, so the caller must still leave out the requests of others. */
+  async *pages({ since, signal, scope, ...wanted }: FeedOptions & Scoped = {}): AsyncGenerator<FeedPage, void, undefined> {
     const { requireState, members, clusterId, clock } = this.#parts
+    const filter: ItemFilter = { ...wanted, prefix: scope?.prefix }
     requireState()
     if (this.#broadcaster === undefined || this.#broadcaster.hasEnded) this.#broadcaster = new Broadcaster(this.#parts)
     const broadcaster = this.#broadcaster
@@ -49,7 +52,7 @@ export class Feed implements AsyncDisposable {
       page = unread.addResets(page)
       let sentMs = Number.NEGATIVE_INFINITY
       for (;;) {
-        const published = this.#filter(this.#publish(page), filter)
+        const published = this.#filter(page, filter)
         if (published.items.length > 0 || clock.monotonicMs() - sentMs >= heartbeatMs) {
           yield published
           sentMs = clock.monotonicMs()
@@ -73,13 +76,14 @@ export class Feed implements AsyncDisposable {
     return published
   }
 
-  #filter(page: FeedPage, filter: FeedFilter): FeedPage {
+  #filter(built: Page, filter: ItemFilter): FeedPage {
+    const page = this.#publish(built)
     const key = JSON.stringify(filter)
     if (key === '{}') return page
     const ofPage = this.#filtered.get(page) ?? new Map<string, FeedPage>()
     this.#filtered.set(page, ofPage)
     let left = ofPage.get(key)
-    if (left === undefined) ofPage.set(key, (left = { ...page, items: page.items.filter(matching(filter)) }))
+    if (left === undefined) ofPage.set(key, (left = { ...page, items: filteredItems(built, filter) }))
     return left
   }
 
@@ -92,18 +96,4 @@ export class Feed implements AsyncDisposable {
 function initialReset(since: string | undefined): ResetItem {
   const reason = since === undefined ? 'the feed begins here' : 'the cursor of this reader is not valid here'
   return { kind: 'reset', lists: ['pins', 'copies'], peer: null, reason }
-}
-
-function matching({ kinds, cids, search }: FeedFilter): (change: Change) => boolean {
-  const wanted = kinds && new Set<Change['kind']>(kinds)
-  const listed = cids && new Set<Cid>(cids)
-  const text = search?.toLowerCase()
-  const isNamed = (name: string) => text === undefined || name.toLowerCase().includes(text)
-  return change => {
-    if (change.kind === 'reset') return wanted === undefined || change.lists.some(list => wanted.has(list === 'pins' ? 'pin' : 'copy'))
-    if (wanted && !wanted.has(change.kind)) return false
-    if (change.kind !== 'pin' && change.kind !== 'copy') return true
-    if (listed && !listed.has(change.cid)) return false
-    return isNamed(change.name) || (change.kind === 'pin' && (change.formerNames?.some(isNamed) ?? false))
-  }
 }

@@ -1,7 +1,6 @@
 /** Builds the page between two cursors. Values are read now, so an item may be newer than the page's cursor, and is then sent again. */
 import type { Change, MissingNews, ResetItem } from '../../src/feed.ts'
-import type { Cid, PeerId } from '../../src/types.ts'
-import type { ChangeLog } from '../copies/change-log.ts'
+import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -10,12 +9,11 @@ import type { CopyTail } from './copy-tail.ts'
 import type { Cursor } from './cursor.ts'
 import type { EventLogs } from './event-logs.ts'
 import type { OverviewLists } from './overview-lists.ts'
-import type { PinNames } from './pin-log.ts'
+import type { PinLogs } from './pin-log.ts'
 
-export interface PageBuilderParts {
+export interface PageBuilderParts extends PinLogs {
   readonly self: PeerId
   readonly pinset: Pick<Pinset, 'get'>
-  readonly pins: ChangeLog<Cid, PinNames>
   readonly tails: ReadonlyMap<PeerId, CopyTail>
   readonly events: Pick<EventLogs, 'byPeer'>
   readonly lists: OverviewLists
@@ -26,6 +24,24 @@ export interface Page {
   readonly items: readonly Change[]
   readonly cursor: Cursor
   readonly missing: readonly MissingNews[]
+  /** For readers that select by name or owner. Absent from pages that cover no changes. */
+  readonly requests?: PageRequests
+}
+
+export interface PageRequests {
+  /** The names in `RequestChange`, for each pin. `null` if they are no longer known. */
+  readonly changed: ReadonlyMap<Cid, readonly (string | null)[]> | null
+  /** The existing pins among these, and among the items. */
+  readonly pins: ReadonlyMap<Cid, Pin>
+}
+
+type Read = (cid: Cid) => Promise<Pin | undefined>
+
+export const forgottenReset: ResetItem = {
+  kind: 'reset',
+  lists: ['pins'],
+  peer: null,
+  reason: 'more pins have changed than this peer remembers'
 }
 
 /** The most pins on a page, and the most copies or events of each peer. */
@@ -74,32 +90,48 @@ export class PageBuilder {
   /** @returns a page whose cursor is `to` itself if nothing is left between them */
   async between(from: Cursor, to: Cursor): Promise<Page> {
     const { lists } = this.#parts
-    const pins = await this.#pins(from.pins, to.pins)
-    const copies = await this.#copies(from, to)
+    const reads = new Map<Cid, Promise<Pin | undefined>>()
+    const read: Read = cid => {
+      const reading = reads.get(cid) ?? this.#parts.pinset.get(cid)
+      reads.set(cid, reading)
+      return reading
+    }
+    const { changed, ...pins } = await this.#pins(from.pins, to.pins, read)
+    const copies = await this.#copies(from, to, read)
+    const found = (await Promise.all(reads.values())).flatMap(pin => (pin ? [[pin.cid, pin] as const] : []))
     const events = this.#events(from, to)
     const items = [...pins.resets, ...copies.resets, ...pins.items, ...copies.items, ...events.items]
     if (from.lists.peers !== to.lists.peers) items.push({ kind: 'peers', peers: lists.peers })
     if (from.lists.problems !== to.lists.problems) items.push({ kind: 'problems', problems: lists.problems })
     const cursor: Cursor = { pins: pins.at, copies: copies.at, events: events.at, lists: to.lists }
-    return { items, cursor: isSame(cursor, to) ? to : cursor, missing: this.missingFor(from) }
+    return { items, cursor: isSame(cursor, to) ? to : cursor, missing: this.missingFor(from), requests: { changed, pins: new Map(found) } }
   }
 
-  async #pins(after: number, until: number): Promise<{ resets: ResetItem[]; items: Change[]; at: number }> {
-    const { pins, pinset } = this.#parts
+  async #pins(
+    after: number,
+    until: number,
+    read: Read
+  ): Promise<{ resets: ResetItem[]; items: Change[]; at: number } & Pick<PageRequests, 'changed'>> {
+    const { pins, requests } = this.#parts
     if (after < pins.from) {
-      const reason = 'more pins have changed than this peer remembers'
-      return { resets: [{ kind: 'reset', lists: ['pins'], peer: null, reason }], items: [], at: until }
+      return { resets: [forgottenReset], items: [], at: until, changed: new Map() }
     }
     const { entries, at } = pins.between(after, until, { max: itemsMax })
     const items = entries.map(async ({ key: cid, value }): Promise<Change> => {
-      const pin = (await pinset.get(cid)) ?? null
+      const pin = (await read(cid)) ?? null
       const { name, former } = pins.get(cid) ?? value
       return { kind: 'pin', cid, name, ...(former.length > 0 && { formerNames: former }), pin }
     })
-    return { resets: [], items: await Promise.all(items), at }
+    const changed = after < requests.from ? null : new Map<Cid, (string | null)[]>()
+    if (changed !== null)
+      for (const { value } of requests.between(after, at, { max: Number.POSITIVE_INFINITY }).entries)
+        changed.get(value.cid)?.push(value.name) ?? changed.set(value.cid, [value.name])
+    // A pin that has changed again is on a later page, but this change may be the only one that concerns an owner.
+    const [done] = await Promise.all([Promise.all(items), ...[...(changed?.keys() ?? [])].map(read)])
+    return { resets: [], items: done, at, changed }
   }
 
-  async #copies(from: Cursor, to: Cursor): Promise<{ resets: ResetItem[]; items: Change[]; at: ReadonlyMap<PeerId, number> }> {
+  async #copies(from: Cursor, to: Cursor, read: Read): Promise<{ resets: ResetItem[]; items: Change[]; at: ReadonlyMap<PeerId, number> }> {
     const { tails, members } = this.#parts
     const byId = new Map(members().map(member => [member.id, member]))
     const at = new Map(to.copies)
@@ -114,14 +146,19 @@ export class PageBuilder {
         continue
       }
       const range = log.between(after, until, { max: itemsMax })
-      for (const { key, value } of range.entries) items.push(this.#copy(key, member, value))
+      for (const { key, value } of range.entries) items.push(this.#copy(key, member, value, read))
       at.set(peer, range.at)
     }
     return { resets, items: await Promise.all(items), at }
   }
 
-  async #copy(cid: Cid, { id: peer, name: peerName, ipfsId }: KnownPeer, { status: own, ...rest }: LocalStatus): Promise<Change> {
-    const pin = await this.#parts.pinset.get(cid)
+  async #copy(
+    cid: Cid,
+    { id: peer, name: peerName, ipfsId }: KnownPeer,
+    { status: own, ...rest }: LocalStatus,
+    read: Read
+  ): Promise<Change> {
+    const pin = await read(cid)
     const name = pin?.name ?? this.#parts.pins.get(cid)?.name ?? ''
     // A peer that is no holder is `remote`, as in a status.
     const status = own === 'unpinned' && pin && !holds(peer, pin) ? 'remote' : own

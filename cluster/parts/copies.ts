@@ -23,12 +23,14 @@ import { PinFinder } from '../state/pin-finder.ts'
 import { SearchIndex } from '../state/search-index.ts'
 import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
+import type { PinsParts } from './pins.ts'
 
 export type CopiesParts = ReturnType<typeof buildCopies>
 
 export function buildCopies(
   { self, clock, opened, network: rpc, state, pinset, agreed, ipfs, tasks, later }: Core,
-  { roster }: PeersParts
+  { roster }: PeersParts,
+  { owners }: PinsParts
 ) {
   const { consensus, members, requireState } = agreed
   const { kubo, tracker, desired, records, verifier, isLost } = ipfs
@@ -49,7 +51,8 @@ export function buildCopies(
       ...reader,
       finder: new PinFinder({ state, pinset, index }),
       shortPins: { list: (...args) => later.parts.shortPins.list(...args) },
-      cidsLike: (pattern, after) => cidsLike(state, pattern, after)
+      cidsLike: (pattern, after) => cidsLike(state, pattern, after),
+      ownersOf: pin => owners.ownersOf(pin)
     }),
     wait: (cid: Cid, options?: FollowOptions) => waitForCopies(reader, cid, options),
     lost: new LostPins({ ...reader, tracker, isLost, members, onChange: () => later.parts.reporter.schedule() }),

@@ -29,7 +29,6 @@ export function buildTokens(
       new Callers({
         api,
         tokens: () => pinset.tokens,
-        under: prefix => pinset.under(prefix),
         owners,
         pinsUnder,
         shortages: new OwnShortages({ ...holders, pinset, pinsUnder, view, tasks, clock }),

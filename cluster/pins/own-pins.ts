@@ -7,26 +7,21 @@ import { ClusterError, isFault } from '../../src/errors.ts'
 import type { Change, FeedOptions, FeedPage } from '../../src/feed.ts'
 import { pagesOf } from '../../src/pin-page.ts'
 import { type Requested, requestsOf } from '../../src/pin-requests.ts'
+import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { cidBytes } from '../../src/text/codec.ts'
-import { type Moment, momentOf } from '../../src/text/moment.ts'
 import { type TokenScope, underPrefix } from '../../src/tokens.ts'
 import type { TrashFilter } from '../../src/trash.ts'
 import type { Cid, ClusterEvent, IpfsPath, Pin, PinFilter, PinQuery, PinStatus, PinsPage, ShownPin } from '../../src/types.ts'
-import { fits } from '../state/listing.ts'
-import type { NameIndexEntry } from '../state/request-rows.ts'
+import { withMatched } from '../state/pin-match.ts'
 import { ownOverview } from './own-overview.ts'
-import { ownPage } from './own-page.ts'
 import { ownShortPage } from './own-short-page.ts'
 import type { OwnShortages } from './own-shortage.ts'
 import type { Owners } from './owners.ts'
-import { notPinned, ownRequests, shareOf } from './request-edits.ts'
+import { hasExpired, notPinned, ownRequests, shareOf } from './request-edits.ts'
 
 export interface OwnPinsParts {
   /** The whole cluster. */
   readonly api: ClusterApi
-  /** Index entries of the pins and requests whose names begin with a prefix. */
-  readonly under: (prefix: string) => AsyncIterable<NameIndexEntry>
   readonly owners: Pick<Owners, 'isUnder'>
   readonly pinsUnder: (prefix: string) => Promise<number>
   readonly shortages: Pick<OwnShortages, 'of' | 'candidates' | 'select'>
@@ -109,22 +104,15 @@ export class OwnPins implements ClusterApi {
     return pin
   }
 
-  async *allocations({ limit = Number.POSITIVE_INFINITY, ...options }: PinFilter & ReadOptions = {}): AsyncIterable<Pin> {
-    const { consistency, signal, reader, ...given } = options
-    await this.#enter({ consistency, signal, reader })
-    const filter = this.#named(given)
-    let left = limit
-    for await (const pin of this.#sorted(filter, signal)) {
-      if (left-- <= 0) return
-      yield pin
-    }
+  async *allocations(options: PinFilter & ReadOptions = {}): AsyncIterable<Pin> {
+    for await (const pin of this.#parts.api.allocations(this.#scoped(this.#named(options))))
+      yield options.owner === undefined ? pin : withMatched(pin)
   }
 
-  async findPins({ signal, reader, ...query }: PinQuery & ListOptions = {}): Promise<PinsPage> {
-    if (query.shortage !== undefined) return this.#shortPage({ ...query, signal })
-    await this.#enter({ signal, reader })
-    const pins = this.#read([...(await this.#cids())], signal)
-    return ownPage(pins, query, some => this.#withCopies(some, { signal }))
+  async findPins(query: PinQuery & ListOptions = {}): Promise<PinsPage> {
+    const scoped = this.#scoped(query)
+    const page = query.shortage === undefined ? await this.#parts.api.findPins(scoped) : await this.#shortPage(query)
+    return query.owner === undefined ? page : { ...page, pins: page.pins.map(withMatched) }
   }
 
   async #withCopies(cids: readonly Cid[], { signal }: Abortable): Promise<readonly ShownPin[]> {
@@ -139,23 +127,6 @@ export class OwnPins implements ClusterApi {
       visible.push({ ...share, size, copies: new Map([...peers].filter(([, { status }]) => status !== 'remote')) })
     }
     return visible
-  }
-
-  /** By CID, or in the order that the filter asks for. */
-  async *#sorted(filter: PinFilter, signal: AbortSignal | undefined): AsyncIterable<Pin> {
-    const cids = [...(await this.#cids())]
-    const isByTime = [filter.name, filter.after, filter.before, filter.order].some(option => option !== undefined)
-    if (!isByTime && filter.namePrefix === undefined) {
-      const inOrder = cids.map(cid => ({ cid, bytes: cidBytes(cid) })).sort((one, other) => Buffer.compare(one.bytes, other.bytes))
-      for await (const pin of this.#read(cidsOf(inOrder), signal)) if (fits(pin, filter)) yield pin
-      return
-    }
-    const found: { readonly cid: Cid; readonly timestamp: number; readonly name: string }[] = []
-    for await (const pin of this.#read(cids, signal))
-      if (fits(pin, filter)) found.push({ cid: pin.cid, timestamp: pin.timestamp, name: pin.name })
-    const sign = filter.order === 'newest' ? -1 : 1
-    found.sort((one, other) => (isByTime ? sign * (one.timestamp - other.timestamp) : one.name < other.name ? -1 : 1))
-    yield* this.#read(cidsOf(found), signal)
   }
 
   /** A name to look for may lack the prefix, as when the pin was made. */
@@ -179,19 +150,19 @@ export class OwnPins implements ClusterApi {
     return { index: whole.index, pins: this.allocations(rest) }
   }
 
-  async *requested({ name, before, after, ...options }: Parameters<ClusterApi['requested']>[0] = {}): AsyncIterable<Requested> {
-    await this.#enter(options)
-    const wanted = name === undefined ? undefined : underPrefix(this.#scope.prefix, name)
-    const order = (one: Moment, other: Moment) => one.ms - other.ms || one.part - other.part
-    const entries = (await this.#indexEntries())
-      .map(({ cid, created }) => ({ cid, moment: momentOf(created, cidBytes(cid)) }))
-      .filter(({ moment }) => (!before || order(moment, before) < 0) && (!after || order(moment, after) > 0))
-      .sort((one, other) => order(other.moment, one.moment))
-    for (const { cid, moment } of entries) {
-      const pin = await this.#own(cid, options)
-      if (pin === undefined) continue
-      for (const request of requestsOf(pin))
-        if (Math.floor(request.created) === moment.ms && (wanted ?? request.name) === request.name) yield { pin, request }
+  async *requested({ user: _, ...options }: Parameters<ClusterApi['requested']>[0] = {}): AsyncIterable<Requested> {
+    const { prefix } = this.#scope
+    const name = options.name === undefined ? undefined : underPrefix(prefix, options.name)
+    // A pin comes once for each of its requests, of which an owner may have a thousand.
+    const shares = new WeakMap<Pin, Pin | undefined>()
+    for await (const { pin: agreed, request } of this.#parts.api.requested({ ...options, name, scope: this.#scope })) {
+      if (!request.name.startsWith(prefix) || hasExpired(request, this.#parts.nowMs())) continue
+      if (!shares.has(agreed)) shares.set(agreed, this.#shareOf(agreed))
+      const pin = shares.get(agreed)
+      const own = pin === undefined ? [] : requestsOf(pin)
+      // The owner sees its ordinary request as the base request.
+      const seen = own.find(({ key }) => key === request.key) ?? own.find(({ key }) => key === '')
+      if (pin !== undefined && seen !== undefined) yield { pin, request: seen }
     }
   }
 
@@ -222,10 +193,8 @@ export class OwnPins implements ClusterApi {
       return
     }
     const wanted = filter && new Set(filter)
-    const all = cids ?? [...(await this.#cids())].sort()
-    for (let at = 0; at < all.length; at += statusPageMax) {
-      const page = new Map<Cid, Pin>()
-      for await (const pin of this.#read(all.slice(at, at + statusPageMax), signal)) page.set(pin.cid, pin)
+    for await (const pins of batches(cids ? this.#read(cids, signal) : this.allocations({ signal }), statusPageMax)) {
+      const page = new Map(pins.map(pin => [pin.cid, pin]))
       for await (const status of api.statuses({ ...rest, cids: [...page.keys()], isRecorded: true, signal })) {
         const pin = page.get(status.cid)
         const peers = cids || !wanted ? status.peers : new Map([...status.peers].filter(([, one]) => wanted.has(one.status)))
@@ -285,35 +254,29 @@ export class OwnPins implements ClusterApi {
     return author !== undefined && this.#parts.owners.isUnder(author.name, this.#scope.prefix)
   }
 
-  async *feed({ search, ...options }: FeedOptions = {}): AsyncIterable<FeedPage> {
-    const known = await this.#cids()
-    const isWanted = ({ name }: { readonly name: string }) => name.toLowerCase().includes((search ?? '').toLowerCase())
-    // A resumed feed cannot report pins that the owner has removed meanwhile if others still want them, so it begins with a reset.
-    let first: readonly Change[] = options.since === undefined ? [] : [resumeReset]
-    for await (const { items, ...page } of this.#parts.api.feed(options)) {
-      const visible: Change[] = [...first]
-      first = []
+  async *feed(options: FeedOptions = {}): AsyncIterable<FeedPage> {
+    for await (const { items, ...page } of this.#parts.api.feed({ ...options, scope: this.#scope })) {
+      const visible: Change[] = []
       for (const item of items) {
-        const own = await this.#ownChange(item, known)
-        if (own !== undefined && (!('cid' in own) || isWanted(own))) visible.push(own)
+        const own = await this.#ownChange(item, options)
+        if (own !== undefined) visible.push(own)
       }
       yield { ...page, items: visible }
     }
   }
 
-  /** @param known the pins that the reader knows of */
-  async #ownChange(item: Change, known: Set<Cid>): Promise<Change | undefined> {
+  async #ownChange(item: Change, { search }: FeedOptions): Promise<Change | undefined> {
+    const isOwn = 'cid' in item && item.name.startsWith(this.#scope.prefix)
     switch (item.kind) {
       case 'pin': {
-        const { kind, cid } = item
+        const { kind, cid, name } = item
         const pin = item.pin && this.#shareOf(item.pin)
-        if (pin) known.add(cid)
-        if (pin) return { kind, cid, name: pin.name, pin }
-        return known.delete(cid) ? { kind, cid, name: this.#scope.prefix, pin: null } : undefined
+        if (pin) return { kind, cid, name: search && isOwn ? name : pin.name, pin }
+        return isOwn ? { kind, cid, name, pin: null } : undefined
       }
       case 'copy': {
         const pin = await this.#own(item.cid)
-        return pin && { ...item, name: pin.name }
+        return pin && { ...item, name: search && isOwn ? item.name : pin.name }
       }
       case 'event':
         return this.#isOwnEvent(item.event) ? item : undefined
@@ -367,15 +330,6 @@ export class OwnPins implements ClusterApi {
     for await (const _ of this.#parts.api.allocations({ ...options, limit: 0 }));
   }
 
-  /** Each CID once, although it may have several index entries. */
-  async #cids(): Promise<Set<Cid>> {
-    return new Set(cidsOf(await this.#indexEntries()))
-  }
-
-  async #indexEntries(): Promise<NameIndexEntry[]> {
-    return Array.fromAsync(this.#parts.under(this.#scope.prefix))
-  }
-
   async *#read(cids: readonly Cid[], signal: AbortSignal | undefined): AsyncGenerator<Pin, void, undefined> {
     for (let at = 0; at < cids.length; at += pageMax) {
       signal?.throwIfAborted()
@@ -401,17 +355,6 @@ export class OwnPins implements ClusterApi {
   #shareOf(pin: Pin): Pin | undefined {
     return shareOf(pin, this.#scope.prefix, this.#parts.nowMs())
   }
-}
-
-const resumeReset: Change = {
-  kind: 'reset',
-  lists: ['pins', 'copies'],
-  peer: null,
-  reason: 'the reader was away, and has a part of the pins'
-}
-
-function cidsOf(entries: readonly { readonly cid: Cid }[]): Cid[] {
-  return entries.map(({ cid }) => cid)
 }
 
 function visibleStatus(status: PinStatus, { name, metadata, origins, timestamp }: Pin): PinStatus {

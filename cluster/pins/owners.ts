@@ -1,11 +1,13 @@
 /** Says who owns a request: the token under whose prefix its name is. */
 import type { OfOwner } from '../../src/api.ts'
 import { refused } from '../../src/errors.ts'
-import { type PinRequest, requestId } from '../../src/pin-requests.ts'
+import { type PinRequest, requestId, requestsOf } from '../../src/pin-requests.ts'
 import type { TokenScope } from '../../src/tokens.ts'
 import type { OwnedRequest } from '../../src/trash.ts'
-import type { Cid } from '../../src/types.ts'
+import type { Cid, Pin } from '../../src/types.ts'
+import type { OwnerView } from '../state/pin-match.ts'
 import type { Tokens } from '../state/tokens.ts'
+import { shareOf } from './request-edits.ts'
 
 interface PrefixIndex {
   readonly of: Tokens['byName']
@@ -41,14 +43,30 @@ export class Owners {
     return { name: owner, prefix, pinsMax: null, bytesMax: null }
   }
 
+  /** What a list is restricted to; `undefined` if it is of all owners. @throws ClusterError `refused` as {@link scopeOf} */
+  viewOf({ owner, scope }: OfOwner, nowMs: number): OwnerView | undefined {
+    if (owner !== undefined) return { prefix: this.scopeOf(owner).prefix }
+    return scope && { prefix: scope.prefix, shareOf: pin => shareOf(pin, scope.prefix, nowMs) }
+  }
+
+  /** Each owner once, in the order of their first requests. */
+  ownersOf(pin: Pin): readonly string[] {
+    const requests = requestsOf(pin).toSorted((one, other) => one.created - other.created)
+    return [...new Set(requests.map(request => this.#ownerOf(request)))]
+  }
+
   /** A token with a prefix does not get the names of other users. */
   described(cid: Cid, request: PinRequest, view: OfOwner = {}): OwnedRequest {
     const { name, meta: metadata, origins, replicationMin, replicationMax, expireAt = null, created: createdAt, user } = request
-    const prefix = this.prefixOf(name)
-    const isByOwner = prefix === undefined || this.#tokens().byName.get(user)?.prefix === prefix
-    const owner = isByOwner ? user : (this.#current().names.get(prefix) ?? '')
+    const owner = this.#ownerOf(request)
     const createdBy = view.scope === undefined || view.owner !== undefined || this.isUnder(user, view.scope.prefix) ? user : ''
     return { cid, id: requestId(request), owner, name, metadata, origins, replicationMin, replicationMax, expireAt, createdAt, createdBy }
+  }
+
+  #ownerOf({ name, user }: PinRequest): string {
+    const prefix = this.prefixOf(name)
+    const isByOwner = prefix === undefined || this.#tokens().byName.get(user)?.prefix === prefix
+    return isByOwner ? user : (this.#current().names.get(prefix) ?? '')
   }
 
   #current(): PrefixIndex {

@@ -27,6 +27,7 @@ import {
   shardOf
 } from '../published/list-format.ts'
 import type { ReadBlock } from '../published/pin-list.ts'
+import { selected } from '../state/pin-match.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { AgreedPublication } from '../state/publications.ts'
 
@@ -118,7 +119,7 @@ export class ListBuilder {
       const pins = await Promise.all(cids.map(cid => this.#parts.pinset.get(cid)))
       const gone = new Set(cids)
       const others = current.filter(({ cid }) => !gone.has(cid))
-      const published = pins.flatMap(pin => (pin !== undefined && isPublished(publication, pin) ? [pin] : []))
+      const published = pins.flatMap(pin => (pin && asPublished(publication, pin)) ?? [])
       const listed = await this.#withSizes(published, { hasNames: publication.hasNames, current, waiting, signal })
       shards[index] = yield* this.#shard([...others, ...listed], before.shards[index]?.link)
       await this.#rest(signal)
@@ -134,7 +135,7 @@ export class ListBuilder {
     const { pinset } = this.#parts
     let count = 0
     for await (const pin of pinset.list()) {
-      if (isPublished(publication, pin)) count++
+      if (asPublished(publication, pin)) count++
       await this.#rest(signal)
     }
     const bits = bitsFor(count, before?.bits)
@@ -147,8 +148,8 @@ export class ListBuilder {
       const to = Math.ceil(((pass + 1) * 2 ** bits) / passes)
       const groups = Array.from({ length: to - from }, (): Named[] => [])
       for await (const pin of pinset.list()) {
-        if (isPublished(publication, pin))
-          groups[shardOf(hashOfCid(cidBytes(pin.cid)), bits) - from]?.push({ cid: pin.cid, name: pin.name })
+        const published = asPublished(publication, pin)
+        if (published) groups[shardOf(hashOfCid(cidBytes(pin.cid)), bits) - from]?.push(published)
         await this.#rest(signal)
       }
       for (const [at, pins] of groups.entries()) {
@@ -258,15 +259,14 @@ export class ListBuilder {
   }
 }
 
-/** Direct pins are left out: a follower could not check what belongs to them. */
-export function isPublished({ prefix, metadata }: Pick<AgreedPublication, 'prefix' | 'metadata'>, pin: Pin): boolean {
-  return (
-    pin.type === 'pin' &&
-    pin.mode === 'recursive' &&
-    pin.name.startsWith(prefix) &&
-    Object.entries(metadata).every(([key, value]) => pin.metadata[key] === value) &&
-    cidBytes(pin.cid).length <= cidBytesMax
-  )
+/**
+ * The pin under the name of a request that the list selects; `undefined` if there is none. Direct pins are left out: a follower could not
+ * check what belongs to them.
+ */
+export function asPublished({ prefix, metadata }: Pick<AgreedPublication, 'prefix' | 'metadata'>, pin: Pin): Named | undefined {
+  if (pin.type !== 'pin' || pin.mode !== 'recursive') return undefined
+  const shown = selected(pin, { ...(prefix !== '' && { prefix }), ...(Object.keys(metadata).length > 0 && { metadata }) })
+  return shown && cidBytes(pin.cid).length <= cidBytesMax ? { cid: pin.cid, name: shown.name } : undefined
 }
 
 function shortened(name: string): string {

@@ -36,7 +36,7 @@ import type { Pinset } from '../state/pinset.ts'
 import type { AgreedPublication, PublicationChange } from '../state/publications.ts'
 import type { Catalogue, Published } from './catalogue.ts'
 import { type Followers, isProven, isSilent } from './followers.ts'
-import { type BuildOptions, type BuiltList, isPublished, type ListBuilder } from './list-builder.ts'
+import { asPublished, type BuildOptions, type BuiltList, type ListBuilder } from './list-builder.ts'
 
 export interface PublisherParts {
   readonly consensus: Pick<Consensus, 'propose' | 'status'>
@@ -134,7 +134,7 @@ export class Publisher {
       pinset.onChange(changes => {
         for (const { changed, publication } of this.#states.values())
           for (const { cid, before, after } of changes)
-            if ((before && isPublished(publication, before)) || (after && isPublished(publication, after))) changed?.add(cid)
+            if ((before && asPublished(publication, before)) || (after && asPublished(publication, after))) changed?.add(cid)
         for (const state of this.#states.values()) if ((state.changed?.size ?? 0) > changedMax) state.changed = null
       })
     )

@@ -27,7 +27,7 @@
  * | `x/` expiry, cid bytes | empty: the expiry index | state/pin-rows.ts |
  * | `n/` name, 0, time, cid bytes | empty: the name index, of pins that have a name | state/pin-rows.ts |
  * | `d/` time, cid bytes | empty: the time index, by the time of the request | state/pin-rows.ts |
- * | `w/` user, 0, name, 0, time, cid bytes | empty: the index of pinning service requests | state/request-rows.ts |
+ * | `w/` user, 0, name, 0, time, cid bytes | empty: the index of requests other than the base request | state/request-rows.ts |
  * | `v/` expiry, cid bytes | empty: the expiry index of requests other than the base request | state/request-rows.ts |
  * | `z/` time, 6 bytes, cid bytes | the trash: requests that one change removed; the bare prefix: all members support it | state/trash.ts |
  * | `t/c/`, `t/e/`, `t/n` | held rows of the trash by CID and by the end of the hold, and the number of rows | state/trash.ts |
@@ -100,6 +100,6 @@ export function isSameBytes(one: Uint8Array, other: Uint8Array): boolean {
 }
 
 /** Bytes as a key of a `Map`, with one character for each byte. */
-export function keyText(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1')
+export function keyText(bytes: Uint8Array, start = 0): string {
+  return (Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)).toString('latin1', start)
 }

@@ -8,7 +8,10 @@ const nothing = new Uint8Array()
 /** Positions in the tuple of `record.ts`. */
 const fields = 15
 const nameField = 2
+const metadataField = 7
 const depthField = 10
+/** The metadata keys of `src/pin-requests.ts`: this for each request, and without the slash if there is no base request. */
+const requestKey = Buffer.from('pinsvc/')
 
 /** `undefined` if the record is not written as this program writes it. */
 export function outlineOfRecord(record: Uint8Array): PinOutline | undefined {
@@ -18,10 +21,30 @@ export function outlineOfRecord(record: Uint8Array): PinOutline | undefined {
   const nameEnd = itemEnd(record, 3)
   const name = nameOf(record, 3, nameEnd)
   let at = nameEnd
-  for (let field = nameField + 1; field < depthField && at !== -1; field++) at = itemEnd(record, at)
+  let metadataStart = 0
+  for (let field = nameField + 1; field < depthField && at !== -1; field++) {
+    if (field === metadataField) metadataStart = at
+    at = itemEnd(record, at)
+  }
   const depth = at === -1 ? undefined : record[at]
   if (name === undefined || depth === undefined || depth >> 5 > 1) return undefined
-  return { isDirect: depth === 0, isPlain: type === 0, name }
+  return { isDirect: depth === 0, isPlain: type === 0, isShared: requestsAt(record, metadataStart) > 1, name }
+}
+
+/** @param start of a whole map */
+function requestsAt(record: Uint8Array, start: number): number {
+  let requests = 1
+  let at = start + headLength(record[start] ?? 0)
+  for (let left = argumentOf(record, start); left > 0 && at !== -1; left--) {
+    const length = argumentOf(record, at)
+    const from = at + headLength(record[at] ?? 0)
+    let same = 0
+    while (same < length && same < requestKey.length && record[from + same] === requestKey[same]) same++
+    if (same === requestKey.length) requests++
+    else if (same === length && length === requestKey.length - 1) requests--
+    at = left > 1 ? itemEnd(record, from + length) : at
+  }
+  return requests
 }
 
 /** The name as UTF-8; `undefined` if the item is no text. */

@@ -3,30 +3,36 @@
  * while other pins are added, removed or renamed.
  *
  * If few pins match, the in-memory search index gives their positions, and they are read one by one. If many do, or that index is not
- * ready, the index on disk is scanned until the page is full or the time budget is spent.
+ * ready, the index on disk is scanned until the page is full or the time budget is spent. The pins of an owner are one range of the name
+ * index. Unless that is large, its keys alone give the total and any order.
  */
 
 import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { Recent } from '../../src/runtime/recent.ts'
+import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
-import { isSameBytes } from './keys.ts'
+import { firstKeys, isAt, keysUnder, type LargePins, PinReader, sortedCids, sortedKeysMax } from './index-scan.ts'
+import { keyText } from './keys.ts'
+import { type Criteria, isAboutRequests, isEmpty, selected } from './pin-match.ts'
 import {
   byNamePrefix,
   byTime,
-  cidOfNameKey,
-  cidOfTimeKey,
+  cidOfKey,
   indexKeyOf,
   isNameIndexKey,
   keyPrefixOf,
+  nameBytes,
+  nameBytesMax,
   type Position,
-  pinKey,
-  positionOfKey
+  positionOfKey,
+  suffixOfKey,
+  timeBytes,
+  timeKeyOfSuffix
 } from './pin-rows.ts'
 import type { Pinset } from './pinset.ts'
-import { decodePin } from './record.ts'
 import type { SearchIndex } from './search-index.ts'
-import { type Criteria, type Nearest, positionOrder } from './search-run.ts'
-import { folded } from './search-text.ts'
+import { type Nearest, positionOrder } from './search-run.ts'
 import type { Range, Rows } from './store.ts'
 
 export interface PageOptions extends Abortable {
@@ -35,6 +41,8 @@ export interface PageOptions extends Abortable {
   readonly limit: number
   /** The index key after which the page begins. */
   readonly indexKey: Uint8Array | null
+  /** Gives a pin as the page shows it, or `undefined` if it does not meet the criteria. Default: `selected`. */
+  readonly show?: (pin: Pin, criteria: Criteria) => Pin | undefined
 }
 
 export interface Page {
@@ -50,7 +58,7 @@ export interface CountedPage extends Page {
 
 export interface PinFinderParts {
   readonly state: Pick<Rows, 'getMany' | 'pages'>
-  readonly pinset: Pick<Pinset, 'count'>
+  readonly pinset: Pick<Pinset, 'count' | 'requireRequestRows'>
   readonly index: Pick<SearchIndex, 'find' | 'isReady' | 'isCached' | 'nearest' | 'prepare'>
 }
 
@@ -61,17 +69,24 @@ export interface PinFinderSettings {
   readonly shortScanMs: number
   /** Rows that a filtered scan reads at a time. */
   readonly scanStep: number
+  /** Keys of an owner that are read for each page. A larger owner is counted by the search index. */
+  readonly ownKeysMax: number
 }
 
-const defaults: PinFinderSettings = { scanMs: 150, shortScanMs: 15, scanStep: 500 }
+const defaults: PinFinderSettings = { scanMs: 150, shortScanMs: 15, scanStep: 500, ownKeysMax: 5_000 }
 /** The first search after a start waits this long for the index, which is enough for some ten thousand pins. */
 const indexMs = 300
 /** If more pins have the same name and time, they are not read for a single hit. */
 const sameMax = 10_000
+/** Without the search index, an owner may have this many times `ownKeysMax`, because a scan finds its pins slowly and cannot count them. */
+const unindexedFactor = 4
+const largePinsMax = 32
 
 export class PinFinder {
   readonly #parts: PinFinderParts
   readonly #settings: PinFinderSettings
+  readonly #largePins: LargePins = new Recent(largePinsMax)
+  readonly #slicer = new TimeSlicer()
 
   constructor(parts: PinFinderParts, settings: Partial<PinFinderSettings> = {}) {
     this.#parts = parts
@@ -85,6 +100,8 @@ export class PinFinder {
       void index.prepare()
       return { ...(await this.#scanPage(criteria, options, scanMs)), total: pinset.count }
     }
+    const own = criteria.prefix === undefined ? undefined : await this.#ownKeys(criteria.prefix, criteria, options)
+    if (own !== undefined) return this.#ownPage(own, criteria, options)
     // If matches are common, a short scan fills the page. If not, the new search also collects the rest of the page, so that it passes over
     // all pins only once.
     const scanned = index.isReady && !index.isCached(criteria, options) ? await this.#scanPage(criteria, options, shortScanMs) : undefined
@@ -96,6 +113,62 @@ export class PinFinder {
     if (page !== undefined) return { ...page, total }
     const begun = scanned ?? (await this.#scanPage(criteria, options, search === undefined ? scanMs : shortScanMs))
     return { ...(search === undefined ? begun : await this.#completed(begun, criteria, options, search.nearest)), total }
+  }
+
+  /** The CIDs under a prefix in the order of their bytes; `undefined` if there are too many to sort. */
+  async cidsUnder(prefix: string): Promise<readonly Cid[] | undefined> {
+    this.#parts.pinset.requireRequestRows()
+    const keys = await keysUnder(this.#parts.state, prefix, sortedKeysMax)
+    return keys && sortedCids(keys)
+  }
+
+  /** `undefined` if the owner has too many. */
+  async #ownKeys(prefix: string, criteria: Criteria, options: PageOptions): Promise<readonly Uint8Array[] | undefined> {
+    const { state, pinset, index } = this.#parts
+    const { ownKeysMax } = this.#settings
+    pinset.requireRequestRows()
+    if (index.isCached(criteria, options)) return undefined
+    const keys = await keysUnder(state, prefix, index.isReady ? ownKeysMax : unindexedFactor * ownKeysMax)
+    if (keys !== undefined && keys.length > ownKeysMax) void index.prepare()
+    return keys
+  }
+
+  /** @param keys all keys of the name index under the prefix */
+  async #ownPage(keys: readonly Uint8Array[], criteria: Criteria, options: PageOptions): Promise<CountedPage> {
+    const { isByName, isReverse, limit, indexKey, signal } = options
+    const { prefix = '', ...others } = criteria
+    // With further criteria, or a prefix that the keys do not have in full, all pins of the owner are read to count them.
+    const isCountedByKeys = isEmpty(others) && nameBytes(prefix).length < nameBytesMax
+    const suffixes = keys.map(suffixOfKey)
+    const sorted = isByName ? keys.map(row => keyText(row)) : [...new Set(suffixes)].sort()
+    if (isReverse) sorted.reverse()
+    const cursor = indexKey && (isByName ? keyText(indexKey) : suffixOfKey(indexKey))
+    const isAfterCursor = (text: string) => cursor === null || (isReverse ? text < cursor : text > cursor)
+    const waiting = isCountedByKeys ? sorted.filter(isAfterCursor) : sorted
+    const reader = this.#reader(criteria, options)
+    const found: { readonly pin: Pin; readonly row: Uint8Array }[] = []
+    let matches = 0
+    let at = 0
+    while (at < waiting.length && !(isCountedByKeys && found.length > limit)) {
+      if (at > 0 && this.#slicer.isOver) await this.#slicer.next()
+      signal?.throwIfAborted()
+      const texts = waiting.slice(at, at + (at === 0 ? limit + 1 : Math.min(at, this.#settings.scanStep)))
+      const rows = texts.map(text => (isByName ? Buffer.from(text, 'latin1') : timeKeyOfSuffix(text)))
+      const pins = await reader.read(rows.map(cidOfKey))
+      for (const [position, row] of rows.entries()) {
+        const pin = pins[position]
+        if (pin === undefined || !isAt(pin, row)) continue
+        matches++
+        if (found.length <= limit && isAfterCursor(texts[position] ?? '')) found.push({ pin, row })
+      }
+      at += texts.length
+    }
+    const page = found.slice(0, limit)
+    return {
+      pins: page.map(({ pin }) => pin),
+      next: found.length > limit ? (page.at(-1)?.row ?? null) : null,
+      total: at === sorted.length ? matches : new Set(suffixes.map(suffix => suffix.slice(timeBytes))).size
+    }
   }
 
   /** Fills the page with pins from the search index. @param known their positions, if a search has just found them */
@@ -132,33 +205,36 @@ export class PinFinder {
 
   /** In the list by name, pins without a name come last. */
   async #nameless(criteria: Criteria, options: PageOptions): Promise<Page> {
-    const { part } = criteria
-    if (part) return { pins: [], next: null }
+    if (criteria.part || criteria.prefix !== undefined) return { pins: [], next: null }
     return this.page({ ...criteria, isNameless: true }, { ...options, isByName: false })
   }
 
-  async #scan(criteria: Criteria, { isByName, isReverse, limit, indexKey, signal }: PageOptions, forMs: number): Promise<Page> {
+  async #scan(criteria: Criteria, options: PageOptions, forMs: number): Promise<Page> {
+    const { isByName, isReverse, limit, indexKey, signal } = options
     const { state } = this.#parts
     const endMs = performance.now() + forMs
-    const whole = isByName ? byNamePrefix('') : byTime(criteria)
-    const cidOf = isByName ? cidOfNameKey : cidOfTimeKey
-    // One extra row shows whether another page follows.
-    const step = isEmpty(criteria) ? limit + 1 : this.#settings.scanStep
+    const whole = isByName ? byNamePrefix(criteria.prefix ?? '') : byTime(criteria)
+    const hasRequests = isAboutRequests(criteria)
+    const reader = this.#reader(criteria, options)
     const pins: Pin[] = []
-    for (let last = indexKey; ; ) {
+    // One extra row shows whether another page follows.
+    for (let last = indexKey, step = limit + 1; ; step = Math.max(limit + 1, Math.min(4 * step, this.#settings.scanStep))) {
       signal?.throwIfAborted()
-      const rows = await firstRows(state, rangeAfter(whole, last, isReverse), { reverse: isReverse, limit: step })
-      const found = await this.#pins(rows.map(cidOf))
+      const rows = await firstKeys(state, rangeAfter(whole, last, isReverse), { reverse: isReverse, limit: step, hasRequests })
+      const found = await reader.read(rows.map(cidOfKey))
+      let isLastShown = false
       for (const [at, row] of rows.entries()) {
         const pin = found[at]
         last = row
-        // A pin that was changed meanwhile has another key now.
-        if (pin === undefined || !meets(pin, criteria) || !isSameBytes(indexKeyOf(pin, cidBytes(pin.cid), isByName), row)) continue
+        isLastShown = pin !== undefined && isAt(pin, row)
+        if (pin === undefined || !isLastShown) continue
         pins.push(pin)
         if (pins.length === limit) return { pins, next: at === rows.length - 1 && rows.length < step ? null : row }
       }
       if (rows.length < step) return { pins, next: null }
-      if (performance.now() > endMs) return { pins, next: last }
+      if (performance.now() <= endMs) continue
+      const mayBeForeign = criteria.prefix !== undefined && !isByName && !isLastShown
+      return { pins, next: mayBeForeign ? keyBetween(rows.slice(-2)) : last }
     }
   }
 
@@ -166,8 +242,10 @@ export class PinFinder {
   async #read(
     hits: readonly Position[],
     criteria: Criteria,
-    { isByName, isReverse, limit, indexKey, isWhole, signal }: PageOptions & { readonly isWhole: boolean }
+    options: PageOptions & { readonly isWhole: boolean }
   ): Promise<Page | undefined> {
+    const { isByName, isReverse, limit, indexKey, isWhole, signal } = options
+    const reader = this.#reader(criteria, options)
     const order = positionOrder({ isByName, isReverse })
     const from = indexKey && positionOfKey(indexKey)
     const waiting = hits.filter(hit => from === null || order(hit, from) >= 0).sort(order)
@@ -184,13 +262,13 @@ export class PinFinder {
         if (!isSame) some.push(hit)
         last = hit
       }
-      const cids = await Promise.all(some.map(hit => this.#cidsAt(hit)))
+      const cids = await Promise.all(some.map(hit => this.#cidsAt(hit, criteria)))
       if (cids.includes(null)) return undefined
-      const found = (await this.#pins([...new Set(cids.flatMap(some => some ?? []))])).flatMap(pin => {
-        if (pin === undefined || !meets(pin, criteria)) return []
+      const found = (await reader.read([...new Set(cids.flatMap(some => some ?? []))])).flatMap(pin => {
+        if (pin === undefined) return []
         const own = indexKeyOf(pin, cidBytes(pin.cid), isByName)
         const isAfterCursor = indexKey === null || compare(own, indexKey, isReverse) > 0
-        // A pin that was changed meanwhile is skipped here, and found at its new position.
+        // A pin that was changed meanwhile, or is shown as another of its requests, is found at that position.
         return isAfterCursor && some.some(hit => order(hit, positionOfKey(own)) === 0) ? [{ pin, indexKey: own }] : []
       })
       pins.push(...found.sort((one, other) => compare(one.indexKey, other.indexKey, isReverse)))
@@ -203,18 +281,15 @@ export class PinFinder {
   }
 
   /** `null` if there are too many. */
-  async #cidsAt(position: Position): Promise<readonly Cid[] | null> {
+  async #cidsAt(position: Position, criteria: Criteria): Promise<readonly Cid[] | null> {
     const start = keyPrefixOf(position)
-    const rows = await firstRows(this.#parts.state, { gte: start, lt: Buffer.concat([start, last]) }, { reverse: false, limit: sameMax })
-    return rows.length === sameMax ? null : rows.map(position.name === '' ? cidOfTimeKey : cidOfNameKey)
+    const range = { gte: start, lt: Buffer.concat([start, last]) }
+    const rows = await firstKeys(this.#parts.state, range, { limit: sameMax, hasRequests: isAboutRequests(criteria) })
+    return rows.length === sameMax ? null : rows.map(cidOfKey)
   }
 
-  async #pins(cids: readonly Cid[]): Promise<readonly (Pin | undefined)[]> {
-    const values = await this.#parts.state.getMany(cids.map(cid => pinKey(cidBytes(cid))))
-    return cids.map((cid, at) => {
-      const value = values[at]
-      return value && decodePin(cid, value)
-    })
+  #reader(criteria: Criteria, { show = selected }: PageOptions): PinReader {
+    return new PinReader(this.#parts.state, pin => show(pin, criteria), this.#largePins)
   }
 }
 
@@ -222,19 +297,11 @@ const zero = new Uint8Array(1)
 /** Sorts after every CID. */
 const last = new Uint8Array([0xff])
 
-export function isEmpty(criteria: Criteria): boolean {
-  return Object.values(criteria).every(value => value === undefined)
-}
-
-export function meets(pin: Pin, { part, isNameless, metadata, peer, after, before }: Criteria): boolean {
-  return (
-    (after === undefined || pin.timestamp >= after) &&
-    (before === undefined || pin.timestamp <= before) &&
-    (!isNameless || pin.name === '') &&
-    (part === undefined || folded(pin.name).includes(folded(part))) &&
-    (peer === undefined || (pin.type !== 'meta-pin' && (pin.allocations.length === 0 || pin.allocations.includes(peer)))) &&
-    Object.entries(metadata ?? {}).every(([key, value]) => Object.hasOwn(pin.metadata, key) && pin.metadata[key] === value)
-  )
+/** The shortest cursor between two keys of the time index. A whole key would tell an owner the CID of another. */
+function keyBetween(keys: readonly Uint8Array[]): Uint8Array {
+  const [lower = zero, higher = zero] = keys.toSorted(Buffer.compare)
+  const timeEnd = keyPrefixOf({ name: '', time: 0 }).length
+  return higher.subarray(0, Math.max(timeEnd, higher.findIndex((byte, at) => byte !== lower[at]) + 1))
 }
 
 /** What a page still needs; `undefined` if it is full, or the last one. One extra pin shows whether another page follows. */
@@ -254,15 +321,4 @@ function rangeAfter(range: Range, indexKey: Uint8Array | null, isReverse: boolea
   if (isReverse) return { gte: range.gte, lt: Buffer.compare(indexKey, range.lt) < 0 ? indexKey : range.lt }
   const gte = Buffer.concat([indexKey, zero])
   return { gte: Buffer.compare(gte, range.gte) > 0 ? gte : range.gte, lt: range.lt }
-}
-
-async function firstRows(
-  state: Pick<Rows, 'pages'>,
-  range: Range,
-  options: { readonly reverse: boolean; readonly limit: number }
-): Promise<readonly Uint8Array[]> {
-  const keys: Uint8Array[] = []
-  if (Buffer.compare(range.gte, range.lt) >= 0) return keys
-  for await (const rows of state.pages(range, options)) for (const [row] of rows) keys.push(row)
-  return keys
 }

@@ -5,7 +5,7 @@
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import type { PinChange } from './draft.ts'
-import { key, numberKey, numberOf, prefixRange } from './keys.ts'
+import { key, keyText, numberKey, numberOf, prefixRange } from './keys.ts'
 import type { Range, WriteOp } from './store.ts'
 
 /** Prefix of the records, by CID bytes. */
@@ -17,14 +17,14 @@ const times = 'd/'
 /** Prefix of the names: the first bytes of a name, 0, the time as above, CID bytes. The value is not used. */
 const names = 'n/'
 /** Longer names are truncated in the key. Readers compare the full name in the pin. */
-const nameBytesMax = 200
+export const nameBytesMax = 200
 /**
  * The value of rows that consist of a key only. Not empty: classic-level 3.0.0 copies an empty value into memory that it never frees
  * (`DisposeSliceBuffer` in its binding).
  */
 const nothing = Buffer.alloc(1)
 const zero = new Uint8Array(1)
-const timeBytes = 8
+export const timeBytes = 8
 
 export function pinKey(cid: Uint8Array): Uint8Array {
   return key(pins, cid)
@@ -97,9 +97,27 @@ export function cidOfTimeKey(row: Uint8Array): Cid {
   return cidFromBytes(row.subarray(2 + timeBytes))
 }
 
-/** The CID in a key of {@link byName} or {@link byNamePrefix}. */
-export function cidOfNameKey(row: Uint8Array): Cid {
-  return cidFromBytes(row.subarray(row.indexOf(0, names.length) + 1 + timeBytes))
+/** The CID in a key of the name or time index. */
+export function cidOfKey(row: Uint8Array): Cid {
+  return cidFromBytes(row.subarray(suffixStart(row) + timeBytes))
+}
+
+/** The time and the CID in a key of the name or time index, with one character for each byte. Such texts sort like the time index. */
+export function suffixOfKey(row: Uint8Array): string {
+  return keyText(row, suffixStart(row))
+}
+
+export function timeKeyOfSuffix(suffix: string): Uint8Array {
+  return Buffer.from(times + suffix, 'latin1')
+}
+
+function suffixStart(row: Uint8Array): number {
+  return isNameIndexKey(row) ? row.indexOf(0, names.length) + 1 : times.length
+}
+
+/** A key of the name index or of the time index, from what follows its prefix. */
+export function indexKey(rest: Uint8Array, isByName: boolean): Uint8Array {
+  return key(isByName ? names : times, rest)
 }
 
 /** Unix milliseconds, both ends included. */

@@ -18,7 +18,7 @@ import { changesOf, classifyRows, rowsAfter, rowsMissing, trashChangesOf } from 
 import { type CallRecord, callKey, callsBefore, decodeCall, usedKey } from './calls.ts'
 import { Draft, type Loaded, type PinChange, type Registry } from './draft.ts'
 import { isSameBytes, key, keyText, numberKey, numberOf, prefixRange } from './keys.ts'
-import { fits, isOrdered, listed } from './listing.ts'
+import { entriesUnder, isOrdered, type ListingOptions, listed, type NameIndexEntry, requestedUnder } from './listing.ts'
 import { type Machines, readMachines } from './machines.ts'
 import { writeNote } from './notes.ts'
 import { decodeOperation, encodeResult, type OperationResult, type PinOperation } from './operations.ts'
@@ -27,7 +27,7 @@ import { cidOfTimeKey, expiries, pinKey, pins, writesFor } from './pin-rows.ts'
 import { agreedWrites, guardsOf } from './plan.ts'
 import { type Publications, readPublications } from './publications.ts'
 import { decodePin } from './record.ts'
-import { cidsUnder, type NameIndexEntry, requestExpiries, requested, requestWrites } from './request-rows.ts'
+import { requestExpiries, requested, requestWrites } from './request-rows.ts'
 import { describeSkipped, readSkipped, type SkippedEntry, skippedAfter, writeSkipped } from './skipped.ts'
 import type { Space, Spaces } from './spaces.ts'
 import type { AgreedRow, Applied, Operation, Plan, RowMachine, StateMachine, Step } from './state-machine.ts'
@@ -215,34 +215,45 @@ export class Pinset implements StateMachine, RowMachine {
     return { index: summaryOf(count, hash).index, pins: listed() }
   }
 
-  /** By CID, or in the order that the filter asks for. @throws ClusterError `invalid` if the filter contradicts itself */
-  async *find(filter: PinFilter): AsyncIterable<Pin> {
-    const { limit = Number.POSITIVE_INFINITY } = filter
+  /**
+   * By CID, or in the order that the filter asks for. Its `owner` is not read: the caller resolves it to a view.
+   * @throws ClusterError `invalid` if the filter contradicts itself; `not_ready` with a view, as {@link requested}
+   */
+  async *find(filter: PinFilter, options: ListingOptions = {}): AsyncIterable<Pin> {
+    const { types, limit = Number.POSITIVE_INFINITY } = filter
+    if (options.view) this.requireRequestRows()
     let left = limit
     if (left <= 0) return
-    for await (const pin of isOrdered(filter) ? listed(this.#state, filter) : this.list()) {
-      if (!fits(pin, filter)) continue
+    // Without the rows of its requests, a pin is listed at any key, as if it had changed.
+    const index = this.#summary.requestRows > 0 ? this.index : -1
+    for await (const pin of options.view || isOrdered(filter) ? listed(this.#state, filter, { ...options, index }) : this.list()) {
+      if (types?.includes(pin.type) === false) continue
       yield pin
       if (--left <= 0) return
     }
   }
 
-  /** Requests of the pinning service, the latest first. @throws ClusterError `not_ready` until their index is complete */
-  async *requested(filter: RequestFilter): AsyncIterable<Requested> {
-    this.#requireRequestRows()
-    yield* requested(this.#state, filter)
+  /**
+   * Requests of the pinning service, the latest first. With `prefix`: all requests under it, whoever made them.
+   * @throws ClusterError `not_ready` until their index is complete
+   */
+  async *requested({ prefix, ...filter }: RequestFilter & { readonly prefix?: string | undefined }): AsyncIterable<Requested> {
+    this.requireRequestRows()
+    const { user: _, ...ofAll } = filter
+    yield* prefix === undefined ? requested(this.#state, filter) : requestedUnder(this.#state, { ...ofAll, prefix })
   }
 
   /**
-   * Index entries of the pins and requests whose names begin with `prefix`. An entry is a hint: the pin may have changed.
+   * Index entries of the pins and requests whose names begin with `prefix`. An entry is a hint: the pin may have changed. A CID comes once for each of them.
    * @throws ClusterError `not_ready` as {@link requested}
    */
   async *under(prefix: string): AsyncIterable<NameIndexEntry> {
-    this.#requireRequestRows()
-    yield* cidsUnder(this.#state, prefix)
+    this.requireRequestRows()
+    yield* entriesUnder(this.#state, prefix)
   }
 
-  #requireRequestRows(): void {
+  /** @throws ClusterError `not_ready` until the index of requests is complete */
+  requireRequestRows(): void {
     if (this.#summary.requestRows > 0) return
     throw new ClusterError(
       { code: 'not_ready' },

@@ -1,15 +1,15 @@
 /**
- * The index of pinning service requests: by user or for all users, by name and by time. The requests themselves are in the metadata of the
+ * The index of requests other than the base request: by user or for all users, by name and by time. The requests themselves are in the metadata of the
  * pins. A row is only a hint: if its request is gone, it is ignored.
  */
 
 import { type PinRequest, type Requested, type RequestFilter, requestIn, requestsOf } from '../../src/pin-requests.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import { firstBytesOf, type Moment } from '../../src/text/moment.ts'
-import type { Cid, Pin } from '../../src/types.ts'
+import type { Pin } from '../../src/types.ts'
 import type { PinChange } from './draft.ts'
 import { key, keyText } from './keys.ts'
-import { byNamePrefix, headOf, nameBytes, pinKey, timeKey } from './pin-rows.ts'
+import { headOf, indexKey, isNameIndexKey, nameBytes, pinKey, timeBytes, timeKey } from './pin-rows.ts'
 import { decodePin } from './record.ts'
 import type { Range, Rows, WriteOp } from './store.ts'
 
@@ -20,7 +20,7 @@ export const requestExpiries = 'v/'
 const zero = new Uint8Array(1)
 const value = Buffer.alloc(1)
 const none: readonly WriteOp[] = []
-const timeBytes = 8
+const allUsers = key(prefix, zero)
 /** Pins read at a time. */
 const pageMax = 100
 /** Rows read at a time: few at first, then more and more. */
@@ -29,24 +29,36 @@ const lastStep = 1_000
 
 /** Changes only the rows that differ, because a pin can have a thousand requests. */
 export function requestWrites({ cidBytes, before, after }: Pick<PinChange, 'cidBytes' | 'before' | 'after'>): readonly WriteOp[] {
-  const removed = keysOf(before, after, cidBytes)
-  const added = keysOf(after, before, cidBytes)
+  const removed = requestsBeyond(before, after)
+  const added = requestsBeyond(after, before)
   if (removed.length + added.length === 0) return none
   // A request that stays may have the same time as a removed one, and so share a row with it.
-  const kept = new Set(removed.length === 0 ? [] : keysOf(after, undefined, cidBytes).map(keyText))
-  const deletions = removed.filter(key => !kept.has(keyText(key))).map((key): WriteOp => ({ type: 'delete', key }))
-  return [...deletions, ...added.map((key): WriteOp => ({ type: 'put', key, value }))]
+  const times = new Set(removed.flatMap(({ created, expireAt = created }) => [created, expireAt]))
+  const staying = after === undefined || removed.length === 0 ? [] : requestsOf(after)
+  const sharing = staying.filter(({ key, created, expireAt = created }) => key !== '' && (times.has(created) || times.has(expireAt)))
+  const kept = new Set(keysOf(sharing, cidBytes).map(row => keyText(row)))
+  const deleted = keysOf(removed, cidBytes).filter(row => kept.size === 0 || !kept.has(keyText(row)))
+  return [
+    ...deleted.map((key): WriteOp => ({ type: 'delete', key })),
+    ...keysOf(added, cidBytes).map((key): WriteOp => ({ type: 'put', key, value }))
+  ]
 }
 
-/** Keys of the requests of `pin` that `known` does not have. */
-function keysOf(pin: Pin | undefined, known: Pin | undefined, cid: Uint8Array): readonly Uint8Array[] {
-  const keys: Uint8Array[] = []
-  if (pin === undefined) return keys
+/** The requests in the metadata of `pin` that `known` does not have. */
+function requestsBeyond(pin: Pin | undefined, known: Pin | undefined): readonly PinRequest[] {
+  const requests: PinRequest[] = []
+  if (pin === undefined) return requests
   for (const entry in pin.metadata) {
     const text = pin.metadata[entry] ?? ''
     const request = text === known?.metadata[entry] ? undefined : requestIn(entry, text, pin)
-    if (request === undefined) continue
-    const { user, name, created, expireAt } = request
+    if (request !== undefined) requests.push(request)
+  }
+  return requests
+}
+
+function keysOf(requests: readonly PinRequest[], cid: Uint8Array): readonly Uint8Array[] {
+  const keys: Uint8Array[] = []
+  for (const { user, name, created, expireAt } of requests) {
     for (const owner of new Set(['', user])) for (const label of new Set(['', name])) keys.push(rowOf(owner, label, created, cid))
     if (expireAt !== undefined) keys.push(timeKey(requestExpiries, expireAt, cid))
   }
@@ -62,13 +74,16 @@ function ownHead(user: string, name: string): Uint8Array {
   return key(prefix, Buffer.concat([nameBytes(user), zero, nameBytes(name), zero]))
 }
 
-/** The latest requests first; those of the same millisecond by CID, descending. Pins are shown as they are when they are read. */
-export async function* requested(rows: Rows, filter: RequestFilter): AsyncGenerator<Requested, void, undefined> {
+/**
+ * The latest requests first; those of the same millisecond by CID, descending. Pins are shown as they are when they are read.
+ * @param among only at these times and CIDs, as `suffixOfKey` gives them
+ */
+export async function* requested(rows: Rows, filter: RequestFilter, among?: readonly string[]): AsyncGenerator<Requested, void, undefined> {
   const { user, name } = filter
   const suffixes = suffixesIn(rows, ownHead(user ?? '', name ?? ''), filter)
   const merged = user === undefined ? mergedSuffixes(suffixes, suffixesIn(rows, headOf(name), filter)) : suffixes
   let page: Uint8Array[] = []
-  for await (const suffix of merged) {
+  for await (const suffix of among ? suffixesAmong(among, filter) : merged) {
     page.push(suffix)
     if (page.length < pageMax) continue
     yield* await read(rows, page, filter)
@@ -77,34 +92,40 @@ export async function* requested(rows: Rows, filter: RequestFilter): AsyncGenera
   yield* await read(rows, page, filter)
 }
 
-/** The index entry of a pin or a request. */
-export interface NameIndexEntry {
-  readonly cid: Cid
-  /** Unix milliseconds. */
-  readonly created: number
+/** The rows of the requests of all users that correspond to a range of the pins' name or time index. */
+export function requestRange({ gte, lt }: Range): Range {
+  const isByName = isNameIndexKey(gte)
+  const head = isByName ? allUsers : ownHead('', '')
+  // The rows by time have an empty name, so those by name begin after them.
+  const from = isByName && gte.length === prefix.length ? Uint8Array.of(1) : gte.subarray(prefix.length)
+  const isWhole = lt[1] !== gte[1]
+  return { gte: Buffer.concat([head, from]), lt: Buffer.concat([head, isWhole ? Uint8Array.of(0xff) : lt.subarray(prefix.length)]) }
 }
 
-/** Pins and requests whose names begin with `prefix`, each CID and time once. */
-export async function* cidsUnder(rows: Rows, prefix: string): AsyncGenerator<NameIndexEntry, void, undefined> {
-  const named = Buffer.concat([ownHead('', '').subarray(0, -1), nameBytes(prefix)])
-  const ofRequests: Range = { gte: named, lt: Buffer.concat([named, Buffer.from([0xff])]) }
-  const seen = new Set<string>()
-  // The name starts after the two bytes of the prefix, and in the request index after the empty user's terminator, too.
-  for (const [range, nameStart] of [[byNamePrefix(prefix), 2] as const, [ofRequests, 3] as const]) {
-    for await (const [row] of rows.rows(range)) {
-      const suffix = row.subarray(row.indexOf(0, nameStart) + 1)
-      const text = keyText(suffix)
-      if (seen.has(text)) continue
-      seen.add(text)
-      yield { cid: cidFromBytes(suffix.subarray(timeBytes)), created: Number(Buffer.from(suffix.subarray(0, timeBytes)).readBigUInt64BE()) }
-    }
+/** The key that a pin with the name and the time of this request would have. @param row in a {@link requestRange} */
+export function inPinLayout(row: Uint8Array): Uint8Array {
+  const isByName = row[allUsers.length] !== 0
+  return indexKey(row.subarray(allUsers.length + (isByName ? 0 : 1)), isByName)
+}
+
+/** As {@link suffixesIn}, from texts of `suffixOfKey`. */
+function suffixesAmong(texts: readonly string[], filter: RequestFilter): readonly Uint8Array[] {
+  const { gte, lt } = suffixRange(filter)
+  const [from, to] = [keyText(gte), keyText(lt)]
+  const wanted = [...new Set(texts)].filter(text => text >= from && text < to).sort()
+  return wanted.reverse().map(text => Buffer.from(text, 'latin1'))
+}
+
+function suffixRange({ before, after }: RequestFilter): Range {
+  return {
+    gte: after === undefined ? new Uint8Array() : startOf({ ms: after.ms, part: after.part + 1 }),
+    lt: before === undefined ? new Uint8Array(timeBytes + 1).fill(0xff) : startOf(before)
   }
 }
 
 /** The suffix of each key, which is time and CID, in descending order. */
-async function* suffixesIn(rows: Rows, head: Uint8Array, { before, after }: RequestFilter): AsyncGenerator<Uint8Array, void, undefined> {
-  const lt = before === undefined ? new Uint8Array(timeBytes + 1).fill(0xff) : startOf(before)
-  const gte = after === undefined ? new Uint8Array() : startOf({ ms: after.ms, part: after.part + 1 })
+async function* suffixesIn(rows: Rows, head: Uint8Array, filter: RequestFilter): AsyncGenerator<Uint8Array, void, undefined> {
+  const { gte, lt } = suffixRange(filter)
   let range: Range = { gte: Buffer.concat([head, gte]), lt: Buffer.concat([head, lt]) }
   // The engine reads a thousand rows at a time unless limited, and most lists end after ten.
   for (let limit = firstStep; ; limit = Math.min(lastStep, 4 * limit)) {

@@ -1,15 +1,20 @@
-/** The storage of the search index: one line of text for each pin, in compressed blocks. */
+/** The storage of the search index: one line of text for each request of a pin, in compressed blocks. */
 import { promisify } from 'node:util'
 import { deflateRaw, inflateRawSync } from 'node:zlib'
-import type { Pin } from '../../src/types.ts'
+import { hasRequests, primaryOf, requestsOf } from '../../src/pin-requests.ts'
+import type { Cid, Pin } from '../../src/types.ts'
 import type { PinChange } from './draft.ts'
+import { isShownAs, type Searchable, searchable } from './pin-match.ts'
 import { bytesOf, factsLine, lineStart, nameLine } from './search-text.ts'
 
 const pack = promisify<Uint8Array, Uint8Array>(deflateRaw)
 /** The offset of every so many lines is stored. */
 const offsetStep = 16
 
-/** An immutable run of lines. `sign` is 1 for added pins and -1 for removed ones. */
+/** The first line of a pin has its name and time, and is that of a request too unless it is `pinOnly`. */
+export const lineKinds = { first: 0, furtherRequest: 1, pinOnly: 2 } as const
+
+/** An immutable run of lines, with all lines of each of its pins. `sign` is 1 for added pins and -1 for removed ones. */
 export interface Block {
   readonly sign: 1 | -1
   readonly times: Float64Array
@@ -17,6 +22,8 @@ export interface Block {
   readonly facts: Text
   /** The original spelling of names that case folding changes; empty lines for the others. `null` if there is no such name. */
   readonly capitals: Text | null
+  /** One of {@link lineKinds} for each line. `null` if all are `first`. */
+  readonly kinds: Uint8Array | null
 }
 
 export interface Text {
@@ -25,42 +32,73 @@ export interface Text {
   readonly offsets: Uint32Array
 }
 
+interface LinesSettings {
+  /** Lines of a block. */
+  readonly linesMax: number
+  /** A pin with more requests has a block of its own. */
+  readonly requestsMax: number
+}
+
 /** Additions and removals, each in blocks of their own. */
 export class Lines {
-  readonly #linesMax: number
+  readonly #settings: LinesSettings
   readonly #blocks: Block[] = []
   readonly #packed: PackedText[] = []
   readonly #added = new OpenBlock(1)
   readonly #removed = new OpenBlock(-1)
+  /**
+   * The blocks of pins with many requests. A change replaces the block, because logging it would add thousands of lines. `null` marks
+   * a pin that was removed, which the snapshot of a running build may still have.
+   */
+  readonly #large = new Map<Cid, Block | null>()
+  #largeBytes = 0
   additions = 0
   removals = 0
 
-  /** @param linesMax lines of a block */
-  constructor(linesMax: number) {
-    this.#linesMax = linesMax
+  constructor(settings: LinesSettings) {
+    this.#settings = settings
   }
 
   get bytes(): number {
-    return this.#packed.reduce((sum, { size }) => sum + size, 8 * (this.additions + this.removals))
+    return this.#packed.reduce((sum, { size }) => sum + size, 9 * (this.additions + this.removals) + this.#largeBytes)
   }
 
   change({ before, after }: PinChange): void {
-    if (before !== undefined) this.#put(this.#removed, before)
-    if (after !== undefined) this.#put(this.#added, after)
+    if (before !== undefined && this.#isLarge(before)) this.#setLarge(before.cid, null)
+    else if (before !== undefined) this.#put(this.#removed, before)
+    if (after !== undefined && this.#isLarge(after)) this.#setLarge(after.cid, after)
+    else if (after !== undefined) this.#put(this.#added, after)
   }
 
+  /** Adds a pin of the snapshot, before or after its later changes. */
   add(pin: Pin): void {
-    this.#put(this.#added, pin)
+    if (!this.#isLarge(pin)) this.#put(this.#added, pin)
+    else if (!this.#large.has(pin.cid)) this.#setLarge(pin.cid, pin)
   }
 
   blocks(): readonly Block[] {
-    return [...this.#blocks, this.#added.block(text => text), this.#removed.block(text => text)]
+    const large = [...this.#large.values()].filter(block => block !== null)
+    return [...this.#blocks, ...large, this.#added.block(text => text), this.#removed.block(text => text)]
+  }
+
+  #isLarge(pin: Pin): boolean {
+    return hasRequests(pin) && requestsOf(pin).length > this.#settings.requestsMax
+  }
+
+  #setLarge(cid: Cid, pin: Pin | null): void {
+    const open = new OpenBlock(1)
+    if (pin === null) this.removals++
+    else open.add(pin)
+    const block = pin && open.block(text => text)
+    this.#largeBytes += sizeOf(block) - sizeOf(this.#large.get(cid))
+    this.#large.set(cid, block)
   }
 
   #put(open: OpenBlock, pin: Pin): void {
-    if (open.sign === 1) this.additions++
-    else this.removals++
-    if (open.add(pin) < this.#linesMax) return
+    const lines = open.add(pin)
+    if (open.sign === 1) this.additions += lines
+    else this.removals += lines
+    if (open.length < this.#settings.linesMax) return
     const pack = (text: Text) => {
       const packed = new PackedText(text)
       this.#packed.push(packed)
@@ -71,6 +109,11 @@ export class Lines {
   }
 }
 
+/** Bytes of a block that is not compressed. */
+function sizeOf(block: Block | null | undefined): number {
+  return block ? 9 * block.times.length + block.names.text.length + block.facts.text.length + (block.capitals?.text.length ?? 0) : 0
+}
+
 /** The latest lines, until they fill a block. */
 class OpenBlock {
   readonly sign: 1 | -1
@@ -78,20 +121,40 @@ class OpenBlock {
   #facts: string[] = []
   #capitals: string[] = []
   #times: number[] = []
+  #kinds: number[] = []
 
   constructor(sign: 1 | -1) {
     this.sign = sign
   }
 
-  /** @returns the number of lines */
+  get length(): number {
+    return this.#times.length
+  }
+
+  /** @returns the number of the pin's lines */
   add(pin: Pin): number {
-    const { name, timestamp } = pin
+    const start = this.length
+    if (hasRequests(pin)) this.#addRequests(pin)
+    else this.#addLine(pin, pin, lineKinds.first)
+    return this.length - start
+  }
+
+  #addRequests(pin: Pin): void {
+    const requests = requestsOf(pin)
+    const primary = primaryOf(requests)
+    const first = isShownAs(pin, primary) ? primary : undefined
+    this.#addLine(pin, first ? searchable(first) : { ...pin, metadata: {} }, first ? lineKinds.first : lineKinds.pinOnly)
+    for (const request of requests) if (request !== first) this.#addLine(pin, searchable(request), lineKinds.furtherRequest)
+  }
+
+  #addLine({ type, allocations }: Pin, { name, timestamp, metadata }: Searchable, kind: number): void {
     const line = nameLine(name)
     const bytes = bytesOf(name)
     this.#names.push(line)
     this.#capitals.push(line.length === bytes.length + 2 && line.startsWith(bytes, 1) ? lineStart : lineStart + bytes)
-    this.#facts.push(factsLine(pin))
-    return this.#times.push(timestamp)
+    this.#facts.push(factsLine({ type, allocations, metadata }))
+    this.#times.push(timestamp)
+    this.#kinds.push(kind)
   }
 
   block(textOf: (text: Text) => Text): Block {
@@ -100,7 +163,8 @@ class OpenBlock {
       times: Float64Array.from(this.#times),
       names: textOf(joined(this.#names)),
       facts: textOf(joined(this.#facts)),
-      capitals: this.#capitals.every(line => line === lineStart) ? null : textOf(joined(this.#capitals))
+      capitals: this.#capitals.every(line => line === lineStart) ? null : textOf(joined(this.#capitals)),
+      kinds: this.#kinds.every(kind => kind === lineKinds.first) ? null : Uint8Array.from(this.#kinds)
     }
   }
 
@@ -109,6 +173,7 @@ class OpenBlock {
     this.#facts = []
     this.#capitals = []
     this.#times = []
+    this.#kinds = []
   }
 }
 
@@ -179,6 +244,30 @@ export function linesWith({ text, offsets }: Text, needle: string): number[] {
     found.push(line)
   }
   return found
+}
+
+/** The numbers of the lines whose names begin with `prefix` in their original spelling, ascending. */
+export function linesUnder({ names, capitals }: Block, prefix: string): readonly number[] {
+  const asFolded = linesWith(names, lineStart + prefix)
+  if (capitals === null) return asFolded
+  // Decompressed once.
+  const given = { text: capitals.text, offsets: capitals.offsets }
+  const spellings = linesAt(given, asFolded)
+  return [...asFolded.filter((_, at) => spellings[at] === ''), ...linesWith(given, lineStart + prefix)].sort((a, b) => a - b)
+}
+
+/** The number of pins that these ascending lines belong to. */
+export function pinsAmong({ kinds }: Block, lines: readonly number[]): number {
+  if (kinds === null) return lines.length
+  let count = 0
+  let previous = -1
+  for (const line of lines) {
+    let first = line
+    while (first > previous && kinds[first] === lineKinds.furtherRequest) first--
+    if (first > previous) count++
+    previous = line
+  }
+  return count
 }
 
 /** The texts of the lines with these ascending numbers, without their leading separator. */

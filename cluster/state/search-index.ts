@@ -1,5 +1,5 @@
 /**
- * An in-memory index of the names, metadata, holders and times of all pins: about 20 MiB for a million. It finds and counts pins in a tenth
+ * An in-memory index of the names, metadata, holders and times of all pins and their requests: about 20 MiB for a million. It finds and counts pins in a tenth
  * of a second, without reading the store.
  *
  * It is an append-only log of additions and removals, in compressed blocks: a changed pin is removed in its old form and added in its new
@@ -8,10 +8,11 @@
  */
 import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import type { PinChange } from './draft.ts'
+import type { Criteria } from './pin-match.ts'
 import type { Position } from './pin-rows.ts'
 import type { Pinset } from './pinset.ts'
 import { Lines } from './search-blocks.ts'
-import { type Criteria, type Nearest, NearestPositions, Needles, positionsAt, RunningSearch, type Search } from './search-run.ts'
+import { type Nearest, NearestPositions, Needles, positionsAt, RunningSearch, type Search } from './search-run.ts'
 
 export interface SearchResult extends Search {
   /** `null` if they were not requested. */
@@ -27,8 +28,10 @@ export interface SearchSettings {
   readonly removalsMin: number
   /** After this many changes without a search, the index is dropped. */
   readonly unreadChangesMax: number
-  /** Pins of a block. */
+  /** Lines of a block. */
   readonly linesMax: number
+  /** A pin with more requests has a block of its own. */
+  readonly requestsMax: number
 }
 
 const defaults: SearchSettings = {
@@ -36,7 +39,8 @@ const defaults: SearchSettings = {
   bytesMax: 64 << 20,
   removalsMin: 50_000,
   unreadChangesMax: 1_000_000,
-  linesMax: 4_000
+  linesMax: 4_000,
+  requestsMax: 100
 }
 /** Searches whose results are cached and kept up to date, for their next pages. */
 const searchesMax = 16
@@ -158,7 +162,7 @@ export class SearchIndex {
 
   async #build(): Promise<void> {
     const generation = this.#generation
-    const lines = new Lines(this.#settings.linesMax)
+    const lines = new Lines(this.#settings)
     // Buffered until it is known which changes the snapshot includes.
     const early: PinChange[] = []
     this.#onBuildChanges = changes => void early.push(...changes)

@@ -1,26 +1,15 @@
 /** One search in the in-memory index: its criteria, and the positions of the matching pins. */
 import type { TimeSlicer } from '../../src/runtime/time-slicer.ts'
-import type { PeerId, Pin } from '../../src/types.ts'
 import type { PinChange } from './draft.ts'
+import { type Criteria, isAboutRequests, matchesIn } from './pin-match.ts'
 import { nameInKey, type Position } from './pin-rows.ts'
-import { type Block, countWith, linesAt, linesWith } from './search-blocks.ts'
-import { bytesOf, entryNeedle, factsLine, folded, holderNeedles, nameLine, namelessNeedle } from './search-text.ts'
-
-/** A pin must meet all of them. */
-export interface Criteria {
-  /** A substring of the name, case-insensitive. */
-  readonly part?: string | undefined
-  readonly isNameless?: boolean | undefined
-  readonly metadata?: Readonly<Record<string, string>> | undefined
-  readonly peer?: PeerId | undefined
-  readonly after?: number | undefined
-  readonly before?: number | undefined
-}
+import { type Block, countWith, lineKinds, linesAt, linesUnder, linesWith, pinsAmong } from './search-blocks.ts'
+import { bytesOf, entryNeedle, folded, holderNeedles, namelessNeedle } from './search-text.ts'
 
 export interface Search {
   /** Number of the pins that match now. */
   readonly total: number
-  /** The positions of all matching pins, and perhaps stale ones; `null` if there are too many. */
+  /** The positions of all matching pins or requests, and perhaps stale ones; `null` if there are too many. */
   readonly hits: readonly Position[] | null
 }
 
@@ -45,12 +34,14 @@ export function positionOrder({ isByName, isReverse }: Pick<Nearest, 'isByName' 
   }
 }
 
-/** The criteria as substrings to find in the lines of the index. */
+/** The criteria as substrings to find in the lines of the index, which does not know exact names. */
 export class Needles {
   readonly #criteria: Criteria
   readonly #name: string
   /** A line must contain one needle of each list. No line contains two of the same list. */
   readonly #facts: readonly (readonly string[])[]
+  /** The kind of lines that the criteria are not about. */
+  readonly #skipped: number
 
   constructor(criteria: Criteria) {
     const { part = '', isNameless, metadata = {}, peer } = criteria
@@ -58,26 +49,21 @@ export class Needles {
     this.#name = isNameless ? namelessNeedle : bytesOf(folded(part))
     const entries = Object.entries(metadata).map(([key, value]) => [entryNeedle(key, value)])
     this.#facts = peer === undefined ? entries : [...entries, holderNeedles(peer)]
+    this.#skipped = isAboutRequests(criteria) ? lineKinds.pinOnly : lineKinds.furtherRequest
   }
 
-  isMetBy(pin: Pin): boolean {
-    if (!this.#isInTime(pin.timestamp) || !nameLine(pin.name).includes(this.#name)) return false
-    if (this.#facts.length === 0) return true
-    const facts = factsLine(pin)
-    return this.#facts.every(needles => needles.some(needle => facts.includes(needle)))
-  }
-
-  /** The number of lines that match. */
+  /** The number of pins that match. */
   countIn(block: Block): number {
-    const { after, before } = this.#criteria
-    const isNameOnly = this.#name !== '' && this.#facts.length === 0 && after === undefined && before === undefined
-    return isNameOnly ? countWith(block.names, this.#name) : this.linesIn(block).length
+    const { prefix, after, before } = this.#criteria
+    const isNameOnly = this.#name !== '' && this.#facts.length === 0 && [prefix, after, before].every(one => one === undefined)
+    return isNameOnly && block.kinds === null ? countWith(block.names, this.#name) : pinsAmong(block, this.linesIn(block))
   }
 
   /** The numbers of the lines that match, ascending. */
   linesIn(block: Block): readonly number[] {
-    let found: readonly number[] | undefined
-    if (this.#name !== '') found = linesWith(block.names, this.#name)
+    const { prefix, after, before } = this.#criteria
+    let found = prefix === undefined ? undefined : linesUnder(block, bytesOf(prefix))
+    if (this.#name !== '' && found?.length !== 0) found = common(found, linesWith(block.names, this.#name))
     for (const needles of found?.length === 0 ? [] : this.#facts) {
       // Decompressed once for all needles.
       const { text, offsets } = block.facts
@@ -85,8 +71,9 @@ export class Needles {
       found = common(found, needles.length > 1 ? lines.sort((a, b) => a - b) : lines)
     }
     found ??= Array.from(block.times.keys())
-    const { after, before } = this.#criteria
-    return after === undefined && before === undefined ? found : found.filter(line => this.#isInTime(block.times[line] ?? 0))
+    const { kinds, times } = block
+    if (kinds !== null) found = found.filter(line => kinds[line] !== this.#skipped)
+    return after === undefined && before === undefined ? found : found.filter(line => this.#isInTime(times[line] ?? 0))
   }
 
   #isInTime(time: number): boolean {
@@ -145,6 +132,7 @@ export class RunningSearch implements Search {
   total = 0
   hits: Position[] | null = []
   done: Promise<void> = Promise.resolve()
+  readonly #criteria: Criteria
   readonly #needles: Needles
   readonly #isByName: boolean
   readonly #hitsMax: number
@@ -152,6 +140,7 @@ export class RunningSearch implements Search {
   #nearest: NearestPositions | null = null
 
   constructor(criteria: Criteria, { isByName, hitsMax }: { readonly isByName: boolean; readonly hitsMax: number }) {
+    this.#criteria = criteria
     this.#needles = new Needles(criteria)
     this.#isByName = isByName
     this.#hitsMax = hitsMax
@@ -165,10 +154,15 @@ export class RunningSearch implements Search {
   }
 
   change({ before, after }: PinChange): void {
-    if (before !== undefined && this.#needles.isMetBy(before)) this.total--
-    if (after === undefined || !this.#needles.isMetBy(after)) return
-    this.total++
-    this.#keep(1, () => [{ name: this.#isByName ? nameInKey(bytesOf(after.name)) : '', time: Math.max(0, Math.floor(after.timestamp)) }])
+    if (before !== undefined && matchesIn(before, this.#criteria).length > 0) this.total--
+    const matches = after === undefined ? [] : matchesIn(after, this.#criteria)
+    if (matches.length > 0) this.total++
+    this.#keep(matches.length, () =>
+      matches.map(({ name, timestamp }) => ({
+        name: this.#isByName ? nameInKey(bytesOf(name)) : '',
+        time: Math.max(0, Math.floor(timestamp))
+      }))
+    )
   }
 
   async #scan(blocks: readonly Block[], slicer: TimeSlicer): Promise<void> {
@@ -179,7 +173,7 @@ export class RunningSearch implements Search {
         continue
       }
       const lines = this.#needles.linesIn(block)
-      this.total += lines.length
+      this.total += pinsAmong(block, lines)
       this.#keep(lines.length, () => positionsAt(block, lines, this.#isByName))
     }
   }

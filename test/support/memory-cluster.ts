@@ -3,7 +3,8 @@
  * Their Kubos pin at once, or when the test calls `release`.
  */
 import { asSeen, hasExpired, merged, notPinned, ownRequests, pinned, shareOf, unpinned } from '../../cluster/pins/request-edits.ts'
-import { fits } from '../../cluster/state/listing.ts'
+import { criteriaOf } from '../../cluster/state/listing.ts'
+import { selected, withMatched } from '../../cluster/state/pin-match.ts'
 import type {
   Access,
   AgreedPin,
@@ -399,9 +400,13 @@ export class MemoryCluster implements ClusterApi {
     return this.#agreed(cid)
   }
 
-  async *allocations({ consistency, signal, order, limit, ...filter }: PinFilter & ReadOptions = {}): AsyncIterable<Pin> {
+  async *allocations({ consistency, signal, order, limit, ...filter }: PinFilter & OfOwner & ReadOptions = {}): AsyncIterable<Pin> {
     this.#enter(signal, consistency)
-    const found = [...this.pins.values()].filter(pin => fits(pin, filter))
+    const view = this.known.owners.viewOf(filter, this.known.nowMs())
+    const criteria = criteriaOf(filter, view)
+    const found = [...this.pins.values()]
+      .flatMap(pin => (criteria && filter.types?.includes(pin.type) !== false && selected(pin, criteria, view)) || [])
+      .map(pin => (filter.owner === undefined ? pin : withMatched(pin)))
     if (order !== undefined) found.sort((a, b) => (order === 'oldest' ? 1 : -1) * (a.timestamp - b.timestamp))
     yield* this.#stream(found.slice(0, limit))
   }
@@ -410,9 +415,11 @@ export class MemoryCluster implements ClusterApi {
     return pagesOf(this.allocations(options))
   }
 
-  async findPins({ signal, ...query }: PinQuery & Abortable = {}): Promise<PinsPage> {
+  async findPins({ signal, ...query }: PinQuery & OfOwner & Abortable = {}): Promise<PinsPage> {
     this.#enter(signal)
-    return pageIn([...this.pins.values()], query, cid => this.#status(cid, {}).peers)
+    const view = this.known.owners.viewOf(query, this.known.nowMs())
+    const ownersOf = (pin: Pin) => this.known.owners.ownersOf(pin)
+    return pageIn([...this.pins.values()], query, { view, ownersOf, copiesOf: cid => this.#status(cid, {}).peers })
   }
 
   async explain(cid: Cid, { signal }: Abortable = {}): Promise<PinPlacement> {

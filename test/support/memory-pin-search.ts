@@ -1,18 +1,33 @@
 /** `findPins` over a few pins in memory. The cursor is the number of pins before the page. */
 import { cidPatternOf } from '../../cluster/copies/pin-table.ts'
-import { compare, meets } from '../../cluster/state/pin-finder.ts'
+import { compare } from '../../cluster/state/pin-finder.ts'
+import { type OwnerView, selected, withMatched } from '../../cluster/state/pin-match.ts'
 import { indexKeyOf } from '../../cluster/state/pin-rows.ts'
 import { matchesCid } from '../../src/text/cid-pattern.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin, PinQuery, PinStatus, PinsPage, ShortageFilter, Status } from '../../src/types.ts'
 
-export function pageIn(pins: readonly Pin[], query: PinQuery, copiesOf: (cid: Cid) => PinStatus['peers']): PinsPage {
+interface PageParts {
+  readonly view: OwnerView | undefined
+  readonly ownersOf: (pin: Pin) => readonly string[]
+  readonly copiesOf: (cid: Cid) => PinStatus['peers']
+}
+
+export function pageIn(pins: readonly Pin[], query: PinQuery, { view, ownersOf, copiesOf }: PageParts): PinsPage {
   const { search, metadata, peer, status, after, before, order = 'newest', limit = 50, cursor = '0' } = query
   const isByName = order.startsWith('name')
   const isReverse = order === 'newest' || order === 'name-descending'
   const indexKey = (pin: Pin) => indexKeyOf(pin, cidBytes(pin.cid), isByName)
+  const hasMetadata = Object.keys(metadata ?? {}).length > 0
+  const criteria = { prefix: view?.prefix, part: search, ...(hasMetadata && { metadata }), peer, after, before }
   const found = pins
-    .filter(pin => matchesCid(cidPatternOf(query), pin.cid) && meets(pin, { part: search, metadata, peer, after, before }))
+    .filter(pin => matchesCid(cidPatternOf(query), pin.cid))
+    .flatMap(pin => {
+      const shown = selected(pin, criteria, view)
+      if (shown === undefined || view?.shareOf) return shown ?? []
+      const owners = ownersOf(pin)
+      return { ...(view ? withMatched(shown) : shown), owners: owners.slice(0, 3), ownerCount: owners.length }
+    })
     .map(pin => ({ ...pin, size: 12, copies: new Map([...copiesOf(pin.cid)].filter(([, copy]) => copy.status !== 'remote')) }))
     .filter(({ copies }) => status === undefined || [...copies.values()].some(copy => status.includes(copy.status)))
     .filter(

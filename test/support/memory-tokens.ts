@@ -61,7 +61,6 @@ export class MemoryTokens {
     return new Callers({
       api,
       tokens: () => this.#agreed,
-      under: prefix => this.#pinset.under(prefix),
       owners: this.owners,
       pinsUnder: async prefix => (await this.quotas.use(prefix)).pins,
       shortages: {

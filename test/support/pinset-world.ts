@@ -7,7 +7,7 @@ import { encodeOperation, type PinOperation } from '../../cluster/state/operatio
 import { Pinset } from '../../cluster/state/pinset.ts'
 import { recordOf } from '../../cluster/state/record.ts'
 import { Spaces } from '../../cluster/state/spaces.ts'
-import type { Range, Store } from '../../cluster/state/store.ts'
+import type { Store } from '../../cluster/state/store.ts'
 import type { Pin, PinFilter } from '../../src/types.ts'
 import { collect } from './stream.ts'
 
@@ -17,7 +17,7 @@ export class PinsetWorld implements AsyncDisposable {
   state!: Spaces
   pinset!: Pinset
   index = 0
-  /** Number of rows that iterators have read. */
+  /** Number of rows that were read in batches, as lists read the pins of index keys. */
   read = 0
 
   constructor(folder: string) {
@@ -32,13 +32,11 @@ export class PinsetWorld implements AsyncDisposable {
 
   async start(store: Store): Promise<void> {
     this.store = store
-    const rows = store.rows.bind(store)
-    store.rows = async function* (this: PinsetWorld, range: Range, options?: object) {
-      for await (const row of rows(range, options)) {
-        this.read++
-        yield row
-      }
-    }.bind(this)
+    const getMany = store.getMany.bind(store)
+    store.getMany = keys => {
+      this.read += keys.length
+      return getMany(keys)
+    }
     this.state = await Spaces.open(store)
     this.pinset = new Pinset({ state: this.state })
     await this.pinset.start()

@@ -86,6 +86,7 @@ const listCommand = command({
         array: true,
         describe: 'List only these pins, with all details on a terminal; - reads a list from stdin'
       })
+      .option('owner', { type: 'string', describe: 'Only the pins under the prefix of this token' })
       .option('name', { type: 'string', describe: 'Only pins with exactly this name' })
       .option('name-prefix', { type: 'string', describe: 'Only pins whose names begin with this text, sorted by name' })
       .option('search', {
@@ -133,11 +134,11 @@ const listCommand = command({
 /** All pages of a search. */
 async function* searchResults(
   client: FlotillaClient,
-  { search, after, before, order, limit = Number.POSITIVE_INFINITY }: PinFilter & { readonly search: string }
+  { owner, search, after, before, order, limit = Number.POSITIVE_INFINITY }: PinFilter & { readonly search: string }
 ): AsyncGenerator<Pin, void, undefined> {
   let cursor: string | undefined
   for (let left = limit; left > 0; ) {
-    const { pins, next } = await client.findPins({ search, after, before, order, limit: Math.min(left, pageLimitMax), cursor })
+    const { pins, next } = await client.findPins({ owner, search, after, before, order, limit: Math.min(left, pageLimitMax), cursor })
     yield* pins
     if (next === null) return
     left -= pins.length
@@ -145,17 +146,20 @@ async function* searchResults(
   }
 }
 
-type ListOptions = Pick<PinFilter, 'name' | 'namePrefix' | 'order' | 'limit'> & Record<'search' | 'after' | 'before', string | undefined>
+type ListOptions = Pick<PinFilter, 'owner' | 'name' | 'namePrefix' | 'order' | 'limit'> &
+  Record<'search' | 'after' | 'before', string | undefined>
 
-function filterOf({ name, namePrefix, search, after, before, order, limit }: ListOptions): PinFilter {
+function filterOf({ owner, name, namePrefix, search, after, before, order, limit }: ListOptions): PinFilter {
   if (limit !== undefined && !(Number.isInteger(limit) && limit >= 0)) {
     throw invalid('--limit takes a number of pins')
   }
   // An empty name mostly comes from an unset variable in a script. Listing all pins would be a wrong answer.
   if (name === '') throw invalid('--name is empty: expected the name of a pin, or no --name to list all pins')
+  if (owner === '') throw invalid('--owner is empty: expected the name of a token with a prefix')
   if (search === '') throw invalid('--search is empty: leave it out to list all pins')
   if (namePrefix === '') throw invalid('--name-prefix is empty: leave it out to list all pins')
   return {
+    owner,
     name,
     namePrefix,
     after: after === undefined ? undefined : parsePastTime('--after', after, 'start'),

@@ -2,6 +2,7 @@
 
 import { isFault, messageOf } from '../../../src/errors.ts'
 import { PinCursor, type PinPage } from '../../../src/pin-page.ts'
+import { requestsOf } from '../../../src/pin-requests.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
@@ -41,7 +42,10 @@ async function writeLines(context: CommandContext, options: ListOptions): Promis
   for (const mode of modes) {
     if (args.length > 0 || !hasDirect || (options.type !== 'all' && options.type !== mode)) continue
     const lines = new PinLines(mode, options)
-    for await (const page of pages(context)) await answer.chunk(lines.of(page, options.namePart))
+    for await (const page of pages(context)) {
+      await answer.chunk(lines.of(page, options.namePart))
+      for (const item of await byOtherNames(context, page, { ...options, type: mode })) await answer.write(lineOf(item, options))
+    }
     hasDirect = lines.hasSeenOthers
   }
   for await (const item of others(context, options)) await answer.write(lineOf(item, options))
@@ -60,6 +64,8 @@ async function writeMap(context: CommandContext, options: ListOptions): Promise<
         if (!cursor.isPlain || (options.type !== 'all' && options.type !== mode) || !cursor.hasInName(options.namePart)) continue
         values.set(cidText(cursor.cid, options.cidBase), options.showsNames ? entry(mode, cursor.name) : nameless[mode])
       }
+      for (const { cid, type, name } of await byOtherNames(context, page, options))
+        values.set(cidText(cid, options.cidBase), entry(type, name))
     }
   }
   for await (const { cid, type, name } of others(context, options)) values.set(cidText(cid, options.cidBase), entry(type, name))
@@ -85,6 +91,20 @@ async function* pages({ api, answer, signal }: CommandContext): AsyncGenerator<P
     signal.throwIfAborted()
     yield page
   }
+}
+
+/** The pins of a page whose own name does not match, but that of one of their requests. */
+async function byOtherNames(context: CommandContext, page: PinPage, { type, namePart }: ListOptions): Promise<readonly ListedPin[]> {
+  const found: ListedPin[] = []
+  if (namePart === '') return found
+  for (const cursor = new PinCursor(page); cursor.next(); ) {
+    const mode = cursor.isDirect ? 'direct' : 'recursive'
+    if (!cursor.isShared || (type !== 'all' && type !== mode) || cursor.hasInName(namePart)) continue
+    const pin = await pinOf(context, cursor.cid)
+    const request = pin && requestsOf(pin).find(({ name }) => name.includes(namePart))
+    if (request !== undefined) found.push({ cid: cursor.cid, type: mode, name: request.name })
+  }
+  return found
 }
 
 /** The pins that {@link pages} does not have: those of the arguments, or the indirect pins if there are no arguments. */

@@ -6,15 +6,17 @@ import { sha256 } from 'multiformats/hashes/sha2'
 import { cidsLike } from '../../../cluster/copies/cid-search.ts'
 import type { KnownPeer } from '../../../cluster/copies/enough-copies.ts'
 import { PinTable } from '../../../cluster/copies/pin-table.ts'
+import { Owners } from '../../../cluster/pins/owners.ts'
 import { PinFinder } from '../../../cluster/state/pin-finder.ts'
 import { SearchIndex } from '../../../cluster/state/search-index.ts'
 import { isFault } from '../../../src/errors.ts'
 import { cidBytes, parseCid } from '../../../src/text/codec.ts'
-import type { Cid, PeerId, PinQuery } from '../../../src/types.ts'
+import { type Cid, type PeerId, type PinQuery, pinOrders, type ShownPin } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { CopiesWorld, copy } from '../../support/copies-world.ts'
 import { examplePin } from '../../support/pins.ts'
 import { PinsetWorld } from '../../support/pinset-world.ts'
+import { customerView, requestOf, sharedPin } from '../../support/shared-pins.ts'
 
 const [self, other, old, silent] = ['peer-1', 'peer-2', 'peer-3', 'peer-4'] as [PeerId, PeerId, PeerId, PeerId]
 const members = [self, other, old, silent].map((id): KnownPeer => ({ id, name: id, ipfsId: null, ipfsAddresses: [], isAlive: true }))
@@ -44,6 +46,7 @@ async function open(failing: ReadonlyMap<PeerId, readonly number[]> = new Map(),
       }
     },
     cidsLike: (pattern, after) => cidsLike(world.state, pattern, after),
+    ownersOf: pin => new Owners(() => world.pinset.tokens).ownersOf(pin),
     finder: new PinFinder({ state: world.state, pinset: world.pinset, index }),
     pinset: world.pinset,
     view: peers.peer(self).view,
@@ -153,4 +156,66 @@ test('pins are found by every beginning of their CID, and as lists abbreviate it
     }
     assert.deepEqual(await allPages(opened.table, { cid: `${cid.slice(0, 2)}…${cid.slice(-6)}` }), [cid])
   }
+})
+
+/** A pin that the owner of `site/` shares with a later owner. */
+function sitePin(number: number) {
+  const own = requestOf('own', `site/${String((number * 7) % 25).padStart(2, '0')}`, {
+    created: 1_000 + number,
+    isPlain: true,
+    user: 'site'
+  })
+  return sharedPin(number, [own, requestOf('other', `secret ${number}`, { created: 9_000 - number, user: 'other' })])
+}
+
+async function sitePages(table: PinTable, query: PinQuery, meanwhile = async () => {}): Promise<(readonly ShownPin[])[]> {
+  const pages: (readonly ShownPin[])[] = []
+  for (let cursor: string | null | undefined; cursor !== null; await meanwhile()) {
+    const page = await table.findPins({ ...query, cursor }, customerView('site/'))
+    assert.doesNotMatch(JSON.stringify(page), /secret|other|owner/)
+    pages.push(page.pins)
+    cursor = page.next
+  }
+  return pages
+}
+
+test('an owner gets each of its pins once, in every order, and nothing of other owners', async () => {
+  await using opened = await open(new Map([[self, [0, 5, 10, 15, 20, 27]]]))
+  const { table, world } = opened
+  await world.merge(...Array.from({ length: 25 }, (_, number) => sitePin(number)))
+  for (const order of pinOrders) {
+    const pages = await sitePages(table, { order, limit: 7 })
+    assert.equal(pages.map(({ length }) => length).join(), '7,7,7,4')
+    const keys = pages.flat().map(({ name, timestamp }) => (order.startsWith('name') ? name : String(timestamp)))
+    assert.deepEqual(order === 'newest' || order === 'name-descending' ? keys.toReversed() : keys, keys.toSorted())
+    assert.equal((await table.findPins({ order, limit: 7 }, customerView('site/'))).total, 25)
+  }
+  const failed = await sitePages(table, { status: ['pin_error'], limit: 3 })
+  assert.equal(failed.flatMap(pins => pins.map(({ timestamp }) => timestamp)).join(), '1020,1015,1010,1005,1000')
+  const byCid = await sitePages(table, { cid: testCid(0).slice(0, 4), limit: 4 })
+  assert.deepEqual(
+    byCid.flat().map(({ cid }) => cid),
+    Array.from({ length: 25 }, (_, number) => testCid(number)).sort(byBytes)
+  )
+  assert.deepEqual((await sitePages(table, { search: 'secret' })).flat(), [])
+  let next = 25
+  const seen = await sitePages(table, { order: 'oldest', limit: 4 }, async () => {
+    await world.apply({ type: 'unpin', cid: testCid(next - 25), basedOn: 2 })
+    if (next < 30) await world.merge(sitePin(next))
+    next++
+  })
+  const cids = seen.flat().map(({ cid }) => cid)
+  assert.equal(new Set(cids).size, cids.length)
+  for (let number = 12; number < 22; number++) assert.ok(cids.includes(testCid(number)))
+})
+
+test('an operator sees the request that matched, and the owners of the whole pin', async () => {
+  await using opened = await open()
+  const requests = ['a', 'b', 'c', 'a', 'd'].map((user, at) => requestOf(`key${at}`, `${user} file`, { user, created: 1_000 + at }))
+  await opened.world.merge(sharedPin(1, requests))
+  const { pins, total } = await opened.table.findPins({ search: 'A FILE' })
+  assert.deepEqual(
+    [total, ...pins.map(({ name, matched, owners, ownerCount }) => ({ name, matched, owners, ownerCount }))],
+    [1, { name: 'a file', matched: ['key0', 'key3'], owners: ['a', 'b', 'c'], ownerCount: 4 }]
+  )
 })

@@ -6,12 +6,14 @@ import { CopiesView } from '../../../cluster/copies/view.ts'
 import { Feed } from '../../../cluster/feed/feed.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
+import type { Scoped } from '../../../src/api.ts'
 import type { Change, FeedOptions, FeedPage } from '../../../src/feed.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
 import type { Cid, ClusterEvent, Overview, PeerId, Pin } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { MemoryNetwork } from '../../support/memory-rpc.ts'
+import { requestOf, sharedPin } from '../../support/shared-pins.ts'
 
 const ids = [
   '12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN',
@@ -82,11 +84,12 @@ class FeedPeer {
   /** Forgets which copies have changed. */
   readonly restart: () => void
 
-  /** Applies one entry of the log. @param names by CID; `null` removes the pin */
-  apply(index: number, names: ReadonlyMap<Cid, string | null>): void {
+  /** Applies one entry of the log. @param names by CID, or whole pins; `null` removes the pin */
+  apply(index: number, names: ReadonlyMap<Cid, string | Pin | null>): void {
     const changes = [...names].map(([cid, name]) => {
       const before = this.pins.get(cid)
-      const after = name === null ? undefined : ({ cid, name, version: index, type: 'pin', allocations: [] } as unknown as Pin)
+      const fields = typeof name === 'string' ? { cid, name, type: 'pin', allocations: [] } : name
+      const after = fields === null ? undefined : ({ ...fields, version: index } as unknown as Pin)
       if (after) this.pins.set(cid, after)
       else this.pins.delete(cid)
       return { cid, before, after, index } as PinChange
@@ -109,7 +112,7 @@ class FeedPeer {
 /** Reads pages until `isOver` says so of everything that has come. */
 async function read(
   { feed }: FeedPeer,
-  options: FeedOptions,
+  options: FeedOptions & Scoped,
   isOver: (changes: readonly Change[], page: FeedPage) => boolean
 ): Promise<{ readonly changes: readonly Change[]; readonly place: string; readonly pages: number }> {
   const changes: Change[] = []
@@ -218,4 +221,32 @@ test('lists of peers and problems are sent when a peer stops answering, and not 
     changes.map(change => change.kind === 'problems' && change.problems),
     [overview.problems, peer.overview.problems]
   )
+})
+
+test('a search finds every request of a pin, and an owner gets only the changes that concern it, also when it resumes', async () => {
+  const peer = new FeedPeer(a, new MemoryNetwork())
+  const own = requestOf('k1', 'a/contract')
+  // Other copies rewrite the stored form of every request.
+  const other = requestOf('k2', 'b/logo', { created: 2_000, replicationMin: 3, replicationMax: 3 })
+  const scope = { name: 'a', prefix: 'a/', pinsMax: null, bytesMax: null }
+  let index = 0
+  /** What readers get who were away during the changes. A last pin that matches all of them marks the end. */
+  const resumed = async (...pins: (Pin | null)[]) => {
+    const since = String(index)
+    for (const pin of pins) peer.apply(++index, new Map([[one, pin]]))
+    peer.apply(++index, new Map([[two, 'a/contract end']]))
+    const readers = [{ scope }, { search: 'CONTRACT' }].map(async filter => {
+      const { changes } = await read(peer, { ...filter, since, kinds: ['pin'] }, changes => String(summarize(changes)).includes('end'))
+      return summarize(changes).slice(0, -1).join()
+    })
+    return Promise.all(readers)
+  }
+  const few = { ...own, replicationMin: 1, replicationMax: 1 }
+  const both = sharedPin(1, [few, other])
+  assert.deepEqual(await resumed(sharedPin(1, [few])), ['a/contract 1', 'a/contract 1'])
+  assert.deepEqual(await resumed(both), ['', 'a/contract 3'])
+  assert.deepEqual(await resumed({ ...both, allocations: [b] }), ['a/contract 5', 'a/contract 5'])
+  assert.deepEqual(await resumed(sharedPin(1, [other]), null, sharedPin(1, [other])), ['a/contract 9', 'b/logo 9'])
+  assert.equal((await resumed(null))[0], '')
+  assert.equal((await resumed(both, null))[0], 'a/contract removed')
 })

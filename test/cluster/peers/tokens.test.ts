@@ -67,8 +67,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       allowanceOf: () => assert.fail('unused'),
       onUse: name => tokens.noteUse(name)
     },
-    tokens: () => pinset.tokens,
-    under: prefix => pinset.under(prefix)
+    tokens: () => pinset.tokens
   })
   const holder = (token: string) => callers.holder(token, '10.0.0.1')
   return { tokens, holder, quotas }

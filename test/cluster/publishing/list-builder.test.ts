@@ -2,13 +2,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PinList } from '../../../cluster/published/pin-list.ts'
-import { ListBuilder } from '../../../cluster/publishing/list-builder.ts'
+import { asPublished, ListBuilder } from '../../../cluster/publishing/list-builder.ts'
 import type { AgreedPublication } from '../../../cluster/state/publications.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import type { Cid } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { examplePin } from '../../support/pins.ts'
+import { requestOf, sharedPin } from '../../support/shared-pins.ts'
 
 class Lists {
   readonly blocks = new Map<Cid, Uint8Array>()
@@ -79,4 +80,12 @@ test('a full build reports its progress', async () => {
   const done = lists.progress.map(({ done }) => done)
   assert.ok(lists.progress.every(({ pins }) => pins === 6_000))
   assert.deepEqual([done[0], done.some(count => count > 0 && count < 6_000), done.at(-1)], [0, true, 6_000])
+})
+
+test('a list takes a shared pin under the name of the request that it selects', () => {
+  const novel = requestOf('k1', 'books/novel', { meta: { licence: 'free' } })
+  const pin = sharedPin(1, [novel, requestOf('k2', 'shop/sample', { created: 2_000, meta: { price: '3' } })])
+  const nameIn = (prefix: string, metadata = {}) => asPublished({ prefix, metadata }, pin)?.name
+  assert.deepEqual([nameIn('books/'), nameIn('', { licence: 'free' }), nameIn('shop/')], ['books/novel', 'books/novel', 'shop/sample'])
+  assert.deepEqual([nameIn('books/', { price: '3' }), nameIn('films/')], [undefined, undefined])
 })

@@ -17,7 +17,10 @@ const rest = fc.record({
     { maxLength: 30, size: 'max' }
   ),
   expireAt: fc.option(numbers),
-  metadata: fc.dictionary(fc.string(), fc.string({ maxLength: 300, size: 'max' })),
+  metadata: fc.dictionary(
+    fc.oneof(fc.string(), fc.constantFrom('pinsvc', 'pinsvc/a', 'pinsvc/b', 'pinsvcs')),
+    fc.string({ maxLength: 300, size: 'max' })
+  ),
   pinUpdate: fc.option(listedCids),
   origins: fc.array(fc.string().map(text => text as Multiaddr)),
   maxDepth: fc.constantFrom(-1, 0, 1, 2, 30),
@@ -32,9 +35,9 @@ const pins: fc.Arbitrary<Pin> = fc.tuple(listedPins, rest).map(([pin, rest]) => 
 test('the outline that is read from the bytes of a record matches the pin', () => {
   fc.assert(
     fc.property(pins, pin => {
-      const { isDirect, isPlain, name } = outlineOf(pin)
+      const { name, ...flags } = outlineOf(pin)
       const read = outlineOfRecord(encodePin(pin))
-      assert.deepEqual(read && { ...read, name: Buffer.from(read.name) }, { isDirect, isPlain, name: Buffer.from(name) })
+      assert.deepEqual(read && { ...read, name: Buffer.from(read.name) }, { ...flags, name: Buffer.from(name) })
     })
   )
 })
