@@ -15,6 +15,7 @@ import { waitForCopies } from '../copies/wait.ts'
 import { Feed } from '../feed/feed.ts'
 import type { Events } from '../health/events.ts'
 import { Sizes } from '../kubo/sizes.ts'
+import type { Owners } from '../pins/owners.ts'
 import { holds } from '../placement/allocator.ts'
 import { GarbageCollector } from '../repositories/garbage-collector.ts'
 import { GcSessions } from '../repositories/gc-sessions.ts'
@@ -23,14 +24,13 @@ import { PinFinder } from '../state/pin-finder.ts'
 import { SearchIndex } from '../state/search-index.ts'
 import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
-import type { PinsParts } from './pins.ts'
 
 export type CopiesParts = ReturnType<typeof buildCopies>
 
 export function buildCopies(
   { self, clock, opened, network: rpc, state, pinset, agreed, ipfs, tasks, later }: Core,
   { roster }: PeersParts,
-  { owners }: PinsParts
+  { owners }: { readonly owners: Pick<Owners, 'ownersOf'> }
 ) {
   const { consensus, members, requireState } = agreed
   const { kubo, tracker, desired, records, verifier, isLost } = ipfs

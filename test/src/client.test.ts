@@ -298,6 +298,18 @@ test('a route that ipfs-cluster lacks is distinguished from a missing pin', asyn
   await assert.rejects(client.allocation(testCid(1)), error => isFault(error, 'not_pinned'))
 })
 
+test('the pins of all are not taken for those of an owner, if the peer ignores that filter', async () => {
+  await using server = await serve((request, response) => {
+    const body = request.url?.startsWith('/allocations') ? { cid } : { pins: [], total: 9, total_is_exact: true, next: null }
+    response.writeHead(200, { 'content-type': 'application/json' }).end(`${JSON.stringify(body)}\n`)
+  })
+  await using client = new FlotillaClient({ address: server.url })
+  assert.deepEqual([(await collect(client.allocations())).length, (await client.findPins()).total], [1, 9])
+  await assert.rejects(collect(client.allocations({ owner: 'ann' })), error => isFault(error, 'older_peers'))
+  await assert.rejects(client.findPins({ owner: 'ann' }), error => isFault(error, 'older_peers'))
+  await assert.rejects(collect(client.allocations({ owner: '' })), /the owner is empty/)
+})
+
 test('errors of a Go peer are recognised by their status; several trailer values are all reported', async () => {
   await using server = await serve((request, response) => {
     if (request.url?.startsWith('/allocations/')) {

@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { testCid } from '../../../support/cids.ts'
 import { call, openTestIpfsProxy, type Scripted, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 import { MemoryCluster } from '../../../support/memory-cluster.ts'
+import { requestOf, sharedPin } from '../../../support/shared-pins.ts'
 import { until } from '../../../support/until.ts'
 
 const [recursive, direct, inner] = [testCid(1), testCid(2), testCid(3)]
@@ -48,6 +49,18 @@ test('by type, by a part of the name, as text, and nothing at all', async () => 
   assert.equal(await get('name=nobody'), '{}\n')
   assert.equal(JSON.parse(await get('type=odd')).Message, "invalid type 'odd', must be one of {direct, indirect, recursive, all}")
   assert.equal(JSON.parse(await get(`type=odd&name=${'é'.repeat(128)}`)).Message, 'pin name is 256 bytes (max 255 bytes)')
+})
+
+test('a shared pin is found once, by the name of any of its requests', async () => {
+  const shared = new MemoryCluster()
+  shared.pins.set(recursive, sharedPin(1, [requestOf('k1', 'a/contract'), requestOf('k2', 'b/logo', { created: 2_000 })]))
+  await using kubo = await ScriptedKubo.start({})
+  await using proxy = await openTestIpfsProxy(shared, kubo)
+  const get = async (query: string) => (await call(proxy, `pin/ls?${query}`)).text
+  assert.equal(await get('name=contract&enc=text'), `${recursive} recursive a/contract\n`)
+  assert.equal(await get('name=/&enc=text'), `${recursive} recursive b/logo\n`)
+  assert.equal(await get('name=contract'), `{"Keys":{"${recursive}":{"Type":"recursive","Name":"a/contract"}}}\n`)
+  assert.equal(await get('name=contract&type=direct'), '{}\n')
 })
 
 test('a list begins at once, and goes no faster than it is read', async () => {
