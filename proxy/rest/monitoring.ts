@@ -25,7 +25,7 @@ const samplers: Readonly<Record<string, (peer: PeerHealth, info: PeerInfo | unde
   // ipfs-cluster has no such metric for a full Kubo either.
   freespace: ({ freeBytes }) => (freeBytes ? { value: String(freeBytes), weight: Math.min(freeBytes, weightMax) } : null),
   ping: (peer, info) => ({ value: pingValue(peer, info), weight: 0 }),
-  pinqueue: ({ queued }) => ({ value: String(queued), weight: -Math.floor(queued / queueBucket) })
+  pinqueue: ({ queued, hasHiddenCounts }) => (hasHiddenCounts ? null : { value: String(queued), weight: -Math.floor(queued / queueBucket) })
 }
 
 const tagPrefix = 'tag:'

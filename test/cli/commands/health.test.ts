@@ -38,6 +38,8 @@ test('a token with a prefix is told the state of its own pins, and is reassured 
     assert.match(JSON.parse(out).problems.join(), /1 of your pins has no copy that can be reached.*failed/)
   const { free_bytes, queued, pinning, pinned, failed, held_bytes } = JSON.parse(listed.out).peers[0]
   assert.deepEqual([free_bytes, queued, pinning, pinned, failed, held_bytes], [null, null, null, null, null, undefined])
+  const metrics = await fetch(`${server.url}/monitor/metrics/pinqueue`, { headers: { authorization: `Bearer ${token}` } })
+  assert.deepEqual(await metrics.json(), [])
 })
 
 test('COMPAT(0.2.0): at a peer that hides everything from the token, it gets no claim of health, and fails on what it can see', async () => {
