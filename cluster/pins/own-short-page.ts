@@ -1,4 +1,5 @@
 /** Pages of an owner's pins that have too few copies. A few come from the last count. Many are filtered from the owner's other pages. */
+import type { ListOptions } from '../../src/api.ts'
 import { ClusterError, invalid } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { tryCid } from '../../src/text/codec.ts'
@@ -23,9 +24,9 @@ const budgetMs = 300
 const keptMark = 'short:'
 
 /** @throws ClusterError `invalid`; `conflict` if the list can no longer be continued */
-export async function ownShortPage(parts: ShortPageParts, query: PinQuery & Abortable): Promise<PinsPage> {
+export async function ownShortPage(parts: ShortPageParts, query: PinQuery & ListOptions): Promise<PinsPage> {
   const { prefix, shortages } = parts
-  const { shortage: kind = 'short', limit = limitDefault, cursor, signal, ...filters } = query
+  const { shortage: kind = 'short', limit = limitDefault, cursor, signal, reader: _, owner: _owner, ...filters } = query
   if (kind === 'stuck' || kind === 'unplaced')
     throw invalid(`the pins that are ${kind} are listed for the whole cluster only: yours with too few copies are "short"`)
   if (!Number.isInteger(limit) || limit < 1 || limit > pageLimitMax) throw invalid(`a page has 1 to ${pageLimitMax} pins`)

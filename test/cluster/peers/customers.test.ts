@@ -1,6 +1,7 @@
 /** Changes of tokens, the removal of customers, and their batches, on real consensus with both engines. */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
+import type { Consensus } from '../../../cluster/consensus/consensus.ts'
 import { Callers } from '../../../cluster/peers/callers.ts'
 import { removeCustomer } from '../../../cluster/peers/customer-removal.ts'
 import { Tokens } from '../../../cluster/peers/tokens.ts'
@@ -45,7 +46,7 @@ class World {
   /** Called once, before the next proposal. */
   meanwhile: (() => Promise<unknown>) | undefined
 
-  partsOf(peer: Pick<TestPeer, 'id' | 'pinset'> & { consensus: Pick<TestPeer['consensus'], 'propose' | 'readBarrier' | 'status'> }) {
+  partsOf(peer: Pick<TestPeer, 'id' | 'pinset'> & { consensus: Pick<Consensus, 'propose' | 'readBarrier' | 'status'> }) {
     const { id: self, pinset, consensus: real } = peer
     const nowMs = () => this.nowMs
     const propose: typeof real.propose = async (data, options) => {
