@@ -49,9 +49,9 @@ export const pinRemoveCommand = command({
     await using input = await inputItems<Removal>(options.targets, { parseArgument: removalOf, parseList: removalsInFile })
     await using client = connect(options)
     const isChosen = (owner ?? request) !== undefined
-    const warning = isChosen ? undefined : await warningFor(client, await affectedBy(client, input))
+    const warning = isChosen ? undefined : await warningBefore(client, input)
     if (warning !== undefined) {
-      noteLine(`This removes ${warning}. To remove those of one owner only, use --owner or --request.`)
+      noteLine(warning)
       // A script that was started from a terminal often has only its output redirected.
       if (!options.yes && process.stdout.isTTY && canAsk(input)) await confirm('Remove them?', input)
     }
@@ -72,7 +72,7 @@ export const pinRemoveCommand = command({
       })
     } finally {
       // Only the peer resolves a path, so its owners are not known before.
-      const late = await warningFor(client, throughPaths).catch(() => undefined)
+      const late = await describeAffected(client, throughPaths).catch(() => undefined)
       if (late !== undefined) noteLine(`This has removed ${late}.`)
       if ((warning ?? late) !== undefined || process.stderr.isTTY) for (const line of await removed.undoLines(client)) noteLine(line)
     }
@@ -113,17 +113,28 @@ async function unpin(
 /** Counts the requests of customers, and those for CIDs that several owners want. */
 class AffectedOwners {
   readonly counts = new Map<string, number>()
-  sharedPins = 0
 
   /** @param requests all that are removed of one pin */
   add(requests: readonly OwnedRequest[]): void {
     const isShared = ownerCount(requests) > 1
-    if (isShared) this.sharedPins++
     for (const { id, owner, createdBy } of requests) {
       // The base request is an operator's, unless its name is under the prefix of another token.
       const isCustomers = owner !== '' && (id !== 'base' || owner !== createdBy)
       if (isShared || isCustomers) this.counts.set(owner, (this.counts.get(owner) ?? 0) + 1)
     }
+  }
+}
+
+async function warningBefore(client: FlotillaClient, input: InputItems<Removal>): Promise<string | undefined> {
+  try {
+    const affected = await affectedBy(client, input)
+    const requests = await describeAffected(client, affected)
+    return requests && `This removes ${requests}.${affected.counts.size > 1 ? ' With --owner or --request, the others keep theirs.' : ''}`
+  } catch (error) {
+    // A reverse proxy may pass removals and not this lookup. If the peer does not answer at all, that is the error.
+    if (!(error instanceof ClusterError)) throw error
+    await client.version()
+    return `This may remove requests of other owners, who could not be looked up: ${error.message}`
   }
 }
 
@@ -152,7 +163,7 @@ async function affectedBy(client: FlotillaClient, { items, count }: InputItems<R
 const namedOwnersMax = 10
 
 /** `3 requests of 2 owners: alice (2), bob (1)`; `undefined` if the caller removes only its own. */
-async function warningFor(client: FlotillaClient, { counts, sharedPins }: AffectedOwners): Promise<string | undefined> {
+async function describeAffected(client: FlotillaClient, { counts }: AffectedOwners): Promise<string | undefined> {
   if (counts.size === 0) return undefined
   const { name, prefix } = await client.caller()
   if (prefix !== '' || (counts.size === 1 && counts.has(name))) return undefined
@@ -164,8 +175,7 @@ async function warningFor(client: FlotillaClient, { counts, sharedPins }: Affect
   if (owners.length === 1) return `${requests} of ${owners[0]?.[0]}`
   const named = owners.slice(0, namedOwnersMax).map(([owner, count]) => `${owner || 'callers without a login'} (${count})`)
   const more = owners.length > namedOwnersMax ? ` and ${owners.length - namedOwnersMax} more` : ''
-  const shared = sharedPins === 0 ? '' : `; ${counted(sharedPins, 'CID')} ${sharedPins === 1 ? 'has' : 'have'} several owners`
-  return `${requests} of ${owners.length} owners: ${named.join(', ')}${more}${shared}`
+  return `${requests} of ${owners.length} owners: ${named.join(', ')}${more}`
 }
 
 /** Remembers the first removals, by which the trash tells when the command began on the clock of the cluster. */

@@ -1,7 +1,7 @@
 /** The options by which all `flotilla trash` commands select requests. */
 import type { Argv } from 'yargs'
 import type { OfOwner } from '../../../src/api.ts'
-import { invalid } from '../../../src/errors.ts'
+import { invalid, isFault } from '../../../src/errors.ts'
 import { hasFilter } from '../../../src/json/trash.ts'
 import { type Listed, listedInFile } from '../../../src/pin-files/pin-files.ts'
 import { batches } from '../../../src/runtime/batches.ts'
@@ -67,7 +67,7 @@ export async function selectionOf({ cids = [], entry, namePrefix, owner, by, sin
     until: until === undefined ? undefined : endOfSecond(parsePastTime('--until', until, 'end'), until)
   }
   if ((filter.since ?? -Infinity) > (filter.until ?? Infinity)) throw invalid(`--since ${since} is later than --until ${until}`)
-  const input = await inputItems<Listed>(cids, { parseArgument: text => ({ cid: typedCid(text) }), parseList: listedInFile })
+  const input = await inputItems<Listed>(cids, { parseArgument: text => ({ cid: typedCid(text) }), parseList })
   async function* filters(): AsyncGenerator<Filter, void, undefined> {
     if (cids.length === 0) yield filter
     for await (const batch of batches(input.items, listedMax)) {
@@ -89,6 +89,14 @@ export async function selectionOf({ cids = [], entry, namePrefix, owner, by, sin
 export function requireExplicit({ isAll }: Selection, { all }: { readonly all: boolean }): void {
   if (isAll && !all) throw invalid('which requests? Give CIDs, a filter such as --by or --since, or --all')
   if (all && !isAll) throw invalid('give either a filter or --all, not both')
+}
+
+async function* parseList(bytes: AsyncIterable<Uint8Array>): AsyncIterable<Listed> {
+  try {
+    yield* listedInFile(bytes)
+  } catch (error) {
+    throw isFault(error, 'invalid') ? invalid(`${error.message} (of the trash, take "flotilla trash ls --json")`, error) : error
+  }
 }
 
 /** `trash ls` prints whole seconds, and a removal that it shows at the given time is meant too. */

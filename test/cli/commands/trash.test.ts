@@ -7,7 +7,7 @@ import type { Cid } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { answeredOnTerminal, start } from '../../support/command.ts'
 import { CommandHost } from '../../support/command-host.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { ipnsTarget, MemoryCluster } from '../../support/memory-cluster.ts'
 import { openTestServer } from '../../support/rest.ts'
 import { collect } from '../../support/stream.ts'
 
@@ -114,18 +114,29 @@ test('in a script, pin rm names the owners, goes on, and prints a command that u
   cluster.trashed.entries = cluster.trashed.entries.map(entry => ({ ...entry, shown: { ...entry.shown, removedAt: 1_000 } }))
 
   const one = await run('pin', 'rm', `/ipfs/${ofB}`)
-  assert.match(one.err, /^This removes 1 request of b\. /)
+  assert.match(one.err, /^This removes 1 request of b\.\n/)
   await run(...undoIn(one.err))
   assert.deepEqual(await names(), ['a/contract', 'b/logo', 'b/photo'])
 
   const many = await pipe(`${shared}\n${ofB}\n`, 'pin', 'rm', '-')
   assert.deepEqual([many.code, many.out, await names()], [0, `${shared}  unpinned\n${ofB}  unpinned\n`, []])
-  assert.match(many.err, /^This removes 3 requests of 2 owners: b \(2\), a \(1\); 1 CID has several owners\. /)
+  assert.match(many.err, /^This removes 3 requests of 2 owners: b \(2\), a \(1\)\. With --owner/)
   assert.deepEqual(await run(...undoIn(many.err)), { code: 0, out: '3 requests restored, with all content.\n', err: '' })
   assert.deepEqual(await names(), ['a/contract', 'b/logo', 'b/photo'])
 
   const customer = await start(['pin', 'rm', shared], { FLOTILLA_HOST: subject.url, FLOTILLA_TOKEN: a.token })
   assert.deepEqual([customer.code, customer.err, await names()], [0, '', ['b/logo', 'b/photo']])
+})
+
+test('pin rm says so if the owners are not known before: behind a path, or if the lookup fails', async () => {
+  await using subject = await open()
+  const { run, names, cluster, a } = subject
+  await a.client.pin(ipnsTarget, { name: 'site' })
+  assert.match((await run('pin', 'rm', '/ipns/example')).err, /^This has removed 1 request of a\.\nTo undo it: /)
+  cluster.requests = () => Promise.reject(new ClusterError({ code: 'refused' }, 'no lookup'))
+  assert.match((await run('pin', 'rm', shared)).err, /^This may remove requests of other owners.*no lookup\nTo undo it: /)
+  Reflect.deleteProperty(cluster, 'requests')
+  assert.deepEqual(await names(), ['b/photo', 'site'])
 })
 
 test("on a terminal, pin rm asks before it removes others' requests, also behind a pipe, and so does trash empty", async () => {
@@ -180,6 +191,14 @@ test('the filters of the trash select the same requests for ls, restore and empt
   // The time as it is printed selects the removal.
   const [time = ''] = /\S+ \S+ UTC/.exec(out) ?? []
   assert.match((await run('trash', 'ls', '--since', time, '--until', time)).out, / site$/m)
+
+  const heldUntil = Date.now() + 3.5 * 86_400_000
+  cluster.trashed.entries = cluster.trashed.entries.map(entry => ({ ...entry, shown: { ...entry.shown, heldUntil } }))
+  assert.match((await run('trash', 'ls', ofB)).out, / rest +3d +b /)
+  assert.match(
+    (await run('trash', 'empty', '--by', 'b', '--dry-run')).err,
+    /^This would purge 2 requests, and stop holding the content of 2\./
+  )
 
   const mistakes = [
     [],
