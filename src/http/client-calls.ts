@@ -256,7 +256,7 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     throw invalid('followers are answered at the port of the gateway: ask there')
   }
 
-  /** With `request`, it changes that request, which keeps the options that are not given, except its expiry. */
+  /** With `request`, it changes that request, which keeps the options that are not given; `expireAt: null` removes its expiry. */
   async pin(target: Cid | IpfsPath, { signal, ...options }: PinOptions & RequestChoice & Abortable = {}): Promise<Pin> {
     // Callers that use this class as a `ClusterApi` may pass all options of a `PinCall`.
     const { request, version, existing }: PinCall = options

@@ -45,21 +45,18 @@ export const pinEditCommand = command({
     if (Object.keys(wanted).length === 0 && !options.permanent && options.allocations === undefined)
       throw invalid('there is nothing to change: give --name, --meta, --rmin, --rmax, --allocations, --expire-in or --permanent')
     await using client = connect(options)
-    const { id, expireAt } = chosen(await withVersionHint(client, client.requests(cid)), options.request)
-    // The peer keeps every option but the expiry.
-    const expiry = expireAt !== null && !options.permanent && !options.expireIn && { expireAt }
-    const asked = { ...expiry, ...wanted, ...(await allocationsOf(client, options)) }
-    const pin = await client.pin(cid, { ...asked, request: id })
+    const request = options.request ?? (await onlyRequest(client, cid))
+    const asked = { ...wanted, ...(options.permanent && { expireAt: null }), ...(await allocationsOf(client, options)) }
+    const pin = await client.pin(cid, { ...asked, request })
     warnIfNotAllocated(pin, asked)
     printAgreed(pin, options)
   }
 })
 
-function chosen(requests: readonly OwnedRequest[], id: string | undefined): OwnedRequest {
-  const [request, other] = requests.filter(request => (id ?? request.id) === request.id)
-  if (request !== undefined && other === undefined) return request
-  const problem = id === undefined ? `has ${requests.length} requests, so choose one by --request` : `has no request "${id}"`
-  throw refused(`the pin ${problem}: "flotilla pin requests ${requests[0]?.cid}" lists them`)
+async function onlyRequest(client: FlotillaClient, cid: Cid): Promise<string> {
+  const [first, ...others] = await withVersionHint(client, client.requests(cid))
+  if (first !== undefined && others.length === 0) return first.id
+  throw refused(`the pin has ${others.length + 1} requests, so choose one by --request: "flotilla pin requests ${cid}" lists them`)
 }
 
 /** The requests for those of `cids` that are pinned. */

@@ -92,6 +92,7 @@ test('pin rm removes only the requests of the owner, with the id, or in the list
     ['', ['--request', id, shared], ['b/logo', 'b/photo', 'site']],
     [`${requests[1]}\n`, ['-'], ['a/contract', 'b/photo', 'site']],
     [`{"cid":"${shared}","matched":["gone","${id}"]}\n{"cid":"${own}"}`, ['-'], ['b/logo', 'b/photo']],
+    [(await run('pin', 'ls', '--name-prefix', 'b/', '--json')).out, ['-'], ['a/contract', 'site']],
     [`{"cid":"${shared}","matched":[]}`, ['-'], all],
     ['', ['--owner', '', shared], all],
     ['', ['--request=', shared], all],
