@@ -70,13 +70,24 @@ export class Clients {
     await this.#untilDone(peer => Array.fromAsync(peer.recoverAll()))
   }
 
+  async emptyTrash(): Promise<void> {
+    this.#world.note('call: empty the whole trash')
+    await this.#untilDone(peer => Array.fromAsync(peer.emptyTrash()))
+  }
+
   /** A copy that the list of statuses does not show as pinned. `null` if there is none. */
   async unfinished(): Promise<string | null> {
     const statuses = await this.#untilDone(peer => Array.fromAsync(peer.statuses({ consistency: 'linearizable' })))
     for (const { cid, peers } of statuses)
       for (const [id, { status, error }] of peers)
         if (status !== 'pinned' && status !== 'remote') return `${cid} is ${status} on ${id}: ${error}`
-    return null
+    if (this.#world.log.held.size === 0) return null
+    // A held copy is no work and no failure, and does not count as a copy of a pin.
+    const [busy] = await this.#untilDone(peer => Array.fromAsync(peer.statuses({ filter: ['unpin_queued', 'unpinning', 'unpin_error'] })))
+    if (busy) return `${busy.cid} is still being unpinned`
+    const { copies } = await this.#untilDone(peer => peer.overview())
+    const pinned = statuses.flatMap(({ peers }) => [...peers.values()]).filter(({ status }) => status === 'pinned').length
+    return (copies.pinned ?? 0) === pinned ? null : `the overview counts ${copies.pinned} of ${pinned} copies`
   }
 
   readonly #calls: Readonly<Record<Call, (subject: Subject) => Promise<unknown>>> = {
@@ -157,6 +168,13 @@ export class Clients {
       }
       await this.#world.invariants.whileCollecting(Array.fromAsync(peer.collectGarbage({ signal })))
     },
+    restore: async ({ peer, content: { cid }, random, signal }) => {
+      const check = this.#world.invariants.restoreBegins()
+      for await (const outcome of peer.restoreTrash({ cids: random.chance(0.6) ? [cid] : undefined, withExpired: true, signal }))
+        check(outcome)
+    },
+    'empty trash': ({ peer, content: { cid }, random, signal }) =>
+      Array.fromAsync(peer.emptyTrash({ cids: random.chance(0.6) ? [cid] : undefined, signal })),
     drain: ({ peer, target, random, signal }) => peer.setDuty(target.id, random.pick(['drained', 'cordoned', 'full', 'full']), { signal }),
     'remove peer': async ({ peer, target: member, random, signal }) => {
       const { kubos, invariants } = this.#world

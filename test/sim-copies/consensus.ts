@@ -6,10 +6,11 @@
 import type { ClusterMember, Consensus, ConsensusStatus, Proposed } from '../../cluster/consensus/consensus.ts'
 import type { RaftConsensusParts } from '../../cluster/consensus/raft-consensus.ts'
 import type { PinChange } from '../../cluster/state/draft.ts'
-import { key, numberKey, numberOf } from '../../cluster/state/keys.ts'
+import { key, keyText, numberKey, numberOf } from '../../cluster/state/keys.ts'
 import { Pinset } from '../../cluster/state/pinset.ts'
 import { Spaces } from '../../cluster/state/spaces.ts'
 import type { Row, Store, WriteOp } from '../../cluster/state/store.ts'
+import { cidOfRow, pinOfRow } from '../../cluster/state/trash.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -28,6 +29,8 @@ export interface AgreedLogParts {
   readonly reaches: (from: PeerId, to: PeerId) => boolean
   /** Called when changes are committed, before any peer has applied them. */
   readonly onCommit: (changes: readonly PinChange[]) => void
+  /** Called after that with the CIDs whose pin or holds an entry has changed. */
+  readonly onApplied: (cids: ReadonlySet<Cid>) => void
   readonly note: (line: string) => void
   readonly onFailure: (error: unknown) => void
 }
@@ -41,6 +44,8 @@ const appliedKey = key('m/applied')
 export class AgreedLog {
   readonly entries: Entry[] = []
   readonly pins = new Map<Cid, Pin>()
+  /** The removed pins whose content is held, by the id of their row. */
+  readonly held = new Map<string, Pin>()
   members: readonly ClusterMember[]
   /** For each removed peer, the index of its removal. */
   readonly removals = new Map<PeerId, number>()
@@ -49,6 +54,7 @@ export class AgreedLog {
   readonly parts: AgreedLogParts
   readonly #store = new MemoryDisk().open({ isOver: false })
   readonly #opened = this.#open()
+  #touched = new Set<Cid>()
   #lastWork: Promise<unknown> = this.#opened
   #changed = Promise.withResolvers<void>()
 
@@ -60,6 +66,10 @@ export class AgreedLog {
   /** Resolves at the next change of entries, members, leader or connections. */
   get changed(): Promise<void> {
     return this.#changed.promise
+  }
+
+  isHeld(cid: Cid): boolean {
+    return this.held.values().some(pin => pin.cid === cid)
   }
 
   isMember(peer: PeerId): boolean {
@@ -92,7 +102,9 @@ export class AgreedLog {
       await this.#store.write(state.current.writes(writes), { sync: false })
       const entry = { index, data, result: results[0] ?? new Uint8Array() }
       this.entries.push(entry)
+      this.#touched = new Set()
       committed()
+      this.parts.onApplied(this.#touched)
       this.#notify()
       return entry
     })
@@ -119,8 +131,16 @@ export class AgreedLog {
       for (const { cid, after } of changes) {
         if (after) this.pins.set(cid, after)
         else this.pins.delete(cid)
+        this.#touched.add(cid)
       }
       this.parts.onCommit(changes)
+    })
+    pinset.onTrashChange(changes => {
+      for (const { id, after } of changes) {
+        if (after?.heldUntil != null) this.held.set(keyText(id), pinOfRow(after))
+        else this.held.delete(keyText(id))
+        this.#touched.add(cidOfRow({ id }))
+      }
     })
     return { state, pinset }
   }

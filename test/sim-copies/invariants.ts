@@ -5,6 +5,7 @@
  * before it took effect. What other peers have removed in that time is no excuse: two peers must not both rely on each other's copy.
  */
 import type { PinChange } from '../../cluster/state/draft.ts'
+import type { RestoreOutcome } from '../../src/trash.ts'
 import type { Cid, PeerId, Pin, PinMode, PinStatus } from '../../src/types.ts'
 import { type Block, blocksByCid, blocksOf, files, smallFiles } from './content.ts'
 import type { Call, Kubo, KuboPin } from './kubo.ts'
@@ -21,6 +22,9 @@ export type Invariant =
   | 'manual pins survive'
   | 'a pin ends only if it is unpinned or has expired'
   | 'pinned is true'
+  | 'held content is never removed'
+  | 'after the hold ends, the copies go'
+  | 'a restore tells the truth about content'
   | 'every pin reaches its copies'
   | 'no unexpected error'
 
@@ -80,6 +84,8 @@ export class Invariants {
   readonly #copies = new Map<string, Copy>()
   /** All versions of each pin, the oldest first. `undefined` stands for none. */
   readonly #history = new Map<Cid, { readonly atMs: number; readonly pin: Pin | undefined }[]>()
+  /** The same with the holds, after each entry. */
+  readonly #holds = new Map<Cid, { readonly atMs: number; readonly pin: Pin | undefined; readonly isHeld: boolean }[]>()
   readonly #unpinning: Cid[] = []
   /** When the garbage collections that run were asked for. */
   readonly #collectionsMs: number[] = []
@@ -140,6 +146,18 @@ export class Invariants {
     }
   }
 
+  applied(cids: ReadonlySet<Cid>): void {
+    const { log } = this.#world
+    for (const cid of cids) {
+      const [history = [], isHeld] = [this.#holds.get(cid), log.isHeld(cid)]
+      if (isHeld !== (history.at(-1)?.isHeld ?? false)) {
+        this.#world.note(`agreed: ${cid} is ${isHeld ? 'held' : 'released'}`)
+        this.#world.count(isHeld ? 'holds' : 'ended holds')
+      }
+      this.#holds.set(cid, [...history, { atMs: this.#nowMs, pin: log.pins.get(cid), isHeld }])
+    }
+  }
+
   kuboChanged(kubo: Kubo, call: Call | null): void {
     const byPeer = call?.peer ? call : null
     for (const content of contents) {
@@ -158,6 +176,7 @@ export class Invariants {
         copy.good[mode].set(isListed && isPresent, this.#nowMs, cause)
         if (byPeer === null) continue
         if (wasListed !== isListed) this.#checkMember(byPeer, cid)
+        if (wasGood && !isListed) this.#checkHold(kubo, cid, byPeer)
         if (wasGood && !isListed) this.#checkRemoval(kubo, cid, mode, byPeer)
         if (wasPresent && !isPresent) this.#checkCollection(kubo, cid, mode, byPeer)
       }
@@ -176,6 +195,25 @@ export class Invariants {
     const what = `${command} of ${peer} has removed ${cid} from ${kubo.id}`
     if (others === 0) this.#world.fail('the last good copy is never removed', what)
     else if (others < minimum) this.#world.fail('no copy is removed below the minimum', `${what}, which leaves ${others} of ${minimum}`)
+  }
+
+  /** The only excuse is a recent moment at which the CID was neither held nor allocated to this Kubo. */
+  #checkHold(kubo: Kubo, cid: Cid, { peer, command, receivedMs }: Call): void {
+    const isHolder = (pin: Pin) => pin.allocations.length === 0 || pin.allocations.some(id => id === peer)
+    const states = this.#holdsSince(cid, receivedMs - this.#evidenceMs)
+    if (states?.at(-1)?.isHeld && states.every(({ pin, isHeld }) => isHeld || (pin && isHolder(pin))))
+      this.#world.fail('held content is never removed', `${command} of ${peer} has removed ${cid} from ${kubo.id}`)
+    // Without other copies, the time before the hold is no excuse either.
+    else if (
+      states?.at(-1)?.isHeld &&
+      states.every(({ pin, isHeld }) => isHeld || pin) &&
+      !this.#hasOtherCopy(kubo, cid, 'direct', receivedMs - this.#evidenceMs)
+    )
+      this.#world.fail('held content is never removed', `${command} of ${peer} has removed the last copy of ${cid} from ${kubo.id}`)
+  }
+
+  #hasOtherCopy(kubo: Kubo, cid: Cid, mode: PinMode, sinceMs: number): boolean {
+    return this.#world.kubos.some(other => other !== kubo && this.#copy(other, cid).listed[mode].seemsTrueSince(sinceMs))
   }
 
   /** Blocks without a pin are garbage once a holder has had its copy, and also if another Kubo still has them. */
@@ -217,10 +255,15 @@ export class Invariants {
     return () => {
       this.#removedMs.set(id, this.#nowMs)
       if (force) return
-      for (const { cid, mode } of this.#world.log.pins.values()) {
+      const { pins, held } = this.#world.log
+      const sinceMs = beganMs - this.#evidenceMs
+      const needed = [
+        ...pins.values().filter(({ cid, mode }) => this.#versionsSince(cid, sinceMs, mode) !== null),
+        ...held.values().filter(({ cid }) => this.#holdsSince(cid, sinceMs)?.every(({ pin, isHeld }) => isHeld && pin === undefined))
+      ]
+      for (const { cid, mode } of needed) {
         const own = this.#copy(kubo, cid).good[mode]
-        if (!own.isTrue || own.sinceMs > beganMs || this.#versionsSince(cid, beganMs - this.#evidenceMs, mode) === null) continue
-        if (!this.#world.kubos.some(other => other !== kubo && this.#copy(other, cid).listed[mode].seemsTrueSince(beganMs)))
+        if (own.isTrue && own.sinceMs <= beganMs && !this.#hasOtherCopy(kubo, cid, mode, beganMs))
           this.#world.fail('a removed peer takes no last copy along', `only ${kubo.id} of ${id} has ${cid}`)
       }
     }
@@ -272,6 +315,21 @@ export class Invariants {
     }
   }
 
+  /** @returns the check for each outcome */
+  restoreBegins(): (outcome: RestoreOutcome) => void {
+    const askedMs = this.#nowMs
+    return ({ request: { cid }, content }) => {
+      const { members, log } = this.#world
+      const mode = this.#history.get(cid)?.some(({ pin }) => pin?.mode === 'direct') ? 'direct' : 'recursive'
+      const wasThere = members.some(({ kubo }) => this.#copy(kubo, cid).present[mode].wasTrueSince(askedMs))
+      const facts = members.filter(({ id }) => log.isMember(id)).map(({ kubo }) => this.#copy(kubo, cid).present.recursive)
+      const hasStayed = facts.some(({ isTrue, sinceMs }) => isTrue && sinceMs < askedMs)
+      if (content !== null) this.#world.count(`restored as ${content}`)
+      if (content === 'present' ? !wasThere : content === 'gone' && hasStayed)
+        this.#world.fail('a restore tells the truth about content', `${cid} is said to be ${content}`)
+    }
+  }
+
   /** Whether a pin was removed by hand, and the peer has not had a minute without faults to notice it. */
   #mayBeRecorded({ startedMs }: Member, listed: Fact, askedMs: number): boolean {
     const sinceMs = askedMs - recordsMs
@@ -282,27 +340,36 @@ export class Invariants {
 
   /** A copy that is missing or surplus. `null` if there is none. */
   difference(): string | null {
-    const { log, members, plan } = this.#world
-    const present = members.filter(({ id }) => log.isMember(id))
-    const holdersOf = (pin: Pin | undefined) =>
-      present.filter(({ id }) => pin && (pin.allocations.length === 0 || pin.allocations.includes(id)))
+    const { log } = this.#world
     for (const pin of log.pins.values()) {
       const { cid, mode, replicationMin, allocations } = pin
-      const kubos = new Set(holdersOf(pin).map(({ kubo }) => kubo))
+      const kubos = new Set(this.#holdersOf(pin).map(({ kubo }) => kubo))
       if (kubos.size < replicationMin || allocations.some(id => !log.isMember(id))) return `${cid} has the holders ${allocations.join()}`
       for (const kubo of kubos) if (!this.#copy(kubo, cid).good[mode].isTrue) return `${kubo.id} lacks ${cid}`
     }
-    for (const { kubo } of present) {
+    return this.surplus()
+  }
+
+  /** A copy that is neither allocated nor held. @param options.isUnpinned only of CIDs that were held, and have no pin */
+  surplus({ isUnpinned = false } = {}): string | null {
+    const { log, members, plan } = this.#world
+    for (const { kubo } of members.filter(({ id }) => log.isMember(id))) {
       // Each of two peers on one Kubo takes the pins of the other for manual ones.
       if (plan.isKuboShared && kubo === members[0]?.kubo) continue
       for (const cid of kubo.pins.keys()) {
+        if (log.isHeld(cid) || (isUnpinned && (log.pins.has(cid) || !this.#holds.get(cid)?.at(-2)?.isHeld))) continue
         const { manual, uploadedMs } = this.#copy(kubo, cid)
         // A peer that is killed during an upload cannot know that Kubo's pin is from that upload.
-        if (manual !== null || uploadedMs !== null || holdersOf(log.pins.get(cid)).some(holder => holder.kubo === kubo)) continue
+        if (manual !== null || uploadedMs !== null || this.#holdersOf(log.pins.get(cid)).some(holder => holder.kubo === kubo)) continue
         return `${kubo.id} still has ${cid}`
       }
     }
     return null
+  }
+
+  #holdersOf(pin: Pin | undefined): readonly Member[] {
+    const { log, members } = this.#world
+    return members.filter(({ id }) => pin && log.isMember(id) && (pin.allocations.length === 0 || pin.allocations.includes(id)))
   }
 
   // ---- history ----
@@ -327,6 +394,13 @@ export class Invariants {
     const first = history.findLastIndex(({ atMs }) => atMs <= sinceMs)
     const versions = history.slice(first).map(({ pin }) => pin)
     return first >= 0 && versions.every((pin): pin is Pin => pin?.mode === mode) ? versions : null
+  }
+
+  /** The states of a CID from `sinceMs` on. `undefined` if it was not known then. */
+  #holdsSince(cid: Cid, sinceMs: number) {
+    const history = this.#holds.get(cid) ?? []
+    const first = history.findLastIndex(({ atMs }) => atMs <= sinceMs)
+    return first < 0 ? undefined : history.slice(first)
   }
 
   #member(id: PeerId): Member {

@@ -194,7 +194,8 @@ export class Member {
       restoring: { delayMs: plan.repinDelayMs, pinsAtOnce: 3, bytesPerSecond: 0 },
       informerIntervalMs: 30_000,
       reportIntervalMs: 2_000,
-      expiryIntervalMs: 10_000
+      expiryIntervalMs: 10_000,
+      unpinDelayMs: plan.unpinDelayMs
     }
   }
 }

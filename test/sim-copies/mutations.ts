@@ -278,6 +278,67 @@ export const mutations: readonly Mutation[] = [
     file: 'kubo/neighbours',
     line: '!isProtected && !isDialling',
     wrong: '!isProtected && !isDialling && this.#nowMs < 5_000'
+  },
+  // ---- holds ----
+  {
+    name: 'removes-a-held-copy',
+    file: 'tracker/desired',
+    line: '(await pinset.trash.held(cid)).length > 0',
+    wrong: 'false'
+  },
+  {
+    name: 'misses-a-hold-that-it-has-not-applied',
+    file: 'tracker/desired',
+    line: 'agreed === undefined || agreed.isHeld',
+    wrong: 'agreed === undefined'
+  },
+  {
+    name: 'keeps-a-released-copy-until-the-next-sweep',
+    file: 'tracker/desired',
+    line: 'tracker.review(cidOfRow(before))',
+    wrong: 'null'
+  },
+  {
+    name: 'never-releases-a-held-copy',
+    file: 'tracker/reconciler',
+    line: 'pin === undefined && isInHold',
+    wrong: 'pin === undefined'
+  },
+  {
+    name: 'counts-a-held-copy-as-pinned',
+    file: 'tracker/executor',
+    line: 'await this.#hold(attempt, before)',
+    wrong: 'null'
+  },
+  {
+    name: 'removes-a-peer-with-the-only-held-copy',
+    file: 'peers/removal',
+    line: 'await this.#requireHeldCopies(peer, { signal })',
+    wrong: 'null'
+  },
+  {
+    name: 'takes-a-root-for-the-restored-content',
+    file: 'copies/restored-content',
+    line: 'await kubo.missing(pin, { signal })',
+    wrong: "await kubo.missing({ ...pin, mode: 'direct' }, { signal })"
+  },
+  {
+    name: 'takes-silence-for-gone-content',
+    file: 'copies/restored-content',
+    line: "findings[at] === 'no'",
+    wrong: "findings[at] !== 'yes'"
+  },
+  {
+    name: 'leaves-restored-content-without-a-pin',
+    file: 'copies/restored-content',
+    line: 'await tracker.keep(pin, options)',
+    wrong: 'null'
+  },
+  {
+    name: 'shows-a-damaged-restored-copy-as-pinned',
+    file: 'copies/restored-content',
+    line: 'await isRecorded(pin.cid)',
+    wrong: 'false'
   }
 ]
 

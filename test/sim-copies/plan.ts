@@ -20,13 +20,15 @@ export const calls = [
   'drain',
   'remove peer'
 ] as const
+/** Only where content is held. */
+export const trashCalls = ['restore', 'empty trash'] as const
 export const faults = [
   ...['kill peer', 'kill peer in a call', 'stop peer', 'cut', 'lag', 'slow link', 'wrong clock'],
   ...['kill kubo', 'freeze kubo', 'slow kubo', 'unknown errors', 'full disk', 'empty repository', 'lose block', 'move file'],
   ...['pin by hand', 'unpin by hand', 'collect by hand', 'provider leaves']
 ] as const
 
-export type Call = (typeof calls)[number]
+export type Call = (typeof calls | typeof trashCalls)[number]
 export type Fault = (typeof faults)[number]
 
 /** The faults that a profile draws from. */
@@ -56,6 +58,8 @@ export interface Plan {
   readonly isKuboShared: boolean
   readonly tracker: { readonly concurrentPins: number; readonly recoverIntervalMs: number; readonly windowMax?: number }
   readonly repinDelayMs: number
+  /** `flotilla.unpin_delay`. */
+  readonly unpinDelayMs: number
   /** Number of files, of each of the two kinds, that most calls are about. */
   readonly files: number
   readonly steps: number
@@ -76,8 +80,15 @@ export function planOf(random: Random, profile: string): Plan {
       ...(random.chance(0.2) && { windowMax: 8 })
     },
     repinDelayMs: random.pick([5_000, 30_000]),
+    unpinDelayMs: 0,
     files: random.between(1, 3),
     steps: random.between(40, 100),
     kinds: ['pin', 'pin', 'move', 'move', 'move', ...calls.filter(() => random.chance(0.5)), ...someFaults, ...someFaults]
   }
+}
+
+/** The plan with holds, which end during the run or outlast it. */
+export function withHolds(plan: Plan, random: Random): Plan {
+  const kinds = ['unpin', 'unpin', 'unpin', 'restore', 'restore', 'empty trash'] as const
+  return { ...plan, unpinDelayMs: random.pick([20_000, 86_400_000, 86_400_000]), kinds: [...plan.kinds, ...kinds] }
 }

@@ -27,7 +27,9 @@ interface Cast {
 const onlyOn = ({ id }: Member) => ({ replicationMin: 1, replicationMax: 1, userAllocations: [id] })
 const everywhere = { replicationMin: -1, replicationMax: -1 }
 
-export const scripts: Readonly<Record<string, (cast: Cast) => Promise<void>>> = {
+type Scripts = Readonly<Record<string, (cast: Cast) => Promise<void>>>
+
+export const scripts: Scripts = {
   async 'import of an outdated expiry'({ world, content: { cid }, peerA, peerB }) {
     const backup = await peerA.pin(cid, { ...everywhere, expireAt: epochMs + world.agenda.now + 20_000 })
     await peerA.pin(cid, everywhere)
@@ -114,12 +116,73 @@ export const scripts: Readonly<Record<string, (cast: Cast) => Promise<void>>> = 
   }
 }
 
+/** For clusters with `flotilla.unpin_delay`. */
+export const holdScripts: Scripts = {
+  async 'unpin of an upload that has not reached its holder'({ world, content, a, b, peerA, peerB, pause }) {
+    const { cid } = content
+    await withoutKubo(world, b, async () => {
+      a.kubo.add(content, { mode: 'recursive', name: '' })
+      world.invariants.uploaded(a.kubo, content)
+      await peerA.pin(cid, { ...onlyOn(b), isUploaded: true })
+      await world.clock.sleep(3_000)
+      using _lag = world.invariants.faultBegins('lag')
+      a.lagMs = 500
+      // The sweep tries to remove the copy while its peer does not know of the hold yet.
+      await Promise.all([world.invariants.whileUnpinning(cid, peerB.unpin(cid)), pause(100).then(() => sweep(peerA))]).finally(
+        () => (a.lagMs = 0)
+      )
+      await world.clock.sleep(10_000)
+    })
+  },
+  async 'restore of content that only another Kubo has'({ world, content, a, b, peerA, peerB }) {
+    const { cid } = content
+    world.provider.blocks.clear()
+    await withoutKubo(world, b, async () => {
+      await peerA.pin(cid, onlyOn(b))
+      await world.invariants.whileUnpinning(cid, peerB.unpin(cid))
+      a.kubo.add(content, null)
+      const [outcome] = await Array.fromAsync(peerB.restoreTrash({ cids: [cid] }))
+      const isElsewhere = world.kubos.some(kubo => kubo !== a.kubo && kubo.canRead(content))
+      if (outcome?.content === 'present' && !isElsewhere && !world.plan.isKuboShared && !a.kubo.pins.has(cid))
+        world.fail('a restore tells the truth about content', `${cid} is said to be present, but the next garbage collection takes it`)
+    })
+  },
+  async 'restore of a held copy that has lost a block'({ world, content, a, peerA, peerB }) {
+    const { cid } = content
+    await peerA.pin(cid, onlyOn(a))
+    await world.clock.sleep(5_000)
+    await world.invariants.whileUnpinning(cid, peerB.unpin(cid))
+    await world.clock.sleep(1_000)
+    for (const kubo of [world.provider, a.kubo]) kubo.change(({ blocks }) => blocks.delete(content.links[0]?.cid ?? cid))
+    const [checkContent, checkStatus] = [world.invariants.restoreBegins(), world.invariants.statusAsked('blocks')]
+    for await (const outcome of peerB.restoreTrash({ cids: [cid] })) checkContent(outcome)
+    await world.clock.sleep(3_000)
+    checkStatus(await peerB.status(cid))
+  },
+  async 'removal of the peer with the only held copy'({ world, content: { cid }, a, peerB }) {
+    if (world.log.members.length < 4 || world.plan.isKuboShared) return
+    await peerB.pin(cid, onlyOn(a))
+    await world.clock.sleep(5_000)
+    await world.invariants.whileUnpinning(cid, peerB.unpin(cid))
+    await world.clock.sleep(3_000)
+    const check = world.invariants.removalBegins(a, { force: false })
+    await peerB.removePeer(a.id)
+    check()
+  }
+}
+
+async function withoutKubo(world: World, { kubo }: Member, work: () => Promise<void>): Promise<void> {
+  using _down = world.invariants.faultBegins('kill kubo')
+  kubo.kill()
+  await work().finally(() => kubo.start())
+}
+
 /** Runs a random script, if there is content for it. A call that the cluster refuses ends the script. */
-export async function runScript(world: World, random: Random): Promise<void> {
+export async function runScript(world: World, random: Random, choices = scripts): Promise<void> {
   const { log, members, kubos, provider, clock } = world
   const running = members.filter(({ id }) => log.isMember(id))
-  const [name, script] = random.any(Object.entries(scripts)) ?? []
-  const content = files.find(({ cid }) => !log.pins.has(cid) && !kubos.some(({ pins }) => pins.has(cid)))
+  const [name, script] = random.any(Object.entries(choices)) ?? []
+  const content = files.find(({ cid }) => !log.pins.has(cid) && !log.isHeld(cid) && !kubos.some(({ pins }) => pins.has(cid)))
   const a = random.any(running)
   const b = random.any(running.filter(({ kubo }) => kubo !== a?.kubo))
   if (!name || !script || !content || !a?.peer || !b?.peer) return

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { type Run, runSeeds } from '../sim/runs.ts'
 import { loadWorld } from './load.ts'
 import { mutationNames } from './mutations.ts'
-import { calls, faults } from './plan.ts'
+import { calls, faults, trashCalls } from './plan.ts'
 
 const cleanSeeds = 30
 const seedsMax = 500
@@ -20,9 +20,16 @@ test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every k
     assert.equal(failure, null, `npm run sim:copies -- --seed ${seed}: ${failure?.invariant}, ${failure?.message}`)
     for (const what of Object.keys(counts)) happened.add(what)
   }
-  const checks = ['removals of copies of agreed pins', 'pinned by records', 'pinned by kubo', 'pinned by blocks']
+  const checks = [
+    'removals of copies of agreed pins',
+    'pinned by records',
+    'pinned by kubo',
+    'pinned by blocks',
+    'ended holds',
+    'restored as present'
+  ]
   assert.deepEqual(
-    [...calls, ...faults, ...checks].filter(what => !happened.has(what)),
+    [...calls, ...trashCalls, ...faults, ...checks].filter(what => !happened.has(what)),
     []
   )
 })

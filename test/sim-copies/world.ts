@@ -15,10 +15,10 @@ import { type Invariant, Invariants } from './invariants.ts'
 import { Kubo } from './kubo.ts'
 import { KuboServer } from './kubo-server.ts'
 import { Member } from './member.ts'
-import { type Call, calls, type Fault, type Plan, planOf, sequels } from './plan.ts'
+import { type Call, calls, type Fault, type Plan, planOf, sequels, trashCalls, withHolds } from './plan.ts'
 import { replace, takeOverPlatform } from './platform.ts'
 import { hostOf, hosts } from './replaced.ts'
-import { runScript } from './scripts.ts'
+import { holdScripts, runScript } from './scripts.ts'
 
 export interface Outcome extends Run {
   readonly failure: { readonly invariant: Invariant; readonly message: string } | null
@@ -37,11 +37,14 @@ export interface Step {
 const convergenceMs = 5 * 60_000
 /** Commands that peers repeat all the time. The trace leaves them out. */
 const polls = /^(id|version|config|repo\/stat|diag\/sys|swarm\/(peer|filters)|pin\/update)/
+/** Copies go within this time after their hold, which is less than the time between two sweeps. */
+const releaseMs = 8_000
 const eventsPerTurn = 200
 
 export async function simulate(seed: number, { profile = 'all', ticks, trace }: RunOptions = {}): Promise<Outcome> {
   const random = new Random(seed)
-  const plan = planOf(random, profile)
+  const drawn = planOf(random, profile)
+  const plan = seed % 4 === 0 ? withHolds(drawn, new Random(seed)) : drawn
   const world = new World({ ...plan, steps: ticks ?? plan.steps }, random, trace)
   return { seed, ...(await world.run()) }
 }
@@ -110,7 +113,8 @@ export class World {
         onFailure,
         note: line => this.note(line),
         reaches: (from, to) => this.reaches(from, to),
-        onCommit: changes => this.invariants.committed(changes)
+        onCommit: changes => this.invariants.committed(changes),
+        onApplied: cids => this.invariants.applied(cids)
       }
     )
     this.invariants = new Invariants(this)
@@ -223,6 +227,14 @@ export class World {
     await this.#converge(clients, faults)
     await runScript(this, steps.fork())
     await this.#converge(clients, faults)
+    if (plan.unpinDelayMs === 0) return
+    await runScript(this, steps.fork(), holdScripts)
+    await this.#converge(clients, faults)
+    await clients.emptyTrash()
+    // The record of a damaged copy has an error, and such a copy waits for the next sweep.
+    await clock.sleep(faults.hasDamaged ? 2 * plan.tracker.recoverIntervalMs + releaseMs : releaseMs)
+    const left = this.invariants.surplus({ isUnpinned: true })
+    if (left !== null) this.fail('after the hold ends, the copies go', left)
   }
 
   /** Waits until every pin has its copies, and no others are left. */
@@ -244,5 +256,5 @@ export class World {
 }
 
 function isCall(kind: Call | Fault): kind is Call {
-  return calls.some(call => call === kind)
+  return [...calls, ...trashCalls].some(call => call === kind)
 }

@@ -17,6 +17,8 @@ export interface KuboWorldOptions {
   readonly hasGateways?: boolean
   /** Changes the configuration of a member's Kubo before its start. */
   readonly configure?: (config: KuboConfig, number: number) => void
+  /** Options of `ipfs daemon` for the Kubos of the members. */
+  readonly flags?: readonly string[]
   /** Where the repository of a member's Kubo is made. */
   readonly within?: (number: number) => string | undefined
 }
@@ -64,8 +66,8 @@ export class KuboWorld implements AsyncDisposable {
   }
 
   async startKubo(number: number): Promise<void> {
-    const { configure, within } = this.#options
-    const kubo = await TestKubo.start({ configure: config => configure?.(config, number), within: within?.(number) })
+    const { configure, within, flags } = this.#options
+    const kubo = await TestKubo.start({ configure: config => configure?.(config, number), within: within?.(number), flags })
     this.kubos[number] = kubo
     await kubo.call(`swarm/connect?arg=/ip4/127.0.0.1/tcp/${this.source.swarm}/p2p/${this.source.id}`)
   }

@@ -21,6 +21,8 @@ export interface KuboOptions {
   readonly configure?: ((config: KuboConfig) => void) | undefined
   /** `Authorization` header, for a Kubo with `API.Authorizations`. */
   readonly authorization?: string | undefined
+  /** Options of `ipfs daemon`. */
+  readonly flags?: readonly string[] | undefined
 }
 
 let program: Promise<string> | undefined
@@ -39,16 +41,18 @@ export class TestKubo implements AsyncDisposable {
   /** Peer id, known after the first start. */
   id = ''
   readonly #binary: string
+  readonly #flags: readonly string[]
   readonly #headers: Readonly<Record<string, string>>
   #process: ChildProcess | undefined
 
   private constructor(
     folder: string,
-    { binary, authorization }: { binary: string; authorization: string | undefined },
+    { binary, authorization, flags = [] }: { binary: string } & Pick<KuboOptions, 'authorization' | 'flags'>,
     [rpc, gateway, swarm]: readonly [number, number, number]
   ) {
     this.folder = folder
     this.#binary = binary
+    this.#flags = flags
     this.#headers = authorization === undefined ? {} : { authorization }
     this.rpc = rpc
     this.gateway = gateway
@@ -67,11 +71,11 @@ export class TestKubo implements AsyncDisposable {
   }
 
   /** Makes a repository without starting the daemon. */
-  static async prepare({ like, configure, authorization, within = tmpdir() }: KuboOptions = {}): Promise<TestKubo> {
+  static async prepare({ like, configure, authorization, flags, within = tmpdir() }: KuboOptions = {}): Promise<TestKubo> {
     const binary = await kuboProgram()
     const folder = await mkdtemp(join(within, 'flotilla-kubo-'))
     if (like) await cp(like.folder, folder, { recursive: true, filter: path => !path.endsWith('repo.lock') && !path.endsWith('/api') })
-    const kubo = new TestKubo(folder, { binary, authorization }, await freePorts())
+    const kubo = new TestKubo(folder, { binary, authorization, flags }, await freePorts())
     await prepareKubo(binary, folder, kubo)
     if (configure) {
       const file = join(folder, 'config')
@@ -98,7 +102,7 @@ export class TestKubo implements AsyncDisposable {
   async run(): Promise<void> {
     let complaint = ''
     const child = killOnExit(
-      spawn(this.#binary, ['daemon'], {
+      spawn(this.#binary, ['daemon', ...this.#flags], {
         env: { ...process.env, IPFS_PATH: this.folder },
         stdio: ['ignore', 'ignore', 'pipe']
       })

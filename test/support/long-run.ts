@@ -9,6 +9,8 @@ import { Random } from '../sim/random.ts'
 export const givenSeed = wholeNumberIn('TEST_SEED')
 /** Multiplies the number of inputs of each random test. */
 export const runsFactor = wholeNumberIn('TEST_RUNS_FACTOR') ?? 1
+/** The number of pins that `test/e2e/unpin-delay.test.ts` removes and restores. */
+export const givenPins = wholeNumberIn('TEST_PINS')
 
 let isSeedPrinted = false
 

@@ -8,6 +8,7 @@ import { type Log, openLog } from '../../src/runtime/log.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { MemoryDisk } from './memory-store.ts'
+import { streamOf } from './stream.ts'
 import { VirtualKubo } from './virtual-kubo.ts'
 import { VirtualTime } from './virtual-time.ts'
 
@@ -33,6 +34,7 @@ export async function until<T>(what: string, condition: () => T | Promise<T>, li
 }
 
 const daysMs = 86_400_000
+const order = (one: Cid, other: Cid) => Buffer.compare(cidBytes(one), cidBytes(other))
 
 export class TrackerWorld implements AsyncDisposable {
   readonly fake = new VirtualKubo()
@@ -43,6 +45,10 @@ export class TrackerWorld implements AsyncDisposable {
   readonly log: Log = openLog({ level: 'silent', name: 'test' })
   /** Pins that other peers should hold and do not have yet. */
   readonly missingElsewhere = new Set<Cid>()
+  /** CIDs that the trash holds. */
+  readonly held = new Set<Cid>()
+  /** Called after the tracker has learned whether a CID is held. */
+  onHoldRead: (() => void) | undefined
   /** Called before the tracker learns whether it may remove a copy. */
   onSpared: (() => Promise<void> | void) | undefined
   /** Called before each wanted pin of a list. */
@@ -166,9 +172,18 @@ export class TrackerWorld implements AsyncDisposable {
         store: this.store,
         wanted: options => this.#listWanted(options),
         wantedPin: async cid => this.wanted.get(cid),
+        holds: {
+          held: ({ after }) => streamOf([...this.held].filter(cid => after === undefined || order(cid, after) > 0).sort(order)),
+          isHeld: async cid => {
+            const isHeld = this.held.has(cid)
+            this.onHoldRead?.()
+            return isHeld
+          }
+        },
+        sizeOf: async () => 10,
         isSpare: async cid => {
           await this.onSpared?.()
-          return !this.wanted.has(cid) && !this.missingElsewhere.has(cid)
+          return !this.wanted.has(cid) && !this.missingElsewhere.has(cid) && !this.held.has(cid)
         },
         clock: this.clock,
         log: this.log,
