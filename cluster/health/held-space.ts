@@ -24,12 +24,26 @@ export function adviceForHeld(held: Report['held']): readonly string[] {
   if (held === undefined) return []
   const mebibytes = Math.floor(held.bytes / 2 ** 20)
   const size = mebibytes === 0 ? '' : ` (${held.unsized > 0 ? 'at least ' : ''}${mebibytes} MiB)`
-  const what = `${held.copies} removed ${held.copies === 1 ? 'pin' : 'pins'}${size}`
-  return [`It keeps the content of ${what}: "flotilla trash empty" and then "flotilla ipfs gc" free that space for good`]
+  return [
+    `It keeps the content of ${removedPins(held.copies)}${size}: "flotilla trash empty --all" and then "flotilla ipfs gc" free that space for good`
+  ]
+}
+
+export function heldNotes(peers: readonly PeerHealth[], reportOf: ReportOf): readonly string[] {
+  // Such a peer shows no pinned copies, and looks as if its disk could be wiped.
+  const drained = peers.flatMap(({ id, name, duty }) => {
+    const copies = duty === 'drained' ? reportOf(id)?.held?.copies : undefined
+    return copies ? `${name} is drained, but held content does not move: its Kubo still keeps that of ${removedPins(copies)}.` : []
+  })
+  return [...delayNotes(peers, reportOf), ...drained]
+}
+
+function removedPins(count: number): string {
+  return `${count} removed ${count === 1 ? 'pin' : 'pins'}`
 }
 
 /** The longest delay applies, but a peer knows it only once it has had a report of a member that has it. */
-export function delayNotes(peers: readonly PeerHealth[], reportOf: ReportOf): readonly string[] {
+function delayNotes(peers: readonly PeerHealth[], reportOf: ReportOf): readonly string[] {
   const delays = peers.flatMap(({ id, name }) => (reportOf(id) ? [{ name, ms: reportOf(id)?.unpinDelayMs ?? 0 }] : []))
   const longestMs = Math.max(0, ...delays.map(({ ms }) => ms))
   const names = delays.filter(({ ms }) => ms < longestMs).map(({ name }) => name)

@@ -4,5 +4,5 @@ import { counted, sizeOf } from '../../output.ts'
 
 export function describeHeld({ pins, bytes, isComplete }: HeldSpace): string {
   const size = isComplete ? `${sizeOf(bytes)} in all Kubos` : bytes > 0 ? `at least ${sizeOf(bytes)} in all Kubos` : 'size unknown'
-  return `The content of ${counted(pins, 'removed pin')} is held (${size}): "flotilla trash ls" lists them, "flotilla trash empty" releases it.`
+  return `The content of ${counted(pins, 'removed pin')} is held (${size}): "flotilla trash ls" lists them, "flotilla trash empty --all" releases it.`
 }

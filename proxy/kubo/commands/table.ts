@@ -81,7 +81,7 @@ export const table: Readonly<Record<string, Command>> = {
   'pin/rm': {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: 'Unpins from the cluster. Returns when the Kubo behind the proxy has dropped the pin too. A pin that only this Kubo has is removed there.',
+    does: 'Unpins from the cluster. Returns when the Kubo behind the proxy has dropped the pin too, unless `flotilla.unpin_delay` holds it. A pin that only this Kubo has is removed there.',
     options: { recursive: ['flag', 'r'] },
     arguments: 'paths',
     run: pinRemove

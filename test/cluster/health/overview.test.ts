@@ -261,6 +261,35 @@ test('a Kubo with less than a tenth of its space left is named before it is full
   assert.match(withFree(0).join(), /^peer-b: its Kubo is full [^/]*$/)
 })
 
+test('held space is complete only if every peer has counted and sized its copies', () => {
+  const held = { copies: 2, bytes: 50, unsized: 0 }
+  const counted = report({ held, applied: 12, recordsAgeMs: 0 })
+  const heldWith = (changes: Partial<Report>, connected = [b, c]) =>
+    overview({ ...observed({ connected, reports: { a: counted, b: counted, c: { ...counted, ...changes } } }), heldPins: 3 }).held
+
+  assert.deepEqual(heldWith({}), { pins: 3, copies: 6, bytes: 150, isComplete: true })
+  assert.deepEqual(heldWith({}, [b]), { pins: 3, copies: 4, bytes: 100, isComplete: false })
+  const unsure = [
+    { held: { ...held, unsized: 1 } },
+    { applied: 11 },
+    { recordsAgeMs: null },
+    { counts: { ...counted.counts, unpinning: 1 } }
+  ]
+  for (const changes of unsure) assert.equal(heldWith(changes)?.isComplete, false, JSON.stringify(changes))
+  assert.equal(overviewOf().held, undefined)
+})
+
+test('a Kubo that is full, nearly full or drained says what it holds for the trash', () => {
+  const held = { copies: 2, bytes: 5 * 2 ** 20, unsized: 1 }
+  for (const space of [{ freeBytes: 0 }, { freeBytes: 0, kuboDiskBytes: 1 }, { freeBytes: 1, maxBytes: 100 }])
+    assert.match(
+      overviewOf({ reports: { b: report({ held, ...space }) } }).problems.join(),
+      /2 removed pins \(at least 5 MiB\): "flotilla trash empty/
+    )
+  const { notes } = overview({ ...observed({ reports: { b: report({ held }) } }), dutyOf: () => 'drained' })
+  assert.deepEqual(notes, ['peer-b is drained, but held content does not move: its Kubo still keeps that of 2 removed pins.'])
+})
+
 test('a peer whose own disk will be full soon is named, while it answers', () => {
   const reports = { [b]: report({ scarceBytes: 300 * 2 ** 20 }) }
   assert.match(
