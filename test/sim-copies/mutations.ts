@@ -306,9 +306,9 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'counts-a-held-copy-as-pinned',
-    file: 'tracker/executor',
-    line: 'await this.#hold(attempt, before)',
-    wrong: 'null'
+    file: 'tracker/records',
+    line: 'this.held += step',
+    wrong: 'this.pinned += step'
   },
   {
     name: 'removes-a-peer-with-the-only-held-copy',
