@@ -59,8 +59,14 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'expires-by-the-clock-of-the-leader',
     file: 'pins/pins',
-    line: 'this.#parts.agreedTimeMs()',
-    wrong: 'this.#parts.clock.wallMs()'
+    line: 'this.#parts.pinset.expired(nowMs)',
+    wrong: 'this.#parts.pinset.expired(this.#parts.clock.wallMs())'
+  },
+  {
+    name: 'expires-by-the-clock-of-the-leader',
+    file: 'pins/pins',
+    line: 'expired(pin, nowMs)',
+    wrong: 'expired(pin, this.#parts.clock.wallMs())'
   },
   {
     name: 'removes-a-later-manual-pin',
@@ -131,8 +137,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'imports-an-earlier-expiry',
     file: 'pins/export-import',
-    line: 'endingNoEarlier(pin, before)',
-    wrong: 'pin'
+    line: 'endingNoEarlier(added, old)',
+    wrong: 'added'
   },
   {
     name: 'acknowledges-an-upload-by-its-own-state',
@@ -149,8 +155,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'reads-the-replaced-pin-before-the-agreement',
     file: 'pins/pins',
-    line: 'before ?? null',
-    wrong: 'options.first ?? null'
+    line: 'before && this.#seen(before, call)',
+    wrong: 'call.first'
   },
   {
     name: 'forgets-a-copy-whose-operation-ends-in-a-sweep',
