@@ -69,7 +69,9 @@ describe(`${count} pins of a token, on Kubos that collect garbage by themselves`
 
   async function pinsInKubos(): Promise<number> {
     const lists = await Promise.all(world.kubos.map(kubo => kubo.call('pin/ls?type=recursive')))
-    return lists.reduce((sum, { text }) => sum + Object.keys(JSON.parse(text).Keys ?? {}).length, 0)
+    // A new Kubo has a pin of its own.
+    const known = new Set<string>(cids)
+    return lists.flatMap(({ text }) => Object.keys(JSON.parse(text).Keys ?? {})).filter(cid => known.has(cid)).length
   }
 
   const untilHeld = (pins: number) =>

@@ -118,7 +118,7 @@ export const scripts: Scripts = {
 
 /** For clusters with `flotilla.unpin_delay`. */
 export const holdScripts: Scripts = {
-  async 'unpin of an upload that has not reached its holder'({ world, content, a, b, peerA, peerB, pause }) {
+  async 'unpin and restore of an upload that has not reached its holder'({ world, content, a, b, peerA, peerB, pause }) {
     const { cid } = content
     await withoutKubo(world, b, async () => {
       a.kubo.add(content, { mode: 'recursive', name: '' })
@@ -132,6 +132,10 @@ export const holdScripts: Scripts = {
         () => (a.lagMs = 0)
       )
       await world.clock.sleep(10_000)
+    })
+    await withoutKubo(world, a, async () => {
+      const check = world.invariants.restoreBegins()
+      for await (const outcome of peerB.restoreTrash({ cids: [cid] })) check(outcome)
     })
   },
   async 'restore of content that only another Kubo has'({ world, content, a, b, peerA, peerB }) {
