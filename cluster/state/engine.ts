@@ -17,7 +17,7 @@ export interface Binding {
   getNow?(key: Uint8Array): Uint8Array | undefined
   batch(ops: readonly WriteOp[], sync: boolean): Promise<void>
   /** Rows as of this call. `limit` -1: all. */
-  iterate(range: Range, options: { readonly reverse: boolean; readonly limit: number }): RowIterator
+  iterate(range: Range, options: { readonly reverse: boolean; readonly limit: number; readonly keysOnly?: boolean }): RowIterator
   close(): Promise<void>
 }
 
@@ -145,10 +145,10 @@ export class GroupCommitStore implements Store {
     for await (const page of this.pages(range, options)) yield* page
   }
 
-  async *pages(range: Range, { reverse = false, limit = -1 }: RowsOptions = {}): AsyncIterable<readonly Row[]> {
+  async *pages(range: Range, { reverse = false, limit = -1, keysOnly = false }: RowsOptions = {}): AsyncIterable<readonly Row[]> {
     await this.#flushDeferred()
     this.#requireOpen()
-    const iterator = this.#binding.iterate(range, { reverse, limit })
+    const iterator = this.#binding.iterate(range, { reverse, limit, keysOnly })
     this.#iterators.add(iterator)
     let ahead: Promise<readonly Row[]> | undefined
     try {

@@ -4,17 +4,20 @@
  */
 import { Recent } from '../../src/runtime/recent.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
-import type { Cid, Pin } from '../../src/types.ts'
-import { isSameBytes } from './keys.ts'
-import { byNamePrefix, indexKeyOf, isNameIndexKey, pinKey, suffixOfKey, timeBytes } from './pin-rows.ts'
+import type { Brand, Cid, Pin } from '../../src/types.ts'
+import { isSameBytes, keyText } from './keys.ts'
+import { byNamePrefix, indexKey, indexKeyOf, indexNameStart, isNameIndexKey, pinKey, timeBytes } from './pin-rows.ts'
 import { decodePin } from './record.ts'
-import { inPinLayout, requestRange } from './request-rows.ts'
+import { inPinLayout, requestNameStart, requestRange } from './request-rows.ts'
 import type { Range, Rows } from './store.ts'
 
 export interface ScanOptions {
   readonly reverse?: boolean
   readonly hasRequests: boolean
 }
+
+/** A key of the name index from the name on, with one character for each byte. */
+export type NameKey = Brand<string, 'NameKey'>
 
 /** Decoded pins with many requests. Decoding one takes milliseconds, and it may be on the page of each of its owners. */
 export type LargePins = Recent<Cid, { readonly record: Uint8Array; readonly pin: Pin }>
@@ -32,13 +35,14 @@ export async function* keysIn(
   { hasRequests, ...options }: ScanOptions & { readonly limit?: number }
 ): AsyncGenerator<readonly Uint8Array[], void, undefined> {
   if (Buffer.compare(range.gte, range.lt) >= 0) return
-  const ofPins = rows.pages(range, options)
+  const read = (range: Range) => rows.pages(range, { ...options, keysOnly: true })
+  const ofPins = read(range)
   if (!hasRequests) {
     for await (const page of ofPins) yield page.map(([row]) => row)
     return
   }
   const sign = options.reverse ? -1 : 1
-  const [one, other] = [new KeyQueue(ofPins, row => row), new KeyQueue(rows.pages(requestRange(range), options), inPinLayout)]
+  const [one, other] = [new KeyQueue(ofPins, row => row), new KeyQueue(read(requestRange(range)), inPinLayout)]
   try {
     for (;;) {
       await Promise.all([one.fill(), other.fill()])
@@ -71,15 +75,43 @@ export async function firstKeys(
   return found.slice(0, options.limit)
 }
 
-/** All keys of the name index under a prefix, with those of requests; `undefined` if there are more than `max`. */
-export async function keysUnder(rows: Pick<Rows, 'pages'>, prefix: string, max: number): Promise<readonly Uint8Array[] | undefined> {
-  const keys = await firstKeys(rows, byNamePrefix(prefix), { hasRequests: true, limit: max + 1 })
-  return keys.length > max ? undefined : keys
+/**
+ * The keys of pins and requests under a prefix, each once and unordered; `undefined` if there are more than `max` of either. They are
+ * texts, which are several times cheaper to compare and to deduplicate than buffers.
+ */
+export async function keysUnder(rows: Pick<Rows, 'pages'>, prefix: string, max: number): Promise<readonly NameKey[] | undefined> {
+  const range = byNamePrefix(prefix)
+  const found = new Set<NameKey>()
+  const read = async (range: Range, nameStart: number) => {
+    let count = 0
+    for await (const page of rows.pages(range, { limit: max + 1, keysOnly: true })) {
+      for (const [row] of page) found.add(keyText(row, nameStart) as NameKey) // both kinds of rows have this layout
+      count += page.length
+    }
+    return count
+  }
+  const counts = await Promise.all([read(range, indexNameStart), read(requestRange(range), requestNameStart)])
+  return Math.max(...counts) > max ? undefined : [...found]
+}
+
+/** The time and the CID of a key. Such texts sort like the time index. */
+export function suffixOf(text: NameKey): string {
+  return text.slice(text.indexOf('\0') + 1)
+}
+
+/** The bytes of the CIDs of these keys, as texts. */
+export function cidTextsOf(keys: readonly NameKey[]): ReadonlySet<string> {
+  return new Set(keys.map(text => text.slice(text.indexOf('\0') + 1 + timeBytes)))
 }
 
 /** The CIDs of these keys, each once, in the order of their bytes. */
-export function sortedCids(keys: readonly Uint8Array[]): readonly Cid[] {
-  return [...new Set(keys.map(row => suffixOfKey(row).slice(timeBytes)))].sort().map(text => cidFromBytes(Buffer.from(text, 'latin1')))
+export function sortedCids(keys: readonly NameKey[]): readonly Cid[] {
+  return [...cidTextsOf(keys)].sort().map(text => cidFromBytes(Buffer.from(text, 'latin1')))
+}
+
+/** @param text a {@link NameKey} if `isByName`, else its suffix */
+export function keyOfText(text: string, isByName: boolean): Uint8Array {
+  return indexKey(Buffer.from(text, 'latin1'), isByName)
 }
 
 /** Whether a pin, as it is shown, belongs at this key. Otherwise the key is of another request, or the pin has changed. */

@@ -6,6 +6,7 @@ import { type Binding, buffer } from './engine.ts'
 const pageRows = 1_000
 /** Bytes after which a call ends. Copying this many costs the main thread a millisecond. */
 const pageBytes = 128 << 10
+const noValue = Buffer.alloc(0)
 
 /** @param folder made if it is missing */
 export async function openLevelDb(folder: string): Promise<Binding> {
@@ -35,8 +36,13 @@ export async function openLevelDb(folder: string): Promise<Binding> {
       }
       await batch.write({ sync })
     },
-    iterate({ gte, lt }, { reverse, limit }) {
-      const iterator = db.iterator({ gte: buffer(gte), lt: buffer(lt), reverse, limit, highWaterMarkBytes: pageBytes })
+    iterate({ gte, lt }, { reverse, limit, keysOnly }) {
+      const range = { gte: buffer(gte), lt: buffer(lt), reverse, limit, highWaterMarkBytes: pageBytes }
+      if (keysOnly) {
+        const keys = db.keys(range)
+        return { next: async () => (await keys.nextv(pageRows)).map(key => [key, noValue]), end: () => keys.close() }
+      }
+      const iterator = db.iterator(range)
       return { next: () => iterator.nextv(pageRows), end: () => iterator.close() }
     },
     close: () => db.close()

@@ -7,10 +7,10 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin, PinFilter } from '../../src/types.ts'
-import { isAt, keysIn, keysUnder, PinReader, sortedCids, sortedKeysMax } from './index-scan.ts'
+import { isAt, keyOfText, keysIn, keysUnder, PinReader, sortedCids, sortedKeysMax, suffixOf } from './index-scan.ts'
 import { prefixRange } from './keys.ts'
 import { type Criteria, isAboutRequests, type OwnerView, selected } from './pin-match.ts'
-import { byName, byNamePrefix, byTime, cidOfKey, pins, positionOfKey, suffixOfKey, timeKeyOfSuffix } from './pin-rows.ts'
+import { byName, byNamePrefix, byTime, cidOfKey, pins, positionOfKey } from './pin-rows.ts'
 import { decodePin } from './record.ts'
 import { requested } from './request-rows.ts'
 import type { Range, Rows } from './store.ts'
@@ -101,8 +101,8 @@ async function* keysFor(
   if (view === undefined || !isOrdered({ ...filter, namePrefix: undefined })) return yield* scan(byNamePrefix(prefix))
   const keys = await keysUnder(rows, prefix, sortedMax)
   if (keys === undefined) return yield* scan(byTime(filter))
-  const suffixes = [...new Set(keys.map(suffixOfKey))].sort()
-  yield (reverse ? suffixes.reverse() : suffixes).map(timeKeyOfSuffix)
+  const suffixes = [...new Set(keys.map(suffixOf))].sort()
+  yield (reverse ? suffixes.reverse() : suffixes).map(suffix => keyOfText(suffix, false))
 }
 
 async function* sharesByCid(
@@ -132,7 +132,7 @@ export async function* requestedUnder(
   { sortedMax = sortedKeysMax }: ListingOptions = {}
 ): AsyncGenerator<Requested, void, undefined> {
   const keys = filter.name === undefined ? await keysUnder(rows, prefix, sortedMax) : undefined
-  for await (const one of requested(rows, filter, keys?.map(suffixOfKey))) if (one.request.name.startsWith(prefix)) yield one
+  for await (const one of requested(rows, filter, keys?.map(suffixOf))) if (one.request.name.startsWith(prefix)) yield one
 }
 
 /** Pins and requests whose names begin with `prefix`, by name. A CID comes once for each name and time that it has. */

@@ -12,7 +12,19 @@ import { Recent } from '../../src/runtime/recent.ts'
 import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
-import { firstKeys, isAt, keysUnder, type LargePins, PinReader, sortedCids, sortedKeysMax } from './index-scan.ts'
+import {
+  cidTextsOf,
+  firstKeys,
+  isAt,
+  keyOfText,
+  keysUnder,
+  type LargePins,
+  type NameKey,
+  PinReader,
+  sortedCids,
+  sortedKeysMax,
+  suffixOf
+} from './index-scan.ts'
 import { keyText } from './keys.ts'
 import { type Criteria, isAboutRequests, isEmpty, selected } from './pin-match.ts'
 import {
@@ -20,15 +32,13 @@ import {
   byTime,
   cidOfKey,
   indexKeyOf,
+  indexNameStart,
   isNameIndexKey,
   keyPrefixOf,
   nameBytes,
   nameBytesMax,
   type Position,
-  positionOfKey,
-  suffixOfKey,
-  timeBytes,
-  timeKeyOfSuffix
+  positionOfKey
 } from './pin-rows.ts'
 import type { Pinset } from './pinset.ts'
 import type { SearchIndex } from './search-index.ts'
@@ -123,7 +133,7 @@ export class PinFinder {
   }
 
   /** `undefined` if the owner has too many. */
-  async #ownKeys(prefix: string, criteria: Criteria, options: PageOptions): Promise<readonly Uint8Array[] | undefined> {
+  async #ownKeys(prefix: string, criteria: Criteria, options: PageOptions): Promise<readonly NameKey[] | undefined> {
     const { state, pinset, index } = this.#parts
     const { ownKeysMax } = this.#settings
     pinset.requireRequestRows()
@@ -134,15 +144,17 @@ export class PinFinder {
   }
 
   /** @param keys all keys of the name index under the prefix */
-  async #ownPage(keys: readonly Uint8Array[], criteria: Criteria, options: PageOptions): Promise<CountedPage> {
+  async #ownPage(keys: readonly NameKey[], criteria: Criteria, options: PageOptions): Promise<CountedPage> {
     const { isByName, isReverse, limit, indexKey, signal } = options
     const { prefix = '', ...others } = criteria
     // With further criteria, or a prefix that the keys do not have in full, all pins of the owner are read to count them.
     const isCountedByKeys = isEmpty(others) && nameBytes(prefix).length < nameBytesMax
-    const suffixes = keys.map(suffixOfKey)
-    const sorted = isByName ? keys.map(row => keyText(row)) : [...new Set(suffixes)].sort()
+    const cids = cidTextsOf(keys).size
+    const texts = isByName ? keys : keys.map(suffixOf)
+    // Requests of one pin may have the same time.
+    const sorted: string[] = (cids === keys.length ? texts : [...new Set(texts)]).toSorted()
     if (isReverse) sorted.reverse()
-    const cursor = indexKey && (isByName ? keyText(indexKey) : suffixOfKey(indexKey))
+    const cursor = indexKey && keyText(indexKey, indexNameStart)
     const isAfterCursor = (text: string) => cursor === null || (isReverse ? text < cursor : text > cursor)
     const waiting = isCountedByKeys ? sorted.filter(isAfterCursor) : sorted
     const reader = this.#reader(criteria, options)
@@ -152,22 +164,22 @@ export class PinFinder {
     while (at < waiting.length && !(isCountedByKeys && found.length > limit)) {
       if (at > 0 && this.#slicer.isOver) await this.#slicer.next()
       signal?.throwIfAborted()
-      const texts = waiting.slice(at, at + (at === 0 ? limit + 1 : Math.min(at, this.#settings.scanStep)))
-      const rows = texts.map(text => (isByName ? Buffer.from(text, 'latin1') : timeKeyOfSuffix(text)))
+      const some = waiting.slice(at, at + (at === 0 ? limit + 1 : Math.min(at, this.#settings.scanStep)))
+      const rows = some.map(text => keyOfText(text, isByName))
       const pins = await reader.read(rows.map(cidOfKey))
       for (const [position, row] of rows.entries()) {
         const pin = pins[position]
         if (pin === undefined || !isAt(pin, row)) continue
         matches++
-        if (found.length <= limit && isAfterCursor(texts[position] ?? '')) found.push({ pin, row })
+        if (found.length <= limit && isAfterCursor(some[position] ?? '')) found.push({ pin, row })
       }
-      at += texts.length
+      at += some.length
     }
     const page = found.slice(0, limit)
     return {
       pins: page.map(({ pin }) => pin),
       next: found.length > limit ? (page.at(-1)?.row ?? null) : null,
-      total: at === sorted.length ? matches : new Set(suffixes.map(suffix => suffix.slice(timeBytes))).size
+      total: at === sorted.length ? matches : cids
     }
   }
 

@@ -5,7 +5,7 @@
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import type { PinChange } from './draft.ts'
-import { key, keyText, numberKey, numberOf, prefixRange } from './keys.ts'
+import { key, numberKey, numberOf, prefixRange } from './keys.ts'
 import type { Range, WriteOp } from './store.ts'
 
 /** Prefix of the records, by CID bytes. */
@@ -16,6 +16,8 @@ export const expiries = 'x/'
 const times = 'd/'
 /** Prefix of the names: the first bytes of a name, 0, the time as above, CID bytes. The value is not used. */
 const names = 'n/'
+/** Offset of the name in such a key, and of the time in a key of the time index. */
+export const indexNameStart = names.length
 /** Longer names are truncated in the key. Readers compare the full name in the pin. */
 export const nameBytesMax = 200
 /**
@@ -100,15 +102,6 @@ export function cidOfTimeKey(row: Uint8Array): Cid {
 /** The CID in a key of the name or time index. */
 export function cidOfKey(row: Uint8Array): Cid {
   return cidFromBytes(row.subarray(suffixStart(row) + timeBytes))
-}
-
-/** The time and the CID in a key of the name or time index, with one character for each byte. Such texts sort like the time index. */
-export function suffixOfKey(row: Uint8Array): string {
-  return keyText(row, suffixStart(row))
-}
-
-export function timeKeyOfSuffix(suffix: string): Uint8Array {
-  return Buffer.from(times + suffix, 'latin1')
 }
 
 function suffixStart(row: Uint8Array): number {

@@ -21,6 +21,8 @@ const zero = new Uint8Array(1)
 const value = Buffer.alloc(1)
 const none: readonly WriteOp[] = []
 const allUsers = key(prefix, zero)
+/** Offset of the name in a row of all users. */
+export const requestNameStart = allUsers.length
 /** Pins read at a time. */
 const pageMax = 100
 /** Rows read at a time: few at first, then more and more. */
@@ -76,7 +78,7 @@ function ownHead(user: string, name: string): Uint8Array {
 
 /**
  * The latest requests first; those of the same millisecond by CID, descending. Pins are shown as they are when they are read.
- * @param among only at these times and CIDs, as `suffixOfKey` gives them
+ * @param among only at these times and CIDs, as `suffixOf` gives them
  */
 export async function* requested(rows: Rows, filter: RequestFilter, among?: readonly string[]): AsyncGenerator<Requested, void, undefined> {
   const { user, name } = filter
@@ -108,7 +110,7 @@ export function inPinLayout(row: Uint8Array): Uint8Array {
   return indexKey(row.subarray(allUsers.length + (isByName ? 0 : 1)), isByName)
 }
 
-/** As {@link suffixesIn}, from texts of `suffixOfKey`. */
+/** As {@link suffixesIn}, from texts of `suffixOf`. */
 function suffixesAmong(texts: readonly string[], filter: RequestFilter): readonly Uint8Array[] {
   const { gte, lt } = suffixRange(filter)
   const [from, to] = [keyText(gte), keyText(lt)]

@@ -19,6 +19,8 @@ export type Row = readonly [key: Uint8Array, value: Uint8Array]
 export interface RowsOptions {
   readonly reverse?: boolean
   readonly limit?: number
+  /** The values are not needed, and may come empty. Copying even the shortest costs as much as its key. */
+  readonly keysOnly?: boolean
 }
 
 export interface Rows {

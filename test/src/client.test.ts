@@ -300,8 +300,10 @@ test('a route that ipfs-cluster lacks is distinguished from a missing pin', asyn
 
 test('the pins of all are not taken for those of an owner, if the peer ignores that filter', async () => {
   await using server = await serve((request, response) => {
-    const body = request.url?.startsWith('/allocations') ? { cid } : { pins: [], total: 9, total_is_exact: true, next: null }
-    response.writeHead(200, { 'content-type': 'application/json' }).end(`${JSON.stringify(body)}\n`)
+    if (!request.url?.startsWith('/allocations')) return void response.writeHead(200).end('{"pins":[],"total":9,"next":null}')
+    response.writeHead(200, { Trailer: 'X-Stream-Error' }).write(`{"cid":"${cid}"}\n`)
+    response.addTrailers({ 'X-Stream-Error': '' })
+    response.end()
   })
   await using client = new FlotillaClient({ address: server.url })
   assert.deepEqual([(await collect(client.allocations())).length, (await client.findPins()).total], [1, 9])
