@@ -27,7 +27,7 @@ const rounds = Number(process.env.ROUNDS ?? 3)
 const pinningMs = 1_000 * Number(process.env.PIN_SECONDS ?? 1.5)
 const clients = 64
 const batchLines = 1_000
-/** Owners that are asked for each order. Each is asked once in a row, so that no cache of one owner helps. */
+/** Owners that are asked for each order. With 400 tokens or more, no first page finds its owner in a cache. */
 const samples = 50
 const everywhere = { replicationMin: -1, replicationMax: -1 }
 const startMs = Date.now() - pins - 60_000
@@ -90,10 +90,10 @@ async function filled(commit?: string): Promise<System> {
 }
 
 /** Milliseconds of the first three pages of these owners in every order, as the owner asks for them or as an operator does. */
-async function pageTimes({ cluster, secrets }: System, owners: readonly number[], isOperator: boolean) {
+async function pageTimes({ cluster, secrets }: System, ownersFor: (turn: number) => readonly number[], isOperator: boolean) {
   const [first, later]: [number[], number[]] = [[], []]
-  for (const order of pinOrders) {
-    for (const owner of owners) {
+  for (const [turn, order] of pinOrders.entries()) {
+    for (const owner of ownersFor(turn)) {
       const headers: Record<string, string> = isOperator ? {} : { authorization: `Bearer ${secrets[owner]}` }
       const url = `${cluster.peer(0).rest}/pins/page?order=${order}${isOperator ? `&owner=${ownerOf(owner)}` : ''}`
       for (let page = 0, cursor: string | null = ''; page < 3 && cursor !== null; page++) {
@@ -174,12 +174,16 @@ const systems = [own, earlier].filter(system => system !== undefined)
 const style = { head: [], border: [] }
 
 const pages = new Table({ head: [`page of one owner, ${pins} pins, ${tokens} tokens`, 'p50, ms', 'p99, ms'], style })
-const sampled = [...new Set(Array.from({ length: samples }, (_, at) => Math.floor((at * smallOwners) / samples)))]
+const sampled = (turn: number) => Array.from({ length: samples }, (_, at) => (turn * samples + at) % smallOwners)
 const readers = [
   { label: 'by the owner', system: own, owners: sampled, isOperator: false },
-  { label: 'by owner=', system: own, owners: sampled.map(owner => (owner + 1) % smallOwners), isOperator: true },
-  ...(large > 0 ? [{ label: `by an owner of ${large} pins`, system: own, owners: Array(5).fill(tokens - 1), isOperator: false }] : []),
-  ...(earlier ? [{ label: `by the owner, ${earlier.name}`, system: earlier, owners: sampled.slice(0, 5), isOperator: false }] : [])
+  { label: 'by owner=', system: own, owners: (turn: number) => sampled(turn + pinOrders.length), isOperator: true },
+  ...(large > 0
+    ? [{ label: `by an owner of ${large} pins`, system: own, owners: () => Array(5).fill(tokens - 1), isOperator: false }]
+    : []),
+  ...(earlier
+    ? [{ label: `by the owner, ${earlier.name}`, system: earlier, owners: (turn: number) => sampled(turn).slice(0, 5), isOperator: false }]
+    : [])
 ]
 for (const { label, system, owners, isOperator } of readers)
   for (const [which, times] of Object.entries(await pageTimes(system, owners, isOperator)))

@@ -39,6 +39,7 @@ export function buildCopies(
   const statuses = new PinStatuses(reader)
   const recovery = new Recovery({ rpc, pinset, tracker, statuses, members })
   const index = new SearchIndex({ pinset })
+  const finder = new PinFinder({ state, pinset, index })
   const readBarrier = (options: Abortable) => consensus.readBarrier(options)
   const collection = new GarbageCollector({ kubo, tracker, pinset, statuses, isLost, isOurs: pin => holds(self, pin), readBarrier })
   const repositories = new Repositories({ rpc, kubo, collection, runs: new GcSessions({ collection, clock, tasks }), members })
@@ -49,7 +50,7 @@ export function buildCopies(
     recovery,
     table: new PinTable({
       ...reader,
-      finder: new PinFinder({ state, pinset, index }),
+      finder,
       shortPins: { list: (...args) => later.parts.shortPins.list(...args) },
       cidsLike: (pattern, after) => cidsLike(state, pattern, after),
       ownersOf: pin => owners.ownersOf(pin)
@@ -71,6 +72,7 @@ export function buildCopies(
       recovery.start()
       repositories.start()
       ipfs.subscriptions.use(index.start())
+      ipfs.subscriptions.use(finder.start())
     }
   }
 }

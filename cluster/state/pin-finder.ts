@@ -12,20 +12,9 @@ import { Recent } from '../../src/runtime/recent.ts'
 import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
-import {
-  cidTextsOf,
-  firstKeys,
-  isAt,
-  keyOfText,
-  keysUnder,
-  type LargePins,
-  type NameKey,
-  PinReader,
-  sortedCids,
-  sortedKeysMax,
-  suffixOf
-} from './index-scan.ts'
+import { firstKeys, isAt, keyOfText, keysUnder, type LargePins, PinReader, sortedCids, sortedKeysMax } from './index-scan.ts'
 import { keyText } from './keys.ts'
+import { OwnerKeys, type SortedKeys } from './owner-keys.ts'
 import { type Criteria, isAboutRequests, isEmpty, selected } from './pin-match.ts'
 import {
   byNamePrefix,
@@ -68,7 +57,7 @@ export interface CountedPage extends Page {
 
 export interface PinFinderParts {
   readonly state: Pick<Rows, 'getMany' | 'pages'>
-  readonly pinset: Pick<Pinset, 'count' | 'requireRequestRows'>
+  readonly pinset: Pick<Pinset, 'count' | 'requireRequestRows' | 'onChange' | 'onReplaced'>
   readonly index: Pick<SearchIndex, 'find' | 'isReady' | 'isCached' | 'nearest' | 'prepare'>
 }
 
@@ -96,11 +85,18 @@ export class PinFinder {
   readonly #parts: PinFinderParts
   readonly #settings: PinFinderSettings
   readonly #largePins: LargePins = new Recent(largePinsMax)
+  readonly #ownerKeys: OwnerKeys
   readonly #slicer = new TimeSlicer()
 
   constructor(parts: PinFinderParts, settings: Partial<PinFinderSettings> = {}) {
     this.#parts = parts
     this.#settings = { ...defaults, ...settings }
+    this.#ownerKeys = new OwnerKeys(parts)
+  }
+
+  /** Caches the keys of owners until the result is disposed of. */
+  start(): Disposable {
+    return this.#ownerKeys.start()
   }
 
   async page(criteria: Criteria, options: PageOptions): Promise<CountedPage> {
@@ -133,27 +129,23 @@ export class PinFinder {
   }
 
   /** `undefined` if the owner has too many. */
-  async #ownKeys(prefix: string, criteria: Criteria, options: PageOptions): Promise<readonly NameKey[] | undefined> {
-    const { state, pinset, index } = this.#parts
+  async #ownKeys(prefix: string, criteria: Criteria, options: PageOptions): Promise<SortedKeys | undefined> {
+    const { pinset, index } = this.#parts
     const { ownKeysMax } = this.#settings
     pinset.requireRequestRows()
     if (index.isCached(criteria, options)) return undefined
-    const keys = await keysUnder(state, prefix, index.isReady ? ownKeysMax : unindexedFactor * ownKeysMax)
+    const keys = await this.#ownerKeys.of(prefix, index.isReady ? ownKeysMax : unindexedFactor * ownKeysMax)
     if (keys !== undefined && keys.length > ownKeysMax) void index.prepare()
     return keys
   }
 
   /** @param keys all keys of the name index under the prefix */
-  async #ownPage(keys: readonly NameKey[], criteria: Criteria, options: PageOptions): Promise<CountedPage> {
+  async #ownPage(keys: SortedKeys, criteria: Criteria, options: PageOptions): Promise<CountedPage> {
     const { isByName, isReverse, limit, indexKey, signal } = options
     const { prefix = '', ...others } = criteria
     // With further criteria, or a prefix that the keys do not have in full, all pins of the owner are read to count them.
     const isCountedByKeys = isEmpty(others) && nameBytes(prefix).length < nameBytesMax
-    const cids = cidTextsOf(keys).size
-    const texts = isByName ? keys : keys.map(suffixOf)
-    // Requests of one pin may have the same time.
-    const sorted: string[] = (cids === keys.length ? texts : [...new Set(texts)]).toSorted()
-    if (isReverse) sorted.reverse()
+    const sorted = isReverse ? keys.inOrder(isByName).toReversed() : keys.inOrder(isByName)
     const cursor = indexKey && keyText(indexKey, indexNameStart)
     const isAfterCursor = (text: string) => cursor === null || (isReverse ? text < cursor : text > cursor)
     const waiting = isCountedByKeys ? sorted.filter(isAfterCursor) : sorted
@@ -179,7 +171,7 @@ export class PinFinder {
     return {
       pins: page.map(({ pin }) => pin),
       next: found.length > limit ? (page.at(-1)?.row ?? null) : null,
-      total: at === sorted.length ? matches : cids
+      total: at === sorted.length ? matches : keys.pins
     }
   }
 

@@ -67,7 +67,7 @@ export async function openRocksDb(folder: string, path: string): Promise<Binding
     engine: 'rocksdb',
     getMany: keys => called<(Buffer | undefined)[]>(done => db.getMany(keys.map(buffer), { asBuffer: true }, done)),
     batch: (ops, sync) => called<void>(done => db.batch(batchOf(ops), { sync }, done)),
-    iterate: (range, options) => iterate(db, range, options),
+    iterate: (range, { reverse, limit }) => iterate(db, range, { reverse, limit }),
     close: () => called<void>(done => db.close(done))
   }
 }

@@ -86,12 +86,14 @@ async function open({ ownKeysMax = 0, ...settings }: Partial<SearchSettings> & {
   const index = new SearchIndex({ pinset: world.pinset }, settings)
   const subscription = index.start()
   const finder = new PinFinder({ state: world.state, pinset: world.pinset, index }, { shortScanMs: 0, scanStep: 20, ownKeysMax })
+  const caching = finder.start()
   return {
     world,
     index,
     finder,
     async [Symbol.asyncDispose]() {
       subscription[Symbol.dispose]()
+      caching[Symbol.dispose]()
       await world[Symbol.asyncDispose]()
     }
   }
