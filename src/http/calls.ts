@@ -335,7 +335,9 @@ async function failureOf(reply: HttpReply, server: Server, call: Call): Promise<
     unsent.add(error)
     return error
   }
-  if (reported === undefined && [404, 405].includes(reply.statusCode) && call.isRecent)
+  // A peer limits the body of a route that it does not know, and checks that first.
+  const isUnknownRoute = [404, 405].includes(reply.statusCode) || (reply.statusCode === 413 && call.body !== undefined)
+  if (reported === undefined && isUnknownRoute && call.isRecent)
     return new ClusterError({ code: 'older_peers' }, `the peer at ${server.label} has a version that does not know this call: upgrade it`)
   const fault = reported ?? faultOfStatus(reply, call.cid)
   return new ClusterError(fault, failure.message)

@@ -41,13 +41,19 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['body of a REST request', kib(constantOf('proxy/http/api-server.ts', 'bodyMaxBytes'))],
   ['pin that a client of the pinning service', kib(constantOf('proxy/http/api-server.ts', 'bodyMaxBytes'))],
   ['requests of one owner for one CID', `${kib(ownerBytesMax)}, which is some hundred`],
-  ['requests of all owners for one CID', `${pinBytesMax >> 20} MiB`],
-  ['removals in the trash', `${trashKeepMs / 86_400_000} days, and ${trashRowsMax.toLocaleString('en')}`],
+  [
+    'requests of all owners for one CID',
+    `${pinBytesMax >> 20} MiB. Above half of that, an owner gets 512 bytes, so a thousand owners always fit`
+  ],
+  [
+    'removals in the trash',
+    `${trashKeepMs / 86_400_000} days, and ${trashRowsMax.toLocaleString('en')}; those whose content is held stay longer, and do not count`
+  ],
   ['removals whose content is held', heldRowsMax.toLocaleString('en')],
   ['results of the pinning service', `${pageLimits.countedMax}, or ${pageLimits.beyondMax} beyond the page`],
   ['results beyond', `${pageLimits.tiedMax}`],
   ['requests that the pinning service looks at', `${pageLimits.scannedMax}`],
-  ['filter in the body', mib(constantOf('proxy/rest/routes/trash.ts', 'trashFilterBytesMax'))],
+  ['filter in the body', `${mib(constantOf('proxy/rest/routes/trash.ts', 'trashFilterBytesMax'))}, which is some 200,000 CIDs or entries`],
   ['line of an import', mib(constantOf('src/pin-files/lines.ts', 'lineBytesMax'))],
   [
     'body of `POST /pins/changes`',

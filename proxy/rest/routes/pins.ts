@@ -41,6 +41,7 @@ function cidOf(params: RestCall['params']) {
 }
 
 const notPinned = { 404: 'the CID is not pinned' } as const
+const unknownOwner = { 409: '`owner` is no token with a prefix' } as const
 
 /** `POST` and `DELETE` of one path. @param targetOf reads the CID or the IPFS path from the parameters */
 function pinAndUnpinRoutes(
@@ -88,6 +89,7 @@ export const pinRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'lists the pinset',
     query: pinFilter,
+    errors: unknownOwner,
     answers: pinJson,
     isStream: true,
     answer: ({ api, options, consistency, signal, reader }, reply) =>
@@ -203,6 +205,7 @@ export const pinRoutes: readonly RestRoute[] = [
     right: 'read',
     summary: 'shows a page of the pins, with search, total, sizes and the status of each copy',
     query: pinQuery,
+    errors: unknownOwner,
     answers: pinsPageJson,
     async answer({ api, options, signal, reader }) {
       const { shortage, cid, owner } = options
