@@ -1,4 +1,6 @@
 /** The dashboard in a real browser, in front of a cluster in memory. */
+import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import type { CopyItem, FeedOptions, FeedPage } from '../../src/feed.ts'
@@ -9,6 +11,10 @@ import { openTestServer, type TestServer } from './rest.ts'
 const program = findChromium()
 /** Why tests in a browser cannot run. */
 export const skip = program === undefined ? 'no Chromium is installed' : false
+
+const axe = axeSource()
+/** Why accessibility cannot be checked. */
+export const skipAxe = axe === undefined && 'axe-core is not installed: run "npm ci"'
 
 /** Names that lead to this machine. The browser does not know that, so it sends them no `Sec-Fetch-Site` by plain HTTP. */
 const proxyNames = ['nas.local', 'unlisted.example']
@@ -63,6 +69,14 @@ export class Dashboard implements AsyncDisposable {
     await this.page.getByRole('button', { name }).first().click()
   }
 
+  /** What the accessibility checker finds on the page as it is. */
+  async violations(): Promise<readonly string[]> {
+    await this.page.evaluate(`${axe}; undefined`)
+    return this.page.evaluate<readonly string[]>(
+      'axe.run().then(({ violations }) => violations.map(({ id, nodes }) => id + ": " + nodes[0].html))'
+    )
+  }
+
   /** Drops a file with this text. */
   async drop(name: string, text: string): Promise<void> {
     const dataTransfer = await this.page.evaluateHandle(
@@ -95,5 +109,14 @@ async function* copiesOf(cluster: MemoryCluster, { cids = [], since, signal }: F
     }
     if (items.length > 0) yield page(items)
     await sleep(pollMs, undefined, { signal }).catch(() => {})
+  }
+}
+
+/** The source of axe-core, the accessibility checker, if it is installed. */
+function axeSource(): string | undefined {
+  try {
+    return readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
+  } catch {
+    return undefined
   }
 }

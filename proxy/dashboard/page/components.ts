@@ -21,18 +21,24 @@ const toastMs = 6_000
 const undoToastMs = 12_000
 let lastUndo: (() => void) | undefined
 
-/** Shows a message for a few seconds. @param undo adds an Undo button, which Ctrl+Z also triggers */
-export function toast(text: string, undo?: () => void): void {
+interface ToastOptions {
+  readonly undoLabel?: string
+  /** Bad news stays until it is closed or replaced. */
+  readonly isLasting?: boolean
+}
+
+/** Shows a message for a few seconds. @param undo adds an Undo button, which Ctrl+Z also triggers until the next message */
+export function toast(text: string, undo?: () => void, { undoLabel = 'Undo', isLasting = false }: ToastOptions = {}): void {
   const end = () => line.remove()
   const onUndo = () => {
     end()
     lastUndo = undefined
     undo?.()
   }
-  const line: HTMLElement = h('p', h('bdi', sanitize(text)), undo && button('Undo', onUndo), button('Close', end))
-  if (undo) lastUndo = onUndo
+  const line: HTMLElement = h('p', h('bdi', sanitize(text, 800)), undo && button(undoLabel, onUndo), button('Close', end))
+  lastUndo = undo && onUndo
   document.getElementById('toasts')?.replaceChildren(line)
-  setTimeout(end, undo ? undoToastMs : toastMs)
+  if (!isLasting) setTimeout(end, undo ? undoToastMs : toastMs)
 }
 
 export function undoLast(): void {
@@ -75,6 +81,44 @@ export function openDialog(title: string, build: (box: HTMLDialogElement) => Chi
 export function dialogFooter(box: HTMLDialogElement, cliCommand: string, submit: HTMLButtonElement): HTMLElement {
   const cancel = button('Cancel', () => box.close())
   return h('div.dialog-footer', cliHint(cliCommand), cancel, submit)
+}
+
+interface FormOptions {
+  readonly content: Child
+  /** The equivalent CLI command. */
+  readonly command: string
+  readonly submitLabel: string
+  readonly kind?: ButtonKind
+  /** Closes the dialog or replaces its content. What it throws is shown, and the form stays open. */
+  readonly submit: (box: HTMLDialogElement) => Promise<unknown>
+}
+
+/** Opens a dialog with a form, which Enter submits if its fields are valid. It cannot be submitted twice at once. */
+export function formDialog(title: string, { content, command, submitLabel, kind = 'primary', submit }: FormOptions): void {
+  openDialog(title, box => {
+    const formError = errorLine()
+    const submitButton = h(`button.${kind}`, submitLabel)
+    let isRunning = false
+    const onsubmit = async (event: Event) => {
+      event.preventDefault()
+      if (isRunning) return
+      isRunning = true
+      formError.node.hidden = true
+      submitButton.setAttribute('aria-disabled', 'true')
+      await tryChange(
+        () => submit(box),
+        text => (box.open ? formError.show(text) : toast(text, undefined, { isLasting: true }))
+      )
+      submitButton.removeAttribute('aria-disabled')
+      isRunning = false
+    }
+    return h('form.stack', { onsubmit }, content, formError.node, dialogFooter(box, command, submitButton))
+  })
+}
+
+/** A checkbox or a radio button with its explanation, for a `div.choices`. */
+export function choice(input: HTMLInputElement, title: string, text: Child): HTMLElement {
+  return h('label', input, h('b', title), h('small', text))
 }
 
 export function field(label: string, input: HTMLElement): HTMLElement {
@@ -144,11 +188,11 @@ export function highlight(text: string): HTMLElement {
 }
 
 /** Each cell carries the name of its column, for narrow screens on which a row becomes a block. */
-export function table(columns: readonly string[], rows: readonly TableRow[]): HTMLElement {
+export function table(columns: readonly string[], rows: readonly TableRow[], kind?: string): HTMLElement {
   const headers = columns.map(text => h('th', { scope: 'col' }, text || h('span.visually-hidden', 'Actions')))
   const cell = (child: Child, at: number) => h('td', { 'data-name': columns[at] }, child)
   const body = rows.map(({ key, cells }) => h('tr', { 'data-key': key }, cells.map(cell)))
-  return h('table', h('thead', h('tr', headers)), h('tbody', body))
+  return h('table', { class: kind }, h('thead', h('tr', headers)), h('tbody', body))
 }
 
 export interface TableRow {

@@ -1,13 +1,13 @@
 /** The Connect page: examples for each kind of client, with the real addresses of this cluster. */
 import { serviceAddressOf } from '../../../src/text/service-address.ts'
 import type { ServiceName } from '../../../src/types.ts'
-import { createdToken, tokenDialog } from './access.ts'
 import { actionButton, codeBlock, highlight, pageHeader } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { sanitize } from './format.ts'
 import { live, type Member, may } from './live.ts'
 import type { Page } from './page.ts'
 import { isLocalPage, ownAddress } from './page-client.ts'
+import { createdToken, tokenDialog } from './token-dialogs.ts'
 
 interface Integration {
   readonly title: string

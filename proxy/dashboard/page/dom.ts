@@ -5,8 +5,8 @@ export type Child = Node | string | number | false | null | undefined | readonly
 type Value = string | number | boolean | null | undefined
 type Listeners = { readonly [K in keyof HTMLElementEventMap as `on${K}`]?: ((event: HTMLElementEventMap[K]) => void) | undefined }
 type GlobalAttribute = 'class' | 'hidden' | 'href' | 'id' | 'rel' | 'role' | 'scope' | 'spellcheck' | 'tabindex' | 'title'
-type InputState = 'autofocus' | 'checked' | 'required' | 'selected' | 'value'
-type InputAttribute = 'autocomplete' | 'multiple' | 'name' | 'placeholder' | 'size' | 'type' | 'webkitdirectory'
+type InputState = 'autofocus' | 'checked' | 'disabled' | 'required' | 'selected' | 'value'
+type InputAttribute = 'autocomplete' | 'list' | 'min' | 'multiple' | 'name' | 'placeholder' | 'size' | 'step' | 'type' | 'webkitdirectory'
 type SvgAttribute = 'd' | 'text-anchor' | 'viewBox' | 'x' | 'x1' | 'x2' | 'y' | 'y1' | 'y2'
 type Attribute = GlobalAttribute | InputState | InputAttribute | SvgAttribute
 type Attributes = { readonly [K in Attribute]?: Value } & { readonly [K in `${'aria' | 'data' | '-'}-${string}`]: Value }
@@ -101,6 +101,8 @@ function patch(old: Node, wanted: Node): void {
     if (name !== 'style' && before.getAttribute(name) !== value) before.setAttribute(name, value)
   // The Content-Security-Policy forbids the `style` attribute, but allows this property.
   if (before.style.cssText !== after.style.cssText) before.style.cssText = after.style.cssText
+  // After a click, the attribute no longer sets the state.
+  if (before instanceof HTMLInputElement && before.type === 'checkbox') before.checked = after.hasAttribute('checked')
   const listenerNames = listeners.get(after) ?? []
   for (const name of listeners.get(before) ?? []) if (!listenerNames.includes(name)) Reflect.set(before, name, null)
   for (const name of listenerNames) Reflect.set(before, name, Reflect.get(after, name))

@@ -6,22 +6,41 @@ import { formatBytes, joinNames, plural, sanitize } from './format.ts'
 import { invite } from './invitations.ts'
 import { live, may } from './live.ts'
 import { freeBytesOf } from './member-state.ts'
-import { openProblems } from './problems.ts'
+import { openProblems, problemList } from './problems.ts'
+import { describeRemoval, trashHref } from './trash-filter.ts'
+import { allowanceSection } from './usage.ts'
 
 export function firstSteps(): Child {
   const { members } = live
   const free = freeBytesOf(members)
   const names = members.length > 5 ? '' : `, ${joinNames(members.map(({ name }) => sanitize(name, 40)))},`
   const isAlone = members.length === 1
-  const isReady = free !== null && free > 0 && live.readOnlyReason === '' && openProblems().every(({ urgency }) => urgency === 'later')
+  const { lastRemoval, isRestricted } = live
+  const isReady =
+    lastRemoval === null &&
+    free !== null &&
+    free > 0 &&
+    live.readOnlyReason === '' &&
+    openProblems().every(({ urgency }) => urgency === 'later')
   const summary = isReady
-    ? `It has ${isAlone ? 'one peer' : plural(members.length, 'peer')}${names} with ${formatBytes(free)} free, and no pins yet. `
+    ? `It has ${isAlone ? 'one peer' : plural(members.length, 'peer')}${names} with ${formatBytes(free)} free, and no pins. `
     : ''
   const buttons = [actionButton('Choose files', () => chooseFiles(), 'primary'), actionButton('I have a CID', () => addDialog())]
   const step = (title: string, text: string, action: Child) => h('section', h('h2', title), h('p', text), action)
   const importCommand = codeBlock('flotilla state import --from ', highlight('http://10.0.0.1:5001'))
   return [
-    pageHeader(isReady ? 'Your cluster is ready.' : 'There are no pins yet.', `${summary}A pin is content that the cluster keeps for you.`),
+    lastRemoval
+      ? pageHeader(
+          'No pins are left.',
+          `The last one ${describeRemoval(lastRemoval)}. Removed pins can be restored.`,
+          h('a.button', { href: trashHref() }, 'Open the trash')
+        )
+      : pageHeader(
+          isReady ? 'Your cluster is ready.' : `${isRestricted ? 'You have' : 'There are'} no pins.`,
+          `${summary}A pin is content that the cluster keeps for you.`
+        ),
+    problemList(openProblems()),
+    allowanceSection(live.caller),
     may('pin') &&
       h(
         'div.dropzone',
@@ -34,7 +53,7 @@ export function firstSteps(): Child {
       may('administer') &&
         isAlone &&
         step('Get a second copy', 'One machine is one copy. With three, any one of them can fail.', actionButton('Invite a peer', invite)),
-      step('Import existing pins', 'From a Kubo or another cluster, with their names.', importCommand),
+      !isRestricted && step('Import existing pins', 'From a Kubo or another cluster, with their names.', importCommand),
       step('Use it from your programs', 'ipfs, curl, JavaScript and others.', h('a', { href: '#/connect' }, 'Connect'))
     )
   ]

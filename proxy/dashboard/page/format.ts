@@ -59,6 +59,12 @@ export function joinNames(names: readonly string[]): string {
   return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`
 }
 
+/** `a, b, c and 997 others`. @param total the number of all, if `names` has only the first */
+export function someNames(names: readonly string[], total = names.length): string {
+  const shown = names.slice(0, total > 4 ? 3 : 4).map(name => sanitize(name, 40))
+  return joinNames(total > shown.length ? [...shown, plural(total - shown.length, 'other')] : shown)
+}
+
 /** The beginning and the end of a CID or an id. */
 export function shortId(id: string): string {
   return id.length < 16 ? id : `${id.slice(0, 7)}…${id.slice(-5)}`

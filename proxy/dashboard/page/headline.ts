@@ -2,6 +2,7 @@
 import { hasAllCopies, isAllReadable } from '../../../src/json/shortage.ts'
 import type { Overview, PeerHealth, Problem, Shortage, ShortageKind } from '../../../src/types.ts'
 import { formatCount, formatDuration, joinNames, plural, sanitize } from './format.ts'
+import { trashHref } from './trash-filter.ts'
 
 export interface Headline {
   readonly title: string
@@ -19,7 +20,7 @@ export interface Link {
 export interface ClusterState {
   readonly overview: Overview
   readonly shortage: Shortage | null
-  /** The user's token has a prefix, so the problems and totals of the cluster are hidden. */
+  /** The user's token has a prefix, so the counts and problems cover only their own pins. */
   readonly isRestricted: boolean
   /** Local time, from 0 to 23. */
   readonly hour: number
@@ -31,9 +32,8 @@ const morningHour = 6
 const staleCountMs = 60_000
 
 export function headlineOf(state: ClusterState): Headline {
-  if (state.isRestricted) return restricted(state.overview)
   const { shortage } = state
-  const { title, sentences, tab = title.replace(/\.$/, '') } = summarize(state)
+  const { title, sentences, tab = title.replace(/\.$/, '') } = state.isRestricted ? summarizeOwn(state) : summarize(state)
   const age = shortage !== null && shortage.ageMs > staleCountMs && `The copies were counted ${formatDuration(shortage.ageMs)} ago.`
   return { title, tab, text: [...sentences, age].filter(Boolean).join(' '), links: linksOf(shortage) }
 }
@@ -44,7 +44,7 @@ export function needingAction({ problemDetails = [] }: Overview): readonly Probl
 }
 
 /** A link to the pins that a problem counts. Where no filter selects exactly those, its text says what the filter selects. */
-export function problemLink({ code }: Problem, peer: Pick<PeerHealth, 'id' | 'name'> | undefined): Link | undefined {
+export function problemLink({ code, removedBy, figures }: Problem, peer: Pick<PeerHealth, 'id' | 'name'> | undefined): Link | undefined {
   switch (code) {
     case 'pins-cannot-move':
       return { text: 'Show them', href: '#/pins?state=stuck' }
@@ -54,6 +54,9 @@ export function problemLink({ code }: Problem, peer: Pick<PeerHealth, 'id' | 'na
       return { text: 'Show all pins that cannot be read, for any reason', href: '#/pins?state=unreachable' }
     case 'pins-unreadable':
       return peer && { text: `Show all failed pins on ${sanitize(peer.name, 40)}`, href: `#/pins?state=failed&peer=${peer.id}` }
+    case 'mass-removal':
+      if (removedBy === undefined) return undefined
+      return { text: 'Show them in the trash', href: trashHref({ removedBy, since: figures.since_ms, until: figures.until_ms }) }
     default:
       return undefined
   }
@@ -74,6 +77,13 @@ function summarize({ overview, shortage, hour }: ClusterState): Summary {
   const isLost = problems.some(({ code }) => code === 'pins-lost-everywhere')
   if (unreachable > 0 || isLost)
     return { title: `${unreachable > 0 ? plural(unreachable, 'pin') : 'Some pins'} cannot be read now.`, sentences: [problemSentence] }
+  // The count of copies covers only the pins that are left.
+  const removed = problems.reduce((sum, { code, figures }) => sum + (code === 'mass-removal' ? (figures.requests ?? 0) : 0), 0)
+  if (problems.some(({ code }) => code === 'mass-removal'))
+    return {
+      title: `${removed > 0 ? plural(removed, 'pin request was', 'pin requests were') : 'Many pins were'} removed.`,
+      sentences: [problemSentence]
+    }
   const isReadable = isAllReadable(shortage, overview)
   const readable = isReadable ? 'Every pin has a copy that can be read.' : arriving === 0 && staleCountText(shortage)
   if (overview.leader === null) return { title: 'Nothing can be changed now.', sentences: [problemSentence, readable], tab: 'No majority' }
@@ -125,18 +135,33 @@ function linksOf(shortage: Shortage | null): readonly Link[] {
   ]
 }
 
-function restricted({ pins, peers, leader }: Overview): Headline {
-  const down = peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '')
-  const sentences = [
-    down.length > 0 && `${namesAre(down)} out of service, so some of your pins may have fewer copies, or none.`,
-    leader === null && 'Nothing can be changed now.',
-    'This token does not see the health of the cluster. The list of pins shows the copies of each.'
+/** A customer is told of peers only that they are out of service. The count may be older than that, so it then proves nothing. */
+function summarizeOwn({ overview, shortage }: ClusterState): Summary {
+  const { unreachable = 0, arriving = 0, short = 0, failed = 0 } = shortage ?? {}
+  const down = overview.peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '')
+  const refusal = overview.problemDetails?.find(({ code }) => code === 'etcd-full' || code === 'not-ready')
+  const outages = [
+    down.length > 0 && `${namesAre(down)} out of service.`,
+    overview.leader === null ? 'Nothing can be changed now.' : refusal !== undefined && sanitize(refusal.text)
   ]
-  const links = [
-    { text: 'Show your pins', href: '#/pins' },
-    { text: 'Show those that have failed', href: '#/pins?state=failed' }
-  ]
-  return { title: `You have ${plural(pins, 'pin')}.`, text: sentences.filter(Boolean).join(' '), tab: 'Your pins', links }
+  const some = (n: number, one: string, more: string) => `${formatCount(n)} of your pins ${n === 1 ? one : more}`
+  if (unreachable > 0) return { title: `${formatCount(unreachable)} of your pins cannot be read now.`, sentences: outages }
+  if (arriving > 0) {
+    const why = failed > 0 ? 'The peers keep trying, but some attempts have failed.' : 'The peers are fetching the content.'
+    return {
+      title: `${some(arriving, 'has', 'have')} no copy${failed > 0 ? '' : ' yet'}.`,
+      sentences: [down.length === 0 && why, ...outages]
+    }
+  }
+  if (short > 0) return { title: `${some(short, 'has', 'have')} too few copies for now.`, sentences: outages }
+  const pins = plural(overview.pins, 'pin')
+  const isCounted = hasAllCopies(shortage, overview) && failed === 0
+  if (isCounted && overview.pins > 0 && !outages.some(Boolean) && overview.problems.length === 0)
+    return { title: 'All is well.', sentences: [`You have ${pins}, and every one has the copies you asked for.`], tab: 'All well' }
+  const count = isCounted
+    ? 'The last count found none with too few copies.'
+    : 'Whether each has its copies is not known yet. The list of pins shows them.'
+  return { title: `You have ${pins}.`, sentences: [...outages, count], tab: 'Your pins' }
 }
 
 function namesAre(peers: Overview['peers']): string {

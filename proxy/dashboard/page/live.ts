@@ -11,6 +11,7 @@ import { hasAllCopies } from '../../../src/json/shortage.ts'
 import type { Publication } from '../../../src/publications.ts'
 import { serviceAddressOf } from '../../../src/text/service-address.ts'
 import { allows, type CallerRights, type Right } from '../../../src/tokens.ts'
+import type { TrashedRequest } from '../../../src/trash.ts'
 import type {
   ActivitySlot,
   Cid,
@@ -47,6 +48,8 @@ const eventsMax = 200
 const activityMs = 60_000
 const publicationsMs = { built: 60_000, building: 5_000 }
 const eventsMs = { withFeed: 600_000, withoutFeed: 20_000 }
+/** The overview waits this long for the trash. */
+const lastRemovalMs = 2_000
 const retryMaxMs = 15_000
 const kinds = ['peers', 'problems', 'event'] as const
 /** Most CIDs in the URL of the feed. */
@@ -82,6 +85,8 @@ class LiveState {
   failed: PinsPage | undefined
   activity: readonly ActivitySlot[] | undefined
   publications: readonly Publication[] = []
+  /** In a cluster without pins: the latest request in the trash. `null` if there is none, `undefined` while that is not known. */
+  lastRemoval: TrashedRequest | null | undefined
   /** Whether a login was refused, and not only missing. */
   isRefused = false
   /** Redraws the page. */
@@ -110,7 +115,7 @@ class LiveState {
     return this.#client
   }
 
-  /** Whether the user's token has a prefix, and so sees neither the problems nor the totals of the cluster. */
+  /** Whether the user's token has a prefix, and so sees only the counts and problems of their own pins. */
   get isRestricted(): boolean {
     return (this.caller?.prefix ?? '') !== ''
   }
@@ -192,6 +197,10 @@ class LiveState {
     return sessionStorage.getItem(loginKey) !== null
   }
 
+  isSignedInWithToken(name: string): boolean {
+    return this.caller?.name === name && sessionStorage.getItem(loginKey)?.includes(':') === false
+  }
+
   /** Shows the sign-in page. */
   #lock(): void {
     this.connection = 'locked'
@@ -213,8 +222,9 @@ class LiveState {
   #overviewMs(): number {
     if (this.connection === 'offline') return 0
     const { overview, shortage } = this
-    const isSettled = this.isRestricted || (overview?.problems.length === 0 && hasAllCopies(shortage, overview))
-    return !isSettled ? overviewMs.unsettled : overviewMs[this.hasFeed ? 'withFeed' : 'withoutFeed']
+    const isSettled = overview?.problems.length === 0 && hasAllCopies(shortage, overview)
+    // A customer's feed reports neither problems nor peers.
+    return !isSettled ? overviewMs.unsettled : overviewMs[this.hasFeed && !this.isRestricted ? 'withFeed' : 'withoutFeed']
   }
 
   #poll(): void {
@@ -230,12 +240,13 @@ class LiveState {
     void this.#subscribe()
     // Data that only some pages show are polled only while one of those is open.
     const isOverview = /^(#\/?)?$/.test(location.hash)
-    void this.#pollIfDue('members', membersMs, () => this.#readMembers())
+    if (!this.isRestricted) void this.#pollIfDue('members', membersMs, () => this.#readMembers())
     if (isOverview || /^#\/?events/.test(location.hash))
       void this.#pollIfDue('events', eventsMs[mode], async () => (this.events = await this.#eventsBefore(undefined)))
     const readFailed = async () => (this.failed = await this.#client.findPins({ ...this.failedQuery, limit: failedNamedMax }))
-    if (this.overview?.copies.pin_error) void this.#pollIfDue('failed', failedMs, readFailed)
+    if (this.overview?.copies.pin_error || this.shortage?.failed) void this.#pollIfDue('failed', failedMs, readFailed)
     else this.failed = undefined
+    if (this.isRestricted) return
     if (isOverview) void this.#pollIfDue('activity', activityMs, async () => (this.activity = await this.#client.activity()))
     const listsMs = () => publicationsMs[this.publications.some(one => one.publishedAt === null || one.progress) ? 'building' : 'built']
     if (isOverview || /^#\/?pins\//.test(location.hash))
@@ -321,8 +332,10 @@ class LiveState {
       const [overview, shortage, caller] = await Promise.all([
         client.overview(),
         client.shortage().catch(() => null),
-        this.caller ?? client.caller().catch(fullRightsOnOlderPeer)
+        // A customer's usage changes.
+        (!this.isRestricted && this.caller) || client.caller().catch(fullRightsOnOlderPeer)
       ])
+      this.lastRemoval = overview.pins > 0 ? undefined : await lastRemovalIn(client)
       this.overview = overview
       this.shortage = shortage
       this.caller = caller
@@ -371,6 +384,15 @@ class LiveState {
     for await (const event of this.#client.events({ limit: eventsMax, before })) events.push(event)
     this.hasEarlierEvents = events.length >= eventsMax
     return events.reverse()
+  }
+}
+
+async function lastRemovalIn(client: ClientCalls): Promise<TrashedRequest | null | undefined> {
+  try {
+    const [last = null] = await Array.fromAsync(client.trash({ limit: 1, signal: AbortSignal.timeout(lastRemovalMs) }))
+    return last
+  } catch {
+    return undefined
   }
 }
 

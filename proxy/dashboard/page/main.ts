@@ -18,6 +18,7 @@ import { pinPage } from './pin.ts'
 import { PinsPage } from './pins.ts'
 import { openProblems } from './problems.ts'
 import { signInPage } from './sign-in.ts'
+import { TrashPage } from './trash.ts'
 
 interface Route {
   /** The page is hidden from users without this right. */
@@ -32,6 +33,7 @@ interface Route {
 const routes: readonly Route[] = [
   { path: '/', text: 'Overview', open: overviewPage, note: () => badge(openProblems().length) },
   { path: '/pins', text: 'Pins', open: params => new PinsPage(params), note: () => formatCount(live.overview?.pins ?? 0) },
+  { path: '/trash', text: 'Trash', open: params => new TrashPage(params) },
   { path: '/peers', text: 'Peers', open: peersPage, note: peersNote },
   { path: '/events', text: 'Events', open: eventsPage },
   { path: '/connect', text: 'Connect', open: connectPage },
@@ -118,8 +120,9 @@ function connectionStatus(): Child {
   if (isFailedOver !== wasFailedOver)
     toast(isFailedOver ? `${lost} did not answer. Switched to ${name}.` : `${name} is back. Switched to it again.`)
   wasFailedOver = isFailedOver
+  const user = !!live.caller?.name && [h('br'), 'Signed in as ', h('bdi', sanitize(live.caller.name, 64))]
   const isLost = isFailedOver && live.members.some(member => member.id === home && isUnreachable(member))
-  return [isLost && h('b.alarm', `${lost} does not answer. `), 'Live from ', h('bdi', name), keys]
+  return [isLost && h('b.alarm', `${lost} does not answer. `), 'Live from ', h('bdi', name), user, keys]
 }
 
 function offlinePage(): Child {

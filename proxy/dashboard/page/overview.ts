@@ -13,6 +13,7 @@ import { freeBytesOf } from './member-state.ts'
 import type { Page } from './page.ts'
 import { openProblems, problemList } from './problems.ts'
 import { publishedSection } from './published.ts'
+import { allowanceSection } from './usage.ts'
 
 const latestMax = 5
 
@@ -32,11 +33,11 @@ export function overviewPage(): Page {
 function draw(): Child {
   const { overview, members, events = [], activity = [] } = live
   const problems = openProblems()
-  if (overview?.pins === 0 && recentPins.length === 0 && problems.length === 0) return firstSteps()
+  if (overview?.pins === 0 && recentPins.length === 0 && (problems.length === 0 || live.lastRemoval)) return firstSteps()
   const { title, text, links } = currentHeadline()
   const top = pageHeader(title, [text, links.map(({ text, href }) => [h('br'), h('a', { href }, text)])])
-  // A token with a prefix does not get the numbers below, which would show as zeros.
-  if (live.isRestricted) return top
+  // A token with a prefix does not get the numbers of the cluster, which would show as zeros.
+  if (live.isRestricted) return [top, problemList(problems), allowanceSection(live.caller)]
   const free = freeBytesOf(members)
   const latest = events.filter(({ kind }) => kind !== 'alert_ends').slice(0, latestMax)
   const total = free !== null && h('small', `${formatBytes(free)} free in total`)

@@ -24,13 +24,16 @@ export function peersPage(): Page {
     draw() {
       const { members } = live
       const columns = ['Peer', 'State', 'Space', 'Copies', 'Queue', 'Version', ...(may('administer') ? [''] : [])]
+      // A customer gets none of the figures.
+      const shown = live.isRestricted ? 2 : columns.length
+      const rows = members.map(rowOf).map(({ key, cells }) => ({ key, cells: cells.slice(0, shown) }))
       return [
         pageHeader(
           titleOf(members),
           faultTolerance(members),
           may('administer') && actionButton('Invite a peer', () => void invite().then(read), 'primary')
         ),
-        table(columns, members.map(rowOf)),
+        table(columns.slice(0, shown), rows),
         invitationList(invitations, () => void read())
       ]
     }
@@ -85,11 +88,8 @@ function rowOf(member: Member): TableRow {
           max !== null &&
           h(isNearlyFull(member) ? 'span.meter.low' : 'span.meter', { '--level': `${Math.round(100 * fraction(used, max))}%` })
       ],
-      [
-        live.isRestricted ? 'unknown' : formatCount(pinned),
-        inspectionAgeMs !== null && h('small', `checked within ${formatDuration(inspectionAgeMs)}`)
-      ],
-      isDown(member) || live.isRestricted ? 'unknown' : queueLabel(member) || 'idle',
+      [formatCount(pinned), inspectionAgeMs !== null && h('small', `checked within ${formatDuration(inspectionAgeMs)}`)],
+      isDown(member) ? 'unknown' : queueLabel(member) || 'idle',
       sanitize(version, 40),
       ...(may('administer') ? [actionButton('Change…', () => changePeer(member), '', `Change… ${sanitize(name, 60)}`)] : [])
     ]

@@ -1,16 +1,19 @@
-/** Unpins, recovers and edits pins. */
+/** Recovers pins, and edits their requests. */
+import { refused } from '../../../src/errors.ts'
 import { optionsOf } from '../../../src/pin-options.ts'
-import type { Pin } from '../../../src/types.ts'
-import { button, dialogFooter, errorLine, openDialog, toast, tryChange } from './components.ts'
+import type { OwnedRequest } from '../../../src/trash.ts'
+import type { Pin, PinOptions } from '../../../src/types.ts'
+import { button, formDialog, openDialog, toast, tryChange } from './components.ts'
 import { h } from './dom.ts'
 import { plural, sanitize } from './format.ts'
-import { live } from './live.ts'
-import { pinFields, replicationOf } from './pin-fields.ts'
+import { live, may } from './live.ts'
+import { type Requests, readRequests } from './owners.ts'
+import { copiesChoices, pinFields, replicationOf } from './pin-fields.ts'
 
 const callsMax = 6
 
 /** Runs `call` for every pin with limited concurrency. @throws the first error, after all calls have ended */
-async function forEachPin(pins: readonly Pin[], call: (pin: Pin) => Promise<unknown>): Promise<void> {
+export async function forEachPin(pins: readonly Pin[], call: (pin: Pin) => Promise<unknown>): Promise<void> {
   const queue = [...pins]
   const failures: unknown[] = []
   const work = async () => {
@@ -20,20 +23,9 @@ async function forEachPin(pins: readonly Pin[], call: (pin: Pin) => Promise<unkn
   if (failures.length > 0) throw failures[0]
 }
 
-function describePins(pins: readonly Pin[]): string {
+export function describePins(pins: readonly Pin[]): string {
   const [first] = pins
   return pins.length === 1 && first ? sanitize(first.name, 60) || 'The pin' : plural(pins.length, 'pin')
-}
-
-/** Unpins, and offers Undo. @param onRestored called after Undo, or if unpinning failed */
-export async function unpin(pins: readonly Pin[], { onRestored }: { readonly onRestored: () => void }): Promise<void> {
-  const undo = async () => {
-    await tryChange(() => forEachPin(pins, pin => live.client.pin(pin.cid, optionsOf(pin))))
-    onRestored()
-  }
-  if (await tryChange(() => forEachPin(pins, ({ cid }) => live.client.unpin(cid))))
-    toast(`${describePins(pins)} ${pins.length === 1 ? 'is' : 'are'} unpinned.`, undo)
-  else onRestored()
 }
 
 export async function recoverPins(pins: readonly Pin[]): Promise<void> {
@@ -41,19 +33,40 @@ export async function recoverPins(pins: readonly Pin[]): Promise<void> {
   await tryChange(() => forEachPin(pins, ({ cid }) => live.client.recover(cid)))
 }
 
-export function copiesDialog(pins: readonly Pin[], onDone: () => void): void {
-  openDialog(`Copies of ${describePins(pins)}`, box => {
+interface CopiesOptions {
+  /** The pins come from a list of this owner, and only the requests that it has matched are changed. */
+  readonly owner: string | undefined
+  readonly onDone: () => void
+}
+
+export function copiesDialog(pins: readonly Pin[], { owner, onDone }: CopiesOptions): void {
+  const whose = owner === undefined ? '' : ` for ${sanitize(owner, 60)}`
+  openDialog(`Copies of ${describePins(pins)}${whose}`, box => {
     const set = async (chosen: number) => {
       box.close()
-      const isSet = await tryChange(() =>
-        forEachPin(pins, pin => live.client.pin(pin.cid, { ...optionsOf(pin), ...replicationOf(String(chosen)) }))
-      )
-      if (isSet) toast(`${describePins(pins)}: ${chosen === -1 ? 'a copy on every peer' : plural(chosen, 'copy', 'copies')}.`)
+      const changed: Pin[] = []
+      const change = async (pin: Pin) => {
+        const requests = await readRequests(pin)
+        const own = requests.all.filter(({ id }) => owner === undefined || pin.matched?.includes(id))
+        // Which of several owners is meant is not the page's decision.
+        if (own.length === 0 || (owner === undefined && !live.isRestricted && own.length > 1) || !isEditable(requests)) return
+        for (const request of own)
+          await changeRequest(pin, { request, requests }, { ...replicationOf(String(chosen)), expireAt: request.expireAt })
+        changed.push(pin)
+      }
+      if (await tryChange(() => forEachPin(pins, change))) {
+        const left = pins.length - changed.length
+        const copies = chosen === -1 ? 'a copy on every peer' : plural(chosen, 'copy', 'copies')
+        const sentences = [
+          changed.length > 0 && `${describePins(changed)}: ${copies}${whose}.`,
+          left > 0 &&
+            `${plural(left, 'pin has', 'pins have')} several requests, and stayed as before. Change a request on the page of its pin.`
+        ]
+        toast(sentences.filter(Boolean).join(' '), undefined, { isLasting: left > 0 })
+      }
       onDone()
     }
-    const numbers = live.members.slice(1).map((_, at) => at + 1)
-    const buttons = numbers.map(n => button(plural(n, 'copy', 'copies'), () => void set(n)))
-    buttons.push(button('On every peer', () => void set(-1)))
+    const buttons = copiesChoices().map(n => button(n === -1 ? 'On every peer' : plural(n, 'copy', 'copies'), () => void set(n)))
     return [
       h('p.muted', 'New copies are made at once. A surplus copy is removed only when enough others exist.'),
       h('div.toolbar', buttons)
@@ -61,20 +74,51 @@ export function copiesDialog(pins: readonly Pin[], onDone: () => void): void {
   })
 }
 
-export function changeDialog(pin: Pin, onDone: () => void): void {
-  openDialog('Change this pin', box => {
-    const fields = pinFields(pin)
-    const formError = errorLine()
-    const save = async () => {
-      const { name = '', ...options } = fields.options()
-      const unchanged = { ...optionsOf(pin), name, expireAt: null }
-      if (!(await tryChange(() => live.client.pin(pin.cid, { ...unchanged, ...options }), formError.show))) return
-      box.close()
-      toast('Saved.')
-      onDone()
-    }
-    const hint = 'Renaming moves nothing. New copies are made at once; a surplus copy is removed when the others are complete.'
-    const submit = button('Save', () => void save(), 'primary')
-    return [fields.node, h('p.muted', hint), formError.node, dialogFooter(box, 'flotilla pin add', submit)]
-  })
+interface Edited {
+  readonly request: OwnedRequest
+  /** All of its pin. */
+  readonly requests: Requests
+}
+
+/** COMPAT(0.2.0): such a peer changes a pin by replacing its base request, and would add one to a pin that has none. */
+export function isEditable({ all, isAddressable }: Requests): boolean {
+  return isAddressable || (all.length === 1 && all[0]?.id === 'base')
+}
+
+export function changeDialog(pin: Pin, { onDone, ...edited }: Edited & { readonly onDone: () => void }): void {
+  const { request, requests } = edited
+  const fields = pinFields(request)
+  const submit = async (box: HTMLDialogElement) => {
+    const { name = '', ...options } = fields.options()
+    await requireSameOwner(request.name, name)
+    const isPermanent = options.expireAt === undefined && options.expireInMs === undefined
+    await changeRequest(pin, edited, { ...options, ...(isPermanent && { expireAt: null }), ...(name !== request.name && { name }) })
+    box.close()
+    toast('Saved.')
+    onDone()
+  }
+  const isOwn = live.isRestricted || request.owner === '' || request.owner === live.caller?.name
+  const title = isOwn
+    ? `Change this ${requests.all.length > 1 ? 'request' : 'pin'}`
+    : `Change the request of ${sanitize(request.owner, 60)}`
+  const hint = 'Renaming moves nothing. New copies are made at once; a surplus copy is removed when the others are complete.'
+  const others = requests.all.length > 1 && ' The other requests stay as they are, and the pin has the most copies that any asks for.'
+  formDialog(title, { content: [fields.node, h('p.muted', hint, others)], command: 'flotilla pin edit', submitLabel: 'Save', submit })
+}
+
+/** What `options` leaves out stays as it is. It must state the expiry, which a peer of 0.2.0 does not keep. */
+function changeRequest(pin: Pin, { request, requests }: Edited, options: PinOptions): Promise<Pin> {
+  return live.client.pin(
+    pin.cid,
+    requests.isAddressable ? { ...options, request: request.id } : { ...optionsOf(pin), expireAt: null, ...options }
+  )
+}
+
+/** The name decides who owns a request. Only administrators may read the prefixes. @throws ClusterError `refused` */
+async function requireSameOwner(before: string, after: string): Promise<void> {
+  if (before === after || live.isRestricted || !may('administer')) return
+  const tokens = (await live.client.tokens()).toSorted((one, other) => other.prefix.length - one.prefix.length)
+  const [from, to] = [before, after].map(name => tokens.find(({ prefix }) => prefix !== '' && name.startsWith(prefix)))
+  if (to !== undefined && to !== from) throw refused(`names that begin with “${to.prefix}” belong to ${to.name}: choose another name`)
+  if (from !== undefined && to !== from) throw refused(`this name would take the request from ${from.name}: begin it with “${from.prefix}”`)
 }

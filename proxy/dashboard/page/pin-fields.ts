@@ -10,6 +10,8 @@ export interface PinFields {
   options(): PinOptions
 }
 
+type Edited = Pick<Pin, 'name' | 'expireAt' | 'replicationMin' | 'replicationMax'>
+
 const lifetimes = [
   ['', 'forever'],
   [7 * dayMs, 'for 1 week'],
@@ -17,8 +19,8 @@ const lifetimes = [
   [365 * dayMs, 'for 1 year']
 ] as const
 
-/** @param pin the pin to edit; absent for a new one */
-export function pinFields(pin?: Pin): PinFields {
+/** @param pin the request to edit; absent for a new one */
+export function pinFields(pin?: Edited): PinFields {
   const name = h('input', { type: 'text', placeholder: 'none', autocomplete: 'off', value: pin?.name })
   const copies = copiesSelect(pin)
   const keep = select(pin?.expireAt ? [['same', `until ${formatDate(pin.expireAt)}`], ...lifetimes] : lifetimes)
@@ -26,24 +28,32 @@ export function pinFields(pin?: Pin): PinFields {
     node: h('div.fields', field('Name', name), field('Copies', copies), field('Keep', keep)),
     options: () => ({
       ...(name.value !== '' && { name: name.value }),
-      ...replicationOf(copies.value, pin),
+      ...(copies.value !== String(pin?.replicationMax) && replicationOf(copies.value)),
       ...(keep.value === 'same' ? { expireAt: pin?.expireAt ?? null } : keep.value !== '' && { expireInMs: Number(keep.value) })
     })
   }
 }
 
 /** Preselects the maximum of `pin`, or for a new pin the default of the configuration. */
-function copiesSelect(pin: Pin | undefined): HTMLSelectElement {
+function copiesSelect(pin: Edited | undefined): HTMLSelectElement {
   const current = pin?.replicationMax
-  const numbers = Array.from({ length: Math.max(live.members.length - 1, current ?? 0) }, (_, at) => [at + 1, String(at + 1)] as const)
-  return select([...(pin === undefined ? [['', 'default'] as const] : []), ...numbers, [-1, 'on every peer']], current)
+  const numbers = new Set([...copiesChoices(), ...(current === undefined ? [] : [current])])
+  const choices = [...numbers].map(n => [n, n === -1 ? 'on every peer' : String(n)] as const)
+  return select([...(pin === undefined ? [['', 'default'] as const] : []), ...choices], current)
+}
+
+/** The numbers of copies that the user may ask for. -1 is every peer, which a token with a cap may not. */
+export function copiesChoices(): readonly number[] {
+  const cap = live.caller?.copiesMax ?? null
+  const { length } = live.members
+  const numbers = Array.from({ length: cap === null ? length - 1 : Math.min(cap, length) }, (_, at) => at + 1)
+  return cap === null ? [...numbers, -1] : numbers
 }
 
 /** The minimum is one below the chosen maximum, so that one unreachable peer does not leave the pin under-replicated. */
-export function replicationOf(chosen: string, pin?: Pin): Pick<PinOptions, 'replicationMin' | 'replicationMax'> {
+export function replicationOf(chosen: string): Pick<PinOptions, 'replicationMin' | 'replicationMax'> {
   const max = Number(chosen)
   if (chosen === '') return {}
   if (max === -1) return { replicationMin: -1, replicationMax: -1 }
-  if (pin && pin.replicationMax === max) return { replicationMin: pin.replicationMin, replicationMax: max }
   return { replicationMin: Math.max(1, max - 1), replicationMax: max }
 }

@@ -1,6 +1,7 @@
-/** The page of one pin: its copies, why they are on these peers, and its history. */
+/** The page of one pin: its copies, why they are on these peers, who wants it, and its history. */
 import { isFault } from '../../../src/errors.ts'
 import { tryCid } from '../../../src/text/codec.ts'
+import type { OwnedRequest, TrashedRequest } from '../../../src/trash.ts'
 import type { Cid, PeerStatus, Pin, PinPlacement } from '../../../src/types.ts'
 import { addDialog } from './add-pins.ts'
 import { gauge, gaugeLabel, gaugeList } from './capacity-gauge.ts'
@@ -19,8 +20,9 @@ import {
   timeAgo
 } from './format.ts'
 import { live, type Member, may } from './live.ts'
+import { affectsOthers, describeOwners, ownersAmong, type Requests, readRequests } from './owners.ts'
 import { type Page, poll } from './page.ts'
-import { changeDialog, unpin } from './pin-changes.ts'
+import { changeDialog, isEditable } from './pin-changes.ts'
 import {
   type Copies,
   type CopyState,
@@ -33,15 +35,23 @@ import {
   withKuboOutages
 } from './pin-summary.ts'
 import { copiesOutside } from './published.ts'
+import { describeCopies, requestsSection } from './request-list.ts'
+import { describeRemoval, trashHref } from './trash-filter.ts'
+import { unpin } from './unpin.ts'
 
 interface PinDetails {
   readonly pin: Pin | null
+  readonly requests: Requests
+  /** Without a pin: its latest removal, if the trash has one. */
+  readonly removal?: TrashedRequest | undefined
   readonly copies: Copies
   readonly placement: PinPlacement | undefined
   /** The copies of followers, as text. */
   readonly outside?: string | undefined
 }
 
+/** The latest requests that the history lists. */
+const historyRequestsMax = 5
 const pollMs = 2_000
 /** Only every n-th poll is made while the feed reports the copies, and for a complete pin. */
 const [pollsWithFeed, pollsWhenComplete] = [8, 15]
@@ -52,10 +62,15 @@ export function pinPage(text: string): Page {
   let details: PinDetails | undefined
   let isSettled = false
   let polls = 0
+  let reads = 0
   const read = async () => {
     const every = isSettled ? pollsWhenComplete : live.hasFeed ? pollsWithFeed : 1
     if (cid === undefined || polls++ % every !== 0) return
-    details = await readPin(cid, details?.placement)
+    const turn = ++reads
+    const fresh = await readPin(cid, details?.placement)
+    // A later read may have overtaken this one.
+    if (turn !== reads) return
+    details = fresh
     isSettled = details.pin === null || summarizePin(details.copies, details.pin).kind === 'complete'
     live.watch(owner, isSettled ? [] : [cid], (_cid, peer, copy) => {
       if (details) details = { ...details, copies: new Map([...details.copies, [peer, copy]]) }
@@ -72,52 +87,67 @@ export function pinPage(text: string): Page {
     polls = 0
     void read()
   }
+  const drawRequests = requestsSection(reload)
   return {
     end,
     draw: () => {
       if (cid === undefined)
         return [pageHeader('This is not a CID.', 'A CID begins with baf or Qm.'), h('a', { href: '#/pins' }, 'All pins')]
       if (details === undefined) return pageHeader(skeleton(240), '')
-      return details.pin === null ? notPinnedView(cid) : pinView(details.pin, details, reload)
+      return details.pin === null ? notPinnedView(cid, details.removal) : pinView(details.pin, details, { reload, drawRequests })
     }
   }
 }
 
 async function readPin(cid: Cid, before: PinPlacement | undefined): Promise<PinDetails> {
   try {
-    const [pin, status, placement, outside] = await Promise.all([
-      live.client.allocation(cid),
+    // The requests are read after the pin, so its version never covers an owner that the page does not show.
+    const [{ pin, requests }, status, placement, outside] = await Promise.all([
+      live.client.allocation(cid).then(async pin => ({ pin, requests: await readRequests(pin) })),
       live.client.status(cid),
       before ?? live.client.explain(cid).catch(() => undefined),
       copiesOutside(cid)
     ])
-    return { pin, copies: status.peers, placement, outside }
+    return { pin, requests, copies: status.peers, placement, outside }
   } catch (error) {
-    if (isFault(error, 'not_pinned')) return { pin: null, copies: new Map(), placement: undefined }
-    throw error
+    if (!isFault(error, 'not_pinned')) throw error
+    const [removal] = await Array.fromAsync(live.client.trash({ cids: [cid], limit: 1 })).catch(() => [])
+    return { pin: null, requests: { all: [], isAddressable: false }, removal, copies: new Map(), placement: undefined }
   }
 }
 
-function notPinnedView(cid: Cid): Child {
-  return [
-    pageHeader(
-      'This is not pinned.',
-      'The cluster does not keep it. If you just unpinned it, it stays on disk until the next garbage collection.'
-    ),
-    h('p.address', h('code', cid), copyButton(cid)),
-    h('div.toolbar', may('pin') && actionButton('Pin it', () => addDialog(cid), 'primary'), h('a', { href: '#/pins' }, 'All pins'))
+function notPinnedView(cid: Cid, removal: TrashedRequest | undefined): Child {
+  const links = [
+    removal && h('a.button', { href: trashHref({ cids: [cid] }) }, 'Show it in the trash'),
+    may('pin') && actionButton('Pin it', () => addDialog(cid), removal ? '' : 'primary'),
+    h('a', { href: '#/pins' }, 'All pins')
   ]
+  return [pageHeader('This is not pinned.', removalText(removal)), h('p.address', h('code', cid), copyButton(cid)), h('div.toolbar', links)]
 }
 
-function pinView(pin: Pin, { copies: reported, placement, outside }: PinDetails, reload: () => void): Child {
+function removalText(removal: TrashedRequest | undefined): string {
+  const collected = 'it stays on disk until the next garbage collection.'
+  if (removal === undefined) return `The cluster does not keep it. If you just unpinned it, ${collected}`
+  const { heldUntil } = removal
+  return `It ${describeRemoval(removal)}. ${heldUntil === null ? `At best ${collected}` : `Its content is held until ${formatDateTime(heldUntil)}.`}`
+}
+
+interface PinViewParts {
+  readonly reload: () => void
+  readonly drawRequests: ReturnType<typeof requestsSection>
+}
+
+function pinView(pin: Pin, { requests, copies: reported, placement, outside }: PinDetails, { reload, drawRequests }: PinViewParts): Child {
   const copies = withKuboOutages(reported)
   const { cid, name } = pin
   const summary = summarizePin(copies, pin)
   const size = knownSizes.get(cid) ?? [...copies.values()].map(({ progress }) => progress?.size).find(one => one !== undefined)
   const link = gatewayLink(cid)
+  const owners = ownersAmong(requests.all)
+  const [only] = requests.all.length === 1 && isEditable(requests) ? requests.all : []
   const remove = () => {
     location.hash = '#/pins'
-    void unpin([pin], { onRestored: () => live.onChange() })
+    void unpin([pin], { shownOwners: live.isRestricted ? undefined : owners.names, onKept: () => live.onChange() })
   }
   const recover = async () => {
     toast('Every holder checks its copy, and fetches missing blocks.')
@@ -131,20 +161,27 @@ function pinView(pin: Pin, { copies: reported, placement, outside }: PinDetails,
     summary.kind === 'busy' ? actionButton('Stop fetching', () => void stop()) : actionButton('Try again', () => void recover())
   const title = h('h1', name === '' ? 'No name' : h('bdi', sanitize(name)))
   const state = h(summary.kind === 'failed' || summary.kind === 'unreachable' ? 'b.alarm' : 'b', `${titleOf(summary)}. `)
+  const effect = affectsOthers(owners)
+    ? `Unpin removes it for ${describeOwners(owners)}`
+    : requests.all.length > 1 && `Unpin removes all ${plural(requests.all.length, 'request')}`
+  const unpinButton = actionButton('Unpin', remove)
+  if (effect) unpinButton.setAttribute('aria-describedby', 'unpin-effect')
   const actions = [
     copyButton(link ?? `ipfs://${cid}`, 'Copy link'),
     link !== undefined && h('a', { href: link, rel: 'noreferrer' }, 'Open'),
     may('pin') && [
       summary.kind !== 'complete' && mainAction,
-      actionButton('Change…', () => changeDialog(pin, reload)),
-      actionButton('Unpin', remove)
+      only && actionButton('Change…', () => changeDialog(pin, { request: only, requests, onDone: reload })),
+      unpinButton
     ]
   ]
   const breadcrumb = h('small', h('a', { href: '#/pins' }, 'Pins'))
+  const side = h('div.actions', h('div.toolbar', actions), may('pin') && effect && h('small', { id: 'unpin-effect' }, effect))
   return [
-    h('div.page-header', h('div', breadcrumb, title, h('p', state, explain(summary, copies))), h('div.toolbar', actions)),
+    h('div.page-header', h('div', breadcrumb, title, h('p', state, explain(summary, copies))), side),
     h('section', gaugeList(live.members.map(member => copyGauge(member, copies.get(member.id), size))), placementReasons(placement)),
-    h('div.columns', detailsSection(pin, { size, outside }), historySection(pin, copies))
+    drawRequests(pin, requests),
+    h('div.columns', detailsSection(pin, { size, outside }), historySection(requests.all, copies))
   ]
 }
 
@@ -214,32 +251,32 @@ function placementReasons(placement: PinPlacement | undefined): Child {
 }
 
 function detailsSection(
-  { cid, timestamp, expireAt, replicationMin, replicationMax, metadata, mode }: Pin,
+  pin: Pin,
   { size, outside }: { readonly size: number | undefined; readonly outside: string | undefined }
 ): HTMLElement {
-  const range = replicationMin === replicationMax ? replicationMax : `minimum ${replicationMin}, maximum ${replicationMax}`
+  const { cid, mode } = pin
   const entries: readonly (readonly [Child, Child])[] = [
     ['CID', h('span.address', h('code', cid), copyButton(cid))],
     ...(size === undefined ? [] : [['Size', formatBytes(size)] as const]),
-    ['Added', formatDateTime(timestamp)],
-    ['Expires', expireAt === null ? 'never' : formatDateTime(expireAt)],
-    ['Copies', replicationMax === -1 ? 'on every peer' : range],
+    ['Copies', describeCopies(pin)],
     ...(outside === undefined ? [] : [['Published', outside] as const]),
-    ...(mode === 'direct' ? [['Content', 'direct pin: only the root block'] as const] : []),
-    ...Object.entries(metadata).map(([key, value]) => [h('bdi', sanitize(key, 60)), h('bdi', sanitize(value, 1_000))] as const)
+    ...(mode === 'direct' ? [['Content', 'direct pin: only the root block'] as const] : [])
   ]
   const rows = entries.map(([key, value]) => [h('dt', key), h('dd', value)])
   return section('Details', null, h('dl.details', rows))
 }
 
-function historySection({ timestamp, replicationMax }: Pin, copies: Copies): HTMLElement {
+function historySection(requests: readonly OwnedRequest[], copies: Copies): HTMLElement {
   const arrived = [...copies].flatMap(([id, copy]) =>
     copyStateOf(copy) === 'pinned' && copy.timestamp > 0
       ? [[copy.timestamp, `${sanitize(live.nameOf(id), 60)} has all of it`] as const]
       : []
   )
-  const wanted = replicationMax === -1 ? 'a copy on every peer' : plural(replicationMax, 'copy', 'copies')
-  const lines = [...arrived, [timestamp, `Added, asking for ${wanted}`] as const].sort(([one], [other]) => other - one)
+  const added = requests.slice(-historyRequestsMax).map(({ createdAt, createdBy, replicationMax }) => {
+    const wanted = replicationMax === -1 ? 'a copy on every peer' : plural(replicationMax, 'copy', 'copies')
+    return [createdAt, `Added${createdBy && ` by ${sanitize(createdBy, 60)}`}, asking for ${wanted}`] as const
+  })
+  const lines = [...arrived, ...added].sort(([one], [other]) => other - one)
   const items = lines.map(([ms, text]) => h('li', h('time', { title: formatDate(ms) }, formatTime(ms)), h('bdi', text)))
   return section('History', null, h('ul.events.short', items))
 }

@@ -1,20 +1,24 @@
 /** The Pins page: a searchable virtual list of any number of pins, with the recently added ones on top. */
+
+import { messageOf } from '../../../src/errors.ts'
 import { tryCidPattern } from '../../../src/text/cid-pattern.ts'
 import { tryCid } from '../../../src/text/codec.ts'
-import type { Cid, PeerId, PeerStatus, PinQuery, ShownPin } from '../../../src/types.ts'
+import type { Cid, PeerId, PeerStatus, Pin, PinQuery, ShownPin } from '../../../src/types.ts'
 import { addDialog, dismiss, type RecentPin, recentPins } from './add-pins.ts'
 import { hasManyPeers, shortNames } from './capacity-gauge.ts'
-import { actionButton, button, copyButton, tabs } from './components.ts'
+import { actionButton, asSentence, button, copyButton, tabs } from './components.ts'
 import { type Child, h, update } from './dom.ts'
 import { firstSteps } from './first-steps.ts'
 import { formatBytes, formatCount, plural, sanitize, shortId, timeAgo } from './format.ts'
 import { live, may } from './live.ts'
 import { isUnreachable } from './member-state.ts'
+import { affectsOthers, describeOwners, ownerField, ownersOfRow } from './owners.ts'
 import type { Page } from './page.ts'
-import { copiesDialog, recoverPins, unpin } from './pin-changes.ts'
+import { copiesDialog, recoverPins } from './pin-changes.ts'
 import { PinList } from './pin-list.ts'
 import { copyCells, gatewayLink, knownSizes, summarizePin } from './pin-summary.ts'
 import { failedPins } from './problems.ts'
+import { unpin } from './unpin.ts'
 import { virtualList } from './virtual-list.ts'
 
 const narrow = matchMedia('(max-width: 860px)')
@@ -49,6 +53,8 @@ export class PinsPage implements Page {
   #filter: Filter
   /** Only the pins of this holder. */
   #peer: PeerId | undefined
+  /** Only the requests of this token are listed, changed and removed. Another owner is another page, without the selection. */
+  readonly #owner: string | undefined
   /** No name matched the search, so it is treated as a CID pattern. */
   #isByCid = false
   #list: PinList
@@ -93,6 +99,7 @@ export class PinsPage implements Page {
     const state = params.get('state') ?? 'all'
     this.#filter = shownFilters().find(filter => filter === state) ?? 'all'
     this.#peer = live.members.find(({ id }) => id === params.get('peer'))?.id
+    this.#owner = (!live.isRestricted && params.get('owner')) || undefined
     this.#input.value = this.#search
     this.#input.oninput = () => {
       clearTimeout(this.#debounce)
@@ -101,9 +108,32 @@ export class PinsPage implements Page {
     this.#grid.onkeydown = event => this.#onKey(event)
     this.#grid.addEventListener('scroll', () => void this.#load())
     const search = h('div.search', this.#input, h('kbd', { 'aria-hidden': 'true' }, '/'))
-    this.#nodes = [h('div.section-header', this.#title, this.#matchCount), h('div.toolbar', search, this.#tabs), this.#frame]
+    this.#nodes = [
+      h('div.section-header', this.#title, this.#matchCount),
+      h('div.toolbar', search, !live.isRestricted && this.#ownerFilter(), this.#tabs),
+      this.#frame
+    ]
     this.#list = this.#newList()
     void this.#load()
+  }
+
+  #ownerFilter(): Child {
+    const { input, suggestions } = ownerField(this.#owner ?? '')
+    const choose = () => (location.hash = this.#address(input.value.trim() || undefined))
+    Object.assign(input, { placeholder: 'Any owner', ariaLabel: 'Owner', size: 12, onchange: choose })
+    // The browser's button that clears the field makes no `change`.
+    input.oninput = () => void (input.value === '' && this.#owner !== undefined && choose())
+    return [input, suggestions]
+  }
+
+  #address(owner: string | undefined): string {
+    const [search, filter] = [this.#search, this.#filter]
+    const query = new URLSearchParams({
+      ...(search !== '' && { q: search }),
+      ...(filter !== 'all' && { state: filter }),
+      ...(owner && { owner })
+    })
+    return `#/pins${query.size > 0 ? `?${query}` : ''}`
   }
 
   end(): void {
@@ -121,7 +151,8 @@ export class PinsPage implements Page {
     update(this.#title, [plural(pins, 'pin'), h('span.muted', titleSuffix(failed))])
     this.#frame.className = hasManyPeers() ? 'pins compact' : 'pins'
     this.#frame.style.setProperty('--peers', String(members.length))
-    const titles = ['', 'Name', 'Size', 'Added', 'Copies'].map((text, at) => h(at === 2 || at === 3 ? 'span.num' : 'span', text))
+    const name = h('span.name', 'Name', !live.isRestricted && h('span.owners', 'Owner'))
+    const titles = [h('span'), name, h('span.num', 'Size'), h('span.num', 'Added'), h('span', 'Copies')]
     const shown = narrow.matches ? shortNames() : members.map(({ name }) => sanitize(name, 40))
     const names = members.map((member, at) =>
       h(isUnreachable(member) ? 'span.unreachable' : 'span', { title: sanitize(member.name) }, shown[at])
@@ -158,8 +189,7 @@ export class PinsPage implements Page {
     this.#focusedRow = 0
     this.#list = this.#newList()
     this.#rows.scrollTo(0)
-    const query = new URLSearchParams({ ...(search !== '' && { q: search }), ...(filter !== 'all' && { state: filter }) })
-    history.replaceState(null, '', `#/pins${query.size > 0 ? `?${query}` : ''}`)
+    history.replaceState(null, '', this.#address(this.#owner))
     this.draw()
     void this.#load()
   }
@@ -171,7 +201,8 @@ export class PinsPage implements Page {
       ...(this.#filter === 'failed' && live.failedQuery),
       ...('status' in chosen && { status: chosen.status }),
       ...('shortage' in chosen && { shortage: chosen.shortage }),
-      ...(this.#peer && { peer: this.#peer })
+      ...(this.#peer && { peer: this.#peer }),
+      ...(this.#owner && { owner: this.#owner })
     }
     return new PinList(query, asked => live.client.findPins(asked))
   }
@@ -203,7 +234,7 @@ export class PinsPage implements Page {
       // The user may have scrolled meanwhile.
       await this.#load()
     } catch (error) {
-      this.#failure = String((error as Error).message)
+      this.#failure = asSentence(messageOf(error))
       this.#drawRows()
     }
   }
@@ -246,7 +277,7 @@ export class PinsPage implements Page {
   }
 
   get #isFiltered(): boolean {
-    return this.#search !== '' || this.#filter !== 'all' || this.#peer !== undefined
+    return this.#search !== '' || this.#filter !== 'all' || this.#peer !== undefined || this.#owner !== undefined
   }
 
   #indexOfRow(row: number): number {
@@ -264,8 +295,9 @@ export class PinsPage implements Page {
     const isSearch = this.#isFiltered
     const onPeer = this.#peer && `${this.#filter === 'failed' ? 'failed ' : ''}on ${sanitize(live.nameOf(this.#peer), 40)}`
     const what = onPeer ?? (this.#filter === 'unreachable' ? 'cannot be read now' : 'found')
-    const found = `${isTotalExact ? '' : 'at least '}${plural(Math.max(0, matches - gaps.length), 'pin')} ${what}`
-    this.#matchCount.textContent = !isSearch ? '' : total === undefined ? 'Searching…' : found
+    const whose = this.#owner === undefined ? '' : ` of ${sanitize(this.#owner, 60)}`
+    const found = `${isTotalExact ? '' : 'at least '}${plural(Math.max(0, matches - gaps.length), 'pin')}${whose} ${what}`
+    this.#matchCount.textContent = !isSearch || this.#failure !== '' ? '' : total === undefined ? 'Searching…' : found
     this.#grid.hidden = total !== undefined && length === 0
     this.#drawEmptyState(total !== undefined && length === 0 && (isSearch || recentPins.length === 0))
   }
@@ -273,7 +305,8 @@ export class PinsPage implements Page {
   #drawEmptyState(isEmpty: boolean): void {
     const cid = tryCid(this.#search)
     const noMatch = `No pin has this in its name${this.#isByCid ? ', or at the beginning of its CID' : ''}.`
-    const text = this.#failure || (cid ? 'This is not pinned.' : this.#search !== '' ? noMatch : filters[this.#filter].none)
+    const none = cid ? 'This is not pinned.' : this.#search !== '' ? noMatch : filters[this.#filter].none
+    const text = this.#failure || (this.#owner === undefined ? none : `No pin of ${this.#owner} was found.`)
     this.#emptyState.hidden = !isEmpty && this.#failure === ''
     update(this.#emptyState, [h('h2', sanitize(text)), cid && may('pin') && actionButton('Pin it', () => addDialog(cid), 'primary')])
   }
@@ -299,7 +332,13 @@ export class PinsPage implements Page {
       index === this.#focusedRow ? 'div.row.focused' : 'div.row',
       { role: 'row', id: `pin-${index}`, 'aria-rowindex': index + 1, 'aria-selected': String(isSelected) },
       h('span', { role: 'gridcell' }, may('pin') && box),
-      h('span.name', { role: 'gridcell' }, h('a', { href: `#/pins/${cid}`, tabindex: -1 }, title), h('span.cid', shortId(cid))),
+      h(
+        'span.name',
+        { role: 'gridcell' },
+        h('a', { href: `#/pins/${cid}`, tabindex: -1 }, title),
+        h('span.cid', shortId(cid)),
+        ownersCell(pin)
+      ),
       h('span.num', { role: 'gridcell' }, size === null ? '' : formatBytes(size)),
       h('span.num', { role: 'gridcell' }, timeAgo(timestamp)),
       h(`span.state${tone}` as 'span', { role: 'gridcell' }, label),
@@ -322,10 +361,18 @@ export class PinsPage implements Page {
     update(this.#selectionBar, [
       h('span', `${plural(pins.length, 'pin')} selected`),
       actionButton('Try again', () => void recoverPins(pins).then(done)),
-      actionButton('Copies…', () => copiesDialog(pins, done)),
+      actionButton('Copies…', () => copiesDialog(pins, { owner: this.#owner, onDone: () => void this.#reload().then(done) })),
       actionButton('Unpin', () => this.#unpin(pins)),
-      button('Cancel', done)
+      button('Cancel', done),
+      h('p', { role: 'status' }, this.#unpinEffect(pins))
     ])
+  }
+
+  /** Whom Unpin affects. Empty if that is only the user. */
+  #unpinEffect(pins: readonly ShownPin[]): string {
+    if (this.#owner !== undefined) return `Unpin removes only the requests of ${sanitize(this.#owner, 60)}`
+    const owners = pins.map(ownersOfRow)
+    return owners.some(affectsOthers) ? `Unpin removes ${pins.length === 1 ? 'it' : 'them'} for ${describeOwners(...owners)}` : ''
   }
 
   #drawSelection(): void {
@@ -337,11 +384,14 @@ export class PinsPage implements Page {
     for (const { cid } of pins) this.#removed.add(cid)
     this.#selected.clear()
     this.#drawSelection()
-    const onRestored = () => {
-      for (const { cid } of pins) this.#removed.delete(cid)
+    const onKept = (kept: readonly Pin[]) => {
+      for (const { cid } of kept) this.#removed.delete(cid)
       this.#drawSelection()
+      void this.#reload()
     }
-    void unpin(pins, { onRestored })
+    const owner = this.#owner
+    const shownOwners = owner !== undefined || live.isRestricted ? undefined : pins.flatMap(pin => ownersOfRow(pin).names)
+    void unpin(pins, { owner, shownOwners, onKept })
   }
 
   #onKey(event: KeyboardEvent): void {
@@ -368,10 +418,16 @@ export class PinsPage implements Page {
     } else if (pin === undefined) return
     else if (event.key === 'Enter') location.hash = `#/pins/${pin.cid}`
     else if ((event.key === 'x' || event.key === ' ') && may('pin')) this.#toggle(pin)
-    else if (event.key === 'Delete' && may('pin') && live.readOnlyReason === '')
-      this.#unpin(this.#selected.size > 0 ? [...this.#selected.values()] : [pin])
+    else if (event.key === 'Delete' && may('pin') && live.readOnlyReason === '') this.#onDelete(pin)
     else return
     event.preventDefault()
+  }
+
+  /** A pin of others is only selected at first, so that the selection bar says whom the next Delete affects. */
+  #onDelete(focused: ShownPin): void {
+    if (this.#selected.size > 0) this.#unpin([...this.#selected.values()])
+    else if (this.#owner === undefined && affectsOthers(ownersOfRow(focused))) this.#toggle(focused)
+    else this.#unpin([focused])
   }
 
   #drawRecentPins(): void {
@@ -382,6 +438,25 @@ export class PinsPage implements Page {
   }
 }
 
+function ownersCell(pin: ShownPin): Child {
+  if (live.isRestricted) return null
+  const owners = ownersOfRow(pin)
+  const { names, count } = owners
+  const text =
+    count === 1
+      ? names.join('')
+      : names
+          .slice(0, 2)
+          .map(name => name || 'operator')
+          .join(', ')
+  return h(
+    'span.owners',
+    { title: describeOwners(owners) },
+    h('bdi', sanitize(text, 130)),
+    count > 2 && h('span', `+${formatCount(count - 2)}`)
+  )
+}
+
 /** The most urgent fact about all pins, to follow their number. */
 function titleSuffix(failed: number): string {
   const { pinning = 0, pin_queued: queued = 0 } = live.overview?.copies ?? {}
@@ -390,9 +465,9 @@ function titleSuffix(failed: number): string {
   return pinning + queued > 0 ? `, ${plural(pinning + queued, 'copy', 'copies')} in progress` : ''
 }
 
-/** Shortages are counted for the whole cluster, which a token with a prefix does not see. */
+/** The lists of problems cover the whole cluster, which a token with a prefix does not see. */
 function shownFilters(): readonly Filter[] {
-  return (Object.keys(filters) as Filter[]).filter(filter => !live.isRestricted || !('shortage' in filters[filter]))
+  return (Object.keys(filters) as Filter[]).filter(filter => !live.isRestricted || !problemFilters.includes(filter))
 }
 
 /** A taller row, with the progress of each peer in its column. */

@@ -35,7 +35,8 @@ export function problemList(problems: readonly Problem[]): Child {
       shown.length > 0 && h('div.toolbar', shown)
     )
   }
-  const rows = [...problems.map(row), ...failedRow()]
+  // A customer's problems are in the headline. Their remedies are an operator's.
+  const rows = [...(live.isRestricted ? [] : problems.map(row)), ...failedRow()]
   return rows.length > 0 && h('ul.problems', { 'aria-label': 'Problems' }, rows)
 }
 

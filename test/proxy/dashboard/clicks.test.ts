@@ -1,15 +1,13 @@
 /** What people do on the dashboard, in a real browser. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { parseMultiaddr } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
-import { Dashboard, skip } from '../../support/dashboard.ts'
+import { Dashboard, skip, skipAxe } from '../../support/dashboard.ts'
 import { ScriptedKubo } from '../../support/ipfs-proxy.ts'
 import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
 import { openTestServer } from '../../support/rest.ts'
@@ -17,7 +15,6 @@ import { until } from '../../support/until.ts'
 
 const pins = 250
 const uploaded = testCid('uploaded')
-const axe = axeSource()
 
 if (skip) test('the dashboard', { skip }, () => {})
 
@@ -182,7 +179,8 @@ describe('the dashboard', { skip }, () => {
     await dashboard.see(/^flotilla-invitation-2:\d+$/)
     await dashboard.see('flotilla init --join -')
     await dashboard.press('Done')
-    assert.equal(await page.getByText('flotilla-invitation-2').count(), 0)
+    // The dialog leaves the page with its `close` event, which comes after the click.
+    await page.getByText('flotilla-invitation-2').waitFor({ state: 'detached' })
     await dashboard.press(/^Revoke invitation/)
     await until('it is revoked', async () => (await cluster.invitations()).length === 0)
   })
@@ -306,18 +304,12 @@ describe('the dashboard', { skip }, () => {
     assert.deepEqual(asked, [])
   })
 
-  test('axe finds no accessibility violation on any page', {
-    skip: axe === undefined && 'axe-core is not installed: run "npm ci"'
-  }, async () => {
+  test('axe finds no accessibility violation on any page', { skip: skipAxe }, async () => {
     const { page } = dashboard
     const found: string[] = []
     const audit = async (where: string) => {
       await page.waitForTimeout(300)
-      await page.evaluate(`${axe}; undefined`)
-      const violations = await page.evaluate<readonly { id: string; html: string }[]>(
-        'axe.run().then(({ violations }) => violations.map(({ id, nodes }) => ({ id, html: nodes[0].html })))'
-      )
-      for (const { id, html } of violations) found.push(`${where}: ${id}: ${html}`)
+      for (const violation of await dashboard.violations()) found.push(`${where}: ${violation}`)
     }
     for (const colorScheme of ['light', 'dark'] as const) {
       await page.emulateMedia({ colorScheme })
@@ -450,12 +442,3 @@ test('the page fails over to another peer when its own is lost, and says so', { 
   await dashboard.page.getByText('peer-0 did not answer. Switched to peer-1').waitFor({ timeout: 20_000 })
   await dashboard.see('Live from peer-1')
 })
-
-/** The source of axe-core, the accessibility checker, if it is installed. */
-function axeSource(): string | undefined {
-  try {
-    return readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
-  } catch {
-    return undefined
-  }
-}

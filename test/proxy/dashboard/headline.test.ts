@@ -1,7 +1,7 @@
 /** The headline of the dashboard, for every combination of what a peer may report. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type ClusterState, headlineOf, needingAction } from '../../../proxy/dashboard/page/headline.ts'
+import { type ClusterState, headlineOf, needingAction, problemLink } from '../../../proxy/dashboard/page/headline.ts'
 import type { Overview, Problem, Shortage } from '../../../src/types.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
 
@@ -39,7 +39,8 @@ test('nothing reassures while a pin has no copy, or while that is not known', ()
     assert.match(textOf({ overview, shortage: counted }), reassuring, name)
     for (const shortage of unproven) assert.doesNotMatch(textOf({ overview, shortage }), reassuring, name)
     assert.doesNotMatch(textOf({ overview: { ...overview, copies: { pin_error: 1 } }, shortage: counted }), reassuring, name)
-    assert.doesNotMatch(textOf({ overview, shortage: counted, isRestricted: true }), reassuring, name)
+    for (const shortage of [...unproven, { ...counted, failed: 1 }])
+      assert.doesNotMatch(textOf({ overview, shortage, isRestricted: true }), reassuring, name)
   }
   assert.doesNotMatch(textOf({ overview: withProblem('pins-lost-everywhere', 'act'), shortage: counted }), reassuring)
 })
@@ -49,6 +50,24 @@ test('all is well only with all copies, and without any problem', () => {
     assert.equal(textOf({ overview, shortage: counted }).includes('All is well'), overview === well, name)
   assert.match(textOf({ overview: well, shortage: { ...counted, short: 2 } }), /^2 pins have too few copies/)
   assert.match(textOf({ overview: well, shortage: { ...counted, ageMs: 600_000 } }), /counted 10 minutes ago/)
+})
+
+test('a customer is told that all is well only with all their copies, and with every peer in service', () => {
+  const own = (overview: Overview, shortage: Shortage) => textOf({ overview, shortage, isRestricted: true })
+  for (const [name, overview] of Object.entries(overviews)) assert.equal(reassuring.test(own(overview, counted)), overview === well, name)
+  // The count may be older than the outage, which then is in no problem of theirs.
+  const withoutKubo = { ...well, peers: well.peers.map(peer => ({ ...peer, kuboError: 'refused' })) }
+  assert.match(own(withoutKubo, counted), /^You have 9 pins. peer-0 and peer-1 are out of service/)
+  assert.match(own(withoutKubo, { ...counted, short: 3, unreachable: 2 }), /^2 of your pins cannot be read now/)
+})
+
+test('after a mass removal nothing reassures, and the problem links to its requests in the trash', () => {
+  const overview = withProblem('mass-removal', 'act')
+  const problem = { ...overview.problemDetails?.[0], figures: { requests: 2_478, since_ms: 5 }, removedBy: '' } as Problem
+  const text = textOf({ overview: { ...overview, problemDetails: [problem] }, shortage: counted })
+  assert.match(text, /^2,478 pin requests were removed/)
+  assert.doesNotMatch(text, reassuring)
+  assert.equal(problemLink(problem, undefined)?.href, '#/trash?by=&since=5')
 })
 
 test('each number links to its own list', () => {

@@ -33,12 +33,14 @@ describe('untrusted text on the dashboard', { skip }, () => {
       const cid = testCid(at)
       await cluster.pin(cid, { name, metadata: { [name.slice(0, 500)]: name } })
       cluster.failures.set(cid, name)
+      await cluster.pin(testCid(`removed ${at}`), { name, author: { name, address: '' } })
+      await cluster.unpin(testCid(`removed ${at}`), { author: { name, address: name } })
     }
     dashboard = await Dashboard.open(cluster)
   })
   after(() => dashboard?.[Symbol.asyncDispose]())
 
-  const routes = ['', 'pins', ...Object.keys(texts).map((_, at) => `pins/${testCid(at)}`), 'peers', 'events', 'connect']
+  const routes = ['', 'pins', ...Object.keys(texts).map((_, at) => `pins/${testCid(at)}`), 'trash', 'peers', 'events', 'connect']
   for (const route of routes) {
     test(`at #/${route.slice(0, 20)}`, async () => {
       const { page, errors } = dashboard

@@ -1,0 +1,79 @@
+/** Who owns a pin, as the pages show it, and the field that chooses an owner. */
+import { isFault } from '../../../src/errors.ts'
+import { requestId, requestsOf, storedForm } from '../../../src/pin-requests.ts'
+import type { OwnedRequest } from '../../../src/trash.ts'
+import type { Pin, ShownPin } from '../../../src/types.ts'
+import { type Child, h, update } from './dom.ts'
+import { joinNames, plural, sanitize, someNames } from './format.ts'
+import { live, may } from './live.ts'
+
+export interface Requests {
+  /** The oldest first. */
+  readonly all: readonly OwnedRequest[]
+  /** Whether the peer can change or remove a single one. */
+  readonly isAddressable: boolean
+}
+
+/** Distinct owners. `names` may have only the first few. */
+export interface Owners {
+  readonly names: readonly string[]
+  readonly count: number
+}
+
+export async function readRequests(pin: Pin): Promise<Requests> {
+  try {
+    return { all: await live.client.requests(pin.cid), isAddressable: true }
+  } catch (error) {
+    // COMPAT(0.2.0): such a peer has no route for requests. They are in the metadata of the pin.
+    if (isFault(error, 'older_peers')) return { all: requestsIn(pin), isAddressable: false }
+    throw error
+  }
+}
+
+/** The requests in a pin from a response. The page does not know the prefixes, so each one's author stands for its owner. */
+export function requestsIn(pin: Pin): readonly OwnedRequest[] {
+  const all = requestsOf(storedForm(pin)).map(request => {
+    const { user, meta: metadata, created: createdAt, expireAt = null } = request
+    return { ...request, cid: pin.cid, id: requestId(request), owner: user, createdBy: user, metadata, createdAt, expireAt }
+  })
+  return all.sort((one, other) => one.createdAt - other.createdAt)
+}
+
+export function ownersAmong(requests: readonly Pick<OwnedRequest, 'owner'>[]): Owners {
+  const names = [...new Set(requests.map(({ owner }) => owner))]
+  return { names, count: names.length }
+}
+
+export function ownersOfRow(pin: ShownPin): Owners {
+  return pin.owners === undefined ? ownersAmong(requestsIn(pin)) : { names: pin.owners, count: pin.ownerCount ?? pin.owners.length }
+}
+
+/** `a, b and an operator`, for a sentence. Several lists may have owners in common that none of them names. */
+export function describeOwners(...lists: readonly Owners[]): string {
+  const names = [...new Set(lists.flatMap(one => one.names))].map(name => name || 'an operator')
+  const most = lists.reduce((count, one) => Math.max(count, one.count), names.length)
+  if (lists.length === 1 || lists.every(one => one.count === one.names.length)) return someNames(names, most)
+  const shown = names.slice(0, 3).map(name => sanitize(name, 40))
+  return joinNames([...shown, `at least ${plural(most - shown.length, 'other')}`])
+}
+
+/** Whether removing all requests affects anyone but the user. */
+export function affectsOthers({ names, count }: Owners): boolean {
+  return !live.isRestricted && (count > 1 || names.some(name => name !== live.caller?.name))
+}
+
+export function ownerName(owner: string): Child {
+  return owner === '' ? h('span.muted', { title: 'Pinned without a login' }, 'operator') : h('bdi', sanitize(owner, 64))
+}
+
+/** A field for the name of a token with a prefix. Administrators get suggestions, which are read when the field is first used. */
+export function ownerField(value: string): { readonly input: HTMLInputElement; readonly suggestions: HTMLElement } {
+  const suggestions = h('datalist', { id: 'owners' })
+  const suggest = async () => {
+    if (!may('administer') || suggestions.hasChildNodes()) return
+    const tokens = await live.client.tokens().catch(() => [])
+    const options = tokens.map(({ name, prefix }) => prefix !== '' && h('option', { value: name }))
+    update(suggestions, options)
+  }
+  return { input: h('input', { type: 'search', list: 'owners', autocomplete: 'off', value, onfocus: suggest }), suggestions }
+}

@@ -1,0 +1,71 @@
+/** The list of a pin's requests, on its page. */
+import type { OwnedRequest } from '../../../src/trash.ts'
+import type { Pin } from '../../../src/types.ts'
+import { actionButton, section, type TableRow, table } from './components.ts'
+import { type Child, h } from './dom.ts'
+import { formatDateTime, plural, sanitize } from './format.ts'
+import { live, may } from './live.ts'
+import { ownerName, ownersAmong, type Requests } from './owners.ts'
+import { changeDialog } from './pin-changes.ts'
+import { shortList } from './short-list.ts'
+import { unpin } from './unpin.ts'
+
+/** Entries of a request's metadata that are shown before the rest is folded away. */
+const metadataMax = 4
+
+/** @returns a function that draws the section. It remembers the search among many requests */
+export function requestsSection(reload: () => void): (pin: Pin, requests: Requests) => Child {
+  let rowOf: (request: OwnedRequest) => TableRow
+  let columns: readonly string[]
+  const list = shortList<OwnedRequest>({
+    label: 'Find a request by owner or name',
+    pageSize: 20,
+    textOf: ({ owner, name }) => `${owner} ${name}`,
+    draw: shown => table(columns, shown.map(rowOf), 'requests')
+  })
+  return (pin, requests) => {
+    const { all, isAddressable } = requests
+    // The buttons of the page act on an only request.
+    const hasActions = may('pin') && isAddressable && all.length > 1
+    const actionsOf = (request: OwnedRequest) => {
+      const label = sanitize(request.name, 60) || 'without a name'
+      const remove = () => void unpin([pin], { request, onKept: reload }).then(reload)
+      return h(
+        'div.toolbar',
+        actionButton('Change…', () => changeDialog(pin, { request, requests, onDone: reload }), '', `Change… the request ${label}`),
+        actionButton('Remove', remove, '', `Remove the request ${label}`)
+      )
+    }
+    columns = ['Name', ...(live.isRestricted ? [] : ['Owner']), 'Copies', 'Expires', 'Added', ...(hasActions ? [''] : [])]
+    rowOf = request => ({ key: request.id, cells: [...cellsOf(request), ...(hasActions ? [actionsOf(request)] : [])] })
+    const { count } = ownersAmong(all)
+    const title = `${plural(all.length, 'request')}${count > 1 && !live.isRestricted ? ` of ${plural(count, 'owner')}` : ''}`
+    const rule = all.length > 1 && h('small', 'The pin stays while it has one, with the most copies that any asks for')
+    return section(title, rule, list(all))
+  }
+}
+
+function cellsOf(request: OwnedRequest): readonly Child[] {
+  const { owner, name, metadata, expireAt, createdAt, createdBy } = request
+  return [
+    [name === '' ? h('span.muted', 'No name') : h('b', h('bdi', sanitize(name))), metadataOf(metadata)],
+    ...(live.isRestricted ? [] : [ownerName(owner)]),
+    describeCopies(request),
+    expireAt === null ? 'never' : formatDateTime(expireAt),
+    [formatDateTime(createdAt), createdBy !== '' && createdBy !== owner && h('small', `by ${sanitize(createdBy, 60)}`)]
+  ]
+}
+
+function metadataOf(metadata: OwnedRequest['metadata']): Child {
+  const lines = Object.entries(metadata).map(([key, value]) =>
+    h('small', h('bdi', sanitize(key, 60)), ': ', h('bdi', sanitize(value, 1_000)))
+  )
+  const rest = lines.slice(metadataMax)
+  // The memo keeps it open when the page is redrawn.
+  const folded = h('details', { 'data-memo': rest.map(line => line.textContent).join() }, h('summary', `${rest.length} more`), rest)
+  return [lines.slice(0, metadataMax), rest.length > 0 && folded]
+}
+
+export function describeCopies({ replicationMin: min, replicationMax: max }: Pick<Pin, 'replicationMin' | 'replicationMax'>): string {
+  return max === -1 ? 'on every peer' : min === max ? String(max) : `${min} to ${max}`
+}
