@@ -266,6 +266,7 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     if (request === undefined) return this.#calls.document(`/pins${pathOf(target)}`, call, pinJson)
     if (options.pinUpdate) throw invalid('an update cannot change one request: leave out pinUpdate or request')
     if (version !== undefined) call.query?.set('version', `${version}`)
+    if (options.name === '') call.query?.set('name', '')
     if (options.expireAt === null && options.expireInMs === undefined) call.query?.set('expire-at', formatTime(null))
     return this.#calls.document(requestsPath(target, request), { ...call, isRecent: true }, pinJson)
   }

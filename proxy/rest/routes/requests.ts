@@ -22,7 +22,10 @@ const version = () => count().meta({ description: 'only if the pin has not chang
 const removalOptions = lazy(() =>
   z.object({ owner: text().meta({ description: 'only requests under the prefix of this token' }), version: version() })
 )
-const editOptions = lazy(() => pinOptions().omit({ 'pin-update': true, 'shard-size': true }).extend({ version: version() }))
+const editOptions = lazy(() => {
+  const name = text().meta({ description: 'text; empty removes the name', absent: 'the name stays', mayBeEmpty: true })
+  return pinOptions().omit({ 'pin-update': true, 'shard-size': true }).extend({ name, version: version() })
+})
 
 const cidsOptions = lazy(() =>
   consistencyOptions().extend({ cids: commaList(parseCid).meta({ description: 'the CIDs, with commas between them' }) })
@@ -86,6 +89,7 @@ export const requestRoutes: readonly RestRoute[] = [
       pinToJson(
         await api.pin(parseCid(cid), {
           ...(options['expire-at'] === null && { expireAt: null }),
+          ...(options.name === '' && { name: '' }),
           ...pinOptionsOf(options),
           request,
           version: options.version,

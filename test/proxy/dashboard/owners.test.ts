@@ -261,7 +261,7 @@ describe('owners on the dashboard', { skip }, () => {
     await open('access')
     await dashboard.see('also accepts requests without a token')
     await dashboard.press('New token')
-    await fieldOf('Name').fill('annex')
+    await page.getByLabel('Name', { exact: true }).fill('annex')
     await page.getByLabel('Only pins whose names').fill('ann/x/')
     await page.getByLabel('Pins, at most').fill('1')
     await page.getByLabel('Size, at most').fill('2.5')
