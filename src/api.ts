@@ -537,6 +537,16 @@ export interface Caller {
   readonly api: ClusterApi
   /** Absent for a caller without a token. */
   readonly allowance?: () => Promise<TokenAllowance>
+  /** Only for a token with a quota of bytes. A server calls it before each upload, pinned or not. */
+  readonly beginUpload?: (options?: Abortable) => Promise<UploadLimit>
+}
+
+/** What one upload may have. */
+export interface UploadLimit {
+  /** Counts bytes before Kubo gets them. @returns why the upload must end instead */
+  charge(bytes: number): ClusterError | undefined
+  /** The following bytes belong to another file, folder or block, which may become a pin of its own. */
+  nextEntry(): void
 }
 
 export interface Access {

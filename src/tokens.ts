@@ -18,7 +18,7 @@ export interface TokenOptions {
   readonly forMs?: number | undefined
   /** Quota on the number of pins under the prefix. A call with this token that would exceed it is refused. */
   readonly pinsMax?: number | undefined
-  /** Quota on the bytes of these pins, as far as their sizes are known. */
+  /** Quota on the bytes of these pins, as far as their sizes are known. Uploads end at it, pinned or not. */
   readonly bytesMax?: number | undefined
   /** The most copies that a request of this token gets. */
   readonly copiesMax?: number | undefined

@@ -588,7 +588,7 @@ export interface PinsPage {
 }
 
 export interface ShownPin extends Pin {
-  /** Bytes, as the root of the content states them. `null` if no holder knows. */
+  /** Bytes that a holder has measured, or until then those that the root of the content states. `null` if no holder knows. */
   readonly size: number | null
   /** The status of each copy. For a peer that does not answer it is `cluster_error`, which means unknown. */
   readonly copies: ReadonlyMap<PeerId, PeerStatus>

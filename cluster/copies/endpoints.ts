@@ -167,6 +167,13 @@ export const settleContent = endpoint('copies/settle', {
   timeoutMs: contentMs + 10_000
 })
 
+/** The measured bytes of pins that the peer's Kubo has; see `Measurement`. */
+export const measureCopies = endpoint('copies/sizes', {
+  request: pinsToFind,
+  response: z.array(z.union([z.int().nonnegative(), z.literal('measuring')]).nullable()),
+  timeoutMs: 5_000
+})
+
 /**
  * The id of the peer's Kubo if the peer is a holder of the pin at `version` or later and that Kubo has it; otherwise `null`. With
  * `readsBlocks`, Kubo must also read every block: only that answer permits the removal of another copy.

@@ -1,21 +1,21 @@
 /** Serves the copies of this peer to the view of every peer, including its own. */
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Cid } from '../../src/types.ts'
-import type { Sizes } from '../kubo/sizes.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { isLost, type Records } from '../tracker/records.ts'
 import type { LocalStatus, Tracker } from '../tracker/tracker-api.ts'
 import { fingerprint, notStarted, plainCopy } from './copy.ts'
-import { copyStatus, type Exception, type Exceptions, type ExceptionsQuery, listExceptions } from './endpoints.ts'
+import { copyStatus, type Exception, type Exceptions, type ExceptionsQuery, listExceptions, measureCopies } from './endpoints.ts'
+import type { Sizes } from './sizes.ts'
 
 export interface LocalCopiesParts {
   readonly rpc: Pick<Rpc, 'self' | 'handle'>
   readonly pinset: Pick<Pinset, 'get' | 'watch'>
   readonly tracker: Pick<Tracker, 'status' | 'confirmed' | 'prioritize' | 'operations' | 'isPartial' | 'kuboError'>
   readonly records: Pick<Records, 'get'>
-  readonly sizes: Pick<Sizes, 'of'>
+  readonly sizes: Pick<Sizes, 'of' | 'measured'>
   /** Log index up to which this peer has applied. */
   readonly applied: () => number
   readonly clock: Clock
@@ -74,6 +74,8 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
     return { applied, kuboError, isComplete, entries: isComplete ? await Promise.all(entries.map(withLack)) : [] }
   })
 
+  measureCopies.serve(rpc, pins => parts.sizes.measured(pins))
+
   function operations({ statuses }: ExceptionsQuery) {
     const entries: Exception[] = []
     for (const [cid, status] of tracker.operations()) {
@@ -105,8 +107,8 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
 
   async function withSizes(entries: readonly Exception[]): Promise<readonly Exception[]> {
     const pins = await Promise.all(entries.map(({ cid, status }) => (status.status === 'pinned' ? wanted(cid) : null)))
-    const cids = pins.flatMap(pin => (pin?.mode === 'recursive' ? [pin.cid] : []))
-    const sizes = new Map((await parts.sizes.of(cids)).map((size, at) => [cids[at], size]))
+    const held = pins.flatMap(pin => pin ?? [])
+    const sizes = new Map((await parts.sizes.of(held)).map((size, at) => [held[at]?.cid, size]))
     return entries.map(entry => ({ ...entry, size: sizes.get(entry.cid) ?? null }))
   }
 }

@@ -53,8 +53,12 @@ const schemas = {
     NumBlocks: z.number().nullish(),
     DagStats: z.array(z.object({ Size: z.number().default(0), NumBlocks: z.number().default(0) })).nullish()
   }),
-  /** After all blocks were read: by `dag/stat`, by the same before Kubo 0.21, or by `block/stat`. */
-  statSummary: z.union([z.object({ UniqueBlocks: z.number() }), z.object({ NumBlocks: z.number() }), z.object({ Key: z.string() })]),
+  /** The bytes, after all blocks were read: by `dag/stat`, by the same before Kubo 0.21, or by `block/stat`. */
+  statSummary: z.union([
+    z.object({ UniqueBlocks: z.number(), TotalSize: z.number().default(0) }).transform(({ TotalSize }) => TotalSize),
+    z.object({ NumBlocks: z.number(), Size: z.number().default(0) }).transform(({ Size }) => Size),
+    z.object({ Key: z.string(), Size: z.number().default(0) }).transform(({ Size }) => Size)
+  ]),
   filesStat: z.object({ CumulativeSize: z.number() }),
   routingEvent: z.object({ Type: z.number(), Responses: z.array(z.object({ ID: z.string() })).nullish() }),
   repoStat: z.object({ RepoSize: z.number(), StorageMax: z.number() }),
@@ -83,6 +87,7 @@ export class Kubo implements AsyncDisposable {
   readonly #settings: KuboSettings
   readonly #transport: Transport
   readonly #pinRequests = { asked: 0, failed: 0 }
+  readonly #checkListeners = new Set<(pin: KuboPin, bytes: number) => void>()
   /** The call that waits for the pin lock. It has no time limit, because an aborted call would stay in Kubo's queue. */
   #lockProbe: Promise<boolean> | null = null
   #version: { readonly value: string | null; readonly readMs: number } | undefined
@@ -224,16 +229,32 @@ export class Kubo implements AsyncDisposable {
    */
   async missing({ cid, mode }: KuboPin, { signal }: Abortable = {}): Promise<string | null> {
     try {
-      const path = `${statCommands[mode]}?arg=${cid}&progress=false&offline=true`
-      this.#transport.parse(await this.#transport.call({ path, signal, mayTakeLong: true }), schemas.statSummary)
+      const bytes = await this.measure({ cid, mode }, { signal })
+      for (const listener of this.#checkListeners) listener({ cid, mode }, bytes)
       return null
     } catch (error) {
       if (!(error instanceof KuboError)) throw error
       const [, block] = /could not find (\w+)$/.exec(error.message) ?? []
       if (block !== undefined) return `block ${block} is missing`
-      if (isEmptyDagError(error)) return null
       // Whatever the message is: Kubo has tried to read the blocks, and could not.
       if (error.hasCommandFailed && !/context canceled$/.test(error.message)) return `${unreadablePrefix}${error.message}`
+      throw error
+    }
+  }
+
+  /** Called with the size of each pin that {@link missing} finds complete. Must neither throw nor wait. */
+  onChecked(listener: (pin: KuboPin, bytes: number) => void): Disposable {
+    this.#checkListeners.add(listener)
+    return { [Symbol.dispose]: () => this.#checkListeners.delete(listener) }
+  }
+
+  /** The bytes of the distinct blocks of a pin, read as by {@link missing}. @throws ClusterError `kubo_error`, also if a block is missing */
+  async measure({ cid, mode }: KuboPin, { signal }: Abortable = {}): Promise<number> {
+    try {
+      const path = `${statCommands[mode]}?arg=${cid}&progress=false&offline=true`
+      return this.#transport.parse(await this.#transport.call({ path, signal, mayTakeLong: true }), schemas.statSummary)
+    } catch (error) {
+      if (isEmptyDagError(error)) return 0
       throw error
     }
   }

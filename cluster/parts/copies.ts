@@ -14,7 +14,6 @@ import { CopiesView } from '../copies/view.ts'
 import { waitForCopies } from '../copies/wait.ts'
 import { Feed } from '../feed/feed.ts'
 import type { Events } from '../health/events.ts'
-import { Sizes } from '../kubo/sizes.ts'
 import type { Owners } from '../pins/owners.ts'
 import { holds } from '../placement/allocator.ts'
 import { GarbageCollector } from '../repositories/garbage-collector.ts'
@@ -64,7 +63,7 @@ export function buildCopies(
     },
     /** Begins to answer calls. */
     start() {
-      serveLocalCopies({ rpc, pinset, tracker, records, sizes: new Sizes(ipfs), applied: () => consensus.status().applied, clock })
+      serveLocalCopies({ rpc, pinset, tracker, records, sizes: ipfs.sizes, applied: () => consensus.status().applied, clock })
       // COMPAT(0.2.0): remove this line after the next release.
       serveOlderPeers(rpc, { pinset, tracker })
       verifier.start()

@@ -1,4 +1,5 @@
 /** Builds what changes the pinset: calls of clients, imports, and what the leader does at intervals. */
+import { sizesAtHolders } from '../copies/holder-sizes.ts'
 import { nameOf } from '../health/names.ts'
 import { RemovalEvents } from '../health/removal-events.ts'
 import { BulkChanges } from '../pins/bulk-changes.ts'
@@ -8,6 +9,7 @@ import { Pins } from '../pins/pins.ts'
 import { Quotas } from '../pins/quotas.ts'
 import { Removals } from '../pins/removals.ts'
 import { Trash, type TrashParts } from '../pins/trash.ts'
+import { Usage } from '../pins/usage.ts'
 import { Repinner } from '../upkeep/repinning.ts'
 import { expiryWorker, Upkeep } from '../upkeep/upkeep.ts'
 import type { CopiesParts } from './copies.ts'
@@ -19,12 +21,14 @@ export type PinsParts = ReturnType<typeof buildPins>
 /** Rows that one change may write in etcd: a transaction has 128 operations, of which the peer, a quota and an idempotency key take four. */
 const etcdRowsMax = 124
 
-export function buildPins({ self, clock, settings, pinset, agreed, ipfs, monitor, emit }: Core, peers: PeersParts) {
+export function buildPins({ self, clock, settings, store, network, tasks, pinset, agreed, ipfs, monitor, emit }: Core, peers: PeersParts) {
   const { consensus, requireState, isLeader } = agreed
   const { kubo, tracker, verifier } = ipfs
   const { candidates, agreedTimeMs, nowMs, features } = peers
   const owners = new Owners(() => pinset.tokens)
-  const quotas = new Quotas({ pinset, sizeOf: (cid, options) => kubo.sizeOf(cid, options) })
+  const holders = { rpc: network, members: () => peers.roster.peers }
+  const usage = new Usage({ pinset, store, clock, tasks, measure: (some, options) => sizesAtHolders(holders, some, options) })
+  const quotas: Quotas = new Quotas({ pinset, usage, sizes: ipfs.sizes, clock, expire: options => pins.expire(options) })
   // The longest delay of any member applies, so that it does not matter which peer takes a removal.
   const delayMs = () =>
     consensus.members.reduce((ms, { id }) => Math.max(ms, monitor.of(id)?.report.unpinDelayMs ?? 0), settings.unpinDelayMs ?? 0)
@@ -42,6 +46,7 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, monitor
   return {
     pins,
     owners,
+    usage,
     quotas,
     changes,
     removalEvents,

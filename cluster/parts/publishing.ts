@@ -36,21 +36,7 @@ export function buildPublishing(core: Core, peers: PeersParts) {
     lists: () => [...pinset.publications.values()].flatMap(({ name, list }) => (list === null ? [] : [[list.root, name] as const]))
   })
   const challenges = new Challenges({ block, links: (cid, options) => kubo.links(cid, options), monotonicMs })
-  const sizeOf = async (cid: Cid, { signal }: Abortable) => {
-    try {
-      return await kubo.sizeOf(cid, { signal })
-    } catch (error) {
-      signal?.throwIfAborted()
-      // It is neither a file nor a folder, so the whole DAG has to be read.
-      let bytes: number | null = null
-      const onProgress = (progress: { readonly bytes: number | null }) => {
-        bytes = progress.bytes
-      }
-      await kubo.complete({ cid, mode: 'recursive' }, { signal, onProgress })
-      if (bytes === null) throw error
-      return bytes
-    }
-  }
+  const sizeOf = (cid: Cid, options: Abortable) => ipfs.sizes.toFetch(cid, options)
   const gateways = async ({ signal }: Abortable) => {
     const services: ReturnType<typeof serviceAddressOf>[] = []
     try {

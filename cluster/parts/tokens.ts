@@ -35,12 +35,10 @@ export function buildTokens(
         nowMs,
         requireState,
         allowanceOf: token => tokens.allowanceOf(token),
+        beginUpload: (...call) => quotas.beginUpload(...call),
         onUse: name => tokens.noteUse(name)
       }),
-    /** Answers calls from other members, and subscribes to the pinset until the result is disposed of. */
-    start(): Disposable {
-      tokens.start()
-      return quotas.start()
-    }
+    /** Answers calls from other members. */
+    start: () => tokens.start()
   }
 }

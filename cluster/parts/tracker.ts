@@ -5,6 +5,7 @@ import { kuboHostAndPort } from '../../src/text/address.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { MissingPins } from '../copies/missing-pins.ts'
 import { RestoredContent } from '../copies/restored-content.ts'
+import { Sizes } from '../copies/sizes.ts'
 import { CopyVerifier } from '../copies/verify.ts'
 import { Informer } from '../health/informer.ts'
 import { KuboSetup } from '../health/kubo-setup.ts'
@@ -20,7 +21,10 @@ import type { Foundation } from './foundation.ts'
 
 export type IpfsParts = ReturnType<typeof buildTracker>
 
-export function buildTracker({ self, clock, log, settings, opened, store, network, pinset, monitor, emit, later }: Foundation, kubo: Kubo) {
+export function buildTracker(
+  { self, clock, log, settings, opened, store, network, pinset, monitor, tasks, emit, later }: Foundation,
+  kubo: Kubo
+) {
   const onChange = () => later.parts.reporter.schedule()
   const readBarrier = (options: Abortable) => later.parts.consensus.readBarrier(options)
   const desired = new DesiredPins({
@@ -39,8 +43,7 @@ export function buildTracker({ self, clock, log, settings, opened, store, networ
         wanted: options => desired.wanted(options),
         wantedPin: cid => desired.wantedPin(cid),
         holds: desired,
-        sizeOf: ({ cid, mode }, { signal }) =>
-          mode === 'direct' ? kubo.blocks.size(cid, { isOffline: true, signal }) : kubo.sizeOf(cid, { isOffline: true, signal }),
+        sizeOf: (pin, options): Promise<number> => sizes.ofRemoved(pin, options),
         isSpare: (cid, options) => desired.isSpare(cid, options),
         space: () => informer.watchSpace(),
         async onNoSpace(cid, bytes) {
@@ -77,8 +80,11 @@ export function buildTracker({ self, clock, log, settings, opened, store, networ
   const records = new Records(store)
   const isRecorded = async (cid: Cid) => (await records.get(cid))?.isPinned ?? false
   const verifier: CopyVerifier = new CopyVerifier({ rpc: network, pinset, tracker, kubo, kuboId: () => informer.identity.id, isRecorded })
+  const sizes = new Sizes({ kubo, store, isRecorded, tasks })
+  subscriptions.use(sizes.start())
   return {
     kubo,
+    sizes,
     records,
     desired,
     tracker,
@@ -104,7 +110,7 @@ export function buildTracker({ self, clock, log, settings, opened, store, networ
       const record = await records.get(cid)
       return record !== undefined && isLost(record)
     },
-    workers: [informer, kuboSetup, proxyKubo, gateway].flatMap(part => part?.worker ?? [])
+    workers: [informer, kuboSetup, proxyKubo, gateway, sizes].flatMap(part => part?.worker ?? [])
   }
 }
 

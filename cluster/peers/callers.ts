@@ -9,6 +9,7 @@ import { formatTime } from '../../src/text/time.ts'
 import { allows, type Right, type TokenAllowance, type TokenScope } from '../../src/tokens.ts'
 import type { Author, Port } from '../../src/types.ts'
 import { OwnPins, type OwnPinsParts } from '../pins/own-pins.ts'
+import type { Quotas } from '../pins/quotas.ts'
 import { type AgreedToken, removingHash, type Tokens } from '../state/tokens.ts'
 
 export interface CallersParts extends OwnPinsParts {
@@ -16,6 +17,7 @@ export interface CallersParts extends OwnPinsParts {
   /** @throws ClusterError `not_ready` while this peer cannot know which tokens there are */
   readonly requireState: () => void
   readonly allowanceOf: (token: AgreedToken) => Promise<TokenAllowance>
+  readonly beginUpload?: Quotas['beginUpload']
   /** Called with the name of a token each time it is used. */
   readonly onUse: (token: string) => void
 }
@@ -102,7 +104,7 @@ export class Callers implements Access {
     if (token instanceof ClusterError) return token
     this.#parts.onUse(token.name)
     const { name, may, prefix } = token
-    const whole = this.#parts.api
+    const { api: whole, beginUpload } = this.#parts
     const api = prefix === '' ? whole : new OwnPins(this.#parts, new LiveScope(token, this.#parts.tokens))
     const author = { name, address, ...(port && { port }) }
     const current = () => {
@@ -115,7 +117,8 @@ export class Callers implements Access {
       may,
       prefix,
       api: restricted(api, { author, may, current }),
-      allowance: async () => this.#parts.allowanceOf(current())
+      allowance: async () => this.#parts.allowanceOf(current()),
+      ...(beginUpload && token.bytesMax !== null && { beginUpload: options => beginUpload(current(), options) })
     }
   }
 

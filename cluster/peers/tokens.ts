@@ -118,7 +118,8 @@ export class Tokens {
     await this.#refresh(options)
     const tokens = [...this.#parts.pinset.tokens.byName.values()].sort((one, other) => (one.name < other.name ? -1 : 1))
     const overlaps = this.#overlaps()
-    return Promise.all(tokens.map(token => this.#listed(token, overlaps)))
+    // One by one: if prefixes must be counted first, a pin under a quota would wait behind a page of each.
+    return Array.fromAsync(tokens, token => this.#listed(token, overlaps))
   }
 
   /** @throws ClusterError `refused` if there is none with this name; `no_leader`, `not_ready` */
@@ -202,8 +203,8 @@ export class Tokens {
   async allowanceOf(token: AgreedToken): Promise<TokenAllowance> {
     const { quotas, nowMs } = this.#parts
     const { prefix, expireAt, pinsMax, bytesMax, copiesMax = null } = token
-    const { pins = null, bytes = null } = prefix === '' ? {} : await quotas.use(prefix)
-    return { expireAt, pinsMax, bytesMax, copiesMax, pins, bytes, unsizedPins: null, graceUntil: graceUntil(token, nowMs()) }
+    const { pins = null, bytes = null, unsized = null } = prefix === '' ? {} : await quotas.use(prefix)
+    return { expireAt, pinsMax, bytesMax, copiesMax, pins, bytes, unsizedPins: unsized, graceUntil: graceUntil(token, nowMs()) }
   }
 
   /** Agrees on `edit` of the token as it is then. @param options.what see `Features.require` */

@@ -55,7 +55,7 @@ export interface PinsParts {
   readonly agreedTimeMs: () => number | null
   /** Without these three there is no trash, and there are no tokens. */
   readonly removals?: Pick<Removals, 'of'>
-  readonly quotas?: Pick<Quotas, 'sizeOf' | 'enter'>
+  readonly quotas?: Pick<Quotas, 'sizeOf' | 'enter' | 'repeated'>
   readonly prefixOf?: PrefixOf
   readonly removalEvents?: Pick<RemovalEvents, 'addUntrashed'>
 }
@@ -81,6 +81,9 @@ const sharedAttemptsMax = 2_000
 /** Pins that are changed in parallel, so that their entries share writes of the log. */
 const relocationsMax = 16
 
+/** Expired pins that a call under a quota looks at. */
+const expiredMax = 200
+
 export class Pins {
   readonly #parts: PinsParts
   readonly #settings: PinsSettings
@@ -101,7 +104,9 @@ export class Pins {
     if (!options.isUploaded) return this.#pin(cid, options)
     await tracker.adopt(cid, options.name)
     try {
-      return await this.#pin(cid, options)
+      const pin = await this.#pin(cid, options)
+      if (options.scope && pin.replaced) await this.#parts.quotas?.repeated(options.scope, cid)
+      return pin
     } finally {
       // Other peers may have to hold the pin, or none: then this peer removes its copy.
       await tracker.reconcile(cid)
@@ -142,7 +147,7 @@ export class Pins {
   /** One change of a batch, as the pin is now. @throws ClusterError if the change is not possible */
   async prepare({ cid, options, request, error }: WishedChange, { author, scope, signal }: Scoped & Signed): Promise<Prepared> {
     if (cid === null) throw invalid(error ?? 'a change names a CID')
-    const size = options === null || scope === undefined ? null : await this.#sizeOf(cid, { scope, signal })
+    const size = options === null || scope === undefined ? null : await this.#sizeOf(cid, { ...options, scope, signal })
     const before = await this.#parts.pinset.get(cid)
     if (options !== null) return this.#preparePin(cid, { ...options, request, author, scope }, { before, size })
     const edit = unpinned(cid, before, { request, scope })
@@ -162,9 +167,10 @@ export class Pins {
     const nowMs = this.#nowMs()
     const before = await pinset.get(cid)
     const present = before === undefined ? [] : requestsOf(before)
+    const size = await this.#sizeOf(cid, { mode: pin.mode, scope, signal }, requests[0]?.size)
     const wanted = requests.map(request => {
       const { expireAt: _, ...permanent } = request
-      return { ...(hasExpired(request, nowMs) ? permanent : request), ...capped(request, scope) }
+      return { ...(hasExpired(request, nowMs) ? permanent : request), ...capped(request, scope), ...(size !== null && { size }) }
     })
     const existing: string[] = []
     const resolve = (kept: PinRequest, { key }: PinRequest) => {
@@ -178,8 +184,8 @@ export class Pins {
     const basis =
       before === undefined ? { ...pin, pinUpdate: null } : pin.mode === 'recursive' ? { ...before, ...depthOf(pin.mode) } : before
     const next = placed({ ...withRequests(basis, all), allocations: pin.allocations, version: 0 }, { before, candidates: candidates() })
-    const isAddition = scope !== undefined && ownRequests(present, scope.prefix).length === 0
-    const addition = isAddition ? { cid, size: wanted[0]?.size ?? (await this.#sizeOf(cid, { scope, signal })) } : undefined
+    const isNew = scope !== undefined && ownRequests(present, scope.prefix).length === 0
+    const addition = scope && additionOf({ cid, size }, { isNew, before, mode: next.mode })
     const operation: SingleChange = { type: 'pin', pin: next, basedOn: before?.version ?? 0, restored: { id, change } }
     return { prepared: { operation, before, addition }, existing }
   }
@@ -280,17 +286,20 @@ export class Pins {
    * Removes requests that have expired by the clocks of a majority. The leader does this for all. If a change cannot be agreed now, the next
    * call tries again.
    *
+   * @param options.prefix only from pins with an expired request under it, for a call that waits
    * @returns how many requests were removed
    */
-  async expire({ signal }: Abortable = {}): Promise<number> {
+  async expire({ prefix, signal }: Abortable & { readonly prefix?: string } = {}): Promise<number> {
     let gone = 0
+    let left = prefix === undefined ? Number.POSITIVE_INFINITY : expiredMax
     const nowMs = this.#parts.agreedTimeMs()
     if (nowMs === null) return gone
     for await (const cid of this.#parts.pinset.expired(nowMs)) {
       signal?.throwIfAborted()
+      if (left-- === 0) break
       const pin = await this.#parts.pinset.get(cid)
       const edit = pin && expired(pin, nowMs)
-      if (pin === undefined || !edit?.removed.length) continue
+      if (pin === undefined || edit === undefined || ownRequests(edit.removed, prefix).length === 0) continue
       try {
         const { result } = await this.agree(this.#removal(pin, edit, { reason: 'expired' }), { signal })
         // After a conflict the next call decides again: the request may have been renewed.
@@ -340,12 +349,15 @@ export class Pins {
     return scope === undefined ? pin : shareOf(pin, scope.prefix, this.#nowMs())
   }
 
-  /** Looked up only for a CID that the owner does not have yet. */
-  async #sizeOf(cid: Cid, { scope, signal }: Scoped & Abortable): Promise<number | null> {
+  /** Looked up only for content that the owner does not have yet. @param earlier the estimate of a removed request */
+  async #sizeOf(cid: Cid, { scope, signal, ...call }: PinCall, earlier?: number): Promise<number | null> {
     const { pinset, quotas } = this.#parts
-    if (scope === undefined || quotas === undefined) return null
+    if (scope === undefined || scope.bytesMax === null || quotas === undefined) return null
     const pin = await pinset.get(cid)
-    return pin && ownRequests(requestsOf(pin), scope.prefix).length > 0 ? null : quotas.sizeOf(scope, cid, { signal })
+    const isOwn = pin !== undefined && ownRequests(requestsOf(pin), scope.prefix).length > 0
+    const asked = call.pinUpdate ? (await pinset.get(call.pinUpdate))?.mode : call.mode
+    const mode = pin?.mode === 'recursive' ? pin.mode : (asked ?? (isOwn && call.existing === 'renew' ? pin.mode : 'recursive'))
+    return isOwn && mode === pin.mode ? null : quotas.sizeOf(scope, { cid, mode }, { earlier, signal })
   }
 
   async #preparePin(cid: Cid, call: PinCall, { before, size }: { before: Pin | undefined; size: number | null }): Promise<Prepared> {
@@ -357,7 +369,7 @@ export class Pins {
     if (before !== undefined && call.rollBackTo !== undefined)
       return { operation: this.#removal({ ...before, ...depthOf(edit.mode) }, edit, { reason: 'removed' }), before }
     const operation = { type: 'pin', pin: this.#compose(cid, call, { edit, before, source }), basedOn: before?.version ?? 0 } as const
-    const addition = scope !== undefined && edit.isNew ? { cid, size, replaces: pinUpdate ?? service?.replaces?.cid } : undefined
+    const addition = scope && additionOf({ cid, size, replaces: pinUpdate ?? service?.replaces?.cid }, { ...edit, before })
     return { operation, before, addition }
   }
 
@@ -453,6 +465,14 @@ const newPin: Omit<Pin, 'cid' | 'mode' | 'maxDepth'> = {
 
 function depthOf(mode: Pin['mode']): Pick<Pin, 'mode' | 'maxDepth'> {
   return { mode, maxDepth: mode === 'direct' ? 0 : -1 }
+}
+
+/** What counts for the quotas of an owner: a CID that it did not have, or the content below a direct pin that it had. */
+function additionOf(
+  addition: Addition,
+  { isNew, before, mode }: Pick<PinEdit, 'isNew' | 'mode'> & Pick<Prepared, 'before'>
+): Addition | undefined {
+  return isNew ? addition : before?.mode === 'direct' && mode === 'recursive' ? { ...addition, replaces: addition.cid } : undefined
 }
 
 /** How often a change is tried. Many owners may change one pin, and many calls may share one quota. */

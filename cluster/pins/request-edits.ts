@@ -82,7 +82,7 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
     // Another owner may have asked for the recursive pin since.
     return { ...edit, requests, replicationMin: 0, mode: isLatest ? rollBackTo.mode : (before?.mode ?? rollBackTo.mode) }
   }
-  const bytes = own.find(request => request.size !== undefined)?.size ?? size
+  const bytes = size ?? own.find(request => request.size !== undefined)?.size ?? null
   const isForCustomer = slot.isPlain && scope === undefined && call.request === undefined
   const request = {
     ...asked(call, old, context),

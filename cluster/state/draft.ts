@@ -12,7 +12,7 @@ import { changedPublications, type Publications } from './publications.ts'
 import { encodePin, type PinRecord, recordOf, withVersion } from './record.ts'
 import type { SkippedEntry } from './skipped.ts'
 import type { WriteOp } from './store.ts'
-import { changedTokens, pinnedUnder, type Quota, type Tokens } from './tokens.ts'
+import { changedTokens, lastPinOf, pinnedUnder, type Quota, type Tokens } from './tokens.ts'
 import { edited, type Removal, type TrashChange, type TrashEdit, type TrashRow, trashMarker } from './trash.ts'
 import type { Unreadable } from './unreadable.ts'
 
@@ -124,7 +124,7 @@ export class Draft {
   }
 
   #isCurrent(quota: Quota | undefined): boolean {
-    return quota === undefined || (this.registry.tokens.lastPins.get(quota.prefix) ?? 0) === quota.lastPin
+    return quota === undefined || lastPinOf(this.registry.tokens, quota.prefix) === quota.lastPin
   }
 
   #isInTrash({ id, change }: TrashEdit): boolean {

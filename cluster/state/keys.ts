@@ -19,6 +19,9 @@
  * | `p/lists` | roots of published lists that this peer's Kubo has for the cluster | published/list-pinner.ts |
  * | `p/removal` | when this peer was removed, in Unix milliseconds | peers/removal-time.ts |
  * | `k/` cid bytes | the record of what this peer's Kubo holds | tracker/records.ts |
+ * | `j/s/` cid bytes, mode | the size that this peer's Kubo has measured | copies/sizes.ts |
+ * | `j/m/`, `j/u/` prefix, 0xfe, cid bytes | what a pin counts for a prefix: measured, or not yet | pins/usage-rows.ts |
+ * | `j/t/` prefix, `j/stamp` | their totals, and the state of the pinset that they are of | pins/usage-rows.ts |
  * | `0/` or `1/`, then a key of those below | the state | state/spaces.ts |
  * | `p/applied`, `p/configuration` | the last applied entry, and the members as of it | consensus/log/marker.ts |
  * | `c/` origin | the session of one run of a peer, to deduplicate its proposals | consensus/proposals/sessions.ts |

@@ -45,7 +45,7 @@ import {
   summaryOf,
   writeSummary
 } from './summary.ts'
-import { noTokens, readTokens, type Tokens } from './tokens.ts'
+import { noTokens, readTokens, type Tokens, withLastPinRows } from './tokens.ts'
 import { readTrashCounts, type TrashChange, type TrashCounts, type TrashRow, TrashRows, trashMarker, trashWrites } from './trash.ts'
 import type { Unreadable } from './unreadable.ts'
 import { Watchers } from './watchers.ts'
@@ -375,13 +375,14 @@ export class Pinset implements StateMachine, RowMachine {
     const trashChanges = trashChangesOf(trashRows, await this.#loadTrash(trashRows.map(({ id }) => id)))
     const trash = trashWrites(trashChanges, this.#trashCounts)
     const changes = changesOf(pins, await this.#load(pins.map(({ cid, cidBytes }) => ({ cid, bytes: cidBytes }))))
-    const registry = registryRows.length === 0 ? undefined : await readRegistry(rowsAfter(this.#state, registryRows))
+    const tokens = withLastPinRows(this.#registry.tokens, registryRows)
+    const registry = tokens ? { ...this.#registry, tokens } : await readRegistry(rowsAfter(this.#state, registryRows))
     const summaries = summariesAfter(this.#summary, changes)
     const last = summaries.at(-1)
     return {
       writes: [...pinWrites(changes), ...trash.writes, ...calls, ...registryRows, ...(last ? writeSummary(last) : [])],
       committed: () => {
-        if (registry !== undefined) this.#registry = registry
+        if (registryRows.length > 0) this.#registry = registry
         this.#hasCalls ||= calls.length > 0
         this.#trashCounts = trash.counts
         this.#committed(changes, summaries)

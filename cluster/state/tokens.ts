@@ -55,11 +55,13 @@ export interface Quota {
 
 export interface Tokens {
   readonly byName: ReadonlyMap<string, AgreedToken>
-  /** By prefix, see {@link Quota}. */
-  readonly lastPins: ReadonlyMap<string, number>
+  /** By prefix, see {@link lastPinOf}. They are spread over several maps, because each pin under a quota copies one. */
+  readonly lastPins: readonly ReadonlyMap<string, number>[]
 }
 
-export const noTokens: Tokens = { byName: new Map(), lastPins: new Map() }
+const lastPinMaps = 32
+
+export const noTokens: Tokens = { byName: new Map(), lastPins: Array.from({ length: lastPinMaps }, () => new Map()) }
 
 interface TokensStep {
   readonly tokens: Tokens
@@ -122,10 +124,33 @@ export function digestOf(token: AgreedToken): string {
 
 /** Records a pin that was agreed under a quota. */
 export function pinnedUnder(before: Tokens, prefix: string, index: number): Omit<TokensStep, 'isDone'> {
+  const at = mapOf(prefix)
   return {
-    tokens: { ...before, lastPins: new Map(before.lastPins).set(prefix, index) },
+    tokens: { ...before, lastPins: before.lastPins.with(at, new Map(before.lastPins[at]).set(prefix, index)) },
     writes: [{ type: 'put', key: rowOf(lastPinPrefix, prefix), value: encode(index) }]
   }
+}
+
+/** See {@link Quota}. */
+export function lastPinOf({ lastPins }: Tokens, prefix: string): number {
+  return lastPins[mapOf(prefix)]?.get(prefix) ?? 0
+}
+
+function mapOf(prefix: string): number {
+  let hash = 0
+  for (let at = 0; at < prefix.length; at++) hash = (hash * 7 + prefix.charCodeAt(at)) % lastPinMaps
+  return hash
+}
+
+/** The tokens after rows that etcd has committed, if each records a pin under a quota. Otherwise `undefined`: all must be read again. */
+export function withLastPinRows(before: Tokens, writes: readonly WriteOp[]): Tokens | undefined {
+  let tokens = before
+  for (const write of writes) {
+    const row = Buffer.from(write.key).toString()
+    if (write.type !== 'put' || !row.startsWith(lastPinPrefix)) return undefined
+    tokens = pinnedUnder(tokens, row.slice(lastPinPrefix.length), whole.parse(decode(write.value))).tokens
+  }
+  return tokens
 }
 
 /** The row of a token, and what it holds; `null`: there is none. */
@@ -135,8 +160,8 @@ export function tokenRow(name: string, { byName }: Tokens): { readonly key: Uint
 }
 
 /** As {@link tokenRow}, for the last pin under a quota. */
-export function lastPinRow(prefix: string, { lastPins }: Tokens): { readonly key: Uint8Array; readonly value: Uint8Array | null } {
-  const index = lastPins.get(prefix)
+export function lastPinRow(prefix: string, tokens: Tokens): { readonly key: Uint8Array; readonly value: Uint8Array | null } {
+  const index = tokens.lastPins[mapOf(prefix)]?.get(prefix)
   return { key: rowOf(lastPinPrefix, prefix), value: index === undefined ? null : encode(index) }
 }
 
@@ -148,10 +173,10 @@ export async function readTokens(rows: Pick<Rows, 'rows'>): Promise<Tokens> {
     if (token === undefined) throw new Error('the row of a token is damaged')
     byName.set(token.name, token)
   }
-  const lastPins = new Map<string, number>()
-  for await (const [row, value] of rows.rows(prefixRange(lastPinPrefix)))
-    lastPins.set(Buffer.from(row.subarray(lastPinPrefix.length)).toString(), whole.parse(decode(value)))
-  return { byName, lastPins }
+  let tokens: Tokens = { ...noTokens, byName }
+  for await (const [key, value] of rows.rows(prefixRange(lastPinPrefix)))
+    tokens = withLastPinRows(tokens, [{ type: 'put', key, value }]) ?? tokens
+  return tokens
 }
 
 function rowOf(prefix: string, name: string): Uint8Array {

@@ -22,7 +22,7 @@ import { isComplete } from './commands/arguments.ts'
 import { sendFailure, sendText } from './commands/command-answer.ts'
 import { CommandRunner } from './commands/command-runner.ts'
 import type { ProxyWaitLevel } from './commands/context.ts'
-import { type CommandCall, commandIn, readCall, unreadableCall } from './commands/read-call.ts'
+import { type CommandCall, commandIn, readCall, readUpload, unreadableCall } from './commands/read-call.ts'
 import { UnreplicatedCommands } from './commands/unreplicated.ts'
 import { Connection, type Decision, type Exchange } from './http/connection.ts'
 import { headerOf, headerPairs, type RequestHead } from './http/head.ts'
@@ -200,6 +200,8 @@ class IpfsProxy implements OpenServer {
       const isOfPins = found !== undefined || (path !== undefined && (commandIn(path)?.command.arguments ?? 'files') !== 'files')
       if (isOfPins) return refuse(400, 'an argument is missing, or an option cannot be read')
     }
+    const metered = caller?.beginUpload && readUpload(head.target)
+    if (metered) return { kind: 'serve', serve: exchange => runner.run(exchange, metered, ports, { caller, author: caller.author }) }
     return this.#unreplicatedCommand(path) ?? runner.pass(head, ports)
   }
 

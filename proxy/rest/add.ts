@@ -49,7 +49,8 @@ export function addUploads(
         const type = body.headers['content-type'] ?? ''
         if (!/^multipart\/form-data\s*;.*boundary=/i.test(type))
           throw invalid("request Content-Type isn't multipart/form-data: expected a form with the files to add")
-        const answered = answer(reply, upload({ ...parts, api: caller?.api ?? api }, { options, body, type, signal }), options)
+        const limit = await caller?.beginUpload?.({ signal })
+        const answered = answer(reply, upload({ ...parts, api: caller?.api ?? api }, { options, body, type, signal, limit }), options)
         running.add(answered)
         await answered.finally(() => running.delete(answered))
       }

@@ -4,12 +4,14 @@
  */
 import type { IncomingMessage } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { AgreedPin, ClusterApi } from '../../src/api.ts'
+import type { AgreedPin, ClusterApi, UploadLimit } from '../../src/api.ts'
 import { invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { tryCid } from '../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { FirstPart } from '../http/first-part.ts'
+import { UploadMeter } from '../http/upload-meter.ts'
+import { formOf } from '../kubo/commands/arguments.ts'
 import { type KuboUpload, kuboError, type Upstream } from '../kubo/http/upstream.ts'
 import type { AddOptions } from './add-options.ts'
 import { archiveRoots } from './archive-roots.ts'
@@ -46,6 +48,8 @@ interface UploadCall {
   readonly type: string
   /** Aborts when the client leaves. */
   readonly signal: AbortSignal
+  /** Only for a token with a quota of bytes. */
+  readonly limit?: UploadLimit | undefined
 }
 
 /** An entry that becomes a pin. */
@@ -105,25 +109,33 @@ class KuboStorage implements Disposable {
   readonly #parts: UploadParts
   readonly #call: UploadCall
   readonly #stop = new AbortController()
+  readonly #cutOff = new AbortController()
   readonly #firstPart = new FirstPart()
   readonly #sniff = (bytes: Buffer) => this.#firstPart.read(bytes)
   // Once Kubo has the whole body, let it finish: to pin a root again it first removes the old pin, which an abort would lose.
   readonly #onDisconnect = () => {
-    if (!this.#call.body.readableEnded) this.#stop.abort(this.#call.signal.reason)
+    this.#endBody(this.#call.signal.reason)
   }
   readonly #pinnedSeparately = Promise.withResolvers<KuboUpload>()
+  readonly #meter: UploadMeter | undefined
   #kubo: KuboUpload | undefined
   #lines: AsyncGenerator<UploadStep, void, undefined> | undefined
 
   constructor(parts: UploadParts, call: UploadCall) {
     this.#parts = parts
     this.#call = call
+    const { limit, options, type } = call
+    if (limit === undefined) return
+    const form = formOf(['Content-Type', type])
+    const boundary = typeof form === 'string' ? undefined : form.boundary
+    this.#meter = new UploadMeter(limit, { command: options.command, chunkers: options.kubo.getAll('chunker'), boundary })
   }
 
   /** `null` when Kubo has stored everything. */
   async next(): Promise<UploadStep | null> {
     this.#lines ??= await this.#begin()
     const { value } = await this.#lines.next()
+    if (value === undefined && this.#meter?.refusal) throw this.#meter.refusal
     return value ?? null
   }
 
@@ -138,11 +150,23 @@ class KuboStorage implements Disposable {
       () => {} // the upload has ended
     )
     if (options.command === 'dag/import' && options.pin !== null) body.once('end', () => void this.#endIfIncomplete(ends).catch(() => {}))
-    const uploaded = this.#parts.kubo.upload(options.command, body, { query: options.kubo, type, signal: ends })
+    const admits = this.#meter?.read.bind(this.#meter)
+    const uploaded = this.#parts.kubo.upload(options.command, body, {
+      query: options.kubo,
+      type,
+      signal: ends,
+      admits,
+      cutOff: this.#cutOff.signal
+    })
     uploaded.catch(() => {}) // it is aborted if `#pinSeparately` wins the race
     this.#kubo = await Promise.race([uploaded, this.#pinnedSeparately.promise])
     const { values } = this.#kubo
     return options.command === 'add' ? fileLines(values, options, this.#firstPart) : archiveLines(values, options, this.#firstPart)
+  }
+
+  /** Ends a body that Kubo does not have whole. Of a metered one, Kubo's answer is still read, so that no pin escapes the quota. */
+  #endBody(reason: unknown): void {
+    if (!this.#call.body.readableEnded) (this.#meter ? this.#cutOff : this.#stop).abort(reason)
   }
 
   /** Aborts the import of an archive that lacks a block which no node provides. */
@@ -175,6 +199,7 @@ class KuboStorage implements Disposable {
 
   /** Distinguishes invalid uploads from failures of Kubo, which has one status for both. */
   classify(error: unknown): unknown {
+    if (this.#meter?.refusal) return this.#meter.refusal
     if (!isFault(error, 'kubo_error')) return error
     if (refusedOption.test(messageOf(error))) return invalid(`Kubo cannot add content with these options: ${messageOf(error)}`)
     if (!this.#firstPart.exists || /malformed MIME header|^multipart: /.test(messageOf(error)))
@@ -192,7 +217,7 @@ class KuboStorage implements Disposable {
    */
   async abandon(): Promise<readonly Root[]> {
     const roots: Root[] = []
-    if (!this.#call.body.readableEnded) this.#stop.abort(new Error('the upload was given up'))
+    this.#endBody(new Error('the upload was given up'))
     const timer = setTimeout(() => this.#stop.abort(new Error('kubo did not finish')), finishTimeoutMs)
     try {
       for await (const step of this.#lines ?? []) if ('root' in step) roots.push(step.root)

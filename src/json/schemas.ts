@@ -109,7 +109,7 @@ component(pinProgressJson, 'PinProgress', 'How far a pin is, over all its holder
   copies: 'status and progress of each holder'
 })
 describeFields(pinWithCopiesJson, {
-  size: 'bytes, as the root of the content states them; `null` if no holder knows',
+  size: 'bytes that a holder has measured, or until then those that the root states; `null` if no holder knows',
   peer_map: 'the status of each copy, by the id of its peer',
   owners: 'the first three owners of the pin; empty text stands for callers without a name; not for a token with a prefix',
   owner_count: 'the number of all its owners'

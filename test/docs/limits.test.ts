@@ -8,6 +8,7 @@ import { listLimits } from '../../cluster/pins/list-limits.ts'
 import { heldRowsMax } from '../../cluster/pins/removals.ts'
 import { ownerBytesMax, pinBytesMax } from '../../cluster/pins/request-edits.ts'
 import { trashKeepMs, trashRowsMax } from '../../cluster/pins/trash.ts'
+import { leakMs, unpinnedQuotasMax } from '../../cluster/pins/upload-limits.ts'
 import { listLimits as pageLimits } from '../../proxy/pinning/listing.ts'
 import { readAheadLimits } from '../../proxy/rest/read-ahead.ts'
 
@@ -54,6 +55,11 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['results beyond', `${pageLimits.tiedMax}`],
   ['requests that the pinning service looks at', `${pageLimits.scannedMax}`],
   ['filter in the body', `${mib(constantOf('proxy/rest/routes/trash.ts', 'trashFilterBytesMax'))}, which is some 200,000 CIDs or entries`],
+  ['its recent uploads', `${unpinnedQuotasMax} quotas, of which one is forgotten in ${seconds(leakMs)}`],
+  [
+    'pins of customers',
+    `${(constantOf('cluster/pins/usage.ts', 'idle') * 1_000) / constantOf('cluster/pins/usage.ts', 'roundMs')} a second`
+  ],
   ['line of an import', mib(constantOf('src/pin-files/lines.ts', 'lineBytesMax'))],
   [
     'body of `POST /pins/changes`',

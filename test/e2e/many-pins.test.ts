@@ -1,5 +1,6 @@
 /** Finding pins and changing many of them, with real daemons and Kubos: sizes, statuses, and a peer that is killed in the middle of a call. */
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
 import { isFault } from '../../src/errors.ts'
 import type { WishedChange } from '../../src/types.ts'
@@ -11,7 +12,7 @@ import { until } from '../support/until.ts'
 test('a page has size and copies; a call that ends with its peer is repeated through another', async () => {
   await using cluster = await LocalCluster.start()
   await using client = cluster.client(0)
-  const [file] = await client.upload([{ path: 'Harbour.txt', content: new Blob(['x'.repeat(600_000)]) }], {
+  const [file] = await client.upload([{ path: 'Harbour.txt', content: new Blob([randomBytes(600_000)]) }], {
     name: 'Harbour wall'
   })
   assert.ok(file)

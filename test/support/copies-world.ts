@@ -152,7 +152,8 @@ export class CopiesPeer {
       }
     }
     const records = { get: async (cid: Cid) => (this.records.has(cid) ? this.records.get(cid) : intact) }
-    const sizes = { of: async (cids: readonly Cid[]) => cids.map(() => this.size) }
+    const sizesOf = async (pins: readonly unknown[]) => pins.map(() => this.size)
+    const sizes = { of: sizesOf, measured: sizesOf }
     serveLocalCopies({ rpc, pinset, tracker, records, sizes, applied: () => this.applied, clock })
     serveOlderPeers(rpc, { pinset, tracker })
     this.rpc = rpc

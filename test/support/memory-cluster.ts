@@ -287,7 +287,7 @@ export class MemoryCluster implements ClusterApi {
     const { signal, scope } = call
     this.#enter(signal)
     const cid = resolve(target)
-    const size = scope === undefined ? null : await this.known.quotas.sizeOf(scope, cid, {})
+    const size = scope === undefined ? null : await this.known.quotas.sizeOf(scope, { cid, mode: 'recursive' })
     const seen = (pin: Pin | undefined) => (scope && pin ? shareOf(pin, scope.prefix, this.known.nowMs()) : pin)
     if (scope && !seen(this.pins.get(cid))) {
       using permit = await this.known.quotas.enter(scope, [{ cid, size, replaces: call.pinUpdate ?? call.service?.replaces?.cid }], {})

@@ -4,7 +4,7 @@ import { Callers } from '../../cluster/peers/callers.ts'
 import { removeCustomer } from '../../cluster/peers/customer-removal.ts'
 import { Tokens } from '../../cluster/peers/tokens.ts'
 import { Owners } from '../../cluster/pins/owners.ts'
-import { Quotas } from '../../cluster/pins/quotas.ts'
+import { Quotas, type QuotasParts } from '../../cluster/pins/quotas.ts'
 import { decodeOperation, encodeResult } from '../../cluster/state/operations.ts'
 import { changedTokens, noTokens } from '../../cluster/state/tokens.ts'
 import type { Access, ClusterApi } from '../../src/api.ts'
@@ -77,7 +77,22 @@ export class MemoryTokens {
 
   /** Counts anew for each call. */
   get quotas(): Quotas {
-    return new Quotas({ pinset: this.#pinset, sizeOf: async () => this.size })
+    const { size } = this
+    const bytesOf = (prefix: string, cid: Cid) => {
+      const pin = this.#pins.get(cid)
+      const request = pin && requestsOf(pin).find(({ name }) => name.startsWith(prefix))
+      return request && (request.size ?? size)
+    }
+    const usage: QuotasParts['usage'] = {
+      of: async prefix => {
+        const sizes = [...this.#pins.keys()].flatMap(cid => bytesOf(prefix, cid) ?? [])
+        const bytes = sizes.reduce((sum, one) => sum + one, 0)
+        return { pins: sizes.length, bytes, unsized: 0, largestBytes: bytes, addedBytes: 0 }
+      },
+      bytesOf: async (prefix, cids) => cids.map(cid => bytesOf(prefix, cid)),
+      measure: async () => {}
+    }
+    return new Quotas({ pinset: this.#pinset, usage, sizes: { estimate: async () => size }, expire: async () => 0, clock: systemClock })
   }
 
   get #pinset() {

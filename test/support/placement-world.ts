@@ -269,7 +269,7 @@ export class PlacementWorld implements Disposable {
     const isRecorded = async (cid: Cid) => (await holdings.get(cid))?.isPinned ?? false
     const verifier: CopyVerifier = new CopyVerifier({ rpc, pinset, tracker, kubo, kuboId: () => kubo.identity, isRecorded })
     const view = new CopiesView({ rpc, clock })
-    const sizes = { of: async () => [] }
+    const sizes = { of: async () => [], measured: async () => [] }
     serveLocalCopies({ rpc, pinset, tracker, records: holdings, sizes, applied: () => pinset.index, clock })
     verifier.start()
     const pins = new Pins(

@@ -1,19 +1,20 @@
 /** Serves the requests of one class of clients: runs a command of the table, or translates a request that passes to Kubo. */
 
-import type { Caller, ClusterApi } from '../../../src/api.ts'
+import type { Caller, ClusterApi, UploadLimit } from '../../../src/api.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { Limit, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { Author } from '../../../src/types.ts'
+import { UploadMeter } from '../../http/upload-meter.ts'
 import { Gate } from '../admission/gate.ts'
 import { HeadTranslator } from '../admission/head-translator.ts'
 import type { Ports } from '../admission/origins.ts'
 import type { Decision, Exchange } from '../http/connection.ts'
 import { headerOf, type RequestHead } from '../http/head.ts'
 import type { Header } from '../http/response-writer.ts'
-import { changedQuery } from '../http/target.ts'
+import { changedQuery, readQuery } from '../http/target.ts'
 import type { Upstream } from '../http/upstream.ts'
-import { allArguments } from './arguments.ts'
+import { allArguments, formOf } from './arguments.ts'
 import { type Call, invalidEncoding } from './call.ts'
 import { CommandAnswer, sendFailure, sendText } from './command-answer.ts'
 import { type CallContext, KuboForClient, KuboForPrefixToken, type ProxyWaitLevel, waitLevels } from './context.ts'
@@ -22,6 +23,7 @@ import { KuboHeaders } from './kubo-headers.ts'
 import type { CommandCall, UnreadableCall } from './read-call.ts'
 import type { AnsweredCommand, UploadCommand } from './table.ts'
 import { AbandonedUploads } from './upload-answer.ts'
+import { withoutPins } from './uploads.ts'
 
 interface CommandRunnerParts {
   readonly api: ClusterApi
@@ -98,7 +100,7 @@ export class CommandRunner {
       log
     }
     // Awaited here, because the limit ends with this function.
-    if (command.arguments === 'files') return await this.#forward(exchange, command, context, ports)
+    if (command.arguments === 'files') return await this.#forward(exchange, command, context, { ports, caller })
     const kuboHeaders = isKuboUp ? await this.#kuboHeaders.get(authorization) : []
     await this.#answer(exchange, command, context, { kuboHeaders, cors })
   }
@@ -136,17 +138,33 @@ export class CommandRunner {
     }
   }
 
-  #forward(exchange: Exchange, { upload }: UploadCommand, context: CallContext, ports: Ports): Promise<void> {
+  async #forward(
+    exchange: Exchange,
+    { upload, isForCluster }: UploadCommand,
+    context: CallContext,
+    { ports, caller }: { readonly ports: Ports; readonly caller: Caller | undefined }
+  ): Promise<void> {
     const { head } = exchange
     const { call } = context
+    let meter: UploadMeter | undefined
+    try {
+      if (caller?.beginUpload) meter = meterOf(await caller.beginUpload(context), call, head)
+    } catch (error) {
+      return sendFailure(exchange.response, error)
+    }
     // The proxy implements these options itself. With `silent` Kubo would not name the roots. The proxy parses only JSON, and converts it to
     // the client's encoding. And Kubo must not hit a `timeout` between removing a pin and making it again.
     const secret = this.#settings.hasOwnSecrets ? ['api-auth'] : []
     const query = changedQuery(call.query, ['silent', 'encoding', 'enc', 'flotilla-wait', 'timeout', ...secret], [['encoding', 'json']])
-    const [, ...fields] = this.#heads.request(head, ports).split(/(?<=\n)/)
+    const [, ...given] = this.#heads.request(head, ports).split(/(?<=\n)/)
+    const fields = meter
+      ? ['Transfer-Encoding: chunked\r\n', ...given.filter(line => !/^(content-length|transfer-encoding):/i.test(line))]
+      : given
     const hasHost = headerOf(head.headers, 'host') !== undefined
-    return forwardUpload(upload, {
+    return forwardUpload(isForCluster?.(call) === false ? withoutPins(upload) : upload, {
       ...context,
+      meter,
+      isCustomer: caller !== undefined && caller.prefix !== '',
       exchange,
       upstream: this.#parts.upstream.connect(),
       head: `POST ${call.path}?${query} HTTP/1.1\r\n${hasHost ? '' : 'Host: kubo\r\n'}${fields.join('')}`,
@@ -160,4 +178,11 @@ export class CommandRunner {
     const wanted = call.text('flotilla-wait') ?? headerOf(head.headers, 'x-flotilla-wait')
     return wanted === undefined ? this.#settings.waitFor : waitLevels.find(level => level === wanted)
   }
+}
+
+function meterOf(limit: UploadLimit, call: Call, { headers }: RequestHead): UploadMeter {
+  const form = formOf(headers)
+  const query = readQuery(call.query)
+  const chunkers = ['chunker', 's'].flatMap(name => query.get(name) ?? [])
+  return new UploadMeter(limit, { command: call.name, chunkers, boundary: typeof form === 'string' ? undefined : form.boundary })
 }

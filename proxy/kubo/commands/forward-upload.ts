@@ -2,19 +2,23 @@
  * Sends an upload to Kubo byte for byte, so that every option of every Kubo version works, and pins the roots of its response in the cluster.
  * A root's line is held back until the cluster has the pin, so that clients that read no trailers also notice a failure. Until then Kubo's
  * own pin protects the content.
+ *
+ * The upload of a token with a quota of bytes is metered on its way, also if it pins nothing, and is cut off when it passes the limit.
  */
 import type { Socket } from 'node:net'
-import type { ClusterError } from '../../../src/errors.ts'
+import { type ClusterError, isFault, messageOf } from '../../../src/errors.ts'
+import type { Cid } from '../../../src/types.ts'
 import { FirstPart } from '../../http/first-part.ts'
+import type { UploadMeter } from '../../http/upload-meter.ts'
 import type { Exchange } from '../http/connection.ts'
 import { trimmed } from '../http/head.ts'
 import type { ResponseHead } from '../http/response-parser.ts'
 import { type Header, headerText } from '../http/response-writer.ts'
-import { kuboError, kuboFailure } from '../http/upstream.ts'
+import { brokenChunk, kuboError, kuboFailure } from '../http/upstream.ts'
 import { CommandAnswer, sendFailure } from './command-answer.ts'
 import { type CallContext, pinError } from './context.ts'
 import { type AbandonedUploads, UploadAnswer } from './upload-answer.ts'
-import { type Upload, uploadLine } from './uploads.ts'
+import { type Upload, type UploadContext, uploadLine } from './uploads.ts'
 
 interface ForwardParts extends CallContext {
   readonly exchange: Exchange
@@ -26,22 +30,54 @@ interface ForwardParts extends CallContext {
   readonly toClient: (responseHead: string) => string
   readonly unreachable: (error: unknown) => ClusterError
   readonly abandoned: AbandonedUploads
+  /** With it, `head` must announce a chunked body. */
+  readonly meter: UploadMeter | undefined
+  /** Whether the caller has a prefix. It cannot remove pins that only Kubo has, and no quota counts them. */
+  readonly isCustomer: boolean
 }
 
 export async function forwardUpload(upload: Upload, parts: ForwardParts): Promise<void> {
-  const sent = sendBody(parts)
-  const { upstream, exchange, signal, abandoned } = parts
-  const answer = new UploadAnswer({ upstream, response: exchange.response, signal, isUploaded: () => sent.isWhole })
+  const sent = parts.meter ? sendMeteredBody(parts, parts.meter) : sendBody(parts)
+  const { upstream, exchange, signal, abandoned, call, isCustomer } = parts
+  /** Roots that Kubo pins for a customer, and that the cluster has not taken over. */
+  const roots = new Set<Cid>()
+  const onLine = (line: string) => {
+    const cid = upload.rootOf(JSON.parse(line), call, sent.firstPart)
+    if (cid !== undefined) roots.add(cid)
+  }
+  const endBody = () => {
+    sent.cutOff?.()
+    return sent.isWhole || sent.cutOff !== undefined
+  }
+  const answer = new UploadAnswer({ upstream, response: exchange.response, signal, endBody, onLine: isCustomer ? onLine : undefined })
   try {
-    await sendAnswer(upload, parts, answer, sent.firstPart)
+    await sendAnswer(upload, { ...parts, onRoot: cid => roots.delete(cid) }, answer, sent)
   } finally {
-    if (signal.aborted && sent.isWhole) abandoned.take(answer)
+    if (isCustomer && (roots.size > 0 || !answer.isWhole)) abandoned.take(answer, () => release(parts, roots))
+    else if (signal.aborted && sent.isWhole) abandoned.take(answer)
     else answer[Symbol.dispose]()
   }
 }
 
+/** Has this peer remove Kubo's pins of these roots, unless the cluster wants them. */
+async function release({ api, log }: ForwardParts, roots: ReadonlySet<Cid>): Promise<void> {
+  for (const cid of roots) {
+    // No pin has this version, so the cluster changes nothing.
+    await api.pin(cid, { isUploaded: true, version: -1 }).catch(error => {
+      if (!isFault(error, 'conflict')) log.warn({ cid, reason: messageOf(error) }, 'Kubo keeps a pin of a failed upload')
+    })
+  }
+}
+
+interface SentBody {
+  readonly firstPart: FirstPart
+  readonly isWhole: boolean
+  /** Has Kubo fail instead of storing the rest. Only a metered body can be cut off. */
+  readonly cutOff?: () => void
+}
+
 /** Streams the body. Once Kubo has closed the connection, the rest is discarded. */
-function sendBody({ exchange, upstream, head }: ForwardParts): { readonly firstPart: FirstPart; readonly isWhole: boolean } {
+function sendBody({ exchange, upstream, head }: ForwardParts): SentBody {
   const sent = { firstPart: new FirstPart(), isWhole: false }
   upstream.write(head, 'latin1')
   upstream.on('drain', () => exchange.resumeBody())
@@ -59,10 +95,41 @@ function sendBody({ exchange, upstream, head }: ForwardParts): { readonly firstP
   return sent
 }
 
-async function sendAnswer(upload: Upload, parts: ForwardParts, answer: UploadAnswer, firstPart: FirstPart): Promise<void> {
-  const { exchange, signal } = parts
+/** As {@link sendBody}, in chunks of its own, so that it can end the body with a broken one. */
+function sendMeteredBody({ exchange, upstream, head }: ForwardParts, meter: UploadMeter): SentBody {
+  let hasEnded = false
+  const end = (last: string) => {
+    if (!hasEnded && !upstream.destroyed) upstream.write(last)
+    hasEnded = true
+  }
+  const sent = { firstPart: new FirstPart(), isWhole: false, cutOff: () => end(brokenChunk) }
+  upstream.write(head, 'latin1')
+  upstream.on('drain', () => exchange.resumeBody())
+  upstream.on('close', () => exchange.resumeBody())
+  exchange.consumeBody({
+    content: bytes => {
+      if (hasEnded || upstream.destroyed || bytes.length === 0) return
+      if (!meter.read(bytes)) return sent.cutOff()
+      sent.firstPart.read(bytes)
+      upstream.write(Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, Buffer.from('\r\n')]))
+    },
+    raw: () => hasEnded || !upstream.writableNeedDrain,
+    end: isWhole => {
+      sent.isWhole = isWhole && !hasEnded
+      end(isWhole ? '0\r\n\r\n' : brokenChunk)
+    }
+  })
+  return sent
+}
+
+async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, answer: UploadAnswer, sent: SentBody): Promise<void> {
+  const { exchange, signal, meter } = parts
   const { format } = parts.call
   const head = await answer.head()
+  if (meter?.refusal && head?.status !== 200) {
+    const headers = head === null ? [] : ownHeaders(headersOf(parts.toClient(head.text)))
+    return new CommandAnswer(exchange.response, { format, isStream: false, headers }).fail(meter.refusal)
+  }
   if (head === null) {
     // After a `timeout` the client is still there, and gets the reason.
     const error = signal.aborted ? signal.reason : parts.unreachable(answer.error ?? new Error('it closed the connection'))
@@ -71,21 +138,20 @@ async function sendAnswer(upload: Upload, parts: ForwardParts, answer: UploadAns
   }
   const headers = headersOf(parts.toClient(head.text))
   if (head.status !== 200) return sendRefusal(parts, answer, head, headers)
-  const output = new CommandAnswer(exchange.response, {
-    format,
-    isStream: false,
-    headers: headers.filter(([name]) => !/^(content-type|trailer)$/i.test(name))
-  })
-  // Like Kubo, send the head before the first line.
-  output.begin()
+  const output = new CommandAnswer(exchange.response, { format, isStream: false, headers: ownHeaders(headers) })
+  // Like Kubo, send the head before the first line. But a quota may refuse that line, and few clients show an error in a trailer.
+  if (!parts.isCustomer) output.begin()
   try {
-    for await (const line of upload.lines(parts, answer, firstPart)) await output.write(uploadLine(upload, format, line))
+    for await (const line of upload.lines(parts, answer, sent.firstPart)) await output.write(uploadLine(upload, format, line))
+    if (meter?.refusal) throw meter.refusal
     const trailerError = answer.streamError()
     if (trailerError !== undefined) throw kuboError(trailerError)
     signal.throwIfAborted()
     if (!answer.isWhole) exchange.response.abort()
     else output.end()
   } catch (error) {
+    // A body that cannot be cut off must reach its end, or Kubo would not name all roots that it pins.
+    if (parts.isCustomer && sent.cutOff === undefined) for await (const _ of answer.lines());
     output.fail(pinError(error))
   }
 }
@@ -102,8 +168,7 @@ async function sendRefusal(
   const isError = headers.some(([name, value]) => /^content-type$/i.test(name) && value === 'application/json')
   if (!answer.isWhole) response.abort()
   else if (call.format !== 'json' && isError) {
-    const kept = headers.filter(([name]) => !/^(content-type|trailer)$/i.test(name))
-    new CommandAnswer(response, { format: call.format, isStream: false, headers: kept }).fail(
+    new CommandAnswer(response, { format: call.format, isStream: false, headers: ownHeaders(headers) }).fail(
       kuboFailure(head.status, JSON.parse(body), body)
     )
   } else if (headers.some(([name]) => /^trailer$/i.test(name))) {
@@ -112,6 +177,11 @@ async function sendRefusal(
     const trailerError = answer.streamError()
     response.end(trailerError === undefined ? [] : [['X-Stream-Error', headerText(trailerError)]])
   } else response.send(head.status, headers, body)
+}
+
+/** Without those that `CommandAnswer` sets itself. */
+function ownHeaders(headers: readonly Header[]): readonly Header[] {
+  return headers.filter(([name]) => !/^(content-type|trailer)$/i.test(name))
 }
 
 /** All headers of Kubo's answer except those about its connection. */

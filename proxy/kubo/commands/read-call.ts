@@ -24,6 +24,12 @@ export function readCall(target: string): CommandCall | undefined {
   return command.isForCluster?.(call) === false ? undefined : { command, call }
 }
 
+/** A call that has Kubo store its files, whether or not it pins them. */
+export function readUpload(target: string): CommandCall | undefined {
+  const { command, call } = read(target) ?? {}
+  return command?.arguments === 'files' && typeof call === 'object' && !call.flag('only-hash', false) ? { command, call } : undefined
+}
+
 export interface UnreadableCall {
   readonly name: string
   readonly reason: string

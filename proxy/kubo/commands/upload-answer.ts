@@ -18,13 +18,17 @@ interface UploadAnswerParts {
   readonly upstream: Socket
   readonly response: ResponseWriter
   readonly signal: AbortSignal
-  /** Whether Kubo has been sent the whole body. */
-  readonly isUploaded: () => boolean
+  /** Called when the call is given up. @returns whether the body has an end that Kubo will answer */
+  readonly endBody: () => boolean
+  /** Gets every line as it arrives, also after the call was given up. */
+  readonly onLine?: ((line: string) => void) | undefined
 }
 
 /** Reads Kubo's response with backpressure. */
 export class UploadAnswer implements Disposable {
   readonly #upstream: Socket
+  readonly #endBody: UploadAnswerParts['endBody']
+  readonly #onLine: UploadAnswerParts['onLine']
   readonly #splitter = new LineSplitter()
   readonly #head = Promise.withResolvers<ResponseHead | null>()
   #chunks: Buffer[] = []
@@ -41,8 +45,10 @@ export class UploadAnswer implements Disposable {
   /** Why the connection or the call ended early. */
   error: unknown
 
-  constructor({ upstream, response, signal, isUploaded }: UploadAnswerParts) {
+  constructor({ upstream, response, signal, endBody, onLine }: UploadAnswerParts) {
     this.#upstream = upstream
+    this.#endBody = endBody
+    this.#onLine = onLine
     const parser = new ResponseParser({
       head: head => {
         if (head.status === 100) response.sendContinue()
@@ -71,14 +77,19 @@ export class UploadAnswer implements Disposable {
     })
     const stop = () => {
       this.error ??= signal.reason
-      if (!isUploaded()) return upstream.destroy()
-      this.#isAbandoned = true
-      this.#lines = []
-      this.#end()
-      upstream.resume()
+      this.abandon()
     }
     if (signal.aborted) stop()
     else signal.addEventListener('abort', stop, { once: true })
+  }
+
+  /** Drops the rest of the answer. */
+  abandon(): void {
+    if (!this.#endBody()) return void this.#upstream.destroy()
+    this.#isAbandoned = true
+    this.#lines = []
+    this.#end()
+    this.#upstream.resume()
   }
 
   /** Resolves when nothing more comes from Kubo, whether the answer is whole or not. */
@@ -126,14 +137,18 @@ export class UploadAnswer implements Disposable {
   }
 
   #take(bytes: Buffer): void {
-    if (this.#isAbandoned) return
+    if (this.#isAbandoned && this.#onLine === undefined) return
     if (this.#isRefusal) {
       this.#chunks.push(bytes)
       if (this.#chunks.reduce((sum, { length }) => sum + length, 0) > refusalBytesMax) this.#upstream.destroy()
       return
     }
     try {
-      for (const line of this.#splitter.split(bytes)) this.#lines.push(`${line.toString('utf8')}\n`)
+      for (const read of this.#splitter.split(bytes)) {
+        const line = `${read.toString('utf8')}\n`
+        this.#onLine?.(line)
+        if (!this.#isAbandoned) this.#lines.push(line)
+      }
     } catch (error) {
       this.#upstream.destroy(error instanceof Error ? error : undefined)
     }
@@ -164,9 +179,10 @@ export class AbandonedUploads {
     this.#tasks = tasks
   }
 
-  /** Disposes of `answer` when Kubo is done. */
-  take(answer: UploadAnswer): void {
-    if (this.#count >= abandonedMax) return answer[Symbol.dispose]()
+  /** Disposes of `answer` when Kubo is done. @param cleanUp runs after that */
+  take(answer: UploadAnswer, cleanUp?: () => Promise<void>): void {
+    if (this.#count >= abandonedMax) answer[Symbol.dispose]()
+    else answer.abandon()
     this.#count++
     this.#tasks.run('let kubo finish an upload', async stop => {
       try {
@@ -175,6 +191,7 @@ export class AbandonedUploads {
         this.#count--
         answer[Symbol.dispose]()
       }
+      await cleanUp?.()
     })
   }
 }

@@ -7,7 +7,7 @@ import { messageOf } from '../../../src/errors.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { FirstPart } from '../../http/first-part.ts'
-import type { Format } from './call.ts'
+import type { Call, Format } from './call.ts'
 import { xmlText } from './command-answer.ts'
 import { type CallContext, waitForPeers } from './context.ts'
 import type { UploadAnswer } from './upload-answer.ts'
@@ -15,10 +15,17 @@ import type { UploadAnswer } from './upload-answer.ts'
 /** A command that takes files. */
 export interface Upload {
   /** The lines to send, in order. One that names a root comes when the cluster has the pin of this root. */
-  lines(context: CallContext, answer: UploadAnswer, firstPart: FirstPart): AsyncGenerator<string, void, undefined>
+  lines(context: UploadContext, answer: UploadAnswer, firstPart: FirstPart): AsyncGenerator<string, void, undefined>
+  /** The root that a line names, which Kubo pins unless the call says otherwise. */
+  rootOf(line: Line, call: Call, firstPart: FirstPart): Cid | undefined
   /** A line as Kubo prints it with `encoding=text`, and with `encoding=xml`. */
   text(line: Line): string
   xml(line: Line): string
+}
+
+export interface UploadContext extends CallContext {
+  /** Called when the cluster takes over Kubo's pin of a root. */
+  readonly onRoot?: (cid: Cid) => void
 }
 
 interface Line {
@@ -47,23 +54,34 @@ export function uploadLine(upload: Upload, format: Format, line: string): string
   return format === 'text' ? upload.text(read) : upload.xml(read)
 }
 
+/** The command with the options that make no pin. */
+export function withoutPins(upload: Upload): Upload {
+  return {
+    ...upload,
+    async *lines({ call }, answer) {
+      for await (const line of answer.lines()) if (!call.flag('silent', false)) yield line
+    },
+    rootOf: () => undefined
+  }
+}
+
 export const add: Upload = {
   async *lines(context, answer, firstPart) {
     const { call } = context
     const isSilent = call.flag('silent', false)
-    const isWrapped = call.flag('wrap-with-directory', false)
     const name = call.text('pin-name') ?? ''
     /** Kubo pins a root when the next entry begins or the answer ends. Until then the line of the root is held back. */
     let held: { readonly line: string; readonly cid: Cid; readonly of: string } | null = null
     for await (const line of answer.lines()) {
-      const { Name = '', Hash } = JSON.parse(line) as Line
-      const cid = Hash === undefined ? undefined : tryCid(Hash)
-      if (held && (cid !== undefined || Name !== held.of)) {
+      const read = JSON.parse(line) as Line
+      const { Name = '', Hash = '' } = read
+      if (held && (Hash !== '' || Name !== held.of)) {
         await pinRoot(context, held.cid, name)
         if (!isSilent) yield held.line
         held = null
       }
-      if (cid !== undefined && firstPart.isRoot(Name, isWrapped)) held = { line, cid, of: Name }
+      const cid = add.rootOf(read, call, firstPart)
+      if (cid !== undefined) held = { line, cid, of: Name }
       else if (!isSilent) yield line
     }
     if (held && answer.isClean) {
@@ -71,6 +89,8 @@ export const add: Upload = {
       if (!isSilent) yield held.line
     }
   },
+  rootOf: ({ Name = '', Hash }, call, firstPart) =>
+    Hash !== undefined && firstPart.isRoot(Name, call.flag('wrap-with-directory', false)) ? tryCid(Hash) : undefined,
   // Kubo has no text form of this line, and prints the fields of its Go structure.
   text: ({ Name = '', Hash = '', Bytes = 0, Size = '', Mode = '', Mtime = 0, MtimeNsecs = 0 }) =>
     `&{${Name} ${Hash} %!s(int64=${Bytes}) ${Size} ${Mode} %!s(int64=${Mtime}) %!s(int=${MtimeNsecs})}`,
@@ -79,29 +99,31 @@ export const add: Upload = {
 }
 
 export const blockPut: Upload = {
-  async *lines(context, answer) {
+  async *lines(context, answer, firstPart) {
     for await (const line of answer.lines()) {
-      const cid = tryCid((JSON.parse(line) as Line).Key ?? '')
+      const cid = blockPut.rootOf(JSON.parse(line) as Line, context.call, firstPart)
       if (cid !== undefined) await pinRoot(context, cid, '')
       yield line
     }
   },
+  rootOf: ({ Key = '' }) => tryCid(Key),
   text: ({ Key }) => `${Key}\n`,
   xml: ({ Key = '', Size = '' }) => element('BlockStat', fields({ Key, Size }))
 }
 
 export const dagPut: Upload = {
-  async *lines(context, answer) {
+  async *lines(context, answer, firstPart) {
     // Kubo names a node before it has stored it. Only an answer that ends without an error says that it has.
     const held: string[] = []
     for await (const line of answer.lines()) held.push(line)
     if (!answer.isClean) return
     for (const line of held) {
-      const cid = tryCid((JSON.parse(line) as Line).Cid?.['/'] ?? '')
+      const cid = dagPut.rootOf(JSON.parse(line) as Line, context.call, firstPart)
       if (cid !== undefined) await pinRoot(context, cid, '')
       yield line
     }
   },
+  rootOf: ({ Cid }) => tryCid(Cid?.['/'] ?? ''),
   text: ({ Cid }) => `${Cid?.['/']}\n`,
   xml: ({ Cid }) => element('OutputObject', fields({ Cid: Cid?.['/'] ?? '' }))
 }
@@ -113,6 +135,7 @@ export const dagImport: Upload = {
       yield Root === undefined || Root === null ? line : await importedLine(context, line, Root)
     }
   },
+  rootOf: ({ Root }) => (Root?.PinErrorMsg ? undefined : tryCid(Root?.Cid?.['/'] ?? '')),
   text({ Stats, Root }) {
     if (Stats) return `Imported ${Stats.BlockCount} blocks (${Stats.BlockBytesCount} bytes)\n`
     return `Pinned root\t${Root?.Cid?.['/']}\t${Root?.PinErrorMsg ? `FAILED: ${Root.PinErrorMsg}` : 'success'}\n`
@@ -125,7 +148,7 @@ export const dagImport: Upload = {
 }
 
 /** A root that cannot be pinned does not end the command: its line contains the error, and the other roots follow. */
-async function importedLine(context: CallContext, line: string, root: Root): Promise<string> {
+async function importedLine(context: UploadContext, line: string, root: Root): Promise<string> {
   const cid = tryCid(root.Cid?.['/'] ?? '')
   if (cid === undefined || (root.PinErrorMsg ?? '') !== '') return line
   try {
@@ -138,8 +161,9 @@ async function importedLine(context: CallContext, line: string, root: Root): Pro
 }
 
 /** Pins a root in the cluster. Also if this peer knows a pin of it: another peer may have removed that pin a moment ago. */
-async function pinRoot(context: CallContext, cid: Cid, name: string): Promise<void> {
-  const { api, signal } = context
+async function pinRoot(context: UploadContext, cid: Cid, name: string): Promise<void> {
+  const { api, signal, onRoot } = context
+  onRoot?.(cid)
   await api.pin(cid, { existing: 'renew', isUploaded: true, mode: 'recursive', ...(name !== '' && { name }), signal })
   await waitForPeers(context, cid)
 }

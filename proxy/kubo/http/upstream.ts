@@ -2,7 +2,7 @@
 import { type Agent, type IncomingMessage, request as openHttp } from 'node:http'
 import { request as openHttps, Agent as TlsAgent } from 'node:https'
 import type { OnReadOpts, Socket } from 'node:net'
-import type { Readable } from 'node:stream'
+import { type Readable, Transform } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { kuboAddress } from '../../../src/text/address.ts'
@@ -11,6 +11,12 @@ import { linesOf } from './lines.ts'
 
 /** Maximum of a response that is read as a whole. */
 const replyBytesMax = 64 << 20
+
+/**
+ * Ends a chunked body so that Kubo fails, and still answers with the roots that it has pinned before. If the connection just ended, Kubo
+ * could take the part of a file for the whole, and pin it.
+ */
+export const brokenChunk = 'x\r\n'
 
 export interface KuboResponse {
   readonly status: number
@@ -32,6 +38,10 @@ interface KuboUploadCall {
   /** The content type of the body. */
   readonly type: string
   readonly signal: AbortSignal
+  /** Gets the bytes of the body first. If it returns `false`, the body ends with {@link brokenChunk} instead of them. */
+  readonly admits?: ((bytes: Buffer) => boolean) | undefined
+  /** With `admits`: ends the body in the same way. */
+  readonly cutOff?: AbortSignal
 }
 
 /** Dispose of it when the answer has been read or is not needed. That ends the call. */
@@ -121,7 +131,7 @@ export class Upstream implements Disposable {
    * Runs a command with a body, which is read no faster than Kubo takes it. The answer may begin before the body has ended.
    * @throws ClusterError `kubo_unreachable`; the reason of `signal`, which ends the call at any time
    */
-  async upload(command: string, body: Readable, { query, type, signal }: KuboUploadCall): Promise<KuboUpload> {
+  async upload(command: string, body: Readable, { query, type, signal, admits, cutOff }: KuboUploadCall): Promise<KuboUpload> {
     signal.throwIfAborted()
     const authorization = this.authorization === null ? [] : ['Authorization', this.authorization]
     const request = (this.#tlsName === null ? openHttp : openHttps)({
@@ -132,15 +142,26 @@ export class Upstream implements Disposable {
       setHost: false
     })
     const stop = () => request.destroy()
+    const breakBody = () => {
+      filter?.unpipe(request)
+      // Before the request has its connection, Kubo has got nothing.
+      if (request.socket === null) return void stop()
+      if (!request.socket.writable) return
+      request.flushHeaders()
+      request.socket.write(brokenChunk)
+    }
+    const filter = admits && new Transform({ transform: (bytes: Buffer, _, next) => (admits(bytes) ? next(null, bytes) : breakBody()) })
+    if (filter) cutOff?.addEventListener('abort', breakBody, { once: true })
     signal.addEventListener('abort', stop, { once: true })
     request.on('close', () => {
       signal.removeEventListener('abort', stop)
-      body.unpipe(request)
+      body.unpipe(filter ?? request)
     })
     try {
       const answer = await new Promise<IncomingMessage>((resolve, reject) => {
         request.on('response', resolve).on('error', reject)
-        body.pipe(request)
+        const source = filter ? body.pipe(filter) : body
+        source.pipe(request)
       })
       return { values: this.#read(answer, signal), [Symbol.dispose]: stop }
     } catch (error) {

@@ -8,7 +8,6 @@ import { Tokens } from '../../../cluster/peers/tokens.ts'
 import { BulkChanges } from '../../../cluster/pins/bulk-changes.ts'
 import { Owners } from '../../../cluster/pins/owners.ts'
 import { Pins } from '../../../cluster/pins/pins.ts'
-import { Quotas } from '../../../cluster/pins/quotas.ts'
 import { Removals } from '../../../cluster/pins/removals.ts'
 import { Trash } from '../../../cluster/pins/trash.ts'
 import { decodeOperation } from '../../../cluster/state/operations.ts'
@@ -23,6 +22,7 @@ import { type TestPeer, TestPeers } from '../../support/consensus.ts'
 import { three } from '../../support/consensus-pins.ts'
 import { withoutEtcd } from '../../support/etcd.ts'
 import { EtcdPeers } from '../../support/etcd-peers.ts'
+import { quotasOver } from '../../support/quotas.ts'
 import { collect, streamOf } from '../../support/stream.ts'
 
 const hour = 3_600_000
@@ -62,8 +62,7 @@ class World {
       if (!has(feature)) throw new ClusterError({ code: 'older_peers' }, `${what} once peer-3 is upgraded`)
     }
     const owners = new Owners(() => pinset.tokens)
-    const quotas = new Quotas({ pinset, sizeOf: async () => 1_000 })
-    quotas.start()
+    const quotas = quotasOver(pinset)
     const parts = {
       ...{ self, consensus, pinset, owners, quotas, nowMs, agreedTimeMs: nowMs, features: { has, require }, clock: systemClock },
       ...{ requireState: () => {}, isLeader: () => true, prefixOf: (name: string) => owners.prefixOf(name) },

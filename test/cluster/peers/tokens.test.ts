@@ -6,7 +6,6 @@ import { Features } from '../../../cluster/peers/features.ts'
 import { Tokens } from '../../../cluster/peers/tokens.ts'
 import { Owners } from '../../../cluster/pins/owners.ts'
 import { Pins } from '../../../cluster/pins/pins.ts'
-import { Quotas } from '../../../cluster/pins/quotas.ts'
 import type { ClusterApi } from '../../../src/api.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
@@ -14,12 +13,12 @@ import type { Cid, PeerId } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { type TestPeer, TestPeers } from '../../support/consensus.ts'
 import { three } from '../../support/consensus-pins.ts'
+import { quotasOver } from '../../support/quotas.ts'
 
 /** What a peer needs for tokens. Its Kubo has everything, and each CID has a thousand bytes. */
 function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions = new Map<PeerId, string>() } = {}) {
   const { id: self, consensus, pinset, rpc } = peer
-  const quotas = new Quotas({ pinset, sizeOf: async () => 1_000 })
-  quotas.start()
+  const quotas = quotasOver(pinset)
   const features = new Features({
     self,
     members: () => consensus.members,

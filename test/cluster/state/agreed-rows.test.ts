@@ -7,6 +7,7 @@ import { encodeOperation, type PinOperation, type SingleChange } from '../../../
 import { Pinset } from '../../../cluster/state/pinset.ts'
 import { recordOf } from '../../../cluster/state/record.ts'
 import type { AgreedToken } from '../../../cluster/state/tokens.ts'
+import { lastPinOf } from '../../../cluster/state/tokens.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { AgreedRows } from '../../support/agreed-rows.ts'
 import { inline } from '../../support/cids.ts'
@@ -106,7 +107,7 @@ for (const seed of [1, 2, 3]) {
       const limited = operation.type === 'pin' && operation.quota !== undefined ? operation : undefined
       // The last pin under a limit has the index of its plan in one, and that of its change in the other: both count as right or wrong.
       const dataFor = ({ tokens }: Pinset) => {
-        const lastPin = limited?.quota?.lastPin === 0 ? -1 : (tokens.lastPins.get('site/') ?? 0)
+        const lastPin = limited?.quota?.lastPin === 0 ? -1 : lastPinOf(tokens, 'site/')
         return encodeOperation(
           limited ? { ...limited, quota: { prefix: 'site/', lastPin: Math.max(lastPin, 0) + (lastPin < 0 ? 1e6 : 0) } } : operation
         )

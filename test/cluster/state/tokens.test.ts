@@ -94,7 +94,10 @@ test('of two pins that were decided on the same count, the second does nothing',
   assert.equal(world.pinset.count, 2)
   const again = new Pinset({ state: world.state })
   await again.start()
-  assert.deepEqual([...again.tokens.lastPins], [['site/', 3]])
+  assert.deepEqual(
+    again.tokens.lastPins.flatMap(some => [...some]),
+    [['site/', 3]]
+  )
 })
 
 test('pins are found by a prefix of any name that a request gave them', async () => {

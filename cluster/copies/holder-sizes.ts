@@ -1,0 +1,45 @@
+/** Asks the holders of pins for their measured sizes. One holder of a pin is asked at a time, so that only one Kubo reads its blocks. */
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Pin } from '../../src/types.ts'
+import type { Caller } from '../net/endpoint.ts'
+import { holds } from '../placement/allocator.ts'
+import { measureCopies } from './endpoints.ts'
+import type { KnownPeer } from './enough-copies.ts'
+
+export interface HolderSizesParts {
+  readonly rpc: Caller
+  readonly members: () => readonly Pick<KnownPeer, 'id' | 'isAlive'>[]
+}
+
+/** @param pins at most `findMax` @returns their bytes; `null` where no holder has measured them yet */
+export async function sizesAtHolders(
+  { rpc, members }: HolderSizesParts,
+  pins: readonly Pin[],
+  { signal }: Abortable = {}
+): Promise<readonly (number | null)[]> {
+  const peers = members()
+    .flatMap(({ id, isAlive }) => (isAlive || id === rpc.self ? [id] : []))
+    .sort()
+  const sizes = pins.map((): number | null => null)
+  let open = pins.map((pin, at) => {
+    const holders = peers.filter(peer => holds(peer, pin))
+    // Every peer asks in the same order, which differs from pin to pin.
+    const first = pin.cid.charCodeAt(pin.cid.length - 2) % holders.length
+    return { pin, at, holders: [...holders.slice(first), ...holders.slice(0, first)] }
+  })
+  while (open.length > 0) {
+    const rounds = [...Map.groupBy(open, ({ holders }) => holders.shift())].map(async ([peer, asked]) => {
+      if (peer === undefined) return []
+      const request = asked.map(({ pin: { cid, mode } }) => ({ cid, mode }))
+      // A holder that does not answer, or does not know the call, is like one without a copy.
+      const answers = await measureCopies.callOr(rpc, peer, request, { signal, fallback: () => [] })
+      return asked.filter(({ at }, number) => {
+        const answer = answers[number] ?? null
+        if (typeof answer === 'number') sizes[at] = answer
+        return answer === null
+      })
+    })
+    open = (await Promise.all(rounds)).flat()
+  }
+  return sizes
+}
