@@ -7,7 +7,7 @@
  */
 import type { Moment } from './text/moment.ts'
 import { formatTime, parseTime } from './text/time.ts'
-import type { Multiaddr, Pin } from './types.ts'
+import type { Multiaddr, Pin, PinOptions } from './types.ts'
 
 type Metadata = Readonly<Record<string, string>>
 
@@ -263,4 +263,9 @@ export function withoutReserved(metadata: Metadata): Metadata {
 
 function isReserved(key: string): boolean {
   return key === requestsOnlyKey || key === authorKey || key.startsWith(prefix)
+}
+
+/** The options that would make the same pin again. Its holders are not among them. */
+export function optionsOf({ name, mode, replicationMin, replicationMax, metadata, origins, expireAt }: Pin): PinOptions {
+  return { name, mode, replicationMin, replicationMax, metadata, origins, expireAt }
 }

@@ -3,7 +3,7 @@
  * docs/reference/pins.md. In between, daemons are killed, garbage is collected, and pins are made directly in a Kubo.
  */
 import assert from 'node:assert/strict'
-import { optionsOf } from '../../src/pin-options.ts'
+import { optionsOf } from '../../src/pin-requests.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, Pin, PinMode, PinOptions } from '../../src/types.ts'
 import type { Random } from '../sim/random.ts'

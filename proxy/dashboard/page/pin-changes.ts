@@ -1,6 +1,6 @@
 /** Recovers pins, and edits their requests. */
 import { refused } from '../../../src/errors.ts'
-import { optionsOf } from '../../../src/pin-options.ts'
+import { optionsOf } from '../../../src/pin-requests.ts'
 import type { OwnedRequest } from '../../../src/trash.ts'
 import type { Pin, PinOptions } from '../../../src/types.ts'
 import { button, formDialog, openDialog, toast, tryChange } from './components.ts'

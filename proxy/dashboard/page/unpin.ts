@@ -1,7 +1,6 @@
 /** Removes requests, and offers Undo if the trash has taken them. */
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
-import { optionsOf } from '../../../src/pin-options.ts'
-import { hasRequests } from '../../../src/pin-requests.ts'
+import { hasRequests, optionsOf } from '../../../src/pin-requests.ts'
 import type { OwnedRequest, TrashedRequest } from '../../../src/trash.ts'
 import type { Pin } from '../../../src/types.ts'
 import { asSentence, toast, tryChange } from './components.ts'
