@@ -102,7 +102,9 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
       const pin = await pinset.get(cid)
       const { scope } = options
       const own = ownRequests(pin ? requestsOf(pin) : [], scope?.prefix)
-      const requests = scope === undefined ? own : asSeen(own.filter(request => !hasExpired(request, parts.peers.nowMs())))
+      const live = own.filter(request => !hasExpired(request, parts.peers.nowMs()))
+      // `asSeen` drops the author of a base request, which may be the customer. `described` hides only those of others.
+      const requests = scope === undefined ? own : asSeen(live).map((seen, at) => ({ ...seen, user: live[at]?.user ?? '' }))
       if (requests.length === 0) throw notPinned(cid)
       return requests.toSorted((one, other) => one.created - other.created).map(request => owners.described(cid, request, options))
     },

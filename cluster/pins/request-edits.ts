@@ -147,7 +147,7 @@ export function merged(
     if (at !== undefined && old !== undefined) {
       const chosen = resolve(old, request)
       const { key, isPlain } = requests[at] ?? old
-      if (chosen !== old) requests[at] = { ...chosen, key, ...(isPlain && { isPlain }) }
+      if (chosen !== old) requests[at] = { ...(isPlain && chosen.key === '' ? asPlain(chosen) : chosen), key, ...(isPlain && { isPlain }) }
       continue
     }
     // Two base requests of different owners: the one under a prefix becomes a plain request, which its owner cannot tell from it.

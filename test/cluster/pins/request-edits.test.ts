@@ -171,6 +171,11 @@ test('merged requests take the place of those of the same owner, and of no other
     requestsOf(withRequests(examplePin, merged(present, added, { prefixOf, resolve: (_, one) => one })))
   assert.deepEqual(namesOf(merge(requests({ scope: a, name: 'new' }, { scope: b }), requests({ scope: a, name: 'old' }))), ['a/old', 'b/'])
   assert.deepEqual(namesOf(merge(requests({ scope: a, name: 'new' }), requests({ name: 'a/exported' }))), ['a/exported'])
+  const byOperator = requests({ name: 'a/exported', author: { name: 'root', address: '' } })
+  assert.deepEqual(
+    merge(requests({ scope: a }), byOperator).map(({ user }) => user),
+    ['']
+  )
   const [operators, customers] = [requests({ name: 'operator' }), requests({ name: 'a/by the operator' })]
   for (const both of [merge(operators, customers), merge(customers, operators)])
     assert.deepEqual(
