@@ -199,7 +199,8 @@ class ApiServer implements OpenServer {
   }
 
   async #close(): Promise<void> {
-    this.#stopping.abort(new Error('this peer stops'))
+    // A feed that has not begun yet fails with this reason, and its client must know that another peer may work.
+    this.#stopping.abort(new ClusterError({ code: 'not_ready' }, 'this peer stops'))
     await this.#owned.disposeAsync()
     const closed = [
       ...this.#servers.map(server => new Promise(resolve => server.close(resolve))),

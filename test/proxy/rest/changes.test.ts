@@ -100,3 +100,14 @@ test('a port that closes ends the feed, and the client goes on through the next 
   assert.deepEqual(received, ['one', 'p1', 'two', 'p2'])
   assert.equal(second.asked[0]?.since, 'p1')
 })
+
+test('the client also goes on if the port closes before the first page', async () => {
+  const [first, second] = [scripted([]), scripted([event('two', 'p2')])]
+  await using closing = await openTestServer(first.cluster)
+  await using staying = await openTestServer(second.cluster)
+  await using client = new FlotillaClient({ address: [closing.url, staying.url] })
+  const closed = until('the feed is asked for', () => first.asked.length).then(() => closing[Symbol.asyncDispose]())
+  for await (const change of client.changes()) if (change.kind === 'place') break
+  await closed
+  assert.equal(second.asked.length, 1)
+})
