@@ -38,7 +38,9 @@ const slow = [
   'test/cluster/consensus/{etcd/**,promises.test.ts}',
   // Simulations. `npm test` runs a few seeds in their place.
   'test/{sim,sim-copies}/**',
-  'test/cluster/upkeep/repinning.test.ts'
+  'test/cluster/upkeep/repinning.test.ts',
+  // Hundreds of steps on whole peers.
+  'test/model/**'
 ]
 /** The order of starts. Tests that mostly wait come first: those that only compute fill the processors at the end. */
 const order = [
@@ -47,7 +49,7 @@ const order = [
   'test/cluster/consensus/etcd/**',
   'test/e2e/**',
   'test/{cli,docs}/**',
-  'test/{sim,sim-copies}/**',
+  'test/{model,sim,sim-copies}/**',
   'test/cluster/{net,consensus,peers,upkeep}/**',
   'test/proxy/**',
   'test/**'

@@ -1,0 +1,117 @@
+/** The built-in IPFS node in this process, with all content of the model, and with the commands that published lists need. */
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { mkdir } from 'node:fs/promises'
+import type { Server } from 'node:http'
+import { varint } from 'multiformats'
+import { base58btc } from 'multiformats/bases/base58'
+import { CID } from 'multiformats/cid'
+import { Blocks } from '../../cli/up/built-in-node/blocks.ts'
+import { commandsOf } from '../../cli/up/built-in-node/commands.ts'
+import { partsOf } from '../../cli/up/built-in-node/multipart.ts'
+import { Neighbours } from '../../cli/up/built-in-node/neighbours.ts'
+import { type Call, type Commands, createRpcServer } from '../../cli/up/built-in-node/rpc.ts'
+import { RpcError } from '../../cli/up/built-in-node/rpc-error.ts'
+import { Store } from '../../cli/up/built-in-node/store.ts'
+import type { Cid } from '../../src/types.ts'
+import { testCid } from '../support/cids.ts'
+import { broken, type File, files, sizes } from './reference.ts'
+
+export const contentOf = (file: File): string => file.repeat(sizes[file])
+const cids = new Map(files.map(file => [file, testCid(contentOf(file))]))
+export const cidOf = (file: File): Cid => cids.get(file) as Cid // every file has one
+/** The letter of a file; any other CID as it is. */
+export const fileOf = (cid: string): string => files.find(file => cidOf(file) === cid) ?? cid
+
+/** Blocks and IPNS records of published lists, which every node can get. */
+export interface Published {
+  readonly blocks: Map<string, Uint8Array>
+  readonly records: Map<string, Uint8Array>
+}
+
+export class ModelNode implements AsyncDisposable {
+  readonly #store: Store
+  readonly #server: Server
+
+  private constructor(store: Store, server: Server) {
+    this.#store = store
+    this.#server = server
+  }
+
+  static async start(folder: string, { port, published }: { readonly port: number; readonly published: Published }): Promise<ModelNode> {
+    await mkdir(folder)
+    const store = await Store.open(folder)
+    for (const file of files) await store.put(CID.parse(cidOf(file)), Buffer.from(contentOf(file)))
+    const id = base58btc.encode(Buffer.concat([Buffer.from('002408011220', 'hex'), randomBytes(32)])).slice(1)
+    const neighbours = new Neighbours(store)
+    const address = `/ip4/127.0.0.1/tcp/${port}/http/p2p/${id}`
+    const commands = commandsOf({ folder, store, blocks: new Blocks(store, neighbours), neighbours, id, address })
+    const server = createRpcServer(extended(commands, published))
+    await once(server.listen(port, '127.0.0.1'), 'listening')
+    return new ModelNode(store, server)
+  }
+
+  hasPin(file: File): boolean {
+    return this.#store.pins.has(cidOf(file))
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#server.closeAllConnections()
+    await once(this.#server.close(), 'close')
+  }
+}
+
+function extended(commands: Commands, { blocks, records }: Published): Commands {
+  const { 'pin/add': pinAdd, 'block/get': blockGet } = commands
+  if (pinAdd === undefined || blockGet === undefined) throw new Error('the built-in node lacks a command')
+  return {
+    ...commands,
+    'pin/add': {
+      ...pinAdd,
+      async *run(call) {
+        if (call.args.some(path => path.endsWith(cidOf(broken)))) throw new RpcError('pin: this file is broken')
+        yield* call.args.every(cid => blocks.has(cid)) ? [{ Pins: call.args }] : pinAdd.run(call)
+      }
+    },
+    'block/get': {
+      ...blockGet,
+      async *run(call) {
+        yield* blocks.has(call.arg) ? [blocks.get(call.arg)] : blockGet.run(call)
+      }
+    },
+    'dag/import': {
+      options: { 'pin-roots': 'flag', silent: 'flag', 'allow-big-block': 'flag' },
+      async *run(call) {
+        for (const section of sectionsOf(await uploadOf(call)).slice(1)) {
+          const [cid, block] = CID.decodeFirst(section)
+          blocks.set(String(cid), block)
+        }
+        yield {}
+      }
+    },
+    'name/put': {
+      options: { 'allow-offline': 'flag' },
+      async *run(call) {
+        records.set(call.arg, await uploadOf(call))
+        yield {}
+      }
+    }
+  }
+}
+
+async function uploadOf({ request }: Call): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = []
+  for await (const { body } of partsOf(request)) for await (const chunk of body) chunks.push(chunk)
+  return Buffer.concat(chunks)
+}
+
+/** The header and the blocks of a CAR file. */
+function sectionsOf(car: Uint8Array): readonly Uint8Array[] {
+  const sections: Uint8Array[] = []
+  for (let at = 0; at < car.length; ) {
+    const [length, headBytes] = varint.decode(car, at)
+    at += headBytes + length
+    sections.push(car.subarray(at - length, at))
+  }
+  return sections
+}

@@ -1,0 +1,144 @@
+/** What a party can see: how each view is read from the cluster, and what the reference model says it shows. */
+import { readRecord } from '../../cluster/published/ipns-record.ts'
+import { decodeRoot, decodeShard } from '../../cluster/published/list-format.ts'
+import { ignoreNotPinned } from '../../src/errors.ts'
+import type { TokenAllowance } from '../../src/tokens.ts'
+import type { Pin } from '../../src/types.ts'
+import { cidOf, fileOf } from './node.ts'
+import { customers, files, mostCopies, operator, type Party, prefixOf, type Reference, type Request } from './reference.ts'
+import { describe, metaText, type World } from './world.ts'
+
+export interface View {
+  /** Default: every party has it. */
+  readonly of?: readonly Party[]
+  /** The cluster updates it in the background. */
+  readonly isEventual?: true
+  /** Waiting for it takes long, so it is compared only after every eighth step, and at the end. */
+  readonly isSlow?: true
+  read(world: World, who: Party): Promise<readonly string[]>
+  expected(model: Reference, who: Party, world: World): readonly string[]
+}
+
+interface ServicePage {
+  readonly results: readonly { readonly pin: { readonly cid: string; readonly name?: string; readonly meta?: Record<string, string> } }[]
+}
+
+export const views: Readonly<Record<string, View>> = {
+  'the pins at 9094': {
+    read: async (world, who) => (await world.list(who, client => client.allocations())).map(pinLine).sort(),
+    expected: pinLines
+  },
+  'the requests of each file': {
+    async read(world, who) {
+      // A customer asks for all files that anybody has.
+      const pinned = files.filter(file => world.model.seenBy(operator, file).length > 0)
+      const lists = pinned.map(file => world.rest(who, client => client.requests(cidOf(file))).catch(ignoreNotPinned))
+      return (await Promise.all(lists)).flatMap(requests => requests?.map(one => `${world.observed(one)} by ${one.createdBy}`) ?? [])
+    },
+    expected: (model, who) =>
+      files.flatMap(file => model.seenBy(who, file)).map(one => `${describe(one)} by ${who === operator || who === one.by ? one.by : ''}`)
+  },
+  'pin/ls at 9095': {
+    async read(world, who) {
+      const { Keys = {} } = await world.proxy<{ Keys?: Record<string, { Name?: string }> }>(who, 'pin/ls?type=recursive&names=true')
+      return Object.entries(Keys)
+        .map(([cid, { Name = '' }]) => `${fileOf(cid)} "${Name}"`)
+        .sort()
+    },
+    expected: (model, who) => files.flatMap(file => model.primary(who, file) ?? []).map(({ file, name }) => `${file} "${name}"`)
+  },
+  'the requests at 9097': {
+    async read(world, who) {
+      const { results } = await world.pinning<ServicePage>(who, 'GET', '/pins?limit=1000')
+      return results.map(({ pin: { cid, name = '', meta } }) => `${fileOf(cid)} "${name}" ${metaText(meta)}`).sort()
+    },
+    expected: (model, who) =>
+      model
+        .seenBy(who)
+        .map(({ file, name, meta }) => `${file} "${name}" ${metaText(meta)}`)
+        .sort()
+  },
+  'the trash': {
+    read: async (world, who) => (await world.list(who, client => client.trash())).map(row => world.observedRow(row)).sort(),
+    expected: (model, who, world) =>
+      model.trash
+        .filter(({ request }) => who === operator || who === request.owner)
+        .map(row => world.describeRow(who, row))
+        .sort()
+  },
+  'the search for "red"': {
+    read: async (world, who) => filesOf((await world.rest(who, client => client.findPins({ search: 'red' }))).pins),
+    expected: (model, who) => filesWith(model, who, ({ name }) => name.includes('red'))
+  },
+  'the search for tier=gold': {
+    read: async (world, who) => filesOf((await world.rest(who, client => client.findPins({ metadata: { tier: 'gold' } }))).pins),
+    expected: (model, who) => filesWith(model, who, ({ meta }) => meta.tier === 'gold')
+  },
+  'the pins whose names begin with "ann/blue"': {
+    of: [operator, 'ann'],
+    read: async (world, who) => filesOf(await world.list(who, client => client.allocations({ namePrefix: 'ann/blue' }))),
+    expected: (model, who) => filesWith(model, who, ({ name }) => name.startsWith('ann/blue'))
+  },
+  // The next step may depend on the bytes of a customer with a limit.
+  'the limits and the usage': usage(({ bytesMax }) => bytesMax !== null),
+  'the usage, with the bytes of every customer': { ...usage(() => true), isSlow: true },
+  'the published list': {
+    of: [operator],
+    isSlow: true,
+    isEventual: true,
+    async read(world, who) {
+      const { records, blocks } = world.cluster.published
+      const [ipns] = (await world.rest(who, client => client.publications())).map(({ link }) => link.split('@')[0])
+      const record = ipns && records.get(ipns)
+      if (!record) return ipns ? ['no list yet'] : []
+      const { bits, shards } = decodeRoot(blocks.get(readRecord(ipns, record).root) ?? Buffer.of())
+      const listed = shards.flatMap(({ link }, index) => (link ? decodeShard(blocks.get(link) ?? Buffer.of(), { index, bits }) : []))
+      const isSelected = (cid: string, name: string) => published(world.model).some(one => one.file === fileOf(cid) && one.name === name)
+      return listed.map(({ cid, name }) => (isSelected(cid, name) ? fileOf(cid) : `${fileOf(cid)} with the name "${name}"`)).sort()
+    },
+    expected: model => filesWith(model, operator, one => published(model).includes(one))
+  }
+}
+
+export function pinLine({ cid, name, replicationMin, replicationMax }: Pin): string {
+  return `${fileOf(cid)} "${name}" copies ${replicationMin}..${replicationMax}`
+}
+
+export function pinLines(model: Reference, who: Party): readonly string[] {
+  return files
+    .flatMap(file => model.primary(who, file) ?? [])
+    .map(({ file, name }) => `${file} "${name}" copies ${mostCopies(model.seenBy(who, file)).join('..')}`)
+}
+
+function usage(hasBytes: (limits: { readonly bytesMax?: number | null }) => boolean): View {
+  const line = (token: Partial<TokenAllowance> & { readonly prefix: string }) => {
+    const { prefix, pins, pinsMax, bytes, bytesMax, copiesMax } = token
+    return `${prefix} ${pins} pins of ${pinsMax}, ${hasBytes(token) ? Math.floor((bytes ?? Number.NaN) / 1_000) : '?'} kB of ${bytesMax}, ${copiesMax} copies`
+  }
+  return {
+    isEventual: true,
+    async read(world, who) {
+      const tokens =
+        who === operator ? await world.rest(who, client => client.tokens()) : [await world.rest(who, client => client.caller())]
+      return tokens.filter(({ prefix }) => prefix !== '').map(line)
+    },
+    expected: (model, who) =>
+      (who === operator ? customers : [who]).map(one => line({ prefix: prefixOf(one), ...model.usage(one), ...model.limits[one] }))
+  }
+}
+
+function published({ published, requests }: Reference): readonly Request[] {
+  if (published === null) return []
+  const { prefix = '', metadata = {} } = published
+  return requests.filter(
+    ({ name, meta }) => name.startsWith(prefix) && Object.entries(metadata).every(([key, value]) => meta[key] === value)
+  )
+}
+
+function filesOf(pins: readonly Pin[]): readonly string[] {
+  return [...new Set(pins.map(({ cid }) => fileOf(cid)))].sort()
+}
+
+function filesWith(model: Reference, who: Party, matches: (request: Request) => boolean): readonly string[] {
+  return files.filter(file => model.seenBy(who, file).some(matches))
+}
