@@ -7,6 +7,7 @@ import { live } from './live.ts'
 import type { Page } from './page.ts'
 import { withPinLinks } from './pin-links.ts'
 import { openProblems } from './problems.ts'
+import { trashHref } from './trash-filter.ts'
 
 const filters = [
   ['all', 'All'],
@@ -71,8 +72,11 @@ export function eventRow(event: ClusterEvent, all: readonly ClusterEvent[], peer
 function eventText(event: ClusterEvent, all: readonly ClusterEvent[]): HTMLElement {
   const { author } = event
   const by = author?.name ? h('small.event-note', `by ${sanitize(author.name, 60)}`) : null
-  if (event.kind !== 'alert_begins') return h('p', h('bdi', withPinLinks(sanitize(event.text, 1_000))), ' ', by)
+  // The Trash page does what the command in a removal's event does.
+  const trash = event.text.includes('"flotilla trash restore') && h('a.event-note', { href: trashHref() }, 'Trash')
+  if (event.kind !== 'alert_begins' && !trash) return h('p', h('bdi', withPinLinks(sanitize(event.text, 1_000))), ' ', by)
   const message = h('bdi', { title: sanitize(event.text, 1_000) }, withPinLinks(sanitize(withoutCommands(event.text), 1_000)))
+  if (event.kind !== 'alert_begins') return h('p', message, ' ', by, ' ', trash)
   const end = endOf(event, all)
   const duration = end && `resolved after ${formatDuration(end.timestamp - event.timestamp)}`
   return h('p', message, ' ', duration ? h('small.event-note', duration) : h('small.event-note.alarm', 'ongoing'))
@@ -82,7 +86,7 @@ function eventText(event: ClusterEvent, all: readonly ClusterEvent[]): HTMLEleme
 function withoutCommands(text: string): string {
   const command = text.indexOf('"flotilla ')
   const end = command === -1 ? -1 : Math.max(text.lastIndexOf(': ', command), text.lastIndexOf('. ', command))
-  return end === -1 ? text : `${text.slice(0, end)}.`
+  return end === -1 ? text : `${text.slice(0, end).replace(/\. To undo it$/, '')}.`
 }
 
 /** The end of a problem that began with `begin`; `undefined` while it lasts. */

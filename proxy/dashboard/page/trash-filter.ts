@@ -10,7 +10,9 @@ export interface PageFilter extends Omit<TrashFilter, 'entries'> {
 
 export function trashHref({ cids, namePrefix, owner, removedBy, since, until }: PageFilter = {}): string {
   const given = Object.entries({ cid: cids?.[0], prefix: namePrefix, owner, by: removedBy, since, until })
-  const query = new URLSearchParams(given.flatMap(([key, value]) => (value === undefined ? [] : [[key, String(value)]])))
+  const query = new URLSearchParams(
+    given.flatMap(([key, value]) => (value === undefined ? [] : [[key, String(value)] satisfies [string, string]]))
+  )
   return `#/trash${query.size > 0 ? `?${query}` : ''}`
 }
 
