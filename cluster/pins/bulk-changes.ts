@@ -12,19 +12,19 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import type { ChangeOutcome, Cid, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
-import type { Features } from '../peers/features.ts'
 import { type CallPart, callChangesMax, hashBytes, isDone } from '../state/calls.ts'
 import { encodeOperation, type PinOperation, type SingleChange, type SingleOutcome, usesTrash } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Quota } from '../state/tokens.ts'
 import { attemptsFor, type Pins, type PinsParts, type Prepared } from './pins.ts'
 import { hasQuota } from './quotas.ts'
+import type { FeatureGates } from './removals.ts'
 
 export interface BulkChangesParts extends Pick<PinsParts, 'agreedTimeMs' | 'clock' | 'requireState' | 'quotas'> {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
   readonly pinset: Pick<Pinset, 'call' | 'callsBefore'>
   readonly pins: Pick<Pins, 'prepare' | 'agree'>
-  readonly features: Pick<Features, 'has' | 'require'>
+  readonly features: FeatureGates
   readonly isLeader: () => boolean
   /** Rows that one entry may write. Default: no limit. */
   readonly rowsMax?: number | undefined

@@ -4,16 +4,22 @@ import { refused } from '../../src/errors.ts'
 import { withRequests } from '../../src/pin-requests.ts'
 import type { RemovalReason } from '../../src/trash.ts'
 import type { Author, Pin } from '../../src/types.ts'
-import type { Features } from '../peers/features.ts'
 import { numberKey } from '../state/keys.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { encodePin } from '../state/record.ts'
 import type { Removal } from '../state/trash.ts'
 import type { Edit } from './request-edits.ts'
 
+/** Whether every member supports a feature, see `peers/features.ts`. */
+export interface FeatureGates {
+  has(feature: 'changes' | 'trash'): boolean
+  /** @throws ClusterError `older_peers` */
+  require(feature: 'changes' | 'trash', what: string): void
+}
+
 export interface RemovalsParts {
   readonly pinset: Pick<Pinset, 'trashCounts'>
-  readonly features: Pick<Features, 'has' | 'require'>
+  readonly features: FeatureGates
   /** `flotilla.unpin_delay`, in milliseconds. */
   readonly delayMs: () => number
   /** Cluster time, in whole Unix milliseconds. */

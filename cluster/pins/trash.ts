@@ -10,7 +10,6 @@ import type { ContentState, RestoreOptions, RestoreOutcome, TrashedRequest, Tras
 import type { Pin } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { EmitEvent } from '../health/events.ts'
-import type { Features } from '../peers/features.ts'
 import { keyText } from '../state/keys.ts'
 import { encodeOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -18,6 +17,7 @@ import { authorOfRemoval, cidOfRow, pinOfRow, removedAt, stampBytes, type TrashE
 import type { BulkChanges, BulkItem } from './bulk-changes.ts'
 import type { Owners } from './owners.ts'
 import type { Pins } from './pins.ts'
+import type { FeatureGates } from './removals.ts'
 import { hasExpired, ownRequests } from './request-edits.ts'
 
 export interface TrashParts {
@@ -28,7 +28,7 @@ export interface TrashParts {
   readonly owners: Pick<Owners, 'described' | 'isUnder'>
   /** Asks the Kubos of all members, without fetching anything. One result for each pin. */
   readonly contentOf: (pins: readonly Pick<Pin, 'cid' | 'mode'>[], options: Abortable) => Promise<readonly ContentState[]>
-  readonly features: Pick<Features, 'has' | 'require'>
+  readonly features: FeatureGates
   readonly isLeader: () => boolean
   /** Cluster time; `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null
