@@ -9,6 +9,7 @@ import { after, before, describe, test } from 'node:test'
 import { promisify } from 'node:util'
 import { ensureKubo } from '../../cli/up/kubo-binary.ts'
 import { FlotillaClient } from '../../src/client.ts'
+import { isFault } from '../../src/errors.ts'
 import type { Cid } from '../../src/types.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { until } from '../support/until.ts'
@@ -28,9 +29,13 @@ describe('quotas of a running cluster', () => {
     program = await ensureKubo({ say: line => console.log(line) })
     cluster = owned.use(await LocalCluster.start({ peers: 2 }))
     firstPins = new Set(await kuboPins())
+    // A token is refused until the other peer has reported its version.
+    const unlessEarly = (error: unknown) => (isFault(error, 'older_peers') ? undefined : Promise.reject(error))
+    await until('a token can be made', () => admin(0).addToken('first').catch(unlessEarly))
   })
   after(() => owned.disposeAsync())
 
+  const admin = (peer: number) => owned.use(cluster.client(peer))
   const fileOf = async (content: number | string | Buffer, folder = cluster.dir) => {
     const path = join(folder, `file-${files++}`)
     await writeFile(path, typeof content === 'number' ? randomBytes(content) : content)
@@ -48,7 +53,7 @@ describe('quotas of a running cluster', () => {
 
   /** A customer who calls the first peer. */
   async function customer(name: string, bytesMax?: number) {
-    const token = (await cluster.client(0).addToken(name, { prefix: `${name}/`, bytesMax })).token.reveal()
+    const token = (await admin(0).addToken(name, { prefix: `${name}/`, bytesMax })).token.reveal()
     const { rest, door } = cluster.peer(0)
     return {
       token,
@@ -63,7 +68,7 @@ describe('quotas of a running cluster', () => {
       },
       uses: (pins: number, bytes: number) =>
         until(`both peers count ${pins} pins of ${bytes} bytes`, async () => {
-          const listed = await Promise.all([0, 1].map(peer => cluster.client(peer).token(name)))
+          const listed = await Promise.all([0, 1].map(peer => admin(peer).token(name)))
           return listed.every(use => use.pins === pins && use.bytes === bytes && use.unsizedPins === 0)
         })
     }
@@ -97,7 +102,7 @@ describe('quotas of a running cluster', () => {
     await client.pin(direct.cid, { ...one, mode: 'direct' })
     const rootBytes = Number(/Size: (\d+)/.exec(await operator(1, 'block', 'stat', direct.cid))?.[1])
     await uses(3, cbor.size + understated.size + rootBytes)
-    for (const reader of [client, cluster.client(1)]) {
+    for (const reader of [client, admin(1)]) {
       const sizes = new Map((await reader.findPins()).pins.map(({ cid, size }) => [cid, size]))
       assert.deepEqual([sizes.get(cbor.cid), sizes.get(understated.cid), sizes.get(direct.cid)], [cbor.size, understated.size, rootBytes])
     }
