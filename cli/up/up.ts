@@ -256,7 +256,8 @@ async function whenReady(
     // Peers that agree by etcd have no votes.
     const isWhole = overview?.voters === 0 ? overview.peers.length >= peers : own?.isVoter && Number(overview?.voters) >= peers
     const isReady = overview !== undefined && overview.leader !== null && isWhole && own?.kuboError === ''
-    if (isReady && overview.peers.every(({ role }) => role !== 'unreachable')) {
+    // Tokens and the trash need the version of every member, which comes with its first report.
+    if (isReady && overview.peers.every(({ role, appliedIndex }) => role !== 'unreachable' && appliedIndex !== null)) {
       const { gateway } = (await loadConfig(configFileOf(layout.folder), {})).config.api
       return {
         layout,

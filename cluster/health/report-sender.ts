@@ -100,7 +100,8 @@ export class ReportSender implements Disposable {
     this.#sendAfter(this.#intervalMs)
     monitor.retain(new Set(members()))
     const report = this.#report()
-    const content = contentOf(report)
+    // A new member has not received the last report.
+    const content = `${members().join()} ${contentOf(report)}`
     const atMs = clock.monotonicMs()
     const isRedundant = content === this.#lastSent.content && atMs - this.#lastSent.atMs < unchangedMsMax - this.#intervalMs / 2
     if (isRedundant && !wasScheduled && this.#fatalError === undefined) return

@@ -9,7 +9,6 @@ import { after, before, describe, test } from 'node:test'
 import { promisify } from 'node:util'
 import { ensureKubo } from '../../cli/up/kubo-binary.ts'
 import { FlotillaClient } from '../../src/client.ts'
-import { isFault } from '../../src/errors.ts'
 import type { Cid } from '../../src/types.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { until } from '../support/until.ts'
@@ -29,9 +28,6 @@ describe('quotas of a running cluster', () => {
     program = await ensureKubo({ say: line => console.log(line) })
     cluster = owned.use(await LocalCluster.start({ peers: 2 }))
     firstPins = new Set(await kuboPins())
-    // A token is refused until the other peer has reported its version.
-    const unlessEarly = (error: unknown) => (isFault(error, 'older_peers') ? undefined : Promise.reject(error))
-    await until('a token can be made', () => admin(0).addToken('first').catch(unlessEarly))
   })
   after(() => owned.disposeAsync())
 
