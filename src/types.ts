@@ -399,7 +399,7 @@ export interface PeerHealth {
   readonly pinning: number
   readonly failed: number
   readonly pinned: number
-  /** Set for a token with a prefix. The four counts above cover all owners, so they are hidden: 0 here, and `null` in JSON. */
+  /** Set for a token with a prefix. The four counts above cover all owners, so they are 0 and mean nothing. */
   readonly hasHiddenCounts?: boolean
   /** Empty while its Kubo answers. */
   readonly kuboError: string

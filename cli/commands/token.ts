@@ -88,7 +88,7 @@ const listCommand = command({
     const tokens = await client.tokens()
     if (options.json) for (const token of tokens) printJson(tokenJson.write(token))
     else if (tokens.length > 0) {
-      printLines(tableOf(['NAME', 'MAY', 'PREFIX', 'PINS', 'BYTES', 'COPIES', 'MADE', 'BY', 'UNTIL', 'LAST USED'], tokens.map(rowOf)))
+      printLines(tableOf(['NAME', 'MAY', 'PREFIX', 'PINS', 'BYTES', 'MADE', 'BY', 'UNTIL', 'LAST USED', 'COPIES'], tokens.map(rowOf)))
       if (tokens.some(({ unsizedPins }) => unsizedPins)) noteLine('+: the size of some pins is not known yet, and they are not counted.')
       noteRemarks(tokens)
     }
@@ -274,11 +274,11 @@ function rowOf(token: ListedToken): readonly string[] {
     prefix || '-',
     pins === null ? '-' : pinsMax === null ? String(pins) : `${pins} of ${pinsMax}`,
     `${sizeOf(bytes)}${token.unsizedPins ? '+' : ''}${bytesMax === null ? '' : ` of ${sizeOf(bytesMax)}`}`,
-    copiesMax ? `max ${copiesMax}` : '-',
     dayOf(createdAt),
     createdBy || '-',
     token.isRemoving ? 'removing' : token.isExpired ? 'expired' : expireAt === null ? '-' : dayOf(expireAt),
-    lastUsedAt === null ? '-' : ago(lastUsedAt)
+    lastUsedAt === null ? '-' : ago(lastUsedAt),
+    copiesMax ? `max ${copiesMax}` : '-'
   ]
 }
 

@@ -6,7 +6,7 @@
  * Changes that the earlier call has applied are not repeated.
  */
 import { createHash } from 'node:crypto'
-import type { Scoped, Signed } from '../../src/api.ts'
+import type { OfOwner, Scoped, Signed } from '../../src/api.ts'
 import { ClusterError, invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
@@ -82,13 +82,13 @@ export class BulkChanges {
 
   async *change(
     changes: AsyncIterable<WishedChange>,
-    { key, author, scope, signal }: { readonly key?: string | undefined } & Scoped & Signed = {}
+    { key, author, scope, owner, signal }: { readonly key?: string | undefined } & OfOwner & Signed = {}
   ): AsyncIterable<ChangeOutcome> {
     const { pins, features, requireState } = this.#parts
     requireState()
     async function* itemsOf(given: AsyncIterable<WishedChange> | Iterable<WishedChange>): AsyncIterable<BulkItem> {
       for await (const change of given)
-        yield { cid: change.cid, isRemoval: change.options === null, prepare: () => pins.prepare(change, { author, scope, signal }) }
+        yield { cid: change.cid, isRemoval: change.options === null, prepare: () => pins.prepare(change, { author, scope, owner, signal }) }
     }
     if (key === undefined) {
       for await (const { outcome } of this.run(itemsOf(changes), { scope, signal })) yield outcome

@@ -2,7 +2,7 @@
  * Changes pins and their requests, for all ports: reads the pin, has `request-edits.ts` decide, chooses the holders, and has the change
  * agreed in one step. It changes only the pinset; the trackers then change Kubo.
  */
-import type { AgreedPin, PinCall, Scoped, Signed, UnpinCall } from '../../src/api.ts'
+import type { AgreedPin, OfOwner, PinCall, Scoped, Signed, UnpinCall } from '../../src/api.ts'
 import { ClusterError, invalid, isFault, refused } from '../../src/errors.ts'
 import { hasRequests, type PinRequest, requestsOf, withRequests } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -145,12 +145,12 @@ export class Pins {
   }
 
   /** One change of a batch, as the pin is now. @throws ClusterError if the change is not possible */
-  async prepare({ cid, options, request, error }: WishedChange, { author, scope, signal }: Scoped & Signed): Promise<Prepared> {
+  async prepare({ cid, options, request, error }: WishedChange, { author, scope, owner, signal }: OfOwner & Signed): Promise<Prepared> {
     if (cid === null) throw invalid(error ?? 'a change names a CID')
     const size = options === null || scope === undefined ? null : await this.#sizeOf(cid, { ...options, scope, signal })
     const before = await this.#parts.pinset.get(cid)
     if (options !== null) return this.#preparePin(cid, { ...options, request, author, scope }, { before, size })
-    const edit = unpinned(cid, before, { request, scope })
+    const edit = unpinned(cid, before, { request, scope, owner })
     return { operation: this.#removal(before as Pin, edit, { reason: 'removed', author }), before } // there is one, or `unpinned` throws
   }
 

@@ -105,7 +105,8 @@ export function unpinned(cid: Cid, before: Pin | undefined, call: UnpinCall): Ed
   const present = before === undefined ? [] : requestsOf(before)
   const own = ownRequests(present, call.scope?.prefix)
   const isOne = call.request !== undefined || call.isRollback
-  const request = isOne ? select(own, call, cid) : undefined
+  // An operator who names an owner uses the ids that operators see.
+  const request = isOne ? select(own, call.owner === undefined ? call : { request: call.request }, cid) : undefined
   const gone = isOne ? (request ? [request] : []) : own
   if (gone.length === 0) throw notPinned(cid)
   requireUnchanged(cid, { before, request, count: present.length }, call)

@@ -323,6 +323,9 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
   }
 
   emptyTrash({ signal, ...options }: TrashFilter & Owner & Abortable = {}): AsyncIterable<number> {
+    // Mostly an unset variable.
+    if (Object.keys(options).some(name => name in purgeJson.fields) && !hasFilter(options))
+      throw invalid('every filter is undefined: give one a value, or pass no filter to empty the whole trash')
     return this.#changeTrash('/trash/empty', { options, body: purgeJson, signal }, purgedJson)
   }
 

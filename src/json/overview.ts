@@ -1,12 +1,10 @@
 /** The state of the whole cluster as JSON. ipfs-cluster does not have it. */
 import { type HeldSpace, machineDuties, type Overview, type PeerHealth, statuses } from '../types.ts'
-import { converted, field, object, optional } from './fields.ts'
+import { field, object, optional } from './fields.ts'
 import { problemJson } from './problems.ts'
 import { choice, count, flag, list, nullable, number, partialRecord, peerId, text, textMap, texts } from './values.ts'
 
-type Counts = 'queued' | 'pinning' | 'failed' | 'pinned'
-
-const peerFieldsJson = object<Omit<PeerHealth, Counts | 'hasHiddenCounts'> & Record<Counts, number | null>>({
+export const peerHealthJson = object<PeerHealth>({
   id: field('id', peerId),
   name: field('name', text),
   role: field('role', choice(['leader', 'follower', 'candidate', 'learner', 'unreachable'], 'unreachable')),
@@ -15,25 +13,18 @@ const peerFieldsJson = object<Omit<PeerHealth, Counts | 'hasHiddenCounts'> & Rec
   appliedIndex: field('applied_index', nullable(count)),
   stateHash: field('state_hash', text),
   freeBytes: field('free_bytes', nullable(number)),
-  queued: field('queued', nullable(count)),
-  pinning: field('pinning', nullable(count)),
-  failed: field('failed', nullable(count)),
-  pinned: field('pinned', nullable(count)),
+  queued: field('queued', count),
+  pinning: field('pinning', count),
+  failed: field('failed', count),
+  pinned: field('pinned', count),
   kuboError: field('kubo_error', text),
   inspectionAgeMs: field('inspection_age_ms', nullable(number)),
   recordsAgeMs: field('records_age_ms', nullable(number)),
   silentMs: field('silent_ms', number),
   duty: optional('duty', choice(machineDuties, 'full')),
   tags: optional('tags', textMap),
-  heldBytes: optional('held_bytes', number)
-})
-
-export const peerHealthJson = converted(peerFieldsJson, {
-  read: ({ queued, pinning, failed, pinned, ...peer }): PeerHealth => ({
-    ...{ ...peer, queued: queued ?? 0, pinning: pinning ?? 0, failed: failed ?? 0, pinned: pinned ?? 0 },
-    ...(pinned === null && { hasHiddenCounts: true })
-  }),
-  write: peer => (peer.hasHiddenCounts ? { ...peer, queued: null, pinning: null, failed: null, pinned: null } : peer)
+  heldBytes: optional('held_bytes', number),
+  hasHiddenCounts: optional('counts_hidden', flag)
 })
 
 export const heldSpaceJson = object<HeldSpace>({

@@ -291,7 +291,7 @@ describeFields(peerHealthJson, {
   kubo_error: 'why its Kubo does not answer',
   inspection_age_ms: 'within this time, the blocks of all its pins were checked',
   records_age_ms: 'time since its records were compared with its Kubo',
-  pinned: '`null` for a token with a prefix, like `queued`, `pinning`, `failed` and `free_bytes`',
+  counts_hidden: 'set for a token with a prefix: `queued`, `pinning`, `failed` and `pinned` are then 0, and mean nothing',
   silent_ms: 'time since its last message',
   held_bytes: 'the size of the content of removed pins that its Kubo keeps'
 })

@@ -107,6 +107,8 @@ const listCommand = command({
   async handler(options) {
     const filter = filterOf(options)
     await using input = await inputItems(options.cids ?? [], { parseArgument: typedCid, parseList: cidsInFile })
+    if (input.count > 0 && filter.owner !== undefined)
+      throw invalid('give either CIDs or --owner, not both: "flotilla pin requests" shows the owners of a CID')
     await using client = connect(options)
     if (input.count > 0)
       return await forEachItem(input, {

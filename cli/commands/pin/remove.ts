@@ -190,7 +190,7 @@ class RemovedPins {
     return pin
   }
 
-  /** The command has a time limit: without it, it would also restore what others have removed earlier. */
+  /** The command has time limits: without them, it would also restore what others have removed earlier or later. */
   async undoLines(client: FlotillaClient): Promise<readonly string[]> {
     if (this.#cids.size === 0) return []
     const notKept = [
@@ -201,10 +201,17 @@ class RemovedPins {
       const first = (await Array.fromAsync(client.trash({ cids, limit: this.#requests }))).at(-1)
       if (first === undefined) return notKept
       const { removedAt: since, removedBy, heldUntil } = first
-      const [last = first] = cids.length === 1 ? [] : await Array.fromAsync(client.trash({ removedBy: removedBy.name, since, limit: 1 }))
-      const selection = cids.length === 1 ? cids : ['--by', shellWord(removedBy.name), '--until', formatTime(last.removedAt)]
+      const one = cids.length === 1 ? cids : undefined
+      const [last = first] = await Array.fromAsync(client.trash({ cids: one, removedBy: removedBy.name, since, limit: 1 }))
+      const selection = [
+        ...(one ?? ['--by', shellWord(removedBy.name)]),
+        '--since',
+        formatTime(since),
+        '--until',
+        formatTime(last.removedAt)
+      ]
       return [
-        `To undo it: flotilla trash restore ${selection.toSpliced(2, 0, '--since', formatTime(since)).join(' ')}`,
+        `To undo it: flotilla trash restore ${selection.join(' ')}`,
         heldUntil === null
           ? 'Content that nobody else wants is deleted by the next garbage collection of the Kubos.'
           : `The Kubos keep the content until ${momentOf(heldUntil)}.`

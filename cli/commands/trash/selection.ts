@@ -71,6 +71,8 @@ export async function selectionOf({ cids = [], entry, namePrefix, owner, by, sin
   async function* filters(): AsyncGenerator<Filter, void, undefined> {
     if (cids.length === 0) yield filter
     for await (const batch of batches(input.items, listedMax)) {
+      if (owner === undefined && namePrefix === undefined && batch.some(({ matched, entry }) => matched && entry === undefined))
+        throw invalid('the list names only some requests of its pins, and the trash may have others: add --owner or --name-prefix')
       const entries = batch.flatMap(({ entry }) => entry ?? [])
       const bare = batch.flatMap(({ cid, entry }) => (entry === undefined ? cid : []))
       if (entries.length > 0) yield { ...filter, entries }

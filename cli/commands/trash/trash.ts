@@ -68,7 +68,9 @@ const emptyCommand = command({
     let purged = 0
     for await (const filter of selection.filters) {
       const before = purged
-      for await (const count of client.emptyTrash({ ...filter, until: until ?? filter.until })) {
+      for await (const count of client.emptyTrash(
+        selection.isAll && until === undefined ? {} : { ...filter, until: until ?? filter.until }
+      )) {
         purged = before + count
         progress.show(`${purged} purged`)
       }

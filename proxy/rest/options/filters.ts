@@ -6,7 +6,7 @@ import { parseCid } from '../../../src/text/codec.ts'
 import { parseTime } from '../../../src/text/time.ts'
 import type { PinFilter } from '../../../src/types.ts'
 import { lazy, type OutputOf } from '../lazy-schema.ts'
-import { count, flag, list, oneOf, option, parsed, text } from './kinds.ts'
+import { count, flag, list, oneOf, option, ownerName, parsed, text } from './kinds.ts'
 
 /** Only describes the option: `../../http/paths.ts` reads it for every `GET`. */
 const consistency = () =>
@@ -25,7 +25,7 @@ export const pinFilter = lazy(() =>
       description: 'types, with commas between them: `pin`, `meta-pin`, `clusterdag-pin`, `shard-pin`, `all`',
       examples: ['pin']
     }),
-    owner: text().meta({ description: 'only the requests under the prefix of this token', isOurs: true }),
+    owner: ownerName().meta({ isOurs: true }),
     name: text().meta({ description: 'only pins of this name', isOurs: true }),
     'name-prefix': text().meta({ description: 'only pins whose name begins so', isOurs: true }),
     after: parsed(parseTimestamp).meta({

@@ -57,6 +57,15 @@ export function text() {
   return option(text => text)
 }
 
+/** The name of a token. An empty one mostly comes from an unset variable, and must not select the pins of all owners. */
+export function ownerName() {
+  const read = (name: string) => {
+    if (name === '') throw invalid('parameter owner is empty: give it a value, or leave it out')
+    return name
+  }
+  return option(read).meta({ description: 'only the requests under the prefix of this token', mayBeEmpty: true })
+}
+
 /** Only the exact text `true` is true, as in ipfs-cluster. */
 export function flag() {
   return option(text => text === 'true', { type: 'boolean' })

@@ -5,11 +5,11 @@ import { parsePeerId } from '../../../src/text/codec.ts'
 import { pageLimitMax, pinOrders, shortageFilters } from '../../../src/types.ts'
 import { lazy } from '../lazy-schema.ts'
 import { parseTimestamp } from './filters.ts'
-import { count, oneOf, option, parsed, text } from './kinds.ts'
+import { count, oneOf, option, ownerName, parsed, text } from './kinds.ts'
 
 export const pinQuery = lazy(() =>
   z.object({
-    owner: text().meta({ description: 'only the requests under the prefix of this token' }),
+    owner: ownerName(),
     search: text().meta({ description: 'a part of the name; case is ignored', examples: ['holiday'] }),
     metadata: z
       .custom<Readonly<Record<string, string>>>()

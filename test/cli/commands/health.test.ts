@@ -37,7 +37,7 @@ test('a token with a prefix is told the state of its own pins, and is reassured 
   for (const { out } of [down, listed])
     assert.match(JSON.parse(out).problems.join(), /1 of your pins has no copy that can be reached.*failed/)
   const { free_bytes, queued, pinning, pinned, failed, held_bytes } = JSON.parse(listed.out).peers[0]
-  assert.deepEqual([free_bytes, queued, pinning, pinned, failed, held_bytes], [null, null, null, null, null, undefined])
+  assert.deepEqual([free_bytes, queued, pinning, pinned, failed, held_bytes], [null, 0, 0, 0, 0, undefined])
   const metrics = await fetch(`${server.url}/monitor/metrics/pinqueue`, { headers: { authorization: `Bearer ${token}` } })
   assert.deepEqual(await metrics.json(), [])
 })

@@ -27,7 +27,7 @@ test('add warns of an overlapping prefix and of existing pins, and ls repeats th
   assert.match(ci.err, /^The tokens bob and ci have the prefix "bob\/", so they are one customer/)
   assert.doesNotMatch(ci.err, /Warning/)
   const { out, err } = await run('token', 'ls')
-  assert.match(out, /^anna +pin +anna +1 .* max 2 /m)
+  assert.match(out, /^anna +pin +anna +1 .* max 2$/m)
   assert.equal(err.match(/^Warning/gm)?.length, 1)
 })
 

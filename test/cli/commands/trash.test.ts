@@ -261,3 +261,15 @@ test('restore reports failed and expired requests, and what it had done before a
   assert.equal(cut.code, 1)
   assert.match(cut.err, /^0 requests restored\.\n1 expired.*\nIt was interrupted.*\nflotilla: this peer stops\n$/)
 })
+
+test('a selection that would be wider than it looks is refused', async () => {
+  await using subject = await open()
+  const { run, pipe, names, cluster, a } = subject
+  const ofA = (await run('pin', 'ls', '--owner', 'a', '--json')).out
+  assert.match((await run('pin', 'ls', '--owner', 'a', shared)).err, /either CIDs or --owner/)
+  assert.deepEqual(await names(), all)
+  await run('pin', 'rm', shared)
+  assert.match((await pipe(ofA, 'trash', 'empty', '--yes', '-')).err, /add --owner or --name-prefix/)
+  assert.throws(() => a.client.emptyTrash({ namePrefix: undefined }), /every filter is undefined/)
+  assert.equal(cluster.trashed.entries.length, 2)
+})

@@ -119,7 +119,7 @@ test('a removal takes all that the caller sees, or the one request that it names
   assert.deepEqual(namesOf(unpinned(cid, pin, { scope: a, request: 'base' }).removed), ['a/x'])
   assert.deepEqual(namesOf(unpinned(cid, pin, { request: 'base' }).removed), ['operator'])
   assert.deepEqual(namesOf(unpinned(cid, pin, { request: 'k' }).removed), ['a/y'])
-  for (const call of [{ scope: b, request: 'k' }, { scope: scopeOf('c') }, { request: '' }])
+  for (const call of [{ scope: b, request: 'k' }, { scope: a, owner: 'a', request: 'base' }, { scope: scopeOf('c') }, { request: '' }])
     assert.throws(
       () => unpinned(cid, pin, call),
       error => isFault(error, 'not_pinned')
