@@ -126,8 +126,8 @@ for (const consensus of ['crdt', 'raft'] as const) {
             await until(`${at} says "${sign}"`, async () => (await run(machine, filled)).includes(sign), 40_000)
           } else {
             await run(machine, filled)
-              // As the page says. In ipfs-cluster 1.1.6, `state export` and `state import` close the store without stopping the repair loop of CRDT.
-              .catch(error => (/panic: pebble: closed.*go-ds-crdt/s.test(error.message) ? run(machine, filled) : Promise.reject(error)))
+              // As the page says. In ipfs-cluster 1.1.6, `state export` and `state import` close the store without stopping their background work.
+              .catch(error => (/panic: pebble: closed/.test(error.message) ? run(machine, filled) : Promise.reject(error)))
               .catch(error => assert.fail(`${at}: ${error.message}`))
           }
         }
