@@ -16,6 +16,8 @@ export class FeedCopy implements AsyncDisposable {
   readonly latest = new Map<string, Change | FeedNews>()
   failure: unknown
   place = ''
+  /** A peer did not answer for the last list of copies. The feed cannot know that, so the reader has to read the list again. */
+  #isIncomplete = false
   readonly #client: FlotillaClient
   readonly #stop = new AbortController()
   readonly #reading: Promise<void>
@@ -49,6 +51,7 @@ export class FeedCopy implements AsyncDisposable {
           break
         case 'place':
           this.place = change.place
+          if (this.#isIncomplete && change.missing.length === 0) await repeated(signal => this.#readCopies(signal), signal)
           break
         default:
       }
@@ -61,8 +64,13 @@ export class FeedCopy implements AsyncDisposable {
   }
 
   async #readCopies(signal: AbortSignal): Promise<void> {
-    for await (const { cid, peers } of this.#client.statuses({ signal }))
-      for (const [peer, { status }] of peers) this.copies.set(`${cid} ${peer}`, status)
+    this.#isIncomplete = false
+    for await (const { cid, peers } of this.#client.statuses({ signal })) {
+      for (const [peer, { status }] of peers) {
+        this.copies.set(`${cid} ${peer}`, status)
+        this.#isIncomplete ||= status === 'cluster_error'
+      }
+    }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
