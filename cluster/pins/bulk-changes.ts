@@ -187,7 +187,7 @@ export class BulkChanges {
       )
       const again: Numbered[] = []
       for (const entry of inEntries(prepared.flat(), { changesMax, rowsMax })) {
-        const results = await this.#agreeEntry(entry, context).catch((error: unknown) => entry.map(() => ({ error })))
+        const results = await this.#outcomesOf(entry, context)
         for (const [at, ready] of entry.entries()) {
           const { one } = ready
           const result = results[at] ?? 'conflict'
@@ -201,6 +201,16 @@ export class BulkChanges {
       open = again
     }
     return group.map(({ item, number }) => ({ item, outcome: outcomes.get(number) as ChangeOutcome })) // each has ended
+  }
+
+  async #outcomesOf(entry: readonly Ready[], context: Context): Promise<readonly (SingleOutcome | { error: unknown })[]> {
+    try {
+      return await this.#agreeEntry(entry, context)
+    } catch (error) {
+      if (!isFull(error) || entry.length === 1 || context.call) return entry.map(() => ({ error }))
+      // A full etcd takes only deletions, so one other change must not fail them all.
+      return (await Promise.all(entry.map(one => this.#outcomesOf([one], context)))).flat()
+    }
   }
 
   /** Proposes the changes that the quota allows. */
@@ -245,7 +255,7 @@ export class BulkChanges {
       try {
         return (await pins.agree(operation, { signal, bytes })).result
       } catch (error) {
-        if (!isFault(error, 'overloaded') || clock.monotonicMs() - sinceMs > retryForMs) throw error
+        if (!isFault(error, 'overloaded') || isFull(error) || clock.monotonicMs() - sinceMs > retryForMs) throw error
         await clock.sleep(retryMs, { signal })
       }
     }
@@ -261,6 +271,10 @@ export class BulkChanges {
     // If it fails, the next run finds them.
     if (ids.length > 0) await consensus.propose(encodeOperation({ type: 'forget', ids }), { signal }).catch(() => {})
   }
+}
+
+function isFull(error: unknown): boolean {
+  return isFault(error, 'overloaded') && error.fault.isFull === true
 }
 
 function idempotencyKeyReused(): ClusterError {

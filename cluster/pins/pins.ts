@@ -34,6 +34,7 @@ import {
   type PinEdit,
   type PrefixOf,
   pinned,
+  requireRoom,
   shareOf,
   unpinned
 } from './request-edits.ts'
@@ -180,6 +181,9 @@ export class Pins {
     const all = merged(present, wanted, { prefixOf, resolve })
     const change = wanted.map(({ key }) => key).filter(key => !existing.includes(key))
     if (change.length === 0) return { existing }
+    const last = all.at(-1) as PinRequest // there is a change
+    if (before !== undefined && last.key !== '')
+      requireRoom(last, { old: undefined, others: all.slice(0, -1), prefix: prefixOf(last.name) })
     if (before !== undefined && before.type !== pin.type) throw refused('the CID is pinned with another tracking method')
     const basis =
       before === undefined ? { ...pin, pinUpdate: null } : pin.mode === 'recursive' ? { ...before, ...depthOf(pin.mode) } : before

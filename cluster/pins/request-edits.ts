@@ -77,7 +77,9 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
   if (rollBackTo !== undefined) {
     const isLatest = before?.version === call.version
     const earlier = requestsOf(rollBackTo)
-    const base = earlier.find(({ key }) => key === '')
+    // The earlier base request may be that of another owner, which the call has left alone.
+    const isSameOwner = ({ name }: PinRequest) => context.prefixOf?.(name) === context.prefixOf?.(old?.name ?? '')
+    const base = earlier.find(request => request.key === '' && isSameOwner(request))
     const requests = isLatest && scope === undefined ? earlier : base && old ? [...others, { ...base, ...slot }] : others
     // Another owner may have asked for the recursive pin since.
     return { ...edit, requests, replicationMin: 0, mode: isLatest ? rollBackTo.mode : (before?.mode ?? rollBackTo.mode) }
@@ -133,7 +135,7 @@ export function merged(
 ): readonly PinRequest[] {
   const ownerOf = ({ key, name, user }: PinRequest) => {
     const prefix = prefixOf(name)
-    return prefix !== undefined ? `prefix ${prefix}` : key === '' ? 'operator' : `user ${user}`
+    return prefix !== undefined ? `prefix ${prefix}` : key === '' ? 'operator' : `user ${user || key}`
   }
   const requests = [...present]
   const positions = new Map<string, number>()
@@ -227,9 +229,9 @@ interface Target {
   readonly others: readonly PinRequest[]
 }
 
-/** Which request a pin call sets. An operator who gives a name under a prefix sets the ordinary request of that customer. */
+/** Which request a pin call sets. The name decides: a caller who gives one under another prefix sets the ordinary request of that customer. */
 function targetOf(
-  { scope, service, request, name }: PinCall,
+  { scope, service, request, name, rollBackTo }: PinCall,
   { present, own }: { readonly present: readonly PinRequest[]; readonly own: readonly PinRequest[] },
   { cid, source, prefixOf = () => undefined }: PinContext
 ): Target {
@@ -238,10 +240,10 @@ function targetOf(
     const { key, replaces } = service
     return replacing(replaces?.cid === cid ? select(own, { scope, request: requestId(replaces) }, cid) : undefined, { key })
   }
-  const isByName = scope === undefined && request === undefined && present.length > 0
-  const owner = isByName ? prefixOf(name || (source?.name ?? '')) : undefined
+  const isByName = request === undefined && present.length > 0 && (scope === undefined || rollBackTo === undefined)
+  const owner = isByName ? prefixOf(underPrefix(scope?.prefix ?? '', name || (source?.name ?? ''))) : undefined
   const old = isByName
-    ? ordinaryOf(present.filter(one => prefixOf(one.name) === owner && (owner !== undefined || one.key === '')))
+    ? ordinaryOf(own.filter(one => prefixOf(one.name) === owner && (owner !== undefined || scope !== undefined || one.key === '')))
     : select(own, { scope, request }, cid)
   if (old !== undefined) return replacing(old, storedFieldsOf(old))
   const base = present.find(({ key }) => key === '')
@@ -322,7 +324,8 @@ function requireUnchanged(
   throw new ClusterError({ code: 'conflict' }, `pin ${cid} has been changed meanwhile`)
 }
 
-function requireRoom(
+/** @throws ClusterError `refused` if the pin cannot take `request` beside the others */
+export function requireRoom(
   request: PinRequest,
   {
     old,

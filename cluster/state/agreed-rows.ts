@@ -3,7 +3,7 @@
  * other rows are few: they are stored as they are, and the in-memory registry is then reloaded.
  */
 
-import { requestsOf, withRequests } from '../../src/pin-requests.ts'
+import { type PinRequest, requestsOf, withRequests } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
@@ -97,9 +97,12 @@ export async function* rowsMissing(state: Rows, other: Pick<Rows, 'getMany'>): A
 
 /** `older` with the requests that only `newer` has. It keeps its holders if they are for as many copies. */
 function withLaterRequests(older: Pin, newer: Pin): Pin {
-  const present = requestsOf(older)
+  const later = requestsOf(newer)
+  // The base request of a customer gets a key when an operator pins the same CID.
+  const wasMoved = ({ name, created }: PinRequest) => later.some(one => one.isPlain && one.name === name && one.created === created)
+  const present = requestsOf(older).filter(request => request.key !== '' || !wasMoved(request))
   const keys = new Set(present.map(({ key }) => key))
-  const added = requestsOf(newer).filter(({ key }) => !keys.has(key))
+  const added = later.filter(({ key }) => !keys.has(key))
   if (added.length === 0) return older
   const pin = withRequests(newer.mode === 'recursive' ? newer : older, [...present, ...added])
   return { ...pin, allocations: (pin.replicationMax === older.replicationMax ? older : newer).allocations }

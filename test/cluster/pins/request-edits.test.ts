@@ -11,7 +11,7 @@ const { cid } = examplePin
 const scopeOf = (name: string, copiesMax: number | null = null) => ({ name, prefix: `${name}/`, pinsMax: null, bytesMax: null, copiesMax })
 const [a, b] = [scopeOf('a'), scopeOf('b')]
 const copies = (count: number) => ({ replicationMin: count, replicationMax: count })
-const prefixOf = (name: string) => /^[ab]\//.exec(name)?.[0]
+const prefixOf = (name: string) => /^(a\/[xy]\/|[ab]\/)/.exec(name)?.[0]
 let wallMs = 100
 
 function after(before: Pin | undefined, call: PinCall, source?: Pin): Pin {
@@ -69,6 +69,23 @@ test('what an operator has pinned for a customer is that customer’s request, w
     assert.deepEqual(requestsOf(after(pin, { rollBackTo: given, version: pin.version })), requestsOf(given))
   }
   assert.deepEqual(namesOf(requestsOf(afterAll({ scope: a, name: 'x' }, { name: 'mine' }, { name: 'a/y' }))), ['a/y', 'mine'])
+})
+
+test('a reseller who pins for one of its customers leaves the request of another alone', () => {
+  const pin = afterAll(
+    { scope: scopeOf('a/x'), name: 'first' },
+    { scope: a, name: 'y/second' },
+    { scope: a, name: 'own' },
+    { scope: a, name: 'y/third' }
+  )
+  assert.deepEqual(namesOf(requestsOf(pin)), ['a/own', 'a/x/first', 'a/y/third'])
+})
+
+test('taking back the call of an operator does not double the request of a customer', () => {
+  const given = afterAll({ name: 'a/imported' })
+  const failed = after(given, {})
+  const call = { rollBackTo: given, version: failed.version, seenCreated: failed.timestamp }
+  assert.deepEqual(namesOf(requestsOf(after(after(failed, { scope: b }), call))), ['a/imported', 'b/'])
 })
 
 test('a pin has the most copies that a request asks for, and each request keeps its own', () => {
@@ -176,6 +193,8 @@ test('merged requests take the place of those of the same owner, and of no other
     merge(requests({ scope: a }), byOperator).map(({ user }) => user),
     ['']
   )
+  const [one] = requests({ scope: scopeOf('c') }) as [PinRequest]
+  assert.equal(merge([{ ...one, user: '' }], [{ ...one, user: '', key: 'other', name: 'd/' }]).length, 2, 'owners without a token')
   const [operators, customers] = [requests({ name: 'operator' }), requests({ name: 'a/by the operator' })]
   for (const both of [merge(operators, customers), merge(customers, operators)])
     assert.deepEqual(

@@ -225,6 +225,25 @@ for (const engine of ['raft', 'etcd'] as const) {
       }
     })
 
+    test('a full etcd fails only those removals of a batch that are no deletions, and a restore keeps to the limits of a pin', async () => {
+      await using opened = await open()
+      const { one, world } = opened
+      const large = (key: string) => ({ scope: a, metadata: { m: 'x'.repeat(200_000) }, service: { key, user: 'a' } })
+      await one.pins.pin(cid, { scope: b })
+      await one.pins.pin(cid, large('first'))
+      await one.pins.unpin(cid, { scope: a })
+      await one.pins.pin(cid, large('second'))
+      assert.deepEqual(await one.results(), ['a/ failed'])
+      await one.pins.pin(testCid('own'), { scope: a })
+      world.isFull = true
+      const removals = streamOf([cid, testCid('own')].map(cid => ({ cid, options: null })))
+      const outcomes = await collect(one.changes.change(removals, { scope: a }))
+      assert.deepEqual(
+        outcomes.map(({ fault }) => fault),
+        ['overloaded', null]
+      )
+    })
+
     test('an old backup brings owners back, and undoes nothing that owners have done since', async () => {
       await using opened = await open()
       const { one, other, world } = opened
