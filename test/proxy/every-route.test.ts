@@ -26,7 +26,14 @@ const [cid, other] = [testCid(1), testCid(2)]
 const nginx = findNginx()
 
 /** Values for the parameters of paths. */
-const parameters: Readonly<Record<string, string>> = { cid, peer: memoryPeers[1], name: 'freespace', id: cid }
+const parameters: Readonly<Record<string, string>> = {
+  cid,
+  peer: memoryPeers[1],
+  name: 'freespace',
+  id: cid,
+  request: 'base',
+  owner: 'nobody'
+}
 const wildcards: Readonly<Record<string, string>> = {
   '/pins/ipfs/*': cid,
   '/pins/ipns/*': 'example',
@@ -40,6 +47,8 @@ const bodies: Readonly<Record<string, (cluster: MemoryCluster) => { headers: rea
   'REST API POST /peers': () => json({ peer_id: memoryPeers[1] }),
   'REST API POST /state/import': ({ pins }) => ({ headers: [], body: [...pins.values()].map(exportLine).join('') }),
   'REST API POST /state/import/trial': ({ pins }) => ({ headers: [], body: [...pins.values()].map(exportLine).join('') }),
+  'REST API POST /trash/restore': () => json({ all: true }),
+  'REST API POST /trash/empty': () => json({ all: true }),
   'pinning service POST /pins': () => json({ cid }),
   'pinning service POST /pins/:id': () => json({ cid: other })
 }
@@ -187,7 +196,7 @@ async function answersOf(way: Way): Promise<ReadonlyMap<string, { readonly text:
     assert.ok(answer?.isComplete, `${question.name} by ${way.name}: no whole answer, the connection is ${recording.end}`)
     const text = answer.body
       .toString()
-      .replace(/[\da-f]{16}-|\d{4}-\d\d-\d\dT[\d:.]+Z|"version":\d+|"(created|timestamp)":\d+|\d{13,19}/g, '…')
+      .replace(/[\da-f]{16,28}-|\d{4}-\d\d-\d\dT[\d:.]+Z|"version":\d+|"(created|timestamp)":\d+|\d{13,19}/g, '…')
     answers.set(question.name, { text: `${answer.statusLine.split(' ')[1]} ${text}`, isStream: answer.chunks !== null })
   }
   return answers

@@ -23,7 +23,7 @@ export function start(
 ): Promise<Outcome> {
   return new Promise(resolve => {
     const env = { PATH: process.env.PATH ?? '', ...variables }
-    execFile(node, [bin, ...words], { env }, (error, out, err) => {
+    execFile(node, [bin, ...words], { env, maxBuffer: 256 << 20 }, (error, out, err) => {
       resolve({ code: typeof error?.code === 'number' ? error.code : error ? -1 : 0, out, err })
     })
   })

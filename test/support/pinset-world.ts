@@ -19,6 +19,8 @@ export class PinsetWorld implements AsyncDisposable {
   index = 0
   /** Number of rows that were read in batches, as lists read the pins of index keys. */
   read = 0
+  /** Number of scans of the store. */
+  scanned = 0
 
   constructor(folder: string) {
     this.folder = folder
@@ -32,6 +34,11 @@ export class PinsetWorld implements AsyncDisposable {
 
   async start(store: Store): Promise<void> {
     this.store = store
+    const pages = store.pages.bind(store)
+    store.pages = (...range) => {
+      this.scanned++
+      return pages(...range)
+    }
     const getMany = store.getMany.bind(store)
     store.getMany = keys => {
       this.read += keys.length

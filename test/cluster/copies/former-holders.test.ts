@@ -20,11 +20,12 @@ test('the pinset is scanned once, and changes then update the cache', async () =
   await world.merge(pin(1, [one]), pin(2, [one, gone]), pin(3, []), pin(4, [gone]))
   const formerHolders = new FormerHolders(world.pinset)
   assert.deepEqual(await namesOf(formerHolders, members), ['2', '4'])
-  const { read } = world
+  const { scanned } = world
+  assert.ok(scanned > 0)
   assert.deepEqual(await namesOf(formerHolders, members), ['2', '4'])
   await world.merge(pin(2, [one, two]), pin(5, [gone]), pin(6, [two]))
   assert.deepEqual(await namesOf(formerHolders, members), ['4', '5'])
-  assert.equal(world.read, read, 'rows were read one after the other')
+  assert.equal(world.scanned, scanned, 'the pins were scanned again')
 })
 
 test('new members or a replaced state invalidate the cache', async () => {
