@@ -153,14 +153,14 @@ test('an export has only the fields of ipfs-cluster, so that it and every earlie
 })
 
 test('a field of a later version is reported, and the pins are restored', async () => {
-  const later = linesOf(expected.map(pin => ({ ...pin, owners: [{ name: 'ann' }] })))
+  const later = linesOf(expected.map(pin => ({ ...pin, keepers: [{ name: 'ann' }] })))
   const byCommand = await restored(async url => {
     const { out, err } = await host.run(['state', 'import', '--json', '--host', url], later)
-    assert.equal(err, 'fields that this version does not know were left out: owners\n')
-    assert.deepEqual(JSON.parse(out).unknown_fields, ['owners'])
+    assert.equal(err, 'fields that this version does not know were left out: keepers\n')
+    assert.deepEqual(JSON.parse(out).unknown_fields, ['keepers'])
   })
   const byRoute = await restored(async url =>
-    assert.match(await (await post(url, later)).text(), /"unknown_fields":\["owners"\],"done":true/)
+    assert.match(await (await post(url, later)).text(), /"unknown_fields":\["keepers"\],"done":true/)
   )
   assert.deepEqual([byCommand, byRoute], [expected, expected])
 })

@@ -154,7 +154,7 @@ for (const seed of [1, 2, 3]) {
 
 test('a row that this version does not know is an error, and no row is left out in silence', async () => {
   await using world = await PinsetWorld.open()
-  await assert.rejects(world.pinset.applyRows([{ key: Buffer.from('z/1'), value: Buffer.from('x'), index: 1 }]), /upgrade this peer/)
+  await assert.rejects(world.pinset.applyRows([{ key: Buffer.from('j/1'), value: Buffer.from('x'), index: 1 }]), /upgrade this peer/)
   const key = Buffer.concat([Buffer.from('s/'), Buffer.from('not a cid')])
   await assert.rejects(world.pinset.applyRows([{ key, value: Buffer.from('x'), index: 1 }]))
 })

@@ -114,9 +114,18 @@ suite('filters', () => {
   })
 
   test('of pins come back as they went in, and what makes no sense is named', () => {
-    const filter = { types: ['pin'], name: 'a&b', namePrefix: undefined, after: 1_000, before: 2_500, order: 'newest', limit: 7 } as const
+    const filter = {
+      types: ['pin'],
+      name: 'a&b',
+      namePrefix: undefined,
+      owner: undefined,
+      after: 1_000,
+      before: 2_500,
+      order: 'newest',
+      limit: 7
+    } as const
     const query = Object.fromEntries(writePinFilter(filter))
-    assert.deepEqual({ namePrefix: undefined, ...readFilter(query) }, filter)
+    assert.deepEqual({ namePrefix: undefined, owner: undefined, ...readFilter(query) }, filter)
     for (const [key, value] of [
       ['order', 'up'],
       ['limit', '-1'],
