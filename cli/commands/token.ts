@@ -220,7 +220,8 @@ async function removeWithPins(
   if (json) return printJson(customerRemovalJson.write(last))
   printLine(`The token ${name} was removed with ${counted(last.removed, 'pin')}.`)
   if (last.leftOut > 0) noteLine(`Requests of tokens with longer prefixes stay, for ${counted(last.leftOut, 'pin')}.`)
-  noteLine(`${undoOf(last)} Without flotilla.unpin_delay, the next garbage collection deletes their content.`)
+  noteLine(undoOf(last))
+  noteLine('Without flotilla.unpin_delay, the next garbage collection deletes their content.')
   noteUnconfirmed(last, 'may accept the token')
 }
 

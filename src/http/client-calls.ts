@@ -322,11 +322,11 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     return this.#changeTrash('/trash/restore', { options, body: restoreJson, signal }, restoreOutcomeJson)
   }
 
-  emptyTrash({ signal, ...options }: TrashFilter & Owner & Abortable = {}): AsyncIterable<number> {
+  async *emptyTrash({ signal, ...options }: TrashFilter & Owner & Abortable = {}): AsyncIterable<number> {
     // Mostly an unset variable.
-    if (Object.keys(options).some(name => name in purgeJson.fields) && !hasFilter(options))
+    if (Object.keys(options).some(name => name in purgeJson.fields) && Object.values(options).every(value => value === undefined))
       throw invalid('every filter is undefined: give one a value, or pass no filter to empty the whole trash')
-    return this.#changeTrash('/trash/empty', { options, body: purgeJson, signal }, purgedJson)
+    yield* this.#changeTrash('/trash/empty', { options, body: purgeJson, signal }, purgedJson)
   }
 
   async *#changeTrash<T>(

@@ -270,6 +270,6 @@ test('a selection that would be wider than it looks is refused', async () => {
   assert.deepEqual(await names(), all)
   await run('pin', 'rm', shared)
   assert.match((await pipe(ofA, 'trash', 'empty', '--yes', '-')).err, /add --owner or --name-prefix/)
-  assert.throws(() => a.client.emptyTrash({ namePrefix: undefined }), /every filter is undefined/)
+  await assert.rejects(Array.fromAsync(a.client.emptyTrash({ namePrefix: undefined })), /every filter is undefined/)
   assert.equal(cluster.trashed.entries.length, 2)
 })
