@@ -125,10 +125,13 @@ for (const consensus of ['crdt', 'raft'] as const) {
           } else if (sign !== undefined) {
             await until(`${at} says "${sign}"`, async () => (await run(machine, filled)).includes(sign), 40_000)
           } else {
-            await run(machine, filled)
-              // As the page says. In ipfs-cluster 1.1.6, `state export` and `state import` close the store without stopping their background work.
-              .catch(error => (/panic: pebble: closed/.test(error.message) ? run(machine, filled) : Promise.reject(error)))
-              .catch(error => assert.fail(`${at}: ${error.message}`))
+            // As the page says. In ipfs-cluster 1.1.6, `state export` and `state import` close the store without stopping their background work.
+            const hasEnded = () =>
+              run(machine, filled).then(
+                () => true,
+                error => (/panic: pebble: closed/.test(error.message) ? false : assert.fail(`${at}: ${error.message}`))
+              )
+            for (let runs = 1; !(await hasEnded()); runs++) assert.ok(runs < 8, `${at}: ipfs-cluster panics each time`)
           }
         }
         if (script.startsWith('kill')) await Promise.all(daemons.map(daemon => daemon.ended()))
