@@ -1,7 +1,7 @@
 /** Passes each call of `ClusterApi` to the part that answers it. */
 import type { ClusterApi, OfOwner, Signed } from '../src/api.ts'
 import { invalid } from '../src/errors.ts'
-import { formatInvitation, reachable } from '../src/invitation.ts'
+import { formatInvitation, reachable } from '../src/json/invitation-line.ts'
 import { requestsOf } from '../src/pin-requests.ts'
 import { Secret } from '../src/secret.ts'
 import type { PeerId, Pin } from '../src/types.ts'

@@ -1,6 +1,7 @@
 /** One peer of the cluster: builds its parts, and starts them. `parts/` has a function for each group of parts. */
 import type { Duplex } from 'node:stream'
 import type { Access, ClusterApi } from '../src/api.ts'
+import type { ContentApi } from '../src/content/api.ts'
 import { isFault, messageOf } from '../src/errors.ts'
 import { diskFaultOf } from '../src/runtime/disk-fault.ts'
 import { type Abortable, logFailures, Tasks } from '../src/runtime/lifetime.ts'
@@ -13,12 +14,13 @@ import { EventFile } from './health/event-file.ts'
 import { type EmitEvent, Events } from './health/events.ts'
 import { Monitor } from './health/monitor.ts'
 import { Kubo, type PinRequests } from './kubo/kubo.ts'
-import { openFolder } from './open-folder.ts'
 import { buildConsensus } from './parts/consensus.ts'
+import { buildContent } from './parts/content.ts'
 import { buildCopies } from './parts/copies.ts'
 import { buildHealth } from './parts/health.ts'
 import { Later } from './parts/later.ts'
 import { openNetwork } from './parts/network.ts'
+import { openFolder } from './parts/open-folder.ts'
 import { buildPeers } from './parts/peers.ts'
 import { buildPins, buildUpkeep } from './parts/pins.ts'
 import { buildPublishing } from './parts/publishing.ts'
@@ -35,6 +37,8 @@ export interface Peer extends ClusterApi, AsyncDisposable {
   readonly clusterId: string
   /** Authorization, for the servers. Calls on this object itself are unrestricted. */
   readonly access: Access
+  /** For the gateway. */
+  readonly content: ContentApi
   /** How many pins this peer has requested from its Kubo, and how many requests failed. */
   pinRequests(): PinRequests
   /** Number of removals in the trash. */
@@ -91,6 +95,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const peers = buildPeers(core, { neighbours, onLeft })
   const pins = buildPins(core, peers)
   const copies = buildCopies(core, peers, pins)
+  const content = buildContent(core, peers)
   const tokens = buildTokens(core, peers, pins)
   const publishing = buildPublishing(core, peers)
   const upkeep = buildUpkeep(core, { peers, pins: pins.pins, view: copies.view })
@@ -160,6 +165,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   return {
     ...api,
     access: tokens.accessTo(api, copies, health),
+    content: content.api,
     peerId: self,
     clusterId: consensus.status().clusterId,
     trashSize: () => pinset.trashCounts.rows,

@@ -10,7 +10,7 @@ import { type ClusterMetadata, readMetadata } from './consensus/etcd/cluster-met
 import { folderIdentityOf } from './consensus/folder-identity.ts'
 import { type LogPosition, StoppedLog } from './consensus/log/stopped-log.ts'
 import type { RaftMember } from './consensus/members/member-codec.ts'
-import { openFolder } from './open-folder.ts'
+import { openFolder } from './parts/open-folder.ts'
 import { ExportImport } from './pins/export-import.ts'
 import type { Factors } from './placement/replication.ts'
 import { removedBy } from './state/admission.ts'

@@ -1,5 +1,6 @@
 /** Opens the servers of a peer: REST API, IPFS proxy, pinning service, gateway and metrics. If one fails, none stays open. */
 import type { Access, ClusterApi } from '../src/api.ts'
+import type { ContentApi } from '../src/content/api.ts'
 import { messageOf } from '../src/errors.ts'
 import type { Log } from '../src/runtime/log.ts'
 import { parseMultiaddr } from '../src/text/codec.ts'
@@ -40,18 +41,20 @@ interface ServersParts extends Pick<RestParts, 'serveHttp'>, Pick<MetricsParts, 
   readonly api: ClusterApi
   /** Authorizes callers. Without it, every authenticated caller may do everything. */
   readonly access?: Access | undefined
+  /** Without it, the gateway asks only the Kubos of its settings. */
+  readonly content?: ContentApi | undefined
   readonly log: Log
 }
 
 /** @throws ClusterError `cannot_start` if one cannot listen. Nothing is left open then. */
 export async function openServers(
-  { api, access, log, serveHttp, pinRequests, trashSize }: ServersParts,
+  { api, access, content, log, serveHttp, pinRequests, trashSize }: ServersParts,
   settings: ServersSettings
 ): Promise<Servers> {
   await using opened = new AsyncDisposableStack()
   // prom-client is loaded only if the metrics are served.
   const metrics = settings.metrics ? new (await import('./metrics/metrics.ts')).Metrics({ api, pinRequests, trashSize }) : undefined
-  const served = { api, access, log, metrics }
+  const served = { api, access, content, log, metrics }
   const metricsServer: OpenServer | null = opened.use(
     settings.metrics && metrics ? await openMetricsServer({ metrics, log }, settings.metrics) : null
   )

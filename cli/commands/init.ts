@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { cannotStart, invalid } from '../../src/errors.ts'
-import type { Invitation } from '../../src/invitation.ts'
+import type { Invitation } from '../../src/json/invitation-line.ts'
 import { Secret } from '../../src/secret.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import { command } from '../command.ts'

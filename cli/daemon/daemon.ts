@@ -196,6 +196,7 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
       {
         api: peer,
         access: peer.access,
+        content: peer.content,
         log,
         trashSize: () => peer.trashSize(),
         pinRequests: () => peer.pinRequests(),

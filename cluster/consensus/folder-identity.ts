@@ -20,7 +20,7 @@ export interface FolderIdentity extends Identity {
   readonly engine: EngineName
 }
 
-/** Format of all rows of a folder. A newer one is refused. An older one is upgraded before anything else reads it (`cluster/open-folder.ts`). */
+/** Format of all rows of a folder. A newer one is refused. An older one is upgraded before anything else reads it (`cluster/parts/open-folder.ts`). */
 export const formatVersion = 3
 /** Formats of etcd mirrors count from here, so that versions which know only Raft refuse such a folder instead of seeing it as empty. */
 const mirrorFormat = 1_001

@@ -2,7 +2,7 @@
 
 import { createHash, randomBytes } from 'node:crypto'
 import { cannotStart, isFault, messageOf } from '../../src/errors.ts'
-import type { Invitation } from '../../src/invitation.ts'
+import type { Invitation } from '../../src/json/invitation-line.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'

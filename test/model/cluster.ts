@@ -137,7 +137,9 @@ export class ModelCluster implements AsyncDisposable {
     const onFatal = (error: unknown) => void this.fatal.push(error)
     await using parts = new AsyncDisposableStack()
     const peer = parts.use(await startPeer({ clock: this.clock, log, onFatal, onLeft() {} }, { ...settings, ...pace }))
-    peer.offer(parts.use(await openServers({ api: peer, access: peer.access, log }, serverSettings(config, folder))).services)
+    peer.offer(
+      parts.use(await openServers({ api: peer, access: peer.access, content: peer.content, log }, serverSettings(config, folder))).services
+    )
     this.#running.set(number, { peer, parts: parts.move() })
   }
 

@@ -27,7 +27,7 @@ export function hostOf(name: string): Host {
   return host
 }
 
-/** For `cluster/open-folder.ts`. */
+/** For `cluster/parts/open-folder.ts`. */
 export async function openFolder(folder: string): Promise<Store> {
   return hostOf(folder).store
 }

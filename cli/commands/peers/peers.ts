@@ -3,7 +3,7 @@
 import type { InviteOptions } from '../../../src/api.ts'
 import type { FlotillaClient } from '../../../src/client.ts'
 import { isFault } from '../../../src/errors.ts'
-import { formatInvitation, reachable } from '../../../src/invitation.ts'
+import { formatInvitation, reachable } from '../../../src/json/invitation-line.ts'
 import { invitationJson } from '../../../src/json/invitations.ts'
 import { peerInfoJson } from '../../../src/json/peers.ts'
 import { parsePeerId } from '../../../src/text/codec.ts'

@@ -1,12 +1,12 @@
 /** Opens the store of a folder. A folder with an older format is converted before anything else reads it. */
-import type { Log } from '../src/runtime/log.ts'
-import type { PeerId } from '../src/types.ts'
-import { type FolderIdentity, folderIdentityOf, formatVersion, identityWrite } from './consensus/folder-identity.ts'
-import { appliedBefore, markersBefore, withoutApplied } from './consensus/log/upgrade.ts'
-import { openStore, type StoreSettings } from './state/open-store.ts'
-import { Spaces } from './state/spaces.ts'
-import type { Store } from './state/store.ts'
-import { indexPins, moveState } from './state/upgrade.ts'
+import type { Log } from '../../src/runtime/log.ts'
+import type { PeerId } from '../../src/types.ts'
+import { type FolderIdentity, folderIdentityOf, formatVersion, identityWrite } from '../consensus/folder-identity.ts'
+import { appliedBefore, markersBefore, withoutApplied } from '../consensus/log/upgrade.ts'
+import { openStore, type StoreSettings } from '../state/open-store.ts'
+import { Spaces } from '../state/spaces.ts'
+import type { Store } from '../state/store.ts'
+import { indexPins, moveState } from '../state/upgrade.ts'
 
 /**
  * @param folder of the store; created if it is missing

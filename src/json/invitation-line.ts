@@ -3,12 +3,12 @@
  * line can become a member, so it must not appear in arguments and logs.
  */
 
-import { invalid } from './errors.ts'
-import { objectOf } from './json/fields.ts'
-import { multiaddr, textField, textList } from './json/values.ts'
-import { Secret } from './secret.ts'
-import { isLoopback } from './text/address.ts'
-import type { Multiaddr, PeerInfo } from './types.ts'
+import { invalid } from '../errors.ts'
+import { Secret } from '../secret.ts'
+import { isLoopback } from '../text/address.ts'
+import type { Multiaddr, PeerInfo } from '../types.ts'
+import { objectOf } from './fields.ts'
+import { multiaddr, textField, textList } from './values.ts'
 
 export interface Invitation {
   readonly clusterId: string

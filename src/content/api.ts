@@ -1,0 +1,46 @@
+/**
+ * What the gateway asks the cluster: who has a CID, whether it may be served, and a connection to a holder's Kubo. Unlike `ClusterApi`, it
+ * is not available over HTTP.
+ */
+import type { Duplex } from 'node:stream'
+import type { Abortable } from '../runtime/lifetime.ts'
+import type { Cid, PeerId } from '../types.ts'
+
+export interface ContentApi {
+  /** This peer. */
+  readonly self: PeerId
+
+  /**
+   * Finds the members that can serve `cid` from their own Kubos. Both versions of a CID give the same answer. No Kubo fetches anything.
+   *
+   * @param options.isPinnedOnly only blocks of agreed pins are found. Otherwise any block that a member's Kubo has may be found
+   * @throws ClusterError `not_ready`
+   */
+  locate(cid: Cid, options: { readonly isPinnedOnly: boolean } & Abortable): Promise<Location>
+
+  /** Whether a deny rule names the multihash of `cid`. */
+  isDenied(cid: Cid): boolean
+
+  /**
+   * Opens a connection to the gateway of another member's Kubo. It carries plain HTTP/1.1, and the caller closes it.
+   * @throws ClusterError `peer_unreachable` if there is no direct connection, or the member's version cannot serve content
+   */
+  connect(holder: PeerId, options?: Abortable): Promise<Duplex>
+}
+
+export type Location =
+  /**
+   * `dag`: the block and all that it links to. `block`: only the block, because its pin is direct, or has it under another codec. Kubo
+   * would fetch what such a block links to.
+   */
+  | { readonly kind: 'found'; readonly extent: 'dag' | 'block'; readonly holders: readonly Holder[] }
+  | { readonly kind: 'absent' }
+  /** A member that may have it does not answer, or has not indexed all its pins yet. `reason` is for the public: it names no member. */
+  | { readonly kind: 'unknown'; readonly reason: string }
+
+/** In the order in which to ask them: complete copies first, and this peer first among them. */
+export interface Holder {
+  readonly peer: PeerId
+  /** Its Kubo, if the holder has reported it. */
+  readonly kubo?: { readonly id: string; readonly addresses: readonly string[] } | undefined
+}
