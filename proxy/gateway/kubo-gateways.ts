@@ -1,56 +1,123 @@
-/** The Kubo gateways to proxy to: this peer's, and fallbacks for while it is down. Health checks run only while there are requests. */
-
-import { findGateway } from '../../src/kubo/gateway.ts'
+/** The gateways of Kubo that can answer a request, with their connections and health. Health checks run only while there are requests. */
+import { Agent, type AgentOptions } from 'node:http'
+import { Agent as SecureAgent } from 'node:https'
+import type { ContentApi } from '../../src/content/api.ts'
+import { findGateway, probeGateway } from '../../src/kubo/gateway.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
+import type { PeerId } from '../../src/types.ts'
+
+/** `own`: this peer's Kubo holds the content. `holder`: another member's does. `fetched`: a configured gateway, which may have to fetch it. */
+export type SourceKind = 'own' | 'holder' | 'fetched'
+
+export interface Source {
+  readonly kind: SourceKind
+  readonly gateway: KuboGateway
+}
 
 /** Minimum time between two health checks of a gateway that is down. */
 const recheckMs = 5_000
+/** An idle connection is closed after `timeout` milliseconds. */
+const pooling: AgentOptions = { keepAlive: true, maxFreeSockets: 32, timeout: 30_000 }
 
 export class KuboGateways implements Disposable {
-  readonly #all: readonly KuboGateway[]
+  readonly #configured: readonly KuboGateway[]
+  readonly #content: Pick<ContentApi, 'self' | 'connect'> | undefined
+  /** One for each member that was ever asked. */
+  readonly #members = new Map<PeerId, KuboGateway>()
   readonly #closing = new AbortController()
 
   /** @param addresses multiaddresses, beginning with the gateway of this peer */
-  constructor(addresses: readonly string[]) {
-    this.#all = addresses.map(address => new KuboGateway(address, this.#closing.signal))
+  constructor(addresses: readonly string[], content?: Pick<ContentApi, 'self' | 'connect'>) {
+    this.#configured = addresses.map(address => new KuboGateway(routeTo(address), this.#closing.signal))
+    this.#content = content
   }
 
-  /** Gateways that answered the last check or request come first. */
-  inOrder(): readonly KuboGateway[] {
-    for (const gateway of this.#all) gateway.recheckIfDown()
-    return this.#all.toSorted((a, b) => Number(a.isDown) - Number(b.isDown))
+  /**
+   * The holders, then the configured gateways. Within each group, those that answered the last check or request come first.
+   * @param options.isOwnOnly of the configured gateways, only that of this peer
+   */
+  inOrder(holders: readonly PeerId[], { isOwnOnly }: { readonly isOwnOnly: boolean }): readonly Source[] {
+    const holding = holders.flatMap(peer => this.#sourceOf(peer) ?? [])
+    const fetching = this.#configured
+      .slice(0, isOwnOnly ? 1 : undefined)
+      .filter(gateway => !holding.some(source => source.gateway === gateway))
+      .map((gateway): Source => ({ kind: 'fetched', gateway }))
+    for (const { gateway } of [...holding, ...fetching]) gateway.recheckIfDown()
+    return [holding, fetching].flatMap(group => group.toSorted((a, b) => Number(a.gateway.isDown) - Number(b.gateway.isDown)))
   }
 
-  /** The gateway of this peer; empty if there is none. */
-  get own(): readonly KuboGateway[] {
-    return this.#all.slice(0, 1)
+  /** Whether it is one of the further configured gateways, which may be that of another peer. */
+  isFallback(gateway: KuboGateway): boolean {
+    return this.#configured.indexOf(gateway) > 0
   }
 
   [Symbol.dispose](): void {
     this.#closing.abort(new Error('closed'))
+    for (const { route } of [...this.#configured, ...this.#members.values()]) route.agent.destroy()
+  }
+
+  #sourceOf(peer: PeerId): Source | undefined {
+    const content = this.#content
+    if (content === undefined) return undefined
+    const [own] = this.#configured
+    if (peer === content.self) return own && { kind: 'own', gateway: own }
+    const gateway = this.#members.get(peer) ?? new KuboGateway(routeToMember(peer, content, this.#closing), this.#closing.signal)
+    this.#members.set(peer, gateway)
+    return { kind: 'holder', gateway }
   }
 }
 
-export class KuboGateway {
-  readonly url: string
+/** How a gateway is reached. */
+interface Route {
+  /** For messages. */
+  readonly name: string
   /** Options for http-proxy. */
   readonly target: { readonly protocol: string; readonly host: string; readonly port: number; readonly socketPath?: string }
-  readonly #address: string
+  readonly agent: Agent
+  /** @throws if the gateway does not answer */
+  probe(options: Abortable): Promise<unknown>
+}
+
+function routeTo(address: string): Route {
+  const socket = socketAddressOf(address)
+  const protocol = socket.tls ? 'https:' : 'http:'
+  return {
+    name: urlOf(socket),
+    target:
+      'path' in socket
+        ? { protocol, host: 'localhost', port: 80, socketPath: socket.path }
+        : { protocol, host: socket.host, port: socket.port },
+    agent: socket.tls ? new SecureAgent(pooling) : new Agent(pooling),
+    probe: options => findGateway(address, options)
+  }
+}
+
+function routeToMember(peer: PeerId, content: Pick<ContentApi, 'connect'>, { signal }: Abortable): Route {
+  const agent = new Agent(pooling)
+  agent.createConnection = (_options, done) => {
+    content.connect(peer, { signal }).then(
+      // The agent does not know a connection that is still being made when it is destroyed.
+      stream => (signal?.aborted ? done?.(signal.reason, stream.destroy()) : done?.(null, stream)),
+      error => done?.(error, undefined as never) // Node ignores the stream after an error
+    )
+    return undefined
+  }
+  // The agent ignores this address. It only names the pool.
+  const target = { protocol: 'http:', host: '127.0.0.1', port: 80 }
+  return { name: peer, target, agent, probe: options => probeGateway({ ...target, agent }, options) }
+}
+
+export class KuboGateway {
+  readonly route: Route
   readonly #closing: AbortSignal
   #isDown = false
   #checkedAtMs = 0
   #pendingCheck: Promise<boolean> | undefined
 
-  constructor(address: string, closing: AbortSignal) {
-    const socketAddress = socketAddressOf(address)
-    this.#address = address
+  constructor(route: Route, closing: AbortSignal) {
+    this.route = route
     this.#closing = closing
-    this.url = urlOf(socketAddress)
-    const protocol = socketAddress.tls ? 'https:' : 'http:'
-    this.target =
-      'path' in socketAddress
-        ? { protocol, host: 'localhost', port: 80, socketPath: socketAddress.path }
-        : { protocol, host: socketAddress.host, port: socketAddress.port }
   }
 
   /** Whether the last request or health check got no response. */
@@ -58,9 +125,9 @@ export class KuboGateway {
     return this.#isDown
   }
 
-  /** Call when a request had no answer. */
-  markDown(): void {
-    this.#isDown = true
+  /** Call when a request had a response, or had none. */
+  record(isUp: boolean): void {
+    this.#isDown = !isUp
     this.#checkedAtMs = performance.now()
   }
 
@@ -71,17 +138,15 @@ export class KuboGateway {
 
   /** Concurrent callers share one health check. A gateway that does not respond within 3 s counts as down. */
   checkHealth(): Promise<boolean> {
-    this.#pendingCheck ??= findGateway(this.#address, { signal: this.#closing }).then(
-      () => this.#recordCheck(true),
-      () => this.#recordCheck(false)
+    const end = (isUp: boolean) => {
+      this.#pendingCheck = undefined
+      this.record(isUp)
+      return isUp
+    }
+    this.#pendingCheck ??= this.route.probe({ signal: this.#closing }).then(
+      () => end(true),
+      () => end(false)
     )
     return this.#pendingCheck
-  }
-
-  #recordCheck(isUp: boolean): boolean {
-    this.#pendingCheck = undefined
-    this.#isDown = !isUp
-    this.#checkedAtMs = performance.now()
-    return isUp
   }
 }

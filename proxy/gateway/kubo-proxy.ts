@@ -1,46 +1,35 @@
 /**
- * Sends a client's request to a gateway of Kubo, and the response back. http-proxy makes the request. The response is written here, because http-proxy
- * loses trailers, keeps reading for clients that have left, and leaves the client waiting if Kubo aborts.
+ * Sends one request to one gateway of Kubo. http-proxy makes the request, but does not write the response: it loses trailers, keeps reading
+ * for clients that have left, and leaves the client waiting if Kubo aborts.
  */
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { ClientRequest, IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
 import util from 'node:util'
 import type ProxyServer from 'http-proxy'
-import { endWithUnreadBody, resetLater } from '../http/closing.ts'
 import type { KuboGateway } from './kubo-gateways.ts'
 
-export interface ProxiedRequest {
-  readonly request: IncomingMessage
-  readonly response: ServerResponse
-  readonly gateway: KuboGateway
-  readonly headers: Readonly<Record<string, string>>
-  /** Aborts the request, or the response if it has begun. */
-  readonly signal: AbortSignal
+/** A request for content. It has no body, so it can be sent again. */
+export interface KuboRequest {
+  readonly method: string
+  /** With the query. */
+  readonly path: string
+  readonly headers: IncomingHttpHeaders
 }
 
-interface PendingRequest {
-  readonly signal: AbortSignal
-  readonly resolve: (answer: IncomingMessage) => void
+/** What http-proxy reads of a client's request, and the state of one attempt. */
+interface Attempt extends Readable {
+  readonly onRequest: (outgoing: ClientRequest) => void
+  readonly onResponse: (answer: IncomingMessage) => void
 }
-
-/** Idle timeout. Longer than Kubo's own, which gives up after 30 s without a block. */
-const idleTimeoutMs = 120_000
-/** Headers about one connection, which are not passed on: RFC 9110, section 7.6.1. */
-const hopByHop = /^(connection|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade)$/i
 
 export class KuboProxy {
   readonly #proxy: ProxyServer
-  readonly #pending = new WeakMap<IncomingMessage, PendingRequest>()
 
   private constructor(proxy: ProxyServer) {
     this.#proxy = proxy
-    proxy.on('proxyReq', (outgoing, request) => {
-      const signal = this.#pending.get(request)?.signal
-      const end = () => outgoing.destroy()
-      if (signal?.aborted) end()
-      else signal?.addEventListener('abort', end, { once: true })
-    })
-    proxy.on('proxyRes', (answer, request) => this.#pending.get(request)?.resolve(answer))
+    // http-proxy passes back the objects that `#attempt` gave it.
+    proxy.on('proxyReq', (outgoing, attempt) => (attempt as Readable as Attempt).onRequest(outgoing))
+    proxy.on('proxyRes', (answer, attempt) => (attempt as Readable as Attempt).onResponse(answer))
   }
 
   /** Loads http-proxy only if the gateway is used. */
@@ -51,47 +40,54 @@ export class KuboProxy {
     old._extend = Object.assign
     try {
       const { default: library } = await import('http-proxy')
-      return new KuboProxy(library.createProxyServer({ selfHandleResponse: true, toProxy: true, proxyTimeout: idleTimeoutMs }))
+      return new KuboProxy(library.createProxyServer({ selfHandleResponse: true, toProxy: true }))
     } finally {
       old._extend = _extend
     }
   }
 
-  /** @returns the response, with only its head read @throws if there is none */
-  send({ request, response, gateway, headers, signal }: ProxiedRequest): Promise<IncomingMessage> {
-    return new Promise((resolve, reject) => {
-      signal.throwIfAborted()
-      signal.addEventListener('abort', () => reject(signal.reason), { once: true })
-      this.#pending.set(request, { signal, resolve })
-      // Requests for content need no body. Without one they can be sent again to another gateway.
-      const options = { target: { ...gateway.target }, headers: { ...headers }, buffer: Readable.from([]), timeout: idleTimeoutMs + 5_000 }
-      this.#proxy.web(request, response, options, reject)
-    })
+  /**
+   * @param signal aborts the request until its response begins
+   * @returns the response, with only its head read
+   * @throws if there is none
+   */
+  async send(request: KuboRequest, gateway: KuboGateway, signal: AbortSignal): Promise<IncomingMessage> {
+    // Each repetition uses up one idle connection.
+    for (;;) {
+      const answer = await this.#attempt(request, gateway, signal)
+      if (answer !== 'stale') return answer
+    }
   }
-}
 
-/** Removes the headers that are not for Kubo. */
-export function removeHeaders(request: IncomingMessage, { hasUsers }: { hasUsers: boolean }): void {
-  for (const name of Object.keys(request.headers))
-    if (hopByHop.test(name) || /^(content-length|expect)$/.test(name) || (hasUsers && name === 'authorization'))
-      delete request.headers[name]
-}
-
-/** Writes Kubo's response, no faster than the client reads it. */
-export function sendResponse(answer: IncomingMessage, request: IncomingMessage, response: ServerResponse): void {
-  endWithUnreadBody(request, response)
-  const headers = answer.rawHeaders.filter((_, at, all) => !hopByHop.test(all[at - (at % 2)] ?? ''))
-  response.writeHead(answer.statusCode ?? 502, answer.statusMessage, headers)
-  response.once('close', () => answer.destroy())
-  answer.once('error', () => {
-    const looksFinished = !response.chunkedEncoding && answer.headers['content-length'] === undefined
-    if (looksFinished && response.socket) resetLater(response.socket)
-    else response.destroy()
-  })
-  answer.once('end', () => {
-    const trailers = answer.rawTrailers
-    if (trailers.length > 0)
-      response.addTrailers(trailers.flatMap((name, at) => (at % 2 === 0 ? [[name, trailers[at + 1] ?? '']] : [])) as [string, string][])
-  })
-  answer.pipe(response)
+  /** @returns `stale` if the gateway had closed the idle connection that was used */
+  async #attempt({ method, path, headers }: KuboRequest, { route }: KuboGateway, signal: AbortSignal): Promise<IncomingMessage | 'stale'> {
+    signal.throwIfAborted()
+    const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage | 'stale'>()
+    let sent: ClientRequest | undefined
+    const abort = () => {
+      reject(signal.reason)
+      sent?.destroy()
+    }
+    const attempt: Attempt = Object.assign(new Readable({ read: () => attempt.push(null) }), {
+      method,
+      url: path,
+      headers: { ...headers },
+      socket: {},
+      onResponse: resolve,
+      onRequest(outgoing: ClientRequest) {
+        sent = outgoing
+        if (signal.aborted) outgoing.destroy()
+      }
+    })
+    signal.addEventListener('abort', abort)
+    try {
+      const options = { target: { ...route.target }, agent: route.agent }
+      this.#proxy.web(attempt as Readable as IncomingMessage, {} as ServerResponse, options, error =>
+        sent?.reusedSocket ? resolve('stale') : reject(error)
+      )
+      return await promise
+    } finally {
+      signal.removeEventListener('abort', abort)
+    }
+  }
 }

@@ -40,7 +40,7 @@ export class PinnedRoots {
 }
 
 /** The root is part of the host name, `<cid>.ipfs.<domain>`, or of the path. */
-function rootOf({ url = '', headers }: Pick<IncomingMessage, 'url' | 'headers'>): string | undefined {
+export function rootOf({ url = '', headers }: Pick<IncomingMessage, 'url' | 'headers'>): string | undefined {
   const [, name] = /^([^.]+)\.ipfs\./i.exec(effectiveHost(headers)) ?? []
   return name ?? /^\/+ipfs\/+([^/?]+)/.exec(url)?.[1]
 }

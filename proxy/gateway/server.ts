@@ -1,18 +1,19 @@
 /** The read-only gateway: `/ipfs` and `/ipns` for browsers. It has its own port, and so its own origin, because untrusted pages run on it. */
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingMessage } from 'node:http'
 import type { FastifyReply } from 'fastify'
 import type { ClusterApi } from '../../src/api.ts'
-import { ClusterError, messageOf } from '../../src/errors.ts'
-import { gatewayAdvice } from '../../src/kubo/gateway.ts'
+import type { ContentApi } from '../../src/content/api.ts'
+import { tryCid } from '../../src/text/codec.ts'
+import type { PeerId } from '../../src/types.ts'
 import { type ApiServerParts, type ApiServerSettings, openApiServer } from '../http/api-server.ts'
 import { defaultCors } from '../http/cors.ts'
 import { disconnectSignal } from '../http/paths.ts'
 import { refuse, sendError, textErrors } from '../http/reply.ts'
 import type { OpenServer } from '../http/server.ts'
+import { headersForKubo, sendResponse } from './client-side.ts'
 import { addFollowers } from './followers.ts'
-import { KuboGateways } from './kubo-gateways.ts'
-import { KuboProxy, type ProxiedRequest, removeHeaders, sendResponse } from './kubo-proxy.ts'
-import { effectiveHost, PinnedRoots } from './pinned-roots.ts'
+import { effectiveHost, PinnedRoots, rootOf } from './pinned-roots.ts'
+import { Upstream } from './upstream.ts'
 
 export interface GatewaySettings extends Pick<ApiServerSettings, 'listen' | 'certificate' | 'basicAuth' | 'closeTimeoutMs'> {
   /** Multiaddresses of Kubo's gateways. The first is that of this peer. The others are used while it does not answer. */
@@ -23,6 +24,7 @@ export interface GatewaySettings extends Pick<ApiServerSettings, 'listen' | 'cer
 
 interface GatewayParts extends ApiServerParts {
   readonly api: Pick<ClusterApi, 'allocation' | 'answerFollower'>
+  readonly content?: ContentApi | undefined
 }
 
 const limits = {
@@ -36,10 +38,6 @@ const limits = {
 }
 /** Maximum of concurrent requests to Kubo. */
 const requestsMax = 256
-/** While a request has no response, its gateway gets a health check at this interval, if there is a fallback. */
-const healthCheckMs = 3_000
-/** Marks a request that failed over to another peer's gateway. That peer then asks only its own Kubo, so requests cannot loop. */
-const failoverHeader = 'x-flotilla-stands-in'
 const readMethods = ['GET', 'HEAD', 'OPTIONS']
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
@@ -52,24 +50,25 @@ export async function openGatewayServer(parts: GatewayParts, settings: GatewaySe
     errors: textErrors,
     isForPages: true
   } as const
-  const gateway = new Gateway(await KuboProxy.load(), parts, settings)
+  const upstream = await Upstream.open(settings.nodes, parts.content)
+  const gateway = new Gateway(upstream, parts, settings)
   return openApiServer(parts, service, { ...limits, ...settings, headers: {}, cors: { ...defaultCors, allowedOrigins: [] } }, app => {
-    app.addHook('onClose', async () => gateway.kubos[Symbol.dispose]())
+    app.addHook('onClose', async () => upstream[Symbol.dispose]())
     addFollowers(app, parts)
     app.all('/*', (_request, reply) => gateway.serve(reply))
   })
 }
 
 class Gateway {
-  readonly #proxy: KuboProxy
-  readonly kubos: KuboGateways
+  readonly #upstream: Upstream
+  readonly #content: ContentApi | undefined
   readonly #pinned: PinnedRoots | null
   readonly #hasUsers: boolean
   #requests = 0
 
-  constructor(proxy: KuboProxy, { api }: GatewayParts, { nodes, pinnedOnly, basicAuth }: GatewaySettings) {
-    this.#proxy = proxy
-    this.kubos = new KuboGateways(nodes)
+  constructor(upstream: Upstream, { api, content }: GatewayParts, { pinnedOnly, basicAuth }: GatewaySettings) {
+    this.#upstream = upstream
+    this.#content = content
     this.#pinned = pinnedOnly ? new PinnedRoots(api) : null
     this.#hasUsers = basicAuth !== null
   }
@@ -99,7 +98,9 @@ class Gateway {
     const { raw: request } = reply.request
     const isPreflight = request.method === 'OPTIONS'
     if (this.#pinned && !isPreflight && !(await this.#pinned.mayAsk(request, { signal }))) return refuse(reply, textErrors, 403, notPinned)
-    const answer = await this.#answer(request, reply.raw, signal)
+    const { method = 'GET', url: path = '/' } = request
+    const headers = headersForKubo(request, { hasUsers: this.#hasUsers })
+    const answer = await this.#upstream.ask({ method, path, headers, holders: await this.#holdersOf(request, signal) }, signal)
     if (this.#pinned && !isPreflight && !(await this.#pinned.mayShow(answer, { signal }))) {
       answer.destroy()
       return refuse(reply, textErrors, 403, notPinned)
@@ -108,43 +109,10 @@ class Gateway {
     sendResponse(answer, request, reply.raw)
   }
 
-  /** The response of the first gateway that answers. */
-  async #answer(request: IncomingMessage, response: ServerResponse, signal: AbortSignal): Promise<IncomingMessage> {
-    const kubos = request.headers[failoverHeader] === undefined ? this.kubos.inOrder() : this.kubos.own
-    removeHeaders(request, { hasUsers: this.#hasUsers })
-    const failures: string[] = []
-    for (const gateway of kubos) {
-      try {
-        return await this.#ask({ request, response, gateway, signal }, kubos.length === 1)
-      } catch (error) {
-        signal.throwIfAborted()
-        gateway.markDown()
-        failures.push(`${gateway.url} (${messageOf(error)})`)
-      }
-    }
-    const where = failures.join(', ')
-    throw new ClusterError({ code: 'kubo_unreachable' }, `no gateway of Kubo answers at ${where}: start Kubo, or ${gatewayAdvice}`)
-  }
-
-  /** Aborts the request if the gateway fails a health check and there is a fallback. */
-  async #ask({ request, response, gateway, signal }: Omit<ProxiedRequest, 'headers'>, isOnlyGateway: boolean): Promise<IncomingMessage> {
-    const unhealthy = new AbortController()
-    let isOver = false
-    const check = async () => {
-      if (!(await gateway.checkHealth()) && !isOver) unhealthy.abort(new Error('it does not respond'))
-    }
-    const checkTimer = isOnlyGateway ? undefined : setInterval(() => void check(), healthCheckMs)
-    const headers = {
-      ...(gateway !== this.kubos.own[0] && { [failoverHeader]: 'yes' }),
-      // Kubo redirects browsers to a host for each root, with the scheme that this header names.
-      ...('encrypted' in request.socket && request.headers['x-forwarded-proto'] === undefined && { 'x-forwarded-proto': 'https' })
-    }
-    try {
-      return await this.#proxy.send({ request, response, gateway, headers, signal: AbortSignal.any([signal, unhealthy.signal]) })
-    } finally {
-      isOver = true
-      clearInterval(checkTimer)
-    }
+  async #holdersOf(request: IncomingMessage, signal: AbortSignal): Promise<readonly PeerId[]> {
+    const root = tryCid(rootOf(request) ?? '')
+    const location = root && (await this.#content?.locate(root, { isPinnedOnly: this.#pinned !== null, signal }))
+    return location?.kind === 'found' ? location.holders.map(({ peer }) => peer) : []
   }
 }
 

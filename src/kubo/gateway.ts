@@ -1,5 +1,5 @@
 /** Checks that Kubo's gateway is at the configured address. */
-import { get } from 'node:http'
+import { get, type RequestOptions } from 'node:http'
 import { get as getSecurely } from 'node:https'
 import { ClusterError, messageOf } from '../errors.ts'
 import { type Abortable, Limit } from '../runtime/lifetime.ts'
@@ -18,22 +18,30 @@ const timeoutMs = 3_000
  */
 export async function findGateway(address: string, { signal }: Abortable = {}): Promise<void> {
   const socket = socketAddressOf(address)
-  using limit = new Limit([signal], { ms: timeoutMs })
-  const { status, location } = await new Promise<{ status: number; location: string }>((resolve, reject) => {
-    const where = 'path' in socket ? { socketPath: socket.path } : { host: socket.host, port: socket.port }
-    const ask = socket.tls ? getSecurely : get
-    ask({ ...where, path: probePath, agent: false, signal: limit.signal }, answer => {
-      const { statusCode: status = 0, headers } = answer.destroy()
-      resolve({ status, location: headers.location ?? '' })
-    }).on('error', reject)
-  }).catch(error => {
+  const where = 'path' in socket ? { socketPath: socket.path } : { host: socket.host, port: socket.port }
+  const protocol = socket.tls ? 'https:' : 'http:'
+  const { status, location } = await probeGateway({ ...where, protocol, agent: false }, { signal }).catch(error => {
     signal?.throwIfAborted()
-    const reason = limit.signal.aborted ? `no answer in ${timeoutMs / 1_000} s` : messageOf(error)
+    const reason = messageOf(error)
     throw new ClusterError({ code: 'kubo_unreachable' }, `no gateway of Kubo answers at ${urlOf(socket)}: ${reason}`, { cause: error })
   })
   // Under a name such as "localhost", a gateway redirects to a subdomain for each CID.
   if (status !== 200 && !location.includes(`//${emptyCid}.ipfs.`))
     throw new ClusterError({ code: 'kubo_unreachable' }, `what answers at ${urlOf(socket)} is no gateway of Kubo: it says status ${status}`)
+}
+
+/** @returns the head of the response to the same request @throws if there is none within 3 s */
+export async function probeGateway(where: RequestOptions, { signal }: Abortable = {}): Promise<{ status: number; location: string }> {
+  using limit = new Limit([signal], { ms: timeoutMs })
+  return await new Promise((resolve, reject) => {
+    // A request that still waits for its connection reports an abort only when it has one.
+    limit.signal.addEventListener('abort', () => reject(new Error(`no answer in ${timeoutMs / 1_000} s`)))
+    const ask = where.protocol === 'https:' ? getSecurely : get
+    ask({ ...where, path: probePath, signal: limit.signal }, answer => {
+      const { statusCode: status = 0, headers } = answer.destroy()
+      resolve({ status, location: headers.location ?? '' })
+    }).on('error', reject)
+  })
 }
 
 /** For people: how to correct the address. */

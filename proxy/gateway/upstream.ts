@@ -1,0 +1,99 @@
+/** Asks the holders of some content in turn, and the configured gateways if none of them answers. */
+import type { IncomingMessage } from 'node:http'
+import type { ContentApi } from '../../src/content/api.ts'
+import { ClusterError, messageOf } from '../../src/errors.ts'
+import { gatewayAdvice } from '../../src/kubo/gateway.ts'
+import type { PeerId } from '../../src/types.ts'
+import { Answer } from './answer.ts'
+import { KuboGateways, type Source } from './kubo-gateways.ts'
+import { KuboProxy, type KuboRequest } from './kubo-proxy.ts'
+import { watchSilence } from './silence.ts'
+
+export interface ContentRequest extends KuboRequest {
+  /** In the order in which to ask them. Without any, a configured gateway fetches the content. */
+  readonly holders: readonly PeerId[]
+}
+
+/** Marks a request that failed over to another peer's gateway. That peer then asks none of its fallbacks, so requests cannot loop. */
+const failoverHeader = 'x-flotilla-stands-in'
+/** Another holder may do better: this one is busy, or cannot read a block. */
+const retriedStatuses: ReadonlySet<number | undefined> = new Set([429, 500, 502, 503, 504])
+/** Holders that are asked while they answer with such a status. The content itself may be the cause, and a timeout takes 30 s. */
+const errorAnswersMax = 3
+
+export class Upstream implements Disposable {
+  readonly #proxy: KuboProxy
+  readonly #gateways: KuboGateways
+
+  private constructor(proxy: KuboProxy, gateways: KuboGateways) {
+    this.#proxy = proxy
+    this.#gateways = gateways
+  }
+
+  /** @param nodes multiaddresses of Kubo's gateways, beginning with that of this peer */
+  static async open(nodes: readonly string[], content?: Pick<ContentApi, 'self' | 'connect'>): Promise<Upstream> {
+    return new Upstream(await KuboProxy.load(), new KuboGateways(nodes, content))
+  }
+
+  /**
+   * @param signal aborts the request, and the answer if it has begun
+   * @returns the answer, with only its head read. The caller reads it to its end, or destroys it
+   * @throws ClusterError `kubo_unreachable` if no gateway answers
+   */
+  async ask(request: ContentRequest, signal: AbortSignal): Promise<Answer> {
+    const sources = () => this.#gateways.inOrder(request.holders, { isOwnOnly: request.headers[failoverHeader] !== undefined })
+    const { response, source } = await this.#firstResponse(request, sources(), signal)
+    return new Answer({ request, response, source, sources, send: (...call) => this.#send(...call), signal })
+  }
+
+  [Symbol.dispose](): void {
+    this.#gateways[Symbol.dispose]()
+  }
+
+  async #firstResponse(
+    request: KuboRequest,
+    sources: readonly Source[],
+    signal: AbortSignal
+  ): Promise<{ response: IncomingMessage; source: Source }> {
+    const failures: string[] = []
+    let last: { response: IncomingMessage; source: Source } | undefined
+    let errorAnswers = 0
+    for (const source of sources) {
+      // A holder has answered, so no other Kubo should store a copy.
+      if (last !== undefined && source.kind === 'fetched') break
+      try {
+        const response = await this.#send(request, source, signal, source !== sources.at(-1))
+        last?.response.destroy()
+        last = { response, source }
+        if (source.kind === 'fetched' || !retriedStatuses.has(response.statusCode) || ++errorAnswers === errorAnswersMax) break
+      } catch (error) {
+        if (signal.aborted) last?.response.destroy()
+        signal.throwIfAborted()
+        // The public reads this message, and need not learn the members' addresses.
+        if (source.kind !== 'holder') failures.push(`${source.gateway.route.name} (${messageOf(error)})`)
+      }
+    }
+    if (last !== undefined) return last
+    const where = failures.join(', ')
+    throw new ClusterError({ code: 'kubo_unreachable' }, `no gateway of Kubo answers at ${where}: start Kubo, or ${gatewayAdvice}`)
+  }
+
+  async #send(request: KuboRequest, { gateway }: Source, signal: AbortSignal, hasFallback: boolean): Promise<IncomingMessage> {
+    const ended = new AbortController()
+    const abort = () => ended.abort(signal.reason)
+    signal.throwIfAborted()
+    signal.addEventListener('abort', abort)
+    using _silence = watchSilence(gateway, { hasFallback: () => hasFallback, onSilent: error => ended.abort(error) })
+    const headers = this.#gateways.isFallback(gateway) ? { ...request.headers, [failoverHeader]: 'yes' } : request.headers
+    try {
+      const response = await this.#proxy.send({ ...request, headers }, gateway, ended.signal)
+      gateway.record(true)
+      return response
+    } catch (error) {
+      if (!signal.aborted) gateway.record(false)
+      throw error
+    } finally {
+      signal.removeEventListener('abort', abort)
+    }
+  }
+}
