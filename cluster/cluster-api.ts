@@ -2,7 +2,7 @@
 import type { ClusterApi, OfOwner, Signed } from '../src/api.ts'
 import { invalid } from '../src/errors.ts'
 import { formatInvitation, reachable } from '../src/json/invitation-line.ts'
-import { requestsOf } from '../src/pin-requests.ts'
+import { ownRequests, requestsOf } from '../src/pin-requests.ts'
 import { Secret } from '../src/secret.ts'
 import type { PeerId, Pin } from '../src/types.ts'
 import type { Feed } from './feed/feed.ts'
@@ -16,7 +16,7 @@ import type { PinsParts } from './parts/pins.ts'
 import type { PublishingParts } from './parts/publishing.ts'
 import type { TokensParts } from './parts/tokens.ts'
 import { isSmallList, type ListLimiter } from './pins/list-limits.ts'
-import { asSeen, hasExpired, notPinned, ownRequests } from './pins/request-edits.ts'
+import { asSeen, hasExpired, notPinned } from './pins/request-edits.ts'
 import { explained } from './placement/explanation.ts'
 import { planned } from './placement/plan.ts'
 import { withMatched } from './state/pin-match.ts'
@@ -103,8 +103,7 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
       const { scope } = options
       const own = ownRequests(pin ? requestsOf(pin) : [], scope?.prefix)
       const live = own.filter(request => !hasExpired(request, parts.peers.nowMs()))
-      // `asSeen` drops the author of a base request, which may be the customer. `described` hides only those of others.
-      const requests = scope === undefined ? own : asSeen(live).map((seen, at) => ({ ...seen, user: live[at]?.user ?? '' }))
+      const requests = scope === undefined ? own : asSeen(live, scope.prefix, owners.isUnder)
       if (requests.length === 0) throw notPinned(cid)
       return requests.toSorted((one, other) => one.created - other.created).map(request => owners.described(cid, request, options))
     },
@@ -193,7 +192,7 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
         }
       } finally {
         if (pins > 0 && !options?.isTrial)
-          events.emit('pins imported', `${pins} pins of an import were agreed`, { author: options?.author })
+          events.emit('pins imported', `${pins === 1 ? '1 pin was' : `${pins} pins were`} imported`, { author: options?.author })
       }
     },
     secretStatus: options => secrets.status(options),

@@ -24,7 +24,7 @@ export interface PinRequest extends Replication {
   readonly created: number
   readonly meta: Metadata
   readonly origins: readonly Multiaddr[]
-  /** Created by a token with a prefix on another port than the pinning service. That client sees it as the pin itself. */
+  /** Made by or for a token with a prefix, on another port than the pinning service. That client sees it as the pin itself. */
   readonly isPlain?: true
   /** Unix milliseconds; absent if it never expires. */
   readonly expireAt?: number
@@ -33,7 +33,7 @@ export interface PinRequest extends Replication {
 }
 
 export interface RequestFilter {
-  /** Only requests of this user. Without it, base requests are included. */
+  /** Only requests that this user made at the pinning service. */
   readonly user?: string | undefined
   /** The exact name. */
   readonly name?: string | undefined
@@ -92,6 +92,16 @@ function parseRequests(pin: Pin): readonly PinRequest[] {
     ...(expireAt !== null && { expireAt })
   }
   return [base, ...requests]
+}
+
+/** The requests whose names begin with the prefix of a token. All of them for a caller without one. */
+export function ownRequests(requests: readonly PinRequest[], namePrefix: string | undefined): readonly PinRequest[] {
+  return namePrefix === undefined ? requests : requests.filter(({ name }) => name.startsWith(namePrefix))
+}
+
+/** Whether this user of the pinning service made the request there. The other ports have users of their own, with perhaps the same names. */
+export function isServiceRequestOf({ key, isPlain, user }: PinRequest, serviceUser: string): boolean {
+  return key !== '' && !isPlain && user === serviceUser
 }
 
 /** Whether the pin may have other requests than the base request. Much cheaper than {@link requestsOf}. */

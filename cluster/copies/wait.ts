@@ -1,7 +1,7 @@
 /** Waits until a pin has enough copies, or until it is certain that it will not get them, and reports the progress meanwhile. */
 import type { FollowOptions } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'
-import { hasRequests, mostCopies, requestsOf } from '../../src/pin-requests.ts'
+import { hasRequests, mostCopies, ownRequests, requestsOf } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Limit } from '../../src/runtime/lifetime.ts'
 import { Wakeup } from '../../src/runtime/worker.ts'
@@ -99,7 +99,7 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: Follow
 /** A caller does not wait for the copies that other owners ask for. `undefined` if the owner of a prefix no longer has a request. */
 function withOwnMinimum(pin: Pin | undefined, { scope }: FollowOptions): Pin | undefined {
   if (pin === undefined || !hasRequests(pin)) return pin
-  const own = requestsOf(pin).filter(({ key, name }) => (scope === undefined ? key === '' : name.startsWith(scope.prefix)))
+  const own = scope === undefined ? requestsOf(pin).filter(({ key }) => key === '') : ownRequests(requestsOf(pin), scope.prefix)
   if (own.length === 0) return scope === undefined ? pin : undefined
   return { ...pin, replicationMin: mostCopies(own).replicationMin }
 }

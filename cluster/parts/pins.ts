@@ -35,8 +35,9 @@ export function buildPins({ self, clock, settings, store, network, tasks, pinset
   const removals = new Removals({ pinset, features, nowMs, delayMs })
   const shared = { consensus, pinset, clock, candidates, requireState, agreedTimeMs, prefixOf: (name: string) => owners.prefixOf(name) }
   const removalEvents = new RemovalEvents({ pinset, isLeader, emit, clock })
+  const resolve: typeof kubo.resolve = (path, options) => kubo.resolve(path, options)
   const pins = new Pins(
-    { ...shared, self, resolve: (path, options) => kubo.resolve(path, options), tracker, verifier, quotas, removals, removalEvents },
+    { ...shared, self, resolve, isUnder: owners.isUnder, tracker, verifier, quotas, removals, removalEvents },
     settings.pins
   )
   const rowsMax = settings.etcd === null ? undefined : etcdRowsMax

@@ -30,8 +30,7 @@ export class Features {
 
   /** Whether {@link require} would pass. */
   has(feature: Feature): boolean {
-    const { self, members, reportOf, isInUse } = this.#parts
-    return members().every(({ id }) => id === self || (reportOf(id) ? reportOf(id)?.features?.includes(feature) : isInUse[feature]()))
+    return this.#lacking(feature).length === 0
   }
 
   /**
@@ -42,16 +41,12 @@ export class Features {
    * that have not reported since this peer started
    */
   require(feature: Feature, what: string): void {
-    const { self, members, reportOf, isInUse } = this.#parts
-    const isAssumed = isInUse[feature]()
     const older: string[] = []
     const unreported: string[] = []
-    for (const { id, name } of members()) {
-      if (id === self) continue
-      const report = reportOf(id)
-      if (report === undefined) {
-        if (!isAssumed) unreported.push(name || id)
-      } else if (!report.features?.includes(feature)) older.push(`${name || id} (${report.version})`)
+    for (const { id, name } of this.#lacking(feature)) {
+      const report = this.#parts.reportOf(id)
+      if (report === undefined) unreported.push(name || id)
+      else older.push(`${name || id} (${report.version})`)
     }
     const causes: string[] = []
     if (older.length > 0) causes.push(`upgrade ${older.toSorted().join(', ')}`)
@@ -59,5 +54,15 @@ export class Features {
       causes.push(`start or remove ${unreported.toSorted().join(', ')}, which did not answer since this peer started`)
     if (causes.length === 0) return
     throw new ClusterError({ code: 'older_peers' }, `${what} once every member has a version that knows of it: ${causes.join('; ')}`)
+  }
+
+  /** The members that are not known to support the feature. */
+  #lacking(feature: Feature): ReturnType<FeaturesParts['members']> {
+    const { self, members, reportOf, isInUse } = this.#parts
+    return members().filter(({ id }) => {
+      if (id === self) return false
+      const report = reportOf(id)
+      return report === undefined ? !isInUse[feature]() : !report.features?.includes(feature)
+    })
   }
 }

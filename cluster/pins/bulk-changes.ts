@@ -234,21 +234,14 @@ export class BulkChanges {
     const [first] = given
     // COMPAT(0.2.0): a single change carries the quota itself, and members before 0.2.0 need an entry for each change.
     const operations = quota && given.length === 1 && first?.type === 'pin' ? [{ ...first, quota }] : given
-    if (call === null && !this.#parts.features.has('changes')) {
-      const results = await Promise.all(operations.map(operation => this.#proposeWithRetry(operation, { signal })))
-      return results.map(({ status }) => (status === 'conflict' ? 'conflict' : 'done'))
-    }
-    const result = await this.#proposeWithRetry(
+    return agreeSeveral(
       { type: 'several', operations, call, ...(quota && operations === given && { quota }) },
-      { signal }
+      { canBatch: call !== null || this.#parts.features.has('changes'), agree: operation => this.#proposeWithRetry(operation, { signal }) }
     )
-    if (result.status === 'other_body') throw idempotencyKeyReused()
-    if (result.status !== 'several') throw new Error('several changes were answered as another operation')
-    return result.outcomes
   }
 
   /** Retries only on `overloaded`, which guarantees that nothing was changed. After any other error the outcome is unknown. */
-  async #proposeWithRetry(operation: PinOperation, { signal }: Abortable): Promise<Awaited<ReturnType<Pins['agree']>>['result']> {
+  async #proposeWithRetry(operation: PinOperation, { signal }: Abortable): Promise<Result> {
     const { pins, clock } = this.#parts
     const bytes = encodeOperation(operation)
     for (const sinceMs = clock.monotonicMs(); ; ) {
@@ -271,6 +264,23 @@ export class BulkChanges {
     // If it fails, the next run finds them.
     if (ids.length > 0) await consensus.propose(encodeOperation({ type: 'forget', ids }), { signal }).catch(() => {})
   }
+}
+
+type Result = Awaited<ReturnType<Pins['agree']>>['result']
+
+/**
+ * Has changes agreed in one entry, or in an entry each.
+ * @param options.canBatch whether every member has the feature `changes`
+ */
+export async function agreeSeveral(
+  several: Extract<PinOperation, { readonly type: 'several' }>,
+  { canBatch, agree }: { readonly canBatch: boolean; readonly agree: (operation: PinOperation) => Promise<Result> }
+): Promise<readonly SingleOutcome[]> {
+  if (!canBatch) return (await Promise.all(several.operations.map(agree))).map(({ status }) => (status === 'done' ? 'done' : 'conflict'))
+  const result = await agree(several)
+  if (result.status === 'other_body') throw idempotencyKeyReused()
+  if (result.status !== 'several') throw new Error('several changes were answered as another operation')
+  return result.outcomes
 }
 
 function isFull(error: unknown): boolean {

@@ -17,7 +17,7 @@ import { isSameBytes } from '../state/keys.ts'
 import { decodeOperation, decodeResult, encodeOperation, type Merged, type PinOperation, type SingleChange } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { recordOf } from '../state/record.ts'
-import { approximateBytes, inEntries } from './bulk-changes.ts'
+import { agreeSeveral, approximateBytes, inEntries } from './bulk-changes.ts'
 import { placed } from './holders.ts'
 import type { PinsParts, Prepared } from './pins.ts'
 import { merged, expired as withoutExpired } from './request-edits.ts'
@@ -210,10 +210,8 @@ export class ExportImport {
   async #propose(operations: readonly SingleChange[], { signal }: Abortable): Promise<readonly boolean[]> {
     const { consensus, canBatch = () => false } = this.#parts
     const agree = async (operation: PinOperation) => decodeResult((await consensus.propose(encodeOperation(operation), { signal })).result)
-    if (!canBatch()) return (await Promise.all(operations.map(agree))).map(({ status }) => status === 'done')
-    const result = await agree({ type: 'several', operations, call: null })
-    if (result.status !== 'several') throw new Error('an import was answered as another operation')
-    return result.outcomes.map(outcome => outcome === 'done')
+    const outcomes = await agreeSeveral({ type: 'several', operations, call: null }, { canBatch: canBatch(), agree })
+    return outcomes.map(outcome => outcome === 'done')
   }
 
   /** Retries `work` while there is no leader or it is overloaded, for at most `retryForMs`. */

@@ -6,7 +6,7 @@ import type { AgreedPin, ClusterApi, ListOptions, PinCall, ReadOptions, Statuses
 import { ClusterError, isFault } from '../../src/errors.ts'
 import type { Change, FeedOptions, FeedPage } from '../../src/feed.ts'
 import { pagesOf } from '../../src/pin-page.ts'
-import { type Requested, requestsOf } from '../../src/pin-requests.ts'
+import { ownRequests, type Requested, requestsOf } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { type TokenScope, underPrefix } from '../../src/tokens.ts'
@@ -17,7 +17,7 @@ import { ownOverview } from './own-overview.ts'
 import { ownShortPage } from './own-short-page.ts'
 import type { OwnShortages } from './own-shortage.ts'
 import type { Owners } from './owners.ts'
-import { hasExpired, notPinned, ownRequests, shareOf } from './request-edits.ts'
+import { hasExpired, notPinned, shareOf } from './request-edits.ts'
 
 export interface OwnPinsParts {
   /** The whole cluster. */
@@ -353,7 +353,7 @@ export class OwnPins implements ClusterApi {
   }
 
   #shareOf(pin: Pin): Pin | undefined {
-    return shareOf(pin, this.#scope.prefix, this.#parts.nowMs())
+    return shareOf(pin, this.#scope.prefix, this.#parts.nowMs(), this.#parts.owners.isUnder)
   }
 }
 

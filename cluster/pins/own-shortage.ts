@@ -4,7 +4,7 @@
  * While all members answer and can list their exceptions, one look at those serves all owners who wait, whatever the number of their pins.
  * Otherwise the pins of each owner are scanned. All counts together take a fixed share of one processor.
  */
-import { requestsOf } from '../../src/pin-requests.ts'
+import { ownRequests, requestsOf } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit, type Tasks } from '../../src/runtime/lifetime.ts'
@@ -15,7 +15,6 @@ import { type CopyCount, type CopyHolder, copyCounter, kindOf, membersKeyOf } fr
 import { type CopiesView, exceptionalCids, type PeerCopies, type Snapshot } from '../copies/view.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { ownRequests } from './request-edits.ts'
 
 export interface OwnShortagesParts {
   readonly pinset: Pick<Pinset, 'get' | 'find' | 'index'>

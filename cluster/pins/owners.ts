@@ -7,7 +7,7 @@ import type { OwnedRequest } from '../../src/trash.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import type { OwnerView } from '../state/pin-match.ts'
 import type { Tokens } from '../state/tokens.ts'
-import { shareOf } from './request-edits.ts'
+import { type IsUnder, shareOf } from './request-edits.ts'
 
 interface PrefixIndex {
   readonly of: Tokens['byName']
@@ -32,9 +32,7 @@ export class Owners {
   }
 
   /** Whether a token with this name exists, and its prefix begins with `prefix`. */
-  isUnder(token: string, prefix: string): boolean {
-    return this.#tokens().byName.get(token)?.prefix.startsWith(prefix) ?? false
-  }
+  readonly isUnder: IsUnder = (token, prefix) => this.#tokens().byName.get(token)?.prefix.startsWith(prefix) ?? false
 
   /** The prefix of a token, for an operator who acts on its requests. No limits apply. @throws ClusterError `refused` */
   scopeOf(owner: string): TokenScope {
@@ -46,7 +44,7 @@ export class Owners {
   /** What a list is restricted to; `undefined` if it is of all owners. @throws ClusterError `refused` as {@link scopeOf} */
   viewOf({ owner, scope }: OfOwner, nowMs: number): OwnerView | undefined {
     if (owner !== undefined) return { prefix: this.scopeOf(owner).prefix }
-    return scope && { prefix: scope.prefix, shareOf: pin => shareOf(pin, scope.prefix, nowMs) }
+    return scope && { prefix: scope.prefix, shareOf: pin => shareOf(pin, scope.prefix, nowMs, this.isUnder) }
   }
 
   /** Each owner once, in the order of their first requests. */

@@ -4,7 +4,7 @@
  */
 import type { AgreedPin, OfOwner, PinCall, Scoped, Signed, UnpinCall } from '../../src/api.ts'
 import { ClusterError, invalid, isFault, refused } from '../../src/errors.ts'
-import { hasRequests, type PinRequest, requestsOf, withRequests } from '../../src/pin-requests.ts'
+import { hasRequests, ownRequests, type PinRequest, requestsOf, withRequests } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../src/runtime/mutexes.ts'
@@ -28,13 +28,14 @@ import {
   type Edit,
   expired,
   hasExpired,
+  type IsUnder,
   merged,
   notPinned,
-  ownRequests,
   type PinEdit,
   type PrefixOf,
   pinned,
   requireRoom,
+  rolledBack,
   shareOf,
   unpinned
 } from './request-edits.ts'
@@ -54,10 +55,11 @@ export interface PinsParts {
   readonly verifier: Pick<CopyVerifier, 'among'>
   /** Cluster time: the wall-clock time that a majority of the voters has reached. `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null
-  /** Without these three there is no trash, and there are no tokens. */
+  /** Without these there is no trash, and there are no tokens. */
   readonly removals?: Pick<Removals, 'of'>
   readonly quotas?: Pick<Quotas, 'sizeOf' | 'enter' | 'repeated'>
   readonly prefixOf?: PrefixOf
+  readonly isUnder?: IsUnder
   readonly removalEvents?: Pick<RemovalEvents, 'addUntrashed'>
 }
 
@@ -139,7 +141,8 @@ export class Pins {
         if (edit.requests.length === 0 && call.scope === undefined) return before
         const kept = new Set(edit.requests.map(({ key }) => key))
         const gone = requestsOf(before).filter(({ key }) => !kept.has(key))
-        return call.scope ? { ...withRequests(before, asSeen(gone)), pinUpdate: null } : withRequests(before, gone)
+        if (call.scope === undefined) return withRequests(before, gone)
+        return { ...withRequests(before, asSeen(gone, call.scope.prefix, this.#parts.isUnder)), pinUpdate: null }
       }
       return { operation: this.#removal(before, edit, { reason: 'removed', author: call.author }), answer }
     })
@@ -350,7 +353,7 @@ export class Pins {
 
   /** The pin as the caller sees it. */
   #seen(pin: Pin, { scope }: Scoped): Pin | undefined {
-    return scope === undefined ? pin : shareOf(pin, scope.prefix, this.#nowMs())
+    return scope === undefined ? pin : shareOf(pin, scope.prefix, this.#nowMs(), this.#parts.isUnder)
   }
 
   /** Looked up only for content that the owner does not have yet. @param earlier the estimate of a removed request */
@@ -365,13 +368,16 @@ export class Pins {
   }
 
   async #preparePin(cid: Cid, call: PinCall, { before, size }: { before: Pin | undefined; size: number | null }): Promise<Prepared> {
-    const { pinUpdate, scope, service } = call
+    const { pinUpdate, scope, service, rollBackTo } = call
+    const { prefixOf } = this.#parts
+    if (rollBackTo !== undefined) {
+      const edit = rolledBack(rollBackTo, call, { before, prefixOf })
+      return { operation: this.#without({ ...(before as Pin), ...depthOf(edit.mode) }, edit), before } // there is one, or `rolledBack` throws
+    }
     const source = pinUpdate ? await this.#source(pinUpdate, call) : undefined
     const defaults = { min: this.#settings.replicationMin, max: this.#settings.replicationMax }
     const wallMs = this.#parts.clock.wallMs()
-    const edit = pinned(call, { cid, before, source, nowMs: () => this.#nowMs(), wallMs, defaults, size, prefixOf: this.#parts.prefixOf })
-    if (before !== undefined && call.rollBackTo !== undefined)
-      return { operation: this.#removal({ ...before, ...depthOf(edit.mode) }, edit, { reason: 'removed' }), before }
+    const edit = pinned(call, { cid, before, source, nowMs: () => this.#nowMs(), wallMs, defaults, size, prefixOf })
     const operation = { type: 'pin', pin: this.#compose(cid, call, { edit, before, source }), basedOn: before?.version ?? 0 } as const
     const addition = scope && additionOf({ cid, size, replaces: pinUpdate ?? service?.replaces?.cid }, { ...edit, before })
     return { operation, before, addition }
@@ -411,7 +417,7 @@ export class Pins {
     return operation
   }
 
-  #without(before: Pin, edit: Edit, removal: Removal | undefined): SingleChange {
+  #without(before: Pin, edit: Edit, removal?: Removal): SingleChange {
     const common = { basedOn: before.version, ...(removal && { removal }) }
     if (edit.requests.length === 0) return { type: 'unpin', cid: before.cid, ...common }
     const basis = { ...before, version: 0 }

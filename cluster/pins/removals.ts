@@ -52,7 +52,7 @@ export class Removals {
     const { pinset, features, delayMs, nowMs } = this.#parts
     if (removed.length === 0) return undefined
     const holdMs = delayMs()
-    if (holdMs > 0) features.require('trash', 'flotilla.unpin_delay is set, so pins can be removed')
+    if (holdMs > 0) features.require('trash', 'the pin was not removed: flotilla.unpin_delay needs the trash, which can be used')
     else if (!features.has('trash')) return undefined
     if (holdMs > 0 && pinset.trashCounts.held >= heldRowsMax)
       throw refused(`the content of ${heldRowsMax} removed pins is held, and no more can be: "flotilla trash empty" ends that`)

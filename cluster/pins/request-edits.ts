@@ -9,6 +9,7 @@ import { randomBytes } from 'node:crypto'
 import type { PinCall, UnpinCall } from '../../src/api.ts'
 import { ClusterError, invalid, refused } from '../../src/errors.ts'
 import {
+  ownRequests,
   type PinRequest,
   primaryRequest,
   type Replication,
@@ -67,31 +68,14 @@ export const pinBytesMax = 1 << 20
 /** @throws ClusterError `invalid`, `refused`, `conflict`, `not_pinned` */
 export function pinned(call: PinCall, context: PinContext): PinEdit {
   const { cid, before, source, size } = context
-  const { scope, service, rollBackTo } = call
+  const { scope, service } = call
   const present = before === undefined ? [] : requestsOf(before)
   const own = ownRequests(present, scope?.prefix)
   const { old, slot, others } = targetOf(call, { present, own }, context)
   requireUnchanged(cid, { before: own.length > 0 ? before : undefined, request: old, count: present.length }, call)
   const mayPlace = service === undefined ? own.length === present.length : before === undefined
-  const edit = { removed: [], isNew: own.length === 0, mayPlace }
-  if (rollBackTo !== undefined) {
-    const isLatest = before?.version === call.version
-    const earlier = requestsOf(rollBackTo)
-    // The earlier base request may be that of another owner, which the call has left alone.
-    const isSameOwner = ({ name }: PinRequest) => context.prefixOf?.(name) === context.prefixOf?.(old?.name ?? '')
-    const base = earlier.find(request => request.key === '' && isSameOwner(request))
-    const requests = isLatest && scope === undefined ? earlier : base && old ? [...others, { ...base, ...slot }] : others
-    // Another owner may have asked for the recursive pin since.
-    return { ...edit, requests, replicationMin: 0, mode: isLatest ? rollBackTo.mode : (before?.mode ?? rollBackTo.mode) }
-  }
   const bytes = size ?? own.find(request => request.size !== undefined)?.size ?? null
-  const isForCustomer = slot.isPlain && scope === undefined && call.request === undefined
-  const request = {
-    ...asked(call, old, context),
-    ...slot,
-    ...(isForCustomer && { user: '' }),
-    ...(bytes !== null && slot.key !== '' && { size: bytes })
-  }
+  const request = { ...asked(call, old, context), ...slot, ...(bytes !== null && slot.key !== '' && { size: bytes }) }
   const requests = [...others, request]
   if (request.key !== '') requireRoom(request, { old, others, prefix: scope?.prefix ?? context.prefixOf?.(request.name) })
   const mode = source?.mode ?? call.mode ?? (isRenewal(call) && own.length > 0 ? before?.mode : undefined) ?? 'recursive'
@@ -99,7 +83,38 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
     throw refused('cannot repin CID with different tracking method, clear state with pin rm to proceed')
   if (before?.mode === 'recursive' && mode === 'direct' && own.length > 0)
     throw refused('cannot repin a CID which is already pinned in recursive mode (new pin is pinned as direct). Unpin it first.')
-  return { ...edit, requests, replicationMin: request.replicationMin, mode: before?.mode === 'recursive' ? 'recursive' : mode }
+  const { replicationMin } = request
+  const isNew = own.length === 0
+  return { requests, removed: [], replicationMin, isNew, mayPlace, mode: before?.mode === 'recursive' ? 'recursive' : mode }
+}
+
+/**
+ * Takes back a pin call that has failed: the caller's ordinary request becomes what it was. Nothing goes into the trash.
+ *
+ * @param earlier the pin before that call, as the caller saw it
+ * @param call has the version and the time that the failed call gave the pin
+ * @throws ClusterError `conflict` if the request has been changed since, `not_pinned`
+ */
+export function rolledBack(
+  earlier: Pin,
+  call: Pick<PinCall, 'scope' | 'version' | 'seenCreated'>,
+  { before, prefixOf }: Pick<PinContext, 'before' | 'prefixOf'>
+): Edit & Pick<PinEdit, 'mode'> {
+  const { cid } = earlier
+  const { scope, version } = call
+  const present = before === undefined ? [] : requestsOf(before)
+  const own = ownRequests(present, scope?.prefix)
+  const failed = select(own, { scope }, cid)
+  requireUnchanged(cid, { before: own.length > 0 ? before : undefined, request: failed, count: present.length }, call)
+  if (before === undefined) throw notPinned(cid)
+  const isLatest = before.version === version
+  // Another owner may have asked for the recursive pin since.
+  const { mode } = isLatest ? earlier : before
+  if (isLatest && scope === undefined) return { requests: requestsOf(earlier), removed: [], mode }
+  // The earlier base request may be that of another owner, which the call has left alone.
+  const replaced = failed && requestsOf(earlier).find(({ key, name }) => key === '' && prefixOf?.(name) === prefixOf?.(failed.name))
+  const others = present.filter(one => one !== failed)
+  return { requests: replaced ? [...others, { ...replaced, ...storedFieldsOf(failed) }] : others, removed: [], mode }
 }
 
 /** Removes one request if the call names it, and else all that the caller sees. @throws ClusterError `not_pinned`, `conflict`, `refused` */
@@ -135,7 +150,8 @@ export function merged(
 ): readonly PinRequest[] {
   const ownerOf = ({ key, name, user }: PinRequest) => {
     const prefix = prefixOf(name)
-    return prefix !== undefined ? `prefix ${prefix}` : key === '' ? 'operator' : `user ${user || key}`
+    // Without a token the owner is unknown. The user alone does not tell, because an operator may have pinned for several customers.
+    return prefix !== undefined ? `prefix ${prefix}` : key === '' ? 'operator' : JSON.stringify([user || key, name])
   }
   const requests = [...present]
   const positions = new Map<string, number>()
@@ -150,7 +166,7 @@ export function merged(
     if (at !== undefined && old !== undefined) {
       const chosen = resolve(old, request)
       const { key, isPlain } = requests[at] ?? old
-      if (chosen !== old) requests[at] = { ...(isPlain && chosen.key === '' ? asPlain(chosen) : chosen), key, ...(isPlain && { isPlain }) }
+      if (chosen !== old) requests[at] = { ...chosen, key, ...(isPlain && { isPlain }) }
       continue
     }
     // Two base requests of different owners: the one under a prefix becomes a plain request, which its owner cannot tell from it.
@@ -162,25 +178,26 @@ export function merged(
   return requests
 }
 
+/** Whether a user is a token under this prefix. */
+export type IsUnder = (user: string, prefix: string) => boolean
+
 /** The pin as the owner of a prefix sees it: with its unexpired requests only. `undefined` if it has none. */
-export function shareOf(pin: Pin, prefix: string, nowMs: number): Pin | undefined {
+export function shareOf(pin: Pin, prefix: string, nowMs: number, isUnder?: IsUnder): Pin | undefined {
   const own = ownRequests(requestsOf(pin), prefix).filter(request => !hasExpired(request, nowMs))
   if (own.length === 0 || pin.type !== 'pin') return undefined
-  return { ...withRequests(pin, asSeen(own)), pinUpdate: null }
+  return { ...withRequests(pin, asSeen(own, prefix, isUnder)), pinUpdate: null }
 }
 
-/** An owner's requests without internal fields. Its ordinary request is the base request, without the name of an operator who made it. */
-export function asSeen(own: readonly PinRequest[]): readonly PinRequest[] {
+/**
+ * An owner's requests without internal fields. Its ordinary request is the base request.
+ * @param isUnder the owner learns only these users, and so never the login of an operator. Default: none
+ */
+export function asSeen(own: readonly PinRequest[], prefix: string, isUnder?: IsUnder): readonly PinRequest[] {
   const ordinary = ordinaryOf(own)
   return own.map(request => {
     const { isPlain: _, size: _size, ...seen } = request
-    return request === ordinary ? { ...seen, key: '', user: request.key === '' ? '' : request.user } : seen
+    return { ...seen, key: request === ordinary ? '' : seen.key, user: isUnder?.(seen.user, prefix) ? seen.user : '' }
   })
-}
-
-/** @param prefix `undefined` for a caller that sees all requests */
-export function ownRequests(requests: readonly PinRequest[], prefix: string | undefined): readonly PinRequest[] {
-  return prefix === undefined ? requests : requests.filter(({ name }) => name.startsWith(prefix))
 }
 
 export function hasExpired({ expireAt }: PinRequest, nowMs: number): boolean {
@@ -231,7 +248,7 @@ interface Target {
 
 /** Which request a pin call sets. The name decides: a caller who gives one under another prefix sets the ordinary request of that customer. */
 function targetOf(
-  { scope, service, request, name, rollBackTo }: PinCall,
+  { scope, service, request, name }: PinCall,
   { present, own }: { readonly present: readonly PinRequest[]; readonly own: readonly PinRequest[] },
   { cid, source, prefixOf = () => undefined }: PinContext
 ): Target {
@@ -240,7 +257,7 @@ function targetOf(
     const { key, replaces } = service
     return replacing(replaces?.cid === cid ? select(own, { scope, request: requestId(replaces) }, cid) : undefined, { key })
   }
-  const isByName = request === undefined && present.length > 0 && (scope === undefined || rollBackTo === undefined)
+  const isByName = request === undefined && present.length > 0
   const owner = isByName ? prefixOf(underPrefix(scope?.prefix ?? '', name || (source?.name ?? ''))) : undefined
   const old = isByName
     ? ordinaryOf(own.filter(one => prefixOf(one.name) === owner && (owner !== undefined || scope !== undefined || one.key === '')))
@@ -252,9 +269,9 @@ function targetOf(
   return { old, slot: { key: '' }, others: present.map(one => (one === base ? asPlain(one) : one)) }
 }
 
-/** Moves a customer's request out of the place of the base request. The customer must not learn the name of the operator who made it. */
+/** Moves a customer's request out of the place of the base request. */
 function asPlain(base: PinRequest): PinRequest {
-  return { ...base, key: newKey(), isPlain: true, user: '' }
+  return { ...base, key: newKey(), isPlain: true }
 }
 
 function isRenewal({ existing, request }: PinCall): boolean {

@@ -1,7 +1,7 @@
 /** Lists, restores and purges the requests in the trash. `removals.ts` puts them there, and `state/trash.ts` has the rows. */
 import type { OfOwner, Scoped, Signed } from '../../src/api.ts'
 import { ClusterError, invalid } from '../../src/errors.ts'
-import { type PinRequest, requestId, requestsOf } from '../../src/pin-requests.ts'
+import { ownRequests, type PinRequest, requestId, requestsOf } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
@@ -18,7 +18,7 @@ import type { BulkChanges, BulkItem } from './bulk-changes.ts'
 import type { Owners } from './owners.ts'
 import type { Pins } from './pins.ts'
 import type { FeatureGates } from './removals.ts'
-import { hasExpired, ownRequests } from './request-edits.ts'
+import { hasExpired } from './request-edits.ts'
 
 export interface TrashParts {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>

@@ -3,7 +3,7 @@
  * pins. A row is only a hint: if its request is gone, it is ignored.
  */
 
-import { type PinRequest, type Requested, type RequestFilter, requestIn, requestsOf } from '../../src/pin-requests.ts'
+import { isServiceRequestOf, type PinRequest, type Requested, type RequestFilter, requestIn, requestsOf } from '../../src/pin-requests.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import { firstBytesOf, type Moment } from '../../src/text/moment.ts'
 import type { Pin } from '../../src/types.ts'
@@ -189,5 +189,5 @@ async function read(rows: Rows, suffixes: readonly Uint8Array[], filter: Request
 }
 
 function fits(request: PinRequest, { user, name }: RequestFilter): boolean {
-  return (user === undefined || (request.key !== '' && request.user === user)) && (name === undefined || request.name === name)
+  return (user === undefined || isServiceRequestOf(request, user)) && (name === undefined || request.name === name)
 }

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import type { ClusterApi, PinCall, ServiceRequest } from '../../src/api.ts'
 import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
-import { type PinRequest, type Requested, requestId, requestsOf } from '../../src/pin-requests.ts'
+import { isServiceRequestOf, type PinRequest, type Requested, requestId, requestsOf } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { tryCid } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
@@ -114,7 +114,7 @@ export class Ledger {
 
 /** @param key `undefined` if the id is only a CID */
 function selectRequest(present: readonly PinRequest[], key: string | undefined, { user, isAlone }: RequestOwner): PinRequest | undefined {
-  const own = present.filter(request => isAlone || (request.key !== '' && request.user === user))
+  const own = present.filter(request => isAlone || isServiceRequestOf(request, user))
   if (key !== undefined) return own.find(request => request.key === key)
   const directPin = present.find(request => request.key === '')
   const [newest] = own.toSorted((one, other) => other.created - one.created)

@@ -1,7 +1,7 @@
 /** One page of the requests that match a filter, newest first. The cost of a call is bounded, however many requests there are. */
 import type { ClusterApi, Reader } from '../../src/api.ts'
 import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
-import { type Requested, requestsOf } from '../../src/pin-requests.ts'
+import { isServiceRequestOf, type Requested, requestsOf } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { isSameMoment, type Moment } from '../../src/text/moment.ts'
 import type { Cid, PinStatus } from '../../src/types.ts'
@@ -102,7 +102,7 @@ async function candidates(
     const pins = await Promise.all(all.map(cid => api.allocation(cid, { signal: call.signal }).catch(ignoreNotPinned)))
     return pins
       .flatMap(pin => (pin === undefined ? [] : requestsOf(pin).map(request => ({ pin, request }))))
-      .filter(({ request }) => ownerName === undefined || (request.key !== '' && request.user === ownerName))
+      .filter(({ request }) => ownerName === undefined || isServiceRequestOf(request, ownerName))
       .toSorted((one, other) => order(momentIn(other), momentIn(one)))
       .filter(item => (!before || order(momentIn(item), before) < 0) && (!after || order(momentIn(item), after) > 0))
   }

@@ -181,7 +181,10 @@ for (const engine of ['raft', 'etcd'] as const) {
     await world.start(0, 'new', { CLUSTER_FLOTILLA_UNPINDELAY: '1h' })
     await assert.rejects(ann.unpin(shared), error => {
       assert.ok(isFault(error, 'older_peers'))
-      assert.match(error.message, /unpin_delay is set, so pins can be removed once every member .*: upgrade peer-1/)
+      assert.match(
+        error.message,
+        /not removed: flotilla.unpin_delay needs the trash, which can be used once every member .*: upgrade peer-1/
+      )
       return true
     })
 

@@ -32,8 +32,8 @@ export interface Options {
 export interface Request {
   readonly file: File
   readonly owner: Party
-  /** Who made it: the owner, or the operator with a name under the owner's prefix. Empty once that is not the base request. */
-  readonly by: Party | ''
+  /** Who made it: the owner, or the operator with a name under the owner's prefix. */
+  readonly by: Party
   /** The pin has its name, for the operator. The first request that the operator makes is the base request; its own takes precedence. */
   readonly isBase: boolean
   /** 0 for the owner's ordinary request, which pinning again replaces. Each request at the pinning service has a number of its own. */
@@ -199,7 +199,7 @@ export class Reference {
     const old = this.#counterpart(request)
     const base = this.requests.find(one => one.file === request.file && one.isBase)
     const isBase = old?.isBase ?? (request.isBase && (base === undefined || request.owner === operator))
-    const demoted = (one: Request): Request => ({ ...one, isBase: false, by: '' })
+    const demoted = (one: Request): Request => ({ ...one, isBase: false })
     const others = this.requests.filter(one => one !== old).map(one => (isBase && one === base ? demoted(one) : one))
     this.requests = [...others, request.isBase && !isBase ? demoted(request) : { ...request, isBase }]
   }

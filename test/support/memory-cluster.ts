@@ -2,7 +2,7 @@
  * The smallest implementation of `ClusterApi`, for tests of the HTTP servers and the client: three peers without a network, which agree at once.
  * Their Kubos pin at once, or when the test calls `release`.
  */
-import { asSeen, hasExpired, merged, notPinned, ownRequests, pinned, shareOf, unpinned } from '../../cluster/pins/request-edits.ts'
+import { asSeen, hasExpired, merged, notPinned, pinned, rolledBack, shareOf, unpinned } from '../../cluster/pins/request-edits.ts'
 import { criteriaOf } from '../../cluster/state/listing.ts'
 import { selected, withMatched } from '../../cluster/state/pin-match.ts'
 import type {
@@ -27,7 +27,15 @@ import type {
 import { ClusterError } from '../../src/errors.ts'
 import type { FeedOptions, FeedPage } from '../../src/feed.ts'
 import { type PinPage, pagesOf } from '../../src/pin-page.ts'
-import { type PinRequest, type Requested, type RequestFilter, requestsOf, withRequests } from '../../src/pin-requests.ts'
+import {
+  isServiceRequestOf,
+  ownRequests,
+  type PinRequest,
+  type Requested,
+  type RequestFilter,
+  requestsOf,
+  withRequests
+} from '../../src/pin-requests.ts'
 import { type CopiesOutside, linkText, type Publication, type PublishOptions, requirePublicationName } from '../../src/publications.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Secret } from '../../src/secret.ts'
@@ -288,7 +296,7 @@ export class MemoryCluster implements ClusterApi {
     this.#enter(signal)
     const cid = resolve(target)
     const size = scope === undefined ? null : await this.known.quotas.sizeOf(scope, { cid, mode: 'recursive' })
-    const seen = (pin: Pin | undefined) => (scope && pin ? shareOf(pin, scope.prefix, this.known.nowMs()) : pin)
+    const seen = (pin: Pin | undefined) => (scope && pin ? shareOf(pin, scope.prefix, this.known.nowMs(), this.known.owners.isUnder) : pin)
     if (scope && !seen(this.pins.get(cid))) {
       using permit = await this.known.quotas.enter(scope, [{ cid, size, replaces: call.pinUpdate ?? call.service?.replaces?.cid }], {})
       if (permit.refusals[0]) throw permit.refusals[0]
@@ -298,8 +306,9 @@ export class MemoryCluster implements ClusterApi {
     // Unlike a real cluster, this one accepts a call with only one of the factors.
     const { replicationMin, replicationMax } = call
     const defaults = (replicationMin || replicationMax || -1) === -1 ? { min: -1, max: -1 } : { min: 1, max: memoryPeers.length }
-    const context = { cid, before, source, nowMs: () => this.known.nowMs(), wallMs: Date.now(), defaults, size }
-    const { requests, mode } = pinned(call, { ...context, prefixOf: name => this.known.owners.prefixOf(name) })
+    const prefixOf = (name: string) => this.known.owners.prefixOf(name)
+    const context = { cid, before, source, nowMs: () => this.known.nowMs(), wallMs: Date.now(), defaults, size, prefixOf }
+    const { requests, mode } = call.rollBackTo ? rolledBack(call.rollBackTo, call, context) : pinned(call, context)
     const pinUpdate = call.replaces ?? call.pinUpdate ?? null
     const basis = { ...examplePin, cid, mode, maxDepth: mode === 'direct' ? 0 : -1, pinUpdate }
     const pin = this.#store(basis, requests, call.userAllocations)
@@ -333,7 +342,7 @@ export class MemoryCluster implements ClusterApi {
     this.#store(pin, requests)
     this.trashed.add(pin, removed, call.author)
     if (removed.length === 0 || (requests.length === 0 && !call.scope)) return pin
-    return withRequests(pin, call.scope ? asSeen(removed) : removed)
+    return withRequests(pin, call.scope ? asSeen(removed, call.scope.prefix, this.known.owners.isUnder) : removed)
   }
 
   async *changePins(changes: AsyncIterable<WishedChange>, { signal, ...rest }: OfOwner & Signed = {}): AsyncIterable<ChangeOutcome> {
@@ -356,7 +365,9 @@ export class MemoryCluster implements ClusterApi {
     this.#enter(options.signal, options.consistency)
     const own = ownRequests(requestsOf(this.#agreed(cid)), options.scope?.prefix)
     if (own.length === 0) throw notPinned(cid)
-    const requests = (options.scope ? asSeen(own) : own).toSorted((one, other) => one.created - other.created)
+    const requests = (options.scope ? asSeen(own, options.scope.prefix, this.known.owners.isUnder) : own).toSorted(
+      (one, other) => one.created - other.created
+    )
     return requests.map(request => this.known.owners.described(cid, request, options))
   }
 
@@ -445,9 +456,7 @@ export class MemoryCluster implements ClusterApi {
     this.#enter(signal, consistency)
     const found = [...this.pins.values()].flatMap(pin =>
       requestsOf(pin)
-        .filter(
-          ({ key, user: whose, name: called }) => (user === undefined || (key !== '' && whose === user)) && (name ?? called) === called
-        )
+        .filter(one => (user === undefined || isServiceRequestOf(one, user)) && (name ?? one.name) === one.name)
         .map(request => ({ pin, request, moment: momentOf(request.created, cidBytes(pin.cid)) }))
     )
     const order = (one: Moment, other: Moment) => one.ms - other.ms || one.part - other.part

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { expired, merged, pinned, shareOf, unpinned } from '../../../cluster/pins/request-edits.ts'
+import { expired, merged, pinned, rolledBack, shareOf, unpinned } from '../../../cluster/pins/request-edits.ts'
 import type { PinCall } from '../../../src/api.ts'
 import { isFault } from '../../../src/errors.ts'
 import { optionsOf, type PinRequest, requestId, requestsOf, withRequests } from '../../../src/pin-requests.ts'
@@ -12,11 +12,12 @@ const scopeOf = (name: string, copiesMax: number | null = null) => ({ name, pref
 const [a, b] = [scopeOf('a'), scopeOf('b')]
 const copies = (count: number) => ({ replicationMin: count, replicationMax: count })
 const prefixOf = (name: string) => /^(a\/[xy]\/|[ab]\/)/.exec(name)?.[0]
+const isUnder = (user: string, prefix: string) => `${user}/` === prefix
 let wallMs = 100
 
 function after(before: Pin | undefined, call: PinCall, source?: Pin): Pin {
   const context = { cid, before, source, nowMs: () => 1_000, wallMs: ++wallMs, defaults: { min: 2, max: 2 }, size: null, prefixOf }
-  const { requests, mode } = pinned(call, context)
+  const { requests, mode } = call.rollBackTo ? rolledBack(call.rollBackTo, call, context) : pinned(call, context)
   return withRequests({ ...examplePin, mode, version: (before?.version ?? 0) + 1 }, requests)
 }
 const afterAll = (...calls: PinCall[]) => calls.reduce<Pin | undefined>((pin, call) => after(pin, call), undefined) as Pin
@@ -124,6 +125,21 @@ test('an owner sees neither the origins nor the author of other requests', () =>
       assert.doesNotMatch(JSON.stringify(shareOf(after(pin, { name, author: { name: 'root', address: '' } }), prefix, 0)), /root/)
 })
 
+test('a request keeps the login of the operator who made it for a customer, and the customer sees only its own tokens', () => {
+  const author = { name: 'root', address: '' }
+  const pin = afterAll(
+    { name: 'a/moved aside', author },
+    { name: 'mine', author },
+    { name: 'b/given', author },
+    { name: 'a/at the pinning service', service: { key: 'k', user: 'root' } },
+    { scope: a, name: 'own', service: { key: 'l', user: 'a' } }
+  )
+  const users = (one: Pin | undefined) => requestsOf(one as Pin).map(({ user }) => user)
+  assert.deepEqual(users(pin), ['root', 'root', 'root', 'root', 'a'])
+  assert.deepEqual(users(shareOf(pin, 'a/', 0, isUnder)), ['', '', 'a'])
+  assert.deepEqual(users(shareOf(pin, 'b/', 0, isUnder)), [''])
+})
+
 test('a removal takes all that the caller sees, or the one request that it names', () => {
   const pin = afterAll(
     { name: 'operator' },
@@ -154,7 +170,7 @@ test('a request that is changed by its id stays with its owner', () => {
 test('a failed call is taken back although another owner has pinned the CID since, but not after a later call of its own owner', () => {
   const first = afterAll({ scope: a, name: 'first', ...copies(1) })
   const failed = after(first, { scope: a, name: 'failed' })
-  const call = { scope: a, rollBackTo: shareOf(first, 'a/', 0), version: failed.version, seenCreated: failed.timestamp }
+  const call = { scope: a, rollBackTo: shareOf(first, 'a/', 0, isUnder), version: failed.version, seenCreated: failed.timestamp }
   const shared = after(failed, { scope: b, name: 'later' })
   assert.deepEqual(requestsOf(after(shared, call)).at(-1), requestsOf(first)[0])
   assert.deepEqual(namesOf(requestsOf(after(shared, call))), ['a/first', 'b/later'])
@@ -191,10 +207,12 @@ test('merged requests take the place of those of the same owner, and of no other
   const byOperator = requests({ name: 'a/exported', author: { name: 'root', address: '' } })
   assert.deepEqual(
     merge(requests({ scope: a }), byOperator).map(({ user }) => user),
-    ['']
+    ['root']
   )
   const [one] = requests({ scope: scopeOf('c') }) as [PinRequest]
-  assert.equal(merge([{ ...one, user: '' }], [{ ...one, user: '', key: 'other', name: 'd/' }]).length, 2, 'owners without a token')
+  for (const user of ['', 'root'])
+    assert.equal(merge([{ ...one, user }], [{ ...one, user, key: 'other', name: 'd/' }]).length, 2, 'owners without a token')
+  assert.equal(merge([one], [{ ...one, key: 'other' }]).length, 1)
   const [operators, customers] = [requests({ name: 'operator' }), requests({ name: 'a/by the operator' })]
   for (const both of [merge(operators, customers), merge(customers, operators)])
     assert.deepEqual(

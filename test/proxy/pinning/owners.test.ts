@@ -36,6 +36,29 @@ suite('with several users', () => {
     assert.equal(cluster.pins.size, 0)
   })
 
+  test('a customer does not learn the login of a user who has pinned for it here', async () => {
+    const { service, ann, cluster } = await opened()
+    await using _ = service
+    const customer = cluster.access.holder((await cluster.addToken('shop', { prefix: 'shop/' })).token.reveal(), '')
+    assert.ok('api' in customer)
+    await ann.add({ cid, name: 'shop/logo' })
+    const { api } = customer
+    const seen = [await api.allocation(cid), await api.status(cid), await api.requests(cid), await Array.fromAsync(api.requested())]
+    assert.equal((await cluster.requests(cid))[0]?.createdBy, 'ann')
+    for (const answer of [...seen, await api.unpin(cid)].map(one => JSON.stringify(one))) {
+      assert.match(answer, /shop\/logo/)
+      assert.doesNotMatch(answer, /\bann\b/)
+    }
+  })
+
+  test('what a user of the same name has pinned for a customer at another port is not a request of this user', async () => {
+    const { service, ann, cluster } = await opened()
+    await using _ = service
+    await cluster.addToken('shop', { prefix: 'shop/' })
+    for (const name of ['own', 'shop/logo']) await cluster.pin(cid, { name, author: { name: 'ann', address: '' } })
+    assert.deepEqual([(await ann.list()).count, (await ann.list({ cid })).count, await ann.remove(cid)], [0, 0, 403])
+  })
+
   test('a token is the user who asked for it', async () => {
     const { service, ann, bob } = await opened()
     await using _ = service
