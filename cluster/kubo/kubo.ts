@@ -66,6 +66,7 @@ const schemas = {
   diagSys: z.object({ diskinfo: z.object({ free_space: z.number(), total_space: z.number() }).nullish() }),
   resolve: z.object({ Path: z.string() }),
   id: z.object({ ID: z.string(), Addresses: z.array(z.string()).nullish(), AgentVersion: z.string().nullish() }),
+  addresses: z.object({ Value: z.union([z.string(), z.array(z.string())]).nullish() }),
   version: z.object({ Version: z.string() })
 }
 
@@ -358,6 +359,14 @@ export class Kubo implements AsyncDisposable {
     }
     this.#version = { value, readMs: performance.now() }
     return value
+  }
+
+  /** The multiaddresses on which Kubo's gateway listens, as they are configured. `null` if Kubo does not reveal them. */
+  async gatewayAddresses({ signal }: Abortable = {}): Promise<readonly string[] | null> {
+    const setting = await this.#transport.jsonIfAllowed('config?arg=Addresses.Gateway', schemas.addresses, {
+      signal: deadline(3_000, signal)
+    })
+    return setting && [setting.Value ?? []].flat().filter(address => address !== '')
   }
 
   async space({ signal }: Abortable = {}): Promise<{ readonly repoBytes: number; readonly maxBytes: number }> {

@@ -14,7 +14,7 @@ import { Connected, wrongSecret } from './protector.ts'
 const dialMs = 4_000
 /** If an address has not answered after this time, the next one is tried in parallel (Happy Eyeballs). */
 const headStartMs = 250
-const addressesMax = 16
+export const addressesMax = 16
 
 export interface DialOptions {
   readonly signal: AbortSignal
@@ -90,7 +90,7 @@ type MakeError = (reason: string, options?: { cause?: unknown; isFinal?: boolean
 type Outcome<T> = { readonly won: T } | { readonly errors: readonly unknown[] }
 
 /** Starts the attempts at staggered times. A failure starts the next one at once; a success aborts the others. */
-async function firstOf<T>(attempts: readonly ((stop: AbortSignal) => Promise<T>)[], signal: AbortSignal): Promise<Outcome<T>> {
+export async function firstOf<T>(attempts: readonly ((stop: AbortSignal) => Promise<T>)[], signal: AbortSignal): Promise<Outcome<T>> {
   const errors: unknown[] = []
   const won = new AbortController()
   const stop = AbortSignal.any([signal, won.signal])

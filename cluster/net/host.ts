@@ -3,7 +3,6 @@ import { createServer } from 'node:net'
 import { identify } from '@libp2p/identify'
 import type { ConnectionGater, Libp2p, MessageStream, Upgrader } from '@libp2p/interface'
 import { ping } from '@libp2p/ping'
-import { tcp } from '@libp2p/tcp'
 import { yamux } from '@libp2p/yamux'
 import { createLibp2p } from 'libp2p'
 import { type ClusterError, cannotStart, messageOf, reasonOf } from '../../src/errors.ts'
@@ -12,6 +11,7 @@ import { isLoopback } from '../../src/text/address.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
 import type { PeerIdentity } from './identity.ts'
+import { type AcceptTls, provingMs, SharedListener } from './listener.ts'
 import { patchedNoise } from './noise.ts'
 import { protector } from './protector.ts'
 import { addressOf, type Slot, Slots } from './slots.ts'
@@ -46,12 +46,14 @@ export interface HostParts {
   readonly prepare?: (node: Libp2p, upgrader: Upgrader) => Promise<void>
   /** Whether a member is known to be at that address, in the form of `addressOf`. */
   readonly isMember?: (address: string) => boolean
+  /** Takes the connections of the carrier. Default: they are closed. */
+  readonly acceptTls?: AcceptTls
 }
 
 /** @throws ClusterError `cannot_start` if an address cannot be listened on; nothing is left open then */
 export async function openHost(
   { identity, secret, otherSecrets = [], listen, announce }: HostSettings,
-  { log, prepare = async () => {}, isMember = () => false }: HostParts
+  { log, prepare = async () => {}, isMember = () => false, acceptTls = socket => socket.destroy() }: HostParts
 ): Promise<Host> {
   const usable = listen.filter(address => !isUnsupported(address))
   if (usable.length < listen.length) {
@@ -64,6 +66,7 @@ export async function openHost(
   let listening = { addresses: (): string[] => [] }
   const upgrading = Promise.withResolvers<Upgrader>()
   const slots = new Slots(isMember)
+  const listener = new SharedListener({ slots, acceptTls })
   const taken = new WeakMap<object, Slot>()
   let secrets = secret === null ? [] : [secret, ...otherSecrets]
   const proofs: Proofs = new Map()
@@ -71,7 +74,7 @@ export async function openHost(
     start: false,
     privateKey: identity.privateKey,
     addresses: { listen: [...usable] },
-    transports: [tcp({ dialOpts: { noDelay: true }, listenOpts: { noDelay: true } })],
+    transports: [listener.transport()],
     connectionEncrypters: [patchedNoise()],
     // A window of 1 MiB limits the bytes that an unread stream holds, and those that a heartbeat has to wait for.
     streamMuxers: [yamux({ streamOptions: { maxStreamWindowSize: 1 << 20, initialStreamWindowSize: 256 << 10 } })],
@@ -89,10 +92,9 @@ export async function openHost(
       // No limit here, because `Slots` enforces one. libp2p would refuse the newest connections and keep the silent ones.
       inboundConnectionThreshold: Number.POSITIVE_INFINITY,
       maxIncomingPendingConnections: Number.POSITIVE_INFINITY,
-      // Time to prove the secret and the identity.
-      inboundUpgradeTimeout: 4_000
+      inboundUpgradeTimeout: provingMs
     },
-    connectionGater: gater({ slots, taken, proofs }),
+    connectionGater: gater({ slots, listener, taken, proofs }),
     // This monitor is for non-members, and opens a stream for each ping, which is expensive. Members are watched by `FailureDetector`.
     connectionMonitor: { pingInterval: 300_000, pingTimeout: { minTimeout: 10_000, maxTimeout: 15_000 } },
     services: {
@@ -130,7 +132,8 @@ export async function openHost(
 }
 
 /** Used only to observe each inbound connection, and each peer that has proven its identity. It denies nothing. */
-function gater({ slots, taken, proofs }: { slots: Slots; taken: WeakMap<object, Slot>; proofs: Proofs }): ConnectionGater {
+function gater(parts: { slots: Slots; listener: SharedListener; taken: WeakMap<object, Slot>; proofs: Proofs }): ConnectionGater {
+  const { slots, listener, taken, proofs } = parts
   const onIdentified = (peer: { toString(): string }, connection: object): boolean => {
     taken.get(connection)?.free()
     const proof = proofs.get(connection)
@@ -140,7 +143,7 @@ function gater({ slots, taken, proofs }: { slots: Slots; taken: WeakMap<object, 
   return {
     denyInboundConnection(connection) {
       const close = () => connection.abort(new Error('it was silent for too long, and its slot is needed'))
-      const slot = slots.take(addressOf(connection.remoteAddr.bytes) ?? '', close)
+      const slot = listener.slotOf(connection) ?? slots.take(addressOf(connection.remoteAddr.bytes) ?? '', close)
       taken.set(connection, slot)
       connection.addEventListener('close', () => slot.free())
       return false

@@ -101,6 +101,11 @@ export class LinkKeeper {
     return this.#link && this.#relay
   }
 
+  /** The connection that carries the link. `undefined` if the link is down. */
+  get connection(): Connection | undefined {
+    return this.#link && this.#connection
+  }
+
   /** Returns the link, and opens it if there is none. @throws ClusterError with the reason why it cannot be opened; `signal.reason` */
   async ready({ signal }: Abortable): Promise<OutboundLink> {
     if (this.#link !== undefined) return this.#link

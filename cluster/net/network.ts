@@ -12,6 +12,7 @@ import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.t
 import type { Log } from '../../src/runtime/log.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
+import { Carrier } from './carrier.ts'
 import { dial, resolveAll } from './dial.ts'
 import { FailureDetector, smallClusterMax } from './failure-detector.ts'
 import { type Host, type HostSettings, hasId, openHost } from './host.ts'
@@ -49,6 +50,8 @@ interface Member {
 
 export class Network implements Rpc, AsyncDisposable {
   readonly signatures: Signatures
+  /** Streams for content, beside the links. */
+  readonly carrier: Carrier
   readonly #clock: Clock
   readonly #log: Log
   readonly #settings: NetworkSettings
@@ -76,6 +79,7 @@ export class Network implements Rpc, AsyncDisposable {
     this.#settings = settings
     this.signatures = signaturesOf(settings.identity)
     this.#tasks = new Tasks(logFailures(log))
+    this.carrier = this.#resources.use(new Carrier({ rpc: this, clock, addressesOf: peer => this.#directAddressesOf(peer) }))
     this.#services = {
       hello: () => this.#hello(),
       isMember: peer => this.#members.has(peer),
@@ -103,6 +107,7 @@ export class Network implements Rpc, AsyncDisposable {
   /** @throws ClusterError `cannot_start` if an address cannot be listened on */
   async start(): Promise<void> {
     const accept = (stream: Stream, connection: Connection) => this.#accept(stream, connection)
+    this.carrier.start()
     const host = await openHost(this.#settings, {
       log: this.#log,
       prepare: async (node, upgrader) => {
@@ -112,7 +117,8 @@ export class Network implements Rpc, AsyncDisposable {
         this.#relay = new Relay({ node, upgrader, log: this.#log, isMember, linked, signal: this.#tasks.signal })
         await this.#relay.serve()
       },
-      isMember: address => this.#memberHosts.has(address)
+      isMember: address => this.#memberHosts.has(address),
+      acceptTls: (socket, slot) => this.carrier.acceptTls(socket, slot)
     })
     const { node } = host
     if (this.#tasks.signal.aborted) {
@@ -328,6 +334,17 @@ export class Network implements Rpc, AsyncDisposable {
     return [...new Set([...known, ...more])]
   }
 
+  /** Where the carrier dials a member. If the member has dialled the link, its port is not known from that: only its host is. */
+  #directAddressesOf(peer: PeerId): readonly string[] {
+    const keeper = this.#members.has(peer) ? this.#keepers.get(peer) : undefined
+    if (keeper?.connection === undefined) throw unreachablePeer(peer, 'it is not connected')
+    if (keeper.relay !== undefined) throw unreachablePeer(peer, 'it is reached only through a relay, which carries no content')
+    const linked = String(keeper.connection.remoteAddr).replace(/\/p2p\/.*/, '')
+    if (keeper.connection.direction === 'outbound') return [linked]
+    const isSameHost = (address: string) => Number(address.startsWith(linked.replace(/\d+$/, '')))
+    return this.#addressesOf(peer).toSorted((a, b) => isSameHost(b) - isSameHost(a))
+  }
+
   #announce(peer: PeerId, isUp: boolean): void {
     if (this.#tasks.signal.aborted || !this.#members.has(peer)) return
     for (const listener of this.#listeners) listener(peer, isUp)
@@ -338,6 +355,7 @@ export class Network implements Rpc, AsyncDisposable {
     this.#keepers.get(peer)?.end('it is not a member any more')
     this.#keepers.delete(peer)
     this.#relay?.forget(peer)
+    this.carrier.forget(peer)
     for (const link of [...(this.#inbound.get(peer) ?? [])]) link.end('it is not a member any more')
   }
 

@@ -1,13 +1,19 @@
 /** Builds what serves content: finding holders, and the connections to their Kubos. */
 import type { ContentApi } from '../../src/content/api.ts'
-import { ClusterError } from '../../src/errors.ts'
+import { GatewayService } from '../content/gateway-service.ts'
 import { Locator } from '../content/locator.ts'
 import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
 
 export type ContentParts = ReturnType<typeof buildContent>
 
-export function buildContent({ self, pinset }: Core, { roster }: PeersParts) {
+export function buildContent(core: Core, { roster }: PeersParts) {
+  const { self, pinset, network, ipfs, clock, log, settings, opened } = core
+  const gateways = new GatewayService(
+    { carrier: network.carrier, kubo: ipfs.kubo, clock, log },
+    { gateway: settings.gateway, api: settings.kubo.api }
+  )
+  opened.use(gateways.start())
   const locator = new Locator({ self, pinset, members: () => roster.peers })
 
   const api: ContentApi = {
@@ -17,7 +23,7 @@ export function buildContent({ self, pinset }: Core, { roster }: PeersParts) {
 
     isDenied: () => false,
 
-    connect: peer => Promise.reject(new ClusterError({ code: 'peer_unreachable', peer }, 'no connection for content'))
+    connect: (holder, options) => gateways.connect(holder, options)
   }
   return { api }
 }

@@ -22,8 +22,10 @@ export interface ContentApi {
   isDenied(cid: Cid): boolean
 
   /**
-   * Opens a connection to the gateway of another member's Kubo. It carries plain HTTP/1.1, and the caller closes it.
-   * @throws ClusterError `peer_unreachable` if there is no direct connection, or the member's version cannot serve content
+   * Opens a connection to the gateway of another member's Kubo. It carries plain HTTP/1.1, and the caller closes it. If it breaks, it
+   * emits `error`, not `end`.
+   * @throws ClusterError `peer_unreachable` if the member cannot be dialled, its version cannot serve content, or the gateway of its Kubo
+   *   does not answer. The message is for operators: it names addresses
    */
   connect(holder: PeerId, options?: Abortable): Promise<Duplex>
 }

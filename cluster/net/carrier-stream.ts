@@ -1,0 +1,112 @@
+/**
+ * One stream of the carrier, on a TLS connection of its own. Its bytes travel in frames: four bytes of length, then the content. Length zero
+ * ends one direction. Node reports a TLS connection that was cut as a clean end, so a stream that stops without that frame fails.
+ */
+import { Duplex } from 'node:stream'
+import type { TLSSocket } from 'node:tls'
+import type { PeerId } from '../../src/types.ts'
+import { unreachablePeer } from './link.ts'
+
+const lengthBytes = 4
+/** After this time without a packet, TCP asks whether the other machine is still there. */
+const keepAliveMs = 30_000
+
+export class CarrierStream extends Duplex {
+  readonly peer: PeerId
+  #socket: TLSSocket | undefined
+  /** A write that was made before the connection was there. */
+  #onAttached: ((socket: TLSSocket) => void) | undefined
+  /** The bytes of a length that have arrived, and their value so far. */
+  #length = { bytes: 0, value: 0 }
+  /** Content of the present frame that has not arrived yet. */
+  #missingBytes = 0
+  #hasEndArrived = false
+
+  constructor(peer: PeerId) {
+    super()
+    this.peer = peer
+    // A stream can break while it waits in a pool, or before its user has it.
+    this.on('error', () => {})
+  }
+
+  /** Gives the stream its connection, after the handshake. Until then, writes wait. */
+  attach(socket: TLSSocket): void {
+    this.#socket = socket
+    socket.setNoDelay(true).setKeepAlive(true, keepAliveMs)
+    socket.on('data', bytes => this.#receive(bytes))
+    socket.on('error', error => this.#onClosed(error)).once('close', () => this.#onClosed())
+    this.#onAttached?.(socket)
+  }
+
+  override _read(): void {
+    this.#socket?.resume()
+  }
+
+  override _writev(pieces: { chunk: Buffer }[], done: (error?: Error | null) => void): void {
+    const chunks = pieces.map(({ chunk }) => chunk).filter(({ length }) => length > 0)
+    if (chunks.length === 0) done()
+    else this.#send(chunks, done)
+  }
+
+  override _final(done: (error?: Error | null) => void): void {
+    this.#send([], done)
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#socket?.destroy()
+    done(error)
+  }
+
+  #send(chunks: readonly Buffer[], done: (error?: Error | null) => void): void {
+    const length = Buffer.allocUnsafe(lengthBytes)
+    length.writeUInt32BE(chunks.reduce((sum, chunk) => sum + chunk.length, 0))
+    const all = [length, ...chunks]
+    const write = (socket: TLSSocket) => {
+      socket.cork()
+      for (const [at, chunk] of all.entries())
+        socket.write(chunk, at < chunks.length ? undefined : error => done(error && this.#broken(error)))
+      socket.uncork()
+    }
+    if (this.#socket === undefined) this.#onAttached = write
+    else write(this.#socket)
+  }
+
+  #receive(bytes: Buffer): void {
+    for (let at = 0; at < bytes.length && !this.#hasEndArrived; ) {
+      if (this.#missingBytes === 0) {
+        this.#receiveLength(bytes.readUInt8(at++))
+        continue
+      }
+      const content = bytes.subarray(at, at + this.#missingBytes)
+      at += content.length
+      this.#missingBytes -= content.length
+      if (!this.push(content)) this.#socket?.pause()
+    }
+  }
+
+  #receiveLength(byte: number): void {
+    const length = this.#length
+    length.value = length.value * 256 + byte
+    if (++length.bytes < lengthBytes) return
+    this.#length = { bytes: 0, value: 0 }
+    this.#missingBytes = length.value
+    if (length.value > 0) return
+    this.#hasEndArrived = true
+    this.push(null)
+    // As a socket does, so that `end` is emitted while nobody reads.
+    this.read(0)
+  }
+
+  #onClosed(cause?: Error): void {
+    const fail = () => this.destroy(this.#broken(cause))
+    if (!this.#hasEndArrived) fail()
+    // What has arrived is whole, and can still be read.
+    else if (this.writableEnded) return
+    else if (this.readableEnded) fail()
+    else this.once('end', () => this.writableEnded || fail())
+  }
+
+  #broken(cause: Error | undefined): Error {
+    return unreachablePeer(this.peer, 'the stream broke off', cause)
+  }
+}
