@@ -13,6 +13,8 @@ const keepAliveMs = 30_000
 
 export class CarrierStream extends Duplex {
   readonly peer: PeerId
+  /** As last given to {@link setTimeout}. */
+  timeout = 0
   #socket: TLSSocket | undefined
   /** A write that was made before the connection was there. */
   #onAttached: ((socket: TLSSocket) => void) | undefined
@@ -33,10 +35,36 @@ export class CarrierStream extends Duplex {
   attach(socket: TLSSocket): void {
     this.#socket = socket
     socket.setNoDelay(true).setKeepAlive(true, keepAliveMs)
-    socket.on('data', bytes => this.#receive(bytes))
+    socket.on('data', bytes => this.#receive(bytes)).on('timeout', () => this.emit('timeout'))
     socket.on('error', error => this.#onClosed(error)).once('close', () => this.#onClosed())
     this.#onAttached?.(socket)
   }
+
+  // ---- what an HTTP agent needs of a socket ----
+
+  /** Emits `timeout` after `ms` without bytes; 0 for never. */
+  setTimeout(ms: number): this {
+    this.timeout = ms
+    this.#socket?.setTimeout(ms)
+    return this
+  }
+
+  /** It is always on. */
+  setKeepAlive(): this {
+    return this
+  }
+
+  ref(): this {
+    this.#socket?.ref()
+    return this
+  }
+
+  unref(): this {
+    this.#socket?.unref()
+    return this
+  }
+
+  // ---- Duplex ----
 
   override _read(): void {
     this.#socket?.resume()
