@@ -114,6 +114,10 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
       }),
     restoreTrash: (options = {}) => trash.restore(scoped(options)),
     emptyTrash: (options = {}) => trash.empty(scoped(options)),
+    previewDeny: notBuilt,
+    deny: notBuilt,
+    denyRules: notBuilt,
+    removeDenyRule: notBuilt,
     async allocation(cid, options) {
       await requireFresh(options)
       const pin = await pinset.get(cid)
@@ -206,4 +210,8 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
 
 async function* allWithMatched(pins: AsyncIterable<Pin>): AsyncGenerator<Pin, void, undefined> {
   for await (const pin of pins) yield withMatched(pin)
+}
+
+function notBuilt(): never {
+  throw invalid('this peer has no deny rules')
 }

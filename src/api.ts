@@ -3,6 +3,7 @@
  * implements it over HTTP, and the CLI uses it. The package exports it as `TypedClusterApi`, see `index.ts`.
  */
 
+import type { DenyPreview, DenyRule, ListedDenyRule } from './content/deny.ts'
 import type { ClusterError } from './errors.ts'
 import type { FeedOptions, FeedPage } from './feed.ts'
 import type { PinPage } from './pin-page.ts'
@@ -371,6 +372,36 @@ export interface ClusterApi {
    * @throws ClusterError `invalid`, `no_leader`, `not_ready`
    */
   emptyTrash(options?: TrashFilter & OfOwner & Signed): AsyncIterable<number>
+
+  /**
+   * A dry run of {@link deny}: finds the pins that contain `cid`, with their owners. The members first index their pins, which can take
+   * hours the first time. Progress is yielded at least once a second; the last item has `done`.
+   * @throws ClusterError `invalid` as {@link deny}; `no_leader`, `not_ready`
+   */
+  previewDeny(cid: Cid, options?: Abortable): AsyncIterable<DenyPreview>
+
+  /**
+   * Takes content down, and returns once the rule is agreed. From then on gateways answer 410 for `cid`. In the background, pins that
+   * contain it go into the trash without a hold, and every Kubo removes its blocks; {@link denyRules} shows how far that is. A repeated
+   * call replaces the reason.
+   *
+   * @throws ClusterError `invalid` for an inline CID, the empty file and the empty folder; `refused` if there are too many rules;
+   * `older_peers` while a member has a version without deny rules; `no_leader`, `not_ready`
+   */
+  deny(cid: Cid, options: { readonly reason: string } & Signed): Promise<DenyRule>
+
+  /**
+   * The deny rules, the newest first, with their state on each member.
+   * @param options.cid only the rule for this CID, in any version
+   * @throws ClusterError `not_ready` before the first item
+   */
+  denyRules(options?: { readonly cid?: Cid | undefined } & Abortable): AsyncIterable<ListedDenyRule>
+
+  /**
+   * Lifts the rule for `cid`, in any version. The pins that it took down stay in the trash, and can then be restored.
+   * @throws ClusterError `refused` if there is no such rule; `no_leader`, `not_ready`
+   */
+  removeDenyRule(cid: Cid, options?: Signed): Promise<void>
 
   /**
    * Pins and unpins many CIDs, about a hundred in each log entry. Yields one outcome for each change, in order and batch by batch; a failed

@@ -7,8 +7,8 @@ import type { Cid, PeerId } from './types.ts'
 export type Fault =
   /** The input is invalid; the message says what was expected. */
   | { readonly code: 'invalid' }
-  /** The input is valid, but the present state forbids the call. */
-  | { readonly code: 'refused' }
+  /** The input is valid, but the present state forbids the call. `isDenied`: the content was taken down. */
+  | { readonly code: 'refused'; readonly isDenied?: true }
   /** Some members have a version without the requested feature, or are not reached. Nothing was proposed. */
   | { readonly code: 'older_peers' }
   | { readonly code: 'not_pinned'; readonly cid: Cid }

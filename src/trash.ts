@@ -20,7 +20,8 @@ export interface OwnedRequest {
   readonly createdBy: string
 }
 
-export const removalReasons = ['removed', 'expired'] as const
+/** `denied`: a deny rule took the pin down. A position in this list is stored, so the order must not change. */
+export const removalReasons = ['removed', 'expired', 'denied'] as const
 export type RemovalReason = (typeof removalReasons)[number]
 
 export interface TrashedRequest extends OwnedRequest {
@@ -30,6 +31,8 @@ export interface TrashedRequest extends OwnedRequest {
   /** Empty texts if the request expired. A token with a prefix sees only authors under that prefix. */
   readonly removedBy: Author
   readonly reason: RemovalReason
+  /** With the reason `denied`: the CID of the rule. The request can be restored only after the rule is removed. */
+  readonly deniedCid?: Cid | undefined
   /** The Kubos keep the content until then (`flotilla.unpin_delay`). `null`: they do not, or no longer. */
   readonly heldUntil: number | null
 }

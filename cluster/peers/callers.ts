@@ -60,6 +60,10 @@ const rules: Readonly<Record<keyof ClusterApi, Rule>> = {
   restoreTrash: { right: 'pin', optionsAt: 0 },
   // Otherwise a stolen token could end the protection that the trash gives.
   emptyTrash: { right: 'administer', optionsAt: 0 },
+  previewDeny: { right: 'administer', isEndless: true },
+  deny: { right: 'administer', optionsAt: 1 },
+  denyRules: { right: 'administer' },
+  removeDenyRule: { right: 'administer', optionsAt: 1 },
   pin: { right: 'pin', optionsAt: 1 },
   unpin: { right: 'pin', optionsAt: 1 },
   changePins: { right: 'pin', optionsAt: 1, hasEndlessInput: true },

@@ -312,6 +312,10 @@ export class OwnPins implements ClusterApi {
   collectGarbage = this.#refuse
   importPins = this.#refuse
   emptyTrash = this.#refuse
+  previewDeny = this.#refuse
+  deny = this.#refuse
+  denyRules = this.#refuse
+  removeDenyRule = this.#refuse
   secretStatus = this.#refuse
   replaceSecret = this.#refuse
   endOldSecret = this.#refuse

@@ -28,5 +28,6 @@ const statuses: Readonly<Record<Fault['code'], number>> = {
 }
 
 export function statusOf(fault: Fault): number {
+  if (fault.code === 'refused' && fault.isDenied) return 410
   return fault.code === 'unauthorized' && fault.isKnown ? 403 : statuses[fault.code]
 }

@@ -329,6 +329,15 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     yield* this.#changeTrash('/trash/empty', { options, body: purgeJson, signal }, purgedJson)
   }
 
+  previewDeny: ClusterApi['previewDeny'] = this.#withoutRoute
+  deny: ClusterApi['deny'] = this.#withoutRoute
+  denyRules: ClusterApi['denyRules'] = this.#withoutRoute
+  removeDenyRule: ClusterApi['removeDenyRule'] = this.#withoutRoute
+
+  #withoutRoute(): never {
+    throw invalid('the REST API has no route for deny rules')
+  }
+
   async *#changeTrash<T>(
     path: string,
     { options, body, signal }: { readonly options: TrashFilter; readonly body: typeof purgeJson } & Abortable,

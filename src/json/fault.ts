@@ -88,8 +88,9 @@ export function faultFromHeader(text: string): Fault | undefined {
       return { code, peer: tryPeerId(String(from.peer)) ?? null }
     case 'unauthorized':
       return { code, ...(from.isKnown === true && { isKnown: true }) }
-    case 'invalid':
     case 'refused':
+      return { code, ...(from.isDenied === true && { isDenied: true }) }
+    case 'invalid':
     case 'older_peers':
     case 'outcome_unknown':
     case 'conflict':

@@ -136,6 +136,7 @@ component(requestJson, 'PinRequest', 'The wish of one owner to keep a CID pinned
 })
 component(trashedJson, 'TrashedRequest', 'A request that was removed or has expired.', {
   entry: 'unique in the trash, where a CID can be many times',
+  denied_cid: 'with the reason `denied`: the CID of the deny rule that took the pin down',
   removed: 'the time of the removal',
   removed_by: 'who removed it, from which address and through which port',
   held_until: 'the Kubos keep the content until then; empty: they do not, or no longer'

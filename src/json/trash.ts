@@ -35,7 +35,8 @@ export const trashedJson = object<TrashedRequest>({
   removedAt: field('removed', time),
   removedBy: field('removed_by', authorJson),
   reason: field('reason', choice(removalReasons, 'removed')),
-  heldUntil: field('held_until', orEmpty(time))
+  heldUntil: field('held_until', orEmpty(time)),
+  deniedCid: optional('denied_cid', cid)
 })
 
 export const restoreOutcomeJson = object<RestoreOutcome>({

@@ -98,6 +98,14 @@ export function otherVersionOf(cid: Cid): Cid | undefined {
   return bytes[0] === 1 && bytes[1] === 0x70 && bytes[2] === 0x12 && bytes[3] === 0x20 ? cidFromBytes(bytes.slice(2)) : undefined
 }
 
+/** The multihash, by which Kubo stores a block whatever the version and the codec of its CID. @returns shared bytes, which must not be changed */
+export function multihashOf(cid: Cid): Uint8Array {
+  const bytes = cidBytes(cid)
+  if (bytes[0] === 0x12) return bytes
+  // The version takes one byte, and the codec is a varint.
+  return bytes.subarray(bytes.findIndex((byte, at) => at > 0 && byte < 0x80) + 1)
+}
+
 /** The same CID is decoded several times within milliseconds, for rows and for messages. */
 const recentBytes = new Recent<Cid, Uint8Array>(512)
 

@@ -2,6 +2,8 @@
  * The smallest implementation of `ClusterApi`, for tests of the HTTP servers and the client: three peers without a network, which agree at once.
  * Their Kubos pin at once, or when the test calls `release`.
  */
+
+import { requireDeniable } from '../../cluster/content/deny/refusals.ts'
 import { asSeen, hasExpired, merged, notPinned, pinned, rolledBack, shareOf, unpinned } from '../../cluster/pins/request-edits.ts'
 import { criteriaOf } from '../../cluster/state/listing.ts'
 import { selected, withMatched } from '../../cluster/state/pin-match.ts'
@@ -24,6 +26,7 @@ import type {
   UnpinCall,
   Which
 } from '../../src/api.ts'
+import type { DenyPreview, DenyRule, ListedDenyRule } from '../../src/content/deny.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { FeedOptions, FeedPage } from '../../src/feed.ts'
 import { type PinPage, pagesOf } from '../../src/pin-page.ts'
@@ -83,6 +86,7 @@ import type {
   Status,
   WishedChange
 } from '../../src/types.ts'
+import { MemoryDenyRules } from './memory-deny.ts'
 import { pageIn } from './memory-pin-search.ts'
 import { MemoryTokens } from './memory-tokens.ts'
 import { MemoryTrash } from './memory-trash.ts'
@@ -295,6 +299,7 @@ export class MemoryCluster implements ClusterApi {
     const { signal, scope } = call
     this.#enter(signal)
     const cid = resolve(target)
+    this.denied.requireAllowed(cid)
     const size = scope === undefined ? null : await this.known.quotas.sizeOf(scope, { cid, mode: 'recursive' })
     const seen = (pin: Pin | undefined) => (scope && pin ? shareOf(pin, scope.prefix, this.known.nowMs(), this.known.owners.isUnder) : pin)
     if (scope && !seen(this.pins.get(cid))) {
@@ -404,6 +409,41 @@ export class MemoryCluster implements ClusterApi {
     const gone = this.trashed.select(this.#scoped(options))
     this.trashed.remove(gone)
     yield gone.length
+  }
+
+  readonly denied = new MemoryDenyRules(memoryPeers)
+
+  async *previewDeny(cid: Cid, { signal }: Abortable = {}): AsyncIterable<DenyPreview> {
+    this.#enter(signal)
+    requireDeniable(cid)
+    const pins = [...this.pins.values()]
+      .filter(pin => this.denied.contains(pin.cid, cid))
+      .map(pin => ({ cid: pin.cid, name: pin.name, owners: this.known.owners.ownersOf(pin), isHeld: false }))
+    const unsearched = [...this.silent].map(peer => this.#info(peer).name)
+    yield* this.#stream<DenyPreview>([
+      { pins: [], found: 0, unindexed: this.pins.size, unsearched, done: false },
+      { pins, found: pins.length, unindexed: 0, unsearched, done: true }
+    ])
+  }
+
+  async deny(cid: Cid, { reason, author, signal }: { readonly reason: string } & Signed): Promise<DenyRule> {
+    this.#enter(signal)
+    const rule = this.denied.add(cid, reason, author)
+    for (const pin of [...this.pins.values()].filter(one => this.denied.contains(one.cid, cid))) {
+      this.#store(pin, [])
+      this.trashed.add(pin, requestsOf(pin), author, { reason: 'denied', deniedCid: rule.cid })
+    }
+    return rule
+  }
+
+  async *denyRules({ cid, signal }: { readonly cid?: Cid | undefined } & Abortable = {}): AsyncIterable<ListedDenyRule> {
+    this.#enter(signal)
+    yield* this.#stream(this.denied.list(cid))
+  }
+
+  async removeDenyRule(cid: Cid, { signal }: Signed = {}): Promise<void> {
+    this.#enter(signal)
+    this.denied.remove(cid)
   }
 
   async allocation(cid: Cid, { consistency, signal }: ReadOptions = {}): Promise<Pin> {

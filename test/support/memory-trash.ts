@@ -21,10 +21,15 @@ export class MemoryTrash {
     this.#owners = owners
   }
 
-  add(pin: Pin, requests: readonly PinRequest[], removedBy: Author = { name: '', address: '' }): void {
+  add(
+    pin: Pin,
+    requests: readonly PinRequest[],
+    removedBy: Author = { name: '', address: '' },
+    cause: Partial<Pick<TrashedRequest, 'reason' | 'deniedCid'>> = {}
+  ): void {
     const removedAt = Date.now()
     const stamp = removedAt.toString(16).padStart(16, '0') + (this.#serial++).toString(16).padStart(12, '0')
-    const removal = { removedAt, removedBy, reason: 'removed', heldUntil: null } as const
+    const removal = { removedAt, removedBy, reason: 'removed', heldUntil: null, ...cause } as const
     const added = requests.map(request => {
       return { pin, request, shown: { ...this.#owners.described(pin.cid, request), ...removal, entry: `${stamp}-${requestId(request)}` } }
     })

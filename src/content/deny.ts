@@ -1,0 +1,92 @@
+/** Deny rules, which take content down. A rule names a multihash, so it covers every version and codec of a CID. Times are Unix milliseconds. */
+import { ClusterError } from '../errors.ts'
+import { multihashOf } from '../text/codec.ts'
+import type { Cid, PeerId } from '../types.ts'
+
+export const denyRulesMax = 50_000
+/** In UTF-16 code units. */
+export const denyReasonMax = 500
+/** Keepers that one peer names for one rule. */
+export const keepersMax = 10
+
+export interface DenyRule {
+  /** As it was given when the rule was added. */
+  readonly cid: Cid
+  /** For administrators only. */
+  readonly reason: string
+  readonly createdAt: number
+  /** The user or the token that added the rule; empty if the port needed neither. */
+  readonly createdBy: string
+}
+
+/** A rule, and how far each member has enforced it. */
+export interface ListedDenyRule extends DenyRule {
+  /** The first of `kept`, `unknown`, `pending` and `removed` that any member has. */
+  readonly state: DenyState
+  readonly peers: readonly PeerDenyState[]
+}
+
+/**
+ * `kept`: something that the cluster never removes has the block. `unknown`: the peer or its Kubo does not answer. `pending`: the peer is
+ * still at work. `removed`: Kubo did not have the block at the last check, and the blocks below it were removed.
+ */
+export const denyStates = ['kept', 'unknown', 'pending', 'removed'] as const
+export type DenyState = (typeof denyStates)[number]
+
+export interface PeerDenyState {
+  readonly peer: PeerId
+  readonly peerName: string
+  readonly state: DenyState
+  /** Why it is `pending` or `unknown`, as a clause such as "its Kubo does not answer". Otherwise empty. */
+  readonly detail: string
+  /** Empty unless the state is `kept`. */
+  readonly keptBy: readonly Keeper[]
+  /** When Kubo was last asked for the block; `null` if it was not since the peer started. */
+  readonly checkedAt: number | null
+}
+
+export const keeperKinds = ['pin', 'mfs'] as const
+
+/** What keeps a denied block in a Kubo. */
+export interface Keeper {
+  readonly kind: (typeof keeperKinds)[number]
+  /** The CID of the manual pin, or the path in MFS. */
+  readonly name: string
+}
+
+/** One step of the search for the pins that a rule would take down. */
+export interface DenyPreview {
+  /** Found since the previous item. Each pin comes once. */
+  readonly pins: readonly ContainingPin[]
+  /** Pins found so far. */
+  readonly found: number
+  /** Copies that the members have not indexed yet. If the last item has some, more pins may contain the CID. */
+  readonly unindexed: number
+  /** Names of the members that could not be searched. Pins that only they hold are missing. */
+  readonly unsearched: readonly string[]
+  readonly done: boolean
+}
+
+export interface ContainingPin {
+  readonly cid: Cid
+  readonly name: string
+  /** Each owner once, see `OwnedRequest.owner`. */
+  readonly owners: readonly string[]
+  /** The pin was removed before, and the trash holds its content. A rule ends that hold. */
+  readonly isHeld: boolean
+}
+
+/** The state of a rule in the whole cluster. */
+export function denyStateOf(peers: readonly Pick<PeerDenyState, 'state'>[]): DenyState {
+  return denyStates.find(state => peers.some(peer => peer.state === state)) ?? 'unknown'
+}
+
+/** The error for a call that would pin `root`. Anyone may read it, so it lacks the reason. @param denied `root` itself, or a block below it */
+export function takenDown(root: Cid, denied: Cid): ClusterError {
+  const isRoot = multihashOf(root).join() === multihashOf(denied).join()
+  const subject = isRoot ? root : `${root} contains ${denied}, which`
+  return ClusterError.traceless(
+    { code: 'refused', isDenied: true },
+    `${subject} was taken down by the operator of this cluster, so it cannot be pinned`
+  )
+}
