@@ -60,7 +60,9 @@ export async function openServers(
   )
   const rest: OpenServer | null = opened.use(settings.rest && (await openRestServer({ ...served, serveHttp }, settings.rest)))
   const kubo: OpenServer | null = opened.use(settings.kubo && (await openIpfsProxy(served, settings.kubo)))
-  const gateway: OpenServer | null = opened.use(settings.gateway && (await openGatewayServer(served, settings.gateway)))
+  const gateway: OpenServer | null = opened.use(
+    settings.gateway && (await openGatewayServer({ ...served, gatewayMetrics: metrics?.ofGateway() }, settings.gateway))
+  )
   const pinning: OpenServer | null = opened.use(settings.pinning && (await openPinningIfPortIsFree(served, settings.pinning)))
   const owned = opened.move()
   return {

@@ -23,11 +23,13 @@ import {
   httpAddresses,
   integer,
   methods,
+  networks,
   origins,
   password,
   peerAddresses,
   peerIds,
   placements,
+  publicOrigin,
   secret,
   text,
   textMap,
@@ -202,6 +204,37 @@ export const rows = {
         'Address of the gateway of Kubo: Addresses.Gateway in its configuration. Further addresses, such as those of other members, are used while the first does not answer.'
       ),
       pinnedOnly: row('pinned_only', flag, false, 'Show only CIDs that the cluster has pinned recursively, and the content below them.'),
+      publicUrl: row(
+        'public_url',
+        publicOrigin,
+        '',
+        'Address of this gateway that the router gives to clients. If empty, it is the one that the client has used, and shared caches may not keep the answer.'
+      ),
+      routerListsKubos: row(
+        'router_lists_kubos',
+        flag,
+        false,
+        'The router also names the Kubos that hold a CID. By Bitswap they give out every block that they have, pinned or not.'
+      ),
+      trustedProxies: row(
+        'trusted_proxies',
+        networks,
+        ['loopback'],
+        'Reverse proxies whose `X-Forwarded-For` names the client. A Unix socket counts as loopback.'
+      ),
+      unlimitedClients: row('unlimited_clients', networks, ['loopback', 'private'], 'Clients to which the next two limits do not apply.'),
+      clientRequestsMax: row(
+        'client_requests_max',
+        integer({ least: 0 }),
+        128,
+        'Concurrent requests of one IPv4 address or IPv6 /64; 0 means no limit. Further ones wait for up to 10 s, then get status 429.'
+      ),
+      clientRequestsPerSecond: row(
+        'client_requests_per_second',
+        integer({ least: 0 }),
+        500,
+        'Rate of such a client, after a burst of ten times as many; 0 means no limit. Faster requests wait in the same way.'
+      ),
       sslCertFile: row('ssl_cert_file', text, '', 'Certificate for HTTPS, as in `api.restapi`.'),
       sslKeyFile: row('ssl_key_file', text, '', 'Private key of the certificate.'),
       basicAuthCredentials: row(

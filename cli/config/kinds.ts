@@ -9,6 +9,7 @@ import { tryParse } from '../../src/errors.ts'
 import { type AccessRule, authorizationOf, Secret, withoutLogin } from '../../src/secret.ts'
 import { socketAddressOf } from '../../src/text/address.ts'
 import { formatDuration, parseBoolean, parseDuration, tryPeerId } from '../../src/text/codec.ts'
+import { isNetwork } from '../../src/text/networks.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
 import { withoutQuotes } from './environment.ts'
 
@@ -120,6 +121,26 @@ export const origins: Kind<readonly string[]> = {
     const wrong = values.find(value => !/^(\*|null|\w[\w+.-]*:\/\/[^/\s]+)$/.test(value))
     return wrong === undefined ? undefined : `${shown(wrong)}, which no page has as its origin: expected text like https://app.example.com`
   }
+}
+
+export const networks: Kind<readonly string[]> = bracketed(
+  list('a list of IP addresses, ranges such as 10.1.0.0/16, and the words loopback and private', item => {
+    const network = item.trim().toLowerCase()
+    return isNetwork(network) ? network : undefined
+  })
+)
+
+/** Scheme, host and port; or empty. */
+export const publicOrigin: Kind<string> = {
+  expected: 'an address without a path, such as https://ipfs.example.net, or ""',
+  fromJson: value => {
+    if (value === '' || typeof value !== 'string') return value === '' ? value : undefined
+    const url = URL.parse(value)
+    return url !== null && /^https?:$/.test(url.protocol) && url.href === `${url.origin}/` ? url.origin : undefined
+  },
+  fromText: value => publicOrigin.fromJson(value.trim()),
+  toJson: value => value,
+  emptied: () => ''
 }
 
 /** Metrics and tags, whose names may have blanks. */

@@ -29,6 +29,13 @@ export function serverSettings(config: Config, folder: string): DoorSettings {
       listen: gateway.httpListenMultiaddress,
       nodes: gateway.nodeMultiaddress,
       pinnedOnly: gateway.pinnedOnly,
+      router: { publicUrl: gateway.publicUrl, listsKubos: gateway.routerListsKubos },
+      clients: {
+        trustedProxies: gateway.trustedProxies,
+        unlimitedClients: gateway.unlimitedClients,
+        clientRequestsMax: gateway.clientRequestsMax,
+        clientRequestsPerSecond: gateway.clientRequestsPerSecond
+      },
       certificate: certificateOf(gateway, folder),
       basicAuth: gateway.basicAuthCredentials?.reveal() ?? null,
       closeTimeoutMs

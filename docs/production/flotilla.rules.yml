@@ -206,6 +206,12 @@ groups:
         annotations:
           summary: 'The port {{ $labels.door }} has refused more than 100 passwords or tokens in 10 minutes'
           description: 'A program has an old secret, or a client is guessing. The log of the peers has the addresses.'
+      - alert: FlotillaGatewayBusy
+        expr: increase(flotilla_gateway_refusals_total{reason="busy"}[10m]) > 100
+        labels: {severity: critical}
+        annotations:
+          summary: 'The gateway of {{ $labels.instance }} has turned away more than 100 requests in 10 minutes'
+          description: 'All its slots are taken. Put more peers behind its name, or lower api.gateway.client_requests_max.'
       - alert: FlotillaNotMonitored
         expr: absent(flotilla_problems)
         for: 300s

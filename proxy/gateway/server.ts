@@ -10,9 +10,13 @@ import { defaultCors } from '../http/cors.ts'
 import { disconnectSignal } from '../http/paths.ts'
 import { refuse, sendError, textErrors } from '../http/reply.ts'
 import type { OpenServer } from '../http/server.ts'
+import { Admission, type AdmissionParts, type AdmissionSettings } from './admission.ts'
 import { headersForKubo, sendResponse } from './client-side.ts'
+import type { Client } from './clients.ts'
 import { addFollowers } from './followers.ts'
+import { ipnsRecordOf } from './ipns-records.ts'
 import { effectiveHost, PinnedRoots, rootOf } from './pinned-roots.ts'
+import { Router, type RouterSettings, routerPath } from './router.ts'
 import { Upstream } from './upstream.ts'
 
 export interface GatewaySettings extends Pick<ApiServerSettings, 'listen' | 'certificate' | 'basicAuth' | 'closeTimeoutMs'> {
@@ -20,9 +24,13 @@ export interface GatewaySettings extends Pick<ApiServerSettings, 'listen' | 'cer
   readonly nodes: readonly string[]
   /** Whether only content below pinned roots is shown. */
   readonly pinnedOnly: boolean
+  /** Default: it names only this gateway, at the address that the client has used. */
+  readonly router?: Pick<RouterSettings, 'publicUrl' | 'listsKubos'>
+  /** Default: no limits per client. */
+  readonly clients?: AdmissionSettings
 }
 
-interface GatewayParts extends ApiServerParts {
+interface GatewayParts extends ApiServerParts, AdmissionParts {
   readonly api: Pick<ClusterApi, 'allocation' | 'answerFollower'>
   readonly content?: ContentApi | undefined
 }
@@ -36,8 +44,7 @@ const limits = {
   // Leaves file descriptors for the rest of the peer.
   connectionsMax: 1_024
 }
-/** Maximum of concurrent requests to Kubo. */
-const requestsMax = 256
+const noClientLimits = { trustedProxies: [], unlimitedClients: [], clientRequestsMax: 0, clientRequestsPerSecond: 0 }
 const readMethods = ['GET', 'HEAD', 'OPTIONS']
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
@@ -52,10 +59,12 @@ export async function openGatewayServer(parts: GatewayParts, settings: GatewaySe
   } as const
   const upstream = await Upstream.open(settings.nodes, parts.content)
   const gateway = new Gateway(upstream, parts, settings)
+  const admission = new Admission(parts, settings.clients ?? noClientLimits)
   return openApiServer(parts, service, { ...limits, ...settings, headers: {}, cors: { ...defaultCors, allowedOrigins: [] } }, app => {
     app.addHook('onClose', async () => upstream[Symbol.dispose]())
+    app.addHook('onClose', async () => admission[Symbol.dispose]())
     addFollowers(app, parts)
-    app.all('/*', (_request, reply) => gateway.serve(reply))
+    app.all('/*', (_request, reply) => admission.admit(reply, client => gateway.serve(reply, client)))
   })
 }
 
@@ -64,29 +73,27 @@ class Gateway {
   readonly #content: ContentApi | undefined
   readonly #pinned: PinnedRoots | null
   readonly #hasUsers: boolean
-  #requests = 0
+  readonly #router: Router | undefined
 
-  constructor(upstream: Upstream, { api, content }: GatewayParts, { pinnedOnly, basicAuth }: GatewaySettings) {
+  constructor(upstream: Upstream, { api, content }: GatewayParts, { pinnedOnly, basicAuth, router }: GatewaySettings) {
     this.#upstream = upstream
     this.#content = content
     this.#pinned = pinnedOnly ? new PinnedRoots(api) : null
     this.#hasUsers = basicAuth !== null
+    const routerSettings = { publicUrl: '', listsKubos: false, ...router, pinnedOnly, hasUsers: this.#hasUsers }
+    this.#router = content && new Router({ content, ipnsRecord: (name, signal) => ipnsRecordOf(upstream, name, signal) }, routerSettings)
   }
 
-  async serve(reply: FastifyReply): Promise<void> {
+  async serve(reply: FastifyReply, client: Client): Promise<void> {
     const { raw: request } = reply.request
     const response = reply.raw
+    if (this.#router && request.url?.startsWith(routerPath) && !isContent(request))
+      return this.#router.serve({ reply, client, signal: disconnectSignal(response) })
     if (!readMethods.includes(request.method ?? '')) {
       response.setHeader('Allow', readMethods.join(', '))
       return refuse(reply, textErrors, 405, 'this gateway is for reading: nothing can be changed here')
     }
     if (!isContent(request)) return refuse(reply, textErrors, 404, 'this gateway shows /ipfs/<cid> and /ipns/<name>, and nothing else')
-    if (this.#requests >= requestsMax) {
-      response.setHeader('Retry-After', '1')
-      return refuse(reply, textErrors, 503, `this gateway is busy with ${requestsMax} other requests: ask again shortly`)
-    }
-    this.#requests++
-    response.once('close', () => this.#requests--)
     try {
       await this.#forward(reply, disconnectSignal(response))
     } catch (error) {

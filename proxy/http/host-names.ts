@@ -6,20 +6,14 @@
  * attacker cannot have.
  */
 import type { IncomingHttpHeaders } from 'node:http'
-import { BlockList, isIP } from 'node:net'
+import { isIP } from 'node:net'
 import { ownPageHeader } from '../../src/json/fault.ts'
+import { localNetworks } from '../../src/text/networks.ts'
 
 /** Names that nobody can register: of this machine, of containers and of local networks. */
 const localEndings = /(^|\.)(localhost|local|internal|home\.arpa)$/
 /** Maximum of characters of a name in messages and in the log. */
 const nameLengthMax = 200
-
-/** Addresses that no public site can have. */
-const privateAddresses = new BlockList()
-for (const subnet of ['10.0.0.0/8', '100.64.0.0/10', '127.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '::1/128', 'fc00::/7']) {
-  const [address = '', bits] = subnet.split('/')
-  privateAddresses.addSubnet(address, Number(bits), isIP(address) === 6 ? 'ipv6' : 'ipv4')
-}
 
 export class HostNames {
   readonly #names: ReadonlySet<string>
@@ -45,8 +39,7 @@ export class HostNames {
     const host = /^https?:\/\/([^/]+)$/.exec(origin)?.[1]
     if (host === undefined) return false
     const name = normalize(host.replace(/:\d*$/, ''))
-    const version = isIP(name)
-    return version === 0 ? this.isKnown(host) : this.#names.has(name) || privateAddresses.check(name, version === 6 ? 'ipv6' : 'ipv4')
+    return isIP(name) === 0 ? this.isKnown(host) : this.#names.has(name) || localNetworks.has(name)
   }
 
   /** @returns one sentence that names the setting to change; `undefined` if the request may pass */

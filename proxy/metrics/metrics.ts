@@ -11,6 +11,7 @@ import type { ClusterApi } from '../../src/api.ts'
 import { severities } from '../../src/problem-titles.ts'
 import type { Publication } from '../../src/publications.ts'
 import { type Overview, problemCodes, type Shortage } from '../../src/types.ts'
+import { GatewayMetrics } from './gateway.ts'
 
 export interface MetricsParts {
   readonly api: Pick<ClusterApi, 'overview' | 'shortage' | 'publications'>
@@ -159,6 +160,7 @@ export class Metrics {
   readonly #problemAges: Gauge<(typeof problemAges.labels)[number]>
   readonly #unreplicated: Counter<'command' | 'fate'>
   readonly #refusedSecrets: Counter<'door'>
+  #gateway: GatewayMetrics | undefined
 
   constructor({ api, pinRequests, trashSize }: MetricsParts) {
     const registers = [this.#registry]
@@ -204,6 +206,12 @@ export class Metrics {
     this.#refusedSecrets.inc({ door: port })
   }
 
+  /** Adds the metrics of the gateway. */
+  ofGateway(): GatewayMetrics {
+    this.#gateway ??= new GatewayMetrics(this.#registry)
+    return this.#gateway
+  }
+
   get contentType(): string {
     return this.#registry.contentType
   }
@@ -237,6 +245,7 @@ export class Metrics {
       const labels = { code, severity: severities[urgency], peer: names.toSorted().join(', ') }
       this.#problemAges.set(labels, Math.max(0, Math.round((Date.now() - since) / 1_000)))
     }
+    this.#gateway?.refresh()
     return this.#registry.metrics()
   }
 }

@@ -41,6 +41,12 @@ export function alertRules({ afterSeconds, forSeconds }: AlertTimes = { afterSec
       summary: "'The port {{ $labels.door }} has refused more than 100 passwords or tokens in 10 minutes'",
       description: 'A program has an old secret, or a client is guessing. The log of the peers has the addresses.'
     }),
+    rule('FlotillaGatewayBusy', {
+      expression: 'increase(flotilla_gateway_refusals_total{reason="busy"}[10m]) > 100',
+      severity: 'critical',
+      summary: "'The gateway of {{ $labels.instance }} has turned away more than 100 requests in 10 minutes'",
+      description: 'All its slots are taken. Put more peers behind its name, or lower api.gateway.client_requests_max.'
+    }),
     rule('FlotillaNotMonitored', {
       expression: 'absent(flotilla_problems)',
       forSeconds,

@@ -6,6 +6,7 @@ const chosen = 'job=~"$job"'
 /** Peers see the same problems and the same pins. */
 const onAllPeers = 'max without (instance, pod)'
 const ages = `${onAllPeers} (${problemAges.name}{${chosen}})`
+const gatewayRate = (labels: string, name: string) => `sum by (${labels}) (rate(flotilla_gateway_${name}{${chosen}}[$__rate_interval]))`
 
 interface Query {
   readonly expression: string
@@ -149,6 +150,35 @@ const panels: readonly Panel[] = [
         legend: 'failed'
       }
     ],
+    look: { min: 0 }
+  },
+  {
+    title: 'Requests to the gateways',
+    kind: 'timeseries',
+    size: [8, 8],
+    unit: 'reqps',
+    queries: [
+      { expression: gatewayRate('status', 'requests_total'), legend: '{{status}}' },
+      { expression: gatewayRate('reason', 'refusals_total'), legend: 'refused: {{reason}}' }
+    ],
+    look: { min: 0, noValue: 'No peer has a gateway' }
+  },
+  {
+    title: 'Content served',
+    description: 'From the own Kubo, from another holder, or fetched by a Kubo that then stores one more copy.',
+    kind: 'timeseries',
+    size: [8, 8],
+    unit: 'Bps',
+    queries: [{ expression: gatewayRate('source', 'sent_bytes_total'), legend: '{{source}}' }],
+    look: { min: 0 }
+  },
+  {
+    title: 'Time to the first byte',
+    description: '95th percentile.',
+    kind: 'timeseries',
+    size: [8, 8],
+    unit: 's',
+    queries: [{ expression: `histogram_quantile(0.95, ${gatewayRate('le, source', 'first_byte_seconds_bucket')})`, legend: '{{source}}' }],
     look: { min: 0 }
   }
 ]

@@ -1,4 +1,5 @@
 /** The reference page of the metrics for Prometheus, printed from their tables: `docs/reference/metrics.md`. */
+import { gatewayMetrics } from '../../proxy/metrics/gateway.ts'
 import { clientCounters, gauges, pinCounters, problemAges, problemGauge, publicationGauges } from '../../proxy/metrics/metrics.ts'
 import { alertNameOf, problemTitles } from '../../src/problem-titles.ts'
 import { problemCodes } from '../../src/types.ts'
@@ -7,7 +8,7 @@ import { rowsOf } from './table.ts'
 export function metricsPage(): string {
   return `${[
     '# Metrics for Prometheus',
-    'Printed from `proxy/metrics/metrics.ts`; a test holds it to the code.',
+    'Printed from the tables in `proxy/metrics`; a test holds it to the code.',
     [
       'Set `observations.metrics.enable_stats` to `true`, and a peer serves its metrics at `http://127.0.0.1:8888/metrics`.',
       'The address is [`observations.metrics.prometheus_endpoint`](configuration.md#observationsmetrics).',
@@ -37,15 +38,20 @@ export function metricsPage(): string {
       ['metric', 'unit', 'labels', 'meaning'],
       [
         ...Object.entries(pinCounters).map(([name, { unit, help }]) => [`\`${name}\``, unit, '', help]),
-        ...Object.entries(clientCounters).map(([name, { unit, help, labels }]) => [
-          `\`${name}\``,
-          unit,
-          Object.entries(labels)
-            .map(([label, values]) => `\`${label}\`: ${values}`)
-            .join('; '),
-          help
-        ])
+        ...Object.entries(clientCounters).map(([name, { unit, help, labels }]) => [`\`${name}\``, unit, labelsOf(labels), help])
       ]
+    ),
+    '## The gateway',
+    'A peer has these if its [gateway](gateway.md) is open. Calls of followers, and requests without the right password, are not counted.',
+    rowsOf(
+      ['metric', 'type', 'labels', 'meaning'],
+      Object.entries(gatewayMetrics).map(([name, { kind, help, labels }]) => [`\`${name}\``, kind, labelsOf(labels), help])
     )
   ].join('\n\n')}\n`
+}
+
+function labelsOf(labels: Readonly<Record<string, string>>): string {
+  return Object.entries(labels)
+    .map(([label, values]) => `\`${label}\`: ${values}`)
+    .join('; ')
 }

@@ -35,6 +35,7 @@ test('the tables of rest-api.md are as the code prints them (WRITE_PAGES=1 write
 
 test('every metric that a peer serves is on the page', async () => {
   const metrics = new Metrics({ api: new MemoryCluster(), pinRequests: () => ({ asked: 0, failed: 0 }) })
+  metrics.ofGateway()
   const served = [...(await metrics.text()).matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name)
   assert.deepEqual(served.toSorted(), [...metricsPage().matchAll(/^\| `(\w+_\w+)`/gm)].map(([, name]) => name).toSorted())
 })

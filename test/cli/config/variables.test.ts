@@ -39,6 +39,7 @@ function otherTextOf({ row }: ConfigKey): string {
     '{"ann": {"AuthSecret": "bearer:a", "AllowedPaths": ["/"]}}',
     ...(/^one of (.*)$/.exec(kind.expected)?.[1]?.split(', ') ?? []),
     'https://a/',
+    '192.0.2.0/24',
     'anything'
   ]
   const text = texts.find(text => {

@@ -32,6 +32,7 @@ test('each alert begins and ends with its cause, and each query of the board fin
   cluster.overview = async () => ({ ...overview, problemDetails })
   cluster.shortage = async () => ({ ageMs: 0, pins: 9, short: unreachable, unreachable, arriving: 0 })
   const metrics = new Metrics({ api: cluster, pinRequests: () => ({ asked: 3, failed: 1 }) })
+  const gateway = metrics.ofGateway()
   const server = await openMetricsServer({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0' })
   await using _server = server
   const { host } = new URL(urlOf(socketAddressOf(server.addresses[0] ?? '')))
@@ -62,7 +63,9 @@ test('each alert begins and ends with its cause, and each query of the board fin
   }))
   unreachable = 2
   for (let call = 0; call < 500; call++) metrics.countRefusedSecret('rest')
-  await fire('all fire', ...problemCodes.map(alertNameOf), 'FlotillaProblem', 'FlotillaPinsUnreachable', 'FlotillaSecretsRefused')
+  for (let call = 0; call < 500; call++) gateway.countRefusal('busy')
+  const refusals = ['FlotillaSecretsRefused', 'FlotillaGatewayBusy']
+  await fire('all fire', ...problemCodes.map(alertNameOf), 'FlotillaProblem', 'FlotillaPinsUnreachable', ...refusals)
   const firing = await prometheus.firing()
   const full = firing.find(({ labels }) => labels.alertname === 'FlotillaKuboFull')
   assert.deepEqual([full?.labels.severity, full?.labels.peer], ['critical', peer?.name])
@@ -74,8 +77,8 @@ test('each alert begins and ends with its cause, and each query of the board fin
 
   problemDetails = []
   unreachable = 0
-  // Its ten minutes are not over.
-  await fire('all end', 'FlotillaSecretsRefused')
+  // Their ten minutes are not over.
+  await fire('all end', ...refusals)
   await server[Symbol.asyncDispose]()
   await until('nobody is read', async () => (await names()).includes('FlotillaNotMonitored'), 30_000)
 })
