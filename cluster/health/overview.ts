@@ -2,6 +2,7 @@
 import type { Overview, PeerHealth, PeerId, Problem, Role, Status } from '../../src/types.ts'
 import type { ConsensusStatus } from '../consensus/consensus.ts'
 import { etcdNotes } from './etcd-problems.ts'
+import { undialableNotes } from './findability-problems.ts'
 import { heldNotes, heldSpace } from './held-space.ts'
 import type { DetectedProblem } from './problem.ts'
 import { type Observed, problemsOf } from './problems.ts'
@@ -14,7 +15,7 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
   const problems = problemsOf(observed, peers)
   const answering = peers.filter(({ role }) => role !== 'unreachable')
   const reportOf = (peer: PeerId) => observed.known(peer)?.report
-  const notes = [...etcdNotes(answering, reportOf), ...heldNotes(peers, reportOf)]
+  const notes = [...etcdNotes(answering, reportOf), ...heldNotes(peers, reportOf), ...undialableNotes(answering, reportOf)]
   const { heldPins = 0 } = observed
   return {
     clusterId: consensus.clusterId,

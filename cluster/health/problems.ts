@@ -5,6 +5,7 @@ import type { MachineDuty, PeerHealth, PeerId } from '../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'
 import { connectivityProblems } from './connectivity-problems.ts'
 import { etcdProblems } from './etcd-problems.ts'
+import { unfindableKubo } from './findability-problems.ts'
 import { adviceForHeld } from './held-space.ts'
 import { refusedScrub, unconnectedKubos, unfitKubo, unreadablePins } from './kubo-problems.ts'
 import type { LastReport } from './monitor.ts'
@@ -86,7 +87,8 @@ export function problemsOf(observed: Observed, peers: Peers): readonly DetectedP
     ...sharedKubos(peers, reportOf),
     ...shortPins(leader?.short),
     ...stuckPins(leader?.restoring?.stuck),
-    ...unconnectedKubos(answering, reportOf)
+    ...unconnectedKubos(answering, reportOf),
+    ...each(answering, unfindableKubo)
   ]
 }
 

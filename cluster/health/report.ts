@@ -46,6 +46,20 @@ const shape = z.object({
       disabledBitswap: z.array(z.string()).optional()
     })
     .optional(),
+  /** What has kept readers outside the cluster from its Kubo's content for an hour (`findability.ts`). Absent if nothing is known to. */
+  findability: z
+    .object({
+      /** It has lost its connection to the DHT. */
+      isCutOff: z.boolean().optional(),
+      /** New CIDs that wait for their first announcement, and the pace of the last hour. */
+      queue: z.object({ cids: z.number(), perHour: z.number() }).optional(),
+      renewalDelayMs: z.number().optional(),
+      /** The least time that the legacy provider needs for all pins. */
+      legacyRunMs: z.number().optional(),
+      /** `hasGateway`: the peer serves content to readers. */
+      undialable: z.object({ hasGateway: z.boolean(), isBehindSecondNat: z.boolean() }).optional()
+    })
+    .optional(),
   /** Why its Kubo refuses the calls that scrubbing needs. */
   inspectionError: z.string().optional(),
   /** Desired pins of which its Kubo once had a complete copy, and no longer has. Absent if there are none. */

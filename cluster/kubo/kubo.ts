@@ -13,6 +13,7 @@ import type { Cid, Collected, FetchProgress, IpfsPath, KuboIdentity, Multiaddr, 
 import { Blocks } from './blocks.ts'
 import { type KuboPin, type NamedPin, nameInKubo, unreadablePrefix } from './kubo-pin.ts'
 import { StallTimeout } from './stall-timeout.ts'
+import { Providing } from './providing.ts'
 import { Swarm } from './swarm.ts'
 import { badResponse, hasStalled, KuboError, Transport, type TransportSettings } from './transport.ts'
 
@@ -85,6 +86,7 @@ const listTooLong = new Error('the list is too long')
 export class Kubo implements AsyncDisposable {
   readonly blocks: Blocks
   readonly swarm: Swarm
+  readonly providing: Providing
   readonly #settings: KuboSettings
   readonly #transport: Transport
   readonly #pinRequests = { asked: 0, failed: 0 }
@@ -98,6 +100,7 @@ export class Kubo implements AsyncDisposable {
     this.#transport = new Transport(settings)
     this.blocks = new Blocks(this.#transport)
     this.swarm = new Swarm(this.#transport)
+    this.providing = new Providing(this.#transport)
   }
 
   get pinRequests(): PinRequests {

@@ -34,7 +34,7 @@ export function ownReport(
   { neighbours, peers: { roster, absences, removal }, copies: { lost }, upkeep: { upkeep, repinner }, strayError }: ReportSources,
   { disk, episodes, notices, shortPins, massRemovals }: HealthSources
 ): Report {
-  const { tracker, informer, kuboSetup, proxyKubo, gateway, missing } = ipfs
+  const { tracker, informer, kuboSetup, findability, proxyKubo, gateway, missing } = ipfs
   const etcdMembers = agreed.consensus.etcdMembers?.()
   const problems = episodes.reportSection
   const removals = massRemovals.reportSection
@@ -56,6 +56,7 @@ export function ownReport(
     ...(restoring && { restoring }),
     ...(stray !== null && { strayError: stray }),
     ...(kuboSetup.reportSection && { kuboSetup: kuboSetup.reportSection }),
+    ...(findability.reportSection && { findability: findability.reportSection }),
     ...(proxyKubo?.error && { doorError: proxyKubo.error }),
     ...(gateway?.error && { gatewayError: gateway.error }),
     ...(disk.scarceBytes !== null && { scarceBytes: disk.scarceBytes }),

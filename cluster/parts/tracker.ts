@@ -7,6 +7,7 @@ import { MissingPins } from '../copies/missing-pins.ts'
 import { RestoredContent } from '../copies/restored-content.ts'
 import { Sizes } from '../copies/sizes.ts'
 import { CopyVerifier } from '../copies/verify.ts'
+import { Findability } from '../health/findability.ts'
 import { Informer } from '../health/informer.ts'
 import { KuboSetup } from '../health/kubo-setup.ts'
 import { UpstreamCheck } from '../health/upstream-check.ts'
@@ -67,6 +68,8 @@ export function buildTracker(
   const intervalMs = settings.informerIntervalMs
   const informer: Informer = new Informer({ kubo, reservedBytes: () => tracker.missingBytes, clock, log, onChange }, { intervalMs })
   const kuboSetup = new KuboSetup({ kubo, onChange }, { intervalMs })
+  const pinned = () => tracker.counts().pinned
+  const findability = new Findability({ kubo, pinned, clock, onChange }, { hasGateway: settings.gateway !== null })
   const upstreamCheck = (name: string, setting: string, ask: (options: Abortable) => Promise<unknown>) =>
     new UpstreamCheck({ name, setting, ask, log, onChange })
   const otherKubo = settings.proxyKubo === null ? undefined : opened.use(new Kubo({ ...settings.kubo, api: settings.proxyKubo }))
@@ -92,6 +95,7 @@ export function buildTracker(
     subscriptions,
     informer,
     kuboSetup,
+    findability,
     proxyKubo,
     gateway,
     verifier,
@@ -110,7 +114,7 @@ export function buildTracker(
       const record = await records.get(cid)
       return record !== undefined && isLost(record)
     },
-    workers: [informer, kuboSetup, proxyKubo, gateway, sizes].flatMap(part => part?.worker ?? [])
+    workers: [informer, kuboSetup, findability, proxyKubo, gateway, sizes].flatMap(part => part?.worker ?? [])
   }
 }
 

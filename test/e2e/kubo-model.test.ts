@@ -201,6 +201,8 @@ const scenarios: Readonly<Record<string, (session: Session) => Promise<void>>> =
   async 'what a Kubo without connections says of itself'(s) {
     for (const path of ['id', 'version', 'repo/stat?size-only=true', 'diag/sys']) await s.ask(path, types)
     await s.ask('config?arg=Bitswap')
+    await s.ask('swarm/addrs/autonat')
+    await s.ask('provide/stat', types)
     await s.ask('swarm/filters', ({ lines }) => lines[0]?.Strings ?? [])
     await s.ask('swarm/peers', ({ lines }) => lines[0]?.Peers ?? [])
     await s.ask(`swarm/connect?arg=/p2p/${someNode}`, ({ status }) => status)
