@@ -21,7 +21,7 @@ export async function main(args: readonly string[]): Promise<void> {
     await commandLine(args, ownVersion()).parseAsync()
   } catch (error) {
     if (error instanceof Failed) {
-      process.exitCode = 1
+      process.exitCode = error.exitCode
       return
     }
     const isUsageError = (error instanceof Error && error.name === 'YError') || (error instanceof ClusterError && error.code === 'invalid')
@@ -70,6 +70,7 @@ const commands = [
   lazy('add <paths..>', 'Upload files and folders, and pin them', () => import('./commands/add/add.ts')),
   lazy('pin', 'Add, remove, update, list and repair pins', () => import('./commands/pin/pin.ts')),
   lazy('trash', 'List, restore and purge removed pins', () => import('./commands/trash/trash.ts')),
+  lazy('deny', 'Take content down, and list and remove the rules that keep it out', () => import('./commands/deny/deny.ts')),
   lazy('status [cid]', 'Show the state of the cluster, or the status of one pin on each peer', () => import('./commands/pin/status.ts')),
   lazy('peers', 'List, invite, drain and remove members', () => import('./commands/peers/peers.ts')),
   lazy('leave', 'Remove the contacted peer from the cluster, and stop it', () => import('./commands/peers/leave.ts')),

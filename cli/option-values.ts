@@ -50,7 +50,7 @@ export function parsePastTime(option: string, text: string, edge: 'start' | 'end
  * Parses weeks, days and the units of Go: `2w`, `1d12h`, also in words, as in `3 days`. A day has 24 hours. Whole months or years
  * (`3 months`, `3mo`, `1y`) are those of the calendar, from now on in `direction`.
  */
-function parseDurationOption(text: string, direction: 'future' | 'past' = 'future'): number {
+export function parseDurationOption(text: string, direction: 'future' | 'past' = 'future'): number {
   const [, count, unit = ''] = /^\s*(\d{1,4})\s*(mo|months?|y|yrs?|years?)\s*$/i.exec(text) ?? []
   if (count !== undefined) return monthsMs(Number(count) * (/^y/i.test(unit) ? 12 : 1) * (direction === 'past' ? -1 : 1))
   const short = text

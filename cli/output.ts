@@ -2,9 +2,15 @@
 import widthOf from 'string-width'
 import type { Json } from '../src/json/fields.ts'
 
-/** Thrown by a command that has printed its own errors. The exit code is 1. */
+/** Thrown by a command that has printed its own errors. */
 export class Failed extends Error {
   override readonly name = 'Failed'
+  readonly exitCode: number
+
+  constructor(message?: string, { exitCode = 1 }: { readonly exitCode?: number } = {}) {
+    super(message)
+    this.exitCode = exitCode
+  }
 }
 
 /**

@@ -5,6 +5,7 @@ import { formatInvitation, reachable } from '../src/json/invitation-line.ts'
 import { ownRequests, requestsOf } from '../src/pin-requests.ts'
 import { Secret } from '../src/secret.ts'
 import type { PeerId, Pin } from '../src/types.ts'
+import { resolvePath } from './content/resolve-path.ts'
 import type { Feed } from './feed/feed.ts'
 import type { Activity } from './health/activity.ts'
 import type { Events } from './health/events.ts'
@@ -34,7 +35,7 @@ export interface ClusterApiParts {
   readonly lists: ListLimiter
 }
 
-export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApiParts): ClusterApi {
+export function clusterApi({ settings, pinset, agreed, ipfs }: Core, parts: ClusterApiParts): ClusterApi {
   const { publishing, health, events, feed, activity, lists } = parts
   const { consensus, requireState, requireFresh } = agreed
   const { roster, candidates, absences, duties, invitations, removal, peers, secrets } = parts.peers
@@ -118,6 +119,7 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
     deny: notBuilt,
     denyRules: notBuilt,
     removeDenyRule: notBuilt,
+    resolve: (path, options) => resolvePath(ipfs.kubo, path, options),
     async allocation(cid, options) {
       await requireFresh(options)
       const pin = await pinset.get(cid)

@@ -404,6 +404,12 @@ export interface ClusterApi {
   removeDenyRule(cid: Cid, options?: Signed): Promise<void>
 
   /**
+   * The CID to which a path leads now. This peer's Kubo fetches the folders on the way.
+   * @throws ClusterError `refused` if it leads to no content; `kubo_unreachable`
+   */
+  resolve(path: IpfsPath, options?: Abortable): Promise<Cid>
+
+  /**
    * Pins and unpins many CIDs, about a hundred in each log entry. Yields one outcome for each change, in order and batch by batch; a failed
    * change does not affect the others.
    *

@@ -99,7 +99,7 @@ export class Transport implements AsyncDisposable {
   }
 
   /** Like {@link json}, but `null` if Kubo answers with an error: it may be configured to allow only some commands. */
-  jsonIfAllowed<T>(path: string, schema: z.ZodType<T>, options: Abortable): Promise<T | null> {
+  jsonIfAllowed<T>(path: string, schema: z.ZodType<T>, options: { readonly ms?: number } & Abortable): Promise<T | null> {
     return this.json(path, schema, options).catch(error => (isFault(error, 'kubo_error') ? null : Promise.reject(error)))
   }
 

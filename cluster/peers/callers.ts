@@ -64,6 +64,8 @@ const rules: Readonly<Record<keyof ClusterApi, Rule>> = {
   deny: { right: 'administer', optionsAt: 1 },
   denyRules: { right: 'administer' },
   removeDenyRule: { right: 'administer', optionsAt: 1 },
+  // It makes Kubo fetch blocks that no quota counts.
+  resolve: { right: 'administer' },
   pin: { right: 'pin', optionsAt: 1 },
   unpin: { right: 'pin', optionsAt: 1 },
   changePins: { right: 'pin', optionsAt: 1, hasEndlessInput: true },

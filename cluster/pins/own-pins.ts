@@ -316,6 +316,7 @@ export class OwnPins implements ClusterApi {
   deny = this.#refuse
   denyRules = this.#refuse
   removeDenyRule = this.#refuse
+  resolve = this.#refuse
   secretStatus = this.#refuse
   replaceSecret = this.#refuse
   endOldSecret = this.#refuse

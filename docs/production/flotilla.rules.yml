@@ -88,6 +88,21 @@ groups:
         annotations:
           summary: 'A Kubo is configured not to serve blocks{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKuboCannotAnnounce
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-cannot-announce"}) > 120
+        annotations:
+          summary: 'A Kubo has lost its connection to the DHT{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKuboAnnouncesLate
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-announces-late"}) > 120
+        annotations:
+          summary: 'A Kubo is behind with announcing its content{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKuboNotDialable
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-not-dialable"}) > 120
+        annotations:
+          summary: 'A Kubo cannot be dialled from the internet{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaKubosNotConnected
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubos-not-connected"}) > 120
         annotations:
@@ -189,7 +204,7 @@ groups:
           summary: 'Notifications cannot be delivered{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaProblem
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|not-ready|no-leader|state-differs|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|peer-unreachable|peers-not-connected|peers-relayed|kubo-unreachable|kubo-full|kubo-nearly-full|kubo-shared|kubo-outdated|kubo-serves-no-blocks|kubos-not-connected|kubos-relayed|disk-nearly-full|mass-removal|pins-failed|pins-lost|pins-unreadable|pins-lost-everywhere|pins-cannot-move|pins-not-imported|pin-checks-refused|too-few-peers-for-pins|ipfs-proxy-broken|gateway-broken|unexpected-error|no-secret|two-secrets|other-cluster|tokens-unknown|notices-undelivered"}) > 120
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|not-ready|no-leader|state-differs|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|peer-unreachable|peers-not-connected|peers-relayed|kubo-unreachable|kubo-full|kubo-nearly-full|kubo-shared|kubo-outdated|kubo-serves-no-blocks|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable|kubos-not-connected|kubos-relayed|disk-nearly-full|mass-removal|pins-failed|pins-lost|pins-unreadable|pins-lost-everywhere|pins-cannot-move|pins-not-imported|pin-checks-refused|too-few-peers-for-pins|ipfs-proxy-broken|gateway-broken|unexpected-error|no-secret|two-secrets|other-cluster|tokens-unknown|notices-undelivered"}) > 120
         annotations:
           summary: 'There is a problem: {{ $labels.code }}{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'

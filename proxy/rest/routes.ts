@@ -11,6 +11,7 @@ import { uploadRoute } from './add-options.ts'
 import { readOptions, refuseIgnored } from './options/read-options.ts'
 import { type RestRoute, type RouteDescription, schemaOf } from './route.ts'
 import { bulkChangeRoutes } from './routes/bulk-changes.ts'
+import { denyRoutes } from './routes/deny.ts'
 import { descriptionRoute, tokenRoute } from './routes/description.ts'
 import { feedRoutes } from './routes/feed.ts'
 import { healthRoutes } from './routes/health.ts'
@@ -27,6 +28,7 @@ export const routes: readonly RestRoute[] = [
   ...requestRoutes,
   ...bulkChangeRoutes,
   ...trashRoutes,
+  ...denyRoutes,
   ...healthRoutes,
   ...feedRoutes,
   ...peerRoutes,

@@ -16,10 +16,12 @@ import type {
   RequestCall,
   StatusesOptions
 } from '../api.ts'
+import type { DenyPreview, DenyRule, ListedDenyRule } from '../content/deny.ts'
 import { ClusterError, invalid } from '../errors.ts'
 import type { Change, FeedOptions, FeedPage } from '../feed.ts'
 import { type AddedFile, type AddOptions, addedFileJson, writeAddOptions } from '../json/add.ts'
 import { outcomeJson, requestedChangeToJson } from '../json/changes.ts'
+import { denyPreviewJson, denyRuleJson, listedDenyRuleJson, resolvedJson } from '../json/deny.ts'
 import { indexHeader } from '../json/fault.ts'
 import { pagesFromJson, writeFeedOptions } from '../json/feed.ts'
 import type { Codec, Json } from '../json/fields.ts'
@@ -329,15 +331,6 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     yield* this.#changeTrash('/trash/empty', { options, body: purgeJson, signal }, purgedJson)
   }
 
-  previewDeny: ClusterApi['previewDeny'] = this.#withoutRoute
-  deny: ClusterApi['deny'] = this.#withoutRoute
-  denyRules: ClusterApi['denyRules'] = this.#withoutRoute
-  removeDenyRule: ClusterApi['removeDenyRule'] = this.#withoutRoute
-
-  #withoutRoute(): never {
-    throw invalid('the REST API has no route for deny rules')
-  }
-
   async *#changeTrash<T>(
     path: string,
     { options, body, signal }: { readonly options: TrashFilter; readonly body: typeof purgeJson } & Abortable,
@@ -351,6 +344,27 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     }
     const json = body.write({ ...options, isAll: hasFilter(options) ? undefined : true })
     yield* this.#calls.send(path, bytesOfJson(json), { isRecent: true, isLong: true, mayPause: true, signal }, answer)
+  }
+
+  previewDeny(cid: Cid, { signal }: Abortable = {}): AsyncIterable<DenyPreview> {
+    return this.#calls.lines(`/deny/${cid}/preview`, { isRecent: true, isLast: isDone, signal }, denyPreviewJson)
+  }
+
+  async deny(cid: Cid, { reason, signal }: { readonly reason: string } & Abortable): Promise<DenyRule> {
+    const call: Call = { method: 'POST', body: bytesOfJson({ reason }), isRecent: true, signal }
+    return this.#calls.document(`/deny/${cid}`, call, denyRuleJson)
+  }
+
+  denyRules({ cid, signal }: { readonly cid?: Cid | undefined } & Abortable = {}): AsyncIterable<ListedDenyRule> {
+    return this.#calls.lines('/deny', { query: queryOf({ cid }), isRecent: true, signal }, listedDenyRuleJson)
+  }
+
+  async removeDenyRule(cid: Cid, { signal }: Abortable = {}): Promise<void> {
+    await this.#calls.perform(`/deny/${cid}`, { method: 'DELETE', isRecent: true, signal })
+  }
+
+  async resolve(path: IpfsPath, { signal }: Abortable = {}): Promise<Cid> {
+    return this.#calls.document('/resolve', { query: queryOf({ path }), isRecent: true, signal }, resolvedJson)
   }
 
   async allocation(cid: Cid, { consistency, signal }: ReadOptions = {}): Promise<Pin> {

@@ -6,6 +6,15 @@ import assert from 'node:assert/strict'
 import { z } from 'zod'
 import { addedFileJson } from './add.ts'
 import { outcomeJson, requestedChangeJson } from './changes.ts'
+import {
+  containingPinJson,
+  denyPreviewJson,
+  denyReasonJson,
+  denyRuleJson,
+  keeperJson,
+  listedDenyRuleJson,
+  peerDenyStateJson
+} from './deny.ts'
 import { changeJsonByKind, cursorLineJson, missingJson } from './feed.ts'
 import type { Described, Row, SchemaTools } from './fields.ts'
 import { importProgressJson } from './import.ts'
@@ -133,6 +142,31 @@ component(requestJson, 'PinRequest', 'The wish of one owner to keep a CID pinned
   owner: 'the token under whose prefix the name is; without one, the user that made the request',
   expire_at: 'empty: it does not expire',
   created_by: 'the user or the token that made it; empty if the port needed neither'
+})
+component(denyRuleJson, 'DenyRule', 'A CID that was taken down.', {
+  cid: 'as it was first given; the rule covers all its versions',
+  created_by: 'the user or the token that added the rule'
+})
+describeFields(denyReasonJson, { reason: 'up to 500 characters, which only administrators see' })
+component(listedDenyRuleJson, 'ListedDenyRule', 'A deny rule, and how far each member has enforced it.', {
+  state: 'the first of `kept`, `unknown`, `pending` and `removed` that any member has'
+})
+component(peerDenyStateJson, 'PeerDenyState', 'Whether the Kubo of one member still has a denied block.', {
+  detail: 'why the state is `pending` or `unknown`',
+  kept_by: 'why the state is `kept`',
+  checked: 'when Kubo was last asked for the block; empty if it was not since the peer started'
+})
+component(keeperJson, 'Keeper', 'What keeps a denied block in a Kubo.', {
+  name: 'for the kind `pin` the CID of a manual pin, for `mfs` a path'
+})
+component(denyPreviewJson, 'DenyPreview', 'One step of the search for the pins that contain a CID.', {
+  pins: 'found since the line before',
+  found: 'number of pins found so far',
+  unindexed: 'copies that the members have not indexed yet, in which the CID may be too',
+  unsearched: 'names of the members that could not be searched'
+})
+component(containingPinJson, 'ContainingPin', 'A pin that a deny rule would take down.', {
+  held: 'the pin is removed already, and the trash holds its content'
 })
 component(trashedJson, 'TrashedRequest', 'A request that was removed or has expired.', {
   entry: 'unique in the trash, where a CID can be many times',

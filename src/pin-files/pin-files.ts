@@ -98,7 +98,10 @@ export function listedInFile(bytes: AsyncIterable<Uint8Array>): AsyncIterable<Li
  * CIDs and paths, one on each line. Lines with more fields are refused, because those would be lost.
  * @throws ClusterError `invalid` with the line number, `refused` if there are none
  */
-export async function* targetsInFile(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Cid | IpfsPath, void, undefined> {
+export async function* targetsInFile(
+  bytes: AsyncIterable<Uint8Array>,
+  parse: typeof typedTarget = typedTarget
+): AsyncGenerator<Cid | IpfsPath, void, undefined> {
   let count = 0
   for await (const { lines, first } of textLines(bytes, { isPlain: true })) {
     let line = first - 1
@@ -107,16 +110,16 @@ export async function* targetsInFile(bytes: AsyncIterable<Uint8Array>): AsyncGen
       for (const part of partsOf(text)) {
         if (part.trim() === '' || isComment(part)) continue
         count++
-        yield at(line, () => targetOf(part))
+        yield at(line, () => targetOf(part, parse))
       }
     }
   }
   if (count === 0) throw new ClusterError({ code: 'refused' }, 'there are no CIDs in it')
 }
 
-function targetOf(text: string): Cid | IpfsPath {
+function targetOf(text: string, parse: typeof typedTarget): Cid | IpfsPath {
   try {
-    return typedTarget(withoutComment(text))
+    return parse(withoutComment(text))
   } catch (error) {
     if (!/^\s*[[{]|^\s*cid\b|[^/\s]\s*[\s,;]\s*\S/i.test(text)) throw error
     throw new Error('expected a CID or a path alone: "flotilla state import" reads lists with names, tables and exports', { cause: error })

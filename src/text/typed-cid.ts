@@ -33,6 +33,19 @@ export function typedCid(text: string): Cid {
   return target
 }
 
+/**
+ * As {@link typedTarget}, and also URLs as abuse reports write them so that nobody opens them: without a scheme, or as
+ * `hxxps://ipfs[.]io/…`. Only scheme and host are restored, because brackets in a path can be a part of a file name.
+ *
+ * @throws ClusterError `invalid`
+ */
+export function reportedTarget(text: string): Cid | IpfsPath {
+  const [, scheme, host = '', rest = ''] = /^(h(?:tt|xx)ps?(?::\/\/|\[:\]\/\/|\[:\/\/\]))?([^/]*)(.*)$/is.exec(bareText(text)) ?? []
+  const plainHost = host.replace(/[[({](?:\.|dot)[\])}]/gi, '.')
+  const isUrl = scheme !== undefined || /^[\w-]+(\.[\w-]+)+(:\d+)?$/.test(plainHost)
+  return typedTarget(isUrl ? `${/ps/i.test(scheme ?? 'ps') ? 'https' : 'http'}://${plainHost}${rest}` : text)
+}
+
 const quotes: readonly (readonly [first: string, last: string])[] = [
   ['"', '"'],
   ["'", "'"],

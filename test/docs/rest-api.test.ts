@@ -73,6 +73,8 @@ test('the examples have the fields that the API answers with', async () => {
   await cluster.publish('books')
   await cluster.pin(testCid(2))
   await fetch(`${server.url}/pins/${testCid(2)}`, { method: 'DELETE', headers })
+  await cluster.deny(testCid(3), { reason: 'phishing' })
+  cluster.denied.states.set(memoryPeers[0], { state: 'kept', keptBy: [{ kind: 'mfs', name: '/drafts' }] })
   let compared = 0
   for (const { routes, example } of sections) {
     const [method = '', path = ''] = routes[0]?.split(' ') ?? []

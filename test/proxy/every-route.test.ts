@@ -49,6 +49,7 @@ const bodies: Readonly<Record<string, (cluster: MemoryCluster) => { headers: rea
   'REST API POST /state/import/trial': ({ pins }) => ({ headers: [], body: [...pins.values()].map(exportLine).join('') }),
   'REST API POST /trash/restore': () => json({ all: true }),
   'REST API POST /trash/empty': () => json({ all: true }),
+  'REST API POST /deny/:cid': () => json({ reason: 'phishing' }),
   'pinning service POST /pins': () => json({ cid }),
   'pinning service POST /pins/:id': () => json({ cid: other })
 }
@@ -151,7 +152,9 @@ async function methodsOf(port: number, path: string): Promise<readonly string[]>
 
 function filled(path: string): string {
   const known = (value: string | undefined) => value ?? assert.fail(`this test needs a value for ${path}`)
-  return path.replace(/:(\w+)/g, (_, name) => known(parameters[name])).replace('*', () => known(wildcards[path]))
+  // A rule for `cid` would keep it from being pinned for the next question.
+  const values: typeof parameters = path.startsWith('/deny/') ? { cid: testCid(3) } : parameters
+  return path.replace(/:(\w+)/g, (_, name) => known(values[name])).replace('*', () => known(wildcards[path]))
 }
 
 interface Way {

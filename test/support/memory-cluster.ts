@@ -446,6 +446,14 @@ export class MemoryCluster implements ClusterApi {
     this.denied.remove(cid)
   }
 
+  /** Where paths lead. Others lead nowhere. */
+  readonly paths = new Map<string, Cid>([['/ipns/example', ipnsTarget]])
+
+  async resolve(path: IpfsPath, { signal }: Abortable = {}): Promise<Cid> {
+    this.#enter(signal)
+    return this.paths.get(path) ?? throwing(new ClusterError({ code: 'refused' }, `${path} leads to no content: no link by that name`))
+  }
+
   async allocation(cid: Cid, { consistency, signal }: ReadOptions = {}): Promise<Pin> {
     this.#enter(signal, consistency)
     return this.#agreed(cid)

@@ -151,7 +151,7 @@ function rowOf(
 ): string[] {
   return [
     momentOf(removedAt),
-    reason === 'expired' ? '(expired)' : removedBy.name || '-',
+    reason === 'removed' ? removedBy.name || '-' : reason === 'expired' ? '(expired)' : '(taken down)',
     removedBy.port ?? '-',
     heldUntil === null ? '-' : roughly(Math.max(0, heldUntil - Date.now())),
     owner || '-',

@@ -18,6 +18,7 @@ import { pinPage } from './pin.ts'
 import { PinsPage } from './pins.ts'
 import { openProblems } from './problems.ts'
 import { signInPage } from './sign-in.ts'
+import { takedownPage } from './takedown.ts'
 import { TrashPage } from './trash.ts'
 
 interface Route {
@@ -37,7 +38,8 @@ const routes: readonly Route[] = [
   { path: '/peers', text: 'Peers', open: peersPage, note: peersNote },
   { path: '/events', text: 'Events', open: eventsPage },
   { path: '/connect', text: 'Connect', open: connectPage },
-  { path: '/access', text: 'Access', open: accessPage, right: 'administer' }
+  { path: '/access', text: 'Access', open: accessPage, right: 'administer' },
+  { path: '/takedown', text: 'Takedown', open: takedownPage, right: 'administer' }
 ]
 
 /** The pages that the user may see. */
@@ -134,6 +136,10 @@ function loadingPage(): Child {
   return isLoadingSlowly && [pageHeader(skeleton(220), skeleton(400)), h('ul.gauge-list', { 'aria-hidden': 'true' }, gauges)]
 }
 
+function closeDialogs(): void {
+  for (const box of document.querySelectorAll('dialog')) box.close()
+}
+
 function add(): void {
   if (live.overview === undefined || live.connection === 'locked' || !may('pin')) return
   if (live.readOnlyReason !== '') toast(live.readOnlyReason)
@@ -142,7 +148,7 @@ function add(): void {
 
 addEventListener('hashchange', () => {
   if (live.connection === 'locked' || live.overview === undefined) return
-  document.querySelector('dialog')?.close()
+  closeDialogs()
   openPage()
   draw()
   main.scrollTop = 0
@@ -194,7 +200,7 @@ addEventListener('drop', event => {
   drop.hidden = true
   if (addButton.hidden) return
   if (live.readOnlyReason !== '') return toast(live.readOnlyReason)
-  document.querySelector('dialog')?.close()
+  closeDialogs()
   void droppedFiles(event.dataTransfer).then(addFiles, error => toast(`Nothing was added: ${messageOf(error)}`))
 })
 

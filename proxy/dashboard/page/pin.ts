@@ -17,6 +17,7 @@ import {
   numberWord,
   plural,
   sanitize,
+  shortId,
   timeAgo
 } from './format.ts'
 import { live, type Member, may } from './live.ts'
@@ -128,7 +129,8 @@ function notPinnedView(cid: Cid, removal: TrashedRequest | undefined): Child {
 function removalText(removal: TrashedRequest | undefined): string {
   const collected = 'it stays on disk until the next garbage collection.'
   if (removal === undefined) return `The cluster does not keep it. If you just unpinned it, ${collected}`
-  const { heldUntil } = removal
+  const { heldUntil, deniedCid } = removal
+  if (deniedCid) return `It ${describeRemoval(removal)}, for ${shortId(deniedCid)}. It cannot be pinned while that CID is denied.`
   return `It ${describeRemoval(removal)}. ${heldUntil === null ? `At best ${collected}` : `Its content is held until ${formatDateTime(heldUntil)}.`}`
 }
 

@@ -42,5 +42,5 @@ export function describeFilter({ cids, namePrefix, owner, removedBy, since, unti
 
 /** Such as `was removed by ci on 3 May 2026, 10:17`. */
 export function describeRemoval({ reason, removedBy: { name }, removedAt }: TrashedRequest): string {
-  return `${reason === 'expired' ? 'expired' : 'was removed'}${name && ` by ${sanitize(name, 60)}`} on ${formatDateTime(removedAt)}`
+  return `${{ expired: 'expired', removed: 'was removed', denied: 'was taken down' }[reason]}${name && ` by ${sanitize(name, 60)}`} on ${formatDateTime(removedAt)}`
 }

@@ -175,7 +175,8 @@ function heldText(): string {
   return `The Kubos hold the content of ${plural(held.pins, 'removed pin')}${space}.`
 }
 
-function authorOf({ reason, removedBy: { name, address, port } }: TrashedRequest): Child {
+function authorOf({ reason, deniedCid, removedBy: { name, address, port } }: TrashedRequest): Child {
+  if (reason === 'denied') return [h('b', 'taken down'), deniedCid && h('small', { title: deniedCid }, `for ${shortId(deniedCid)}`)]
   if (reason === 'expired') return h('span.muted', 'expired')
   // A customer is not told who else has removed a request.
   const who = name !== '' ? h('bdi', sanitize(name, 64)) : h('span.muted', live.isRestricted ? 'not your token' : 'no login')

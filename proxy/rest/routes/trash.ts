@@ -2,7 +2,7 @@
  * Routes for the trash. Those that change it read their filter from a JSON body, which has room for long lists. A filter that is misspelled
  * or empty is refused, because without it the call would select more.
  */
-import { invalid, messageOf } from '../../../src/errors.ts'
+import { invalid } from '../../../src/errors.ts'
 import { type Codec, objectOf } from '../../../src/json/fields.ts'
 import {
   hasFilter,
@@ -18,6 +18,7 @@ import {
 import { parseCid } from '../../../src/text/codec.ts'
 import type { TrashFilter } from '../../../src/trash.ts'
 import { sendLines } from '../../http/reply.ts'
+import { jsonBody } from '../json-body.ts'
 import { lazy } from '../lazy-schema.ts'
 import { consistencyOptions, parseTimestamp } from '../options/filters.ts'
 import { count, list, parsed, text } from '../options/kinds.ts'
@@ -25,6 +26,10 @@ import { type RestRoute, route } from '../route.ts'
 
 /** Room for 200,000 CIDs or entries. */
 const trashFilterBytesMax = 16 << 20
+const filterLimit = {
+  bytesMax: trashFilterBytesMax,
+  tooLong: `the filter is longer than ${trashFilterBytesMax >> 20} MiB: make several calls`
+}
 
 const trashOptions = lazy(() =>
   consistencyOptions().extend({
@@ -101,7 +106,7 @@ export const trashRoutes: readonly RestRoute[] = [
 
 /** @throws ClusterError `invalid` */
 async function filterIn<Filter>(body: AsyncIterable<Uint8Array>, { read, rows = [] }: Codec<Filter>): Promise<Filter> {
-  const given = objectOf(await documentIn(body), 'body')
+  const given = objectOf(await jsonBody(body, filterLimit), 'body')
   const names = rows.map(({ name }) => name)
   for (const [name, value] of Object.entries(given)) {
     if (!names.includes(name)) throw invalid(`the field "${name.slice(0, 100)}" is not one of ${names.join(', ')}`)
@@ -109,22 +114,6 @@ async function filterIn<Filter>(body: AsyncIterable<Uint8Array>, { read, rows = 
       throw invalid(`the field "${name}" is empty: give it a value, or leave it out`)
   }
   return read(given, 'body')
-}
-
-async function documentIn(body: AsyncIterable<Uint8Array>): Promise<unknown> {
-  const chunks: Uint8Array[] = []
-  let bytes = 0
-  // The rest of a long body is read too: leaving the loop would close the connection before the error is sent.
-  for await (const chunk of body) {
-    bytes += chunk.length
-    if (bytes <= trashFilterBytesMax) chunks.push(chunk)
-  }
-  if (bytes > trashFilterBytesMax) throw invalid(`the filter is longer than ${trashFilterBytesMax >> 20} MiB: make several calls`)
-  try {
-    return JSON.parse(new TextDecoder().decode(Buffer.concat(chunks)) || '{}')
-  } catch (error) {
-    throw invalid(`the body is not JSON: ${messageOf(error)}`, error)
-  }
 }
 
 function explicit<Filter extends TrashFilter>({ isAll = false, ...filter }: Filter & WholeTrash): Omit<Filter, 'isAll'> {

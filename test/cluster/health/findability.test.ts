@@ -29,7 +29,10 @@ async function watched({ hasGateway = true, pinned = 1_000, version = '0.43.1' }
   fake.version = version
   const kubo = fake.client()
   let [nowMs, startMs] = [0, 0]
-  const findability = new Findability({ kubo, pinned: () => pinned, clock: { monotonicMs: () => nowMs }, onChange: () => {} }, { hasGateway })
+  const findability = new Findability(
+    { kubo, pinned: () => pinned, clock: { monotonicMs: () => nowMs }, onChange: () => {} },
+    { hasGateway }
+  )
   const report = () => ({ findability: findability.reportSection }) as Report
   return {
     fake,
@@ -43,7 +46,10 @@ async function watched({ hasGateway = true, pinned = 1_000, version = '0.43.1' }
         if (answers.stat.Sweep) answers.stat.Sweep.timing.uptime = (nowMs - startMs) * 1e6
         change(answers, at)
         const { stat, autonat } = answers
-        fake.faults.set('provide/stat', stat.Message ? { type: 'error', message: stat.Message } : { type: 'body', text: JSON.stringify(stat) })
+        fake.faults.set(
+          'provide/stat',
+          stat.Message ? { type: 'error', message: stat.Message } : { type: 'body', text: JSON.stringify(stat) }
+        )
         fake.faults.set('swarm/addrs/autonat', { type: 'body', text: JSON.stringify(autonat) })
         await findability.worker.work(new AbortController().signal)
       }
@@ -77,7 +83,10 @@ test('a closed swarm port is a problem after an hour, and ends with the first su
   await using kubo = await watched()
   assert.deepEqual(await kubo.poll(6, 'firewalled', asLarge), [])
   const problems = await kubo.poll(1, 'firewalled', answers => asLarge(answers, 6))
-  assert.match(problems.join('\n'), /^kubo-not-dialable tern: nodes on the internet cannot dial its Kubo.* Open or forward its swarm port.*$/)
+  assert.match(
+    problems.join('\n'),
+    /^kubo-not-dialable tern: nodes on the internet cannot dial its Kubo.* Open or forward its swarm port.*$/
+  )
   assert.deepEqual(kubo.notes(), [])
   assert.deepEqual(await kubo.poll(1, 'public'), [])
 })
@@ -115,11 +124,34 @@ test('renewals that are hours late are a problem, unless Kubo is catching up', a
     asLarge(answers, at).workers.queued_periodic = due(at)
   }
   await using late = await watched()
-  assert.match((await late.poll(7, 'public', withDue(at => 540 + 10 * at))).join(), /^kubo-announces-late .*renewals are 4 hours late.*MaxWorkers/)
+  assert.match(
+    (
+      await late.poll(
+        7,
+        'public',
+        withDue(at => 540 + 10 * at)
+      )
+    ).join(),
+    /^kubo-announces-late .*renewals are 4 hours late.*MaxWorkers/
+  )
   await using catching = await watched()
-  assert.deepEqual(await catching.poll(7, 'public', withDue(at => 2_000 - 100 * at)), [])
+  assert.deepEqual(
+    await catching.poll(
+      7,
+      'public',
+      withDue(at => 2_000 - 100 * at)
+    ),
+    []
+  )
   await using slightly = await watched()
-  assert.deepEqual(await slightly.poll(7, 'public', withDue(at => 20 + at)), [])
+  assert.deepEqual(
+    await slightly.poll(
+      7,
+      'public',
+      withDue(at => 20 + at)
+    ),
+    []
+  )
 })
 
 test('a queue of new CIDs is a problem only if it takes more than an hour', async () => {

@@ -1,0 +1,202 @@
+/** `flotilla deny add`: shows what contains the CIDs, asks, adds the rules, and reports whether the blocks are gone. */
+import type { FlotillaClient } from '../../../src/client.ts'
+import { denyReasonMax, type ListedDenyRule } from '../../../src/content/deny.ts'
+import { blockKey, type Finding, gapsOf, inParallel, isComplete, TakedownSearch } from '../../../src/content/takedown.ts'
+import { ClusterError, invalid, refused } from '../../../src/errors.ts'
+import { containingPinJson, listedDenyRuleJson } from '../../../src/json/deny.ts'
+import type { Json } from '../../../src/json/fields.ts'
+import { targetsInFile } from '../../../src/pin-files/pin-files.ts'
+import { reportedTarget } from '../../../src/text/typed-cid.ts'
+import type { Cid, IpfsPath } from '../../../src/types.ts'
+import { command } from '../../command.ts'
+import { canAsk, confirm } from '../../confirm.ts'
+import { connect } from '../../connection.ts'
+import { type InputItems, inputItems } from '../../input-items.ts'
+import { parseDurationOption } from '../../option-values.ts'
+import { counted, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
+import { awaitRemoval, notRemovedExitCode, RemovalReport } from './removal.ts'
+
+export const targetsOption = { type: 'string', array: true } as const
+
+/** Pins that are named for each CID: before the question, and in a dry run or as JSON. */
+const [shownPinsMax, listedPinsMax] = [10, 10_000]
+const namedOwnersMax = 10
+
+export const denyAddCommand = command({
+  command: 'add <targets..>',
+  describe: 'Take CIDs down: stop serving them, remove all pins that contain them, and delete their blocks',
+  builder: parser =>
+    parser
+      .positional('targets', {
+        ...targetsOption,
+        demandOption: true,
+        describe: 'CIDs, paths or gateway addresses; a path means the CID to which it leads; - reads a list from stdin'
+      })
+      .option('reason', { type: 'string', nargs: 1, describe: 'Why, such as the number of the complaint; only administrators see it' })
+      .option('dry-run', { type: 'boolean', default: false, describe: 'List the pins and their owners, and change nothing' })
+      .option('yes', { alias: 'y', type: 'boolean', default: false, describe: 'Do not ask; a script needs this' })
+      .option('search-timeout', {
+        type: 'string',
+        nargs: 1,
+        default: '1m',
+        describe: 'How long the search waits for peers that are still indexing their blocks'
+      })
+      .option('wait-timeout', { type: 'string', nargs: 1, default: '1m', describe: 'How long to wait until the blocks are removed' })
+      .example('$0 deny add --reason "phishing, case 1207" https://ipfs.io/ipfs/bafybei…/login.html', 'one file, and the pins with it')
+      .example('$0 deny add --dry-run - < report.txt', 'whose pins a list of addresses would take down')
+      .epilogue(
+        `Exit codes: 0 the blocks are removed from all peers; ${notRemovedExitCode} the rules are in force, but a Kubo has or may have the blocks; 1 a CID was not denied.`
+      ),
+  async handler({ reason = '', dryRun, yes, json, ...options }) {
+    const searchMs = parseDurationOption(options.searchTimeout)
+    const timeoutMs = parseDurationOption(options.waitTimeout)
+    if (!dryRun) requireReason(reason)
+    await using input = await reportedTargets(options.targets)
+    if (!yes && !dryRun && !canAsk(input)) throw invalid('this deletes content: add --yes to do it, or --dry-run to see what it selects')
+    await using client = connect(options)
+    const targets = await Array.fromAsync(input.items)
+    const { findings, rejected } = await search(client, targets, { searchMs, pinsMax: dryRun || json ? listedPinsMax : shownPinsMax })
+    if (targets.length === 1 && rejected[0]) throw rejected[0].error
+    // The question is on stderr, and so is what it refers to.
+    const isAsked = !yes && !dryRun
+    if (isAsked || !json) for (const line of describeFindings(findings, { isListed: dryRun })) (isAsked ? noteLine : printLine)(line)
+    for (const { target, error } of rejected) {
+      const message = error.message.includes(target) ? error.message : `${target}: ${error.message}`
+      if (json) printJson({ error: { code: error.code, message } })
+      if (isAsked || !json) noteLine(`flotilla: ${message}`)
+    }
+    let report = new RemovalReport()
+    if (dryRun) {
+      if (json) for (const finding of findings) printJson(findingJson(finding, finding.rule))
+      else noteLine('Nothing was changed.')
+    } else if (findings.length > 0) {
+      if (isAsked) await confirm(questionFor(findings), input)
+      report = await takeDown(client, findings, { reason, timeoutMs, json })
+    }
+    if (rejected.length > 0) throw refused(`${rejected.length} of ${targets.length} addresses ${dryRun ? 'cannot be' : 'were not'} denied`)
+    report.requireRemoved()
+  }
+})
+
+export function reportedTargets(args: readonly string[]): Promise<InputItems<Cid | IpfsPath>> {
+  return inputItems(args, { parseArgument: reportedTarget, parseList: bytes => targetsInFile(bytes, reportedTarget) })
+}
+
+/** The peer checks this too, but only after the search and the question. */
+function requireReason(reason: string): void {
+  if (reason.trim() === '') throw invalid('--reason is missing: say why, such as the number of the complaint')
+  if (reason.length > denyReasonMax) throw invalid(`--reason has ${reason.length} characters: at most ${denyReasonMax} are allowed`)
+}
+
+async function search(
+  client: FlotillaClient,
+  targets: readonly (Cid | IpfsPath)[],
+  { searchMs, pinsMax }: { readonly searchMs: number; readonly pinsMax: number }
+): Promise<TakedownSearch> {
+  using progress = new ProgressLine()
+  const search = new TakedownSearch()
+  const endMs = performance.now() + searchMs
+  const onProgress = () => {
+    const { findings, progress: steps } = search
+    if (findings.length === 0) return progress.show(`resolving: ${steps.resolved} of ${targets.length}`)
+    const { found = 0, unindexed = 0 } = findings[Math.min(steps.searched, findings.length - 1)] ?? {}
+    const which = findings.length > 1 ? ` (${steps.searched} of ${findings.length} CIDs done)` : ''
+    progress.show(`searching${which}: ${counted(found, 'pin')} found${unindexed > 0 ? `, copies left to index: ${unindexed}` : ''}`)
+  }
+  onProgress()
+  await search.run(client, targets, { pinsMax, waits: () => performance.now() < endMs, onProgress })
+  return search
+}
+
+function describeFindings(findings: readonly Finding[], { isListed }: { readonly isListed: boolean }): readonly string[] {
+  const gaps = gapsOf(findings)
+  const caveat = `More pins may be affected, because ${gaps.join(', and ')}. They are taken down too, when they are found.`
+  return [
+    ...findings.flatMap(finding => describeFinding(finding, isListed ? listedPinsMax : shownPinsMax)),
+    ...(gaps.length > 0 ? [caveat] : [])
+  ]
+}
+
+function describeFinding(finding: Finding, pinsMax: number): readonly string[] {
+  const { target, cid, rule, pins, found, owners } = finding
+  const shown = pins.slice(0, pinsMax)
+  const rows = shown.map(pin => [pin.cid, pin.isHeld ? '(in the trash)' : pin.owners.map(owner => owner || '-').join(', '), pin.name])
+  const where =
+    found > 0
+      ? `is in ${isComplete(finding) ? '' : 'at least '}${counted(found, 'pin')}${describeOwners(owners)}:`
+      : isComplete(finding)
+        ? 'is in no pin.'
+        : 'is in no pin that was searched.'
+  return [
+    ...(target === cid ? [] : [`${target} leads to ${cid}`]),
+    ...(rule === undefined ? [] : [`${cid} is denied since ${momentOf(rule.createdAt)}: ${rule.reason}`]),
+    `${cid} ${where}`,
+    ...(rows.length > 0 ? tableOf(['PIN', 'OWNERS', 'NAME'], rows).map(line => `  ${line}`) : []),
+    ...(found > shown.length ? [`  and ${found - shown.length} more${pinsMax < listedPinsMax ? ', which --dry-run lists' : ''}`] : [])
+  ]
+}
+
+/** ` of alice (2), bob (1)`. Empty if no pin has an owner with a name. */
+function describeOwners(owners: Finding['owners']): string {
+  if (owners.keys().every(owner => owner === '')) return ''
+  const sorted = [...owners].sort(([, one], [, other]) => other - one)
+  const named = sorted.slice(0, namedOwnersMax).map(([owner, count]) => `${owner || 'callers without a login'} (${count})`)
+  return ` of ${named.join(', ')}${sorted.length > namedOwnersMax ? ` and ${sorted.length - namedOwnersMax} more` : ''}`
+}
+
+function questionFor(findings: readonly Finding[]): string {
+  const what = findings.length === 1 ? 'this CID' : `these ${findings.length} CIDs`
+  const replaced = findings.some(({ rule }) => rule) ? ' An earlier reason is replaced.' : ''
+  return `Deny ${what}? Whole pins are removed, for all their owners, and the denied blocks are deleted.${replaced}`
+}
+
+async function takeDown(
+  client: FlotillaClient,
+  findings: readonly Finding[],
+  { reason, timeoutMs, json }: { readonly reason: string; readonly timeoutMs: number; readonly json: boolean }
+): Promise<RemovalReport> {
+  const cids = findings.map(({ cid }) => cid)
+  await addRules(client, cids, reason)
+  if (!json) printLine(`Denied ${cids.length === 1 ? cids[0] : `${cids.length} CIDs`}.`)
+  const rules = await awaitRemoval(client, cids, { timeoutMs }).catch(error => {
+    if (!(error instanceof ClusterError)) throw error
+    const message = `the rules are in force, but their state could not be read (see "flotilla deny ls"): ${error.message}`
+    throw new ClusterError(error.fault, message, { cause: error })
+  })
+  if (rules.length < cids.length) throw refused('a rule was removed again meanwhile: see "flotilla deny ls"')
+  const report = new RemovalReport()
+  for (const rule of rules) report.add(rule)
+  const byBlock = new Map(rules.map(rule => [blockKey(rule.cid), rule]))
+  if (json) for (const finding of findings) printJson(findingJson(finding, byBlock.get(blockKey(finding.cid))))
+  else printLines(report.lines())
+  return report
+}
+
+async function addRules(client: FlotillaClient, cids: readonly Cid[], reason: string): Promise<void> {
+  using progress = new ProgressLine()
+  let added = 0
+  try {
+    await inParallel(cids, async cid => {
+      await client.deny(cid, { reason })
+      progress.show(`denying: ${++added} of ${cids.length}`)
+    })
+  } catch (error) {
+    if (added === 0 || !(error instanceof ClusterError)) throw error
+    throw new ClusterError(error.fault, `${error.message} (after at least ${added} of ${cids.length} rules)`, { cause: error })
+  }
+}
+
+function findingJson(finding: Finding, rule: ListedDenyRule | undefined): Json {
+  const { target, cid, found, pins, owners, unindexed, unsearched } = finding
+  return {
+    target,
+    cid,
+    found,
+    complete: isComplete(finding),
+    unindexed,
+    unsearched,
+    owners: Object.fromEntries(owners),
+    pins: pins.map(containingPinJson.write),
+    rule: rule === undefined ? null : listedDenyRuleJson.write(rule)
+  }
+}

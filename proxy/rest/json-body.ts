@@ -1,0 +1,27 @@
+/** Reads the body of a request as one JSON document. */
+import { invalid, messageOf } from '../../src/errors.ts'
+
+/**
+ * An empty body is `{}`.
+ *
+ * @param limit.tooLong the message for a body of more than `bytesMax`
+ * @throws ClusterError `invalid`
+ */
+export async function jsonBody(
+  body: AsyncIterable<Uint8Array>,
+  { bytesMax, tooLong }: { readonly bytesMax: number; readonly tooLong: string }
+): Promise<unknown> {
+  const chunks: Uint8Array[] = []
+  let bytes = 0
+  // The rest of a long body is read too: leaving the loop would close the connection before the error is sent.
+  for await (const chunk of body) {
+    bytes += chunk.length
+    if (bytes <= bytesMax) chunks.push(chunk)
+  }
+  if (bytes > bytesMax) throw invalid(tooLong)
+  try {
+    return JSON.parse(new TextDecoder().decode(Buffer.concat(chunks)) || '{}')
+  } catch (error) {
+    throw invalid(`the body is not JSON: ${messageOf(error)}`, error)
+  }
+}

@@ -1,0 +1,160 @@
+/** `deny add`, `deny ls` and `deny rm`, and the routes behind them. */
+import assert from 'node:assert/strict'
+import { after, test } from 'node:test'
+import { FlotillaClient } from '../../../src/client.ts'
+import { otherVersionOf, parseCid } from '../../../src/text/codec.ts'
+import { reportedTarget } from '../../../src/text/typed-cid.ts'
+import { testCid } from '../../support/cids.ts'
+import { answeredOnTerminal } from '../../support/command.ts'
+import { CommandHost } from '../../support/command-host.ts'
+import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
+import { openTestServer } from '../../support/rest.ts'
+
+const [site, copy, other] = [testCid(1), testCid(2), testCid(3)]
+const page = parseCid('bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi')
+const emptyFolder = 'QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn'
+const yes = ['--reason', 'case 7', '--yes']
+
+const host = new CommandHost({})
+after(() => host[Symbol.asyncDispose]())
+
+/** `page` is `/login.html` of `site`, which the customers a and b want, and is also in the operator's `copy`. */
+async function open() {
+  await using opened = new AsyncDisposableStack()
+  const cluster = new MemoryCluster()
+  const { url } = opened.use(await openTestServer(cluster))
+  for (const name of ['a', 'b']) {
+    const token = (await cluster.addToken(name, { prefix: `${name}/` })).token.reveal()
+    await opened.use(new FlotillaClient({ address: url, token })).pin(site, { name: 'site' })
+  }
+  await cluster.pin(copy, { name: 'copy' })
+  await cluster.pin(other, { name: 'other' })
+  cluster.denied.contents.set(page, [site, copy])
+  cluster.paths.set(`/ipfs/${site}/login.html`, page)
+  const pipe = async (stdin: string, ...words: string[]) => {
+    const { code, out, err } = await host.run(['--host', url, ...words], stdin)
+    return { code, out, err }
+  }
+  const denied = () => cluster.denied.list().map(({ cid }) => cid)
+  const owned = opened.move()
+  return { cluster, url, pipe, denied, run: (...words: string[]) => pipe('', ...words), [Symbol.asyncDispose]: () => owned.disposeAsync() }
+}
+
+function documentsIn(text: string) {
+  return (text.match(/.+/g) ?? []).map(line => JSON.parse(line))
+}
+
+test('addresses are read as abuse reports write them, and a file name keeps its brackets', () => {
+  for (const text of [
+    `hxxps://ipfs[.]io/ipfs/${page}`,
+    `hXXp[://]ipfs(dot)io:8080/ipfs/${page}/?filename=a.html#top`,
+    `<https[:]//${page}.ipfs[.]dweb[.]link/>`,
+    `${page}.ipfs.dweb.link`,
+    `ipfs.io/ipfs/${page}`,
+    `ipfs://${page}`,
+    `"${page}",`
+  ])
+    assert.equal(reportedTarget(text), page, text)
+  assert.equal(reportedTarget(`hxxps://ipfs[.]io/ipfs/${page}/a[.]b%20c`), `/ipfs/${page}/a[.]b c`)
+  assert.equal(reportedTarget(`${page}/a.b`), `/ipfs/${page}/a.b`)
+  assert.throws(() => reportedTarget('hxxps://evil[.]example/login'), /not the address of a gateway/)
+})
+
+test('a path denies the CID to which it leads, after the pins and their owners are shown', async () => {
+  await using subject = await open()
+  const { run, cluster, denied } = subject
+  const address = `https://${site}.ipfs.dweb.link/login.html?user=1`
+  const trial = await run('deny', 'add', address, '--dry-run')
+  assert.match(trial.out, new RegExp(`^/ipfs/${site}/login.html leads to ${page}\n${page} is in 2 pins of a \\(1\\), b \\(1\\), callers`))
+  assert.match(trial.out, new RegExp(`${site} +a, b `))
+  assert.deepEqual([trial.code, denied(), cluster.pins.size], [0, [], 3])
+  const done = await run('deny', 'add', address, ...yes)
+  assert.match(done.out, /\nDenied \w+\.\nPEER +BLOCKS\n(peer-\d +removed\n){3}$/)
+  assert.deepEqual([done.code, denied(), [...cluster.pins.keys()]], [0, [page], [other]])
+  assert.match((await run('trash', 'ls')).out, /\(taken down\)/)
+})
+
+test('nothing is denied without a reason, without --yes in a script, or if the answer is no', async () => {
+  await using subject = await open()
+  const { run, url, denied } = subject
+  for (const options of [['--yes'], ['--yes', '--reason', ' '], ['--yes', '--reason', 'x'.repeat(501)], ['--reason', 'case 7']])
+    assert.equal((await run('deny', 'add', page, ...options)).code, 2, options.join(' '))
+  const line = `flotilla deny add ${page} --reason case`
+  assert.match(await answeredOnTerminal(url, line, 'n'), /is in 2 pins.*Deny this CID\? Whole pins.*nothing was changed\nexit 1/s)
+  assert.deepEqual(denied(), [])
+  assert.match(await answeredOnTerminal(url, line, 'y'), /removed\nexit 0/)
+  assert.deepEqual(denied(), [page])
+})
+
+test('in a list, one block has one rule, and an address that cannot be denied does not hold up the others or stand for its root', async () => {
+  await using subject = await open()
+  const { pipe, denied } = subject
+  const list = ['# case 7', `hxxps://ipfs[.]io/ipfs/${site}/login.html`, otherVersionOf(page), `/ipfs/${other}/gone.html`, emptyFolder]
+  const { code, out } = await pipe(list.join('\r\n'), 'deny', 'add', '-', ...yes, '--json')
+  const [gone, empty, finding, last] = documentsIn(out)
+  assert.match(gone.error.message, /gone.html leads to no content/)
+  assert.match(empty.error.message, /the empty folder/)
+  assert.deepEqual([finding.cid, finding.found, finding.complete, finding.rule.state], [page, 2, true, 'removed'])
+  assert.deepEqual([code, last.error.message, denied()], [1, '2 of 4 addresses were not denied', [page]])
+  assert.equal((await pipe(`${other}\nnonsense\n`, 'deny', 'add', '-', ...yes)).code, 2)
+  assert.deepEqual(denied(), [page])
+})
+
+test('a search that is cut short, or lacks a peer, never says that no pin has the CID', async () => {
+  await using subject = await open()
+  const { run, cluster } = subject
+  const hurried = await run('deny', 'add', page, '--dry-run', '--search-timeout', '0s')
+  assert.match(hurried.out, /is in no pin that was searched\.\nMore pins may be affected, because 3 copies are not indexed yet/)
+  cluster.silent.add(memoryPeers[2])
+  assert.match((await run('deny', 'add', page, '--dry-run')).out, /is in at least 2 pins.*because peer-2 could not be searched/s)
+})
+
+test('the exit code is 3 while a Kubo has or may have the blocks, and each peer is named with what to do', async () => {
+  await using subject = await open()
+  const { run, cluster } = subject
+  const keptBy = [{ kind: 'mfs', name: "/ann's files" } as const, { kind: 'pin', name: copy } as const]
+  cluster.denied.states.set(memoryPeers[0], { state: 'kept', keptBy })
+  cluster.denied.states.set(memoryPeers[1], { state: 'pending', detail: 'it is indexing' })
+  const { code, out } = await run('deny', 'add', page, ...yes, '--wait-timeout', '0s')
+  assert.equal(code, 3)
+  assert.match(out, /peer-0 +kept by MFS and a manual pin\npeer-1 +pending: it is indexing\npeer-2 +removed\n/)
+  assert.ok(out.includes(`peer-0, run:\n  ipfs files rm -r '/ann'\\''s files'\n  ipfs pin rm ${copy}\n`))
+  assert.deepEqual([(await run('deny', 'ls', page)).code, (await run('deny', 'ls')).code], [3, 0])
+  cluster.denied.states.clear()
+  assert.deepEqual([(await run('deny', 'ls', page)).code, (await run('deny', 'ls', page, other)).code], [0, 1])
+})
+
+test('deny add waits until no peer is at work', async () => {
+  await using subject = await open()
+  const { run, cluster } = subject
+  const list = cluster.denied.list.bind(cluster.denied)
+  let polls = 0
+  cluster.denied.list = cid => {
+    cluster.denied.states.set(memoryPeers[1], { state: ++polls < 3 ? 'pending' : 'removed' })
+    return list(cid)
+  }
+  assert.deepEqual([(await run('deny', 'add', page, ...yes)).code, polls], [0, 3])
+})
+
+test('a reason stays text, and a rule is removed by the other version of its CID', async () => {
+  await using subject = await open()
+  const { run, denied } = subject
+  const reason = 'case\n\x1b[2J\u202e7 ✓'
+  await run('deny', 'add', page, '--yes', '--reason', reason)
+  assert.ok((await run('deny', 'ls')).out.endsWith(`removed  ${page}  case\\n\\x1b[2J\\u202e7 ✓\n`))
+  assert.equal(documentsIn((await run('deny', 'ls', '--json')).out)[0].reason, reason)
+  assert.equal((await run('deny', 'rm', otherVersionOf(page) ?? '')).out, `${page}  no longer denied\n`)
+  assert.deepEqual(denied(), [])
+  assert.match((await run('deny', 'rm', page)).err, /there is no deny rule/)
+})
+
+test('the route that denies refuses what it does not understand, such as a dry run', async () => {
+  await using subject = await open()
+  const { url, denied } = subject
+  const post = async (query: string, body: string) => (await fetch(`${url}/deny/${page}${query}`, { method: 'POST', body })).status
+  for (const body of ['', '[]', '{"reason": 7}', '{"reason": "x", "dry_run": true}', `{"reason": "${'x'.repeat(70_000)}"}`])
+    assert.equal(await post('', body), 400, body.slice(0, 50))
+  assert.equal(await post('?dry-run=true', '{"reason": "x"}'), 400)
+  assert.deepEqual(denied(), [])
+  assert.equal(await post('', '{"reason": "x"}'), 200)
+})
