@@ -113,18 +113,8 @@ export const commands: Readonly<Record<string, Command>> = {
     kubo.disconnect(id)
     emit({ Strings: [`disconnect ${id} success`] })
   },
-  // As outside the public DHT.
-  'provide/stat': (_, { emit }) =>
-    emit({
-      Sweep: {
-        connectivity: { status: 'offline', since: '0001-01-01T00:00:00Z' },
-        queues: { pending_key_provides: 0, pending_region_reprovides: 0 },
-        schedule: { keys: 0, regions: 0 },
-        workers: { queued_periodic: 0 },
-        timing: { uptime: 0, reprovides_interval: 0 },
-        operations: { past: { keys_provided: 0 } }
-      }
-    }),
+  // As with `Routing.Type=none`.
+  'provide/stat': (_, { emit }) => emit({ Legacy: { TotalReprovides: 0, AvgReprovideDuration: 0 } }),
   'swarm/addrs/autonat': (_, { emit }) => emit({ reachability: 'Unknown' }),
   'swarm/filters': (_, { emit }) => emit({ Strings: null }),
   'swarm/peering/ls': (kubo, { emit }) => emit({ Peers: [...kubo.peerings].map(([ID, Addrs]) => ({ ID, Addrs })) }),
