@@ -14,6 +14,7 @@ import { EventFile } from './health/event-file.ts'
 import { type EmitEvent, Events } from './health/events.ts'
 import { Monitor } from './health/monitor.ts'
 import { Kubo, type PinRequests } from './kubo/kubo.ts'
+import { buildBlockIndex } from './parts/block-index.ts'
 import { buildConsensus } from './parts/consensus.ts'
 import { buildContent } from './parts/content.ts'
 import { buildCopies } from './parts/copies.ts'
@@ -95,18 +96,19 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const peers = buildPeers(core, { neighbours, onLeft })
   const pins = buildPins(core, peers)
   const copies = buildCopies(core, peers, pins)
-  const content = buildContent(core, peers)
+  const blocks = buildBlockIndex(core, peers)
+  const content = buildContent(core, blocks)
   const tokens = buildTokens(core, peers, pins)
   const publishing = buildPublishing(core, peers)
   const upkeep = buildUpkeep(core, { peers, pins: pins.pins, view: copies.view })
-  const health = buildHealth(core, { entrance, neighbours, peers, copies, upkeep, strayError, notify })
+  const health = buildHealth(core, { entrance, neighbours, peers, copies, upkeep, blocks, strayError, notify })
   const { reporter, notices } = health
   const feed = copies.openFeed({ events, overview: health.overview })
   const arrived = () => ipfs.tracker.arrived
   const activity = new Activity({ rpc: network, members: agreed.members, pinset, arrived, folder: settings.dataFolder, clock, log })
   const { consensus, removalTime } = agreed
   const { roster, invitations } = peers
-  later.set({ consensus, invitations, pins: pins.pins, roster, reporter, shortPins: health.shortPins })
+  later.set({ consensus, invitations, pins: pins.pins, roster, reporter, shortPins: health.shortPins, disk: health.disk })
 
   await removalTime.start()
   ipfs.subscriptions.use(await health.massRemovals.start())
@@ -114,6 +116,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   ipfs.subscriptions.use(await pins.usage.start())
   peers.start()
   copies.start()
+  blocks.start()
   health.shortPins.start()
   tokens.start()
   ipfs.subscriptions.use(publishing.start())

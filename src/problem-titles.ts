@@ -45,6 +45,7 @@ export const problemTitles: Readonly<Record<ProblemCode, string>> = {
   'too-few-peers-for-pins': 'Pins have fewer holders than their minimum',
   'ipfs-proxy-broken': 'Calls through an IPFS proxy fail',
   'gateway-broken': 'A gateway is down',
+  'block-index-stuck': 'A peer cannot index the blocks of its pins',
   'unexpected-error': 'A peer had an unexpected error, and kept running',
   'no-secret': 'The network has no secret, so anyone can join',
   'two-secrets': 'Two secrets of the network are valid',

@@ -204,6 +204,7 @@ export const problemCodes = [
   'too-few-peers-for-pins',
   'ipfs-proxy-broken',
   'gateway-broken',
+  'block-index-stuck',
   'unexpected-error',
   'no-secret',
   'two-secrets',
@@ -416,6 +417,19 @@ export interface PeerHealth {
   readonly silentMs: number
   /** Its part of {@link HeldSpace.bytes}. Absent if its Kubo keeps no content of removed pins, or if it does not answer. */
   readonly heldBytes?: number
+  /** Absent unless something needs its block index, and it answers. */
+  readonly blockIndex?: IndexProgress
+}
+
+/** How far a peer has indexed the blocks of its copies. */
+export interface IndexProgress {
+  /** Only the copies of the last seconds may be missing, and those that Kubo cannot read. */
+  readonly isCurrent: boolean
+  /** Copies whose blocks are all in the index. */
+  readonly indexed: number
+  /** Copies that have not been read yet. An estimate. */
+  readonly waiting: number
+  readonly blocks: number
 }
 
 /** Content of removed pins that the Kubos keep for `flotilla.unpin_delay`. */

@@ -67,6 +67,7 @@ export function peerSettings(
     },
     proxyKubo: proxyKubo === ipfshttp.nodeMultiaddress ? null : proxyKubo,
     gateway: api.gateway?.nodeMultiaddress[0] ?? null,
+    isPinnedOnly: api.gateway?.pinnedOnly ?? false,
     tracker: {
       concurrentPins: stateless.concurrentPins,
       recoverIntervalMs: cluster.pinRecoverIntervalMs,

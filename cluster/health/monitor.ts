@@ -15,6 +15,7 @@ export interface LastReport {
 export class Monitor {
   readonly #clock: Clock
   readonly #reports = new Map<PeerId, { readonly report: Report; readonly atMs: number }>()
+  readonly #listeners = new Set<() => void>()
 
   constructor({ clock }: { clock: Clock }) {
     this.#clock = clock
@@ -22,6 +23,13 @@ export class Monitor {
 
   receive(peer: PeerId, report: Report): void {
     this.#reports.set(peer, { report, atMs: this.#clock.monotonicMs() })
+    for (const listener of this.#listeners) listener()
+  }
+
+  /** Called after each report. Must neither throw nor wait. */
+  onReport(listener: () => void): Disposable {
+    this.#listeners.add(listener)
+    return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
   }
 
   /** The last report of `peer`, however old. */

@@ -1,6 +1,7 @@
 /** The state of the cluster for an administrator: every peer, the pins by status, and the problems. */
 import type { Overview, PeerHealth, PeerId, Problem, Role, Status } from '../../src/types.ts'
 import type { ConsensusStatus } from '../consensus/consensus.ts'
+import { indexNotes } from './block-index.ts'
 import { etcdNotes } from './etcd-problems.ts'
 import { undialableNotes } from './findability-problems.ts'
 import { heldNotes, heldSpace } from './held-space.ts'
@@ -15,7 +16,12 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
   const problems = problemsOf(observed, peers)
   const answering = peers.filter(({ role }) => role !== 'unreachable')
   const reportOf = (peer: PeerId) => observed.known(peer)?.report
-  const notes = [...etcdNotes(answering, reportOf), ...heldNotes(peers, reportOf), ...undialableNotes(answering, reportOf)]
+  const notes = [
+    ...etcdNotes(answering, reportOf),
+    ...heldNotes(peers, reportOf),
+    ...undialableNotes(answering, reportOf),
+    ...indexNotes(peers)
+  ]
   const { heldPins = 0 } = observed
   return {
     clusterId: consensus.clusterId,
@@ -46,6 +52,7 @@ function peersOf({ self, isConnected, known, dutyOf }: Observed, consensus: Cons
     const last = known(id)
     const isReached = id === self || isConnected(id)
     const counts = last?.report.counts
+    const index = isReached ? last?.report.blockIndex : undefined
     return {
       id,
       name: name || id,
@@ -62,6 +69,7 @@ function peersOf({ self, isConnected, known, dutyOf }: Observed, consensus: Cons
       failed: counts?.failed ?? 0,
       pinned: counts?.pinned ?? 0,
       ...(isReached && last?.report.held && { heldBytes: last.report.held.bytes }),
+      ...(index && { blockIndex: { isCurrent: index.isCurrent, indexed: index.indexed, waiting: index.waiting, blocks: index.blocks } }),
       kuboError: isReached ? (last?.report.kuboError ?? '') : '',
       inspectionAgeMs: isReached ? (last?.report.inspectionAgeMs ?? null) : null,
       recordsAgeMs: isReached && last?.report.recordsAgeMs != null ? Math.round(last.report.recordsAgeMs + last.ageMs) : null,

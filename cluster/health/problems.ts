@@ -3,6 +3,7 @@ import { gatewayAdvice } from '../../src/kubo/gateway.ts'
 import { formatDuration } from '../../src/text/codec.ts'
 import type { MachineDuty, PeerHealth, PeerId } from '../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'
+import { stuckIndex } from './block-index.ts'
 import { connectivityProblems } from './connectivity-problems.ts'
 import { etcdProblems } from './etcd-problems.ts'
 import { unfindableKubo } from './findability-problems.ts'
@@ -77,6 +78,7 @@ export function problemsOf(observed: Observed, peers: Peers): readonly DetectedP
     ...each(answering, unfitKubo({ isAlone: answering.length <= 1 })),
     ...each(answering, brokenIpfsProxy),
     ...each(answering, brokenGateway),
+    ...each(answering, stuckIndex),
     ...undeliveredNotices(answering, reportOf),
     ...each(answering, uncaughtError),
     ...each(answering, nearlyFullDisk),

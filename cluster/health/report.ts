@@ -12,6 +12,17 @@ export const massRemovalRows = z.array(
   z.object({ by: z.string().nullable(), key: z.number(), since: z.number(), last: z.number(), requests: z.number(), held: z.number() })
 )
 
+/** See `IndexStatus` in `content/index-api.ts`. */
+export const indexSection = z.object({
+  isCurrent: z.boolean(),
+  indexed: z.number(),
+  waiting: z.number(),
+  failed: z.number(),
+  damaged: z.number(),
+  blocks: z.number(),
+  error: z.string()
+})
+
 const shape = z.object({
   name: z.string(),
   version: z.string(),
@@ -25,6 +36,10 @@ const shape = z.object({
   doorError: z.string().optional(),
   /** Why its gateway does not answer. */
   gatewayError: z.string().optional(),
+  /** Its gateway serves only pinned content, so every member needs a block index. */
+  pinnedOnly: z.boolean().optional(),
+  /** Its block index, while something needs it. It counts as current if it lacks only the copies of the last seconds. */
+  blockIndex: indexSection.optional(),
   /** The last uncaught error in its process, within the past hour. */
   strayError: z.string().optional(),
   /** The fatal error that stops it. Only in its last report. */

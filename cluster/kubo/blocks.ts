@@ -1,28 +1,31 @@
-/** Single blocks in Kubo, and signed IPNS records: what lists of published pins need. */
+/** Single blocks in Kubo, the blocks below one, and signed IPNS records. */
 import { encode, Tagged } from 'cborg'
 import { z } from 'zod'
 import { isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
-import { cidBytes } from '../../src/text/codec.ts'
+import { cidBytes, parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
-import type { Transport } from './transport.ts'
+import { KuboError, type Transport } from './transport.ts'
 
 /** Time for a block to arrive from other nodes. */
 const blockMs = 60_000
 /** Pinning reads all blocks of a list. */
 const importMs = 600_000
+/** Time for Kubo to read the next block from its own disk. */
+const refMs = 120_000
 const nameMs = 60_000
 /** Bytes of blocks in one call. */
 const callBytes = 16 << 20
 const answerBytesMax = 1 << 20
 const stat = z.object({ Size: z.number() })
+const ref = z.object({ Ref: z.string(), Err: z.string() })
 /** `Extra` is the record in base64. */
 const routingValue = z.object({ Extra: z.string() })
 
 export class Blocks {
-  readonly #transport: Pick<Transport, 'bytes' | 'parse'>
+  readonly #transport: Pick<Transport, 'bytes' | 'stream' | 'parse'>
 
-  constructor(transport: Pick<Transport, 'bytes' | 'parse'>) {
+  constructor(transport: Pick<Transport, 'bytes' | 'stream' | 'parse'>) {
     this.#transport = transport
   }
 
@@ -36,6 +39,19 @@ export class Blocks {
     const options = { bytesMax: answerBytesMax, signal: deadline(blockMs, signal) }
     const answer = await this.#transport.bytes(`block/stat?arg=${cid}${isOffline ? '&offline=true' : ''}`, options)
     return this.#transport.parse(Buffer.from(answer).toString(), stat).Size
+  }
+
+  /**
+   * The CIDs of all blocks below `root`, as bytes in version 1. Kubo reads each block, and fetches none.
+   * @throws {@link KuboError} at the first block that is missing or cannot be decoded; ClusterError `timeout`, `kubo_unreachable`
+   */
+  async *below(root: Cid, { signal }: Abortable = {}): AsyncIterable<Uint8Array> {
+    // Base32 is much faster to decode than the base58 of version 0.
+    const path = `refs?arg=${root}&recursive=true&unique=true&offline=true&cid-base=base32`
+    for await (const { Ref, Err } of this.#transport.stream(path, ref, { idleMs: refMs, signal })) {
+      if (Err !== '') throw new KuboError(200, Err)
+      yield cidBytes(parseCid(Ref))
+    }
   }
 
   /**

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { ShortageCounter } from '../copies/shortage.ts'
+import type { DiskSpace } from '../health/disk-space.ts'
 import type { ReportSender } from '../health/report-sender.ts'
 import type { Invitations } from '../peers/invitations.ts'
 import type { Roster } from '../peers/roster.ts'
@@ -21,8 +22,10 @@ export interface LaterParts {
   readonly roster: Pick<Roster, 'peers'>
   /** Many parts schedule a report, and the report has a section of each. */
   readonly reporter: Pick<ReportSender, 'schedule'>
-  /** Pages of pins list its results, and it reads the reports. */
-  readonly shortPins: Pick<ShortageCounter, 'list'>
+  /** Pages of pins and the locator use its results, and it reads the reports. */
+  readonly shortPins: Pick<ShortageCounter, 'list' | 'current'>
+  /** The block index must not fill the disk, and has a section in the report too. */
+  readonly disk: Pick<DiskSpace, 'scarceBytes'>
 }
 
 export class Later {

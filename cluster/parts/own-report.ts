@@ -7,6 +7,7 @@ import type { Notices } from '../health/notices.ts'
 import type { Report } from '../health/report.ts'
 import type { Neighbours } from '../kubo/neighbours.ts'
 import { features } from '../peers/features.ts'
+import type { BlockIndexParts } from './block-index.ts'
 import type { CopiesParts } from './copies.ts'
 import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
@@ -18,6 +19,7 @@ export interface ReportSources {
   readonly peers: PeersParts
   readonly copies: CopiesParts
   readonly upkeep: UpkeepParts
+  readonly blocks: BlockIndexParts
   readonly strayError: () => string | null
 }
 
@@ -30,14 +32,15 @@ interface HealthSources {
 }
 
 export function ownReport(
-  { settings: { version, invitesOnly, unpinDelayMs = 0 }, clock, pinset, network, agreed, ipfs }: Core,
-  { neighbours, peers: { roster, absences, removal }, copies: { lost }, upkeep: { upkeep, repinner }, strayError }: ReportSources,
+  { settings: { version, invitesOnly, isPinnedOnly, unpinDelayMs = 0 }, clock, pinset, network, agreed, ipfs }: Core,
+  { neighbours, peers: { roster, absences, removal }, copies: { lost }, upkeep: { upkeep, repinner }, blocks, strayError }: ReportSources,
   { disk, episodes, notices, shortPins, massRemovals }: HealthSources
 ): Report {
   const { tracker, informer, kuboSetup, findability, proxyKubo, gateway, missing } = ipfs
   const etcdMembers = agreed.consensus.etcdMembers?.()
   const problems = episodes.reportSection
   const removals = massRemovals.reportSection
+  const blockIndex = blocks.index.reportSection
   const stray = strayError()
   const { kuboGoneMs } = tracker
   const counted = agreed.isLeader() ? shortPins.own : undefined
@@ -59,6 +62,8 @@ export function ownReport(
     ...(findability.reportSection && { findability: findability.reportSection }),
     ...(proxyKubo?.error && { doorError: proxyKubo.error }),
     ...(gateway?.error && { gatewayError: gateway.error }),
+    ...(isPinnedOnly && { pinnedOnly: true }),
+    ...(blockIndex && { blockIndex }),
     ...(disk.scarceBytes !== null && { scarceBytes: disk.scarceBytes }),
     ...(informer.scarceDiskBytes !== null && { kuboDiskBytes: informer.scarceDiskBytes }),
     ...(informer.maxBytes !== null && { maxBytes: informer.maxBytes }),

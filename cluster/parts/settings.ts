@@ -55,6 +55,8 @@ export interface PeerSettings {
   readonly proxyKubo: KuboSettings['api'] | null
   /** Multiaddress of the Kubo gateway that this peer proxies. `null` if there is none. */
   readonly gateway: string | null
+  /** Its gateway serves only pinned content. */
+  readonly isPinnedOnly?: boolean
   readonly tracker: TrackerSettings
   readonly pins: PinsSettings
   /** A hint how to add pins, which `health` shows while there are none. */

@@ -71,6 +71,9 @@ interface WriteOptions {
   readonly isHurried?: boolean
 }
 
+/** @param written resolves once reads see the new records */
+export type RecordListener = (changes: readonly RecordChange[], written: Promise<void>) => void
+
 type Updater = (cid: Cid, now: CopyRecord | undefined) => CopyRecord | null | undefined
 
 const prefix = 'k/'
@@ -85,6 +88,7 @@ export class Records {
   /** Lists that are being opened. Each has the records written since, by the CID's bytes as text. */
   readonly #openingLists = new Set<Map<string, CopyRecord | null>>()
   readonly #counts = new Counts()
+  readonly #listeners = new Set<RecordListener>()
   #sweeps = 0
   /** Number of calls of {@link writeLater} whose records are not in the store yet. */
   #unwritten = 0
@@ -153,15 +157,23 @@ export class Records {
     for (const { cid, before, after } of changes) {
       this.#counts.add(after)
       this.#counts.add(before, -1)
-      for (const written of this.#updates) written.add(cid)
+      for (const changed of this.#updates) changed.add(cid)
       for (const opening of this.#openingLists) opening.set(latin1(cidBytes(cid)), after)
     }
-    await this.#store.write(
+    const written = this.#store.write(
       changes.map(({ cid, after }): WriteOp => {
         return after === null ? { type: 'delete', key: recordKey(cid) } : { type: 'put', key: recordKey(cid), value: encode(after) }
       }),
       { sync: false, canWait: !isHurried }
     )
+    for (const listener of this.#listeners) listener(changes, written)
+    await written
+  }
+
+  /** Called at the beginning of each write. Must neither throw nor wait. */
+  onChange(listener: RecordListener): Disposable {
+    this.#listeners.add(listener)
+    return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
   }
 
   /**

@@ -17,7 +17,7 @@ import { FetchMonitor, type FetchMonitorParts } from './fetch-monitor.ts'
 import { statusFromOperation, statusFromRecord } from './local-status.ts'
 import { Queue } from './queue.ts'
 import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
-import { type CopyRecord, cancelledError, meets, Records } from './records.ts'
+import { type CopyRecord, cancelledError, meets, type RecordListener, Records } from './records.ts'
 import { Scheduler, type SchedulerSettings } from './scheduler.ts'
 import { Scrubber } from './scrubber.ts'
 import type { LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.ts'
@@ -220,6 +220,11 @@ export class KuboTracker implements Tracker {
   onEveryChange(listener: (cid: Cid) => void): Disposable {
     this.#scheduler.listeners.add(listener)
     return { [Symbol.dispose]: () => this.#scheduler.listeners.delete(listener) }
+  }
+
+  /** See {@link Records.onChange}. */
+  onRecords(listener: RecordListener): Disposable {
+    return this.#records.onChange(listener)
   }
 
   async adopt(cid: Cid, requestedName = ''): Promise<void> {

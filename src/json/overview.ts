@@ -1,8 +1,15 @@
 /** The state of the whole cluster as JSON. ipfs-cluster does not have it. */
-import { type HeldSpace, machineDuties, type Overview, type PeerHealth, statuses } from '../types.ts'
+import { type HeldSpace, type IndexProgress, machineDuties, type Overview, type PeerHealth, statuses } from '../types.ts'
 import { field, object, optional } from './fields.ts'
 import { problemJson } from './problems.ts'
 import { choice, count, flag, list, nullable, number, partialRecord, peerId, text, textMap, texts } from './values.ts'
+
+const indexProgressJson = object<IndexProgress>({
+  isCurrent: field('is_current', flag),
+  indexed: field('indexed', count),
+  waiting: field('waiting', count),
+  blocks: field('blocks', count)
+})
 
 export const peerHealthJson = object<PeerHealth>({
   id: field('id', peerId),
@@ -24,6 +31,7 @@ export const peerHealthJson = object<PeerHealth>({
   duty: optional('duty', choice(machineDuties, 'full')),
   tags: optional('tags', textMap),
   heldBytes: optional('held_bytes', number),
+  blockIndex: optional('block_index', indexProgressJson),
   hasHiddenCounts: optional('counts_hidden', flag)
 })
 

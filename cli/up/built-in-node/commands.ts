@@ -7,7 +7,7 @@ import { contentOf, entryOf, resolve } from './files.ts'
 import type { NodeParts } from './node-parts.ts'
 import { pinCommands } from './pin-commands.ts'
 import type { Call, Commands } from './rpc.ts'
-import { RpcError } from './rpc-error.ts'
+import { RpcError, unsupported } from './rpc-error.ts'
 
 const name = 'flotilla-built-in-node'
 /** As `flotilla up` sets it for a Kubo. */
@@ -103,7 +103,8 @@ export function commandsOf(parts: NodeParts): Commands {
         yield { Key: String(cid), Size: (await blocks.read(cid, call.reading)).length }
       }
     },
-    'dag/stat': { options: { offline: 'flag', progress: 'flag' }, run: call => statGraph(parts, call) }
+    'dag/stat': { options: { offline: 'flag', progress: 'flag' }, run: call => statGraph(parts, call) },
+    refs: { options: { recursive: 'flag', unique: 'flag', offline: 'flag', 'cid-base': 'text' }, run: call => listBlocks(parts, call) }
   }
 }
 
@@ -120,6 +121,13 @@ async function* collectGarbage({ store, blocks }: NodeParts, { signal }: Call): 
     signal.throwIfAborted()
     yield { Key: { '/': String(cid) } }
   }
+}
+
+/** Only as the block index asks for it. The order is not that of Kubo. */
+async function* listBlocks({ blocks }: NodeParts, call: Call): AsyncGenerator {
+  if (!call.flag('recursive', false) || !call.flag('unique', false)) throw unsupported('"ipfs refs" without --recursive and --unique')
+  const root = await resolve(blocks, call.arg, call.reading)
+  for await (const { cid } of blocks.walk(root, call.reading)) if (!cid.equals(root)) yield { Ref: String(cid), Err: '' }
 }
 
 /** Reads every block of a graph. */

@@ -8,6 +8,7 @@ function blocksOf(status: number): Blocks {
   const records = new Map<string | null, Buffer>()
   return new Blocks({
     parse: (text, shape) => shape.parse(JSON.parse(text)),
+    stream: () => assert.fail('nothing is listed'),
     async bytes(path, { file = [] }) {
       const { pathname, searchParams } = new URL(path, 'http://kubo')
       if (pathname.startsWith('/name/')) throw new KuboError(status, 'not done')

@@ -1,0 +1,63 @@
+/** Builds the block index of this peer, and what asks the indexes of the members. */
+import { join } from 'node:path'
+import type { PeerId } from '../../src/types.ts'
+import { LocalIndex } from '../content/block-index.ts'
+import { ClusterSearch } from '../content/block-search.ts'
+import { HolderOrder } from '../content/holder-order.ts'
+import { Locator } from '../content/locator.ts'
+import { LookupQueues } from '../content/lookup-queues.ts'
+import { serveLookups } from '../content/lookups.ts'
+import type { Core } from './core.ts'
+import type { PeersParts } from './peers.ts'
+
+export type BlockIndexParts = ReturnType<typeof buildBlockIndex>
+
+/** The index leaves this much of the disk to the store of the peer. */
+const reservedBytes = 256 << 20
+/** An absence is counted from the member's last report, so it may have begun up to this much later. */
+const absenceMarginMs = 8_000
+
+export function buildBlockIndex(core: Core, { roster, absences }: PeersParts) {
+  const { self, clock, log, settings, network: rpc, pinset, monitor, tasks, agreed, later } = core
+  const { kubo, records, tracker, subscriptions } = core.ipfs
+  const members = () => roster.peers
+  const reportOf = (peer: PeerId) => monitor.of(peer)?.report
+  const isKuboUp = (peer: PeerId) => (peer === self ? tracker.kuboError : (reportOf(peer)?.kuboError ?? '')) === ''
+  const index = new LocalIndex(
+    {
+      records: { get: cid => records.get(cid), all: options => records.all(options), onChange: listener => tracker.onRecords(listener) },
+      blocks: kubo.blocks,
+      check: cid => tracker.recover({ cid }),
+      isWanted: () => settings.isPinnedOnly === true || agreed.members().some(peer => reportOf(peer)?.pinnedOnly),
+      isDiskFull: () => (later.parts.disk.scarceBytes ?? reservedBytes) < reservedBytes,
+      copies() {
+        const { pinned, held } = tracker.counts()
+        return pinned + (held?.copies ?? 0)
+      },
+      clock,
+      log
+    },
+    { folder: join(settings.dataFolder, 'block-index') }
+  )
+  const search = new ClusterSearch({ rpc, index, pinset, members, clock })
+  const queues = new LookupQueues({ rpc, tasks, clock })
+  const holders = new HolderOrder({ self, members, reportOf, isKuboUp, records, queues, clock })
+  // Only a count that began after the member had left says something about its pins.
+  const isDispensable = (peer: PeerId) => {
+    const count = later.parts.shortPins.current
+    return count?.unreachable === 0 && count.ageMs + absenceMarginMs < absences.of(peer)
+  }
+  return {
+    index,
+    search,
+    locator: new Locator({ self, pinset, members, holders, queues, isDispensable, clock }),
+    start() {
+      const applied = () => agreed.consensus.status().applied
+      serveLookups({ rpc, index, pinset, records, blocks: kubo.blocks, isKuboUp: () => isKuboUp(self), applied })
+      search.start()
+      subscriptions.use(monitor.onReport(() => index.review()))
+      subscriptions.use(agreed.consensus.onChange(() => index.review()))
+      tasks.supervise('block index', stop => index.run(stop), clock)
+    }
+  }
+}
