@@ -38,6 +38,10 @@ export class Daemons implements AsyncDisposable {
     return new Daemons(await mkdtemp(join(tmpdir(), 'flotilla-daemons-')), await freeBase(peers), command)
   }
 
+  folderOf(number: number): string {
+    return join(this.#folder, String(number))
+  }
+
   /**
    * Starts a peer. Peer 0 founds the cluster, the others join through it.
    * @param special more environment variables
@@ -51,7 +55,7 @@ export class Daemons implements AsyncDisposable {
   ): Promise<Daemon> {
     const at = (peer: number, offset: number) => `/ip4/127.0.0.1/tcp/${this.#port + 10 * peer + offset}`
     const variables = {
-      FLOTILLA_PATH: join(this.#folder, String(number)),
+      FLOTILLA_PATH: this.folderOf(number),
       CLUSTER_SECRET: this.#secret,
       CLUSTER_PEERNAME: `peer-${number}`,
       CLUSTER_LISTENMULTIADDRESS: at(number, 2),

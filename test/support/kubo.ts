@@ -16,7 +16,7 @@ export interface KuboOptions {
   /** Where the folder of its repository is made. */
   readonly within?: string | undefined
   /** A stopped Kubo whose repository is copied, with its identity, blocks and pins. */
-  readonly like?: TestKubo | undefined
+  readonly like?: Pick<TestKubo, 'folder'> | undefined
   /** Changes the configuration before the start. */
   readonly configure?: ((config: KuboConfig) => void) | undefined
   /** `Authorization` header, for a Kubo with `API.Authorizations`. */
