@@ -78,6 +78,7 @@ const errorMs = 5_000
 /** Time until failed copies are read again. It doubles while there are some. */
 const retryMs = 60_000
 const retryMsMax = 6 * 3_600_000
+const diskFull = new ClusterError({ code: 'not_ready' }, 'the disk of its data folder is nearly full')
 const superseded = new Error('superseded')
 
 export class Indexer {
@@ -123,7 +124,7 @@ export class Indexer {
 
   /** Why it makes no progress. Empty if it does. */
   get error(): string {
-    return this.#error
+    return this.#closedGaps < this.#gaps && this.#parts.isDiskFull() ? diskFull.message : this.#error
   }
 
   /** Call it once. @throws the first error of a store, or the signal's reason. All jobs have ended by then */
@@ -181,7 +182,7 @@ export class Indexer {
       stop.throwIfAborted()
       if (!limit.signal.aborted) {
         if (!(error instanceof ClusterError) || isFault(error, 'storage_failed')) throw error
-        this.#error = error.message
+        if (error !== diskFull) this.#error = error.message
         this.#requestPass({ isGap: true })
         if (job.lane === this.#backlog) await clock.sleep(errorMs, { signal: stop })
       }
@@ -233,7 +234,7 @@ export class Indexer {
   async #walk(root: Cid, { copy, entry }: { copy: Copy; entry: Entry | undefined }, { signal }: Abortable): Promise<void> {
     const { rows, blocks, check, isDiskFull, onIndexed, log } = this.#parts
     const requireSpace = () => {
-      if (isDiskFull()) throw new ClusterError({ code: 'not_ready' }, 'the disk of its data folder is nearly full')
+      if (isDiskFull()) throw diskFull
     }
     let before = entry
     let chunk = { number: 0, cids: [cidBytes(root)] }
