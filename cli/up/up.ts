@@ -236,7 +236,6 @@ function settingsOf(
   }
 }
 
-/** Waits until the peer knows a leader and all voters, and its Kubo answers. */
 async function whenReady(
   layout: PeerLayout,
   { id, child, peers, signal }: { id: PeerId; child: Child | undefined; peers: number; signal: AbortSignal }
@@ -252,12 +251,8 @@ async function whenReady(
       return undefined
     })
     if (overview !== undefined) why = overview.problems[0] ?? ''
-    const own = overview?.peers.find(peer => peer.id === id)
-    // Peers that agree by etcd have no votes.
-    const isWhole = overview?.voters === 0 ? overview.peers.length >= peers : own?.isVoter && Number(overview?.voters) >= peers
-    const isReady = overview !== undefined && overview.leader !== null && isWhole && own?.kuboError === ''
-    // Tokens and the trash need the version of every member, which comes with its first report.
-    if (isReady && overview.peers.every(({ role, appliedIndex }) => role !== 'unreachable' && appliedIndex !== null)) {
+    const own = overview && readyPeer(overview, { id, peers })
+    if (own !== undefined) {
       const { gateway } = (await loadConfig(configFileOf(layout.folder), {})).config.api
       return {
         layout,
@@ -270,6 +265,16 @@ async function whenReady(
     }
     await new Promise(done => setTimeout(done, 50))
   }
+}
+
+/** The peer whose overview this is, once it knows a leader and has the reports of all `peers`, and its Kubo answers. */
+export function readyPeer(overview: Overview, { id, peers }: { id: PeerId; peers: number }): Overview['peers'][number] | undefined {
+  const own = overview.peers.find(peer => peer.id === id)
+  // Peers that agree by etcd have no votes.
+  const isWhole = overview.voters === 0 ? overview.peers.length >= peers : own?.isVoter && overview.voters >= peers
+  // Tokens and the trash need the version of every member, which comes with its first report.
+  const haveReported = overview.peers.every(({ role, appliedIndex }) => role !== 'unreachable' && appliedIndex !== null)
+  return overview.leader !== null && isWhole && haveReported && own?.kuboError === '' ? own : undefined
 }
 
 function pageOf([first]: readonly Ready[]): string {

@@ -7,7 +7,7 @@ import type { PeerId } from '../../../src/types.ts'
 import { silent } from '../../support/network.ts'
 import { peerId } from '../../support/newcomer.ts'
 
-test('a report that says nothing new is sent every six seconds, and news with the next one', async () => {
+test('a report that says nothing new is sent every six seconds, and at the next interval if it has news or there is a new member', async () => {
   const others = [2, 3].map(peerId)
   let nowMs = 0
   let waits: { readonly ms: number; readonly end: () => void }[] = []
@@ -62,4 +62,6 @@ test('a report that says nothing new is sent every six seconds, and news with th
   assert.deepEqual([await next(), await next()], [2, 0])
   reporter.schedule()
   assert.equal(await next(), 2)
+  others.push(peerId(4))
+  assert.deepEqual([await next(), await next()], [3, 0])
 })
