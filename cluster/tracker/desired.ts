@@ -162,7 +162,7 @@ export class DesiredPins {
 
   /**
    * Whether an unwanted pin is still needed because another pin has replaced it, and this Kubo has not fetched that one yet. The blocks
-   * that both share may exist only here. This is not remembered after a restart.
+   * that both share may exist only here. A failed fetch does not end the wait, because it is retried. A restart does.
    */
   async #awaitsSuccessor(cid: Cid, { signal }: Abortable): Promise<boolean> {
     const successor = this.#successors.get(cid)
