@@ -112,8 +112,10 @@ export interface CustomerRemoval extends RemovedToken {
   readonly removed: number
   /** Pins with requests that stay, because they belong to a token with a longer prefix. */
   readonly leftOut: number
-  /** When the token ended, in Unix milliseconds. Restoring the trash under the prefix from this time on brings the pins back. */
+  /** When the token ended, in Unix milliseconds. */
   readonly since: number
+  /** Set with `done`: when the last pin was removed. Restoring the trash under the prefix from `since` to this time brings the pins back. */
+  readonly until?: number | undefined
   readonly done: boolean
 }
 

@@ -225,8 +225,11 @@ async function removeWithPins(
   noteUnconfirmed(last, 'may accept the token')
 }
 
-function undoOf({ prefix, since }: CustomerRemoval): string {
-  return `To bring the pins back: flotilla trash restore --name-prefix ${shellWord(prefix)} --since ${formatTime(since)}`
+/** Without an end, the command would also restore what tokens with longer prefixes remove later. */
+function undoOf({ prefix, since, until }: CustomerRemoval): string {
+  // With milliseconds always, because a whole second as --until includes all of that second.
+  const end = until === undefined ? '' : ` --until ${new Date(until).toISOString()}`
+  return `To bring the pins back: flotilla trash restore --name-prefix ${shellWord(prefix)} --since ${formatTime(since)}${end}`
 }
 
 function showCaller(caller: CallerRights, { json }: CommonOptions): void {

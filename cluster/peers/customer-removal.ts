@@ -46,6 +46,8 @@ export async function* removeCustomer(
   const progress = { prefix, pins: (await tokens.allowanceOf(token)).pins ?? 0, removed: 0, leftOut: 0, since, unconfirmed, done: isTrial }
   yield { ...progress }
   if (isTrial) return
+  // Cluster time may step back a little, so the latest is kept.
+  let until = Math.max(since, nowMs())
   for (let pass = 1, found = -1; found !== 0; pass++) {
     if (pass > passesMax) throw stopped(name, { code: 'conflict' }, `new pins keep appearing under ${prefix}`)
     await consensus.readBarrier({ signal })
@@ -53,6 +55,7 @@ export async function* removeCustomer(
     progress.leftOut = 0
     for await (const entries of batches(pinset.under(prefix), stepMax)) {
       const step = await removeSome(parts, token, { cids: [...new Set(entries.map(({ cid }) => cid))], author, signal })
+      if (step.found > 0) until = Math.max(until, nowMs())
       found += step.found
       progress.removed += step.removed
       progress.leftOut += step.leftOut
@@ -60,9 +63,10 @@ export async function* removeCustomer(
     }
   }
   await tokens.endRemoval(token, { signal })
-  const text = `the token ${name} was removed with ${progress.removed} of its pins, which are in the trash under ${prefix} since ${formatTime(since)}`
+  const where = `in the trash under ${prefix}, from ${formatTime(since)} to ${formatTime(until)}`
+  const text = `the token ${name} was removed with ${progress.removed} of its pins, which are ${where}`
   emit('customer removed', text, { author })
-  yield { ...progress, done: true }
+  yield { ...progress, until, done: true }
 }
 
 async function removeSome(

@@ -283,7 +283,9 @@ component(customerRemovalJson, 'CustomerRemoval', 'Progress of the removal of a 
   pins: 'pins under the prefix when the call began',
   removed: 'pins whose requests this call has moved into the trash',
   left_out: 'pins with requests that stay, because they belong to a token with a longer prefix',
-  since: 'when the token ended: restoring the trash under the prefix from this time on brings the pins back'
+  since: 'when the token ended',
+  until:
+    'only with `done`: when the last pin was removed. Restoring the trash under the prefix from `since` to this time brings the pins back'
 })
 component(callerJson, 'Caller', 'What the caller may do. Only a token has limits and usage, as in Token.', {
   name: 'the user, or the name of the token; empty if the port needs neither',

@@ -63,6 +63,7 @@ export const customerRemovalJson = object<CustomerRemoval>({
   removed: field('removed', count),
   leftOut: field('left_out', count),
   since: field('since', time),
+  until: optional('until', time),
   ...removedTokenJson.fields,
   done: field('done', flag)
 })

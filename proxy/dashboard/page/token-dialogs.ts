@@ -154,11 +154,11 @@ export function removeCustomerDialog({ name, prefix, pins, isRemoving = false }:
 }
 
 function removalDialog(name: string, removal: CustomerRemoval): void {
-  const { removed, leftOut, prefix, since } = removal
+  const { removed, leftOut, prefix, since, until } = removal
   const stay = leftOut > 0 && `${plural(leftOut, 'pin stays', 'pins stay')} for a token with a longer prefix. `
   resultDialog(`${sanitize(name, 60)} is removed`, [
     h('p', `${plural(removed, 'pin')} went into the trash. `, stay, unconfirmedText(removal)),
-    removed > 0 && h('a', { href: trashHref({ namePrefix: prefix, since }) }, 'Show them in the trash')
+    removed > 0 && h('a', { href: trashHref({ namePrefix: prefix, since, until }) }, 'Show them in the trash')
   ])
 }
 

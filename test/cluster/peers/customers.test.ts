@@ -217,15 +217,26 @@ for (const engine of ['raft', 'etcd'] as const) {
       world.nowMs += hour
       world.proposed.length = 0
       const last = (await collect(other.remove('ann'))).at(-1)
-      assert.deepEqual(last, { prefix: 'ann', pins: 300, removed: 300, leftOut: 1, since, unconfirmed: [], done: true })
+      assert.deepEqual(last, {
+        prefix: 'ann',
+        pins: 300,
+        removed: 300,
+        leftOut: 1,
+        since,
+        until: since + hour,
+        unconfirmed: [],
+        done: true
+      })
       assert.ok(world.proposed.length < 12, `${world.proposed.length} entries`)
       assert.match(world.events.at(-1) ?? '', /^root: the token ann was removed with 300 of its pins/)
       await assert.rejects(one.tokens.get('ann'), /no token/)
       assert.deepEqual(await Promise.all(cids.slice(0, 3).map(one.names)), [['bob/y', 'operator'], ['anna/z'], []])
 
-      const restored = await collect(one.trash.restore({ namePrefix: 'ann', since }))
+      world.nowMs++
+      await (await one.as(anna)).unpin(nested)
+      const restored = await collect(one.trash.restore({ namePrefix: 'ann', since, until: last?.until }))
       assert.equal(restored.filter(({ result }) => result === 'restored').length, 300)
-      assert.deepEqual(await other.names(shared), ['annx', 'bob/y', 'operator'])
+      assert.deepEqual(await Promise.all([shared, nested].map(other.names)), [['annx', 'bob/y', 'operator'], ['annx']])
       assert.match((await add('ann', { prefix: 'ann' })).warnings?.join() ?? '', /ann sees the pins of anna.*300 existing pins/)
     })
 
