@@ -1,6 +1,7 @@
 /** Sizes on a holder, and how other peers ask for them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { measureCopies } from '../../../cluster/copies/endpoints.ts'
 import { sizesAtHolders } from '../../../cluster/copies/holder-sizes.ts'
 import { type Measurement, Sizes } from '../../../cluster/copies/sizes.ts'
@@ -40,7 +41,7 @@ function holder() {
     isRecorded: async (cid: Cid) => stored.has(cid),
     tasks: new Tasks((_, error) => assert.fail(String(error)))
   }
-  return { stored, read, listeners, started: () => new Sizes(parts) }
+  return { kubo: parts.kubo, stored, read, listeners, started: () => new Sizes(parts) }
 }
 
 test('a page gets measured sizes, but has no large pin read, whose size comes from its next check', async () => {
@@ -66,6 +67,40 @@ test('content is read once, also over a restart, and only if Kubo has its pin; t
 test('new content is measured if it is here, and else has the size that its root states', async () => {
   const sizes = holder().started()
   assert.deepEqual(await Promise.all([understated, absent, pinOf('unknown')].map(pin => sizes.estimate(pin))), [200, 1, null])
+})
+
+test('a direct pin has neither the measured nor the stated size of the content below its root', async () => {
+  const { started, stored } = holder()
+  const sizes = started()
+  assert.equal(await sizes.estimate(understated), 200)
+  stored.set(understated.cid, 7)
+  assert.deepEqual(await Promise.all([understated, absent].map(({ cid }) => sizes.estimate({ cid, mode: 'direct' }))), [7, null])
+})
+
+test('a pin that takes long to read is read again without a time limit', async t => {
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  const { started, kubo } = holder()
+  const calls: PromiseWithResolvers<number>[] = []
+  t.mock.method(kubo, 'measure', (_: KuboPin, { signal }: { signal: AbortSignal }) => {
+    const call = Promise.withResolvers<number>()
+    signal.addEventListener('abort', () => call.reject(signal.reason))
+    calls.push(call)
+    return call.promise
+  })
+  const pass = async (ms: number) => {
+    await setImmediate()
+    t.mock.timers.tick(ms)
+    await setImmediate()
+  }
+  const sizes = started()
+  const first = sizes.measured([large])
+  await pass(1_000)
+  assert.deepEqual(await first, ['measuring'])
+  for (const ms of [1_000, 3_600_000]) await pass(ms)
+  assert.equal(calls.length, 2)
+  calls[1]?.resolve(5)
+  await pass(0)
+  assert.deepEqual(await sizes.measured([large]), [5])
 })
 
 test('the next holder is asked only if one has no copy or does not answer', async () => {

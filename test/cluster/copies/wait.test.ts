@@ -47,7 +47,7 @@ test('a caller waits for the copies of its own request, not for those that anoth
       { ...base, key: 'a', name: 'a/', replicationMin: 1, replicationMax: 1 },
       { ...base, key: 'b', name: 'b/', replicationMin: copies, replicationMax: copies }
     ]
-    const pin = withRequests({ ...examplePin, allocations: copies === -1 ? [] : [first, second] }, requests)
+    let pin = withRequests({ ...examplePin, allocations: copies === -1 ? [] : [first, second] }, requests)
     const parts: WaitParts = {
       pinset: { get: async () => pin, watch: () => ({ [Symbol.dispose]: () => {} }) },
       view: { copy: async peer => copyOf(peer) },
@@ -55,11 +55,14 @@ test('a caller waits for the copies of its own request, not for those that anoth
       members: () => [first, second].map(id => ({ id, name: id, ipfsId: id, ipfsAddresses: [], isAlive: true })),
       requireState: () => {}
     }
-    const wantedBy = async (prefix: string) => {
-      const scope = { name: prefix, prefix, pinsMax: null, bytesMax: null }
+    const wantedBy = async (prefix?: string) => {
+      const scope = prefix === undefined ? undefined : { name: prefix, prefix, pinsMax: null, bytesMax: null }
       for await (const { wanted } of waitForCopies(parts, pin.cid, { scope })) return wanted
     }
     assert.deepEqual([await wantedBy('a/'), await wantedBy('b/')], [1, 2])
     await assert.rejects(wantedBy('c/'), /was unpinned/)
+    assert.equal(await wantedBy(), 2, 'an operator without a request waits for the whole pin')
+    pin = withRequests(pin, [{ ...base, replicationMin: 1, replicationMax: 1 }, ...requests])
+    assert.equal(await wantedBy(), 1)
   }
 })

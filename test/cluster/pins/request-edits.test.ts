@@ -177,6 +177,24 @@ test('a failed call is taken back although another owner has pinned the CID sinc
   assert.throws(() => after(after(shared, { scope: a, name: 'again' }), call), /changed meanwhile/)
 })
 
+test('a pin stays recursive while another owner may need that, and a call that is taken back leaves nothing in the trash', () => {
+  assert.equal(afterAll({ scope: a }, { scope: b, mode: 'direct' }).mode, 'recursive')
+  const direct = afterAll({ scope: a, mode: 'direct' })
+  const failed = after(direct, { scope: a })
+  const call = { scope: a, rollBackTo: shareOf(direct, 'a/', 0), version: failed.version, seenCreated: failed.timestamp }
+  assert.deepEqual([after(failed, call).mode, after(after(failed, { scope: b }), call).mode], ['direct', 'recursive'])
+  assert.deepEqual(unpinned(cid, failed, { scope: a, isRollback: true }), { requests: [], removed: [] })
+})
+
+test('a customer may choose the holders only of a pin that no other owner wants', () => {
+  const before = afterAll({ scope: a })
+  const context = { cid, before, source: undefined, nowMs: () => 0, wallMs, defaults: { min: 2, max: 2 }, size: null }
+  assert.deepEqual(
+    [a, b, undefined].map(scope => pinned({ scope }, context).mayPlace),
+    [true, false, true]
+  )
+})
+
 test('each request expires by itself', () => {
   const pin = afterAll({ name: 'operator', expireAt: 3_000 }, { scope: a, expireAt: 2_000 }, { scope: b })
   assert.deepEqual(namesOf(expired(pin, 2_000).removed), ['a/'])
@@ -196,6 +214,8 @@ test('a thousand owners share a CID that two others have filled as far as they c
   pin = after(withRequests(pin, [...requestsOf(pin), ...many]), { scope: scopeOf('last'), name: 'mine' })
   assert.equal(shareOf(pin, 'last/', 0)?.name, 'last/mine')
   assert.throws(() => after(pin, { scope: scopeOf('large'), name: 'n'.repeat(600) }), /can have only 512 bytes/)
+  const full = withRequests(pin, [...requestsOf(pin), ...many.map(one => ({ ...one, key: `second ${one.key}` }))])
+  assert.throws(() => after(full, { scope: scopeOf('small') }), /no further request can be kept/)
 })
 
 test('merged requests take the place of those of the same owner, and of no other', () => {
