@@ -45,6 +45,10 @@ export class Nginx implements AsyncDisposable {
     return new Nginx(folder, child)
   }
 
+  get pid(): number {
+    return this.#process.pid ?? 0
+  }
+
   /** The Unix socket on which it serves `port`. */
   socketOf(port: number): string {
     return join(this.#folder, String(port))
