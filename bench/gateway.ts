@@ -113,13 +113,23 @@ async function commits(): Promise<void> {
     return { ...done, times }
   })
   // The rounds together, because one has too few commits for a 99th percentile.
-  const quantiles = (part: number) => mapValues(loads, all => [quantile(all.flatMap(({ times }) => times), part)])
+  const quantiles = (part: number) =>
+    mapValues(loads, all => [
+      quantile(
+        all.flatMap(({ times }) => times),
+        part
+      )
+    ])
   addRow(`${downloads} downloads, MiB/s`, pick(loads, 'perSecond'), 0)
   addRow('  the slowest, as a part of the mean', pick(loads, 'fairness'), 2)
   addCpuRows(loads)
   addRow('  commit p50, ms', quantiles(0.5), 1)
   addRow('  commit p99, ms', quantiles(0.99), 1, { holder: { most: 2 }, 'non-holder': { most: 2 } })
-  addRow('  commits timed', mapValues(loads, all => [all.flatMap(({ times }) => times).length]), 0)
+  addRow(
+    '  commits timed',
+    mapValues(loads, all => [all.flatMap(({ times }) => times).length]),
+    0
+  )
   const elections = (await termOf()) - firstTerm
   lines.push(`commits without downloads: p50 ${quantile(idle, 0.5).toFixed(1)} ms, p99 ${quantile(idle, 0.99).toFixed(1)} ms`)
   lines.push(`elections beside ${downloads} downloads: ${elections} ${verdict(elections === 0)}`)
@@ -129,7 +139,10 @@ async function commits(): Promise<void> {
 async function failover(): Promise<void> {
   const holders = [holder, secondHolder] as const
   const large = await pinFile((Math.ceil(1_024 * scale) << 20) + 1, holders)
-  await settled(holders.flatMap(({ kubo, process }) => [kubo.pid, process.pid]), 20_000)
+  await settled(
+    holders.flatMap(({ kubo, process }) => [kubo.pid, process.pid]),
+    20_000
+  )
   const repoBytes = async (): Promise<number> => JSON.parse((await leader.kubo.call('repo/stat')).text).RepoSize
   const kills = { Kubo: ({ kubo }: GatewayPeer) => kubo.kill(), peer: ({ process }: GatewayPeer) => process.kill() }
   for (const [what, kill] of Object.entries(kills)) {
@@ -203,7 +216,11 @@ async function inTurns<T>(measure: (route: Route) => Promise<T>): Promise<Record
 
 function addCpuRows(loads: Record<Route, Load[]>): void {
   for (const [at, name] of Object.keys(processes).entries())
-    addRow(`  CPU ms a MiB: ${name}`, mapValues(loads, all => all.map(({ cpu }) => cpu[at] ?? 0)), 2)
+    addRow(
+      `  CPU ms a MiB: ${name}`,
+      mapValues(loads, all => all.map(({ cpu }) => cpu[at] ?? 0)),
+      2
+    )
 }
 
 function addRow(what: string, values: Values, digits: number, bars: Bars = {}): void {

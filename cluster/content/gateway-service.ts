@@ -2,22 +2,22 @@
  * Lets other members read from the gateway of this peer's Kubo: each stream of the carrier is joined to a connection of its own to that
  * gateway. The bytes are not looked at. What may be served is decided by the member that has the client.
  */
-import { once } from 'node:events'
-import { connect, type Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { Duplex } from 'node:stream'
+import { ChunkWriter, type OnBytes, recycle } from '../../src/content/chunks.ts'
+import { PacedReader } from '../../src/content/paced-reader.ts'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
-import { findGateway } from '../../src/kubo/gateway.ts'
+import { connectToGateway, findGateway } from '../../src/kubo/gateway.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, Limit, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import { kuboHostAndPort, socketAddressOf } from '../../src/text/address.ts'
+import { kuboHostAndPort } from '../../src/text/address.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
-import type { Carrier } from '../net/carrier.ts'
+import type { Carrier, OpenOptions } from '../net/carrier.ts'
 
 const service = 'gateway'
-const connectMs = 3_000
 /** For this time after the gateway was not found, streams are refused without a new search. */
 const searchPauseMs = 2_000
 
@@ -50,28 +50,44 @@ export class GatewayService {
 
   /** Serves until the result is disposed of. */
   start(): Disposable {
-    return this.#parts.carrier.serve(service, async (stream, { signal }) => join(stream, await this.#connectToKubo(signal)))
+    return this.#parts.carrier.serve(service, (stream, { signal }) => this.#join(stream, signal))
   }
 
   /** As `ContentApi.connect`. */
-  async connect(holder: PeerId, { signal }: Abortable = {}): Promise<Duplex> {
+  async connect(holder: PeerId, options: OpenOptions = {}): Promise<Duplex> {
     try {
-      const stream = await this.#parts.carrier.open(holder, service, { signal })
+      const stream = await this.#parts.carrier.open(holder, service, options)
       // As for a socket of an HTTP client: when Kubo closes an idle connection, it must leave the pool.
       stream.allowHalfOpen = false
       return stream
     } catch (error) {
-      signal?.throwIfAborted()
+      options.signal?.throwIfAborted()
       if (isFault(error, 'peer_unreachable')) throw error
       const message = `peer ${holder} cannot serve content: ${messageOf(error)}`
       throw new ClusterError({ code: 'peer_unreachable', peer: holder }, message, { cause: error })
     }
   }
 
-  async #connectToKubo(signal: AbortSignal): Promise<Socket> {
+  /** Forwards both directions, with backpressure. If one side breaks, so does the other. */
+  async #join(stream: Duplex, signal: AbortSignal): Promise<void> {
+    const pace = new PacedReader({ pause: () => kubo.pause(), resume: () => kubo.resume() })
+    const chunks = new ChunkWriter(chunk => stream.write(chunk, () => recycle(chunk)) || pace.hold())
+    const onBytes = (bytes: Buffer) => {
+      pace.count(bytes.length)
+      chunks.write(bytes)
+      chunks.flush()
+    }
+    const kubo: Socket = await this.#connectToKubo({ onBytes, signal })
+    if (stream.destroyed) return void kubo.destroy()
+    stream.on('drain', () => pace.release()).once('close', () => kubo.destroy())
+    kubo.once('end', () => stream.end()).once('close', () => kubo.readableEnded || stream.destroy())
+    stream.pipe(kubo)
+  }
+
+  async #connectToKubo({ onBytes, signal }: { onBytes: OnBytes; signal: AbortSignal }): Promise<Socket> {
     const address = await unlessAborted(this.#address(), signal)
     try {
-      return await dial(address, signal)
+      return await connectToGateway(address, { onBytes, signal })
     } catch (error) {
       signal.throwIfAborted()
       this.#search = undefined
@@ -147,26 +163,4 @@ function isLoopbackHost(host: string): boolean {
 function isLocal(host: string): boolean {
   const own = Object.values(networkInterfaces()).flatMap(addresses => addresses?.map(({ address }) => address) ?? [])
   return isLoopbackHost(host) || host === '0.0.0.0' || own.includes(host)
-}
-
-async function dial(address: string, signal: AbortSignal): Promise<Socket> {
-  const target = socketAddressOf(address)
-  using limit = new Limit([signal], { ms: connectMs })
-  const socket = target.tls ? process.getBuiltinModule('node:tls').connect(target) : connect(target)
-  socket.on('error', () => {})
-  try {
-    await once(socket, target.tls ? 'secureConnect' : 'connect', { signal: limit.signal })
-    return socket.setNoDelay(true)
-  } catch (error) {
-    socket.destroy()
-    throw error
-  }
-}
-
-/** Forwards both directions, with backpressure. If one side breaks, so does the other. */
-function join(stream: Duplex, kubo: Socket): void {
-  if (stream.destroyed) return void kubo.destroy()
-  stream.once('close', () => kubo.destroy())
-  kubo.once('close', () => kubo.readableEnded || stream.destroy())
-  stream.pipe(kubo).pipe(stream)
 }

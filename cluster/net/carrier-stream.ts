@@ -4,6 +4,8 @@
  */
 import { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
+import { ChunkWriter, type OnBytes } from '../../src/content/chunks.ts'
+import { PacedReader } from '../../src/content/paced-reader.ts'
 import type { PeerId } from '../../src/types.ts'
 import { unreachablePeer } from './link.ts'
 
@@ -13,8 +15,9 @@ const keepAliveMs = 30_000
 
 export class CarrierStream extends Duplex {
   readonly peer: PeerId
-  /** As last given to {@link setTimeout}. */
-  timeout = 0
+  readonly #onBytes: OnBytes | undefined
+  readonly #chunks = new ChunkWriter(chunk => this.#push(chunk))
+  readonly #pace = new PacedReader({ pause: () => this.#socket?.pause(), resume: () => this.#socket?.resume() })
   #socket: TLSSocket | undefined
   /** A write that was made before the connection was there. */
   #onAttached: ((socket: TLSSocket) => void) | undefined
@@ -24,9 +27,11 @@ export class CarrierStream extends Duplex {
   #missingBytes = 0
   #hasEndArrived = false
 
-  constructor(peer: PeerId) {
+  /** @param onBytes replaces `data` events. Its owner paces the reads */
+  constructor(peer: PeerId, onBytes?: OnBytes) {
     super()
     this.peer = peer
+    this.#onBytes = onBytes
     // A stream can break while it waits in a pool, or before its user has it.
     this.on('error', () => {})
   }
@@ -35,39 +40,23 @@ export class CarrierStream extends Duplex {
   attach(socket: TLSSocket): void {
     this.#socket = socket
     socket.setNoDelay(true).setKeepAlive(true, keepAliveMs)
-    socket.on('data', bytes => this.#receive(bytes)).on('timeout', () => this.emit('timeout'))
+    socket.on('data', bytes => this.receive(bytes))
     socket.on('error', error => this.#onClosed(error)).once('close', () => this.#onClosed())
     this.#onAttached?.(socket)
   }
 
-  // ---- what an HTTP agent needs of a socket ----
-
-  /** Emits `timeout` after `ms` without bytes; 0 for never. */
-  setTimeout(ms: number): this {
-    this.timeout = ms
-    this.#socket?.setTimeout(ms)
-    return this
+  override pause(): this {
+    if (this.#onBytes !== undefined) this.#socket?.pause()
+    return super.pause()
   }
 
-  /** It is always on. */
-  setKeepAlive(): this {
-    return this
+  override resume(): this {
+    if (this.#onBytes !== undefined) this.#socket?.resume()
+    return super.resume()
   }
-
-  ref(): this {
-    this.#socket?.ref()
-    return this
-  }
-
-  unref(): this {
-    this.#socket?.unref()
-    return this
-  }
-
-  // ---- Duplex ----
 
   override _read(): void {
-    this.#socket?.resume()
+    this.#pace.release()
   }
 
   override _writev(pieces: { chunk: Buffer }[], done: (error?: Error | null) => void): void {
@@ -99,8 +88,9 @@ export class CarrierStream extends Duplex {
     else write(this.#socket)
   }
 
-  #receive(bytes: Buffer): void {
-    for (let at = 0; at < bytes.length && !this.#hasEndArrived; ) {
+  /** Takes what the connection has decrypted. `bytes` need to be valid only during the call. */
+  receive(bytes: Buffer): void {
+    for (let at = 0; at < bytes.length && !this.#hasEndArrived && !this.destroyed; ) {
       if (this.#missingBytes === 0) {
         this.#receiveLength(bytes.readUInt8(at++))
         continue
@@ -108,8 +98,17 @@ export class CarrierStream extends Duplex {
       const content = bytes.subarray(at, at + this.#missingBytes)
       at += content.length
       this.#missingBytes -= content.length
-      if (!this.push(content)) this.#socket?.pause()
+      if (this.#onBytes !== undefined) this.#onBytes(content, this.#missingBytes > 0)
+      else {
+        this.#chunks.write(content)
+        if (this.#missingBytes === 0) this.#chunks.flush()
+      }
     }
+  }
+
+  #push(chunk: Buffer): void {
+    this.#pace.count(chunk.length)
+    if (!this.push(chunk)) this.#pace.hold()
   }
 
   #receiveLength(byte: number): void {

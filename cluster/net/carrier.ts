@@ -11,6 +11,7 @@ import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { SecureContext, Server, TLSSocket } from 'node:tls'
 import { z } from 'zod'
+import { type OnBytes, readsInto } from '../../src/content/chunks.ts'
 import { ClusterError, isFault, messageOf, refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
@@ -51,6 +52,11 @@ interface Ticket {
  * An error refuses the stream, and reaches the member. `signal` is valid until the promise settles.
  */
 export type Accept = (stream: Duplex, context: { readonly from: PeerId; readonly signal: AbortSignal }) => void | Promise<void>
+
+export interface OpenOptions extends Abortable {
+  /** Gets the received bytes without a copy. `pause` and `resume` still control their flow, and the caller needs a `PacedReader`. */
+  readonly onBytes?: OnBytes | undefined
+}
 
 export interface CarrierParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle' | 'onConnection'>
@@ -99,15 +105,15 @@ export class Carrier implements Disposable {
    * @throws ClusterError `peer_unreachable` if the member cannot be dialled, or has no carrier; `refused` if it lacks the service;
    *   `overloaded`; the fault with which the service refuses
    */
-  async open(peer: PeerId, service: string, { signal }: Abortable = {}): Promise<Duplex> {
+  async open(peer: PeerId, service: string, { onBytes, signal }: OpenOptions = {}): Promise<Duplex> {
     const { clock, addressesOf } = this.#parts
     const failure = this.#failures.get(peer)
     if (failure !== undefined && clock.monotonicMs() - failure.atMs < unreachableMs) throw failure.error
     const addresses = addressesOf(peer)
-    const stream = track(new CarrierStream(peer), this.#outbound)
+    const stream = track(new CarrierStream(peer, onBytes), this.#outbound)
     try {
       const ticket = await this.#requestTicket(peer, service, signal)
-      const socket = await this.#dial(peer, { addresses, ticket, signal })
+      const socket = await this.#dial(stream, { addresses, ticket, signal })
       if (stream.destroyed) {
         socket.destroy()
         throw stream.errored
@@ -156,15 +162,16 @@ export class Carrier implements Disposable {
   }
 
   async #dial(
-    peer: PeerId,
+    stream: CarrierStream,
     { addresses, ticket, signal }: { addresses: readonly string[]; ticket: Ticket } & Abortable
   ): Promise<TLSSocket> {
+    const { peer } = stream
     const last = this.#lastAddresses.get(peer)
     const ordered = addresses.toSorted((a, b) => Number(b === last) - Number(a === last)).slice(0, addressesMax)
     using limit = new Limit([signal], { ms: dialMs, reason: () => new Error(`no answer within ${dialMs / 1_000} s`) })
     let winner: TLSSocket | undefined
     const attempts = ordered.map(address => async (stop: AbortSignal) => {
-      const socket = await this.#connect(address, ticket, stop)
+      const socket = await this.#connect(address, { stream, ticket, signal: stop })
       winner ??= socket
       if (winner !== socket) socket.destroy()
       return { address, socket }
@@ -179,14 +186,17 @@ export class Carrier implements Disposable {
     throw this.#remember(peer, unreachablePeer(peer, `its port for peers cannot be dialled from here: ${[...reasons].join('; ')}`))
   }
 
-  #connect(address: string, { id, key }: Ticket, signal: AbortSignal): Promise<TLSSocket> {
+  #connect(
+    address: string,
+    { stream, ticket, signal }: { stream: CarrierStream; ticket: Ticket; signal: AbortSignal }
+  ): Promise<TLSSocket> {
     const target = socketAddressOf(address.replace(/\/(p2p|ipfs)\/[^/]+$/, ''))
     // No certificate is trusted: only the key proves who answers. Node checks none if the key was used.
     this.#clientContext ??= tls().createSecureContext({ ...tlsOptions, ca: [] })
     const socket = tls().connect({
-      ...target,
+      ...{ ...target, onread: readsInto(bytes => stream.receive(bytes)) },
       secureContext: this.#clientContext,
-      pskCallback: () => ({ identity: id, psk: key }),
+      pskCallback: () => ({ identity: ticket.id, psk: ticket.key }),
       rejectUnauthorized: true,
       checkServerIdentity: () => new Error('it does not know the key')
     })

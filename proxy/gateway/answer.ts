@@ -1,19 +1,21 @@
 /** A response of Kubo. If its source fails in the middle of the body, another one continues at the same byte. */
-import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
-import { Readable } from 'node:stream'
+import type { IncomingHttpHeaders } from 'node:http'
+import { Readable, type Writable } from 'node:stream'
+import { recycle } from '../../src/content/chunks.ts'
+import { PacedReader } from '../../src/content/paced-reader.ts'
 import type { Source, SourceKind } from './kubo-gateways.ts'
-import type { KuboRequest } from './kubo-proxy.ts'
+import type { KuboRequest, KuboResponse } from './kubo-proxy.ts'
 import { type Resumption, resumptionOf } from './resumption.ts'
 import { watchSilence } from './silence.ts'
 
 interface AnswerParts {
   readonly request: KuboRequest
   /** The first response, with only its head read, and where it came from. */
-  readonly response: IncomingMessage
+  readonly response: KuboResponse
   readonly source: Source
   /** In the order in which to ask them now. */
   sources(): readonly Source[]
-  send(request: KuboRequest, source: Source, signal: AbortSignal, hasFallback: boolean): Promise<IncomingMessage>
+  send(request: KuboRequest, source: Source, signal: AbortSignal, hasFallback: boolean): Promise<KuboResponse>
   readonly signal: AbortSignal
 }
 
@@ -39,16 +41,18 @@ export class Answer extends Readable {
   /** Gateways that have failed at the current byte. */
   readonly #failed = new Set<Source['gateway']>()
   readonly #abort = () => this.destroy()
+  readonly #pace = new PacedReader({ pause: () => this.#response?.pause(), resume: () => this.#response?.resume() })
   /** Exists only while another source is asked. */
   #asking: AbortController | undefined
-  #response: IncomingMessage | undefined
+  #response: KuboResponse | undefined
   /** Whether the reader waits for bytes. */
   #isWanted = false
   /** Why the last response ended early, until the reader wants more. */
   #failure: Error | undefined
 
   constructor(parts: AnswerParts) {
-    super()
+    // Without reading ahead, a client that has stopped reading holds one chunk.
+    super({ highWaterMark: 0 })
     const { request, response, source, signal } = parts
     this.#parts = parts
     this.statusCode = response.statusCode ?? 502
@@ -62,9 +66,16 @@ export class Answer extends Readable {
     else signal.addEventListener('abort', this.#abort)
   }
 
+  /** As `pipe`, for a destination that keeps no chunk once it has written it, such as a client's response. The chunks are used again. */
+  sendTo(destination: Writable): void {
+    destination.on('drain', () => this.resume())
+    this.once('end', () => destination.end())
+    this.on('data', chunk => destination.write(chunk, () => recycle(chunk)) || this.pause())
+  }
+
   override _read(): void {
     this.#isWanted = true
-    if (this.#failure === undefined) this.#response?.resume()
+    if (this.#failure === undefined) this.#pace.release()
     else void this.#resume(this.#failure)
   }
 
@@ -80,7 +91,7 @@ export class Answer extends Readable {
   }
 
   /** @param unsent gives the part of a chunk that the reader does not have yet */
-  #readFrom(response: IncomingMessage, { gateway }: Source, unsent: (chunk: Buffer) => Buffer, isCaughtUp = () => true): void {
+  #readFrom(response: KuboResponse, { gateway }: Source, unsent: (chunk: Buffer) => Buffer, isCaughtUp = () => true): void {
     const startBytes = this.bytes
     let hasArrived = false
     this.#response = response
@@ -109,6 +120,7 @@ export class Answer extends Readable {
       hasArrived = true
       if (this.#response !== response) return
       try {
+        this.#pace.count(chunk.length)
         this.#pass(unsent(chunk))
       } catch (error) {
         fail(error as Error) // only Errors are thrown there
@@ -125,7 +137,8 @@ export class Answer extends Readable {
     const onClose = () => fail(new Error('its response was cut off'))
     if (response.destroyed) onClose()
     else response.once('close', onClose)
-    if (this.#isWanted) response.resume()
+    this.#pace.hold()
+    if (this.#isWanted) this.#pace.release()
   }
 
   #pass(chunk: Buffer): void {
@@ -133,7 +146,7 @@ export class Answer extends Readable {
     this.bytes += chunk.length
     this.#resumption?.onSent?.(chunk)
     this.#isWanted = false
-    if (!this.push(chunk)) this.#response?.pause()
+    if (!this.push(chunk) || this.isPaused()) this.#pace.hold()
   }
 
   async #resume(failure: Error): Promise<void> {

@@ -43,7 +43,7 @@ export function sendResponse(answer: Answer, request: IncomingMessage, response:
     if (trailers.length > 0)
       response.addTrailers(trailers.flatMap((name, at) => (at % 2 === 0 ? [[name, trailers[at + 1] ?? '']] : [])) as [string, string][])
   })
-  answer.pipe(response)
+  answer.sendTo(response)
 }
 
 /** Calls `listener` when {@link sendResponse} begins to write `response`. */

@@ -2,10 +2,12 @@
 import { Agent, type AgentOptions } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
 import type { ContentApi } from '../../src/content/api.ts'
-import { findGateway, probeGateway } from '../../src/kubo/gateway.ts'
-import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { connectToGateway, findGateway, probeMs, probePath } from '../../src/kubo/gateway.ts'
+import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 import type { PeerId } from '../../src/types.ts'
+import { HolderConnections } from './holder-connections.ts'
+import type { ProxyTarget } from './kubo-proxy.ts'
 
 /** `own`: this peer's Kubo holds the content. `holder`: another member's does. `fetched`: a configured gateway, which may have to fetch it. */
 export type SourceKind = 'own' | 'holder' | 'fetched'
@@ -54,7 +56,10 @@ export class KuboGateways implements Disposable {
 
   [Symbol.dispose](): void {
     this.#closing.abort(new Error('closed'))
-    for (const { route } of [...this.#configured, ...this.#members.values()]) route.agent.destroy()
+    for (const { route } of [...this.#configured, ...this.#members.values()]) {
+      route.connections[Symbol.dispose]()
+      route.proxied?.agent.destroy()
+    }
   }
 
   #sourceOf(peer: PeerId): Source | undefined {
@@ -62,7 +67,7 @@ export class KuboGateways implements Disposable {
     if (content === undefined) return undefined
     const [own] = this.#configured
     if (peer === content.self) return own && { kind: 'own', gateway: own }
-    const gateway = this.#members.get(peer) ?? new KuboGateway(routeToMember(peer, content, this.#closing), this.#closing.signal)
+    const gateway = this.#members.get(peer) ?? new KuboGateway(routeToMember(peer, content), this.#closing.signal)
     this.#members.set(peer, gateway)
     return { kind: 'holder', gateway }
   }
@@ -72,9 +77,10 @@ export class KuboGateways implements Disposable {
 interface Route {
   /** For messages. */
   readonly name: string
-  /** Options for http-proxy. */
-  readonly target: { readonly protocol: string; readonly host: string; readonly port: number; readonly socketPath?: string }
-  readonly agent: Agent
+  /** For content that its Kubo holds. */
+  readonly connections: HolderConnections
+  /** For content that its Kubo fetches. Only a configured gateway is asked for that. */
+  readonly proxied?: ProxyTarget
   /** @throws if the gateway does not answer */
   probe(options: Abortable): Promise<unknown>
 }
@@ -82,30 +88,23 @@ interface Route {
 function routeTo(address: string): Route {
   const socket = socketAddressOf(address)
   const protocol = socket.tls ? 'https:' : 'http:'
+  const where = 'path' in socket ? { host: 'localhost', port: 80, socketPath: socket.path } : { host: socket.host, port: socket.port }
   return {
     name: urlOf(socket),
-    target:
-      'path' in socket
-        ? { protocol, host: 'localhost', port: 80, socketPath: socket.path }
-        : { protocol, host: socket.host, port: socket.port },
-    agent: socket.tls ? new SecureAgent(pooling) : new Agent(pooling),
+    connections: new HolderConnections(options => connectToGateway(address, options)),
+    proxied: { target: { protocol, ...where }, agent: socket.tls ? new SecureAgent(pooling) : new Agent(pooling) },
     probe: options => findGateway(address, options)
   }
 }
 
-function routeToMember(peer: PeerId, content: Pick<ContentApi, 'connect'>, { signal }: Abortable): Route {
-  const agent = new Agent(pooling)
-  agent.createConnection = (_options, done) => {
-    content.connect(peer, { signal }).then(
-      // The agent does not know a connection that is still being made when it is destroyed.
-      stream => (signal?.aborted ? done?.(signal.reason, stream.destroy()) : done?.(null, stream)),
-      error => done?.(error, undefined as never) // Node ignores the stream after an error
-    )
-    return undefined
+function routeToMember(peer: PeerId, content: Pick<ContentApi, 'connect'>): Route {
+  const connections = new HolderConnections(options => content.connect(peer, options))
+  const probe = async ({ signal }: Abortable) => {
+    using limit = new Limit([signal], { ms: probeMs })
+    const response = await connections.send({ method: 'GET', path: probePath, headers: {} }, limit.signal)
+    response.destroy()
   }
-  // The agent ignores this address. It only names the pool.
-  const target = { protocol: 'http:', host: '127.0.0.1', port: 80 }
-  return { name: peer, target, agent, probe: options => probeGateway({ ...target, agent }, options) }
+  return { name: peer, connections, probe }
 }
 
 export class KuboGateway {

@@ -1,12 +1,11 @@
 /**
- * Sends one request to one gateway of Kubo. http-proxy makes the request, but does not write the response: it loses trailers, keeps reading
+ * Sends one request to a configured gateway, whose Kubo fetches the content. http-proxy makes the request, but does not write the response: it loses trailers, keeps reading
  * for clients that have left, and leaves the client waiting if Kubo aborts.
  */
-import type { ClientRequest, IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
+import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
 import util from 'node:util'
 import type ProxyServer from 'http-proxy'
-import type { KuboGateway } from './kubo-gateways.ts'
 
 /** A request for content. It has no body, so it can be sent again. */
 export interface KuboRequest {
@@ -14,6 +13,18 @@ export interface KuboRequest {
   /** With the query. */
   readonly path: string
   readonly headers: IncomingHttpHeaders
+}
+
+/** With only its head read. One that is cut off emits `close` without `end`. */
+export interface KuboResponse extends Readable, Pick<IncomingMessage, 'statusCode' | 'statusMessage' | 'headers' | 'complete'> {
+  readonly rawHeaders: readonly string[]
+  readonly rawTrailers: readonly string[]
+}
+
+/** Options for http-proxy. */
+export interface ProxyTarget {
+  readonly target: { readonly protocol: string; readonly host: string; readonly port: number; readonly socketPath?: string }
+  readonly agent: Agent
 }
 
 /** What http-proxy reads of a client's request, and the state of one attempt. */
@@ -51,7 +62,7 @@ export class KuboProxy {
    * @returns the response, with only its head read
    * @throws if there is none
    */
-  async send(request: KuboRequest, gateway: KuboGateway, signal: AbortSignal): Promise<IncomingMessage> {
+  async send(request: KuboRequest, gateway: ProxyTarget, signal: AbortSignal): Promise<KuboResponse> {
     // Each repetition uses up one idle connection.
     for (;;) {
       const answer = await this.#attempt(request, gateway, signal)
@@ -60,7 +71,7 @@ export class KuboProxy {
   }
 
   /** @returns `stale` if the gateway had closed the idle connection that was used */
-  async #attempt({ method, path, headers }: KuboRequest, { route }: KuboGateway, signal: AbortSignal): Promise<IncomingMessage | 'stale'> {
+  async #attempt({ method, path, headers }: KuboRequest, gateway: ProxyTarget, signal: AbortSignal): Promise<IncomingMessage | 'stale'> {
     signal.throwIfAborted()
     const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage | 'stale'>()
     let sent: ClientRequest | undefined
@@ -81,7 +92,7 @@ export class KuboProxy {
     })
     signal.addEventListener('abort', abort)
     try {
-      const options = { target: { ...route.target }, agent: route.agent }
+      const options = { target: { ...gateway.target }, agent: gateway.agent }
       this.#proxy.web(attempt as Readable as IncomingMessage, {} as ServerResponse, options, error =>
         sent?.reusedSocket ? resolve('stale') : reject(error)
       )

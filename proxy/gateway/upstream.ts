@@ -1,12 +1,11 @@
 /** Asks the holders of some content in turn, and the configured gateways if none of them answers. */
-import type { IncomingMessage } from 'node:http'
 import type { ContentApi } from '../../src/content/api.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { gatewayAdvice } from '../../src/kubo/gateway.ts'
 import type { PeerId } from '../../src/types.ts'
 import { Answer } from './answer.ts'
 import { KuboGateways, type Source } from './kubo-gateways.ts'
-import { KuboProxy, type KuboRequest } from './kubo-proxy.ts'
+import { KuboProxy, type KuboRequest, type KuboResponse } from './kubo-proxy.ts'
 import { watchSilence } from './silence.ts'
 
 export interface ContentRequest extends KuboRequest {
@@ -54,9 +53,9 @@ export class Upstream implements Disposable {
     request: KuboRequest,
     sources: readonly Source[],
     signal: AbortSignal
-  ): Promise<{ response: IncomingMessage; source: Source }> {
+  ): Promise<{ response: KuboResponse; source: Source }> {
     const failures: string[] = []
-    let last: { response: IncomingMessage; source: Source } | undefined
+    let last: { response: KuboResponse; source: Source } | undefined
     let errorAnswers = 0
     for (const source of sources) {
       // A holder has answered, so no other Kubo should store a copy.
@@ -78,7 +77,7 @@ export class Upstream implements Disposable {
     throw new ClusterError({ code: 'kubo_unreachable' }, `no gateway of Kubo answers at ${where}: start Kubo, or ${gatewayAdvice}`)
   }
 
-  async #send(request: KuboRequest, { gateway }: Source, signal: AbortSignal, hasFallback: boolean): Promise<IncomingMessage> {
+  async #send(request: KuboRequest, { kind, gateway }: Source, signal: AbortSignal, hasFallback: boolean): Promise<KuboResponse> {
     const ended = new AbortController()
     const abort = () => ended.abort(signal.reason)
     signal.throwIfAborted()
@@ -86,7 +85,10 @@ export class Upstream implements Disposable {
     using _silence = watchSilence(gateway, { hasFallback: () => hasFallback, onSilent: error => ended.abort(error) })
     const headers = this.#gateways.isFallback(gateway) ? { ...request.headers, [failoverHeader]: 'yes' } : request.headers
     try {
-      const response = await this.#proxy.send({ ...request, headers }, gateway, ended.signal)
+      const { proxied, connections } = gateway.route
+      const response = await (kind === 'fetched' && proxied !== undefined
+        ? this.#proxy.send({ ...request, headers }, proxied, ended.signal)
+        : connections.send(request, ended.signal))
       gateway.record(true)
       return response
     } catch (error) {

@@ -1,14 +1,34 @@
-/** Checks that Kubo's gateway is at the configured address. */
+/** Connects to Kubo's gateway, and checks that it is at the configured address. */
+import { once } from 'node:events'
 import { get, type RequestOptions } from 'node:http'
 import { get as getSecurely } from 'node:https'
+import { connect, isIP, type Socket } from 'node:net'
+import { type OnBytes, readsInto } from '../content/chunks.ts'
 import { ClusterError, messageOf } from '../errors.ts'
 import { type Abortable, Limit } from '../runtime/lifetime.ts'
 import { socketAddressOf, urlOf } from '../text/address.ts'
 
 /** An identity CID: it contains its empty block, so a gateway answers without fetching anything. */
 const emptyCid = 'bafkqaaa'
-const probePath = `/ipfs/${emptyCid}?format=raw`
-const timeoutMs = 3_000
+export const probePath = `/ipfs/${emptyCid}?format=raw`
+export const probeMs = 3_000
+const connectMs = 5_000
+
+/** @param address a multiaddress @throws the error of the socket, or a `TimeoutError` */
+export async function connectToGateway(address: string, { onBytes, signal }: { readonly onBytes: OnBytes } & Abortable): Promise<Socket> {
+  const target = socketAddressOf(address)
+  const options = { ...target, onread: readsInto(onBytes), ...('host' in target && !isIP(target.host) && { servername: target.host }) }
+  using limit = new Limit([signal], { ms: connectMs })
+  const socket = target.tls ? process.getBuiltinModule('node:tls').connect(options) : connect(options)
+  socket.on('error', () => {})
+  try {
+    await once(socket, target.tls ? 'secureConnect' : 'connect', { signal: limit.signal })
+    return socket.setNoDelay(true)
+  } catch (error) {
+    socket.destroy()
+    throw limit.signal.reason ?? error
+  }
+}
 
 /**
  * Requests a block that every gateway has.
@@ -31,11 +51,10 @@ export async function findGateway(address: string, { signal }: Abortable = {}): 
 }
 
 /** @returns the head of the response to the same request @throws if there is none within 3 s */
-export async function probeGateway(where: RequestOptions, { signal }: Abortable = {}): Promise<{ status: number; location: string }> {
-  using limit = new Limit([signal], { ms: timeoutMs })
+async function probeGateway(where: RequestOptions, { signal }: Abortable = {}): Promise<{ status: number; location: string }> {
+  using limit = new Limit([signal], { ms: probeMs })
   return await new Promise((resolve, reject) => {
-    // A request that still waits for its connection reports an abort only when it has one.
-    limit.signal.addEventListener('abort', () => reject(new Error(`no answer in ${timeoutMs / 1_000} s`)))
+    limit.signal.addEventListener('abort', () => reject(new Error(`no answer in ${probeMs / 1_000} s`)))
     const ask = where.protocol === 'https:' ? getSecurely : get
     ask({ ...where, path: probePath, signal: limit.signal }, answer => {
       const { statusCode: status = 0, headers } = answer.destroy()

@@ -67,6 +67,10 @@ export class ResponseParser {
     return this.#isClosing || this.#isUnparsable
   }
 
+  get isUnparsable(): boolean {
+    return this.#isUnparsable
+  }
+
   /** The current response ends only when the connection closes. */
   get endsWithConnection(): boolean {
     return this.#body === 'until the end' || this.#isUnparsable

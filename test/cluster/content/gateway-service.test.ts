@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
-import { Agent, createServer, get, type RequestListener, type ServerResponse } from 'node:http'
+import { createServer, get, type RequestListener, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -83,23 +83,6 @@ test('a connection ends at Kubo when the member leaves, and at the member when K
   const reset = await begin()
   reset.response.socket?.resetAndDestroy()
   await assert.rejects(text(reset.stream), { code: 'peer_unreachable' })
-})
-
-test('an HTTP agent keeps a connection for the next request, and closes it when it has been idle', async () => {
-  using server = await openServer((_request, response) => response.end('content'))
-  await using holder = await openHolder(server.address)
-  const agent = new Agent({ keepAlive: true, timeout: 60_000 })
-  const stream = await holder.connect()
-  agent.createConnection = () => stream
-  for (const isReused of [false, true]) {
-    const request = get({ agent, path: '/' })
-    assert.equal(await text((await once(request, 'response'))[0]), 'content')
-    assert.equal(request.reusedSocket, isReused)
-    await until('it is in the pool', () => Object.values(agent.freeSockets).flat().length === 1)
-  }
-  const [idle] = Object.values(agent.freeSockets).flat()
-  idle?.setTimeout(1)
-  await until('it is closed', () => stream.destroyed)
 })
 
 async function openHolder(gateway: string | null = null) {

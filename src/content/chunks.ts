@@ -1,0 +1,83 @@
+/**
+ * Memory for content on its way through a peer. Node allocates a buffer for each read, and leaves it to the garbage collector: at hundreds
+ * of megabytes a second, that costs several times the rest of the work, and tens of megabytes. Here all sockets read into one buffer, and
+ * what must outlive the read is copied into a chunk that is used again.
+ */
+import type { OnReadOpts } from 'node:net'
+
+/** Larger chunks save system calls, but a client that has stopped reading holds two or three. */
+export const chunkBytes = 128 << 10
+/** Fewer bytes are copied into a buffer of their own size. */
+const pooledBytesMin = 16 << 10
+const sparesMax = 32
+
+const spares: Buffer[] = []
+/** The buffers of the chunks that were handed out, by their memory. */
+const lent = new WeakMap<ArrayBufferLike, Buffer>()
+let readBuffer: Buffer | undefined
+
+/**
+ * Takes what a connection has received, in place of `data` events. `bytes` are valid only during the call.
+ * @param isMoreComing the next bytes have been sent already, so these need not be passed on alone
+ */
+export type OnBytes = (bytes: Buffer, isMoreComing: boolean) => void
+
+/** The option `onread` of a socket. */
+export function readsInto(onBytes: OnBytes): OnReadOpts {
+  const buffer = (readBuffer ??= Buffer.allocUnsafeSlow(chunkBytes))
+  return {
+    buffer,
+    callback(length) {
+      onBytes(buffer.subarray(0, length), false)
+      return true
+    }
+  }
+}
+
+/** Copies pieces into chunks. A chunk belongs to its receiver, which may {@link recycle} it. */
+export class ChunkWriter {
+  readonly #onChunk: (chunk: Buffer) => void
+  #buffer: Buffer | undefined
+  #length = 0
+
+  constructor(onChunk: (chunk: Buffer) => void) {
+    this.#onChunk = onChunk
+  }
+
+  write(bytes: Buffer): void {
+    for (let at = 0; at < bytes.length; ) {
+      this.#buffer ??= spares.pop() ?? Buffer.allocUnsafeSlow(chunkBytes)
+      const copied = bytes.copy(this.#buffer, this.#length, at)
+      at += copied
+      this.#length += copied
+      if (this.#length === chunkBytes) this.flush()
+    }
+  }
+
+  /** Passes on what has been written, if anything. */
+  flush(): void {
+    const buffer = this.#buffer
+    if (buffer === undefined) return
+    let chunk = buffer.subarray(0, this.#length)
+    this.#buffer = undefined
+    this.#length = 0
+    if (chunk.length >= pooledBytesMin) lent.set(buffer.buffer, buffer)
+    else {
+      chunk = Buffer.from(chunk)
+      keep(buffer)
+    }
+    this.#onChunk(chunk)
+  }
+}
+
+/** Call when nothing will read `chunk` again. Any buffer may be given. A chunk that is not recycled is left to the garbage collector. */
+export function recycle(chunk: Buffer): void {
+  const buffer = lent.get(chunk.buffer)
+  if (buffer === undefined) return
+  lent.delete(chunk.buffer)
+  keep(buffer)
+}
+
+function keep(buffer: Buffer): void {
+  if (spares.length < sparesMax) spares.push(buffer)
+}
