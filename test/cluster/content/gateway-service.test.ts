@@ -1,5 +1,6 @@
 /** Members read from each other's Kubo gateways. */
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer, get, type RequestListener, type ServerResponse } from 'node:http'
@@ -10,6 +11,7 @@ import type { Duplex } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { GatewayService, reachableGateways } from '../../../cluster/content/gateway-service.ts'
+import type { OpenOptions } from '../../../cluster/net/carrier.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { introduce, openNetwork, silent } from '../../support/network.ts'
 import { until } from '../../support/until.ts'
@@ -85,6 +87,21 @@ test('a connection ends at Kubo when the member leaves, and at the member when K
   await assert.rejects(text(reset.stream), { code: 'peer_unreachable' })
 })
 
+test('a large body reaches a reader that borrows its bytes, and waits while that reader pauses', async () => {
+  const body = randomBytes(40 << 20)
+  let isSent = false
+  using server = await openServer(({ url }, response) => (url === '/' ? response.end(body, () => (isSent = true)) : response.end()))
+  await using holder = await openHolder(server.address)
+  const pieces: Buffer[] = []
+  const stream: Duplex = await holder.connect({ onBytes: bytes => pieces.push(Buffer.from(bytes)) === 1 && stream.pause() })
+  stream.write('GET / HTTP/1.0\r\n\r\n')
+  await until('the first bytes are there', () => pieces.length > 0)
+  for (let count = 0; count < 30; count++) (await holder.connect()).destroy()
+  assert.deepEqual([isSent, Buffer.concat(pieces).length < 1 << 20], [false, true])
+  await once(stream.resume(), 'end')
+  assert.ok(Buffer.concat(pieces).subarray(-body.length).equals(body))
+})
+
 async function openHolder(gateway: string | null = null) {
   const opened = new AsyncDisposableStack()
   const [reader, holder] = [opened.use(await openNetwork()), opened.use(await openNetwork())]
@@ -94,7 +111,12 @@ async function openHolder(gateway: string | null = null) {
   const service = new GatewayService({ ...parts, carrier: reader.carrier }, { gateway: null, api: localApi })
   introduce(reader, holder)
   await until('they are linked', () => reader.isConnected(holder.self))
-  return { listened, clock: parts.clock, connect: () => service.connect(holder.self), [Symbol.asyncDispose]: () => opened.disposeAsync() }
+  return {
+    listened,
+    clock: parts.clock,
+    connect: (options?: OpenOptions) => service.connect(holder.self, options),
+    [Symbol.asyncDispose]: () => opened.disposeAsync()
+  }
 }
 
 async function openServer(listener: RequestListener, path?: string) {
