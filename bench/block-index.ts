@@ -12,9 +12,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { encode as encodeNode } from '@ipld/dag-pb'
 import { encode, Tagged } from 'cborg'
 import Table from 'cli-table3'
 import { varint } from 'multiformats'
+import { CID } from 'multiformats/cid'
 import { cidFromBytes, parseCid } from '../src/text/codec.ts'
 import type { Cid } from '../src/types.ts'
 import { inline } from '../test/support/cids.ts'
@@ -26,12 +28,12 @@ import { cpuMs, median, memoryMiB, settled } from './processes.ts'
 const blocks = Number(process.env.BLOCKS ?? 1_000_000)
 const linksMax = 1_000
 const lookups = 500
-const [raw, dagCbor] = [0x55, 0x71]
+const [raw, dagPb] = [0x55, 0x70]
 const hourMs = 3_600_000
 
 const leafOf = (number: number) => Buffer.from(`block ${number}`)
 const cidOf = (codec: number, block: Uint8Array) => Buffer.concat([Uint8Array.of(1, codec, 0x12, 0x20), hash('sha256', block, 'buffer')])
-const link = (cid: Uint8Array) => new Tagged(42, Buffer.concat([Uint8Array.of(0), cid]))
+const nodeOf = (cids: readonly Uint8Array[]) => encodeNode({ Links: cids.map(cid => ({ Hash: CID.decode(cid) })) })
 
 function section(...parts: readonly Uint8Array[]): Buffer {
   const length = parts.reduce((sum, part) => sum + part.length, 0)
@@ -43,7 +45,7 @@ function* nodes(): Iterable<{ readonly node: Uint8Array; readonly leaves: Buffer
   for (let first = 0; first < blocks; first += linksMax) {
     const leaves = Array.from({ length: Math.min(linksMax, blocks - first) }, (_, at) => leafOf(first + at))
     const cids = leaves.map(leaf => cidOf(raw, leaf))
-    yield { node: encode(cids.map(link)), leaves: Buffer.concat(leaves.map((leaf, at) => section(cids[at] ?? leaf, leaf))) }
+    yield { node: nodeOf(cids), leaves: Buffer.concat(leaves.map((leaf, at) => section(cids[at] ?? leaf, leaf))) }
   }
 }
 
@@ -56,11 +58,12 @@ async function fill(folder: string): Promise<Cid> {
   const ipfs = (...words: string[]) => execFileSync(program, words, { env: { ...process.env, IPFS_PATH: folder } })
   await rm(folder, { recursive: true, force: true })
   ipfs('init', '--profile', 'test,pebbleds')
-  const top = encode(Array.from(nodes(), ({ node }) => link(cidOf(dagCbor, node))))
-  const root = cidOf(dagCbor, top)
+  const top = nodeOf(Array.from(nodes(), ({ node }) => cidOf(dagPb, node)))
+  const root = cidOf(dagPb, top)
+  const header = encode({ roots: [new Tagged(42, Buffer.concat([Uint8Array.of(0), root]))], version: 1 })
   await pipeline(function* () {
-    yield Buffer.concat([section(encode({ roots: [link(root)], version: 1 })), section(root, top)])
-    for (const { node, leaves } of nodes()) yield Buffer.concat([section(cidOf(dagCbor, node), node), leaves])
+    yield Buffer.concat([section(header), section(root, top)])
+    for (const { node, leaves } of nodes()) yield Buffer.concat([section(cidOf(dagPb, node), node), leaves])
   }, createWriteStream(car))
   ipfs('dag', 'import', car)
   await rm(car)
