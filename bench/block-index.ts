@@ -166,7 +166,7 @@ try {
   await lookupMs(gateway, { first: 0, status: 200 })
   table.push(["a block from Kubo's gateway", await lookupMs(`127.0.0.1:${kubo.gateway}`, { first: 1, status: 200 })])
   table.push(['a block through the peer, with its lookup', await lookupMs(gateway, { first: 2, status: 200 })])
-  table.push(['a foreign CID', await lookupMs(gateway, { first: blocks, status: 404 })])
+  table.push(['a foreign CID', await lookupMs(gateway, { first: blocks, status: 403 })])
   await statusOf(gateway, 0)
   const refusedMs = await timed(async () => {
     await client.unpin(root)

@@ -46,6 +46,8 @@ export interface BlockRow {
   readonly label: Label
 }
 
+/** Longer CIDs are neither indexed nor looked up. They contain their own block, and Kubo accepts no more than 128 bytes of that. */
+export const cidBytesMax = 256
 /** Long enough that nobody can make two roots with the same id. */
 const idBytes = 16
 const countsKey = key('m/counts')

@@ -15,7 +15,7 @@ import type { Blocks } from '../kubo/blocks.ts'
 import { KuboError } from '../kubo/transport.ts'
 import { keyText } from '../state/keys.ts'
 import { type CopyRecord, isHeldCopy, type RecordChange, type Records } from '../tracker/records.ts'
-import { type Entry, type IndexRows, isRaw, type Label, type Phase } from './index-rows.ts'
+import { cidBytesMax, type Entry, type IndexRows, isRaw, type Label, type Phase } from './index-rows.ts'
 import { Pace } from './pace.ts'
 
 export interface IndexerParts {
@@ -219,7 +219,7 @@ export class Indexer {
       for await (const blocks of rows.remove(root, entry)) await this.#pay(blocks, { signal })
       entry = undefined
     }
-    if (copy === undefined) return
+    if (copy === undefined || cidBytes(root).length > cidBytesMax) return
     if (entry && entry.label !== copy.label) {
       for await (const cids of rows.relabel(root, entry, copy.label)) {
         if (copy.label === 'wanted') onIndexed(root, cids)
@@ -249,7 +249,7 @@ export class Indexer {
     try {
       if (copy.mode === 'recursive' && !isRaw(root)) {
         for await (const cid of blocks.below(root, { signal })) {
-          if (chunk.cids.push(cid) < chunkBlocks) continue
+          if (cid.length > cidBytesMax || chunk.cids.push(cid) < chunkBlocks) continue
           await write(entry?.phase ?? 'partial')
           chunk = { number: chunk.number + 1, cids: [] }
           this.#error = ''

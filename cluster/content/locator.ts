@@ -6,12 +6,12 @@ import type { Location } from '../../src/content/api.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
-import { otherVersionOf } from '../../src/text/codec.ts'
+import { cidBytes, otherVersionOf } from '../../src/text/codec.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { HolderOrder } from './holder-order.ts'
-import { isRaw } from './index-rows.ts'
+import { cidBytesMax, isRaw } from './index-rows.ts'
 import type { Answer, LookupQueues } from './lookup-queues.ts'
 import { type Finding, isPartOf } from './lookups.ts'
 
@@ -97,6 +97,7 @@ export class Locator {
 
   async #below(query: Query): Promise<Location> {
     const { pinset, clock } = this.#parts
+    if (cidBytes(query.cid).length > cidBytesMax) return { kind: 'absent' }
     const name = `${query.question} ${query.cid}`
     const known = this.#hits.get(name)
     const location = known && clock.monotonicMs() < known.untilMs ? await this.#locationOf(known.hit, query.cid) : undefined

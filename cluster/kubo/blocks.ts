@@ -3,7 +3,7 @@ import { encode, Tagged } from 'cborg'
 import { z } from 'zod'
 import { isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
-import { cidBytes, parseCid } from '../../src/text/codec.ts'
+import { cidBytes, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { KuboError, type Transport } from './transport.ts'
 
@@ -50,7 +50,9 @@ export class Blocks {
     const path = `refs?arg=${root}&recursive=true&unique=true&offline=true&cid-base=base32`
     for await (const { Ref, Err } of this.#transport.stream(path, ref, { idleMs: refMs, signal })) {
       if (Err !== '') throw new KuboError(200, Err)
-      yield cidBytes(parseCid(Ref))
+      // A CID that cannot be parsed cannot be asked for either.
+      const cid = tryCid(Ref)
+      if (cid !== undefined) yield cidBytes(cid)
     }
   }
 

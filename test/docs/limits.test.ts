@@ -4,6 +4,9 @@ import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { configKeys } from '../../cli/config/config.ts'
+import { blocksPerSecondMax } from '../../cluster/content/indexer.ts'
+import { indexWaitMs, lookupsMax } from '../../cluster/content/locator.ts'
+import { missesPerSecondMax } from '../../cluster/content/lookup-queues.ts'
 import { listLimits } from '../../cluster/pins/list-limits.ts'
 import { heldRowsMax } from '../../cluster/pins/removals.ts'
 import { ownerBytesMax, pinBytesMax } from '../../cluster/pins/request-edits.ts'
@@ -86,6 +89,10 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ],
   ['how long a reader of the gateway', seconds(constantOf('proxy/gateway/slots.ts', 'stallMs'))],
   ['connections to the gateway', `${constantOf('proxy/gateway/server.ts', 'connectionsMax')}`],
+  ['lookups of blocks', `${lookupsMax}`],
+  ['blocks that one gateway', `${missesPerSecondMax} a second`],
+  ['blocks that a peer adds', `${blocksPerSecondMax} a second`],
+  ['how long a lookup waits', seconds(indexWaitMs)],
   ['silence of Kubo', seconds(constantOf('proxy/gateway/silence.ts', 'idleTimeoutMs'))],
   ['arguments in the body', mib(constantOf('proxy/kubo/commands/arguments.ts', 'bodyBytesMax'))],
   ['pins that one `pin add --wait`', `${constantOf('cli/commands/pin/pin.ts', 'awaitedMax')}`],

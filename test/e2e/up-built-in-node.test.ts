@@ -108,6 +108,18 @@ describe('the built-in node answers as Kubo does', () => {
     assert.equal(differences.join('\n'), '')
   })
 
+  test('the blocks below a root are the same, in any order', async () => {
+    const [added] = await both('add?cid-version=1&chunker=size-4', {
+      'f/a.txt': Buffer.from('some more text'),
+      'f/b.txt': Buffer.from('some')
+    })
+    const { Hash: root } = JSON.parse(added.text.trim().split('\n').at(-1) ?? '')
+    const answers = await both(`refs?arg=${root}&recursive=true&unique=true&offline=true&cid-base=base32`)
+    const [expected, actual] = answers.map(({ text }) => text.trim().split('\n').sort())
+    assert.equal(expected?.length, 5)
+    assert.deepEqual(actual, expected)
+  })
+
   test('the gateway shows the same file', async () => {
     const [added] = await both('add?cid-version=1', { 'f/a.txt': Buffer.from('some text') })
     const { Hash: root } = JSON.parse(added.text.trim().split('\n').at(-1) ?? '')

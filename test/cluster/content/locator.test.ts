@@ -4,7 +4,7 @@ import { lookupsMax } from '../../../cluster/content/locator.ts'
 import { KuboError } from '../../../cluster/kubo/transport.ts'
 import { otherVersionOf } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
-import { testCid } from '../../support/cids.ts'
+import { inline, testCid } from '../../support/cids.ts'
 import { IndexWorld, nodeCid } from '../../support/index-world.ts'
 import { until } from '../../support/until.ts'
 
@@ -132,6 +132,16 @@ test('lookups of one CID share a call, those of many are batched, and their numb
   assert.equal(found.filter(kind => kind === 'absent').length, lookupsMax)
   assert.equal(found.filter(kind => kind === 'unknown').length, 100)
   assert.ok(world.calls.length < 30, `${world.calls.length} calls`)
+})
+
+test('a very long inline CID costs no call, and does not keep its pin from being indexed', async () => {
+  await using world = await IndexWorld.open(2)
+  const long = inline('x'.repeat(70_000))
+  await world.pin(root, [long, leaf], [1])
+  await world.pin(inline('y'.repeat(70_000)), [], [1])
+  await world.current()
+  assert.deepEqual([await world.at(0).find(long), world.calls], ['absent', []])
+  assert.equal(await world.at(0).find(leaf), 'dag at 1')
 })
 
 test('a block that many removed pins share is found in the one that is left, and is absent after that', async () => {

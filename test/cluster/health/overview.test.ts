@@ -342,3 +342,17 @@ test('each problem is data, too: whom it concerns, figures, how bad it is, and w
   const [removed] = problems(observed({ status: { removedAt: 7 } }))
   assert.equal(removed?.text, 'This peer is catching up: 3 of 12 changes are here.')
 })
+
+test('an index that is being built is a note, and one that is stuck is a problem unless its Kubo is down', () => {
+  const current = { isCurrent: true, indexed: 3, waiting: 0, failed: 0, damaged: 1, blocks: 70, error: '' }
+  const seen = (changes: Partial<typeof current>, kuboError = '') => {
+    const state = observed({ reports: { b: report({ blockIndex: { ...current, ...changes }, kuboError }) } })
+    const stuck = problems(state).filter(({ code }) => code === 'block-index-stuck')
+    return [...(overview(state).notes ?? []), ...stuck.map(({ urgency, text }) => `${urgency}: ${text}`)]
+  }
+  assert.deepEqual(seen({}), [])
+  assert.deepEqual(seen({ isCurrent: false, waiting: 2 }), ['peer-b is building its block index: 3 of 5 pins, 70 blocks so far.'])
+  assert.deepEqual(seen({ error: 'access denied' }), ['act: peer-b: its block index makes no progress: access denied.'])
+  assert.deepEqual(seen({ error: 'no answer' }, 'no answer'), [])
+  assert.deepEqual(seen({ failed: 1 }), ['mending: peer-b: its Kubo could not list the blocks of 1 pin for the block index.'])
+})
