@@ -109,14 +109,14 @@ describe('the built-in node answers as Kubo does', () => {
   })
 
   test('the blocks below a root are the same, in any order', async () => {
-    const [added] = await both('add?cid-version=1&chunker=size-4', {
-      'f/a.txt': Buffer.from('some more text'),
+    const [added] = await both('add?cid-version=1', {
+      'f/a.txt': Buffer.alloc(600_000, 1),
       'f/b.txt': Buffer.from('some')
     })
     const { Hash: root } = JSON.parse(added.text.trim().split('\n').at(-1) ?? '')
     const answers = await both(`refs?arg=${root}&recursive=true&unique=true&offline=true&cid-base=base32`)
     const [expected, actual] = answers.map(({ text }) => text.trim().split('\n').sort())
-    assert.equal(expected?.length, 5)
+    assert.equal(expected?.length, 4)
     assert.deepEqual(actual, expected)
   })
 
