@@ -5,6 +5,7 @@ import { formatInvitation, reachable } from '../src/json/invitation-line.ts'
 import { ownRequests, requestsOf } from '../src/pin-requests.ts'
 import { Secret } from '../src/secret.ts'
 import type { PeerId, Pin } from '../src/types.ts'
+import type { Rules } from './content/deny/rules.ts'
 import { resolvePath } from './content/resolve-path.ts'
 import type { Feed } from './feed/feed.ts'
 import type { Activity } from './health/activity.ts'
@@ -29,6 +30,7 @@ export interface ClusterApiParts {
   readonly publishing: PublishingParts
   readonly copies: CopiesParts
   readonly health: HealthParts
+  readonly rules: Rules
   readonly events: Events
   readonly feed: Feed
   readonly activity: Activity
@@ -36,7 +38,7 @@ export interface ClusterApiParts {
 }
 
 export function clusterApi({ settings, pinset, agreed, ipfs }: Core, parts: ClusterApiParts): ClusterApi {
-  const { publishing, health, events, feed, activity, lists } = parts
+  const { publishing, health, rules, events, feed, activity, lists } = parts
   const { consensus, requireState, requireFresh } = agreed
   const { roster, candidates, absences, duties, invitations, removal, peers, secrets } = parts.peers
   const { pins, changes, transfer, trash, owners } = parts.pins
@@ -115,10 +117,10 @@ export function clusterApi({ settings, pinset, agreed, ipfs }: Core, parts: Clus
       }),
     restoreTrash: (options = {}) => trash.restore(scoped(options)),
     emptyTrash: (options = {}) => trash.empty(scoped(options)),
-    previewDeny: notBuilt,
-    deny: notBuilt,
-    denyRules: notBuilt,
-    removeDenyRule: notBuilt,
+    previewDeny: (cid, options) => rules.preview(cid, options),
+    deny: (cid, options) => rules.add(cid, options),
+    denyRules: options => rules.list(options),
+    removeDenyRule: (cid, options) => rules.remove(cid, options),
     resolve: (path, options) => resolvePath(ipfs.kubo, path, options),
     async allocation(cid, options) {
       await requireFresh(options)
@@ -212,8 +214,4 @@ export function clusterApi({ settings, pinset, agreed, ipfs }: Core, parts: Clus
 
 async function* allWithMatched(pins: AsyncIterable<Pin>): AsyncGenerator<Pin, void, undefined> {
   for await (const pin of pins) yield withMatched(pin)
-}
-
-function notBuilt(): never {
-  throw invalid('this peer has no deny rules')
 }

@@ -26,6 +26,7 @@ import { buildPeers } from './parts/peers.ts'
 import { buildPins, buildUpkeep } from './parts/pins.ts'
 import { buildPublishing } from './parts/publishing.ts'
 import type { PeerParts, PeerSettings } from './parts/settings.ts'
+import { buildTakedown } from './parts/takedown.ts'
 import { buildTokens } from './parts/tokens.ts'
 import { buildTracker, connectKubos } from './parts/tracker.ts'
 import { ListLimiter } from './pins/list-limits.ts'
@@ -98,10 +99,11 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const copies = buildCopies(core, peers, pins)
   const blocks = buildBlockIndex(core, peers)
   const content = buildContent(core, blocks)
+  const takedown = buildTakedown(core, { peers, pins, copies, blocks })
   const tokens = buildTokens(core, peers, pins)
   const publishing = buildPublishing(core, peers)
   const upkeep = buildUpkeep(core, { peers, pins: pins.pins, view: copies.view })
-  const health = buildHealth(core, { entrance, neighbours, peers, copies, upkeep, blocks, strayError, notify })
+  const health = buildHealth(core, { entrance, neighbours, peers, copies, upkeep, blocks, takedown, strayError, notify })
   const { reporter, notices } = health
   const feed = copies.openFeed({ events, overview: health.overview })
   const arrived = () => ipfs.tracker.arrived
@@ -117,6 +119,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   peers.start()
   copies.start()
   blocks.start()
+  takedown.start()
   health.shortPins.start()
   tokens.start()
   ipfs.subscriptions.use(publishing.start())
@@ -160,11 +163,11 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   tasks.supervise('copies', stop => upkeep.repinner.run(stop), clock)
   tasks.spawn(clock, entrance.discovery.worker, health.disk.worker, health.episodes.worker, pins.changes.worker, ...publishing.workers)
   if (notices) tasks.supervise('notices', stop => notices.run(stop), clock)
-  tasks.spawn(clock, upkeep.expiry, pins.trash.worker)
+  tasks.spawn(clock, upkeep.expiry, pins.trash.worker, ...takedown.workers)
 
   const owned = opened.move()
   const lists = new ListLimiter({ clock, log })
-  const api = clusterApi(core, { peers, pins, tokens, publishing, copies, health, events, feed, activity, lists })
+  const api = clusterApi(core, { peers, pins, tokens, publishing, copies, health, rules: takedown.rules, events, feed, activity, lists })
   return {
     ...api,
     access: tokens.accessTo(api, copies, health),

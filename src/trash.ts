@@ -31,7 +31,7 @@ export interface TrashedRequest extends OwnedRequest {
   /** Empty texts if the request expired. A token with a prefix sees only authors under that prefix. */
   readonly removedBy: Author
   readonly reason: RemovalReason
-  /** With the reason `denied`: the CID of the rule. The request can be restored only after the rule is removed. */
+  /** The CID of the deny rule that has taken the pin down, or ended its hold. While that rule exists, the request cannot be restored. */
   readonly deniedCid?: Cid | undefined
   /** The Kubos keep the content until then (`flotilla.unpin_delay`). `null`: they do not, or no longer. */
   readonly heldUntil: number | null

@@ -1,5 +1,6 @@
 /** Waits until a pin has enough copies, or until it is certain that it will not get them, and reports the progress meanwhile. */
 import type { FollowOptions } from '../../src/api.ts'
+import { takenDown } from '../../src/content/deny.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { hasRequests, mostCopies, ownRequests, requestsOf } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -13,7 +14,7 @@ import { type KnownPeer, kubosOf, progressOf, tooFewHolders } from './enough-cop
 import type { CopiesView } from './view.ts'
 
 export interface WaitParts {
-  readonly pinset: Pick<Pinset, 'get' | 'watch'>
+  readonly pinset: Pick<Pinset, 'get' | 'watch'> & Partial<Pick<Pinset, 'denyRuleAgainst'>>
   readonly view: Pick<CopiesView, 'copy'>
   readonly clock: Clock
   /** All members, sorted by id. */
@@ -74,7 +75,10 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: Follow
       signal?.throwIfAborted()
       const woken = changed.reset()
       const pin = withOwnMinimum(await pinset.get(cid), options)
-      if (pin === undefined) throw new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned`)
+      if (pin === undefined) {
+        const rule = await pinset.denyRuleAgainst?.({ cid, mode: 'recursive' })
+        throw rule ? takenDown(cid, rule.cid) : new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned`)
+      }
       const all = members()
       const holders = all.filter(({ id }) => holds(id, pin))
       const nowMs = clock.monotonicMs()

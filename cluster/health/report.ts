@@ -4,6 +4,7 @@
  */
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
+import { keeperKinds } from '../../src/content/deny.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import { sentRows } from './sent-notifications.ts'
 
@@ -40,6 +41,16 @@ const shape = z.object({
   pinnedOnly: z.boolean().optional(),
   /** Its block index, while something needs it. It counts as current if it lacks only the copies of the last seconds. */
   blockIndex: indexSection.optional(),
+  /** Deny rules whose blocks its Kubo may still have, and those that a manual pin or MFS keeps, with the first few. Absent without rules. */
+  takedown: z
+    .object({
+      pending: z.number(),
+      /** Unix milliseconds. */
+      pendingSince: z.number().nullable(),
+      kept: z.number(),
+      examples: z.array(z.object({ cid: z.string(), keptBy: z.array(z.object({ kind: z.enum(keeperKinds), name: z.string() })) }))
+    })
+    .optional(),
   /** The last uncaught error in its process, within the past hour. */
   strayError: z.string().optional(),
   /** The fatal error that stops it. Only in its last report. */

@@ -12,6 +12,7 @@ import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, Collected, FetchProgress, IpfsPath, KuboIdentity, Multiaddr, PinMode, RepositorySize } from '../../src/types.ts'
 import { Blocks } from './blocks.ts'
 import { type KuboPin, type NamedPin, nameInKubo, unreadablePrefix } from './kubo-pin.ts'
+import { LocalBlocks, linksIn } from './local-blocks.ts'
 import { Providing } from './providing.ts'
 import { StallTimeout } from './stall-timeout.ts'
 import { Swarm } from './swarm.ts'
@@ -85,6 +86,7 @@ const listTooLong = new Error('the list is too long')
 
 export class Kubo implements AsyncDisposable {
   readonly blocks: Blocks
+  readonly localBlocks: LocalBlocks
   readonly swarm: Swarm
   readonly providing: Providing
   readonly #settings: KuboSettings
@@ -99,6 +101,7 @@ export class Kubo implements AsyncDisposable {
     this.#settings = settings
     this.#transport = new Transport(settings)
     this.blocks = new Blocks(this.#transport)
+    this.localBlocks = new LocalBlocks(this.#transport)
     this.swarm = new Swarm(this.#transport)
     this.providing = new Providing(this.#transport)
   }
@@ -477,11 +480,4 @@ function isEmptyDagError(error: unknown): boolean {
 /** Kubo's errors differ only in their text. */
 function hasMessage(error: unknown, pattern: RegExp): boolean {
   return isFault(error, 'kubo_error') && pattern.test(error.message)
-}
-
-/** The links in a node that is encoded as DAG-JSON. */
-function linksIn(node: unknown): readonly Cid[] {
-  if (typeof node !== 'object' || node === null) return []
-  const { '/': link } = node as { readonly '/'?: unknown }
-  return typeof link === 'string' ? [parseCid(link)] : Object.values(node).flatMap(linksIn)
 }

@@ -7,7 +7,7 @@ import type { Core } from './core.ts'
 export type ContentParts = ReturnType<typeof buildContent>
 
 export function buildContent(core: Core, { locator }: BlockIndexParts) {
-  const { self, network, agreed, ipfs, clock, log, settings, opened } = core
+  const { self, pinset, network, agreed, ipfs, clock, log, settings, opened } = core
   const gateways = new GatewayService(
     { carrier: network.carrier, kubo: ipfs.kubo, clock, log },
     { gateway: settings.gateway, api: settings.kubo.api }
@@ -22,7 +22,7 @@ export function buildContent(core: Core, { locator }: BlockIndexParts) {
       return locator.locate(cid, options)
     },
 
-    isDenied: () => false,
+    isDenied: cid => pinset.denyRuleOf(cid) !== undefined,
 
     connect: (holder, options) => gateways.connect(holder, options)
   }

@@ -44,6 +44,7 @@ export function buildCopies(
   const repositories = new Repositories({ rpc, kubo, collection, runs: new GcSessions({ collection, clock, tasks }), members })
   return {
     repositories,
+    collection,
     view,
     statuses,
     recovery,

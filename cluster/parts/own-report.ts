@@ -12,6 +12,7 @@ import type { CopiesParts } from './copies.ts'
 import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
 import type { UpkeepParts } from './pins.ts'
+import type { TakedownParts } from './takedown.ts'
 
 /** The parts above {@link Core} that contribute to the report. */
 export interface ReportSources {
@@ -20,6 +21,7 @@ export interface ReportSources {
   readonly copies: CopiesParts
   readonly upkeep: UpkeepParts
   readonly blocks: BlockIndexParts
+  readonly takedown: TakedownParts
   readonly strayError: () => string | null
 }
 
@@ -33,7 +35,15 @@ interface HealthSources {
 
 export function ownReport(
   { settings: { version, invitesOnly, isPinnedOnly, unpinDelayMs = 0 }, clock, pinset, network, agreed, ipfs }: Core,
-  { neighbours, peers: { roster, absences, removal }, copies: { lost }, upkeep: { upkeep, repinner }, blocks, strayError }: ReportSources,
+  {
+    neighbours,
+    peers: { roster, absences, removal },
+    copies: { lost },
+    upkeep: { upkeep, repinner },
+    blocks,
+    takedown: { purger },
+    strayError
+  }: ReportSources,
   { disk, episodes, notices, shortPins, massRemovals }: HealthSources
 ): Report {
   const { tracker, informer, kuboSetup, findability, proxyKubo, gateway, missing } = ipfs
@@ -64,6 +74,7 @@ export function ownReport(
     ...(gateway?.error && { gatewayError: gateway.error }),
     ...(isPinnedOnly && { pinnedOnly: true }),
     ...(blockIndex && { blockIndex }),
+    ...(purger.reportSection && { takedown: purger.reportSection }),
     ...(disk.scarceBytes !== null && { scarceBytes: disk.scarceBytes }),
     ...(informer.scarceDiskBytes !== null && { kuboDiskBytes: informer.scarceDiskBytes }),
     ...(informer.maxBytes !== null && { maxBytes: informer.maxBytes }),

@@ -3,6 +3,7 @@ import { sizesAtHolders } from '../copies/holder-sizes.ts'
 import { nameOf } from '../health/names.ts'
 import { RemovalEvents } from '../health/removal-events.ts'
 import { BulkChanges } from '../pins/bulk-changes.ts'
+import { Denials } from '../pins/denials.ts'
 import { ExportImport } from '../pins/export-import.ts'
 import { Owners } from '../pins/owners.ts'
 import { Pins } from '../pins/pins.ts'
@@ -33,7 +34,17 @@ export function buildPins({ self, clock, settings, store, network, tasks, pinset
   const delayMs = () =>
     consensus.members.reduce((ms, { id }) => Math.max(ms, monitor.of(id)?.report.unpinDelayMs ?? 0), settings.unpinDelayMs ?? 0)
   const removals = new Removals({ pinset, features, nowMs, delayMs })
-  const shared = { consensus, pinset, clock, candidates, requireState, agreedTimeMs, prefixOf: (name: string) => owners.prefixOf(name) }
+  const denials = new Denials(pinset)
+  const shared = {
+    consensus,
+    pinset,
+    denials,
+    clock,
+    candidates,
+    requireState,
+    agreedTimeMs,
+    prefixOf: (name: string) => owners.prefixOf(name)
+  }
   const removalEvents = new RemovalEvents({ pinset, isLeader, emit, clock })
   const resolve: typeof kubo.resolve = (path, options) => kubo.resolve(path, options)
   const pins = new Pins(
@@ -46,6 +57,7 @@ export function buildPins({ self, clock, settings, store, network, tasks, pinset
   const defaults = { min: settings.pins.replicationMin, max: settings.pins.replicationMax }
   return {
     pins,
+    denials,
     owners,
     usage,
     quotas,

@@ -22,7 +22,7 @@ import { placed } from './holders.ts'
 import type { PinsParts, Prepared } from './pins.ts'
 import { merged, expired as withoutExpired } from './request-edits.ts'
 
-export interface ExportImportParts extends Pick<PinsParts, 'clock' | 'candidates' | 'requireState' | 'prefixOf'> {
+export interface ExportImportParts extends Pick<PinsParts, 'clock' | 'candidates' | 'requireState' | 'prefixOf' | 'denials'> {
   /** Whether every member has the feature `changes`. */
   readonly canBatch?: () => boolean
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
@@ -95,7 +95,8 @@ export class ExportImport {
 
   async #merge(pins: AsyncIterable<Pin>, { tally, expired, ...options }: Merge): Promise<void> {
     const { signal } = options
-    const { clock } = this.#parts
+    const { clock, denials } = this.#parts
+    const denied = { count: 0, first: '' }
     const running = new Set<Promise<void>>()
     let batch: Pin[] = []
     let bytes = 0
@@ -121,6 +122,11 @@ export class ExportImport {
           if (++expired.count <= expiredNamedMax) expired.first.push(given.cid)
           continue
         }
+        const refusal = denials?.hasRules ? await denials.refusalOf(pin) : undefined
+        if (refusal !== undefined) {
+          if (denied.count++ === 0) denied.first = refusal.message
+          continue
+        }
         batch.push(pin)
         bytes += approximateBytes(pin)
         if (batch.length >= entryPinsMax || bytes >= entryBytesMax) send()
@@ -131,6 +137,11 @@ export class ExportImport {
       await Promise.all(running)
     }
     if (failure) throw failure.error
+    if (denied.count === 0) return
+    // Only now, so that one takedown does not keep a whole backup from being restored.
+    const others = denied.count === 1 ? 'this pin' : `this pin and ${denied.count - 1} more that were taken down`
+    const outcome = options.isTrial ? 'would leave out only' : 'is complete, except for'
+    throw new ClusterError({ code: 'refused', isDenied: true }, `${denied.first}: the import ${outcome} ${others}`)
   }
 
   async #importBatch(batch: readonly Pin[], options: MergeOptions): Promise<Merged> {

@@ -9,7 +9,6 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../src/runtime/mutexes.ts'
 import { isPath } from '../../src/text/codec.ts'
-import type { RemovalReason } from '../../src/trash.ts'
 import type { Author, Cid, IpfsPath, PeerId, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { CopyVerifier } from '../copies/verify.ts'
@@ -17,11 +16,12 @@ import type { RemovalEvents } from '../health/removal-events.ts'
 import { allocate, asPresent, type Candidate, canTake, moveTo, relocate } from '../placement/allocator.ts'
 import { decodeResult, encodeOperation, type PinOperation, type SingleChange } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { authorOfRemoval, type Removal } from '../state/trash.ts'
+import { authorOfRemoval, type Removal, type TrashRow } from '../state/trash.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
+import type { Denials } from './denials.ts'
 import { placed } from './holders.ts'
 import type { Addition, Quotas } from './quotas.ts'
-import type { Removals } from './removals.ts'
+import type { RemovalCause, Removals } from './removals.ts'
 import {
   asSeen,
   capped,
@@ -58,6 +58,7 @@ export interface PinsParts {
   /** Without these there is no trash, and there are no tokens. */
   readonly removals?: Pick<Removals, 'of'>
   readonly quotas?: Pick<Quotas, 'sizeOf' | 'enter' | 'repeated'>
+  readonly denials?: Pick<Denials, 'hasRules' | 'ruleOf' | 'refusalOf' | 'requireAllowed'>
   readonly prefixOf?: PrefixOf
   readonly isUnder?: IsUnder
   readonly removalEvents?: Pick<RemovalEvents, 'addUntrashed'>
@@ -158,16 +159,28 @@ export class Pins {
     return { operation: this.#removal(before as Pin, edit, { reason: 'removed', author }), before } // there is one, or `unpinned` throws
   }
 
+  /** Removes a pin with all its requests, because it contains `denied`. @throws ClusterError `not_pinned`; `refused` if there is no such rule */
+  async prepareTakedown(cid: Cid, denied: Cid): Promise<Prepared> {
+    const before = await this.#parts.pinset.get(cid)
+    if (before === undefined) throw notPinned(cid)
+    // Read after the pin, which may have been restored since the rule was lifted.
+    const rule = this.#parts.denials?.ruleOf(denied)
+    if (rule === undefined) throw refused(`${denied} is no longer denied`)
+    const cause = { reason: 'denied', author: { name: rule.createdBy, address: '' }, deniedCid: rule.cid } as const
+    return { operation: this.#removal(before, { requests: [], removed: requestsOf(before) }, cause), before }
+  }
+
   /**
    * Brings requests of a row of the trash back, on the peers that held them if the pin has none. Passed expiries are dropped.
    * @returns no change if there is nothing to restore. `existing`: keys of the requests whose owners have pinned the CID again
    */
   async prepareRestore(
-    { id, pin, requests }: { readonly id: Uint8Array; readonly pin: Pin; readonly requests: readonly PinRequest[] },
+    { id, deniedCid, pin, requests }: Pick<TrashRow, 'id' | 'deniedCid'> & { readonly pin: Pin; readonly requests: readonly PinRequest[] },
     { scope, signal }: Scoped & Abortable
   ): Promise<{ readonly prepared?: Prepared; readonly existing: readonly string[] }> {
     const { pinset, candidates, prefixOf = () => undefined } = this.#parts
     const { cid } = pin
+    await this.#parts.denials?.requireAllowed(pin, deniedCid)
     const nowMs = this.#nowMs()
     const before = await pinset.get(cid)
     const present = before === undefined ? [] : requestsOf(before)
@@ -364,12 +377,14 @@ export class Pins {
     const isOwn = pin !== undefined && ownRequests(requestsOf(pin), scope.prefix).length > 0
     const asked = call.pinUpdate ? (await pinset.get(call.pinUpdate))?.mode : call.mode
     const mode = pin?.mode === 'recursive' ? pin.mode : (asked ?? (isOwn && call.existing === 'renew' ? pin.mode : 'recursive'))
+    // Kubo would fetch the root to measure it.
+    await this.#parts.denials?.requireAllowed({ cid, mode })
     return isOwn && mode === pin.mode ? null : quotas.sizeOf(scope, { cid, mode }, { earlier, signal })
   }
 
   async #preparePin(cid: Cid, call: PinCall, { before, size }: { before: Pin | undefined; size: number | null }): Promise<Prepared> {
     const { pinUpdate, scope, service, rollBackTo } = call
-    const { prefixOf } = this.#parts
+    const { prefixOf, denials } = this.#parts
     if (rollBackTo !== undefined) {
       const edit = rolledBack(rollBackTo, call, { before, prefixOf })
       return { operation: this.#without({ ...(before as Pin), ...depthOf(edit.mode) }, edit), before } // there is one, or `rolledBack` throws
@@ -378,6 +393,7 @@ export class Pins {
     const defaults = { min: this.#settings.replicationMin, max: this.#settings.replicationMax }
     const wallMs = this.#parts.clock.wallMs()
     const edit = pinned(call, { cid, before, source, nowMs: () => this.#nowMs(), wallMs, defaults, size, prefixOf })
+    if (denials?.hasRules) await denials.requireAllowed({ cid, mode: edit.mode })
     const operation = { type: 'pin', pin: this.#compose(cid, call, { edit, before, source }), basedOn: before?.version ?? 0 } as const
     const addition = scope && additionOf({ cid, size, replaces: pinUpdate ?? service?.replaces?.cid }, { ...edit, before })
     return { operation, before, addition }
@@ -409,7 +425,7 @@ export class Pins {
   }
 
   /** The operation that leaves a pin with the requests of `edit`. It never fails for lack of peers. */
-  #removal(before: Pin, edit: Edit, cause: { reason: RemovalReason; author?: Author | undefined }): SingleChange {
+  #removal(before: Pin, edit: Edit, cause: RemovalCause): SingleChange {
     const removal = this.#parts.removals?.of(before, edit, cause)
     const operation = this.#without(before, edit, removal)
     if (removal === undefined && cause.reason === 'removed' && edit.removed.length > 0)

@@ -3,7 +3,7 @@ import { randomInt } from 'node:crypto'
 import { refused } from '../../src/errors.ts'
 import { withRequests } from '../../src/pin-requests.ts'
 import type { RemovalReason } from '../../src/trash.ts'
-import type { Author, Pin } from '../../src/types.ts'
+import type { Author, Cid, Pin } from '../../src/types.ts'
 import { numberKey } from '../state/keys.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { encodePin } from '../state/record.ts'
@@ -14,7 +14,14 @@ import type { Edit } from './request-edits.ts'
 export interface FeatureGates {
   has(feature: 'changes' | 'trash'): boolean
   /** @throws ClusterError `older_peers` */
-  require(feature: 'changes' | 'trash', what: string): void
+  require(feature: 'changes' | 'trash' | 'deny', what: string): void
+}
+
+export interface RemovalCause {
+  readonly reason: RemovalReason
+  readonly author?: Author | undefined
+  /** With the reason `denied`: the CID of the rule. Nothing is held then. */
+  readonly deniedCid?: Cid
 }
 
 export interface RemovalsParts {
@@ -44,14 +51,11 @@ export class Removals {
    * @returns `undefined` if nothing is removed, or if a member has a version without the trash
    * @throws ClusterError `older_peers` or `refused` if the content would have to be held, and cannot be
    */
-  of(
-    before: Pin,
-    { requests, removed }: Edit,
-    { reason, author }: { reason: RemovalReason; author?: Author | undefined }
-  ): Removal | undefined {
+  of(before: Pin, { requests, removed }: Edit, { reason, author, deniedCid }: RemovalCause): Removal | undefined {
     const { pinset, features, delayMs, nowMs } = this.#parts
     if (removed.length === 0) return undefined
-    const holdMs = delayMs()
+    const holdMs = deniedCid === undefined ? delayMs() : 0
+    if (deniedCid !== undefined) features.require('deny', 'pins can be taken down')
     if (holdMs > 0) features.require('trash', 'the pin was not removed: flotilla.unpin_delay needs the trash, which can be used')
     else if (!features.has('trash')) return undefined
     if (holdMs > 0 && pinset.trashCounts.held >= heldRowsMax)
@@ -67,7 +71,8 @@ export class Removals {
       reason,
       heldUntil: holdMs > 0 ? at + Math.round(holdMs) : null,
       count: removed.length,
-      record: requests.length === 0 ? null : encodePin(withRequests(before, removed))
+      record: requests.length === 0 ? null : encodePin(withRequests(before, removed)),
+      ...(deniedCid && { deniedCid })
     }
   }
 }

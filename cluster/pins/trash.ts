@@ -7,7 +7,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { ContentState, RestoreOptions, RestoreOutcome, TrashedRequest, TrashFilter, TrashQuery } from '../../src/trash.ts'
-import type { Pin } from '../../src/types.ts'
+import type { Cid, Pin } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { EmitEvent } from '../health/events.ts'
 import { keyText } from '../state/keys.ts'
@@ -145,7 +145,7 @@ export class Trash {
           const [latest] = attempts++ === 0 ? [row] : await pinset.trash.get([row.id])
           if (latest === undefined || wanted.some(({ key }) => latest.taken.includes(key)))
             throw new ClusterError({ code: 'conflict' }, 'another call has restored or purged it meanwhile')
-          const { prepared, existing } = await pins.prepareRestore({ id: row.id, pin, requests: wanted }, options)
+          const { prepared, existing } = await pins.prepareRestore({ ...row, pin, requests: wanted }, options)
           item.existing = existing
           if (prepared === undefined) throw ClusterError.traceless({ code: 'refused' }, 'nothing to restore')
           return prepared
@@ -172,6 +172,19 @@ export class Trash {
     } finally {
       if (purged > 0) this.#parts.emit('trash emptied', `${countOf(purged)} purged from the trash`, { author })
     }
+  }
+
+  /** Ends the holds on `cids`, which contain a denied block. Their rows cannot be restored while that is denied. */
+  async endHolds(cids: readonly Cid[], { deniedCid, signal }: { readonly deniedCid: Cid } & Abortable): Promise<void> {
+    const { pinset, features } = this.#parts
+    if (pinset.trashCounts.held === 0) return
+    features.require('deny', 'holds on denied content can be ended')
+    const rows = (await Promise.all(cids.map(cid => pinset.trash.held(cid)))).flat()
+    for await (const batch of batches(rows, editsMax))
+      await this.#propose(
+        batch.map(({ id }) => ({ id, change: 'release', deniedCid })),
+        { signal }
+      )
   }
 
   /** If a change cannot be agreed now, the next run tries again. */
@@ -255,7 +268,7 @@ export class Trash {
   }
 
   #described({ row }: Selection, request: PinRequest, view: Scoped): TrashedRequest {
-    const { reason, heldUntil } = row
+    const { reason, heldUntil, deniedCid } = row
     const described = this.#parts.owners.described(cidOfRow(row), request, view)
     return {
       ...described,
@@ -263,7 +276,8 @@ export class Trash {
       removedAt: removedAt(row),
       removedBy: this.#authorOf(row, view),
       reason,
-      heldUntil
+      heldUntil,
+      ...(deniedCid && { deniedCid })
     }
   }
 

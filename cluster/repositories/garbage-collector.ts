@@ -46,7 +46,13 @@ export class GarbageCollector {
    * what is agreed
    */
   async *collect({ signal }: Abortable = {}): AsyncIterable<Omit<Collected, 'peer'>> {
-    const { kubo, pinset, readBarrier, statuses } = this.#parts
+    await this.keepAwaited({ signal })
+    yield* this.#parts.kubo.collect({ signal })
+  }
+
+  /** Pins the content here that pins wait for. @throws ClusterError as {@link collect} */
+  async keepAwaited({ signal }: Abortable = {}): Promise<void> {
+    const { pinset, readBarrier, statuses } = this.#parts
     await readBarrier({ signal })
     // Pins that are added or changed during the walk may be behind it.
     const changed = new Set<Cid>()
@@ -63,7 +69,6 @@ export class GarbageCollector {
       // Like the walk, this asks each peer once for many pins. One call for each pin would take about a second if a peer is down.
       await this.#keepAll(statuses.many({ cids, isRecorded: true, signal }), signal)
     }
-    yield* kubo.collect({ signal })
   }
 
   async #keepAll(pins: AsyncIterable<PinStatus>, signal: AbortSignal | undefined): Promise<void> {

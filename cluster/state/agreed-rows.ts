@@ -8,6 +8,7 @@ import { batches } from '../../src/runtime/batches.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { usedKey } from './calls.ts'
+import { type DenyChange, denyChangeOfRow, denyPrefix } from './deny-rules.ts'
 import type { PinChange } from './draft.ts'
 import { isSameBytes, keyText, prefixRange } from './keys.ts'
 import { pins } from './pin-rows.ts'
@@ -24,6 +25,7 @@ export interface ClassifiedRows {
   readonly pins: readonly (AgreedRow & { readonly cid: Cid; readonly cidBytes: Uint8Array })[]
   readonly trash: readonly (AgreedRow & { readonly id: Uint8Array })[]
   readonly calls: readonly WriteOp[]
+  readonly denyChanges: readonly DenyChange[]
   /** Rows that are also cached in memory. */
   readonly registryRows: readonly WriteOp[]
 }
@@ -34,6 +36,7 @@ export function classifyRows(rows: readonly AgreedRow[]): ClassifiedRows {
     pins: [] as ClassifiedRows['pins'][number][],
     trash: [] as ClassifiedRows['trash'][number][],
     calls: [] as WriteOp[],
+    denyChanges: [] as DenyChange[],
     registryRows: [] as WriteOp[]
   }
   for (const row of rows) {
@@ -44,6 +47,7 @@ export function classifyRows(rows: readonly AgreedRow[]): ClassifiedRows {
       found.pins.push({ ...row, cidBytes, cid: cidFromBytes(cidBytes) })
     } else if (letter === trashPrefix[0] && key.length > trashPrefix.length)
       found.trash.push({ ...row, id: key.subarray(trashPrefix.length) })
+    else if (letter === denyPrefix[0]) found.denyChanges.push(denyChangeOfRow(key, value))
     else if (letter !== '' && (callLetter + registryLetters).includes(letter)) {
       const write: WriteOp = value === null ? { type: 'delete', key } : { type: 'put', key, value }
       if (letter !== callLetter) found.registryRows.push(write)
@@ -74,8 +78,13 @@ export function trashChangesOf(rows: ClassifiedRows['trash'], present: Map<strin
   })
 }
 
-/** The pins, requests and rows of the trash that another state lacks, a few hundred at a time, as writes of agreed rows. */
+/** The deny rules, pins, requests and rows of the trash that another state lacks, a few hundred at a time, as writes of agreed rows. */
 export async function* rowsMissing(state: Rows, other: Pick<Rows, 'getMany'>): AsyncIterable<readonly MissingRow[]> {
+  for await (const page of state.pages(prefixRange(denyPrefix))) {
+    const found = await other.getMany(page.map(([key]) => key))
+    const missing = page.filter((_, at) => found[at] === undefined)
+    if (missing.length > 0) yield missing.map(([key, value]) => ({ type: 'put', key, value, changedAt: 0 }))
+  }
   for await (const page of state.pages(prefixRange(pins))) {
     const found = await other.getMany(page.map(([key]) => key))
     const missing = page.flatMap(([key, value], at): MissingRow[] => {

@@ -4,6 +4,7 @@ import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { type Admission, type AdmissionStep, changedAdmission, notedAdmission } from './admission.ts'
 import { type CallRecord, callKey, isDone, recorded, writeCall } from './calls.ts'
+import { type DenyChange, denyWrite } from './deny-rules.ts'
 import { isSameBytes, keyText } from './keys.ts'
 import { changedMachines, type Machines } from './machines.ts'
 import type { Note } from './notes.ts'
@@ -50,11 +51,12 @@ export interface Loaded {
 export class Draft {
   readonly changes: PinChange[] = []
   readonly trashChanges: TrashChange[] = []
+  readonly denyChanges: DenyChange[] = []
   readonly notes: { readonly index: number; readonly note: Note }[] = []
   readonly skipped: SkippedEntry[] = []
   /** Must be written after the notes, because they may delete some. */
   readonly admissionWrites: WriteOp[] = []
-  /** Rows of machines, tokens, publications and calls. */
+  /** Rows of machines, tokens, publications, deny rules and calls. */
   readonly otherWrites: WriteOp[] = []
   /** After the operations so far. */
   registry: Registry
@@ -93,6 +95,10 @@ export class Draft {
         return this.#update(changedTokens(this.registry.tokens, operation.change))
       case 'publication':
         return this.#update(changedPublications(this.registry.publications, operation.change))
+      case 'deny':
+        this.denyChanges.push(operation.change)
+        this.otherWrites.push(denyWrite(operation.change))
+        return { status: 'done' }
       case 'several':
         return this.#several(operation, index)
       case 'forget':
@@ -134,10 +140,22 @@ export class Draft {
 
   #addToTrash(removal: Removal, { cidBytes, before, index }: PinChange): void {
     if (before === undefined) return
-    const { stamp, by, address, port, reason, heldUntil, count } = removal
+    const { stamp, by, address, port, reason, heldUntil, count, deniedCid } = removal
     const id = Buffer.concat([stamp, cidBytes])
     const record = removal.record ?? encodePin(before)
-    this.#putTrash(id, { id, by, address, port, reason, heldUntil, count, record, taken: [], version: index })
+    this.#putTrash(id, {
+      id,
+      by,
+      address,
+      port,
+      reason,
+      heldUntil,
+      count,
+      record,
+      taken: [],
+      version: index,
+      ...(deniedCid && { deniedCid })
+    })
   }
 
   #editTrash(edit: TrashEdit, index: number): void {

@@ -17,6 +17,7 @@
  * | `p/generation` | number of the last reconciliation with Kubo | tracker/records.ts |
  * | `p/inspection` | progress of the scrub | tracker/scrubber.ts |
  * | `p/lists` | roots of published lists that this peer's Kubo has for the cluster | published/list-pinner.ts |
+ * | `p/denied/` multihash, cid bytes | the same bytes: a block below a denied one, which Kubo still has to remove | content/deny/leftovers.ts |
  * | `p/removal` | when this peer was removed, in Unix milliseconds | peers/removal-time.ts |
  * | `k/` cid bytes | the record of what this peer's Kubo holds | tracker/records.ts |
  * | `j/s/` cid bytes, mode | the size that this peer's Kubo has measured | copies/sizes.ts |
@@ -34,6 +35,8 @@
  * | `v/` expiry, cid bytes | empty: the expiry index of requests other than the base request | state/request-rows.ts |
  * | `z/` time, 6 bytes, cid bytes | the trash: requests that one change removed; the bare prefix: all members support it | state/trash.ts |
  * | `t/c/`, `t/e/`, `t/n` | held rows of the trash by CID and by the end of the hold, and the number of rows | state/trash.ts |
+ * | `t/d/` cid bytes | the denied CID that a row of the trash names | state/trash.ts |
+ * | `D/` multihash | a deny rule | state/deny-rules.ts |
  * | `y/` hash of a key | what a call with that idempotency key has done; without a hash: there was one | state/calls.ts |
  * | `a/` index | time and text of a note: a forced recovery, or a removed peer | state/notes.ts |
  * | `i/` hash | an invitation, by the hash of its token | state/admission.ts |

@@ -9,6 +9,7 @@ import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { type AdmissionChange, changeOfFields, type Denial, denials, fieldsOfChange } from './admission.ts'
 import { type CallPart, fieldsOfPart, isHash, partOfFields } from './calls.ts'
+import { type DenyChange, denyChangeOfFields, fieldsOfDenyChange } from './deny-rules.ts'
 import { fieldsOfMachine, type MachineChange, machineOfFields } from './machines.ts'
 import type { Note } from './notes.ts'
 import { fieldsOfPublication, type PublicationChange, publicationOfFields } from './publications.ts'
@@ -60,6 +61,8 @@ export type PinOperation =
   | { readonly type: 'forget'; readonly ids: readonly Uint8Array[] }
   /** May be proposed only if every member has the feature `publications`. */
   | { readonly type: 'publication'; readonly change: PublicationChange }
+  /** May be proposed only if every member has the feature `deny`. So may a removal or an edit of the trash with a `deniedCid`. */
+  | { readonly type: 'deny'; readonly change: DenyChange }
 
 /** A change of one pin. */
 export type SingleChange = Extract<PinOperation, { readonly type: 'pin' | 'unpin' }>
@@ -135,6 +138,9 @@ function requireOperationRoundTrip(op: PinOperation): void {
       if ((op.change.verb === 'swap' ? swapOfFields : tokenOfFields)(fieldsOfToken(op.change)) === undefined)
         throw invalid('a token needs a name, a hash, a right and times')
       return
+    case 'deny':
+      if (denyChangeOfFields(fieldsOfDenyChange(op.change)) === undefined) throw invalid('a deny rule needs a CID, a reason and a time')
+      return
     case 'publication':
       if (publicationOfFields(fieldsOfPublication(op.change)) === undefined)
         throw invalid('a published pinset needs a name, a key and times')
@@ -170,6 +176,8 @@ function bytesOf(op: PinOperation): Uint8Array {
       return encode([10, [...op.ids]])
     case 'publication':
       return encode([11, ...fieldsOfPublication(op.change)])
+    case 'deny':
+      return encode([16, ...fieldsOfDenyChange(op.change)])
   }
 }
 
@@ -231,6 +239,7 @@ function operationOfFields(fields: readonly unknown[]): PinOperation | undefined
   }
   if (type === 10 && rest.length === 0 && Array.isArray(cid) && cid.every(isHash)) return { type: 'forget', ids: cid }
   if (type === 11) return withChange('publication', publicationOfFields(fields.slice(1)))
+  if (type === 16) return withChange('deny', denyChangeOfFields(fields.slice(1)))
   if (type === 12 && rest.length === 2) return withTrashOf(cid, rest)
   if (type === 13 && rest.length === 2) {
     const operation = severalOf(cid, rest[0])

@@ -7,6 +7,7 @@
  * pins, and the names of the last list if they fit.
  */
 
+import type { DenyRule } from '../../src/content/deny.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { PinPage } from '../../src/pin-page.ts'
 import type { Requested, RequestFilter } from '../../src/pin-requests.ts'
@@ -16,6 +17,7 @@ import type { Cid, Pin, PinFilter, StateExport } from '../../src/types.ts'
 import { type Admission, emptyAdmission, readAdmission } from './admission.ts'
 import { changesOf, classifyRows, rowsAfter, rowsMissing, trashChangesOf } from './agreed-rows.ts'
 import { type CallRecord, callKey, callsBefore, decodeCall, usedKey } from './calls.ts'
+import { applyDenyChange, blockKey, type DenyChange, type DenyRules, denyWrite, readDenyRules } from './deny-rules.ts'
 import { Draft, type Loaded, type PinChange, type Registry } from './draft.ts'
 import { isSameBytes, key, keyText, numberKey, numberOf, prefixRange } from './keys.ts'
 import { entriesUnder, isOrdered, type ListingOptions, listed, type NameIndexEntry, requestedUnder } from './listing.ts'
@@ -57,6 +59,7 @@ export class Pinset implements StateMachine, RowMachine {
   readonly trash: TrashRows
   readonly #state: Rows
   readonly #trashListeners = new Set<(changes: readonly TrashChange[]) => void>()
+  readonly #denyListeners = new Set<(changes: readonly DenyChange[]) => void>()
   readonly #listeners = new Set<(changes: readonly PinChange[]) => void>()
   /** Pins as they are stored. `null`: there is none. A promise: it is being read. */
   #recent = new Recent<Cid, Pin | null | Promise<Pin | undefined>>(recentMax)
@@ -68,6 +71,8 @@ export class Pinset implements StateMachine, RowMachine {
   #summary = emptySummary
   #hasCalls = false
   #trashCounts: TrashCounts = { rows: 0, held: 0 }
+  /** Not in the registry, which is copied or read again with each change. */
+  #denyRules = new Map<string, DenyRule>()
   #skipped: readonly SkippedEntry[] = []
   #registry: Registry = {
     admission: emptyAdmission,
@@ -129,6 +134,23 @@ export class Pinset implements StateMachine, RowMachine {
   /** Published pinsets, with their secret keys. */
   get publications(): Publications {
     return this.#registry.publications
+  }
+
+  get denyRules(): DenyRules {
+    return this.#denyRules
+  }
+
+  /** The rule for the multihash of `cid`. */
+  denyRuleOf(cid: Cid): DenyRule | undefined {
+    return this.#denyRules.size === 0 ? undefined : this.#denyRules.get(blockKey(cid))
+  }
+
+  /** The rule that forbids a pin: one for its root, or one that has taken down a recursive pin of this CID, as far as the trash remembers. */
+  async denyRuleAgainst({ cid, mode }: Pick<Pin, 'cid' | 'mode'>): Promise<DenyRule | undefined> {
+    const rule = this.denyRuleOf(cid)
+    if (rule !== undefined || this.#denyRules.size === 0 || mode === 'direct') return rule
+    const denied = await this.trash.deniedIn(cid)
+    return denied && this.denyRuleOf(denied)
   }
 
   get trashCounts(): TrashCounts {
@@ -289,6 +311,12 @@ export class Pinset implements StateMachine, RowMachine {
     return { [Symbol.dispose]: () => this.#trashListeners.delete(listener) }
   }
 
+  /** As {@link onChange}, for deny rules. */
+  onDenyChange(listener: (changes: readonly DenyChange[]) => void): Disposable {
+    this.#denyListeners.add(listener)
+    return { [Symbol.dispose]: () => this.#denyListeners.delete(listener) }
+  }
+
   /** Called with a pin that was proposed. It may never be committed. Must neither throw nor wait. */
   onExpected(listener: (pin: Pin) => void): Disposable {
     this.#expectedListeners.add(listener)
@@ -351,6 +379,7 @@ export class Pinset implements StateMachine, RowMachine {
         this.#registry = draft.registry
         this.#hasCalls ||= draft.hasCalls
         this.#trashCounts = trash.counts
+        this.#denyCommitted(draft.denyChanges)
         this.#committed(changes, summaries)
         this.#trashCommitted(draft.trashChanges)
       }
@@ -371,7 +400,7 @@ export class Pinset implements StateMachine, RowMachine {
   }
 
   async applyRows(rows: readonly AgreedRow[]): Promise<Step> {
-    const { pins, trash: trashRows, calls, registryRows } = classifyRows(rows)
+    const { pins, trash: trashRows, calls, denyChanges, registryRows } = classifyRows(rows)
     const trashChanges = trashChangesOf(trashRows, await this.#loadTrash(trashRows.map(({ id }) => id)))
     const trash = trashWrites(trashChanges, this.#trashCounts)
     const changes = changesOf(pins, await this.#load(pins.map(({ cid, cidBytes }) => ({ cid, bytes: cidBytes }))))
@@ -380,11 +409,19 @@ export class Pinset implements StateMachine, RowMachine {
     const summaries = summariesAfter(this.#summary, changes)
     const last = summaries.at(-1)
     return {
-      writes: [...pinWrites(changes), ...trash.writes, ...calls, ...registryRows, ...(last ? writeSummary(last) : [])],
+      writes: [
+        ...pinWrites(changes),
+        ...trash.writes,
+        ...calls,
+        ...denyChanges.map(denyWrite),
+        ...registryRows,
+        ...(last ? writeSummary(last) : [])
+      ],
       committed: () => {
         if (registryRows.length > 0) this.#registry = registry
         this.#hasCalls ||= calls.length > 0
         this.#trashCounts = trash.counts
+        this.#denyCommitted(denyChanges)
         this.#committed(changes, summaries)
         this.#trashCommitted(trashChanges)
       }
@@ -411,7 +448,8 @@ export class Pinset implements StateMachine, RowMachine {
     }
   }
 
-  #setCached({ summary, skipped, hasCalls, registry, trashCounts }: CachedState): void {
+  #setCached({ summary, skipped, hasCalls, registry, trashCounts, denyRules }: CachedState): void {
+    this.#denyRules = denyRules
     this.#trashCounts = trashCounts
     this.#registry = registry
     this.#hasCalls = hasCalls
@@ -437,6 +475,11 @@ export class Pinset implements StateMachine, RowMachine {
     this.#pages.apply(changes)
     for (const listener of this.#listeners) listener(changes)
     for (const { cid } of changes) this.#watchers.notify(cid)
+  }
+
+  #denyCommitted(changes: readonly DenyChange[]): void {
+    for (const change of changes) applyDenyChange(this.#denyRules, change)
+    if (changes.length > 0) for (const listener of this.#denyListeners) listener(changes)
   }
 
   #trashCommitted(changes: readonly TrashChange[]): void {
@@ -490,6 +533,7 @@ interface CachedState {
   readonly skipped: readonly SkippedEntry[]
   readonly hasCalls: boolean
   readonly trashCounts: TrashCounts
+  readonly denyRules: Map<string, DenyRule>
 }
 
 async function readCachedState(state: Rows): Promise<CachedState> {
@@ -498,6 +542,7 @@ async function readCachedState(state: Rows): Promise<CachedState> {
     skipped: await readSkipped(state),
     hasCalls: (await state.get(usedKey)) !== undefined,
     trashCounts: await readTrashCounts(state),
+    denyRules: await readDenyRules(state),
     registry: await readRegistry(state)
   }
 }
@@ -539,6 +584,7 @@ function pinRefsOf(operation: PinOperation | Unreadable): readonly PinRef[] {
     case 'machine':
     case 'token':
     case 'publication':
+    case 'deny':
     case 'unreadable':
       return []
   }

@@ -58,8 +58,9 @@ function valueGuardsOf(operation: PinOperation, basis: Basis): readonly Guard[] 
       const { change } = operation
       return [publicationRow(change.verb === 'add' ? change.publication.name : change.name, publications)]
     }
-    // No guards besides pins and rows of the trash: the last write of a duty wins, and expired call records are unused.
+    // No guards besides pins and rows of the trash: the last write of a duty or a deny rule wins, and expired call records are unused.
     case 'machine':
+    case 'deny':
     case 'forget':
     case 'trash':
     case 'unpin':

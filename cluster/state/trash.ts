@@ -1,9 +1,10 @@
 /**
  * The rows of the trash. One agreed row has the requests that one change removed from one pin, as a pin record with only these requests.
  * Its key begins with the time, so the rows are in the order of removal. While a row is *held*, the Kubos keep its content; two derived
- * indexes find held rows by CID and by the end of the hold.
+ * indexes find held rows by CID and by the end of the hold. A third one says which denied block a CID is known to contain.
  */
 import { decode, encode } from 'cborg'
+import { tryParse } from '../../src/errors.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import { type RemovalReason, removalReasons } from '../../src/trash.ts'
 import { type Author, type Cid, type Pin, ports } from '../../src/types.ts'
@@ -25,6 +26,8 @@ export interface Removal {
   readonly count: number
   /** `null`: the whole pin, as it is before the change. */
   readonly record: Uint8Array | null
+  /** The CID of the deny rule that has removed the pin, or ended its hold. */
+  readonly deniedCid?: Cid
 }
 
 export interface TrashRow extends Omit<Removal, 'stamp' | 'record'> {
@@ -41,6 +44,8 @@ export interface TrashRow extends Omit<Removal, 'stamp' | 'record'> {
 export interface TrashEdit {
   readonly id: Uint8Array
   readonly change: readonly string[] | 'all' | 'release'
+  /** With `release`: the CID of the deny rule that ends the hold. */
+  readonly deniedCid?: Cid
 }
 
 export interface TrashChange {
@@ -60,6 +65,7 @@ export const trashMarker = key(trashPrefix)
 export const stampBytes = 14
 const heldByCid = 't/c/'
 const heldByEnd = 't/e/'
+const deniedByCid = 't/d/'
 const countsKey = key('t/n')
 const timeBytes = 8
 /** Not empty, see `pin-rows.ts`. */
@@ -88,16 +94,16 @@ export function pinOfRow(row: TrashRow): Pin {
 }
 
 /** The row after an edit; `undefined` if it is deleted. */
-export function edited(row: TrashRow, { change }: TrashEdit, index: number): TrashRow | undefined {
+export function edited(row: TrashRow, { change, deniedCid }: TrashEdit, index: number): TrashRow | undefined {
   if (change === 'all') return undefined
-  if (change === 'release') return { ...row, heldUntil: null, version: index }
+  if (change === 'release') return { ...row, heldUntil: null, version: index, ...(deniedCid && { deniedCid }) }
   const taken = [...new Set([...row.taken, ...change])]
   return taken.length >= row.count ? undefined : { ...row, taken, version: index }
 }
 
 /** The value that is agreed. In the store, the version precedes it. */
-export function agreedValue({ by, address, port, reason, heldUntil, count, taken, record }: TrashRow): Uint8Array {
-  return encode([by, address, port, removalReasons.indexOf(reason), heldUntil, count, record, taken])
+export function agreedValue({ by, address, port, reason, heldUntil, count, taken, record, deniedCid }: TrashRow): Uint8Array {
+  return encode([by, address, port, removalReasons.indexOf(reason), heldUntil, count, record, ...fieldOf(deniedCid), taken])
 }
 
 /** @throws Error for a damaged row */
@@ -122,6 +128,8 @@ export function trashWrites(changes: readonly TrashChange[], before: TrashCounts
   for (const { id, before: old, after } of changes) {
     for (const row of indexKeys(old)) writes.push({ type: 'delete', key: row })
     for (const row of indexKeys(after)) writes.push({ type: 'put', key: row, value: nothing })
+    if (after?.deniedCid) writes.push({ type: 'put', key: deniedKey(id.subarray(stampBytes)), value: cidBytes(after.deniedCid) })
+    else if (old?.deniedCid) writes.push({ type: 'delete', key: deniedKey(id.subarray(stampBytes)) })
     const value = after && numberKey('', after.version, agreedValue(after))
     writes.push(value ? { type: 'put', key: trashKey(id), value } : { type: 'delete', key: trashKey(id) })
     rows += Number(after !== undefined) - Number(old !== undefined)
@@ -135,6 +143,11 @@ function indexKeys(row: TrashRow | undefined): readonly Uint8Array[] {
   if (row?.heldUntil == null) return []
   const { id, heldUntil } = row
   return [key(heldByCid, Buffer.concat([id.subarray(stampBytes), id.subarray(0, stampBytes)])), numberKey(heldByEnd, heldUntil, id)]
+}
+
+/** The same for both versions of a CID. */
+function deniedKey(cid: Uint8Array): Uint8Array {
+  return key(deniedByCid, cid[0] === 0x12 ? Uint8Array.of(1, 0x70, ...cid) : cid)
 }
 
 export async function readTrashCounts(state: Pick<Rows, 'get'>): Promise<TrashCounts> {
@@ -192,6 +205,12 @@ export class TrashRows {
     return (await this.get(ids)).filter(row => row !== undefined)
   }
 
+  /** The CID of the rule that has last taken `cid` down. It is forgotten when a row of that takedown leaves the trash. */
+  async deniedIn(cid: Cid): Promise<Cid | undefined> {
+    const value = await this.#state.get(deniedKey(cidBytes(cid)))
+    return value && cidFromBytes(value)
+  }
+
   /** Each CID that has a held row, in the order of CID bytes. */
   async *heldCids({ after }: { readonly after?: Cid | undefined } = {}): AsyncIterable<Cid> {
     let last = after
@@ -210,30 +229,44 @@ export class TrashRows {
 }
 
 /** Encodes a removal as the fields of an operation. */
-export function fieldsOfRemoval({ stamp, by, address, port, reason, heldUntil, count, record }: Removal): readonly unknown[] {
-  return [stamp, by, address, port, removalReasons.indexOf(reason), heldUntil, count, record]
+export function fieldsOfRemoval({ stamp, by, address, port, reason, heldUntil, count, record, deniedCid }: Removal): readonly unknown[] {
+  return [stamp, by, address, port, removalReasons.indexOf(reason), heldUntil, count, record, ...fieldOf(deniedCid)]
 }
 
 /** The inverse of {@link fieldsOfRemoval}; `undefined` if the fields are invalid. */
 export function removalOfFields(fields: unknown): Removal | undefined {
-  if (!Array.isArray(fields) || fields.length !== 8) return undefined
-  const [stamp, by, address, port, number, heldUntil, count, record] = fields as readonly unknown[]
+  if (!Array.isArray(fields) || fields.length < 8) return undefined
+  const [stamp, by, address, port, number, heldUntil, count, record, ...more] = fields as readonly unknown[]
+  const denied = deniedOfFields(more)
   const reason = isWhole(number) ? removalReasons[number] : undefined
   if (!(stamp instanceof Uint8Array) || stamp.length !== stampBytes || !Number.isSafeInteger(numberOf('', stamp))) return undefined
   if (typeof by !== 'string' || typeof address !== 'string' || typeof port !== 'string' || reason === undefined) return undefined
   if (!(heldUntil === null || isWhole(heldUntil)) || !isWhole(count) || !(record === null || record instanceof Uint8Array)) return undefined
-  return { stamp, by, address, port, reason, heldUntil, count, record }
+  return denied && { stamp, by, address, port, reason, heldUntil, count, record, ...denied }
 }
 
-export function fieldsOfEdit({ id, change }: TrashEdit): readonly unknown[] {
-  return [id, change]
+export function fieldsOfEdit({ id, change, deniedCid }: TrashEdit): readonly unknown[] {
+  return [id, change, ...fieldOf(deniedCid)]
 }
 
 /** The inverse of {@link fieldsOfEdit}; `undefined` if the fields are invalid. */
 export function editOfFields(fields: unknown): TrashEdit | undefined {
   const [id, change, ...more] = Array.isArray(fields) ? (fields as readonly unknown[]) : []
-  if (!(id instanceof Uint8Array) || id.length <= stampBytes || more.length > 0) return undefined
-  return change === 'all' || change === 'release' || isTexts(change) ? { id, change } : undefined
+  if (!(id instanceof Uint8Array) || id.length <= stampBytes) return undefined
+  const denied = deniedOfFields(more)
+  return denied && (change === 'all' || change === 'release' || isTexts(change)) ? { id, change, ...denied } : undefined
+}
+
+function fieldOf(deniedCid: Cid | undefined): readonly Uint8Array[] {
+  return deniedCid === undefined ? [] : [cidBytes(deniedCid)]
+}
+
+/** The inverse of {@link fieldOf}; `undefined` if the fields are invalid. */
+function deniedOfFields(fields: readonly unknown[]): { readonly deniedCid?: Cid } | undefined {
+  if (fields.length === 0) return {}
+  const [bytes] = fields
+  const deniedCid = fields.length === 1 && bytes instanceof Uint8Array ? tryParse(() => cidFromBytes(bytes)) : undefined
+  return deniedCid && { deniedCid }
 }
 
 function isWhole(value: unknown): value is number {

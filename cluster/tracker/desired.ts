@@ -110,6 +110,11 @@ export class DesiredPins {
     }
   }
 
+  /** The copy of `cid` no longer waits for the pin that has replaced it. */
+  forgetSuccessor(cid: Cid): void {
+    this.#successors.delete(cid)
+  }
+
   /** Whether Kubo may remove its copy of `cid` now. `false` if that cannot be found out. */
   async isSpare(cid: Cid, { signal }: Abortable): Promise<boolean> {
     const { pinset } = this.#parts

@@ -84,6 +84,12 @@ export class FetchMonitor {
     }
   }
 
+  /** Aborts all fetches. They continue later with the blocks that they have. @returns how many there were */
+  preemptAll(): number {
+    for (const attempt of this.#attempts) attempt.abort(new Preempted())
+    return this.#attempts.size
+  }
+
   /**
    * Checks before a pin starts that it fits on the disk. Otherwise each attempt would fill a full disk a little more. Blocks that are
    * already there need no space.

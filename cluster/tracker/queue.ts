@@ -48,6 +48,7 @@ export class Queue {
   #latencyMs = 0
   #adaptedMs = Number.NEGATIVE_INFINITY
   #isPaused = false
+  #suspensions = 0
   #isStopped = false
 
   /** @param limits how many jobs may run at a time in each lane */
@@ -126,6 +127,22 @@ export class Queue {
     this.#startJobs()
   }
 
+  /** Like {@link pause}, but independent of it, and until the result is disposed. */
+  suspend(): Disposable {
+    this.#suspensions++
+    const stack = new DisposableStack()
+    stack.defer(() => {
+      this.#suspensions--
+      this.#startJobs()
+    })
+    return stack
+  }
+
+  /** Resolves once the jobs that run now have ended. */
+  async drained(): Promise<void> {
+    await Promise.all(this.#ends)
+  }
+
   /** Starts no more jobs, and waits for the running ones. */
   async stop(): Promise<void> {
     this.#isStopped = true
@@ -133,7 +150,7 @@ export class Queue {
   }
 
   #startJobs(): void {
-    if (this.#isPaused || this.#isStopped) return
+    if (this.#isPaused || this.#suspensions > 0 || this.#isStopped) return
     for (const lane of ['main', 'stalled', 'long', 'quick'] as const) {
       // A pin that has left `stalled` for a full `main` may stall again, so its slot stays reserved.
       const reserved = lane === 'stalled' ? Math.max(0, this.#counts.main - this.#limits.main) : 0

@@ -52,11 +52,14 @@ export interface TrackerSettings extends SchedulerSettings, ExecutorSettings, Re
 const confirmMs = 3_000
 /** The longest wait for the operation of a renewed pin before its blocks are checked. */
 const renewalMs = 30_000
+/** Time for running pins to end before a suspension preempts them. */
+const graceMs = 1_000
 const noHolds: NonNullable<TrackerParts['holds']> = { async *held() {}, isHeld: async () => false }
 
 export class KuboTracker implements Tracker {
   readonly #parts: TrackerParts
   readonly #tasks: Tasks
+  readonly #queue: Queue
   readonly #records: Records
   readonly #names: PinNames
   readonly #presence: Presence
@@ -81,6 +84,7 @@ export class KuboTracker implements Tracker {
     const queue = new Queue({ main: concurrentPins, long: concurrentPins, stalled: stalledMax, quick: 4 })
     const onUnreachable = (reason: string) => this.#presence.lost(reason)
     this.#tasks = tasks
+    this.#queue = queue
     this.#records = records
     this.#presence = new Presence({
       ...parts,
@@ -131,6 +135,11 @@ export class KuboTracker implements Tracker {
 
   get kuboGoneMs(): number | null {
     return this.#presence.goneMs
+  }
+
+  /** When Kubo last came back from an outage, on the monotonic clock. */
+  get kuboBackMs(): number {
+    return this.#kuboBackMs
   }
 
   get arrived(): number {
@@ -259,6 +268,18 @@ export class KuboTracker implements Tracker {
       this.#keeping.splice(this.#keeping.indexOf(cid), 1)
     }
     await this.reconcile(cid)
+  }
+
+  /**
+   * Starts no operation until the result is disposed, and preempts the fetches that do not end soon. For commands that need Kubo's pin lock
+   * for themselves: they would wait for the longest fetch, and all other pins would wait for them.
+   */
+  async suspend({ signal = this.#tasks.signal }: Abortable = {}): Promise<Disposable & { readonly preempted: number }> {
+    using suspension = new DisposableStack()
+    suspension.use(this.#queue.suspend())
+    await sleepUnlessWoken(this.#parts.clock, graceMs, { woken: this.#queue.drained(), signal })
+    const preempted = this.#monitor.preemptAll()
+    return Object.assign(suspension.move(), { preempted })
   }
 
   /** Leaves pins in Kubo for good, as if they were manual. */

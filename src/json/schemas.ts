@@ -170,7 +170,7 @@ component(containingPinJson, 'ContainingPin', 'A pin that a deny rule would take
 })
 component(trashedJson, 'TrashedRequest', 'A request that was removed or has expired.', {
   entry: 'unique in the trash, where a CID can be many times',
-  denied_cid: 'with the reason `denied`: the CID of the deny rule that took the pin down',
+  denied_cid: 'the CID of the deny rule that took the pin down, or ended its hold',
   removed: 'the time of the removal',
   removed_by: 'who removed it, from which address and through which port',
   held_until: 'the Kubos keep the content until then; empty: they do not, or no longer'

@@ -1,5 +1,6 @@
 /** The commands of Kubo that flotilla needs of its IPFS node, and `cat`. For all others the node says that they need Kubo. */
 import { statfs } from 'node:fs/promises'
+import { code as dagPbCode, decode } from '@ipld/dag-pb'
 import { CID } from 'multiformats/cid'
 import { kuboVersion } from '../kubo/cache.ts'
 import { addCommand } from './add-command.ts'
@@ -12,6 +13,8 @@ import { RpcError, unsupported } from './rpc-error.ts'
 const name = 'flotilla-built-in-node'
 /** As `flotilla up` sets it for a Kubo. */
 const storageBytesMax = 100e9
+/** This node has no MFS, so its root is the empty folder. */
+const mfsRoot = { Hash: 'QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn', Size: 0, CumulativeSize: 4, Blocks: 0, Type: 'directory' }
 
 export function commandsOf(parts: NodeParts): Commands {
   const { folder, blocks, neighbours, id, address } = parts
@@ -81,6 +84,7 @@ export function commandsOf(parts: NodeParts): Commands {
     'files/stat': {
       options: { offline: 'flag' },
       async *run(call) {
+        if (call.arg === '/') return yield mfsRoot
         const { cid, isFolder, size, cumulativeSize, links } = await entryOf(
           blocks,
           await resolve(blocks, call.arg, call.reading),
@@ -103,6 +107,8 @@ export function commandsOf(parts: NodeParts): Commands {
         yield { Key: String(cid), Size: (await blocks.read(cid, call.reading)).length }
       }
     },
+    'block/rm': { options: { force: 'flag' }, run: call => removeBlocks(parts, call) },
+    'dag/get': { options: { offline: 'flag' }, run: call => showNode(parts, call) },
     'dag/stat': { options: { offline: 'flag', progress: 'flag' }, run: call => statGraph(parts, call) },
     refs: { options: { recursive: 'flag', unique: 'flag', offline: 'flag', 'cid-base': 'text' }, run: call => listBlocks(parts, call) }
   }
@@ -121,6 +127,34 @@ async function* collectGarbage({ store, blocks }: NodeParts, { signal }: Call): 
     signal.throwIfAborted()
     yield { Key: { '/': String(cid) } }
   }
+}
+
+/** Removes blocks that belong to no pin and to no running call. If a pin is incomplete, it fails and removes nothing. */
+async function* removeBlocks({ store, blocks }: NodeParts, call: Call): AsyncGenerator {
+  const { signal } = call
+  const cids = await Promise.all(call.args.map(arg => resolve(blocks, arg, { offline: true, signal })))
+  const refusals = new Map<CID, string>()
+  using _pinned = store.hold()
+  for (const [root, { mode }] of [...store.pins])
+    for await (const block of blocks.pinned(CID.parse(root), mode, { offline: true, signal }))
+      for (const cid of cids.filter(({ multihash }) => Buffer.compare(multihash.bytes, block.cid.multihash.bytes) === 0))
+        refusals.set(cid, String(cid) === root ? `pinned: ${mode}` : `pinned via ${root}`)
+  for (const cid of cids) {
+    if (!store.has(cid) && !call.flag('force', false)) refusals.set(cid, `ipld: could not find ${cid}`)
+    for await (const _ of store.removeOthers([cid]));
+    const refusal = refusals.get(cid) ?? (store.has(cid) ? 'a running command uses it' : undefined)
+    yield { Hash: String(cid), ...(refusal !== undefined && { Error: refusal }) }
+  }
+}
+
+/** A node of a file or folder, as DAG-JSON. */
+async function* showNode({ blocks }: NodeParts, call: Call): AsyncGenerator {
+  const cid = await resolve(blocks, call.arg, call.reading)
+  const block = await blocks.read(cid, call.reading)
+  if (cid.code !== dagPbCode) throw unsupported('"ipfs dag get" of this codec')
+  const { Data, Links } = decode(block)
+  const bytes = Data && Buffer.from(Data).toString('base64').replace(/=+$/, '')
+  yield { Data: Data && { '/': { bytes } }, Links: Links.map(({ Hash, Name, Tsize }) => ({ Hash: { '/': String(Hash) }, Name, Tsize })) }
 }
 
 /** Only as the block index asks for it. The order is not that of Kubo. */

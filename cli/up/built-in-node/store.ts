@@ -58,6 +58,10 @@ export class Store {
     return [...this.#sizes.keys()].map(name => CID.parse(name))
   }
 
+  has({ multihash }: CID): boolean {
+    return this.#sizes.has(String(CID.createV1(rawCode, multihash)))
+  }
+
   /**
    * Until the result is disposed, garbage collection leaves all blocks that are read or written. A call that makes a pin holds them from its
    * beginning until the pin is there.
@@ -108,9 +112,11 @@ export class Store {
   }
 
   /** Removes all blocks that are not held. The caller must have called `hold()`, and then read every block that a pin needs. */
-  async *removeOthers(): AsyncGenerator<CID> {
-    for (const [name, size] of [...this.#sizes]) {
-      if (this.#held.has(name)) continue
+  async *removeOthers(among: readonly CID[] = this.blocks): AsyncGenerator<CID> {
+    for (const { multihash } of among) {
+      const name = String(CID.createV1(rawCode, multihash))
+      const size = this.#sizes.get(name)
+      if (size === undefined || this.#held.has(name)) continue
       this.#sizes.delete(name)
       this.#bytes -= size
       const removal = rm(this.#at('blocks', name), { force: true })

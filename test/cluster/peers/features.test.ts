@@ -21,7 +21,8 @@ function refusal(reports: Readonly<Record<string, Pick<Report, 'version' | 'feat
       tokens: () => false,
       changes: () => false,
       publications: () => false,
-      trash: () => false
+      trash: () => false,
+      deny: () => false
     }
   })
   try {

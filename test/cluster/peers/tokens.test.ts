@@ -30,7 +30,8 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       tokens: () => pinset.tokens.byName.size > 0,
       changes: () => false,
       publications: () => false,
-      trash: () => false
+      trash: () => false,
+      deny: () => false
     }
   })
   const parts = { self, consensus, pinset, features, quotas, rpc, clock: systemClock, nowMs, requireState: () => {}, emit: () => {} }

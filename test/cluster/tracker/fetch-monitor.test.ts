@@ -174,3 +174,24 @@ for (const [what, movingMs, slots] of [
     }
     assert.equal(started.length, slots)
   })
+
+test('a suspension preempts a running fetch and starts no pin; afterwards both are pinned without having failed', async () => {
+  await using world = await TrackerWorld.open()
+  world.fake.faults.set('pin/add', { type: 'slow', until: new Promise(() => {}) })
+  world.want(cid)
+  await world.untilStatus(cid, 'pinning')
+  const later = inline('later')
+  let preempted: number | undefined
+  const suspension = world.tracker.suspend().then(held => {
+    preempted = held.preempted
+    return held
+  })
+  await until('the suspension', () => preempted !== undefined)
+  world.fake.faults.delete('pin/add')
+  world.want(later)
+  await world.clock.sleep(5_000)
+  assert.deepEqual([preempted, (await world.status(cid)).status, (await world.status(later)).status], [1, 'pin_queued', 'pin_queued'])
+
+  ;(await suspension)[Symbol.dispose]()
+  for (const one of [cid, later]) assert.equal((await world.untilStatus(one, 'pinned')).error, '')
+})

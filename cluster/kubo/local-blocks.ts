@@ -1,0 +1,129 @@
+/** Finds, walks and removes the blocks in Kubo's own store, and reads MFS. Nothing here makes Kubo fetch a block. */
+import { z } from 'zod'
+import { isFault } from '../../src/errors.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { Recent } from '../../src/runtime/recent.ts'
+import { cidBytes, parseCid, tryCid } from '../../src/text/codec.ts'
+import type { Cid } from '../../src/types.ts'
+import { KuboError, type Transport } from './transport.ts'
+
+interface WalkOptions extends Abortable {
+  /** A block that Kubo has, and cannot decode, is an error. Otherwise it has no links. */
+  readonly isStrict?: boolean
+}
+
+const cidText = z.string().transform(parseCid)
+const schemas = {
+  ref: z.object({ Ref: z.string(), Err: z.string().nullish() }),
+  removed: z.object({ Error: z.string().nullish() }),
+  stat: z.object({ Hash: cidText }),
+  entries: z.object({ Entries: z.array(z.object({ Name: z.string(), Hash: cidText })).nullish() })
+}
+/** Kubo lacks the block, or would never store one with such a hash. */
+const absence = /could not find \w+$|insecure hash|digest too (small|large)|hashes must be at/
+const rawCodec = 0x55
+/** Subgraphs that a walk remembers, so that it does not enter a shared one again and again. */
+const visitedMax = 100_000
+
+export class LocalBlocks {
+  readonly #transport: Pick<Transport, 'call' | 'json' | 'stream'>
+
+  constructor(transport: Pick<Transport, 'call' | 'json' | 'stream'>) {
+    this.#transport = transport
+  }
+
+  /** @throws ClusterError unless Kubo says yes or no */
+  async has(cid: Cid, options: Abortable = {}): Promise<boolean> {
+    try {
+      await this.#transport.json(`block/stat?arg=${cid}&offline=true`, z.unknown(), options)
+      return true
+    } catch (error) {
+      if (isAbsent(error)) return false
+      throw error
+    }
+  }
+
+  /** `root`, and every CID that is linked from a block below it that Kubo has, also if the target is missing. A CID may come several times. */
+  async *walk(root: Cid, options: WalkOptions = {}): AsyncIterable<Cid> {
+    const visited = new Recent<Cid, true>(visitedMax)
+    const waiting = [root]
+    for (let cid = waiting.pop(); cid !== undefined; cid = waiting.pop()) {
+      if (visited.get(cid)) continue
+      visited.set(cid, true)
+      yield cid
+      // `refs` is fast, but ends at the first missing block. Then each link is tried by itself.
+      if (cidBytes(cid)[1] !== rawCodec && !(yield* this.#refs(cid, options)))
+        for (const link of await this.#links(cid, options)) waiting.push(link)
+    }
+  }
+
+  /** @returns whether Kubo has read the whole graph */
+  async *#refs(cid: Cid, { signal }: Abortable): AsyncGenerator<Cid, boolean> {
+    try {
+      const path = `refs?arg=${cid}&recursive=true&unique=true&offline=true`
+      for await (const { Ref, Err } of this.#transport.stream(path, schemas.ref, { signal })) {
+        if (Err) return false
+        yield parseCid(Ref)
+      }
+      return true
+    } catch (error) {
+      if (error instanceof KuboError && error.hasCommandFailed) return false
+      throw error
+    }
+  }
+
+  async #links(cid: Cid, { isStrict = false, signal }: WalkOptions): Promise<readonly Cid[]> {
+    try {
+      return linksIn(await this.#transport.json(`dag/get?arg=${cid}&offline=true`, z.unknown(), { signal }))
+    } catch (error) {
+      if (isAbsent(error) || (!isStrict && error instanceof KuboError && error.hasCommandFailed)) return []
+      throw error
+    }
+  }
+
+  /**
+   * Removes a block, if Kubo has it and has not pinned it. Kubo ignores MFS, and pins that have the block under another version of its CID.
+   * It waits for running pins and uploads, and then blocks all others while it walks every pin (kubo, blockstoreutil.RmBlocks).
+   *
+   * @returns the root of a pin that keeps the block; `null` if the block is gone
+   */
+  async remove(cid: Cid, { signal }: Abortable = {}): Promise<Cid | null> {
+    let refusal = ''
+    const onLine = (line: unknown) => {
+      refusal ||= schemas.removed.parse(line).Error ?? ''
+      return true
+    }
+    await this.#transport.call({ path: `block/rm?arg=${cid}&force=true`, onLine, signal, mayTakeLong: true })
+    if (refusal === '') return null
+    const root = /^pinned: (recursive|direct)/.test(refusal) ? cid : tryCid(/^pinned via (\w+)/.exec(refusal)?.[1] ?? '')
+    if (root === undefined) throw new KuboError(200, refusal)
+    return root
+  }
+
+  async mfsRoot(options: Abortable = {}): Promise<Cid> {
+    return (await this.#transport.json('files/stat?arg=/&offline=true', schemas.stat, options)).Hash
+  }
+
+  /** The entries of a folder in MFS. A file lists itself. None if Kubo cannot list them. */
+  async mfsEntries(path: string, options: Abortable = {}): Promise<readonly { readonly name: string; readonly cid: Cid }[]> {
+    try {
+      const query = `files/ls?arg=${encodeURIComponent(path)}&long=true&offline=true`
+      const { Entries } = await this.#transport.json(query, schemas.entries, { ...options, ms: 10_000 })
+      return (Entries ?? []).map(({ Name: name, Hash: cid }) => ({ name, cid }))
+    } catch (error) {
+      if (isFault(error, 'kubo_error') || isFault(error, 'timeout')) return []
+      throw error
+    }
+  }
+}
+
+/** The links in a node that is encoded as DAG-JSON. */
+export function linksIn(node: unknown): readonly Cid[] {
+  if (typeof node !== 'object' || node === null) return []
+  const { '/': link } = node as { readonly '/'?: unknown }
+  return typeof link === 'string' ? [tryCid(link) ?? []].flat() : Object.values(node).flatMap(linksIn)
+}
+
+function isAbsent(error: unknown): boolean {
+  return error instanceof KuboError && error.hasCommandFailed && absence.test(error.message)
+}
