@@ -95,6 +95,12 @@ export class ModelCluster implements AsyncDisposable {
       await until('the peers agree on the time', async () => (await this.peer(number).token('timer')).isExpired)
   }
 
+  /** Gives all nodes the content again that a lifted deny rule has removed. */
+  async restoreContent(files: readonly File[]): Promise<void> {
+    await this.catchUp()
+    for (const node of this.nodes) for (const file of files) await node.add(file)
+  }
+
   async restart(number: number): Promise<void> {
     await this.#running.get(number)?.parts[Symbol.asyncDispose]()
     await this.#startPeer(number)

@@ -51,6 +51,14 @@ export class ModelNode implements AsyncDisposable {
     return new ModelNode(store, server)
   }
 
+  async add(file: File): Promise<void> {
+    if (!this.hasBlock(file)) await this.#store.put(CID.parse(cidOf(file)), Buffer.from(contentOf(file)))
+  }
+
+  hasBlock(file: File): boolean {
+    return this.#store.has(CID.parse(cidOf(file)))
+  }
+
   hasPin(file: File): boolean {
     return this.#store.pins.has(cidOf(file))
   }

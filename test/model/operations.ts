@@ -82,6 +82,8 @@ export const operations = {
   emptyTrash: [1, emptyTrash],
   exportPins: [3, exportPins],
   importPins: [5, importPins],
+  deny: [2, deny],
+  liftRule: [3, liftRule],
   publish: [1.5, publish],
   changeLimits: [2, changeLimits],
   rotate: [0.5, rotate],
@@ -395,16 +397,52 @@ function importPins({ world, model, memory, random }: Context): Step | undefined
     who: operator,
     text: `imports backup ${memory.backups.indexOf(backup)} with ${existing}${isTrial ? ', as a dry run' : ''}`,
     async run() {
-      const progress = await world.list(operator, client => client.importPins(Readable.from(backup.pins), { existing, isTrial }))
-      const { pins, added } = progress.at(-1) ?? {}
+      const progress = world.list(operator, client => client.importPins(Readable.from(backup.pins), { existing, isTrial }))
+      const outcome = await outcomeOf(progress)
+      if (outcome !== 'ok') return outcome
+      const { pins, added } = (await progress).at(-1) ?? {}
       return { pins, added }
     },
     apply() {
       const wanted = [...new Set(backup.requests.filter(one => !model.hasExpired(one)).map(({ file }) => file))]
       const added = wanted.filter(file => model.seenBy(operator, file).length === 0).length
       if (!isTrial) model.import(backup.requests, existing)
-      return { pins: wanted.length, added }
+      return wanted.some(file => model.denied.has(file)) ? 'refused' : { pins: wanted.length, added }
     }
+  }
+}
+
+// ---- takedown ----
+
+/** A customer tries it too. */
+function deny(context: Context): Step {
+  const { world, model, random } = context
+  const who = random.chance(0.8) ? operator : context.who
+  const file = (random.chance(0.4) && random.any(model.trash)?.request.file) || anyFile(context)
+  return {
+    who,
+    text: `denies ${file}`,
+    run: () => outcomeOf(world.rest(who, client => client.deny(cidOf(file), { reason: `ordered by ${who}` }))),
+    apply() {
+      if (who !== operator) return 'unauthorized'
+      model.deny(file)
+      return 'ok'
+    },
+    isEventual: true
+  }
+}
+
+function liftRule({ world, model, random }: Context): Step | undefined {
+  const file = random.any([...model.denied])
+  if (file === undefined) return undefined
+  return {
+    who: operator,
+    text: `removes the deny rule for ${file}, and the Kubos get its content again`,
+    async run() {
+      await world.rest(operator, client => client.removeDenyRule(cidOf(file)))
+      await world.cluster.restoreContent([file])
+    },
+    apply: () => void model.denied.delete(file)
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * The reference model: what the docs promise about owners, limits and the trash, as two lists. It shares no code with the product.
+ * The reference model: what the docs promise about owners, limits, the trash and takedowns, as two lists. It shares no code with the product.
  * Time is counted in hours since the start of a sequence.
  */
 import type { Port } from '../../src/types.ts'
@@ -48,7 +48,8 @@ export interface Request {
 
 export interface Remover {
   readonly who: Party
-  readonly port: Port
+  /** None for a takedown. */
+  readonly port?: Port
 }
 
 export interface Trashed {
@@ -76,6 +77,9 @@ export class Reference {
   readonly limits = { boss: unlimited, ann: unlimited, bob: unlimited, cyd: { pinsMax: 2, bytesMax: 112_500, copiesMax: 1 } as Limits }
   /** What the published list selects; `null` if there is none. */
   published: { readonly prefix?: string; readonly metadata?: Options['meta'] } | null = null
+  readonly denied = new Set<File>()
+  /** Rows whose hold a takedown has ended, or prevented. */
+  readonly released = new Set<Trashed>()
   #serial = 0
   readonly #predecessors: Set<File>
 
@@ -122,6 +126,7 @@ export class Reference {
   ): Outcome {
     const { name = kept.name ?? '', meta = kept.meta ?? {}, expires = kept.expires } = given
     if (this.hasExpired({ expires })) return 'invalid'
+    if (this.denied.has(file)) return 'refused'
     const copies = this.#capped(who, given.copies ?? kept.copies ?? defaultCopies)
     if (given.copies !== undefined && String(copies) !== String(given.copies)) return 'refused'
     const { owner, slot, serial } = edited ?? { owner: ownerOf(who, name), serial: ++this.#serial, slot: isService ? this.#serial : 0 }
@@ -152,10 +157,16 @@ export class Reference {
     const hasExpired = this.hasExpired(request)
     if (hasExpired && !withExpired) return 'expired'
     if (this.#counterpart(request)) return 'exists'
-    if (!this.#hasRoom(who, request)) return 'failed'
+    if (this.denied.has(request.file) || !this.#hasRoom(who, request)) return 'failed'
     this.#put({ ...request, copies: this.#capped(who, request.copies), expires: hasExpired ? undefined : request.expires })
     this.purge([row])
     return 'restored'
+  }
+
+  deny(file: File): void {
+    this.denied.add(file)
+    this.remove(this.seenBy(operator, file), { who: operator })
+    for (const row of this.trash) if (row.request.file === file) this.released.add(row)
   }
 
   purge(rows: readonly Trashed[]): void {
@@ -165,7 +176,7 @@ export class Reference {
   /** An import removes nothing. By default it overwrites only the operator's ordinary requests and older ones, and shortens no expiry. */
   import(backup: readonly Request[], existing: 'replace' | 'replace-all' | 'keep'): void {
     const baseFirst = backup.toSorted((one, other) => Number(other.isBase) - Number(one.isBase))
-    for (const request of baseFirst.filter(one => !this.hasExpired(one))) {
+    for (const request of baseFirst.filter(one => !this.hasExpired(one) && !this.denied.has(one.file))) {
       const present = this.#counterpart(request)
       if (present === undefined || existing === 'replace-all') this.#put(request)
       else if (existing === 'replace' && ((present.owner === operator && present.slot === 0) || present.serial < request.serial))

@@ -5,7 +5,7 @@ import { ignoreNotPinned } from '../../src/errors.ts'
 import type { TokenAllowance } from '../../src/tokens.ts'
 import type { Pin } from '../../src/types.ts'
 import { cidOf, fileOf } from './node.ts'
-import { customers, files, mostCopies, operator, type Party, prefixOf, type Reference, type Request } from './reference.ts'
+import { customers, type File, files, mostCopies, operator, type Party, prefixOf, type Reference, type Request } from './reference.ts'
 import { describe, metaText, type World } from './world.ts'
 
 export interface View {
@@ -82,6 +82,16 @@ export const views: Readonly<Record<string, View>> = {
   // The next step may depend on the bytes of a customer with a limit.
   'the limits and the usage': usage(({ bytesMax }) => bytesMax !== null),
   'the usage, with the bytes of every customer': { ...usage(() => true), isSlow: true },
+  'the deny rules, and the Kubos that have their blocks': {
+    of: [operator],
+    isEventual: true,
+    async read(world, who) {
+      const having = (file: string) => world.cluster.nodes.filter(node => node.hasBlock(file as File)).length
+      const rules = await world.list(who, client => client.denyRules())
+      return rules.map(({ cid, createdBy, state }) => `${fileOf(cid)} by ${createdBy}: ${state}, in ${having(fileOf(cid))}`).sort()
+    },
+    expected: model => files.filter(file => model.denied.has(file)).map(file => `${file} by ${operator}: removed, in 0`)
+  },
   'the published list': {
     of: [operator],
     isSlow: true,

@@ -23,7 +23,7 @@ import {
 
 /** The proxy and the pinning service have no codes for these. */
 const reasons = {
-  refused: /allows/,
+  refused: /allows|was taken down/,
   not_pinned: /not pinned|not recursively pinned|there is no request/,
   exists: /already/,
   failed: /this file is broken/
@@ -58,6 +58,8 @@ export class World implements AsyncDisposable {
     const peer = cluster.peer(0)
     await cluster.catchUp()
     for (const { name } of await peer.publications()) await peer.unpublish(name)
+    for (const { cid } of await Array.fromAsync(peer.denyRules())) await peer.removeDenyRule(cid)
+    await cluster.restoreContent(files)
     for (const { cid } of await Array.fromAsync(peer.allocations())) await peer.unpin(cid)
     await Array.fromAsync(peer.emptyTrash())
     for (const { name } of await peer.tokens()) if (name !== 'timer') await peer.removeToken(name)
@@ -170,12 +172,12 @@ export class World implements AsyncDisposable {
 
   describeRow(who: Party, row: Trashed): string {
     const { request, by, hour } = row
-    const remover = by !== null && (who === operator || who === by.who) ? `${by.who} at ${by.port}` : '? at ?'
-    return `${describe(request)}: ${by ? 'removed' : 'expired'} in hour ${hour} by ${remover}${this.isHeld(row) ? `, held for ${holdHours}` : ''}`
+    const remover = by !== null && (who === operator || who === by.who) ? `${by.who} at ${by.port ?? '?'}` : '? at ?'
+    return `${describe(request)}: ${by === null ? 'expired' : by.port ? 'removed' : 'denied'} in hour ${hour} by ${remover}${this.isHeld(row) ? `, held for ${holdHours}` : ''}`
   }
 
-  isHeld({ hour }: Trashed): boolean {
-    return this.cluster.hasUnpinDelay && this.model.hour < hour + holdHours
+  isHeld(row: Trashed): boolean {
+    return this.cluster.hasUnpinDelay && this.model.hour < row.hour + holdHours && !this.model.released.has(row)
   }
 
   /**
