@@ -44,7 +44,7 @@ const [nginxPort] = await freePorts()
 await using nginx = await Nginx.serve(program, () => [
   `upstream kubo { server 127.0.0.1:${holder.kubo.gateway}; keepalive 64; }`,
   `server { listen 127.0.0.1:${nginxPort}; keepalive_requests 1000000; location / { proxy_pass http://kubo; proxy_http_version 1.1;
-    proxy_set_header Connection ""; proxy_set_header Host $http_host; proxy_max_temp_file_size 0; ${process.env.NGINX ?? ''} } }`
+    proxy_set_header Connection ""; proxy_set_header Host $http_host; proxy_max_temp_file_size 0; } }`
 ])
 const ports = { Kubo: holder.kubo.gateway, nginx: nginxPort, holder: holder.port, 'non-holder': leader.port }
 const processes = { Kubo: holder.kubo.pid, nginx: nginx.pid, "the holder's peer": holder.process.pid, 'the non-holder': leader.process.pid }

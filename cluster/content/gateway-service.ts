@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { Duplex } from 'node:stream'
-import { ChunkWriter, type OnBytes, recycle } from '../../src/content/chunks.ts'
+import type { OnBytes } from '../../src/content/chunks.ts'
 import { PacedReader } from '../../src/content/paced-reader.ts'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
 import { connectToGateway, findGateway } from '../../src/kubo/gateway.ts'
@@ -16,6 +16,7 @@ import { kuboHostAndPort } from '../../src/text/address.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { Carrier, OpenOptions } from '../net/carrier.ts'
+import type { CarrierStream } from '../net/carrier-stream.ts'
 
 const service = 'gateway'
 /** For this time after the gateway was not found, streams are refused without a new search. */
@@ -69,13 +70,11 @@ export class GatewayService {
   }
 
   /** Forwards both directions, with backpressure. If one side breaks, so does the other. */
-  async #join(stream: Duplex, signal: AbortSignal): Promise<void> {
+  async #join(stream: CarrierStream, signal: AbortSignal): Promise<void> {
     const pace = new PacedReader({ pause: () => kubo.pause(), resume: () => kubo.resume() })
-    const chunks = new ChunkWriter(chunk => stream.write(chunk, () => recycle(chunk)) || pace.hold())
     const onBytes = (bytes: Buffer) => {
       pace.count(bytes.length)
-      chunks.write(bytes)
-      chunks.flush()
+      if (!stream.writeBorrowed(bytes)) pace.hold()
     }
     const kubo: Socket = await this.#connectToKubo({ onBytes, signal })
     if (stream.destroyed) return void kubo.destroy()

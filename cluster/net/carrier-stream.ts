@@ -4,7 +4,7 @@
  */
 import { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
-import { ChunkWriter, type OnBytes } from '../../src/content/chunks.ts'
+import { ChunkWriter, type OnBytes, recycle } from '../../src/content/chunks.ts'
 import { PacedReader } from '../../src/content/paced-reader.ts'
 import type { PeerId } from '../../src/types.ts'
 import { unreachablePeer } from './link.ts'
@@ -29,7 +29,8 @@ export class CarrierStream extends Duplex {
 
   /** @param onBytes replaces `data` events. Its owner paces the reads */
   constructor(peer: PeerId, onBytes?: OnBytes) {
-    super()
+    // Writes that wait behind another are copied twice, so only small ones may.
+    super({ writableHighWaterMark: 16 << 10 })
     this.peer = peer
     this.#onBytes = onBytes
     // A stream can break while it waits in a pool, or before its user has it.
@@ -43,6 +44,11 @@ export class CarrierStream extends Duplex {
     socket.on('data', bytes => this.receive(bytes))
     socket.on('error', error => this.#onClosed(error)).once('close', () => this.#onClosed())
     this.#onAttached?.(socket)
+  }
+
+  /** As `write`, for bytes that are valid only during the call. */
+  writeBorrowed(bytes: Buffer): boolean {
+    return this.write(this.writableLength === 0 && this.writableCorked === 0 ? bytes : Buffer.from(bytes))
   }
 
   override pause(): this {
@@ -60,8 +66,9 @@ export class CarrierStream extends Duplex {
   }
 
   override _writev(pieces: { chunk: Buffer }[], done: (error?: Error | null) => void): void {
-    const chunks = pieces.map(({ chunk }) => chunk).filter(({ length }) => length > 0)
-    if (chunks.length === 0) done()
+    const chunks = pieces.map(({ chunk }) => chunk)
+    // An empty frame would end the stream.
+    if (chunks.every(({ length }) => length === 0)) done()
     else this.#send(chunks, done)
   }
 
@@ -74,15 +81,20 @@ export class CarrierStream extends Duplex {
     done(error)
   }
 
-  #send(chunks: readonly Buffer[], done: (error?: Error | null) => void): void {
+  /** Copies the frame at once. TLS would join its parts in a new buffer. */
+  #send(pieces: readonly Buffer[], done: (error?: Error | null) => void): void {
+    const chunks: Buffer[] = []
+    const frame = new ChunkWriter(chunk => chunks.push(chunk))
     const length = Buffer.allocUnsafe(lengthBytes)
-    length.writeUInt32BE(chunks.reduce((sum, chunk) => sum + chunk.length, 0))
-    const all = [length, ...chunks]
+    length.writeUInt32BE(pieces.reduce((sum, piece) => sum + piece.length, 0))
+    for (const piece of [length, ...pieces]) frame.write(piece)
+    frame.flush()
     const write = (socket: TLSSocket) => {
-      socket.cork()
-      for (const [at, chunk] of all.entries())
-        socket.write(chunk, at < chunks.length ? undefined : error => done(error && this.#broken(error)))
-      socket.uncork()
+      for (const chunk of chunks)
+        socket.write(chunk, error => {
+          recycle(chunk)
+          if (chunk === chunks.at(-1)) done(error && this.#broken(error))
+        })
     }
     if (this.#socket === undefined) this.#onAttached = write
     else write(this.#socket)

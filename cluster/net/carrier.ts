@@ -51,7 +51,7 @@ interface Ticket {
  * Takes a stream that a member is about to dial. What is written to it waits until then; if the member does not come, the stream fails.
  * An error refuses the stream, and reaches the member. `signal` is valid until the promise settles.
  */
-export type Accept = (stream: Duplex, context: { readonly from: PeerId; readonly signal: AbortSignal }) => void | Promise<void>
+export type Accept = (stream: CarrierStream, context: { readonly from: PeerId; readonly signal: AbortSignal }) => void | Promise<void>
 
 export interface OpenOptions extends Abortable {
   /** Gets the received bytes without a copy. `pause` and `resume` still control their flow, and the caller needs a `PacedReader`. */

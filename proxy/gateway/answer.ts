@@ -70,7 +70,13 @@ export class Answer extends Readable {
   sendTo(destination: Writable): void {
     destination.on('drain', () => this.resume())
     this.once('end', () => destination.end())
-    this.on('data', chunk => destination.write(chunk, () => recycle(chunk)) || this.pause())
+    this.on('data', chunk => {
+      // A response would send it in the next tick, and ask for a pause until then.
+      destination.cork()
+      const hasRoom = destination.write(chunk, () => recycle(chunk))
+      destination.uncork()
+      if (!hasRoom && destination.writableLength > 0) this.pause()
+    })
   }
 
   override _read(): void {

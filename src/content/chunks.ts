@@ -5,11 +5,11 @@
  */
 import type { OnReadOpts } from 'node:net'
 
-/** Larger chunks save system calls, but a client that has stopped reading holds two or three. */
-export const chunkBytes = 128 << 10
+/** Half of this costs a fifth more processor time, twice this saves little. A client that has stopped reading holds one or two chunks. */
+export const chunkBytes = 256 << 10
 /** Fewer bytes are copied into a buffer of their own size. */
 const pooledBytesMin = 16 << 10
-const sparesMax = 32
+const sparesMax = 16
 
 const spares: Buffer[] = []
 /** The buffers of the chunks that were handed out, by their memory. */
@@ -24,7 +24,8 @@ export type OnBytes = (bytes: Buffer, isMoreComing: boolean) => void
 
 /** The option `onread` of a socket. */
 export function readsInto(onBytes: OnBytes): OnReadOpts {
-  const buffer = (readBuffer ??= Buffer.allocUnsafeSlow(chunkBytes))
+  // Leaves room for a header, so that what was read fits into one chunk with it.
+  const buffer = (readBuffer ??= Buffer.allocUnsafeSlow(chunkBytes - 16))
   return {
     buffer,
     callback(length) {

@@ -5,8 +5,8 @@
  */
 import { chunkBytes } from './chunks.ts'
 
-/** After a long turn of other work, readers get a chunk for each of its milliseconds, or downloads would crawl. That adds about a fifth. */
-const chunksMax = 16
+/** After a long turn of other work, readers get a chunk for each of its milliseconds, or downloads would crawl. That adds about a third. */
+const chunksMax = 8
 
 export class PacedReader {
   static readonly #waiting = new Set<PacedReader>()

@@ -61,8 +61,8 @@ test('after a long turn of other work, readers get more, but a bounded amount', 
   let nowMs = 0
   t.mock.method(performance, 'now', () => nowMs)
   await using world = readersOf(1)
-  await world.turn(() => (nowMs += 10))
-  assert.equal(await world.turn(() => (nowMs += 1_000)), 10)
-  assert.equal(await world.turn(), 16)
+  await world.turn(() => (nowMs += 5))
+  assert.equal(await world.turn(() => (nowMs += 1_000)), 5)
+  assert.equal(await world.turn(), 8)
   assert.equal(await world.turn(), 1)
 })
