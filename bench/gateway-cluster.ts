@@ -30,7 +30,7 @@ export interface GatewayCluster extends AsyncDisposable {
 
 export async function startGatewayCluster(): Promise<GatewayCluster> {
   await using opened = new AsyncDisposableStack()
-  const flags = ['--min-semi-space-size=8', '--max-semi-space-size=8', ...(process.env.NODE_FLAGS?.split(' ') ?? [])]
+  const flags = ['--min-semi-space-size=8', '--max-semi-space-size=8', ...(process.env.NODE_FLAGS?.match(/\S+/g) ?? [])]
   // As the second line of bin.js starts a daemon.
   const daemons = opened.use(await Daemons.open({ peers: 3, command: [process.execPath, ...flags, bin, 'daemon'] }))
   const startKubo = async () => opened.use(await TestKubo.start())

@@ -15,6 +15,7 @@ import { type OnBytes, readsInto } from '../../src/content/chunks.ts'
 import { ClusterError, isFault, messageOf, refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { Mutexes } from '../../src/runtime/mutexes.ts'
 import { socketAddressOf } from '../../src/text/address.ts'
 import type { PeerId } from '../../src/types.ts'
 import { CarrierStream } from './carrier-stream.ts'
@@ -26,6 +27,8 @@ import type { Slot } from './slots.ts'
 
 /** Streams that other members have opened here. A gateway has one for each running request, and keeps some for the next. */
 export const carrierStreamsMax = { perPeer: 512, total: 2_048 } as const
+/** Streams to one member that are opened at a time. Its listener evicts handshakes if one address has more than 64 (`slots.ts`). */
+const openingMax = 32
 /** Time for the TCP and TLS handshakes, at all addresses together. */
 const dialMs = 3_000
 /** Time after which the key of a stream that was not dialled is forgotten. */
@@ -76,8 +79,11 @@ export class Carrier implements Disposable {
   readonly #slots = new Map<string, Slot>()
   readonly #claimedTickets = new WeakMap<TLSSocket, string>()
   readonly #failures = new Map<PeerId, { readonly error: ClusterError; readonly atMs: number }>()
-  /** The address at which each member was last reached. */
-  readonly #lastAddresses = new Map<PeerId, string>()
+  /** Where and when each member was last reached. */
+  readonly #successes = new Map<PeerId, { readonly address: string; readonly atMs: number }>()
+  /** `openingMax` for each member, which are taken in turn. */
+  readonly #lanes = new Mutexes<string>()
+  #openedCount = 0
   #server: Server | undefined
   #clientContext: SecureContext | undefined
 
@@ -107,6 +113,7 @@ export class Carrier implements Disposable {
    */
   async open(peer: PeerId, service: string, { onBytes, signal }: OpenOptions = {}): Promise<Duplex> {
     const { clock, addressesOf } = this.#parts
+    using _lane = await this.#lanes.lock(`${peer} ${this.#openedCount++ % openingMax}`, { signal })
     const failure = this.#failures.get(peer)
     if (failure !== undefined && clock.monotonicMs() - failure.atMs < unreachableMs) throw failure.error
     const addresses = addressesOf(peer)
@@ -138,7 +145,7 @@ export class Carrier implements Disposable {
   /** Breaks the streams of a peer that is not a member any more. */
   forget(peer: PeerId): void {
     this.#failures.delete(peer)
-    this.#lastAddresses.delete(peer)
+    this.#successes.delete(peer)
     for (const stream of [...this.#inbound, ...this.#outbound])
       if (stream.peer === peer) stream.destroy(unreachablePeer(peer, 'it is not a member any more'))
   }
@@ -165,8 +172,9 @@ export class Carrier implements Disposable {
     stream: CarrierStream,
     { addresses, ticket, signal }: { addresses: readonly string[]; ticket: Ticket } & Abortable
   ): Promise<TLSSocket> {
+    const { clock } = this.#parts
     const { peer } = stream
-    const last = this.#lastAddresses.get(peer)
+    const last = this.#successes.get(peer)?.address
     const ordered = addresses.toSorted((a, b) => Number(b === last) - Number(a === last)).slice(0, addressesMax)
     using limit = new Limit([signal], { ms: dialMs, reason: () => new Error(`no answer within ${dialMs / 1_000} s`) })
     let winner: TLSSocket | undefined
@@ -178,12 +186,15 @@ export class Carrier implements Disposable {
     })
     const outcome = await firstOf(attempts, limit.signal)
     if ('won' in outcome) {
-      this.#lastAddresses.set(peer, outcome.won.address)
+      this.#successes.set(peer, { address: outcome.won.address, atMs: clock.monotonicMs() })
       return outcome.won.socket
     }
     signal?.throwIfAborted()
     const reasons = new Set(outcome.errors.map(error => (error === undefined ? 'no address of it is known' : messageOf(error))))
-    throw this.#remember(peer, unreachablePeer(peer, `its port for peers cannot be dialled from here: ${[...reasons].join('; ')}`))
+    const error = unreachablePeer(peer, `its port for peers cannot be dialled from here: ${[...reasons].join('; ')}`)
+    // One lost handshake among successful ones is no reason to give up the member.
+    const wasReachedLately = clock.monotonicMs() - (this.#successes.get(peer)?.atMs ?? Number.NEGATIVE_INFINITY) < unreachableMs
+    throw wasReachedLately ? error : this.#remember(peer, error)
   }
 
   #connect(

@@ -7,6 +7,7 @@ import { configKeys } from '../../cli/config/config.ts'
 import { blocksPerSecondMax } from '../../cluster/content/indexer.ts'
 import { indexWaitMs, lookupsMax } from '../../cluster/content/locator.ts'
 import { missesPerSecondMax } from '../../cluster/content/lookup-queues.ts'
+import { carrierStreamsMax } from '../../cluster/net/carrier.ts'
 import { listLimits } from '../../cluster/pins/list-limits.ts'
 import { heldRowsMax } from '../../cluster/pins/removals.ts'
 import { ownerBytesMax, pinBytesMax } from '../../cluster/pins/request-edits.ts'
@@ -53,6 +54,7 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
     'removals in the trash',
     `${trashKeepMs / 86_400_000} days, and ${trashRowsMax.toLocaleString('en')}; those whose content is held stay longer, and do not count`
   ],
+  ['connections on which other members', `${carrierStreamsMax.perPeer} of one member, ${carrierStreamsMax.total} together`],
   ['removals whose content is held', heldRowsMax.toLocaleString('en')],
   ['results of the pinning service', `${pageLimits.countedMax}, or ${pageLimits.beyondMax} beyond the page`],
   ['results beyond', `${pageLimits.tiedMax}`],

@@ -6,10 +6,11 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { test } from 'node:test'
-import { connect as connectTls } from 'node:tls'
+import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import { Carrier, carrierStreamsMax, ticketEndpoint, unreachableMs } from '../../../cluster/net/carrier.ts'
 import type { Network } from '../../../cluster/net/network.ts'
 import { ClusterError } from '../../../src/errors.ts'
+import { certificates } from '../../support/certificates.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { introduce, memberOf, type Opening, openNetwork, placeOf } from '../../support/network.ts'
 import { until } from '../../support/until.ts'
@@ -118,6 +119,31 @@ test('the streams of a member are bounded, and those that it does not dial expir
   await assert.rejects(request(), { code: 'overloaded' })
   await clock.advanceUntil('they expire', () => streams.every(({ errored }) => errored !== null))
   await request()
+})
+
+test('a burst of streams does not evict its own handshakes', async () => {
+  await using pair = await openPair()
+  using _ = pair.server.carrier.serve('greeting', stream => void stream.end('hello'))
+  const greet = async () => String(await readAll(await pair.client.carrier.open(pair.server.self, 'greeting')))
+  assert.deepEqual(new Set(await Promise.all(Array.from({ length: 200 }, greet))), new Set(['hello']))
+})
+
+test('after one failed handshake, a member that was just reached is dialled again', async () => {
+  await using pair = await openPair({}, { isTapped: true })
+  await pair.open()
+  pair.tap.server.once('connection', socket => socket.destroy())
+  await assert.rejects(pair.open(), isUnreachable)
+  await pair.open()
+})
+
+test('a server that has a certificate in place of the key is refused', async t => {
+  await using pair = await openPair()
+  const server = createTlsServer(certificates.first, socket => socket.on('error', () => {}))
+  t.after(() => server.close())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const addressesOf = () => [`/ip4/127.0.0.1/tcp/${(server.address() as AddressInfo).port}`]
+  using carrier = new Carrier({ rpc: pair.client, clock: new ManualClock(), addressesOf })
+  await assert.rejects(carrier.open(pair.server.self, 'test'), { ...isUnreachable, message: /certificate/ })
 })
 
 test('streams go on through a change of the secret, and new ones open', async () => {
@@ -229,6 +255,7 @@ async function openTap(port: number) {
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   return {
+    server,
     connections,
     address: `/ip4/127.0.0.1/tcp/${(server.address() as AddressInfo).port}`,
     [Symbol.dispose]() {
