@@ -98,7 +98,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const pins = buildPins(core, peers)
   const copies = buildCopies(core, peers, pins)
   const blocks = buildBlockIndex(core, peers)
-  const content = buildContent(core, blocks)
+  const content = buildContent(core, peers, blocks)
   const takedown = buildTakedown(core, { peers, pins, copies, blocks })
   const tokens = buildTokens(core, peers, pins)
   const publishing = buildPublishing(core, peers)

@@ -41,8 +41,7 @@ interface ServersParts extends Pick<RestParts, 'serveHttp'>, Pick<MetricsParts, 
   readonly api: ClusterApi
   /** Authorizes callers. Without it, every authenticated caller may do everything. */
   readonly access?: Access | undefined
-  /** Without it, the gateway asks only the Kubos of its settings. */
-  readonly content?: ContentApi | undefined
+  readonly content: ContentApi
   readonly log: Log
 }
 

@@ -13,6 +13,7 @@ import type { Cid, Collected, FetchProgress, IpfsPath, KuboIdentity, Multiaddr, 
 import { Blocks } from './blocks.ts'
 import { type KuboPin, type NamedPin, nameInKubo, unreadablePrefix } from './kubo-pin.ts'
 import { LocalBlocks, linksIn } from './local-blocks.ts'
+import { Names } from './names.ts'
 import { Providing } from './providing.ts'
 import { StallTimeout } from './stall-timeout.ts'
 import { Swarm } from './swarm.ts'
@@ -87,6 +88,7 @@ const listTooLong = new Error('the list is too long')
 export class Kubo implements AsyncDisposable {
   readonly blocks: Blocks
   readonly localBlocks: LocalBlocks
+  readonly names: Names
   readonly swarm: Swarm
   readonly providing: Providing
   readonly #settings: KuboSettings
@@ -102,6 +104,7 @@ export class Kubo implements AsyncDisposable {
     this.#transport = new Transport(settings)
     this.blocks = new Blocks(this.#transport)
     this.localBlocks = new LocalBlocks(this.#transport)
+    this.names = new Names(this.#transport)
     this.swarm = new Swarm(this.#transport)
     this.providing = new Providing(this.#transport)
   }

@@ -1,18 +1,25 @@
 /** Builds what serves content: finding holders, and the connections to their Kubos. */
 import type { ContentApi } from '../../src/content/api.ts'
+import { GatewayConfigCache } from '../content/gateway-config.ts'
 import { GatewayService } from '../content/gateway-service.ts'
+import { NameResolver } from '../content/name-resolver.ts'
 import type { BlockIndexParts } from './block-index.ts'
 import type { Core } from './core.ts'
+import type { PeersParts } from './peers.ts'
 
 export type ContentParts = ReturnType<typeof buildContent>
 
-export function buildContent(core: Core, { locator }: BlockIndexParts) {
-  const { self, pinset, network, agreed, ipfs, clock, log, settings, opened } = core
+export function buildContent(core: Core, { roster }: PeersParts, { locator }: BlockIndexParts) {
+  const { self, pinset, network, agreed, ipfs, clock, log, settings, opened, tasks } = core
   const gateways = new GatewayService(
     { carrier: network.carrier, kubo: ipfs.kubo, clock, log },
     { gateway: settings.gateway, api: settings.kubo.api }
   )
   opened.use(gateways.start())
+  const naming = { kubo: ipfs.kubo.names, clock, log, signal: tasks.signal }
+  const others = () => roster.peers.filter(({ id, isAlive }) => isAlive && id !== self).map(({ id }) => id)
+  const names = new NameResolver({ ...naming, rpc: network, others })
+  const gatewayConfig = new GatewayConfigCache(naming)
 
   const api: ContentApi = {
     self,
@@ -23,6 +30,12 @@ export function buildContent(core: Core, { locator }: BlockIndexParts) {
     },
 
     isDenied: cid => pinset.denyRuleOf(cid) !== undefined,
+
+    hasDenyRules: () => pinset.denyRules.size > 0,
+
+    resolveName: (name, options) => names.resolve(name, options),
+
+    gatewayConfig: () => gatewayConfig.get(),
 
     connect: (holder, options) => gateways.connect(holder, options)
   }

@@ -1,5 +1,6 @@
 /** What passes between a client's connection and Kubo: the headers of the request, and the response. */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
+import type { Transform } from 'node:stream'
 import { endWithUnreadBody, resetConnection, resetLater } from '../http/closing.ts'
 import type { Answer } from './answer.ts'
 
@@ -13,37 +14,42 @@ const answerEvent = Symbol('answer')
 export function headersForKubo(request: IncomingMessage, { hasUsers }: { hasUsers: boolean }): IncomingHttpHeaders {
   const isForKubo = (name: string) =>
     !hopByHop.test(name) && !/^(content-length|expect)$/.test(name) && !(hasUsers && name === 'authorization')
-  return {
-    // Kubo redirects browsers to a host for each root, with the scheme that this header names.
-    ...('encrypted' in request.socket && { 'x-forwarded-proto': 'https' }),
-    ...Object.fromEntries(Object.entries(request.headers).filter(([name]) => isForKubo(name)))
-  }
+  return Object.fromEntries(Object.entries(request.headers).filter(([name]) => isForKubo(name)))
 }
 
-/**
- * Writes Kubo's response, no faster than the client reads it. A response that breaks off never looks complete.
- * @param rawHeaders names and values in turn
- */
-export function sendResponse(answer: Answer, request: IncomingMessage, response: ServerResponse, rawHeaders = answer.rawHeaders): void {
+/** What the client gets in place of Kubo's response. */
+export interface ResponseChanges {
+  readonly statusCode?: number | undefined
+  /** Names and values in turn. */
+  readonly rawHeaders?: readonly string[]
+  /** Changes the body, or fails to break it off. */
+  readonly filter?: Transform
+}
+
+/** Writes Kubo's response, no faster than the client reads it. A response that breaks off never looks complete. */
+export function sendResponse(answer: Answer, request: IncomingMessage, response: ServerResponse, changes: ResponseChanges = {}): void {
+  const { statusCode, rawHeaders = answer.rawHeaders, filter } = changes
   if (response.destroyed) return void answer.destroy()
   endWithUnreadBody(request, response)
   // A reset frees the kernel's buffers at once. After an orderly close, a body without a length would look complete.
   response.setTimeout(idleTimeoutMs, () => resetConnection(request.socket))
   response.emit(answerEvent, answer)
   const headers = rawHeaders.filter((_, at, all) => !hopByHop.test(all[at - (at % 2)] ?? ''))
-  response.writeHead(answer.statusCode, answer.statusMessage, headers)
+  response.writeHead(statusCode ?? answer.statusCode, statusCode === undefined ? answer.statusMessage : undefined, headers)
   response.once('close', () => answer.destroy())
-  answer.once('error', () => {
-    const looksFinished = !response.chunkedEncoding && answer.headers['content-length'] === undefined
-    if (looksFinished && response.socket) resetLater(response.socket)
+  const breakOff = () => {
+    const hasLength = headers.some((name, at) => at % 2 === 0 && name.toLowerCase() === 'content-length')
+    if (!response.chunkedEncoding && !hasLength && response.socket) resetLater(response.socket)
     else response.destroy()
-  })
+  }
+  answer.once('error', breakOff)
   answer.once('end', () => {
     const trailers = answer.rawTrailers
     if (trailers.length > 0)
       response.addTrailers(trailers.flatMap((name, at) => (at % 2 === 0 ? [[name, trailers[at + 1] ?? '']] : [])) as [string, string][])
   })
-  answer.sendTo(response)
+  if (filter) answer.pipe(filter).once('error', breakOff).pipe(response)
+  else answer.sendTo(response)
 }
 
 /** Calls `listener` when {@link sendResponse} begins to write `response`. */

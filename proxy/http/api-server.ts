@@ -71,6 +71,8 @@ interface Service {
   readonly hasTokens?: boolean
   /** The gateway: any origin may read, under any host name, and a trailing slash is kept. */
   readonly isForPages?: boolean
+  /** Whether clients may use this server as their HTTP proxy, with `CONNECT`. The tunnel ends at this server, whatever host they name. */
+  readonly acceptsConnect?: boolean
 }
 
 type AddRoutes = (app: FastifyInstance, callers: Callers) => void
@@ -184,6 +186,7 @@ class ApiServer implements OpenServer {
       this.#logRequest(request, response)
       this.#app.routing(request, response)
     })
+    if (this.#service.acceptsConnect) acceptConnect(server, certificate ? 'secureConnection' : 'connection')
     const otherProtocol = new RateLimitedLine(this.#log)
     server.on('clientError', (error: ClientError, socket) => {
       const reason = protocolMismatch(error)
@@ -267,6 +270,19 @@ function createApp(
       else sendJson(reply, 200, { token })
     })
   return app
+}
+
+/** Answers `CONNECT`, and reads further requests from the same socket, as Kubo does. They are checked like any others. */
+function acceptConnect(server: Server | HttpsServer, connectionEvent: 'connection' | 'secureConnection'): void {
+  const tunnels = new WeakSet<Duplex>()
+  server.on('connect', (_request: IncomingMessage, socket: Duplex, head: Buffer) => {
+    // Each `CONNECT` adds listeners to the socket.
+    if (tunnels.has(socket)) return void socket.destroy()
+    tunnels.add(socket)
+    server.emit(connectionEvent, socket)
+    socket.write('HTTP/1.1 200 OK\r\n\r\n')
+    if (head.length > 0) socket.unshift(head)
+  })
 }
 
 function noCompiler(): never {

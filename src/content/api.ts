@@ -6,6 +6,7 @@ import type { Duplex } from 'node:stream'
 import type { Abortable } from '../runtime/lifetime.ts'
 import type { Cid, PeerId } from '../types.ts'
 import type { OnBytes } from './chunks.ts'
+import type { GatewayConfig, Resolution } from './names.ts'
 
 export interface ContentApi {
   /** This peer. */
@@ -21,6 +22,20 @@ export interface ContentApi {
 
   /** Whether a deny rule names the multihash of `cid`. */
   isDenied(cid: Cid): boolean
+
+  /** Without rules, the gateway need not look into responses. */
+  hasDenyRules(): boolean
+
+  /**
+   * Where an IPNS key or a DNSLink domain leads. No Kubo fetches a block.
+   *
+   * @param name a key in base36, or a domain in lower case
+   * @param options.allowsOldMiss a name that has not led to content is answered at once, and looked up again in the background
+   */
+  resolveName(name: string, options?: { readonly allowsOldMiss?: boolean } & Abortable): Promise<Resolution>
+
+  /** The hosts that this peer's Kubo has configured. While it does not tell: the last known ones, or its defaults. */
+  gatewayConfig(): Promise<GatewayConfig>
 
   /**
    * Opens a connection to the gateway of another member's Kubo. It carries plain HTTP/1.1, and the caller closes it. If it breaks, it

@@ -5,17 +5,26 @@ import { once } from 'node:events'
 import { readFile } from 'node:fs/promises'
 import { type IncomingMessage, request } from 'node:http'
 import { join } from 'node:path'
+import { text as textOf } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
+import * as dagPb from '@ipld/dag-pb'
+import { CID } from 'multiformats/cid'
+import { identity } from 'multiformats/hashes/identity'
 import { openGatewayServer } from '../../proxy/gateway/server.ts'
 import type { OpenServer } from '../../proxy/http/server.ts'
+import type { FlotillaClient } from '../../src/client.ts'
 import { findGateway } from '../../src/kubo/gateway.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { parseCid } from '../../src/text/codec.ts'
-import type { PeerId } from '../../src/types.ts'
+import type { Cid, PeerId } from '../../src/types.ts'
 import { findChromium, TestPage } from '../support/chromium.ts'
+import { inline } from '../support/cids.ts'
+import { Daemons } from '../support/daemons.ts'
+import { DnsOverHttp } from '../support/dns-over-http.ts'
 import { type KuboConfig, TestKubo } from '../support/kubo.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
+import { MemoryContent } from '../support/memory-content.ts'
 import { until } from '../support/until.ts'
 
 type Files = Readonly<Record<string, string | Buffer<ArrayBuffer>>>
@@ -78,6 +87,7 @@ describe('what passes the gateway is what Kubo gives', () => {
   let name: string
   let large: string
   const cluster = new MemoryCluster()
+  const content = new MemoryContent(cluster)
   const owned = new AsyncDisposableStack()
   const portOf = (address = '') => Number(/\/tcp\/(\d+)/.exec(address)?.[1])
   const settings = { listen: ['/ip4/127.0.0.1/tcp/0'], certificate: null, basicAuth: null, closeTimeoutMs: 500 }
@@ -88,14 +98,16 @@ describe('what passes the gateway is what Kubo gives', () => {
     const configure = (config: KuboConfig) => (config.Gateway = { ...config.Gateway, NoDNSLink: true })
     kubo = owned.use(await TestKubo.start({ configure }))
     const nodes = [`/ip4/127.0.0.1/tcp/${kubo.gateway}`]
-    gateway = owned.use(await openGatewayServer({ api: cluster, log }, { ...settings, nodes, pinnedOnly: false }))
+    gateway = owned.use(await openGatewayServer({ api: cluster, content, log }, { ...settings, nodes, pinnedOnly: false }))
     site = await addFolder(kubo.url, {
       'index.html': '<title>a site</title>',
       'folder/a & b.txt': 'text of some length',
       'rules/ipfs-404.html': 'nothing here',
-      _redirects: '/old /folder/ 302\n/* /index.html 200\n'
+      _redirects: '/old /folder/ 302\n/lost/* /rules/ipfs-404.html 404\n/* /index.html 200\n'
     })
     name = (JSON.parse((await kubo.call(`name/publish?arg=/ipfs/${site}&allow-offline=true`)).text) as { Name: string }).Name
+    content.locations.set(parseCid(site), { kind: 'found', extent: 'dag', holders: [{ peer: content.self }] })
+    content.names.set(name, { kind: 'found', root: parseCid(site), path: [] })
     large = await addFolder(kubo.url, { large: Buffer.from(randomBytes(64 << 20)) })
   })
   after(() => owned.disposeAsync())
@@ -129,15 +141,11 @@ describe('what passes the gateway is what Kubo gives', () => {
       ['GET', `/ipfs/${site}?format=tar`],
       ['GET', `/ipfs/${site}`, { accept: 'application/vnd.ipld.car; version=1; order=dfs; dups=n' }],
       ['GET', `/ipfs/${site}`, { accept: 'application/vnd.ipld.raw' }],
-      ['GET', '/ipfs/nonsense'],
-      ['GET', '/ipfs/?uri=ipfs%3A%2F%2Fbafkqaaa'],
-      ['GET', `/ipns/${name}/folder/`],
+      ['GET', text, { range: 'lines=1' }],
       ['GET', `/ipns/${name}?format=ipns-record`],
-      ['GET', `/ipfs/${site}/folder/`, local],
-      ['GET', `/ipfs/${site}`, { ...local, 'x-forwarded-proto': 'https' }],
       ['GET', '/', own],
-      ['GET', '/old', own],
-      ['GET', '/nope', own],
+      ['GET', '/folder/', own],
+      ['GET', '/index.html', { ...own, accept: 'application/vnd.ipld.raw' }],
       ['GET', `/ipfs/${large}/large`],
       ['GET', `/ipfs/${large}/large`, { range: 'bytes=50000000-50100000' }]
     ]
@@ -147,12 +155,39 @@ describe('what passes the gateway is what Kubo gives', () => {
       assert.deepEqual(passed, direct, JSON.stringify(question))
       statuses.add(Number.parseInt(direct?.status ?? '', 10))
     }
+    // The gateway words these itself, or makes them of several answers.
+    const alike: readonly Question[] = [
+      ['GET', '/ipfs/nonsense'],
+      ['GET', '/ipfs/?uri=ipfs%3A%2F%2Fbafkqaaa'],
+      ['GET', `/ipfs/${site}/folder/`, local],
+      ['GET', `/ipfs/${site}`, { ...local, 'x-forwarded-proto': 'https' }],
+      ['GET', '/folder', own],
+      ['GET', '/old?a=b', own],
+      ['GET', '/nope', own],
+      ['GET', '/lost/page', own],
+      ['GET', `/ipns/${name}/folder`],
+      ['GET', `/ipns/${name}/folder/`],
+      ['GET', `/ipns/${name}/folder/a%20%26%20b.txt`]
+    ]
+    const essence = ({ status, headers, hash }: Told) => [
+      status,
+      headers.filter(pair => /^(location|etag):/i.test(pair)),
+      !/^(3|400)/.test(status) && hash
+    ]
+    for (const question of alike) {
+      const [direct, passed] = await Promise.all([ask(kubo.gateway, question), ask(portOf(gateway.addresses[0]), question)])
+      assert.deepEqual(essence(passed), essence(direct), JSON.stringify(question))
+      statuses.add(Number.parseInt(direct.status, 10))
+    }
     for (const status of [200, 206, 301, 302, 304, 400, 404, 416]) assert.ok(statuses.has(status), `no answer has status ${status}`)
   })
 
   test('limited to what is pinned, a site and its pages are there, on a host of its own too, and others are not', async () => {
     const nodes = [`/ip4/127.0.0.1/tcp/${kubo.gateway}`]
-    await using limited = await openGatewayServer({ api: cluster, log }, { ...settings, nodes, pinnedOnly: true })
+    await using limited = await openGatewayServer(
+      { api: cluster, content: new MemoryContent(cluster), log },
+      { ...settings, nodes, pinnedOnly: true }
+    )
     await cluster.pin(parseCid(site))
     const statusOf = async (path: string, headers = {}) =>
       Number.parseInt((await ask(portOf(limited.addresses[0]), ['GET', path, headers])).status, 10)
@@ -164,6 +199,41 @@ describe('what passes the gateway is what Kubo gives', () => {
     assert.equal(await statusOf('/large', { host: `${large}.ipfs.localhost:9098` }), 403)
   })
 
+  test('denied content is not shown below another root, however it is asked for', async () => {
+    using _reset = { [Symbol.dispose]: () => content.denied.clear() }
+    const port = portOf(gateway.addresses[0])
+    const statusOf = async (question: Question) => Number.parseInt((await ask(port, question)).status, 10)
+    const deny = async (path: string) => {
+      const { Path } = JSON.parse((await kubo.call(`resolve?arg=${encodeURIComponent(`/ipfs/${site}/${path}`)}`)).text) as { Path: string }
+      content.denied.clear()
+      content.denied.add(parseCid(Path.slice('/ipfs/'.length)))
+    }
+    const text = `/ipfs/${site}/folder/a%20%26%20b.txt`
+    const own = { host: `${site}.ipfs.localhost` }
+    const conditions = [{}, { 'if-none-match': '*' }, { 'cache-control': 'only-if-cached' }, { range: 'bytes=1-2' }]
+    const isGone = async (path: string, host = {}) => {
+      for (const method of ['GET', 'HEAD'])
+        for (const condition of conditions)
+          assert.equal(await statusOf([method, path, { ...host, ...condition }]), 410, `${method} ${path} ${JSON.stringify(condition)}`)
+    }
+    for (const path of ['folder', 'folder/a & b.txt']) {
+      await deny(path)
+      for (const query of ['', '?format=raw', '?format=car', '?format=tar']) await isGone(`${text}${query}`)
+      await isGone(`/ipns/${name}/folder/a%20%26%20b.txt`)
+      assert.equal(await statusOf(['GET', `/ipfs/${site}/`]), 200)
+      assert.equal(await statusOf(['GET', `/ipfs/${site}/`, { 'if-none-match': '*' }]), 304)
+      await assert.rejects(ask(port, ['GET', `/ipfs/${site}?format=car`]), { code: 'ECONNRESET' })
+    }
+    const car: Question = ['GET', `/ipfs/${large}?format=car`]
+    assert.deepEqual(await ask(port, car), await ask(kubo.gateway, car))
+    await deny('index.html')
+    await isGone(`/ipfs/${site}/`)
+    await isGone('/', own)
+    assert.equal(await statusOf(['GET', '/nope', own]), 410)
+    await deny('rules/ipfs-404.html')
+    assert.equal(await statusOf(['GET', '/lost/page', own]), 410)
+  })
+
   test('a gateway is found by each address of its machine, also if it sends clients on to a host for each CID', async () => {
     for (const host of ['ip4/127.0.0.1', 'dns4/localhost']) await findGateway(`/${host}/tcp/${kubo.gateway}`)
   })
@@ -171,6 +241,167 @@ describe('what passes the gateway is what Kubo gives', () => {
   test('the RPC port is distinguished from a gateway', async () => {
     await assert.rejects(findGateway(`/dns4/localhost/tcp/${kubo.rpc}`), /is no gateway of Kubo: it says status \d+$/)
     await assert.rejects(findGateway(kubo.address), /is no gateway of Kubo: it says status \d+$/)
+  })
+})
+
+describe('a peer that holds nothing, and shows only what is pinned', () => {
+  const owned = new AsyncDisposableStack()
+  let dns: DnsOverHttp
+  let holder: TestKubo
+  let own: TestKubo
+  let port: number
+  let client: FlotillaClient
+  let holderId: PeerId
+  /** A folder that only a Kubo outside the cluster has. The others are connected to it, and could fetch it at once. */
+  let foreign: Cid
+  let site: Cid
+
+  const get = async (path: string, headers = {}, at = port) => {
+    const question = request({ port: at, host: '127.0.0.1', path, headers, agent: false }).end()
+    const [answer] = (await once(question, 'response')) as [IncomingMessage]
+    return { status: answer.statusCode, headers: answer.headers, body: await textOf(answer) }
+  }
+  const blocksOf = async (kubo: TestKubo) => (await kubo.call('refs/local')).text.split('\n').sort()
+  const pin = async (cid: Cid, mode: 'direct' | 'recursive' = 'recursive') => {
+    await client.pin(cid, { mode, replicationMin: 1, replicationMax: 1, userAllocations: [holderId] })
+    for await (const { done } of client.follow(cid, { until: 'all' })) if (done) break
+    return cid
+  }
+  const pinFolder = async (files: Files) => pin(parseCid(await addFolder(holder.url, files)))
+  const putBlock = async (bytes: Uint8Array, codec: string) => {
+    const form = new FormData()
+    form.append('file', new Blob([Buffer.from(bytes)]))
+    return parseCid((JSON.parse((await holder.call(`block/put?cid-codec=${codec}`, form)).text) as { Key: string }).Key)
+  }
+  const isIndexed = () => until('the holder has indexed its pins', async () => (await get(`/ipfs/${foreign}`)).status !== 503, 30_000)
+
+  before(async () => {
+    dns = owned.use(await DnsOverHttp.start())
+    const start = async (PublicGateways: object) => {
+      const configure = (config: KuboConfig) => {
+        dns.configure(config)
+        config.Gateway = { ...config.Gateway, PublicGateways }
+      }
+      return owned.use(await TestKubo.start({ configure }))
+    }
+    const subdomains = { 'gateway.example': { Paths: ['/ipfs', '/ipns'], UseSubdomains: true } }
+    // The holder's Kubo knows no host, not even localhost.
+    const [first, second, outside] = await Promise.all([start({ localhost: null }), start(subdomains), start({})])
+    holder = first
+    own = second
+    for (const kubo of [holder, own]) await kubo.call(`swarm/connect?arg=/ip4/127.0.0.1/tcp/${outside.swarm}/p2p/${outside.id}`)
+    foreign = parseCid(await addFolder(outside.url, { 'index.html': 'foreign' }))
+    const daemons = owned.use(await Daemons.open({ peers: 2 }))
+    const startPeer = async (number: number, kubo: TestKubo) => {
+      const variables = {
+        CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.address,
+        CLUSTER_IPFSPROXY_NODEMULTIADDRESS: kubo.address,
+        CLUSTER_GATEWAY_PINNEDONLY: 'true'
+      }
+      const peer = await daemons.start(number, variables, { gateway: `/ip4/127.0.0.1/tcp/${kubo.gateway}` })
+      await peer.process.logs('ready')
+      return peer
+    }
+    holderId = (await (await startPeer(0, holder)).client.id()).id
+    const asked = await startPeer(1, own)
+    client = asked.client
+    port = Number(/\/tcp\/(\d+)/.exec(asked.rest)?.[1]) + 4
+    site = await pinFolder({
+      'index.html': 'home',
+      'docs/index.html': 'the docs',
+      'files/a.txt': 'a file',
+      '404.html': 'not here',
+      _redirects: `/out /../${foreign}/index.html 200\n/lost /../${foreign}/index.html 404\n/old /docs/ 301\n/* /404.html 404\n`
+    })
+    dns.links.set('site.example', `/ipfs/${site}`).set('docs.example', '/ipns/site.example/docs')
+    dns.links.set('foreign.example', `/ipfs/${foreign}/index.html`)
+    await isIndexed()
+  })
+  after(() => owned.disposeAsync())
+
+  test('it shows a site by path, subdomain and domain, with its redirects, its 404 page and each of its blocks', async () => {
+    const stored = await blocksOf(own)
+    for (const host of [`${site}.ipfs.gateway.example`, `${site}.ipfs.localhost`, 'site.example', 'site-example.ipns.gateway.example']) {
+      const answers = await Promise.all(['/', '/docs/', '/old', '/nope'].map(path => get(path, { host })))
+      const seen = answers.map(({ status, headers, body }) => `${status} ${headers.location ?? body}`)
+      assert.deepEqual(seen, ['200 home', '200 the docs', '301 /docs/', '404 not here'], host)
+    }
+    assert.equal((await get('/?format=tar', { host: 'docs.example' })).body, 'the docs')
+    assert.equal((await get('/ipns/site.example/files/a.txt')).body, 'a file')
+    assert.equal((await get(`/ipfs/${site}`, { host: 'gateway.example' })).headers.location, `http://${site}.ipfs.gateway.example/`)
+    const listing = await get('/files/', { host: 'site.example' })
+    assert.match(listing.body, /<a href="\/files\/a\.txt">/)
+    assert.doesNotMatch(listing.body, /href="(\/ipfs\/|\/\/localhost|\/\/127\.0)/)
+    const blocks = [...(await holder.call(`refs?arg=${site}&recursive=true`)).text.matchAll(/"Ref":"(\w+)"/g)].map(([, cid]) => cid)
+    assert.equal(blocks.length, 7)
+    for (const cid of [...blocks, 'bafkqaaa']) assert.equal((await get(`/ipfs/${cid}?format=raw`)).status, 200, cid)
+    assert.deepEqual(await blocksOf(own), stored)
+  })
+
+  test('a host without a DNSLink is looked up once, and an address never', async () => {
+    dns.asked.length = 0
+    for (const host of ['plain.example', '127.0.0.1', 'gateway.example'])
+      for (let count = 0; count < 5; count++) assert.equal((await get(`/ipfs/${site}?format=raw`, { host })).status, 200)
+    assert.deepEqual(dns.asked, ['plain.example'])
+    assert.equal((await get('/', { host: 'plain.example' })).status, 404)
+  })
+
+  test('a refused request makes no Kubo fetch anything', async () => {
+    const link = (name: string) => dagPb.encode({ Data: Uint8Array.of(8, 1), Links: [{ Name: name, Hash: CID.parse(foreign) }] })
+    const inlineFolder = CID.createV1(dagPb.code, identity.digest(link('a')))
+    const disguised = CID.createV1(dagPb.code, CID.parse(await pin(await putBlock(link('b'), 'raw'))).multihash)
+    const direct = await pin(await putBlock(link('c'), 'dag-pb'), 'direct')
+    const unpinned = await addFolder(holder.url, { 'index.html': 'added without a pin' })
+    await isIndexed()
+    const stored = [await blocksOf(holder), await blocksOf(own)]
+    const subdomain = { host: `${site}.ipfs.localhost` }
+    const refused: readonly (readonly [status: number, path: string, headers?: object])[] = [
+      [403, `/ipfs/${foreign}/`],
+      [403, `/ipfs/${unpinned}/`],
+      [400, `/ipfs/${site}/..%2f${foreign}/`],
+      [400, `/..%2f${foreign}/`, subdomain],
+      [404, `/ipfs/${foreign}/`, { host: `${site}.ipfs.unknown.example` }],
+      [404, `/ipfs/${foreign}/`, subdomain],
+      [404, `/ipfs/${foreign}/`, { host: 'site.example' }],
+      [403, `/ipfs/${site}/`, { 'x-forwarded-host': `${foreign}.ipfs.localhost` }],
+      [403, `http://${foreign}.ipfs.localhost/ipfs/${site}/`],
+      [412, `/ipfs/${foreign}/index.html`, { 'cache-control': 'only-if-cached' }],
+      [412, `/ipfs/${foreign}/`, { 'cache-control': 'only-if-cached, max-age=0' }],
+      [403, '/ipns/foreign.example'],
+      [403, `/ipfs/${site}/`, { host: 'foreign.example' }],
+      [500, '/out', subdomain],
+      [500, '/lost', { host: 'site.example' }],
+      [403, `/ipfs/${inline('<h1>a page</h1>')}`],
+      [403, `/ipfs/${inlineFolder}/a/`],
+      [403, `/ipfs/${inlineFolder}?format=car`],
+      [403, `/ipfs/${disguised}/b/`],
+      [403, `/ipfs/${disguised}/b?format=raw`],
+      [403, `/ipfs/${disguised}?format=tar`, { accept: 'application/vnd.ipld.raw' }],
+      [403, `/ipfs/${direct}?format=car`]
+    ]
+    for (const [status, path, headers] of refused)
+      assert.equal((await get(path, headers)).status, status, `${path} ${JSON.stringify(headers)}`)
+    // Kubo would skip the first parameter, and make an archive.
+    const ambiguous = `/ipfs/${disguised}?format=%zz&format=tar`
+    for (const path of [`/ipfs/${disguised}?format=raw`, `/ipfs/${direct}?format=raw`, ambiguous]) {
+      const { headers } = await get(path, { accept: 'application/vnd.ipld.raw', 'if-modified-since': new Date(0).toUTCString() })
+      assert.equal(headers['content-type'], 'application/vnd.ipld.raw', path)
+    }
+    assert.deepEqual([await blocksOf(holder), await blocksOf(own)], stored)
+    // Asked directly, both Kubos do fetch it.
+    assert.equal((await get('/out', { host: 'site.example' }, own.gateway)).body, 'foreign')
+    assert.equal((await get(`/ipfs/${disguised}/b/`, {}, holder.gateway)).body, 'foreign')
+  })
+
+  test('a domain shows its new version, also while the Kubo of the peer is down', async () => {
+    const next = await pinFolder({ 'index.html': 'second version' })
+    const { headers } = await get('/', { host: 'site.example' })
+    assert.equal(headers['cache-control'], 'public, max-age=0')
+    const again = { host: 'site.example', 'if-none-match': headers.etag }
+    assert.equal((await get('/', again)).status, 304)
+    await own.kill()
+    dns.links.set('site.example', `/ipfs/${next}`)
+    await until('the new version is shown', async () => (await get('/', again)).body === 'second version')
   })
 })
 

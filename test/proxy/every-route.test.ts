@@ -18,6 +18,7 @@ import { testCid } from '../support/cids.ts'
 import { exchange, multipart, multipartType, request } from '../support/http-bytes.ts'
 import { ScriptedKubo, says } from '../support/ipfs-proxy.ts'
 import { MemoryCluster, memoryPeers } from '../support/memory-cluster.ts'
+import { MemoryContent } from '../support/memory-content.ts'
 import { findNginx, Nginx } from '../support/nginx.ts'
 import { restSettings } from '../support/rest.ts'
 import { until } from '../support/until.ts'
@@ -125,7 +126,7 @@ async function openWorld(change: (cluster: MemoryCluster) => ClusterApi = cluste
         ...{ certificate: null, basicAuth: null, closeTimeoutMs: 100 }
       }
     } as const
-    const servers = opened.use(await openServers({ api: change(cluster), log }, settings))
+    const servers = opened.use(await openServers({ api: change(cluster), content: new MemoryContent(cluster), log }, settings))
     assert.equal(ports.length, made.length)
     const questions: Question[] = []
     for (const { title, port, paths } of ports)

@@ -8,6 +8,7 @@ import { serverSettings } from '../../cli/daemon/server-settings.ts'
 import { openGatewayServer } from '../../proxy/gateway/server.ts'
 import { Metrics } from '../../proxy/metrics/metrics.ts'
 import type { ContentApi } from '../../src/content/api.ts'
+import { defaultGatewayConfig } from '../../src/content/names.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import { ManualClock } from './manual-clock.ts'
@@ -43,6 +44,9 @@ export async function openPublicGateway({ section, kubo = (_request, response) =
     self,
     locate: async () => ({ kind: 'found', extent: 'dag', holders: [{ peer: self }] }),
     isDenied: () => false,
+    hasDenyRules: () => false,
+    resolveName: async () => ({ kind: 'absent' }),
+    gatewayConfig: async () => defaultGatewayConfig,
     connect: () => Promise.reject(new Error('there are no other members')),
     ...content
   }

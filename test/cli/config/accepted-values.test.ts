@@ -14,6 +14,7 @@ import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
 import { testCid } from '../../support/cids.ts'
 import { FakeKubo } from '../../support/fake-kubo.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { MemoryContent } from '../../support/memory-content.ts'
 
 const words = [
   'a',
@@ -84,7 +85,7 @@ function ask(url: string, { method = 'GET', user = 'a:b' } = {}): Promise<{ stat
 async function fault(config: ReturnType<typeof parseConfig>['config'], api: MemoryCluster): Promise<string | undefined> {
   try {
     await using servers = await openServers(
-      { api, log: openLog({ level: 'silent', name: 'test' }) },
+      { api, content: new MemoryContent(api), log: openLog({ level: 'silent', name: 'test' }) },
       { ...serverSettings(config, '/'), gateway: null }
     )
     const [user = 'a', password = 'b'] = Object.entries(config.api.restapi?.basicAuthCredentials?.reveal() ?? {})[0] ?? []

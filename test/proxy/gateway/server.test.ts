@@ -6,8 +6,10 @@ import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { type GatewaySettings, openGatewayServer } from '../../../proxy/gateway/server.ts'
 import { openLog } from '../../../src/runtime/log.ts'
-import { testCid } from '../../support/cids.ts'
+import { otherVersionOf, parseCid } from '../../../src/text/codec.ts'
+import { inline, testCid } from '../../support/cids.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { MemoryContent } from '../../support/memory-content.ts'
 import { freePorts } from '../../support/ports.ts'
 import { until } from '../../support/until.ts'
 
@@ -22,7 +24,7 @@ class ScriptedGateway implements AsyncDisposable {
   private constructor() {
     this.#server = createServer(async (request, response) => {
       const { method = '', url = '', headers } = request
-      if (url.startsWith('/ipfs/bafkqaaa')) return void response.end()
+      if (url === '/ipfs/bafkqaaa?format=raw') return void response.end()
       this.asked.push({ method, url, headers, body: await text(request) })
       this.answer(request, response)
     })
@@ -51,9 +53,9 @@ class ScriptedGateway implements AsyncDisposable {
   }
 }
 
-async function openTestGateway(nodes: readonly string[], settings: Partial<GatewaySettings> = {}, api = new MemoryCluster()) {
+async function openTestGateway(nodes: readonly string[], settings: Partial<GatewaySettings> = {}, content = new MemoryContent()) {
   const server = await openGatewayServer(
-    { api, log: openLog({ level: 'silent', name: 'test' }) },
+    { api: new MemoryCluster(), content, log: openLog({ level: 'silent', name: 'test' }) },
     { listen: ['/ip4/127.0.0.1/tcp/0'], nodes, pinnedOnly: false, certificate: null, basicAuth: null, closeTimeoutMs: 100, ...settings }
   )
   const port = Number(/\/tcp\/(\d+)/.exec(server.addresses[0] ?? '')?.[1])
@@ -74,7 +76,8 @@ async function ask({ port }: { readonly port: number }, path: string, { method =
   return { status: answer.statusCode, rawHeaders: answer.rawHeaders, headers: answer.headers, body: await text(answer) }
 }
 
-const site = '/ipfs/bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi'
+const root = parseCid('bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi')
+const site = `/ipfs/${root}`
 
 test('requests and answers pass as they are', async () => {
   await using kubo = await ScriptedGateway.start()
@@ -94,12 +97,11 @@ test('requests and answers pass as they are', async () => {
     ])
     response.end('ont')
   }
-  const path = `${site}/a%20b/%C3%A9;x/../y?filename=a+b&x=?`
+  const path = `${site}/a%20b/%C3%A9;x/y?filename=a+b&x=?`
   const headers = {
     range: 'bytes=1-3',
     'if-none-match': '"b"',
     accept: 'application/vnd.ipld.car',
-    host: 'x.ipfs.localhost:9098',
     'x-own': 'y'
   }
   const answer = await ask(server, path, { headers })
@@ -122,20 +124,37 @@ test('nothing but reading: other methods, other paths and bodies never reach Kub
   await using server = await openTestGateway([kubo.address])
   for (const method of ['POST', 'PUT', 'DELETE', 'PATCH'])
     assert.equal((await ask(server, site, { method, body: 'x' })).status, 405, method)
-  for (const path of ['/', '/api/v0/id', '/routing/v1/ipns/x', '/p2p/x', '/debug/vars', '/ipfs', '/version'])
+  for (const path of ['/', '/api/v0/id', '/p2p/x', '/debug/vars', '/ipfs', '/version'])
     assert.equal((await ask(server, path)).status, 404, path)
   assert.equal(kubo.asked.length, 0)
   assert.equal((await ask(server, site, { body: 'x=1', headers: { expect: '100-continue' } })).status, 200)
   assert.deepEqual([kubo.asked[0]?.body, kubo.asked[0]?.headers['content-length']], ['', undefined])
-  // On a host of its own a site has any path.
-  assert.equal((await ask(server, '/p2p/a', { headers: { host: 'bafkqaaa.ipfs.localhost:9098' } })).status, 200)
-  const host = 'bafkqaaa.ipfs.example.com'
-  for (const [path, status] of [
-    ['/api/a', 200],
-    ['/p2p/a', 404],
-    ['//%702p%2fa', 404]
-  ] as const)
-    assert.equal((await ask(server, path, { headers: { host } })).status, status, path)
+  // On a host of its own a site has any path, and Kubo gets it below the root.
+  kubo.asked.length = 0
+  for (const host of [`${root}.ipfs.localhost:9098`, `${root}.ipfs.example.com`])
+    for (const headers of [{ host }, { 'x-forwarded-host': host }]) await ask(server, '//%702p%2fa', { headers })
+  const seen = kubo.asked.map(({ url, headers }) => [url, headers.host, headers['x-forwarded-host']])
+  assert.deepEqual(seen, Array(4).fill([`${site}/p2p/a`, '127.0.0.1', undefined]))
+})
+
+test('as an HTTP proxy the gateway reaches only itself, and asks for the login', async () => {
+  await using kubo = await ScriptedGateway.start()
+  await using other = await ScriptedGateway.start()
+  await using server = await openTestGateway([kubo.address], { basicAuth: { ann: 'hunter2' } })
+  const authorization = `Basic ${btoa('ann:hunter2')}`
+  const otherHost = `127.0.0.1:${other.port}`
+  assert.equal((await ask(server, `http://${root}.ipfs.example.com/a`, { headers: { authorization } })).status, 200)
+  assert.equal((await ask(server, `http://${otherHost}/api/v0/id`, { headers: { authorization } })).status, 404)
+  const tunnel = `CONNECT ${otherHost} HTTP/1.1\r\nHost: ${otherHost}\r\n\r\n`
+  const get = (more: string) => `GET ${site}/b HTTP/1.1\r\nHost: ${otherHost}\r\n${more}\r\n`
+  const statusesOf = async (requests: string) => {
+    const client = connect(server.port, '127.0.0.1')
+    client.write(requests)
+    return [...(await text(client)).matchAll(/HTTP\/1\.1 (\d+)/g)].map(([, status]) => Number(status))
+  }
+  assert.deepEqual(await statusesOf(tunnel + get('') + get(`Authorization: ${authorization}\r\nConnection: close\r\n`)), [200, 401, 200])
+  assert.deepEqual(await statusesOf(tunnel + tunnel), [200])
+  assert.deepEqual([kubo.asked.map(({ url }) => url), other.asked], [[`${site}/a`, `${site}/b`], []])
 })
 
 test('another gateway takes over while the local one is down', async () => {
@@ -173,29 +192,77 @@ test('without any gateway the answer says what to set', async () => {
 test('only what is pinned, where it is set so, whatever leads there', async () => {
   await using kubo = await ScriptedGateway.start()
   const cluster = new MemoryCluster()
-  const [pinned, direct, unknown] = [testCid(1), testCid(2), testCid(3)]
+  const content = new MemoryContent(cluster)
+  const [pinned, direct, foreign, unindexed] = [testCid(1), testCid(2), testCid(3), testCid(4)]
+  const key = 'k51qzi5uqu5dlvj2baxnqndepeb86cbk3ng7n3i46uzyxzyqj2xjonzllnv0v8'
   await cluster.pin(pinned)
   await cluster.pin(direct, { mode: 'direct' })
-  await using server = await openTestGateway([kubo.address], { pinnedOnly: true }, cluster)
-  const shows = (headers: Record<string, string>, status = 200): void => {
-    kubo.answer = (_request, response) => void response.writeHead(status, headers).end('content')
-  }
-  const statusOf = async (path: string, host = '127.0.0.1') => (await ask(server, path, { headers: { host } })).status
-  shows({ 'X-Ipfs-Roots': `${pinned},${unknown}` })
+  content.locations.set(unindexed, { kind: 'unknown', reason: 'a member is indexing' })
+  for (const [name, root] of Object.entries({ pinned, direct, foreign }))
+    content.names.set(`${name}.example`, { kind: 'found', root, path: ['a'] })
+  content.names.set(key, { kind: 'found', root: foreign, path: [] })
+  await using server = await openTestGateway([kubo.address], { pinnedOnly: true }, content)
+  const statusOf = async (path: string, headers = {}) => (await ask(server, path, { headers })).status
   assert.equal(await statusOf(`/ipfs/${pinned}/inner`), 200)
-  assert.equal(await statusOf('/ipns/site.example'), 200)
-  assert.equal(await statusOf('/inner', `${pinned}.ipfs.localhost`), 200)
-  assert.equal(kubo.asked.length, 3)
-  for (const root of [direct, unknown]) assert.equal(await statusOf(`/ipfs/${root}`), 403)
-  assert.equal(await statusOf(`/ipfs/${pinned}`, `${unknown}.ipfs.localhost`), 403)
-  assert.equal(kubo.asked.length, 3, 'Kubo looks for nothing that is not pinned')
-  shows({ 'X-Ipfs-Roots': unknown })
-  assert.equal(await statusOf('/ipns/site.example'), 403)
-  assert.equal(await statusOf(`/ipfs/${pinned}`, 'site.example'), 403)
-  shows({ ETag: '"a"' }, 404)
-  assert.equal(await statusOf('/ipns/site.example/nope'), 403, 'the error page of a site')
-  shows({}, 404)
-  assert.equal(await statusOf('/ipns/site.example/nope'), 404)
+  assert.equal(await statusOf('/ipns/pinned.example'), 200)
+  assert.equal(await statusOf('/inner', { host: `${pinned}.ipfs.localhost` }), 200)
+  assert.equal(await statusOf(`/ipfs/${direct}?format=raw`), 200)
+  assert.equal(await statusOf('/ipfs/bafkqaaa'), 200)
+  assert.equal(kubo.asked.length, 5)
+  for (const path of [direct, `${direct}?format=car`, `${direct}/a?format=raw`, foreign, inline('a page')])
+    assert.equal(await statusOf(`/ipfs/${path}`), 403, path)
+  for (const path of ['foreign.example', 'direct.example?format=raw', `${key}?format=ipns-record`])
+    assert.equal(await statusOf(`/ipns/${path}`), 403, path)
+  assert.match((await ask(server, `/routing/v1/ipns/${key}`)).body, /no record/)
+  for (const host of [`${foreign}.ipfs.localhost`, 'foreign.example']) assert.equal(await statusOf(`/ipfs/${pinned}`, { host }), 403, host)
+  assert.equal(await statusOf(`/ipfs/${foreign}`, { host: 'localhost' }), 403)
+  assert.equal(await statusOf(`/ipfs/${foreign}/a`, { 'cache-control': 'max-age=0, only-if-cached' }), 412)
+  const { status, headers } = await ask(server, `/ipfs/${unindexed}`)
+  assert.deepEqual([status, headers['retry-after'], headers['cache-control']], [503, '5', 'no-store'])
+  assert.equal(kubo.asked.length, 5, 'Kubo looks for nothing that is not pinned')
+})
+
+test('under a name, nothing is cached without asking, and no redirect names the CID', async () => {
+  await using kubo = await ScriptedGateway.start()
+  const content = new MemoryContent()
+  content.names.set('site.example', { kind: 'found', root, path: ['www'] }).set('broken.example', { kind: 'broken' })
+  await using server = await openTestGateway([kubo.address], {}, content)
+  const date = new Date(0).toUTCString()
+  kubo.answer = (_request, response) =>
+    void response.writeHead(301, { Location: `${site}/www/a/`, 'Cache-Control': 'immutable', 'Last-Modified': date }).end()
+  for (const [host, path, kuboQuery] of [
+    ['site.example', '/a', ''],
+    ['site-example.ipns.localhost', '/a', '?format=tar'],
+    ['127.0.0.1', '/ipns/site.example/a', '?format=tar']
+  ] as const) {
+    const { headers } = await ask(server, `${path}?format=tar`, { headers: { host, 'if-modified-since': date } })
+    assert.deepEqual(
+      [headers.location, headers['cache-control'], headers['last-modified']],
+      [`${path}/?format=tar`, 'public, max-age=0', undefined]
+    )
+    assert.deepEqual([kubo.asked.at(-1)?.url, kubo.asked.at(-1)?.headers['if-modified-since']], [`${site}/www/a${kuboQuery}`, undefined])
+  }
+  assert.deepEqual([(await ask(server, '/ipns/broken.example')).status, (await ask(server, '/ipns/other.example')).status], [502, 404])
+})
+
+test('a denied root gets status 410 without a request to Kubo, in both versions and under a name', async () => {
+  await using kubo = await ScriptedGateway.start()
+  const content = new MemoryContent()
+  content.names.set('site.example', { kind: 'found', root, path: [] })
+  content.denied.add(root)
+  await using server = await openTestGateway([kubo.address], {}, content)
+  for (const [host, path] of [
+    ['127.0.0.1', site],
+    ['localhost', `/ipfs/${otherVersionOf(root)}/a`],
+    [`${root}.ipfs.localhost`, '/'],
+    ['127.0.0.1', '/ipns/site.example'],
+    ['site.example', '/']
+  ] as const)
+    for (const method of ['GET', 'HEAD']) {
+      const { status, headers } = await ask(server, path, { method, headers: { host, 'if-none-match': '*' } })
+      assert.deepEqual([status, headers['cache-control']], [410, 'no-store'], `${host} ${path}`)
+    }
+  assert.deepEqual(kubo.asked, [])
 })
 
 test('a client that leaves ends the work of Kubo, and a truncated response never looks complete', async () => {

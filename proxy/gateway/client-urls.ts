@@ -1,0 +1,116 @@
+/** Kubo is always asked for `/ipfs/<cid>/…`. This turns the URLs in its headers and listings back into those of the client. */
+import { Transform } from 'node:stream'
+import { StringDecoder } from 'node:string_decoder'
+import { encodePath, encodeSegment } from './request-url.ts'
+import type { Site } from './sites.ts'
+import { namespaceOf, type Target } from './target.ts'
+
+/**
+ * Kubo marks all content under a CID as immutable, also a 404 page. Under a name a browser must ask again each time, or it would mix the
+ * files of two versions. The ETag keeps that cheap.
+ */
+export const mutableCacheControl = 'public, max-age=0'
+
+/** Whether the client's URL is the one that Kubo gets. */
+export function isAskedAsIs({ hostKind, root, rootText }: Target): boolean {
+  return hostKind === 'path' && root.kind === 'cid' && root.cid === rootText
+}
+
+/** @param rawHeaders of Kubo's response: names and values in turn */
+export function clientHeaders(rawHeaders: readonly string[], target: Target): readonly string[] {
+  const changes = headerChanges(target)
+  const headers: string[] = target.root.kind === 'cid' ? [] : ['Cache-Control', mutableCacheControl]
+  for (let at = 0; at < rawHeaders.length; at += 2) {
+    const [name = '', value = ''] = [rawHeaders[at], rawHeaders[at + 1]]
+    const change = changes.get(name.toLowerCase())
+    const changed = change ? change(value) : value
+    if (changed !== undefined) headers.push(name, changed)
+  }
+  return headers
+}
+
+function headerChanges(target: Target): ReadonlyMap<string, (value: string) => string | undefined> {
+  const { hostKind, root, path, query } = target
+  const drop = () => undefined
+  const own = `${prefixOf(target)}${encodePath(path)}`
+  const slash = path.hasTrailingSlash ? '/' : ''
+  const changes = new Map<string, (value: string) => string | undefined>([
+    // The only redirect left to Kubo adds the slash behind a folder.
+    ['location', () => `${own}${path.hasTrailingSlash ? '' : '/'}${query}`],
+    ['content-location', hostKind === 'domain' ? drop : value => `${own}${value.slice(value.lastIndexOf('?'))}`],
+    ['x-ipfs-path', () => ifAscii(contentPathOf(target))],
+    [
+      'ipfs-uri',
+      value => `${root.kind === 'cid' ? value.split('/', 3).join('/') : `ipns://${root.name}`}${uriPathOf(path.segments)}${slash}`
+    ]
+  ])
+  // After a rollback, the date of a file is older than that of the browser's copy.
+  return root.kind === 'cid' ? changes : changes.set('cache-control', drop).set('last-modified', drop)
+}
+
+/** Whether the body is a page that Kubo has made: the listing of a folder, or the view of a DAG node. */
+export function isListing(etag: string | undefined): boolean {
+  return /^"D(ir|ag)Index-/.test(etag ?? '')
+}
+
+/** Gives a listing the links that Kubo writes for this kind of host. Kubo escapes the names of files, so none looks like a tag. */
+export function listingFilter(target: Target, { cid, base }: Site): Transform {
+  const { hostKind, host } = target
+  const entries = new RegExp(`<a href="/ipfs/${cid}(?:/[^/"]+){${base.length}}(?=[/"])`, 'g')
+  const rewrite = (lines: string) =>
+    lines
+      .replace(/^( *<title>)\/ipfs\/.*(?=<\/title>)/m, (_title, start) => `${start}${escapeHtml(contentPathOf(target))}`)
+      .replace(entries, () => `<a href="${escapeHtml(prefixOf(target))}`)
+      .replace(/^( *)\/ipfs\/<a href=.*/m, (_line, indent) => `${indent}${breadcrumbsOf(target)}`)
+      .replace(/(<a class="ipfs-hash"[^>]* href=)"\/ipfs\/([^"?]*)([^"]*)"/g, (link, start, linked, query) => {
+        if (hostKind === 'path') return link
+        // A domain serves no other roots.
+        if (hostKind === 'domain') return `${start}"https://cid.ipfs.tech/#${linked}" target="_blank" rel="noreferrer noopener"`
+        return `${start}"//${host}/ipfs/${linked}${query}"`
+      })
+  const decoder = new StringDecoder()
+  let unfinished = ''
+  return new Transform({
+    transform(chunk: Buffer, _encoding, done) {
+      const text = decoder.write(chunk)
+      const end = text.lastIndexOf('\n') + 1
+      const lines = end === 0 ? '' : `${unfinished}${text.slice(0, end)}`
+      unfinished = end === 0 ? `${unfinished}${text}` : text.slice(end)
+      done(null, rewrite(lines))
+    },
+    flush: done => done(null, rewrite(`${unfinished}${decoder.end()}`))
+  })
+}
+
+function breadcrumbsOf({ hostKind, host, root, rootText, path }: Target): string {
+  const namespace = namespaceOf(root)
+  const top = `${hostKind === 'path' ? '' : `//${host}`}${hostKind === 'domain' ? '' : `/${namespace}/${encodeSegment(rootText)}`}`
+  const link = (url: string, text: string) => `/<a href="${escapeHtml(url)}">${escapeHtml(text)}</a>`
+  const below = path.segments.map((name, at, all) =>
+    link(top + encodePath({ segments: all.slice(0, at + 1), hasTrailingSlash: false }), name)
+  )
+  return `/${namespace}${link(hostKind === 'domain' ? `${top}/` : top, rootText)}${below.join('')}`
+}
+
+/** Not escaped. */
+function contentPathOf({ root, rootText, path }: Target): string {
+  return `/${[namespaceOf(root), rootText, ...path.segments].join('/')}${path.hasTrailingSlash ? '/' : ''}`
+}
+
+/** What stands before the path in the client's URLs. */
+function prefixOf({ hostKind, root, rootText }: Target): string {
+  return hostKind === 'path' ? `/${namespaceOf(root)}/${encodeSegment(rootText)}` : ''
+}
+
+/** `Ipfs-Uri` escapes all but the unreserved characters. */
+function uriPathOf(segments: readonly string[]): string {
+  return segments.map(segment => `/${encodeSegment(segment).replace(/[$&+,:;=@]/g, encodeURIComponent)}`).join('')
+}
+
+function ifAscii(text: string): string | undefined {
+  return /^[ -~]*$/.test(text) ? text : undefined
+}
+
+function escapeHtml(text: string): string {
+  return text.replace(/[&<>"']/g, character => `&#${character.charCodeAt(0)};`)
+}

@@ -1,0 +1,30 @@
+/** The form of the response that a request asks for, by the rules of Kubo. */
+import type { IncomingHttpHeaders } from 'node:http'
+
+/** `web` is the default: the file, the page or the listing. */
+export type Format = 'web' | 'raw' | 'car' | 'ipns-record' | 'other'
+
+const byParameter = new Map<string | null, Format>([
+  ['raw', 'raw'],
+  ['car', 'car'],
+  ['ipns-record', 'ipns-record'],
+  ...['tar', 'json', 'cbor', 'dag-json', 'dag-cbor'].map(name => [name, 'other'] as const)
+])
+const byMediaType = new Map<string, Format>([
+  ['application/vnd.ipld.raw', 'raw'],
+  ['application/vnd.ipld.car', 'car'],
+  ['application/vnd.ipfs.ipns-record', 'ipns-record']
+])
+
+/** A known `format` parameter decides, or else the first special type in `Accept`. */
+export function formatOf(query: string, headers: IncomingHttpHeaders): Format {
+  const named = query === '' ? undefined : byParameter.get(new URLSearchParams(query).get('format'))
+  if (named !== undefined) return named
+  const [, type] = /(?:^|,)[ \t]*(application\/(?:vnd\.ipld|vnd\.ipfs|x-tar|json|cbor)[^,; \t]*)/.exec(acceptOf(headers) ?? '') ?? []
+  return type === undefined ? 'web' : (byMediaType.get(type.toLowerCase()) ?? 'other')
+}
+
+/** The `Accept` header for Kubo. One that is not ASCII is dropped, because Go knows more kinds of space. */
+export function acceptOf({ accept }: IncomingHttpHeaders): string | undefined {
+  return accept !== undefined && /^[\t -~]*$/.test(accept) ? accept : undefined
+}

@@ -1,0 +1,60 @@
+/** A `ContentApi` for a gateway without a peer. Roots come from a `MemoryCluster`, and this peer's Kubo holds everything. */
+import type { Duplex } from 'node:stream'
+import type { ContentApi, Location } from '../../src/content/api.ts'
+import { defaultGatewayConfig, type GatewayConfig, type Resolution } from '../../src/content/names.ts'
+import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
+import { otherVersionOf } from '../../src/text/codec.ts'
+import type { Cid, PeerId } from '../../src/types.ts'
+import { MemoryCluster } from './memory-cluster.ts'
+
+export class MemoryContent implements ContentApi {
+  readonly self = 'self' as PeerId
+  /** Answers of `locate` that come before the pins. */
+  readonly locations = new Map<Cid, Location>()
+  readonly denied = new Set<Cid>()
+  readonly names = new Map<string, Resolution>()
+  /** Every name that was asked for. */
+  readonly resolved: string[] = []
+  config: GatewayConfig = defaultGatewayConfig
+  readonly #cluster: Pick<MemoryCluster, 'allocation'>
+
+  constructor(cluster: Pick<MemoryCluster, 'allocation'> = new MemoryCluster()) {
+    this.#cluster = cluster
+  }
+
+  async locate(cid: Cid): Promise<Location> {
+    for (const version of bothVersions(cid)) {
+      const location = this.locations.get(version)
+      if (location) return location
+      const pin = await this.#cluster.allocation(version).catch(ignoreNotPinned)
+      if (pin) return { kind: 'found', extent: pin.mode === 'recursive' ? 'dag' : 'block', holders: [{ peer: this.self }] }
+    }
+    return { kind: 'absent' }
+  }
+
+  isDenied(cid: Cid): boolean {
+    return bothVersions(cid).some(version => this.denied.has(version))
+  }
+
+  hasDenyRules(): boolean {
+    return this.denied.size > 0
+  }
+
+  async resolveName(name: string): Promise<Resolution> {
+    this.resolved.push(name)
+    return this.names.get(name) ?? { kind: 'absent' }
+  }
+
+  async gatewayConfig(): Promise<GatewayConfig> {
+    return this.config
+  }
+
+  connect(peer: PeerId): Promise<Duplex> {
+    return Promise.reject(new ClusterError({ code: 'peer_unreachable', peer }, 'there is no other peer'))
+  }
+}
+
+function bothVersions(cid: Cid): readonly Cid[] {
+  const other = otherVersionOf(cid)
+  return other === undefined ? [cid] : [cid, other]
+}
