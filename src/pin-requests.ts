@@ -57,16 +57,15 @@ const baseKey = `${prefix}base`
 const authorKey = 'flotilla/by'
 /** Limit for the origins of one pin. Those of the newest requests are kept. */
 const originsMax = 20
-/** The requests of pins that have many. Parsing a thousand takes milliseconds, and every listener of a change asks for them. */
+/** The requests that are stored in metadata. Parsing one costs as much as decoding its pin, and every listener of a change asks for them. */
 const parsed = new WeakMap<Pin, readonly PinRequest[]>()
-const manyRequests = 8
 
 /** All requests of a pin. The base request, if there is one, comes first. */
 export function requestsOf(pin: Pin): readonly PinRequest[] {
   const known = parsed.get(pin)
   if (known !== undefined) return known
   const requests = parseRequests(pin)
-  if (requests.length >= manyRequests) parsed.set(pin, requests)
+  if (hasRequests(pin)) parsed.set(pin, requests)
   return requests
 }
 

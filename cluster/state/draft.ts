@@ -24,6 +24,8 @@ export interface PinChange {
   readonly after: Pin | undefined
   /** The encoded form of `after`. */
   readonly record: Uint8Array | undefined
+  /** That of `before`, if the trash has needed it. Saves encoding it again for the hash. */
+  readonly recordBefore?: Uint8Array | undefined
   /** Log index of the operation. */
   readonly index: number
 }
@@ -122,7 +124,8 @@ export class Draft {
     const before = this.#present.get(cid)
     const version = before?.version ?? 0
     if (basedOn !== version || !this.#isCurrent(quota) || (restored && !this.#isInTrash(restored))) return { status: 'conflict', version }
-    const change = this.#put(cid, isPin ? (operation.record ?? recordOf(operation.pin)) : undefined, index)
+    const recordBefore = removal?.record === null ? before && encodePin(before) : undefined
+    const change = this.#put(cid, isPin ? (operation.record ?? recordOf(operation.pin)) : undefined, { index, recordBefore })
     if (quota !== undefined) this.#update(pinnedUnder(this.registry.tokens, quota.prefix, index))
     if (removal !== undefined) this.#addToTrash(removal, change)
     if (restored !== undefined) this.#editTrash(restored, index)
@@ -138,11 +141,11 @@ export class Draft {
     return row !== undefined && (typeof change === 'string' || !change.some(key => row.taken.includes(key)))
   }
 
-  #addToTrash(removal: Removal, { cidBytes, before, index }: PinChange): void {
-    if (before === undefined) return
+  #addToTrash(removal: Removal, { cidBytes, before, recordBefore, index }: PinChange): void {
+    const record = removal.record ?? recordBefore
+    if (before === undefined || record === undefined) return
     const { stamp, by, address, port, reason, heldUntil, count, deniedCid } = removal
     const id = Buffer.concat([stamp, cidBytes])
-    const record = removal.record ?? encodePin(before)
     this.#putTrash(id, {
       id,
       by,
@@ -212,17 +215,17 @@ export class Draft {
       if (before === undefined) added++
       else if (existing === 'replace' && !isSame(before, record)) replaced++
       else continue
-      this.#put(cid, record, index)
+      this.#put(cid, record, { index })
     }
     return { status: 'merged', added, replaced, unchanged: records.length - added - replaced }
   }
 
-  #put(cid: Cid, given: PinRecord | undefined, index: number): PinChange {
+  #put(cid: Cid, given: PinRecord | undefined, { index, recordBefore }: Pick<PinChange, 'index' | 'recordBefore'>): PinChange {
     const before = this.#present.get(cid)
     const after = given && { ...given.pin, version: index }
     this.#present.set(cid, after)
     const bytes = given?.cid ?? cidBytes(cid)
-    const change = { cid, cidBytes: bytes, before, after, record: given && withVersion(given.bytes, index), index }
+    const change = { cid, cidBytes: bytes, before, after, record: given && withVersion(given.bytes, index), recordBefore, index }
     this.changes.push(change)
     return change
   }

@@ -88,7 +88,7 @@ export function numberKey(prefix: string, number: number, rest?: Uint8Array): Ui
 }
 
 export function numberOf(prefix: string, bytes: Uint8Array): number {
-  const at = text.encode(prefix).length
+  const at = headOf(prefix).length
   return Number(new DataView(bytes.buffer, bytes.byteOffset + at, 8).getBigUint64(0))
 }
 

@@ -3,7 +3,15 @@
  * pins. A row is only a hint: if its request is gone, it is ignored.
  */
 
-import { isServiceRequestOf, type PinRequest, type Requested, type RequestFilter, requestIn, requestsOf } from '../../src/pin-requests.ts'
+import {
+  hasRequests,
+  isServiceRequestOf,
+  type PinRequest,
+  type Requested,
+  type RequestFilter,
+  requestIn,
+  requestsOf
+} from '../../src/pin-requests.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import { firstBytesOf, type Moment } from '../../src/text/moment.ts'
 import type { Pin } from '../../src/types.ts'
@@ -17,6 +25,8 @@ import type { Range, Rows, WriteOp } from './store.ts'
 const prefix = 'w/'
 /** Prefix of the expiry times of requests, with the layout of the pins' expiry index. */
 export const requestExpiries = 'v/'
+const rowHead = key(prefix)
+const empty = new Uint8Array()
 const zero = new Uint8Array(1)
 const value = Buffer.alloc(1)
 const none: readonly WriteOp[] = []
@@ -47,12 +57,14 @@ export function requestWrites({ cidBytes, before, after }: Pick<PinChange, 'cidB
 }
 
 /** The requests in the metadata of `pin` that `known` does not have. */
-function requestsBeyond(pin: Pin | undefined, known: Pin | undefined): readonly PinRequest[] {
+export function requestsBeyond(pin: Pin | undefined, known: Pin | undefined): readonly PinRequest[] {
   const requests: PinRequest[] = []
-  if (pin === undefined) return requests
+  if (pin === undefined || !hasRequests(pin)) return requests
+  // The listeners of the change get the same list without parsing it again.
+  if (known === undefined) return requestsOf(pin).filter(({ key }) => key !== '')
   for (const entry in pin.metadata) {
     const text = pin.metadata[entry] ?? ''
-    const request = text === known?.metadata[entry] ? undefined : requestIn(entry, text, pin)
+    const request = text === known.metadata[entry] ? undefined : requestIn(entry, text, pin)
     if (request !== undefined) requests.push(request)
   }
   return requests
@@ -61,14 +73,13 @@ function requestsBeyond(pin: Pin | undefined, known: Pin | undefined): readonly 
 function keysOf(requests: readonly PinRequest[], cid: Uint8Array): readonly Uint8Array[] {
   const keys: Uint8Array[] = []
   for (const { user, name, created, expireAt } of requests) {
-    for (const owner of new Set(['', user])) for (const label of new Set(['', name])) keys.push(rowOf(owner, label, created, cid))
+    const suffix = timeKey('', created, cid)
+    const labels = name === '' ? [empty] : [empty, nameBytes(name)]
+    for (const owner of user === '' ? [empty] : [empty, nameBytes(user)])
+      for (const label of labels) keys.push(Buffer.concat([rowHead, owner, zero, label, zero, suffix]))
     if (expireAt !== undefined) keys.push(timeKey(requestExpiries, expireAt, cid))
   }
   return keys
-}
-
-function rowOf(user: string, name: string, created: number, cid: Uint8Array): Uint8Array {
-  return Buffer.concat([ownHead(user, name), timeKey('', created, cid)])
 }
 
 /** The part of a key before the time. An empty user or name stands for all. */

@@ -45,8 +45,9 @@ export function writeSummary({ count, index, hash, requestRows }: Summary): Writ
   ]
 }
 
-export function changed({ count, hash, requestRows }: Summary, { cidBytes, before, after, record, index }: PinChange): Summary {
-  const gone = before === undefined ? 0n : hashOf(cidBytes, encodePin(before))
+export function changed({ count, hash, requestRows }: Summary, change: PinChange): Summary {
+  const { cidBytes, before, after, record, recordBefore, index } = change
+  const gone = before === undefined ? 0n : hashOf(cidBytes, recordBefore ?? encodePin(before))
   const here = record === undefined ? 0n : hashOf(cidBytes, record)
   return {
     count: count + Number(after !== undefined) - Number(before !== undefined),
