@@ -28,7 +28,10 @@ export function buildPins({ self, clock, settings, store, network, tasks, pinset
   const { candidates, agreedTimeMs, nowMs, features } = peers
   const owners = new Owners(() => pinset.tokens)
   const holders = { rpc: network, members: () => peers.roster.peers }
-  const usage = new Usage({ pinset, store, clock, tasks, measure: (some, options) => sizesAtHolders(holders, some, options) })
+  const canMeasure = () =>
+    tracker.kuboError === '' ||
+    peers.roster.peers.some(({ id, isAlive }) => id !== self && isAlive && monitor.of(id)?.report.kuboError === '')
+  const usage = new Usage({ pinset, store, clock, tasks, canMeasure, measure: (some, options) => sizesAtHolders(holders, some, options) })
   const quotas: Quotas = new Quotas({ pinset, usage, sizes: ipfs.sizes, clock, expire: options => pins.expire(options) })
   // The longest delay of any member applies, so that it does not matter which peer takes a removal.
   const delayMs = () =>

@@ -6,7 +6,7 @@
  * changes, measurements and a full count can overlap, and memory holds only the totals.
  */
 import { isFault } from '../../src/errors.ts'
-import { type PinRequest, requestIn, requestsOf } from '../../src/pin-requests.ts'
+import { ownRequests, requestsOf } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
@@ -16,6 +16,7 @@ import type { Cid, Pin } from '../../src/types.ts'
 import type { PinChange } from '../state/draft.ts'
 import { keyText } from '../state/keys.ts'
 import type { Pinset } from '../state/pinset.ts'
+import { requestsBeyond } from '../state/request-rows.ts'
 import type { Store, WriteOp } from '../state/store.ts'
 import { type Entry, entryCids, entryWrites, readEntries, stampKey, Totals } from './usage-rows.ts'
 
@@ -24,6 +25,8 @@ export interface UsageParts {
   readonly store: Store
   /** The measured bytes of pins; `null` where no holder has them yet. */
   readonly measure: (pins: readonly Pin[], options: Abortable) => Promise<readonly (number | null)[]>
+  /** Whether the Kubo of any member answers. Default: yes. */
+  readonly canMeasure?: () => boolean
   readonly clock: Clock
   readonly tasks: Pick<Tasks, 'signal'>
 }
@@ -52,23 +55,26 @@ interface Item {
   readonly tally: Tally
   readonly cid: Cid
   readonly measured?: Entry
+  /** What the pin counts after its last change, until it is measured; `null`: nothing. Without it, the pin is read. */
+  readonly estimated?: Entry | null
 }
 
 const pageMax = 500
-/** A prefix with a change beyond this number is counted anew. */
-const changedMax = 50_000
 /** Changes are collected for this long. It is also the shortest time from one round of measuring to the next. */
 const roundMs = 500
 /** Pins that a round measures. While many pins change, it takes fewer, and leaves Kubo to them. */
 const roundPins = { idle: 100, busy: 10 }
 const busyChanges = 100
 const pauseMsMax = 60_000
+/** The pause while no Kubo answers. */
+const blockedMs = 5_000
 const idleMs = 3_600_000
 /** A larger estimate is nonsense, and would make the sums inexact. */
 const estimateBytesMax = 2 ** 46
 
 export class Usage {
   readonly #parts: UsageParts
+  readonly #changedMax: number
   readonly #tallies = new Map<string, Tally>()
   /** Of the prefixes in `#tallies`. */
   readonly #lengths = new Set<number>()
@@ -78,7 +84,9 @@ export class Usage {
   #changes = 0
   #stamp = ''
 
-  constructor(parts: UsageParts) {
+  /** @param settings.changedMax a prefix with a change beyond this number is counted anew */
+  constructor(parts: UsageParts, { changedMax = 50_000 } = {}) {
+    this.#changedMax = changedMax
     this.#parts = parts
   }
 
@@ -93,6 +101,7 @@ export class Usage {
     subscriptions.use(
       pinset.onReplaced(() => {
         for (const tally of this.#tallies.values()) tally.isStale = true
+        this.#changed.clear()
         this.#wakeup.wake()
       })
     )
@@ -147,19 +156,29 @@ export class Usage {
     if (this.#tallies.size + this.#parts.pinset.tokens.byName.size === 0) return
     this.#changes += changes.length
     for (const change of changes)
-      for (const name of changedNames(change))
-        for (const length of this.#lengths) {
-          const tally = this.#tallies.get(name.slice(0, length))
-          if (tally === undefined) continue
-          if (this.#changed.size < changedMax) this.#changed.set(nameOf({ tally, cid: change.cid }), { tally, cid: change.cid })
-          else tally.isStale = true
-        }
+      for (const tally of this.#talliesOf(change)) {
+        const item = { tally, cid: change.cid, estimated: estimateOf(tally.prefix, change.after) }
+        const name = nameOf(item)
+        // An item that waits is always replaced, or it would undo what the count finds.
+        if (this.#changed.size < this.#changedMax || this.#changed.has(name)) this.#changed.set(name, item)
+        else tally.isStale = true
+      }
     this.#wakeup.wake()
+  }
+
+  #talliesOf(change: PinChange): ReadonlySet<Tally> {
+    const tallies = new Set<Tally>()
+    for (const name of changedNames(change))
+      for (const length of this.#lengths) {
+        const tally = this.#tallies.get(name.slice(0, length))
+        if (tally !== undefined) tallies.add(tally)
+      }
+    return tallies
   }
 
   /** @returns the pause until the next round */
   async #round(signal: AbortSignal): Promise<number> {
-    const { pinset, clock } = this.#parts
+    const { pinset, clock, canMeasure = () => true } = this.#parts
     await clock.sleep(roundMs, { signal })
     const max = this.#changes > busyChanges ? roundPins.busy : roundPins.idle
     this.#changes = 0
@@ -182,8 +201,10 @@ export class Usage {
     await this.#settle()
     const open = () => [...this.#tallies.values()].filter(({ totals }) => totals.unmeasured > 0).sort((a, b) => a.dueMs - b.dueMs)
     const due = open().filter(({ dueMs }) => dueMs <= clock.monotonicMs())
-    await this.#measure(due, { max, signal })
+    const isBlocked = due.length > 0 && !canMeasure()
+    if (!isBlocked) await this.#measure(due, { max, signal })
     await this.#settle({ isStamped: true })
+    if (isBlocked) return blockedMs
     const [next] = open()
     return next === undefined ? idleMs : Math.max(0, next.dueMs - clock.monotonicMs())
   }
@@ -263,18 +284,18 @@ export class Usage {
 
   async #compare(items: readonly Item[]): Promise<void> {
     const { pinset, store, clock } = this.#parts
-    const read = async (cid: Cid) => {
-      const pin = await pinset.get(cid)
-      return [cid, pin && { mode: pin.mode, requests: requestsOf(pin) }] as const
-    }
+    const read = async (cid: Cid) => [cid, await pinset.get(cid)] as const
+    const unknown = new Set(items.flatMap(({ cid, estimated }) => (estimated === undefined ? [cid] : [])))
     const rows = items.map(({ tally: { prefix }, cid }) => ({ prefix, cid }))
-    const [entries, ...found] = await Promise.all([readEntries(store, rows), ...[...new Set(items.map(({ cid }) => cid))].map(read)])
+    const [entries, ...found] = await Promise.all([readEntries(store, rows), ...[...unknown].map(read)])
     const pins = new Map(found)
     const writes: WriteOp[] = []
     const touched = new Set<Tally>()
-    for (const [at, { tally, cid, measured }] of items.entries()) {
+    for (const [at, { tally, cid, measured, estimated = estimateOf(tally.prefix, pins.get(cid)) }] of items.entries()) {
       const before = entries[at]
-      const after = tally.isDropped ? undefined : entryOf(tally.prefix, pins.get(cid), measured ?? before)
+      const known = measured ?? before
+      const after =
+        tally.isDropped || estimated === null ? undefined : known?.isMeasured && known.mode === estimated.mode ? known : estimated
       if (before?.bytes === after?.bytes && before?.mode === after?.mode && before?.isMeasured === after?.isMeasured) continue
       if (before) tally.totals.add(before, -1)
       if (after) tally.totals.add(after, 1)
@@ -316,29 +337,21 @@ function nameOf({ tally, cid }: Item): string {
   return `${cid} ${tally.prefix}`
 }
 
-/** @param known an earlier entry, which stays if it is measured */
-function entryOf(
-  prefix: string,
-  pin: (Pick<Pin, 'mode'> & { readonly requests: readonly PinRequest[] }) | undefined,
-  known: Entry | undefined
-): Entry | undefined {
-  const own = pin?.requests.filter(({ name }) => name.startsWith(prefix)) ?? []
-  if (pin === undefined || own.length === 0) return undefined
-  if (known?.isMeasured && known.mode === pin.mode) return known
+/** `null` if the pin has no request under the prefix. */
+function estimateOf(prefix: string, pin: Pin | undefined): Entry | null {
+  const own = pin === undefined ? [] : ownRequests(requestsOf(pin), prefix)
+  if (pin === undefined || own.length === 0) return null
   const estimates = own.flatMap(({ size = -1 }) => (Number.isInteger(size) && size >= 0 && size <= estimateBytesMax ? [size] : []))
   return { bytes: estimates.length === 0 ? null : Math.max(...estimates), mode: pin.mode, isMeasured: false }
 }
 
 /** The names of the requests that a change may concern. Equal entries are not parsed, because a pin can have a thousand. */
-function* changedNames({ before, after }: PinChange): Iterable<string> {
-  const isSameMode = before?.mode === after?.mode
+function changedNames({ before, after }: PinChange): readonly string[] {
+  const names: string[] = []
   for (const [pin, other] of [[before, after] as const, [after, before] as const]) {
     if (pin === undefined) continue
-    yield pin.name
-    for (const entry in pin.metadata) {
-      const text = pin.metadata[entry] ?? ''
-      const request = isSameMode && text === other?.metadata[entry] ? undefined : requestIn(entry, text, pin)
-      if (request !== undefined) yield request.name
-    }
+    names.push(pin.name)
+    for (const { name } of requestsBeyond(pin, pin.mode === other?.mode ? other : undefined)) names.push(name)
   }
+  return names
 }

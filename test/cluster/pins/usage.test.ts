@@ -11,6 +11,8 @@ import { MemoryDisk } from '../../support/memory-store.ts'
 import { examplePin } from '../../support/pins.ts'
 import { PinsetWorld } from '../../support/pinset-world.ts'
 
+const changedMax = 1_200
+
 class World extends PinsetWorld {
   readonly clock = new ManualClock()
   /** What the holders have measured, by mode and CID. */
@@ -18,6 +20,7 @@ class World extends PinsetWorld {
   readonly asked: Cid[] = []
   /** Prefixes whose index was read. */
   readonly counted: string[] = []
+  hasKubo = true
   usage!: Usage
   stop: () => Promise<void> = async () => {}
 
@@ -45,7 +48,10 @@ class World extends PinsetWorld {
       this.asked.push(...pins.map(({ cid }) => cid))
       return pins.map(({ cid, mode }) => this.sizes.get(`${mode} ${cid}`) ?? null)
     }
-    this.usage = new Usage({ pinset: this.pinset, store: this.store, clock: this.clock, tasks, measure })
+    this.usage = new Usage(
+      { pinset: this.pinset, store: this.store, clock: this.clock, tasks, measure, canMeasure: () => this.hasKubo },
+      { changedMax }
+    )
     const subscription = await this.usage.start()
     const running = this.usage.run(tasks.signal).catch(error => assert.equal(error, tasks.signal.reason))
     this.stop = async () => {
@@ -123,6 +129,55 @@ test('many pins are measured at a bounded rate, those that nobody has delay no o
   const { length } = world.asked
   await world.clock.advance(7_200_000)
   assert.equal(world.asked.length, length)
+})
+
+test('nothing is measured while no Kubo answers, and everything soon after one does', async () => {
+  await using world = await World.with('a/')
+  world.hasKubo = false
+  world.sizes.set(`recursive ${one}`, 100)
+  await world.merge(pinOf(one, [{ name: 'a/', size: 5 }]))
+  await world.clock.advance(60_000)
+  assert.deepEqual([await world.use('a/'), world.asked], [[1, 5, 0], []])
+  world.hasKubo = true
+  await world.clock.advance(6_000)
+  assert.deepEqual(await world.use('a/'), [1, 100, 0])
+})
+
+test('a change is counted without reading its pin again', async () => {
+  await using world = await World.with('a/', 'b/')
+  await Promise.all([world.use('a/'), world.use('b/')])
+  await world.merge(pinOf(one, [{ name: 'a/', size: 5 }]), pinOf(two, [{ name: 'a/', size: 30 }]))
+  await world.merge(pinOf(two, [{ name: 'b/', size: 30 }]))
+  world.pinset.get = () => assert.fail('a pin was read')
+  assert.deepEqual(
+    [await world.use('a/'), await world.use('b/')],
+    [
+      [1, 5, 0],
+      [1, 30, 0]
+    ]
+  )
+})
+
+test('changes that wait are not counted if later ones overflow the queue, or if a snapshot replaces the state', async () => {
+  for (const isReplaced of [false, true]) {
+    await using world = await World.with('a/')
+    world.hasKubo = false
+    await world.use('a/')
+    // More than a page, so that some are compared after the first page of the count.
+    const cids = cidsOf('waiting', changedMax + 1)
+    await world.merge(...cids.slice(0, isReplaced ? changedMax : undefined).map(cid => pinOf(cid, [{ name: 'a/', size: 1 }])))
+    const later = cids.map(cid => pinOf(cid, [{ name: 'a/', size: 2 }]))
+    if (isReplaced) {
+      const unnoticed = world.pinset.within(world.state.current)
+      await unnoticed.start()
+      const { pinset } = world
+      world.pinset = unnoticed
+      await world.merge(...later)
+      world.pinset = pinset
+      ;(await pinset.adopt(world.state.current))()
+    } else await world.merge(...later)
+    assert.deepEqual(await world.use('a/'), [cids.length, 2 * cids.length, 0])
+  }
 })
 
 test('the rows of a prefix go with its last token', async () => {
