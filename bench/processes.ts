@@ -24,12 +24,12 @@ export function memoryKiB(pid: number, which: 'VmRSS' | 'VmHWM' = 'VmRSS'): numb
   return Number(new RegExp(`${which}:\\s+(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1] ?? 0)
 }
 
-/** Waits until the processes have nothing left to do (less than a quarter of a core), or `limitMs`. @returns whether they are done */
-export async function settled(pids: readonly number[], limitMs: number): Promise<boolean> {
+/** Waits until the processes have nothing left to do (less than `share` of a core), or `limitMs`. @returns whether they are done */
+export async function settled(pids: readonly number[], limitMs: number, { share = 0.25 } = {}): Promise<boolean> {
   for (const end = performance.now() + limitMs; performance.now() < end; ) {
     const before = cpuMs(pids)
     await sleep(500)
-    if (cpuMs(pids) - before < 125) return true
+    if (cpuMs(pids) - before < 500 * share) return true
   }
   return false
 }
