@@ -76,6 +76,11 @@ export class HolderOrder {
     return this.#ordered(listed, id => (isKuboUp(id) ? 0 : 2))
   }
 
+  /** The members that are alive. */
+  all(): readonly Holder[] {
+    return this.among(new Set(this.#parts.members().map(({ id }) => id)))
+  }
+
   /** Whether a holder had no unfinished pin when it had already applied this one. */
   #isReported(peer: PeerId, pin: Pin): boolean {
     const report = this.#parts.reportOf(peer)

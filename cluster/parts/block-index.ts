@@ -50,6 +50,7 @@ export function buildBlockIndex(core: Core, { roster, absences }: PeersParts) {
   return {
     index,
     search,
+    holders,
     locator: new Locator({ self, pinset, members, holders, queues, isDispensable, clock }),
     start() {
       const applied = () => agreed.consensus.status().applied

@@ -9,7 +9,7 @@ import type { PeersParts } from './peers.ts'
 
 export type ContentParts = ReturnType<typeof buildContent>
 
-export function buildContent(core: Core, { roster }: PeersParts, { locator }: BlockIndexParts) {
+export function buildContent(core: Core, { roster }: PeersParts, { locator, holders }: BlockIndexParts) {
   const { self, pinset, network, agreed, ipfs, clock, log, settings, opened, tasks } = core
   const gateways = new GatewayService(
     { carrier: network.carrier, kubo: ipfs.kubo, clock, log },
@@ -28,6 +28,8 @@ export function buildContent(core: Core, { roster }: PeersParts, { locator }: Bl
       agreed.requireState()
       return locator.locate(cid, options)
     },
+
+    members: () => holders.all(),
 
     isDenied: cid => pinset.denyRuleOf(cid) !== undefined,
 

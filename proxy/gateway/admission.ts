@@ -89,7 +89,7 @@ export class Admission implements Disposable {
   }
 }
 
-/** A pipelined response gets its socket when those before it have ended. If the client leaves earlier, it never emits `close`. */
+/** A pipelined response gets its socket when those before it have ended. If the client leaves earlier, older versions of Node emit no `close` for it. */
 function whenDone({ socket }: IncomingMessage, response: ServerResponse): Promise<void> {
   if (socket.destroyed) return Promise.resolve()
   return new Promise(resolve => {

@@ -28,6 +28,6 @@ export async function ipnsRecordOf(upstream: Upstream, name: PeerId, signal: Abo
     return { record: body, etag: `"${headers.etag?.replaceAll('"', '')}"`, maxAgeSeconds }
   }
   // Kubo has status 500 for a name without a record, so only the text tells that from a fault.
-  if (statusCode < 500 || body.includes('routing: not found')) return undefined
+  if (statusCode === 404 || body.includes('routing: not found')) return undefined
   throw new ClusterError({ code: 'kubo_error', status: statusCode, kuboCode: 0 }, `Kubo could not look this name up: status ${statusCode}`)
 }

@@ -23,7 +23,7 @@ export interface RouterSettings {
 }
 
 export interface RouterParts {
-  readonly content: Pick<ContentApi, 'locate' | 'isDenied'>
+  readonly content: Pick<ContentApi, 'locate' | 'isDenied' | 'members'>
   /** @returns `undefined` if the name has no record, or none that may be served */
   ipnsRecord(name: PeerId, signal: AbortSignal): Promise<IpnsAnswer | undefined>
 }
@@ -103,10 +103,11 @@ export class Router {
 
   /** Knows the providers that it names. */
   #peers(call: RouterCall, key: string, query: URLSearchParams): void {
-    const { reply } = call
+    const { reply, client } = call
     const id = tryPeerId(key)
     if (id === undefined) return refuse(reply, textErrors, 422, 'the path has no peer id: expected text like 12D3Koo… or bafz…')
-    const known = this.#gatewayFor(reply.request.raw)
+    const members = this.#settings.listsKubos ? this.#parts.content.members() : []
+    const known = [...this.#gatewayFor(reply.request.raw), ...kuboRecords(members, { isForLocalClient: client.isLocal })]
     const records = known.filter(({ ID }) => ID === id)
     this.#sendRecords(call, 'Peers', filterRecords(records, query))
   }

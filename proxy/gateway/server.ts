@@ -9,6 +9,7 @@ import { disconnectSignal } from '../http/paths.ts'
 import { textErrors } from '../http/reply.ts'
 import type { OpenServer } from '../http/server.ts'
 import { Admission, type AdmissionParts, type AdmissionSettings } from './admission.ts'
+import { answerCertificateQuestion, certificatesPath } from './certificates.ts'
 import type { Client } from './clients.ts'
 import { addFollowers } from './followers.ts'
 import { ipnsRecordOf } from './ipns-records.ts'
@@ -74,10 +75,12 @@ class Gateway {
   readonly #content: ContentApi
   readonly #responder: Responder
   readonly #router: Router
+  readonly #isPinnedOnly: boolean
 
   constructor(upstream: Upstream, { content }: GatewayParts, { pinnedOnly, basicAuth, router }: GatewaySettings) {
     const settings = { pinnedOnly, hasUsers: basicAuth !== null }
     this.#content = content
+    this.#isPinnedOnly = pinnedOnly
     const sites = new Sites(content, settings)
     this.#responder = new Responder({ upstream, content, sites }, settings)
     const ipnsRecord = (name: PeerId, signal: AbortSignal) =>
@@ -103,6 +106,8 @@ class Gateway {
     }
     if (request.method === 'OPTIONS') return this.#responder.respondToOptions(reply, signal)
     const target = await targetOf(request, this.#content, { signal })
+    if (target.kind === 'other' && request.url?.split('?', 1)[0] === certificatesPath)
+      return answerCertificateQuestion(reply, this.#content, { isPinnedOnly: this.#isPinnedOnly, signal })
     if (target.kind === 'other') throw new Refusal(404, 'this gateway shows /ipfs/<cid> and /ipns/<name>, and nothing else')
     if (target.kind === 'redirect') return sendRedirect(reply, target)
     await this.#responder.respond(target, reply, signal)

@@ -9,7 +9,6 @@ import type { ContentApi } from '../../src/content/api.ts'
 import type { GatewayConfig, GatewayHost, Resolution } from '../../src/content/names.ts'
 import { invalid } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import type { Cid } from '../../src/types.ts'
 import { type Format, formatOf } from './format.ts'
 import { type Redirect, Refusal } from './refusal.ts'
 import { encodePath, type Path, type RequestUrl, requestUrlOf, withoutDots } from './request-url.ts'
@@ -65,16 +64,6 @@ export async function targetOf(request: Request, names: Names, options: Abortabl
   const target = { kind: 'content', ...place, query, kuboQuery, format } as const
   if (!target.redirect) check(target, request, (known ?? subdomain?.known ?? config).isTrustlessOnly)
   return target
-}
-
-/** The CID that a subdomain or a DNSLink domain shows; `undefined` for any other host. */
-export async function rootOfHost(host: string, names: Names, options: Abortable): Promise<Cid | undefined> {
-  const config = await names.gatewayConfig()
-  const known = knownHostOf(host, config)
-  const root = (known ? undefined : subdomainOf(host, config)?.root) ?? ((known ?? config).hasDnsLink ? dnsLinkOf(host) : undefined)
-  if (root === undefined || root.kind === 'cid') return root?.cid
-  const resolution = await names.resolveName(root.name, options)
-  return resolution.kind === 'found' ? resolution.root : undefined
 }
 
 interface Subdomain {

@@ -275,7 +275,9 @@ function createApp(
 /** Answers `CONNECT`, and reads further requests from the same socket, as Kubo does. They are checked like any others. */
 function acceptConnect(server: Server | HttpsServer, connectionEvent: 'connection' | 'secureConnection'): void {
   const tunnels = new WeakSet<Duplex>()
-  server.on('connect', (_request: IncomingMessage, socket: Duplex, head: Buffer) => {
+  server.on('connect', ({ headers }: IncomingMessage, socket: Duplex, head: Buffer) => {
+    // In a tunnel through a trusted proxy, a client could write this header itself.
+    if (headers['x-forwarded-for'] !== undefined) return void socket.destroy()
     // Each `CONNECT` adds listeners to the socket.
     if (tunnels.has(socket)) return void socket.destroy()
     tunnels.add(socket)

@@ -20,6 +20,9 @@ export interface ContentApi {
    */
   locate(cid: Cid, options: { readonly isPinnedOnly: boolean } & Abortable): Promise<Location>
 
+  /** The members that are alive. */
+  members(): readonly Holder[]
+
   /** Whether a deny rule names the multihash of `cid`. */
   isDenied(cid: Cid): boolean
 

@@ -1,6 +1,28 @@
-/** Two certificates with their keys, valid for a hundred years and only for tests; and one that has expired. */
+/** Certificates with their keys, valid for a hundred years and only for tests; and one that has expired. */
 
 export const certificates = {
+  /** For the subdomains of docs/production/Caddyfile. */
+  wildcard: {
+    cert: `-----BEGIN CERTIFICATE-----
+MIIBsjCCAVigAwIBAgIUWlWWL/oxySRsw62GCwLnpYyB6nkwCgYIKoZIzj0EAwIw
+EzERMA8GA1UEAwwId2lsZGNhcmQwIBcNMjYxMjI2MTczNjQ1WhgPMjEyNjEyMDIx
+NzM2NDVaMBMxETAPBgNVBAMMCHdpbGRjYXJkMFkwEwYHKoZIzj0CAQYIKoZIzj0D
+AQcDQgAE7CGk9BQw2kbq68lonZH+aJmuoGKoVA6BB3HYBz26quaeTQihgJrLVmbf
+AEZVD7Hy8NkOc+r5gbLQAdfe5CwOV6OBhzCBhDAdBgNVHQ4EFgQUwGhKxeh79nnC
+ylzMz7pEY+kU8JIwHwYDVR0jBBgwFoAUwGhKxeh79nnCylzMz7pEY+kU8JIwDwYD
+VR0TAQH/BAUwAwEB/zAxBgNVHREEKjAoghIqLmlwZnMuZXhhbXBsZS5uZXSCEiou
+aXBucy5leGFtcGxlLm5ldDAKBggqhkjOPQQDAgNIADBFAiBbubuFTw/m1mt8/2V4
+4Mge6yQOFSt98dNIk65eVYraiQIhALp0GKWRdv6caT3XXRMU5VTdogZZxZIdGHF3
+6nhpdI6K
+-----END CERTIFICATE-----
+`,
+    key: `-----BEGIN PRIVATE KEY-----
+MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQgaajAQmRDzD/RMt99
+BvCaVsH3Dgu74qDt/xuOaNO95jmhRANCAATsIaT0FDDaRurryWidkf5oma6gYqhU
+DoEHcdgHPbqq5p5NCKGAmstWZt8ARlUPsfLw2Q5z6vmBstAB197kLA5X
+-----END PRIVATE KEY-----
+`
+  },
   first: {
     cert: `-----BEGIN CERTIFICATE-----
 MIIBdzCCAR2gAwIBAgIUe2Ve2RMSl02o1WVjfOc48Dd/bIwwCgYIKoZIzj0EAwIw

@@ -1,6 +1,6 @@
 /** A `ContentApi` for a gateway without a peer. Roots come from a `MemoryCluster`, and this peer's Kubo holds everything. */
 import type { Duplex } from 'node:stream'
-import type { ContentApi, Location } from '../../src/content/api.ts'
+import type { ContentApi, Holder, Location } from '../../src/content/api.ts'
 import { defaultGatewayConfig, type GatewayConfig, type Resolution } from '../../src/content/names.ts'
 import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
 import { otherVersionOf } from '../../src/text/codec.ts'
@@ -30,6 +30,10 @@ export class MemoryContent implements ContentApi {
       if (pin) return { kind: 'found', extent: pin.mode === 'recursive' ? 'dag' : 'block', holders: [{ peer: this.self }] }
     }
     return { kind: 'absent' }
+  }
+
+  members(): readonly Holder[] {
+    return [{ peer: this.self }]
   }
 
   isDenied(cid: Cid): boolean {

@@ -43,6 +43,7 @@ export async function openPublicGateway({ section, kubo = (_request, response) =
   const scripted: ContentApi = {
     self,
     locate: async () => ({ kind: 'found', extent: 'dag', holders: [{ peer: self }] }),
+    members: () => [],
     isDenied: () => false,
     hasDenyRules: () => false,
     resolveName: async () => ({ kind: 'absent' }),

@@ -98,3 +98,11 @@ test('requests are counted by status and source, and bytes while they flow', asy
   }
   for (const [name, value] of Object.entries(expected)) assert.equal(await gateway.metric(name), value, name)
 })
+
+test('there is no tunnel through a reverse proxy, in which a client could name itself', async () => {
+  await using gateway = await openPublicGateway()
+  const socket = connect(gateway.port, '127.0.0.1').end(
+    'CONNECT a.example:80 HTTP/1.1\r\nHost: a.example\r\nX-Forwarded-For: 192.0.2.1\r\n\r\n'
+  )
+  assert.deepEqual(await socket.toArray(), [])
+})

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { PeerRecord } from '../../../proxy/gateway/provider-records.ts'
 import type { ContentApi, Location } from '../../../src/content/api.ts'
+import type { Resolution } from '../../../src/content/names.ts'
 import { testCid } from '../../support/cids.ts'
 import { openPublicGateway, self } from '../../support/public-gateway.ts'
 
@@ -16,6 +17,7 @@ const addresses = [
 const holders = [{ peer: self, kubo: { id: kuboId, addresses: addresses.map(address => `${address}/p2p/${kuboId}`) } }, { peer: self }]
 const content: Partial<ContentApi> = {
   isDenied: cid => cid === denied,
+  members: () => holders,
   locate: async (cid): Promise<Location> =>
     cid === foreign
       ? { kind: 'absent' }
@@ -81,6 +83,7 @@ test('Kubos are named if the operator chooses; strangers get only their public a
   const local = await gateway.ask(providers)
   assert.deepEqual(recordsIn(local).slice(1), [record])
   assert.match(local.headers['cache-control'] ?? '', /^private,/)
+  assert.deepEqual(recordsIn(await gateway.ask(`/routing/v1/peers/${kuboId}`, stranger)), [{ ...record, Addrs: addresses.slice(2) }])
 
   const web = '/dns/ipfs.example.net/tcp/443/tls/http'
   const filters = {
@@ -124,4 +127,39 @@ test('preflights pass, and what the router cannot do has the status of the speci
 test('on the host of a site, the paths of the router belong to the site', async () => {
   await using gateway = await openPublicGateway({ content })
   assert.equal((await gateway.ask(providers, { host: `${pinned}.ipfs.localhost` })).body, 'content')
+})
+
+test('an IPNS record is given out if it leads to served content; a name without one is a miss, and a fault is none', async () => {
+  const recordType = 'application/vnd.ipfs.ipns-record'
+  let resolution: Resolution = { kind: 'found', root: pinned, path: [] }
+  let fault: string | undefined
+  await using gateway = await openPublicGateway({
+    section: { pinned_only: true },
+    content: { ...content, resolveName: async () => resolution },
+    kubo: ({ url }, response) =>
+      fault === undefined
+        ? response.writeHead(200, { 'content-type': recordType, etag: 'abc', 'cache-control': 'public, max-age=7' }).end(url)
+        : response.writeHead(500).end(fault)
+  })
+  const ask = async (headers = {}) => {
+    const answer = await gateway.ask(`/routing/v1/ipns/${kuboId}`, { accept: recordType, ...headers })
+    return [answer.status, answer.headers['content-type'], answer.headers['cache-control']]
+  }
+  const [miss, notKnown] = [
+    [200, 'text/plain', 'public, max-age=15'],
+    [503, 'text/plain', 'no-store']
+  ]
+  assert.deepEqual(await ask(), [200, recordType, 'public, max-age=7'])
+  assert.match((await gateway.ask(`/routing/v1/ipns/${kuboId}`)).body, /^\/ipns\/k51\w+$/)
+  assert.equal((await ask({ 'if-none-match': '"abc"' }))[0], 304)
+  assert.equal((await ask({ accept: 'text/html' }))[0], 406)
+  fault = 'routing: not found'
+  assert.deepEqual(await ask(), miss)
+  fault = 'context deadline exceeded'
+  assert.deepEqual(await ask(), [502, 'text/plain', 'no-store'])
+  fault = undefined
+  for (const root of [foreign, denied, unknown]) {
+    resolution = { kind: 'found', root, path: [] }
+    assert.deepEqual(await ask(), root === unknown ? notKnown : miss)
+  }
 })

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import { test } from 'node:test'
 import { Refusal } from '../../../proxy/gateway/refusal.ts'
 import { encodePath } from '../../../proxy/gateway/request-url.ts'
-import { rootOfHost, targetOf } from '../../../proxy/gateway/target.ts'
+import { targetOf } from '../../../proxy/gateway/target.ts'
 import { defaultGatewayConfig, type GatewayHost } from '../../../src/content/names.ts'
 import { isFault } from '../../../src/errors.ts'
 import { inline, testCid } from '../../support/cids.ts'
@@ -114,8 +114,6 @@ test('a domain with a DNSLink is a site, which owns its paths and its query', as
     ['site.example', `/ipns/${key}`, `domain site.example/ipns/${key} web`],
     ['docs.ipfs.example', '/', 'other']
   ])
-  const hosts = ['site.example', 'site-example.ipns.gateway.example', `${v1}.ipfs.gateway.example`, 'gateway.example', '10.0.0.1']
-  assert.deepEqual(await Promise.all(hosts.map(host => rootOfHost(host, contentWith(), {}))), [other, other, v1, undefined, undefined])
 })
 
 test('addresses, local names and the hosts that Kubo has configured cost no lookup', async () => {

@@ -1,0 +1,101 @@
+/** docs/serving.md and its Caddyfile, with a real Caddy in front of a gateway that has the settings of the page. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { connect, type IncomingHttpHeaders } from 'node:http2'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { after, before, describe, test } from 'node:test'
+import type { Resolution } from '../../src/content/names.ts'
+import { Caddy, findCaddy } from '../support/caddy.ts'
+import { certificates } from '../support/certificates.ts'
+import { testCid } from '../support/cids.ts'
+import { freePorts } from '../support/ports.ts'
+import { openPublicGateway, self } from '../support/public-gateway.ts'
+
+const page = readFileSync(join(import.meta.dirname, '../../docs/serving.md'), 'utf8')
+const blocksOf = (language: string) => [...page.matchAll(new RegExp(`\`\`\`${language}\n([^\`]*)`, 'g'))].map(([, block = '']) => block)
+const program = findCaddy() ?? ''
+const [pinned, foreign, denied] = [testCid(1), testCid(2), testCid(3)]
+const dnsLinks: Readonly<Record<string, Resolution>> = {
+  'books.example': { kind: 'found', root: pinned, path: [] },
+  'foreign.example': { kind: 'found', root: foreign, path: [] },
+  'denied.example': { kind: 'found', root: denied, path: [] },
+  'slow.example': { kind: 'unknown' }
+}
+
+/** As the page says. */
+function hidesTruncation(): boolean {
+  return /^v?2\.[0-7]\./.test(spawnSync(program, ['version'], { encoding: 'utf8' }).stdout)
+}
+
+function openGateway() {
+  const [first, behindProxy] = blocksOf('json').map(block => JSON.parse(block))
+  return openPublicGateway({
+    section: { ...first.api.gateway, trusted_proxies: behindProxy.trusted_proxies },
+    kubo: ({ url = '', headers }, response) => {
+      if (url.endsWith('/cut')) response.write('half', () => response.destroy())
+      else response.end(`${url} for ${headers['x-forwarded-for']}`)
+    },
+    content: {
+      locate: async cid => (cid === foreign ? { kind: 'absent' } : { kind: 'found', extent: 'dag', holders: [{ peer: self }] }),
+      isDenied: cid => cid === denied,
+      resolveName: async name => dnsLinks[name] ?? { kind: 'absent' }
+    }
+  })
+}
+
+/** By HTTP/2 only, and with a certificate that is valid for `host`. */
+async function get({ port, caddy }: { port: number; caddy: Caddy }, host: string, path: string, headers = {}) {
+  const ca = [readFileSync(caddy.authorityFile), certificates.wildcard.cert]
+  const session = connect(`https://127.0.0.1:${port}`, { servername: host, ca }).on('error', () => {})
+  try {
+    const stream = session.request({ ':authority': host, ':path': path, ...headers })
+    const [head] = (await once(stream, 'response')) as [IncomingHttpHeaders]
+    return { status: Number(head[':status']), body: await text(stream) }
+  } finally {
+    session.destroy()
+  }
+}
+
+describe('the Caddyfile', { skip: program === '' && 'Caddy is not installed' }, () => {
+  const owned = new AsyncDisposableStack()
+  let gatewayPort: number
+  let front: { port: number; caddy: Caddy }
+
+  before(async () => {
+    gatewayPort = owned.use(await openGateway()).port
+    const ports = await freePorts()
+    front = { port: ports[0], caddy: owned.use(await Caddy.start(program, { ports, gatewayPort })) }
+  })
+  after(() => owned.disposeAsync())
+
+  test('serves paths, subdomains and the router by HTTP/2, and a client cannot claim another address or host', async () => {
+    const forged = { 'x-forwarded-for': '192.0.2.1', 'x-forwarded-host': `${foreign}.ipfs.example.net` }
+    const served = { status: 200, body: `/ipfs/${pinned}/a for 127.0.0.1` }
+    assert.deepEqual(await get(front, 'example.net', `/ipfs/${pinned}/a`, forged), served)
+    assert.deepEqual(await get(front, `${pinned}.ipfs.example.net`, '/a'), served)
+    assert.equal((await get(front, 'example.net', `/ipfs/${foreign}`)).status, 403)
+    assert.match((await get(front, 'example.net', `/routing/v1/providers/${pinned}`)).body, /"\/dns\/example.net\/tcp\/443\/tls\/http"/)
+  })
+
+  test('only a domain whose DNSLink leads to served content gets a certificate', async () => {
+    assert.deepEqual(await get(front, 'books.example', '/a'), { status: 200, body: `/ipfs/${pinned}/a for 127.0.0.1` })
+    for (const host of ['foreign.example', 'denied.example', 'slow.example', 'other.example', `${pinned}.ipfs.other.example`])
+      await assert.rejects(get(front, host, '/'), /alert/, host)
+  })
+
+  test('a response that breaks off does not look complete', { skip: hidesTruncation() && 'Caddy before 2.8 hides that' }, async () => {
+    await assert.rejects(get(front, 'example.net', `/ipfs/${pinned}/cut`))
+  })
+
+  test('with several peers, every request is answered although some are down', async () => {
+    const ports = await freePorts()
+    const peers = (blocksOf('caddyfile')[0] ?? '').replaceAll(/10\.0\.0\.\d:9098/g, `127.0.0.1:${ports[2]}`)
+    assert.match(peers, /^reverse_proxy (127\.0\.0\.1:\d+ ){3}\{/)
+    await using caddy = await Caddy.start(program, { ports, gatewayPort, edit: file => file.replace(/reverse_proxy [^}]*\}/, peers) })
+    for (let count = 0; count < 6; count++)
+      assert.equal((await get({ port: ports[0], caddy }, 'example.net', `/ipfs/${pinned}`)).status, 200)
+  })
+})
