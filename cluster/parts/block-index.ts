@@ -42,10 +42,11 @@ export function buildBlockIndex(core: Core, { roster, absences }: PeersParts) {
   const search = new ClusterSearch({ rpc, index, pinset, members, clock })
   const queues = new LookupQueues({ rpc, tasks, clock })
   const holders = new HolderOrder({ self, members, reportOf, isKuboUp, records, queues, clock })
-  // Only a count that began after the member had left says something about its pins.
+  // Only a count that began after the member had left says something about its pins. One that was given to new holders, which cannot fetch
+  // it, counts as arriving.
   const isDispensable = (peer: PeerId) => {
     const count = later.parts.shortPins.current
-    return count?.unreachable === 0 && count.ageMs + absenceMarginMs < absences.of(peer)
+    return count !== null && count.unreachable + count.arriving === 0 && count.ageMs + absenceMarginMs < absences.of(peer)
   }
   return {
     index,
