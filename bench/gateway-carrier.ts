@@ -5,11 +5,11 @@ import { introduce, openNetwork } from '../test/support/network.ts'
 import { until } from '../test/support/until.ts'
 
 /** @returns milliseconds a MiB, of sender and receiver together */
-export async function carrierCosts(mebibytes: number): Promise<{ readonly carrier: number; readonly libp2p: number }> {
+export async function carrierCosts(mebibytes: number): Promise<Record<'borrowed' | 'carrier' | 'libp2p', number>> {
   await using receiver = await openNetwork()
   await using sender = await openNetwork()
-  const piece = Buffer.alloc(64 << 10, 'content')
-  const send = (stream: Duplex) => void Readable.from(Array.from({ length: 16 * mebibytes }, () => piece)).pipe(stream)
+  const piece = Buffer.alloc(128 << 10, 'content')
+  const send = (stream: Duplex) => void Readable.from(Array.from({ length: 8 * mebibytes }, () => piece)).pipe(stream)
   sender.carrier.serve('bench', send)
   await sender.serveSockets('/bench', send)
   introduce(receiver, sender)
@@ -28,6 +28,8 @@ export async function carrierCosts(mebibytes: number): Promise<{ readonly carrie
     return costMs / mebibytes
   }
   return {
+    // As the gateway reads.
+    borrowed: await costOf(() => receiver.carrier.open(sender.self, 'bench', { onBytes: () => {} })),
     carrier: await costOf(() => receiver.carrier.open(sender.self, 'bench')),
     libp2p: await costOf(() => receiver.openSocket(sender.self, '/bench'))
   }

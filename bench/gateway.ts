@@ -58,8 +58,8 @@ if (wanted.includes('first-byte')) await firstByte()
 if (wanted.includes('commits')) await commits()
 if (table.length > 0) console.log(table.toString())
 if (wanted.includes('carrier')) {
-  const { carrier, libp2p } = await carrierCosts(Math.ceil(128 * scale))
-  lines.push(`CPU ms a MiB of sender and receiver: the carrier ${carrier.toFixed(1)}, a stream of libp2p ${libp2p.toFixed(1)}`)
+  const { borrowed, carrier, libp2p } = await carrierCosts(Math.ceil(128 * scale))
+  lines.push(`CPU ms a MiB of sender and receiver: the carrier ${borrowed.toFixed(1)} (${carrier.toFixed(1)} by data events), a stream of libp2p ${libp2p.toFixed(1)}`)
 }
 if (wanted.includes('failover')) await failover()
 console.log(lines.join('\n'))
@@ -74,9 +74,9 @@ async function throughput(): Promise<void> {
 async function firstByte(): Promise<void> {
   const { cid } = await pinFile(10_000, [holder])
   const agent = new Agent({ keepAlive: true })
-  const medianMs = async (route: Route) => {
+  const medianMs = async (route: Route, count = 400) => {
     const times: number[] = []
-    while (times.length < 400 * scale) {
+    while (times.length < count * scale) {
       const startMs = performance.now()
       const [response] = await once(get({ host: '127.0.0.1', port: ports[route], path: `/ipfs/${cid}`, agent }), 'response')
       times.push(performance.now() - startMs)
@@ -85,9 +85,9 @@ async function firstByte(): Promise<void> {
     }
     return median(times)
   }
-  // The first rounds are for the compiler.
-  await inTurns(medianMs)
-  addRow('first byte of 10 kB, ms', await inTurns(medianMs), 2, { holder: { most: 2 }, 'non-holder': { most: 2 } })
+  // Node compiles a function fully only after some thousand calls.
+  for (const route of ['holder', 'non-holder'] as const) await medianMs(route, 6_000)
+  addRow('first byte of 10 kB, ms', await inTurns(route => medianMs(route)), 2, { holder: { most: 2 }, 'non-holder': { most: 2 } })
   agent.destroy()
 }
 

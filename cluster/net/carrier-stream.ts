@@ -4,7 +4,7 @@
  */
 import { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
-import { ChunkWriter, type OnBytes, recycle } from '../../src/content/chunks.ts'
+import { ChunkWriter, chunkBytes, type OnBytes, recycle } from '../../src/content/chunks.ts'
 import { PacedReader } from '../../src/content/paced-reader.ts'
 import type { PeerId } from '../../src/types.ts'
 import { unreachablePeer } from './link.ts'
@@ -120,7 +120,10 @@ export class CarrierStream extends Duplex {
 
   #push(chunk: Buffer): void {
     this.#pace.count(chunk.length)
-    if (!this.push(chunk)) this.#pace.hold()
+    // The reader may keep a chunk, or leave it to the garbage collector, so it must not be mostly empty.
+    const kept = chunk.length < chunkBytes / 2 ? Buffer.from(chunk) : chunk
+    if (kept !== chunk) recycle(chunk)
+    if (!this.push(kept)) this.#pace.hold()
   }
 
   #receiveLength(byte: number): void {
