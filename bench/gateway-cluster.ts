@@ -24,7 +24,7 @@ export interface PinnedFile {
 }
 
 export interface GatewayCluster extends AsyncDisposable {
-  /** The first has founded the cluster, and leads it. */
+  /** The first has founded the cluster, and leads it. The last has no gateway: it asks its Kubo for the address of that one's. */
   readonly peers: readonly [GatewayPeer, GatewayPeer, GatewayPeer]
 }
 
@@ -38,7 +38,7 @@ export async function startGatewayCluster(): Promise<GatewayCluster> {
   const start = async (number: 0 | 1 | 2): Promise<GatewayPeer> => {
     const kubo = kubos[number]
     const variables = { CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.address, CLUSTER_MDNSINTERVAL: '0s', MALLOC_ARENA_MAX: '2' }
-    const daemon = await daemons.start(number, variables, { gateway: `/ip4/127.0.0.1/tcp/${kubo.gateway}` })
+    const daemon = await daemons.start(number, variables, number === 2 ? {} : { gateway: `/ip4/127.0.0.1/tcp/${kubo.gateway}` })
     await daemon.process.logs('ready')
     return { ...daemon, kubo, port: Number(daemon.rest.split('/').at(-1)) + 4 }
   }

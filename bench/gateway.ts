@@ -59,14 +59,16 @@ if (wanted.includes('commits')) await commits()
 if (table.length > 0) console.log(table.toString())
 if (wanted.includes('carrier')) {
   const { borrowed, carrier, libp2p } = await carrierCosts(Math.ceil(128 * scale))
-  lines.push(`CPU ms a MiB of sender and receiver: the carrier ${borrowed.toFixed(1)} (${carrier.toFixed(1)} by data events), a stream of libp2p ${libp2p.toFixed(1)}`)
+  lines.push(
+    `CPU ms a MiB of sender and receiver: the carrier ${borrowed.toFixed(1)} (${carrier.toFixed(1)} by data events), a stream of libp2p ${libp2p.toFixed(1)}`
+  )
 }
 if (wanted.includes('failover')) await failover()
 console.log(lines.join('\n'))
 
 async function throughput(): Promise<void> {
-  for (const route of routes) await load(route, { clients: 1, seconds: 0.5 })
-  const loads = await inTurns(route => load(route, { clients: 1, seconds: 3 * scale }))
+  for (const route of routes) await load(route, { clients: 1, seconds: 2 * scale })
+  const loads = await inTurns(route => load(route, { clients: 1, seconds: 2.5 * scale }))
   addRow('one download, MiB/s', pick(loads, 'perSecond'), 0, { holder: { least: 0.9 }, 'non-holder': { least: 0.6 } })
   addCpuRows(loads)
 }
@@ -108,7 +110,7 @@ async function commits(): Promise<void> {
   const idle = await timePins(3 * scale)
   const loads = await inTurns(async route => {
     let times: number[] = []
-    const seconds = (route === 'Kubo' ? 2 : 7) * scale
+    const seconds = (route === 'Kubo' ? 1 : 6) * scale
     const done = await load(route, { clients: downloads, seconds, beside: async () => void (times = await timePins(seconds)) })
     return { ...done, times }
   })

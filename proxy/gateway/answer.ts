@@ -140,7 +140,8 @@ export class Answer extends Readable {
       this.rawTrailers = response.rawTrailers
       this.push(null)
     })
-    const onClose = () => fail(new Error('its response was cut off'))
+    // Every response closes, and an error costs a stack trace.
+    const onClose = () => (this.#response === response ? fail(new Error('its response was cut off')) : silence[Symbol.dispose]())
     if (response.destroyed) onClose()
     else response.once('close', onClose)
     this.#pace.hold()
