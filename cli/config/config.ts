@@ -203,7 +203,12 @@ export const rows = {
         ['/ip4/127.0.0.1/tcp/8080' as Multiaddr],
         'Address of the gateway of Kubo: Addresses.Gateway in its configuration. Further addresses, such as those of other members, are used while the first does not answer.'
       ),
-      pinnedOnly: row('pinned_only', flag, false, 'Show only CIDs that the cluster has pinned recursively, and the content below them.'),
+      pinnedOnly: row(
+        'pinned_only',
+        flag,
+        false,
+        'Serve every block that the cluster has pinned, and nothing else. Holders then keep an index of their blocks.'
+      ),
       publicUrl: row(
         'public_url',
         publicOrigin,

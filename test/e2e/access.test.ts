@@ -10,7 +10,7 @@ import { serverSettings } from '../../cli/daemon/server-settings.ts'
 import { Authentication } from '../../proxy/http/auth.ts'
 import { openServers } from '../../proxy/servers.ts'
 import { openLog } from '../../src/runtime/log.ts'
-import { testCid } from '../support/cids.ts'
+import { inline, testCid } from '../support/cids.ts'
 import { type KuboConfig, TestKubo } from '../support/kubo.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { MemoryContent } from '../support/memory-content.ts'
@@ -50,7 +50,7 @@ const calls = {
   9094: { reads: ['GET', '/allocations'], changes: ['POST', `/pins/${cid}`] },
   9095: { reads: ['POST', '/api/v0/pin/ls?type=recursive'], changes: ['POST', `/api/v0/pin/add?arg=${cid}`] },
   9097: { reads: ['GET', '/pins'], changes: ['POST', '/pins'] },
-  9098: { reads: ['GET', '/ipfs/bafkqaaa'], changes: ['POST', '/ipfs/bafkqaaa'] },
+  9098: { reads: ['GET', `/ipfs/${inline('not pinned')}`], changes: ['POST', '/ipfs/bafkqaaa'] },
   8888: { reads: ['GET', '/metrics'], changes: ['POST', '/metrics'] }
 } as const
 type Port = keyof typeof calls

@@ -15,7 +15,7 @@ import type { OpenServer } from '../../proxy/http/server.ts'
 import type { FlotillaClient } from '../../src/client.ts'
 import { findGateway } from '../../src/kubo/gateway.ts'
 import { openLog } from '../../src/runtime/log.ts'
-import { parseCid } from '../../src/text/codec.ts'
+import { otherVersionOf, parseCid } from '../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { findChromium, TestPage } from '../support/chromium.ts'
 import { inline } from '../support/cids.ts'
@@ -94,8 +94,12 @@ describe('what passes the gateway is what Kubo gives', () => {
   const log = openLog({ level: 'silent', name: 'test' })
 
   before(async () => {
-    // Names of hosts are not looked up.
-    const configure = (config: KuboConfig) => (config.Gateway = { ...config.Gateway, NoDNSLink: true })
+    const configure = (config: KuboConfig) => {
+      // Names of hosts are not looked up.
+      config.Gateway = { ...config.Gateway, NoDNSLink: true }
+      // Without routing, Kubo stores no IPNS record. This DHT has no other node.
+      config.Routing = { ...config.Routing, Type: 'dhtserver' }
+    }
     kubo = owned.use(await TestKubo.start({ configure }))
     const nodes = [`/ip4/127.0.0.1/tcp/${kubo.gateway}`]
     gateway = owned.use(await openGatewayServer({ api: cluster, content, log }, { ...settings, nodes, pinnedOnly: false }))
@@ -391,6 +395,17 @@ describe('a peer that holds nothing, and shows only what is pinned', () => {
     // Asked directly, both Kubos do fetch it.
     assert.equal((await get('/out', { host: 'site.example' }, own.gateway)).body, 'foreign')
     assert.equal((await get(`/ipfs/${disguised}/b/`, {}, holder.gateway)).body, 'foreign')
+  })
+
+  test('after a takedown, a CID is gone in both versions, and under its domain', async () => {
+    const denied = await pinFolder({ 'index.html': 'to be taken down' })
+    dns.links.set('denied.example', `/ipfs/${denied}`)
+    assert.equal((await get('/', { host: 'denied.example' })).status, 200)
+    await client.deny(denied, { reason: 'a test' })
+    for (const path of [`/ipfs/${denied}/`, `/ipfs/${otherVersionOf(denied)}/`, '/ipns/denied.example'])
+      assert.equal((await get(path)).status, 410, path)
+    assert.equal((await get('/', { host: 'denied.example' })).status, 410)
+    assert.equal((await get('/docs/', { host: 'site.example' })).body, 'the docs')
   })
 
   test('a domain shows its new version, also while the Kubo of the peer is down', async () => {

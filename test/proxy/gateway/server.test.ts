@@ -1,12 +1,17 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { createServer, type IncomingHttpHeaders, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
+import { connect as connectSecurely } from 'node:tls'
 import { type GatewaySettings, openGatewayServer } from '../../../proxy/gateway/server.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import { otherVersionOf, parseCid } from '../../../src/text/codec.ts'
+import { certificates } from '../../support/certificates.ts'
 import { inline, testCid } from '../../support/cids.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { MemoryContent } from '../../support/memory-content.ts'
@@ -154,7 +159,31 @@ test('as an HTTP proxy the gateway reaches only itself, and asks for the login',
   }
   assert.deepEqual(await statusesOf(tunnel + get('') + get(`Authorization: ${authorization}\r\nConnection: close\r\n`)), [200, 401, 200])
   assert.deepEqual(await statusesOf(tunnel + tunnel), [200])
+  const reset = connect(server.port, '127.0.0.1')
+  reset.write(tunnel)
+  await once(reset, 'data')
+  reset.resetAndDestroy()
   assert.deepEqual([kubo.asked.map(({ url }) => url), other.asked], [[`${site}/a`, `${site}/b`], []])
+})
+
+test('by HTTPS a tunnel works too, and redirects keep the scheme', async () => {
+  await using kubo = await ScriptedGateway.start()
+  const folder = await mkdtemp(join(tmpdir(), 'flotilla-gateway-'))
+  await using _folder = { [Symbol.asyncDispose]: () => rm(folder, { recursive: true }) }
+  const certificate = { certFile: join(folder, 'cert'), keyFile: join(folder, 'key') }
+  await writeFile(certificate.certFile, certificates.first.cert)
+  await writeFile(certificate.keyFile, certificates.first.key)
+  await using server = await openTestGateway([kubo.address], { certificate })
+  const client = connectSecurely({
+    host: '127.0.0.1',
+    port: server.port,
+    ca: certificates.first.cert,
+    checkServerIdentity: () => undefined
+  })
+  client.write('CONNECT localhost:80 HTTP/1.1\r\nHost: localhost\r\n\r\n')
+  assert.match(String(await once(client, 'data')), /^HTTP\/1\.1 200 /)
+  client.write(`GET ${site} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n`)
+  assert.ok((await text(client)).includes(`Location: https://${root}.ipfs.localhost/\r\n`))
 })
 
 test('another gateway takes over while the local one is down', async () => {
