@@ -113,11 +113,19 @@ for (const engine of ['raft', 'etcd'] as const) {
       assert.deepEqual(await other.listed({ cursor: listed[0]?.entry, limit: 1 }), [listed[1]])
       const own = await other.listed({ scope: b })
       assert.deepEqual([own.length, own[0]?.name, own[0]?.removedBy], [1, 'b/y', { name: '', address: '' }])
+      assert.deepEqual(await other.listed({ scope: b, removedBy: 'root' }), [], 'a filter does not confirm a login')
       assert.deepEqual(await other.results({ scope: b }), ['b/y restored'])
       assert.deepEqual([await one.names(), (await one.get())?.replicationMax], [['b/y'], 2])
       assert.deepEqual((await one.results({ removedBy: 'root' })).sort(), ['a/x restored', 'operator restored'])
       assert.deepEqual({ ...(await other.get()), version: 0 }, { ...before, version: 0 })
       assert.deepEqual([await other.listed(), other.pinset.trashCounts], [[], { rows: 0, held: 0 }])
+      await one.pins.unpin(cid)
+      await collect(one.trash.empty({ scope: a }))
+      assert.deepEqual(
+        (await other.listed()).map(({ name }) => name).sort(),
+        ['b/y', 'operator'],
+        'a purge takes only its own part of a row'
+      )
     })
 
     test('a restore undoes no later pin of the same owner, and revives an expired request only if asked', async () => {
