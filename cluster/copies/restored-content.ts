@@ -42,11 +42,12 @@ export class RestoredContent {
     const { rpc, tracker, readBarrier } = this.#parts
     findContent.serve(rpc, async (pins, { signal }) => {
       if (tracker.kuboError !== '') return pins.map((): Finding => 'unsure')
-      await readBarrier({ signal })
+      // No read barrier: this peer may be thousands of restored pins behind, and what Kubo has does not depend on that.
       const findings = await inTime(pins, (pin, options) => this.#read(pin, options), { signal })
       return findings.map(finding => finding ?? 'unsure')
     })
     settleContent.serve(rpc, async ({ kept, gone }, { signal }) => {
+      await readBarrier({ signal })
       await Promise.all(gone.map(cid => tracker.markGone(cid)))
       await inTime(kept, (cid, options) => this.#keep(cid, options), { signal })
       return null
@@ -85,11 +86,14 @@ export class RestoredContent {
   }
 
   async #read(pin: KuboPin, { signal }: Abortable): Promise<Finding> {
-    const { kubo, tracker, isRecorded } = this.#parts
+    const { kubo, tracker, isRecorded, readBarrier } = this.#parts
     const damage = await kubo.missing(pin, { signal })
     if (damage === null) return 'yes'
     // Held copies are not scrubbed. Kubo lists one with missing blocks as pinned, so the tracker has to learn of the damage.
-    if (await isRecorded(pin.cid)) await unlessAborted(tracker.recover({ cid: pin.cid }), signal)
+    if (await isRecorded(pin.cid)) {
+      await readBarrier({ signal })
+      await unlessAborted(tracker.recover({ cid: pin.cid }), signal)
+    }
     return isUnreadable(damage) ? 'unsure' : 'no'
   }
 
