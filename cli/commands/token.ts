@@ -39,6 +39,7 @@ import {
   sizeOf,
   tableOf
 } from '../output.ts'
+import { fateOfContent } from './pin/remove.ts'
 
 const nameArgument = { type: 'string', demandOption: true, describe: 'Name of the token' } as const
 const unlimited = 'unlimited'
@@ -76,7 +77,7 @@ const addCommand = command({
     if (options.json) printJson(newTokenJson.write(made))
     else printLine(made.token.reveal())
     noteRemarks([made])
-    noteLine('Ports without passwords go on answering callers without a token, who may do everything there: see flotilla.require_token.')
+    noteLine('If a port has neither passwords nor flotilla.require_token, callers without a token may still do everything there.')
   }
 })
 
@@ -221,7 +222,10 @@ async function removeWithPins(
   printLine(`The token ${name} was removed with ${counted(last.removed, 'pin')}.`)
   if (last.leftOut > 0) noteLine(`Requests of tokens with longer prefixes stay, for ${counted(last.leftOut, 'pin')}.`)
   noteLine(undoOf(last))
-  noteLine('Without flotilla.unpin_delay, the next garbage collection deletes their content.')
+  const filter = { namePrefix: last.prefix, since: last.since, until: last.until, limit: 1 }
+  // The removal has succeeded, whatever becomes of this lookup.
+  const [latest] = await Array.fromAsync(client.trash(filter)).catch(() => [])
+  if (latest !== undefined) noteLine(fateOfContent(latest))
   noteUnconfirmed(last, 'may accept the token')
 }
 

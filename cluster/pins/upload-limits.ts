@@ -52,7 +52,9 @@ export class UploadLimits {
         entryBytes += bytes
         if (uploadBytes > bytesMax) return refused(`${allows}, and this upload has more: send less, or ask for a higher limit`)
         if (entryBytes > entryBytesMax)
-          return refused(`${allows}, its pins have ${use.bytes}, and this upload has more than is left: remove some first`)
+          return refused(
+            `${allows}, its pins have ${use.bytes}, and this upload has more than is left: remove some, or ask for a higher limit`
+          )
         if (bucket.bytes + bytes > unpinnedQuotasMax * bytesMax)
           return refused(
             `${allows}, and has uploaded ${Math.round(bucket.bytes)} lately that are not pinned: pin them, or try again in an hour`

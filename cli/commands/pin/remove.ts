@@ -8,7 +8,7 @@ import { batches } from '../../../src/runtime/batches.ts'
 import { isPath, tryCid } from '../../../src/text/codec.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
-import type { OwnedRequest } from '../../../src/trash.ts'
+import type { OwnedRequest, TrashedRequest } from '../../../src/trash.ts'
 import type { Cid, IpfsPath, Pin } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { canAsk, confirm } from '../../confirm.ts'
@@ -200,7 +200,7 @@ class RemovedPins {
       const cids = [...this.#cids]
       const first = (await Array.fromAsync(client.trash({ cids, limit: this.#requests }))).at(-1)
       if (first === undefined) return notKept
-      const { removedAt: since, removedBy, heldUntil } = first
+      const { removedAt: since, removedBy } = first
       const one = cids.length === 1 ? cids : undefined
       const [last = first] = await Array.fromAsync(client.trash({ cids: one, removedBy: removedBy.name, since, limit: 1 }))
       const selection = [
@@ -210,15 +210,16 @@ class RemovedPins {
         '--until',
         formatTime(last.removedAt)
       ]
-      return [
-        `To undo it: flotilla trash restore ${selection.join(' ')}`,
-        heldUntil === null
-          ? 'Content that nobody else wants is deleted by the next garbage collection of the Kubos.'
-          : `The Kubos keep the content until ${momentOf(heldUntil)}.`
-      ]
+      return [`To undo it: flotilla trash restore ${selection.join(' ')}`, fateOfContent(first)]
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error
       return isFault(error, 'older_peers') ? notKept : ['To undo it, see "flotilla trash ls" and "flotilla trash restore".']
     }
   }
+}
+
+export function fateOfContent({ heldUntil }: Pick<TrashedRequest, 'heldUntil'>): string {
+  return heldUntil === null
+    ? 'Content that nobody else wants is deleted by the next garbage collection of the Kubos.'
+    : `The Kubos keep the content until ${momentOf(heldUntil)}.`
 }

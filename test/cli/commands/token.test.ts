@@ -74,6 +74,9 @@ test('rm --with-pins asks at a terminal, and removes nothing unless the answer i
   }
   assert.match(await answered(''), /remove its pins \(1 under ann's \)\?.*nothing was changed/s)
   assert.deepEqual([cluster.pins.size, (await cluster.token('ann')).isRemoving], [1, false])
-  assert.match(await answered('y'), /was removed with 1 pin\..*trash restore --name-prefix 'ann'\\''s ' --since \S+ --until \S+\.\d{3}Z/s)
+  assert.match(
+    await answered('y'),
+    /was removed with 1 pin\..*trash restore --name-prefix 'ann'\\''s ' --since \S+ --until \S+\.\d{3}Z.*deleted by the next garbage collection/s
+  )
   assert.deepEqual([cluster.pins.size, await cluster.tokens()], [0, []])
 })
