@@ -35,6 +35,8 @@ export const problemTitles: Readonly<Record<ProblemCode, string>> = {
   'kubos-relayed': 'Kubos are connected only through their peers',
   'disk-nearly-full': 'The disk of a peer is nearly full',
   'mass-removal': 'Many pins were removed in a short time',
+  'denied-content-kept': 'A manual pin or MFS keeps denied content in a Kubo',
+  'takedown-pending': 'Denied content is not removed from a Kubo yet',
   'pins-failed': 'Pins have failed, and will be retried',
   'pins-lost': 'A Kubo has lost pins, and is fetching them again',
   'pins-unreadable': 'A Kubo cannot read some of its pins',

@@ -194,6 +194,8 @@ export const problemCodes = [
   'kubos-relayed',
   'disk-nearly-full',
   'mass-removal',
+  'denied-content-kept',
+  'takedown-pending',
   'pins-failed',
   'pins-lost',
   'pins-unreadable',

@@ -13,6 +13,7 @@ import type { LastReport } from './monitor.ts'
 import { namedPeersMax, namesOf } from './names.ts'
 import { type DetectedProblem, detected, detectedIn, ofPeer, type PeerCheck, type ReportOf, upperFirst } from './problem.ts'
 import type { Report } from './report.ts'
+import { unfinishedTakedown } from './takedown-problems.ts'
 
 /** What this peer knows of the cluster. */
 export interface Observed {
@@ -71,6 +72,7 @@ export function problemsOf(observed: Observed, peers: Peers): readonly DetectedP
     ...unreachablePeers(peers, observed, leader?.restoring),
     ...unreachableKubos(peers, observed, leader?.restoring),
     ...each(answering, unreadablePins),
+    ...each(answering, unfinishedTakedown),
     ...each(peers, failedPins),
     ...connectivityProblems(peers, reportOf),
     ...each(answering, lostPins),

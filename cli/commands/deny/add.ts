@@ -79,7 +79,12 @@ export const denyAddCommand = command({
 })
 
 export function reportedTargets(args: readonly string[]): Promise<InputItems<Cid | IpfsPath>> {
-  return inputItems(args, { parseArgument: reportedTarget, parseList: bytes => targetsInFile(bytes, reportedTarget) })
+  return inputItems(args, { parseArgument: reportedTarget, parseList: bytes => targetsInFile(bytes, listedTarget) })
+}
+
+/** A line of a list, which may come from `deny ls --json`. */
+function listedTarget(line: string): Cid | IpfsPath {
+  return reportedTarget(/^\{"cid":"(\w+)","reason":/.exec(line)?.[1] ?? line)
 }
 
 /** The peer checks this too, but only after the search and the question. */

@@ -19,7 +19,9 @@ const listCommand = command({
       .option('limit', { type: 'number', describe: 'Largest number of requests to list' })
       .option('long', { type: 'boolean', default: false, describe: 'Also show the address of the caller, and the entry' })
       .example('$0 trash ls --since 2h', 'what was removed in the last two hours, and by whom')
-      .epilogue('HELD is the time for which the Kubos still keep the content: see flotilla.unpin_delay.'),
+      .epilogue(
+        'HELD is the time for which the Kubos still keep the content: see flotilla.unpin_delay. "denied": a deny rule has removed it.'
+      ),
   async handler({ limit, ...options }) {
     if (limit !== undefined && !(Number.isInteger(limit) && limit >= 0)) throw invalid('--limit takes a number of requests')
     await using selection = await selectionOf(options)
@@ -146,14 +148,14 @@ async function print(requests: AsyncIterable<TrashedRequest>, { json, long = fal
 }
 
 function rowOf(
-  { cid, name, owner, entry, removedAt, removedBy, reason, heldUntil }: TrashedRequest,
+  { cid, name, owner, entry, removedAt, removedBy, reason, heldUntil, deniedCid }: TrashedRequest,
   { long }: { long: boolean }
 ): string[] {
   return [
     momentOf(removedAt),
     reason === 'removed' ? removedBy.name || '-' : reason === 'expired' ? '(expired)' : '(taken down)',
     removedBy.port ?? '-',
-    heldUntil === null ? '-' : roughly(Math.max(0, heldUntil - Date.now())),
+    heldUntil === null ? (deniedCid ? 'denied' : '-') : roughly(Math.max(0, heldUntil - Date.now())),
     owner || '-',
     ...(long ? [removedBy.address || '-', entry] : []),
     cid,

@@ -130,7 +130,7 @@ function removalText(removal: TrashedRequest | undefined): string {
   const collected = 'it stays on disk until the next garbage collection.'
   if (removal === undefined) return `The cluster does not keep it. If you just unpinned it, ${collected}`
   const { heldUntil, deniedCid } = removal
-  if (deniedCid) return `It ${describeRemoval(removal)}, for ${shortId(deniedCid)}. It cannot be pinned while that CID is denied.`
+  if (deniedCid) return `It ${describeRemoval(removal)}. It cannot be pinned while ${shortId(deniedCid)} is denied.`
   return `It ${describeRemoval(removal)}. ${heldUntil === null ? `At best ${collected}` : `Its content is held until ${formatDateTime(heldUntil)}.`}`
 }
 

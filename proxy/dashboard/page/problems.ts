@@ -89,6 +89,8 @@ function viewOf(problem: Problem): ProblemView {
           isAdmin && actionButton('No, it is lost…', () => changePeer(member, 'remove'))
         ]
       }
+    case 'denied-content-kept':
+      return { title: text, text: advice, actions: [isAdmin && h('a.button', { href: '#/takedown' }, 'Show what keeps them')] }
     case 'kubo-full':
     case 'kubo-nearly-full':
       if (member === undefined) break

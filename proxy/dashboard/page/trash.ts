@@ -125,7 +125,7 @@ export class TrashPage implements Page {
   }
 
   readonly #rowOf = (request: TrashedRequest): TableRow => {
-    const { entry, cid, name, owner, removedAt, heldUntil } = request
+    const { entry, cid, name, owner, removedAt, heldUntil, deniedCid } = request
     const isSelected = this.#selected.has(entry)
     const label = `Select ${sanitize(name, 60) || shortId(cid)}`
     const box = h('input', {
@@ -143,7 +143,10 @@ export class TrashPage implements Page {
         ...(live.isRestricted ? [] : [ownerName(owner)]),
         formatDateTime(removedAt),
         authorOf(request),
-        heldUntil === null ? h('span.muted', 'not held') : `held until ${formatDateTime(heldUntil)}`
+        [
+          heldUntil === null ? h('span.muted', 'not held') : `held until ${formatDateTime(heldUntil)}`,
+          deniedCid && h('small', { title: deniedCid }, `${shortId(deniedCid)} in it was denied`)
+        ]
       ]
     }
   }
@@ -175,8 +178,8 @@ function heldText(): string {
   return `The Kubos hold the content of ${plural(held.pins, 'removed pin')}${space}.`
 }
 
-function authorOf({ reason, deniedCid, removedBy: { name, address, port } }: TrashedRequest): Child {
-  if (reason === 'denied') return [h('b', 'taken down'), deniedCid && h('small', { title: deniedCid }, `for ${shortId(deniedCid)}`)]
+function authorOf({ reason, removedBy: { name, address, port } }: TrashedRequest): Child {
+  if (reason === 'denied') return h('b', 'taken down')
   if (reason === 'expired') return h('span.muted', 'expired')
   // A customer is not told who else has removed a request.
   const who = name !== '' ? h('bdi', sanitize(name, 64)) : h('span.muted', live.isRestricted ? 'not your token' : 'no login')

@@ -146,6 +146,9 @@ test('a reason stays text, and a rule is removed by the other version of its CID
   assert.equal((await run('deny', 'rm', otherVersionOf(page) ?? '')).out, `${page}  no longer denied\n`)
   assert.deepEqual(denied(), [])
   assert.match((await run('deny', 'rm', page)).err, /there is no deny rule/)
+  await run('deny', 'add', page, other, '--yes', '--reason', 'a # b, "c"')
+  assert.equal((await subject.pipe((await run('deny', 'ls', '--json')).out, 'deny', 'rm', '-')).code, 0)
+  assert.deepEqual(denied(), [])
 })
 
 test('the route that denies refuses what it does not understand, such as a dry run', async () => {
