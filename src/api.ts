@@ -376,9 +376,10 @@ export interface ClusterApi {
   /**
    * A dry run of {@link deny}: finds the pins that contain `cid`, with their owners. The members first index their pins, which can take
    * hours the first time. Progress is yielded at least once a second; the last item has `done`.
+   * @param options.waitMs after this time it searches what is indexed so far. Default: no limit
    * @throws ClusterError `invalid` as {@link deny}; `no_leader`, `not_ready`
    */
-  previewDeny(cid: Cid, options?: Abortable): AsyncIterable<DenyPreview>
+  previewDeny(cid: Cid, options?: { readonly waitMs?: number | undefined } & Abortable): AsyncIterable<DenyPreview>
 
   /**
    * Takes content down, and returns once the rule is agreed. From then on gateways answer 410 for `cid`. In the background, pins that

@@ -123,6 +123,16 @@ groups:
         annotations:
           summary: 'Many pins were removed in a short time{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaDeniedContentKept
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="denied-content-kept"}) > 120
+        annotations:
+          summary: 'A manual pin or MFS keeps denied content in a Kubo{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaTakedownPending
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="takedown-pending"}) > 120
+        annotations:
+          summary: 'Denied content is not removed from a Kubo yet{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaPinsFailed
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-failed"}) > 120
         annotations:
@@ -209,7 +219,7 @@ groups:
           summary: 'Notifications cannot be delivered{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaProblem
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|not-ready|no-leader|state-differs|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|peer-unreachable|peers-not-connected|peers-relayed|kubo-unreachable|kubo-full|kubo-nearly-full|kubo-shared|kubo-outdated|kubo-serves-no-blocks|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable|kubos-not-connected|kubos-relayed|disk-nearly-full|mass-removal|pins-failed|pins-lost|pins-unreadable|pins-lost-everywhere|pins-cannot-move|pins-not-imported|pin-checks-refused|too-few-peers-for-pins|ipfs-proxy-broken|gateway-broken|block-index-stuck|unexpected-error|no-secret|two-secrets|other-cluster|tokens-unknown|notices-undelivered"}) > 120
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|not-ready|no-leader|state-differs|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|peer-unreachable|peers-not-connected|peers-relayed|kubo-unreachable|kubo-full|kubo-nearly-full|kubo-shared|kubo-outdated|kubo-serves-no-blocks|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable|kubos-not-connected|kubos-relayed|disk-nearly-full|mass-removal|denied-content-kept|takedown-pending|pins-failed|pins-lost|pins-unreadable|pins-lost-everywhere|pins-cannot-move|pins-not-imported|pin-checks-refused|too-few-peers-for-pins|ipfs-proxy-broken|gateway-broken|block-index-stuck|unexpected-error|no-secret|two-secrets|other-cluster|tokens-unknown|notices-undelivered"}) > 120
         annotations:
           summary: 'There is a problem: {{ $labels.code }}{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'

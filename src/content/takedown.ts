@@ -11,7 +11,7 @@ import type { ContainingPin, DenyPreview, Keeper, ListedDenyRule, PeerDenyState 
 /** The calls of `ClusterApi` that these steps make. */
 interface Api {
   resolve(path: IpfsPath, options: Abortable): Promise<Cid>
-  previewDeny(cid: Cid, options: Abortable): AsyncIterable<DenyPreview>
+  previewDeny(cid: Cid, options: { readonly waitMs: number | undefined } & Abortable): AsyncIterable<DenyPreview>
   denyRules(options: { readonly cid: Cid | undefined } & Abortable): AsyncIterable<ListedDenyRule>
 }
 
@@ -42,7 +42,7 @@ export interface Rejected {
 interface SearchOptions extends Abortable {
   /** Pins that each finding keeps. */
   readonly pinsMax: number
-  /** Whether to go on waiting for copies that are not indexed yet. The first search on a large cluster can take hours. */
+  /** Whether to go on waiting for copies that are not indexed yet; once false, it stays so. The first search on a large cluster can take hours. */
   readonly waits: () => boolean
   readonly onProgress: () => void
 }
@@ -140,14 +140,18 @@ function emptyFinding(target: Cid | IpfsPath, cid: Cid): Finding {
   return { target, cid, rule: undefined, pins: [], found: 0, owners: new Map(), unindexed: 0, unsearched: [], isDone: false }
 }
 
-async function search(api: Api, finding: Finding, { pinsMax, waits, onProgress, signal }: SearchOptions): Promise<void> {
-  for await (const { pins, found, unindexed, unsearched, done } of api.previewDeny(finding.cid, { signal })) {
+async function search(api: Api, finding: Finding, options: SearchOptions): Promise<void> {
+  const { pinsMax, waits, onProgress, signal } = options
+  const waitMs = waits() ? undefined : 0
+  for await (const { pins, found, unindexed, unsearched, done } of api.previewDeny(finding.cid, { waitMs, signal })) {
     finding.pins.push(...pins.slice(0, pinsMax - finding.pins.length))
     for (const owner of pins.flatMap(({ owners }) => owners)) finding.owners.set(owner, (finding.owners.get(owner) ?? 0) + 1)
     Object.assign(finding, { found, unindexed, unsearched, isDone: done })
     onProgress()
-    if (pins.length === 0 && unindexed > 0 && !waits()) return
+    if (waitMs === undefined && found === 0 && !done && !waits()) break
   }
+  // Pins are listed only after the waiting, so ask again for those that are known.
+  if (waitMs === undefined && !finding.isDone && !waits()) await search(api, finding, options)
 }
 
 /** Ends at the first error. */

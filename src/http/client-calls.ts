@@ -346,8 +346,9 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     yield* this.#calls.send(path, bytesOfJson(json), { isRecent: true, isLong: true, mayPause: true, signal }, answer)
   }
 
-  previewDeny(cid: Cid, { signal }: Abortable = {}): AsyncIterable<DenyPreview> {
-    return this.#calls.lines(`/deny/${cid}/preview`, { isRecent: true, isLast: isDone, signal }, denyPreviewJson)
+  previewDeny(cid: Cid, { waitMs, signal }: { readonly waitMs?: number | undefined } & Abortable = {}): AsyncIterable<DenyPreview> {
+    const query = queryOf({ 'wait-ms': waitMs })
+    return this.#calls.lines(`/deny/${cid}/preview`, { query, isRecent: true, isLast: isDone, signal }, denyPreviewJson)
   }
 
   async deny(cid: Cid, { reason, signal }: { readonly reason: string } & Abortable): Promise<DenyRule> {

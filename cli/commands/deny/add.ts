@@ -130,7 +130,7 @@ function describeFinding(finding: Finding, pinsMax: number): readonly string[] {
     found > 0
       ? `is in ${isComplete(finding) ? '' : 'at least '}${counted(found, 'pin')}${describeOwners(owners)}:`
       : isComplete(finding)
-        ? 'is in no pin.'
+        ? 'is in no pin of the cluster.'
         : 'is in no pin that was searched.'
   return [
     ...(target === cid ? [] : [`${target} leads to ${cid}`]),

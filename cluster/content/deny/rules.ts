@@ -130,13 +130,13 @@ export class Rules {
     }
   }
 
-  async *preview(cid: Cid, { signal }: Abortable = {}): AsyncIterable<DenyPreview> {
+  async *preview(cid: Cid, { waitMs, signal }: { readonly waitMs?: number | undefined } & Abortable = {}): AsyncIterable<DenyPreview> {
     requireDeniable(cid)
     await this.#enter({ signal })
     let pins: ContainingPin[] = []
     let found = 0
     let members: readonly SearchedMember[] = []
-    for await (const item of this.#parts.search.search(cid, { signal })) {
+    for await (const item of this.#parts.search.search(cid, { ...(waitMs !== undefined && { waitMs }), signal })) {
       const pin = item.kind === 'root' ? await this.#described(item.cid) : undefined
       if (pin !== undefined) {
         pins.push(pin)

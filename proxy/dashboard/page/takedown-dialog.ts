@@ -45,8 +45,10 @@ function reviewDialog(targets: readonly (Cid | IpfsPath)[], reason: string, onDo
     let step: 'waiting' | 'searching' | 'failed' | 'ready' | 'denying' = 'waiting'
     let failure = ''
     const moveTo = (next: typeof step, error = '') => {
-      ;[step, failure] = [next, error]
+      step = next
+      failure = error
       draw()
+      if (error !== '') box.scrollTo(0, 0)
     }
     const deny = async () => {
       if (step !== 'ready') return
@@ -71,15 +73,19 @@ function reviewDialog(targets: readonly (Cid | IpfsPath)[], reason: string, onDo
       if (submit && step === 'denying') submit.setAttribute('aria-disabled', 'true')
       const isIndexing = step === 'waiting' && findings.some(({ unindexed }) => unindexed > 0)
       const caveat = gaps && `More pins may be affected, because ${gaps}. They are taken down too, when they are found.`
+      // The warnings come first, because a long list scrolls while the buttons stay.
       update(root, [
+        h(
+          'div',
+          h('p', { role: 'status' }, h('b', isSearching ? `Searching… ${isIndexing ? asSentence(gaps) : ''}` : canDeny && caveat)),
+          canDeny && h('p.alarm', 'Whole pins are removed, for all their owners, and the denied blocks are deleted.'),
+          failure !== '' && h('p.alarm', { role: 'alert' }, sanitize(failure, 600))
+        ),
         h('div.stack', findings.map(findingView)),
         h(
           'div.stack',
           rejected.map(({ target, error }) => h('p.alarm', 'Left out: ', h('bdi', sanitize(withTarget(target, error.message), 600))))
         ),
-        h('p', { role: 'status' }, h('b', isSearching ? `Searching… ${isIndexing ? asSentence(gaps) : ''}` : canDeny && caveat)),
-        canDeny && h('p.alarm', 'Whole pins are removed, for all their owners, and the denied blocks are deleted.'),
-        failure !== '' && h('p.alarm', { role: 'alert' }, sanitize(failure, 600)),
         // Keyed, so that the focus never moves from a harmless button to the one that deletes.
         h(
           'div.dialog-footer',
@@ -127,7 +133,7 @@ function findingView(finding: Finding): Child {
     target !== cid && h('p.muted', h('bdi.cid', sanitize(target)), ' leads to'),
     h('p', h('bdi.cid', cid)),
     rule && h('p', `Denied since ${formatDateTime(rule.createdAt)}. The reason is replaced.`),
-    h('p', h('b', found > 0 ? where : isKnown ? 'In no pin.' : 'No pin found so far.')),
+    h('p', h('b', found > 0 ? where : isKnown ? 'In no pin of the cluster.' : 'No pin found so far.')),
     found > 0 && h('ul', items, found > pins.length && h('li', `and ${formatCount(found - pins.length)} more`))
   )
 }

@@ -7,11 +7,17 @@ import { isPath, parseCid, parseTarget } from '../../../src/text/codec.ts'
 import { sendLines } from '../../http/reply.ts'
 import { jsonBody } from '../json-body.ts'
 import { lazy } from '../lazy-schema.ts'
-import { parsed } from '../options/kinds.ts'
+import { count, parsed } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
 const listOptions = lazy(() =>
   z.object({ cid: parsed(parseCid).meta({ description: 'only the rule for this CID, in any version', absent: 'all rules' }) })
+)
+
+const previewOptions = lazy(() =>
+  z.object({
+    'wait-ms': count().meta({ description: 'after this time, what is indexed so far is searched', absent: 'it waits for the whole index' })
+  })
 )
 
 const resolveOptions = lazy(() =>
@@ -19,7 +25,6 @@ const resolveOptions = lazy(() =>
 )
 
 const bodyLimit = { bytesMax: 64 << 10, tooLong: `the body is too long: a reason has at most ${denyReasonMax} characters` }
-const olderMember = 'a member has a version without deny rules'
 
 export const denyRoutes: readonly RestRoute[] = [
   route({
@@ -40,11 +45,11 @@ export const denyRoutes: readonly RestRoute[] = [
     id: 'preview_deny',
     right: 'administer',
     summary: 'finds the pins that a rule for the CID would take down',
+    query: previewOptions,
     answers: denyPreviewJson,
     isStream: true,
-    errors: { 409: olderMember },
-    answer: ({ api, params, signal }, reply) =>
-      sendLines(reply, api.previewDeny(parseCid(params.cid ?? ''), { signal }), denyPreviewJson.write)
+    answer: ({ api, params, options, signal }, reply) =>
+      sendLines(reply, api.previewDeny(parseCid(params.cid ?? ''), { waitMs: options['wait-ms'], signal }), denyPreviewJson.write)
   }),
   route({
     method: 'POST',
@@ -56,7 +61,7 @@ export const denyRoutes: readonly RestRoute[] = [
     isStrict: true,
     body: { type: 'application/json', description: 'why the CID is taken down', schema: denyReasonJson },
     answers: denyRuleJson,
-    errors: { 409: `there are too many rules, or ${olderMember}` },
+    errors: { 409: 'there are too many rules, or a member has a version without deny rules' },
     async answer({ api, params, body, signal }) {
       const given = await jsonBody(body, bodyLimit)
       const { reason } = denyReasonJson.read(given, 'body')

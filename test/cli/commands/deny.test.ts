@@ -1,7 +1,9 @@
 /** `deny add`, `deny ls` and `deny rm`, and the routes behind them. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { FlotillaClient } from '../../../src/client.ts'
+import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { otherVersionOf, parseCid } from '../../../src/text/codec.ts'
 import { reportedTarget } from '../../../src/text/typed-cid.ts'
 import { testCid } from '../../support/cids.ts'
@@ -100,13 +102,18 @@ test('in a list, one block has one rule, and an address that cannot be denied do
   assert.deepEqual(denied(), [page])
 })
 
-test('a search that is cut short, or lacks a peer, never says that no pin has the CID', async () => {
+test('a search that outlasts its time shows the pins that are known, and says what is not', async () => {
   await using subject = await open()
   const { run, cluster } = subject
-  const hurried = await run('deny', 'add', page, '--dry-run', '--search-timeout', '0s')
-  assert.match(hurried.out, /is in no pin that was searched\.\nMore pins may be affected, because 3 copies are not indexed yet/)
+  const preview = cluster.previewDeny.bind(cluster)
+  cluster.previewDeny = async function* (cid, { waitMs, signal }: { waitMs?: number | undefined } & Abortable = {}) {
+    while (waitMs === undefined) yield await sleep(20, { pins: [], found: 0, unindexed: 9, unsearched: [], done: false }, { signal })
+    for await (const item of preview(cid)) yield { ...item, unindexed: 9 }
+  }
   cluster.silent.add(memoryPeers[2])
-  assert.match((await run('deny', 'add', page, '--dry-run')).out, /is in at least 2 pins.*because peer-2 could not be searched/s)
+  const { out } = await run('deny', 'add', page, testCid(9), '--dry-run', '--search-timeout', '300ms')
+  assert.match(out, /is in at least 2 pins.* is in no pin that was searched\.\n/s)
+  assert.match(out, /More pins may be affected, because 9 copies are not indexed yet, and peer-2 could not be searched/)
 })
 
 test('the exit code is 3 while a Kubo has or may have the blocks, and each peer is named with what to do', async () => {

@@ -1,6 +1,8 @@
 /** The Takedown page, in a real browser. */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { testCid } from '../../support/cids.ts'
 import { Dashboard, skip, skipAxe } from '../../support/dashboard.ts'
 import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
@@ -42,9 +44,10 @@ describe('takedown on the dashboard', { skip }, () => {
   })
 
   test('a search that waits for the index can be stopped, and then says what is not known', async () => {
-    cluster.previewDeny = async function* () {
-      for (;;)
-        yield await new Promise(resolve => setTimeout(resolve, 50, { pins: [], found: 0, unindexed: 9, unsearched: [], done: false }))
+    cluster.previewDeny = async function* (_, { waitMs, signal }: { waitMs?: number | undefined } & Abortable = {}) {
+      const item = { pins: [], found: 0, unindexed: 9, unsearched: [], done: false }
+      while (waitMs === undefined) yield await sleep(50, item, { signal })
+      yield { ...item, done: true }
     }
     await dashboard.press('Find the pins')
     await dashboard.press('Stop waiting')
