@@ -58,7 +58,7 @@ function lateAnnouncements({ id, name }: Peer, { queue, renewalDelayMs, legacyRu
   const what = `${name}: its Kubo is behind with announcing its content: ${causes.filter(Boolean).join('; ')}`
   const advice = [
     `Raise Provide.DHT.MaxWorkers, or ${fewerCids}, and restart that Kubo`,
-    '"ipfs provide stat --all" has the details',
+    'See "ipfs provide stat --all" for details',
     ifPrivate
   ]
   return [detected(code, ofPeer(id, 'later', figures), what, ...advice)]
@@ -70,5 +70,5 @@ function undialable({ id, name }: Peer, { undialable }: Findings): DetectedProbl
   const remedy = undialable.isBehindSecondNat
     ? 'Its router is behind another NAT, so forwarding a port there is not enough: get a public address, or use IPv6'
     : 'Open or forward its swarm port for TCP and UDP (4001 unless Addresses.Swarm says otherwise)'
-  return [detected('kubo-not-dialable', ofPeer(id, 'later'), what, remedy, '"ipfs swarm addrs autonat" has the details', ifPrivate)]
+  return [detected('kubo-not-dialable', ofPeer(id, 'later'), what, remedy, 'See "ipfs swarm addrs autonat" for details', ifPrivate)]
 }

@@ -50,8 +50,8 @@ export const denyAddCommand = command({
   async handler({ reason = '', dryRun, yes, json, ...options }) {
     const searchMs = parseDurationOption(options.searchTimeout)
     const timeoutMs = parseDurationOption(options.waitTimeout)
-    if (!dryRun) requireReason(reason)
     await using input = await reportedTargets(options.targets)
+    if (!dryRun) requireReason(reason)
     if (!yes && !dryRun && !canAsk(input)) throw invalid('this deletes content: add --yes to do it, or --dry-run to see what it selects')
     await using client = connect(options)
     const targets = await Array.fromAsync(input.items)

@@ -1,7 +1,7 @@
 /** `flotilla deny ls|rm`, and the group of the commands that take content down. */
 import type { FlotillaClient } from '../../../src/client.ts'
 import type { ListedDenyRule } from '../../../src/content/deny.ts'
-import { blockKey, rulesFor } from '../../../src/content/takedown.ts'
+import { blockKey, inParallel, rulesFor } from '../../../src/content/takedown.ts'
 import { refused } from '../../../src/errors.ts'
 import { denyRuleJson, listedDenyRuleJson } from '../../../src/json/deny.ts'
 import { batches } from '../../../src/runtime/batches.ts'
@@ -10,13 +10,15 @@ import { formatTime } from '../../../src/text/time.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'
 import { connect } from '../../connection.ts'
-import { forEachItem } from '../../input-items.ts'
-import { Failed, momentOf, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
+import type { InputItems } from '../../input-items.ts'
+import { momentOf, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
 import { denyAddCommand, reportedTargets, targetsOption } from './add.ts'
 import { RemovalReport } from './removal.ts'
 
 /** Rows that are aligned together. */
 const rowsMax = 1_000
+/** CIDs in one message. */
+const namedMax = 10
 
 const listCommand = command({
   command: ['ls [targets..]', 'list [targets..]'],
@@ -33,14 +35,9 @@ const listCommand = command({
       if (rules === 0 && !json) noteLine('There are no deny rules.')
       return
     }
-    const cids: Cid[] = []
-    for await (const target of input.items) cids.push(await cidOf(client, target))
-    const rules = await rulesFor(client, cids)
+    const { rules, requireAll } = await namedRules(client, input)
     const report = await print(rules, { json })
-    const denied = new Set(rules.map(({ cid }) => blockKey(cid)))
-    const others = cids.filter(cid => !denied.has(blockKey(cid)))
-    for (const cid of others) noteLine(`${cid} has no deny rule.`)
-    if (others.length > 0) throw new Failed('not denied')
+    requireAll()
     report.requireRemoved()
   }
 })
@@ -55,29 +52,39 @@ const removeCommand = command({
   async handler({ targets, json, ...options }) {
     await using input = await reportedTargets(targets)
     await using client = connect(options)
-    let sinceMs = Number.POSITIVE_INFINITY
-    await forEachItem(input, {
-      async call(target) {
-        const cid = await cidOf(client, target)
-        const [rule] = await rulesFor(client, [cid])
-        if (rule === undefined) throw refused(`there is no deny rule for ${cid}: "flotilla deny ls" lists them`)
-        await client.removeDenyRule(cid)
-        sinceMs = Math.min(sinceMs, rule.createdAt)
-        return rule
-      },
-      show: rule => (json ? printJson(denyRuleJson.write(rule)) : printLine(`${rule.cid}  no longer denied`)),
-      json
+    const { rules, requireAll } = await namedRules(client, input)
+    await inParallel(rules, async rule => {
+      await client.removeDenyRule(rule.cid)
+      if (json) printJson(denyRuleJson.write(rule))
+      else printLine(`${rule.cid}  no longer denied`)
     })
-    if (json) return
-    noteLine(`Pins that were taken down stay in the trash: flotilla trash ls --since ${formatTime(sinceMs)}`)
-    noteLine('"flotilla trash restore CID" pins one again. Its blocks must then be uploaded, or come from another node.')
+    if (!json && rules.length > 0) {
+      const sinceMs = rules.reduce((first, { createdAt }) => Math.min(first, createdAt), Number.POSITIVE_INFINITY)
+      noteLine(`Pins that were taken down stay in the trash: flotilla trash ls --since ${formatTime(sinceMs)}`)
+      noteLine('"flotilla trash restore CID" pins one again. Its blocks must then be uploaded, or come from another node.')
+    }
+    requireAll()
   }
 })
 
 export const denyCommand = group('deny', [denyAddCommand, listCommand, removeCommand])
 
-async function cidOf(client: FlotillaClient, target: Cid | IpfsPath): Promise<Cid> {
-  return isPath(target) ? client.resolve(target) : target
+/** @returns the rules for the addresses, and a check that throws ClusterError `refused` if one of them has none */
+async function namedRules(
+  client: FlotillaClient,
+  { items }: InputItems<Cid | IpfsPath>
+): Promise<{ readonly rules: readonly ListedDenyRule[]; readonly requireAll: () => void }> {
+  const cids: Cid[] = []
+  for await (const target of items) cids.push(isPath(target) ? await client.resolve(target) : target)
+  const rules = await rulesFor(client, cids)
+  const denied = new Set(rules.map(({ cid }) => blockKey(cid)))
+  const others = cids.filter(cid => !denied.has(blockKey(cid)))
+  const requireAll = () => {
+    if (others.length === 0) return
+    const more = others.length > namedMax ? ` and ${others.length - namedMax} more` : ''
+    throw refused(`there is no deny rule for ${others.slice(0, namedMax).join(', ')}${more}: "flotilla deny ls" lists the rules`)
+  }
+  return { rules, requireAll }
 }
 
 async function print(
