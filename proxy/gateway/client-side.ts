@@ -3,9 +3,12 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import type { Transform } from 'node:stream'
 import { endWithUnreadBody, resetConnection, resetLater } from '../http/closing.ts'
 import type { Answer } from './answer.ts'
+import { varyOf } from './request-url.ts'
 
 /** Headers about one connection, which are not passed on: RFC 9110, section 7.6.1. */
 const hopByHop = /^(connection|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade)$/i
+/** Older Kubos repeat the decoded path in a header, and Node refuses to send control characters. */
+const invalidValue = /[^\t\x20-\x7e\x80-\xff]/
 /** For a client that has stopped reading. Longer than the idle timeout for Kubo. */
 const idleTimeoutMs = 125_000
 const answerEvent = Symbol('answer')
@@ -34,9 +37,10 @@ export function sendResponse(answer: Answer, request: IncomingMessage, response:
   // A reset frees the kernel's buffers at once. After an orderly close, a body without a length would look complete.
   response.setTimeout(idleTimeoutMs, () => resetConnection(request.socket))
   response.emit(answerEvent, answer)
-  const headers = rawHeaders.filter((_, at, all) => !hopByHop.test(all[at - (at % 2)] ?? ''))
-  response.writeHead(statusCode ?? answer.statusCode, statusCode === undefined ? answer.statusMessage : undefined, headers)
   response.once('close', () => answer.destroy())
+  const isPassed = (at: number) => !hopByHop.test(rawHeaders[at] ?? '') && !invalidValue.test(rawHeaders[at + 1] ?? '')
+  const headers = [...rawHeaders.filter((_, at) => isPassed(at - (at % 2))), ...Object.entries(varyOf(request.headers)).flat()]
+  response.writeHead(statusCode ?? answer.statusCode, statusCode === undefined ? answer.statusMessage : undefined, headers)
   const breakOff = () => {
     const hasLength = headers.some((name, at) => at % 2 === 0 && name.toLowerCase() === 'content-length')
     if (!response.chunkedEncoding && !hasLength && response.socket) resetLater(response.socket)

@@ -24,7 +24,12 @@ export function formatOf(query: string, headers: IncomingHttpHeaders): Format {
   return type === undefined ? 'web' : (byMediaType.get(type.toLowerCase()) ?? 'other')
 }
 
-/** The `Accept` header for Kubo. One that is not ASCII is dropped, because Go knows more kinds of space. */
-export function acceptOf({ accept }: IncomingHttpHeaders): string | undefined {
+/** The `Accept` header for Kubo. Before version 0.40 it overrides the parameter `format`, so one that contradicts `format` is dropped. */
+export function acceptFor(format: Format, headers: IncomingHttpHeaders): string | undefined {
+  return [format, 'web'].includes(formatOf('', headers)) ? acceptOf(headers) : undefined
+}
+
+/** One that is not ASCII is dropped, because Go knows more kinds of space. */
+function acceptOf({ accept }: IncomingHttpHeaders): string | undefined {
   return accept !== undefined && /^[\t -~]*$/.test(accept) ? accept : undefined
 }

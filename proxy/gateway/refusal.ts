@@ -1,6 +1,7 @@
 /** The responses that the gateway gives by itself. */
 import type { FastifyReply } from 'fastify'
 import { begin, refuse, sendError, textErrors } from '../http/reply.ts'
+import { varyOf } from './request-url.ts'
 
 /** A request that is not served, with a status that only the gateway has. */
 export class Refusal extends Error {
@@ -37,5 +38,6 @@ export function ignoreFinalRefusal(error: unknown): undefined {
 }
 
 export function sendRedirect(reply: FastifyReply, { status, location }: Redirect, headers: Readonly<Record<string, string>> = {}): void {
-  begin(reply, status, { Location: location, 'Access-Control-Allow-Origin': '*', 'Content-Length': 0, ...headers }).end()
+  const vary = varyOf(reply.request.headers)
+  begin(reply, status, { Location: location, 'Access-Control-Allow-Origin': '*', 'Content-Length': 0, ...vary, ...headers }).end()
 }

@@ -1,5 +1,5 @@
 /** Reads the URL of a request, once. Everything that Kubo gets is written from the result, so Kubo cannot read it differently. */
-import type { IncomingMessage } from 'node:http'
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { invalid } from '../../src/errors.ts'
 
 export interface RequestUrl {
@@ -17,10 +17,14 @@ export interface Path {
   readonly hasTrailingSlash: boolean
 }
 
+/** Go ignores a whole query with more than 10,000 parameters, so Kubo would answer in another format than was checked. */
+const parametersMax = 1_000
+
 /** @throws ClusterError `invalid` */
 export function requestUrlOf({ url = '', headers, socket }: Pick<IncomingMessage, 'url' | 'headers' | 'socket'>): RequestUrl {
   // A client that uses the gateway as its HTTP proxy sends a whole URL. Its host is only a name: nothing is ever dialled.
   const [, scheme = '', authority, path = '', query = ''] = /^(?:(https?):\/\/([^/?]*))?([^?]*)(\?.*)?$/is.exec(url) ?? []
+  if (query.split('&', parametersMax + 1).length > parametersMax) throw invalid(`a query may have at most ${parametersMax} parameters`)
   const host = firstOf(headers['x-forwarded-host']) || (authority ?? headers.host ?? '')
   const forwarded = firstOf(headers['x-forwarded-proto']) || scheme || ('encrypted' in socket ? 'https' : 'http')
   return {
@@ -30,6 +34,11 @@ export function requestUrlOf({ url = '', headers, socket }: Pick<IncomingMessage
     // Go drops a parameter that has a semicolon or a broken escape, and JavaScript keeps it.
     query: escapeBytes(query).replace(/[;#]|%(?![\da-f]{2})/gi, escapeCharacter)
   }
+}
+
+/** A reverse proxy may pass a client's `X-Forwarded-Host` on. A cache must not give the response for that host to other clients. */
+export function varyOf({ host, 'x-forwarded-host': forwarded }: IncomingHttpHeaders): { readonly Vary?: string } {
+  return forwarded === undefined || forwarded === host ? {} : { Vary: 'X-Forwarded-Host' }
 }
 
 /** @param text decoded */

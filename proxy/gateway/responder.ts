@@ -6,7 +6,7 @@ import { Recent } from '../../src/runtime/recent.ts'
 import type { Answer } from './answer.ts'
 import { headersForKubo, type ResponseChanges, sendResponse } from './client-side.ts'
 import { clientHeaders, isAskedAsIs, isListing, listingFilter, mutableCacheControl } from './client-urls.ts'
-import { acceptOf } from './format.ts'
+import { acceptFor, type Format } from './format.ts'
 import { applyRedirects, parseRedirects, type Rule, redirectsBytesMax } from './redirects-file.ts'
 import { Refusal, sendRedirect } from './refusal.ts'
 import { encodePath, type Path } from './request-url.ts'
@@ -64,7 +64,7 @@ export class Responder {
       if (root.kind === 'cid') await this.#sites.of(target, options)
       return sendRedirect(reply, redirect)
     }
-    const common = { method, query: target.kuboQuery, headers: this.#headersOf(reply, root.kind !== 'cid'), signal }
+    const common = { method, query: target.kuboQuery, headers: this.#headersOf(reply, target.format, root.kind !== 'cid'), signal }
     if (target.format === 'ipns-record' && root.kind !== 'cid') {
       const holders = await this.#sites.holdersOfRecord(root, { signal })
       const path = `/ipns/${root.name}${common.query}`
@@ -81,7 +81,7 @@ export class Responder {
 
   /** Kubo's answer to a preflight is the same for all content. It needs no login, so it must cost no lookup. */
   async respondToOptions(reply: FastifyReply, signal: AbortSignal): Promise<void> {
-    const request = { method: 'OPTIONS', path: `/ipfs/${probeCid}`, headers: this.#headersOf(reply, false), holders: [] }
+    const request = { method: 'OPTIONS', path: `/ipfs/${probeCid}`, headers: this.#headersOf(reply, 'web', false), holders: [] }
     return send(await this.#upstream.ask(request, signal), reply)
   }
 
@@ -166,8 +166,10 @@ export class Responder {
     const hasRoots = headers['x-ipfs-roots'] !== undefined
     if (!hasRoots && path.segments.length + site.base.length > 0 && (await isDeniedAt(path))) return true
     // For a folder, Kubo sends its index.html, but names only the folder.
-    const mayBeIndex = headers['content-type'] === undefined || /^(text\/html|multipart\/)/.test(headers['content-type'])
-    const mayBeFolder = path.hasTrailingSlash || question.query.includes('go-get')
+    const parameters = new URLSearchParams(question.query)
+    // The parameter `filename` changes the type.
+    const mayBeIndex = parameters.has('filename') || /^(text\/html|multipart\/)/.test(headers['content-type'] ?? 'text/html')
+    const mayBeFolder = path.hasTrailingSlash || parameters.has('go-get')
     if (!mayBeIndex || !mayBeFolder || isListing(headers.etag)) return false
     return isDeniedAt({ segments: [...path.segments, 'index.html'], hasTrailingSlash: false })
   }
@@ -177,9 +179,9 @@ export class Responder {
     return this.#upstream.ask({ method, path: `/ipfs/${cid}${below}${query}`, headers, holders }, signal)
   }
 
-  #headersOf({ request }: FastifyReply, isMutable: boolean): IncomingHttpHeaders {
+  #headersOf({ request }: FastifyReply, format: Format, isMutable: boolean): IncomingHttpHeaders {
     const { 'x-forwarded-host': _, accept: __, ...headers } = headersForKubo(request.raw, this.#settings)
-    const accept = acceptOf(request.raw.headers)
+    const accept = acceptFor(format, request.raw.headers)
     // The date of a file says nothing about when its name changed.
     if (isMutable) delete headers['if-modified-since']
     return { ...headers, ...(accept !== undefined && { accept }), host: kuboHost }
@@ -190,7 +192,7 @@ export class Responder {
     const isAsIs = isAskedAsIs(target)
     const rawHeaders = isAsIs ? answer.rawHeaders : clientHeaders(answer.rawHeaders, target)
     const hasBody = answer.statusCode === 200 && reply.request.method === 'GET'
-    const isCar = answer.headers['content-type']?.startsWith('application/vnd.ipld.car') && target.format === 'car'
+    const isCar = answer.headers['content-type']?.startsWith('application/vnd.ipld.car') && target.format !== 'web'
     if (hasBody && isCar && this.#content.hasDenyRules())
       return send(answer, reply, { rawHeaders, filter: carFilter(cid => this.#content.isDenied(cid)) })
     if (hasBody && !isAsIs && isListing(answer.headers.etag))

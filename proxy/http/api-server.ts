@@ -16,6 +16,7 @@ import { Authentication } from './auth.ts'
 import { Callers } from './callers.ts'
 import { type CertificateFiles, readCertificate, watchCertificate } from './certificate.ts'
 import { closeLingering } from './closing.ts'
+import { limitConnections } from './connection-limit.ts'
 import { allowOrigin, type CorsSettings, defaultCors, foreignRefusal, isNamed } from './cors.ts'
 import { HostNames, isOwnPage, proxiedPageRefusal, wantsPage } from './host-names.ts'
 import { RefusedSecrets, type SecretMetrics } from './refused-secrets.ts'
@@ -45,7 +46,7 @@ export interface ApiServerSettings {
   /** At most {@link readTimeoutMs}, unless that is 0. Node refuses other values. */
   readonly readHeaderTimeoutMs: number
   readonly idleTimeoutMs: number
-  /** Further connections are refused. Default: the limit is that of open files. */
+  /** See {@link limitConnections}. Default: the limit is that of open files. */
   readonly connectionsMax?: number
   /** Grace period for requests in progress at shutdown. After it their connections are destroyed. */
   readonly closeTimeoutMs: number
@@ -181,7 +182,7 @@ class ApiServer implements OpenServer {
     } else {
       server = createServer(options)
     }
-    if (this.#settings.connectionsMax !== undefined) server.maxConnections = this.#settings.connectionsMax
+    if (this.#settings.connectionsMax !== undefined) limitConnections(server, this.#settings.connectionsMax)
     server.on('request', (request, response) => {
       this.#logRequest(request, response)
       this.#app.routing(request, response)
@@ -278,6 +279,8 @@ function acceptConnect(server: Server | HttpsServer, connectionEvent: 'connectio
   server.on('connect', ({ headers }: IncomingMessage, socket: Duplex, head: Buffer) => {
     // In a tunnel through a trusted proxy, a client could write this header itself.
     if (headers['x-forwarded-for'] !== undefined) return void socket.destroy()
+    // A second parser on a socket that still writes a response breaks an assertion of Node.
+    if ((socket as { _httpMessage?: unknown })._httpMessage) return void socket.destroy()
     // Each `CONNECT` adds listeners to the socket.
     if (tunnels.has(socket)) return void socket.destroy()
     tunnels.add(socket)

@@ -159,11 +159,13 @@ test('as an HTTP proxy the gateway reaches only itself, and asks for the login',
   }
   assert.deepEqual(await statusesOf(tunnel + get('') + get(`Authorization: ${authorization}\r\nConnection: close\r\n`)), [200, 401, 200])
   assert.deepEqual(await statusesOf(tunnel + tunnel), [200])
+  kubo.answer = () => {}
+  assert.deepEqual(await statusesOf(`OPTIONS / HTTP/1.1\r\nHost: x\r\n\r\n${tunnel}`), [], 'behind a request that is not answered yet')
   const reset = connect(server.port, '127.0.0.1')
   reset.write(tunnel)
   await once(reset, 'data')
   reset.resetAndDestroy()
-  assert.deepEqual([kubo.asked.map(({ url }) => url), other.asked], [[`${site}/a`, `${site}/b`], []])
+  assert.deepEqual([kubo.asked.flatMap(({ method, url }) => (method === 'GET' ? url : [])), other.asked], [[`${site}/a`, `${site}/b`], []])
 })
 
 test('by HTTPS a tunnel works too, and redirects keep the scheme', async () => {
@@ -292,6 +294,50 @@ test('a denied root gets status 410 without a request to Kubo, in both versions 
       assert.deepEqual([status, headers['cache-control']], [410, 'no-store'], `${host} ${path}`)
     }
   assert.deepEqual(kubo.asked, [])
+})
+
+test('a denied index.html is found, whatever the query makes of its type and its path', async () => {
+  await using kubo = await ScriptedGateway.start()
+  const content = new MemoryContent()
+  content.denied.add(testCid(1))
+  await using server = await openTestGateway([kubo.address], {}, content)
+  kubo.answer = ({ url = '' }, response) => {
+    const roots = url.includes('/index.html') ? `${root},${testCid(1)}` : root
+    response.writeHead(200, { 'X-Ipfs-Roots': roots, 'Content-Type': url.includes('filename') ? 'text/plain' : 'text/html' }).end()
+  }
+  for (const rest of ['/', '/?filename=a.txt', '?go%2Dget=1']) assert.equal((await ask(server, site + rest)).status, 410, rest)
+})
+
+test('Kubo cannot read another format from a request than the gateway has checked', async () => {
+  await using kubo = await ScriptedGateway.start()
+  await using server = await openTestGateway([kubo.address])
+  assert.equal((await ask(server, `${site}?format=raw${'&'.repeat(10_000)}`)).status, 400)
+  const accept = 'application/vnd.ipld.car; dups=y'
+  for (const format of ['raw', 'car']) await ask(server, `${site}?format=${format}`, { headers: { accept } })
+  assert.deepEqual(
+    kubo.asked.map(({ headers }) => headers.accept),
+    [undefined, accept]
+  )
+})
+
+test('caches keep a response for a forwarded host apart', async () => {
+  await using kubo = await ScriptedGateway.start()
+  await using server = await openTestGateway([kubo.address])
+  const varyFor = async (forwarded: string) =>
+    (await ask(server, site, { headers: { host: '127.0.0.1', 'x-forwarded-host': forwarded } })).headers.vary
+  assert.equal(await varyFor(`${root}.ipfs.example.com`), 'X-Forwarded-Host')
+  assert.equal(await varyFor('localhost'), 'X-Forwarded-Host', 'a redirect')
+  assert.equal(await varyFor('127.0.0.1'), undefined)
+})
+
+test('a header of Kubo with a control character is left out', async () => {
+  await using kubo = await ScriptedGateway.start()
+  const content = new MemoryContent()
+  content.locate = async () => ({ kind: 'found', extent: 'dag', holders: [{ peer: content.self }] })
+  await using server = await openTestGateway([kubo.address], {}, content)
+  kubo.answer = ({ socket }) => void socket.end('HTTP/1.1 404 Not Found\r\nX-Ipfs-Path: /\x01\r\nContent-Length: 2\r\n\r\nno')
+  const { status, headers, body } = await ask(server, `${site}/%01`)
+  assert.deepEqual([status, headers['x-ipfs-path'], body], [404, undefined, 'no'])
 })
 
 test('a client that leaves ends the work of Kubo, and a truncated response never looks complete', async () => {
