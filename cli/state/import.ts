@@ -156,7 +156,8 @@ async function showProgress(
     }
   } catch (error) {
     if (!(error instanceof ClusterError)) throw error
-    if (dryRun) throw error
+    // Denied pins are reported after all others were imported.
+    if (dryRun || (error.fault.code === 'refused' && error.fault.isDenied)) throw error
     const way = 'imported pins stay; solve the problem and run it again'
     throw new ClusterError(error.fault, `${error.message} (after at least ${counted(last.pins, 'pin')}: ${way})`, { cause: error })
   }

@@ -6,6 +6,7 @@
 import type { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { FlotillaClient } from '../../src/client.ts'
+import { ClusterError } from '../../src/errors.ts'
 import { exportBytes } from '../../src/pin-files/lines.ts'
 import type { Pin, StateExport } from '../../src/types.ts'
 import { command, group } from '../command.ts'
@@ -45,6 +46,7 @@ const exportCommand = command({
     await write(await client.exportState({ consistency: options.consistency }), { ...options, target })
     const lacking = await lackingInExport(client)
     if (lacking !== undefined) noteLine(lacking)
+    if (await hasDenyRules(client)) noteLine('deny rules are not in the export: "flotilla deny ls --json" lists them')
   }
 })
 
@@ -61,6 +63,16 @@ async function lackingInExport(client: FlotillaClient): Promise<string | undefin
     ? `${counted(lists[0].length, 'token')} and ${counted(lists[1].length, 'published pinset')}`
     : 'tokens and published pinsets'
   return `not in the export: ${what}. Only a copy of the folder of a peer keeps them`
+}
+
+/** `false` also if the caller may not know. */
+async function hasDenyRules(client: FlotillaClient): Promise<boolean> {
+  try {
+    for await (const _ of client.denyRules()) return true
+  } catch (error) {
+    if (!(error instanceof ClusterError)) throw error
+  }
+  return false
 }
 
 async function write(

@@ -104,6 +104,16 @@ export class LocalBlocks {
     return (await this.#transport.json('files/stat?arg=/&offline=true', schemas.stat, options)).Hash
   }
 
+  /** The CID of a file or folder in MFS. `undefined` if there is none. */
+  async mfsCid(path: string, options: Abortable = {}): Promise<Cid | undefined> {
+    try {
+      return (await this.#transport.json(`files/stat?arg=${encodeURIComponent(path)}&offline=true`, schemas.stat, options)).Hash
+    } catch (error) {
+      if (error instanceof KuboError && error.hasCommandFailed) return undefined
+      throw error
+    }
+  }
+
   /** The entries of a folder in MFS. A file lists itself. None if Kubo cannot list them. */
   async mfsEntries(path: string, options: Abortable = {}): Promise<readonly { readonly name: string; readonly cid: Cid }[]> {
     try {

@@ -50,7 +50,7 @@ export const keeperKinds = ['pin', 'mfs'] as const
 /** What keeps a denied block in a Kubo. */
 export interface Keeper {
   readonly kind: (typeof keeperKinds)[number]
-  /** The CID of the manual pin, or the path in MFS. */
+  /** The CID of the manual pin, or the path in MFS. A path that ends in a slash is a folder in which the block could not be located. */
   readonly name: string
 }
 

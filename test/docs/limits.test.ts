@@ -15,6 +15,7 @@ import { trashKeepMs, trashRowsMax } from '../../cluster/pins/trash.ts'
 import { leakMs, unpinnedQuotasMax } from '../../cluster/pins/upload-limits.ts'
 import { listLimits as pageLimits } from '../../proxy/pinning/listing.ts'
 import { readAheadLimits } from '../../proxy/rest/read-ahead.ts'
+import { denyReasonMax, denyRulesMax } from '../../src/content/deny.ts'
 
 const root = resolve(import.meta.dirname, '../..')
 const page = readFileSync(join(root, 'docs/reference/limits.md'), 'utf8')
@@ -55,6 +56,7 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
     `${trashKeepMs / 86_400_000} days, and ${trashRowsMax.toLocaleString('en')}; those whose content is held stay longer, and do not count`
   ],
   ['connections on which other members', `${carrierStreamsMax.perPeer} of one member, ${carrierStreamsMax.total} together`],
+  ['deny rules', `${denyRulesMax.toLocaleString('en')}, each with a reason of ${denyReasonMax} characters`],
   ['removals whose content is held', heldRowsMax.toLocaleString('en')],
   ['results of the pinning service', `${pageLimits.countedMax}, or ${pageLimits.beyondMax} beyond the page`],
   ['results beyond', `${pageLimits.tiedMax}`],

@@ -88,6 +88,8 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
       await client.pin(cid, { name: `step ${number}`, replicationMin: 1 + (number % 2), replicationMax: 2 })
     if (number < 2) await checkCopiesInMixedCluster(cluster, number)
     if (number < 2) await checkOwnersInMixedCluster(cluster, number, customers)
+    if (number < 2)
+      await assert.rejects(client.deny(testCid('denied'), { reason: 'a test' }), /can be denied once every member has a version/)
   }
   await until('removals go into the trash', async () => (await collect(first.trash({ limit: 1 }))).length > 0)
   await ofSite(2, client => client.unpin(owned))

@@ -87,5 +87,7 @@ export class RemovalReport {
 }
 
 function commandAgainst({ kind, name }: Keeper): string {
+  // Most of that folder may be innocent.
+  if (kind === 'mfs' && name.endsWith('/')) return `ipfs files ls -l ${shellWord(name)}`
   return kind === 'mfs' ? `ipfs files rm -r ${shellWord(name)}` : `ipfs pin rm ${shellWord(name)}`
 }

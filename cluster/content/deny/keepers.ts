@@ -12,7 +12,7 @@ import type { Records } from '../../tracker/records.ts'
 
 export interface KeepersParts {
   readonly kubo: Pick<Kubo, 'pins' | 'hasPin'>
-  readonly blocks: Pick<LocalBlocks, 'walk' | 'mfsRoot' | 'mfsEntries'>
+  readonly blocks: Pick<LocalBlocks, 'walk' | 'mfsEntries'>
   readonly records: Pick<Records, 'get'>
 }
 
@@ -48,17 +48,17 @@ export class Keepers {
     return keys
   }
 
-  /** The files and folders in MFS that are the block, or have it among their own blocks. `root` is known to contain it. */
-  async mfsPaths(root: Cid, key: string, options: Abortable): Promise<readonly string[]> {
-    const paths: string[] = []
+  /** The paths in MFS that have the block, see `Keeper.name`, with their CIDs. `root` is known to contain it. */
+  async mfsPaths(root: Cid, key: string, options: Abortable): Promise<ReadonlyMap<string, Cid>> {
+    const paths = new Map<string, Cid>()
     const descend = async (path: string, cid: Cid) => {
-      const before = paths.length
-      for (const entry of blockKey(cid) === key ? [] : await this.#parts.blocks.mfsEntries(path || '/', options)) {
-        if (paths.length === keepersMax) return
-        if (blockKey(entry.cid) !== blockKey(cid) && (await this.below(entry.cid, new Set([key]), options)).size > 0)
+      const before = paths.size
+      const entries = blockKey(cid) === key ? [] : await this.#parts.blocks.mfsEntries(path || '/', options)
+      const isWhole = blockKey(cid) === key || entries.some(entry => blockKey(entry.cid) === blockKey(cid))
+      for (const entry of isWhole ? [] : entries)
+        if (paths.size < keepersMax && (await this.below(entry.cid, new Set([key]), options)).size > 0)
           await descend(`${path}/${entry.name}`, entry.cid)
-      }
-      if (paths.length === before) paths.push(path || '/')
+      if (paths.size === before) paths.set(isWhole && path !== '' ? path : `${path}/`, cid)
     }
     await descend('', root)
     return paths

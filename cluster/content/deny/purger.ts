@@ -22,7 +22,7 @@ import type { PinTakedown } from './pin-takedown.ts'
 
 export interface PurgerParts {
   readonly pinset: Pick<Pinset, 'denyRules'>
-  readonly blocks: Pick<LocalBlocks, 'has' | 'mfsRoot'>
+  readonly blocks: Pick<LocalBlocks, 'has' | 'mfsRoot' | 'mfsCid'>
   readonly tracker: Pick<KuboTracker, 'kuboError' | 'kuboBackMs'>
   readonly index: Pick<LocalIndex, 'status' | 'lagMs' | 'copiesWith'>
   readonly takedown: Pick<PinTakedown, 'request' | 'takeDown' | 'error'>
@@ -41,8 +41,8 @@ interface Progress extends LocalDenyState {
   readonly since: number
   /** The time of the next check, on the monotonic clock. */
   readonly dueMs: number
-  /** With `kept`: the root of MFS that was searched. */
-  readonly mfsRoot?: Cid | undefined
+  /** With `kept`: the CIDs that its paths in MFS had. */
+  readonly mfsCids?: ReadonlyMap<string, Cid> | undefined
 }
 
 const recheckMs = { removed: 3_600_000, kept: 60_000 }
@@ -55,6 +55,7 @@ const lookMs = 10_000
 const checksMax = 200
 const idleMs = 86_400_000
 const examplesMax = 3
+const searchAgain = 'what kept the block has changed, so it searches again'
 
 export class Purger {
   readonly #wakeup = new Wakeup()
@@ -93,7 +94,7 @@ export class Purger {
     this.#wakeup.wake()
   }
 
-  /** @param options.isFresh asks Kubo now whether it has got a removed block again */
+  /** @param options.isFresh asks Kubo now whether a removed block is still gone, or a kept one still kept */
   async stateOf(key: string, { isFresh, signal }: { readonly isFresh: boolean } & Abortable): Promise<LocalDenyState> {
     const { pinset, tracker, blocks, clock } = this.#parts
     const rule = pinset.denyRules.get(key)
@@ -102,17 +103,18 @@ export class Purger {
     if (tracker.kuboError !== '') return other('unknown', 'its Kubo does not answer')
     if (rule === undefined) return other('pending', 'it does not know the rule yet')
     const isOutdated = tracker.kuboBackMs !== this.#kuboBackMs
-    if (isOutdated || (isFresh && last?.state === 'kept')) this.request(key)
+    if (isOutdated) this.request(key)
     if (last === undefined || isOutdated) return other('pending', 'it has not asked its Kubo yet')
-    if (!isFresh || last.state !== 'removed') return last
+    if (!isFresh || (last.state !== 'removed' && last.state !== 'kept')) return last
     try {
-      if (!(await blocks.has(rule.cid, { signal }))) return { ...last, checkedAt: clock.wallMs() }
+      const isTrue = last.state === 'kept' ? await this.#isStillKept(last, { signal }) : !(await blocks.has(rule.cid, { signal }))
+      if (isTrue) return { ...last, checkedAt: clock.wallMs() }
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error
       return other('unknown', messageOf(error))
     }
     this.request(key)
-    return this.#set(rule, 'pending', { detail: 'its Kubo has got the block again' })
+    return this.#set(rule, 'pending', { detail: last.state === 'kept' ? searchAgain : 'its Kubo has got the block again' })
   }
 
   async #work(signal: AbortSignal): Promise<number | undefined> {
@@ -171,20 +173,20 @@ export class Purger {
     }
     if (lagMs === null) return pending(`it is indexing its pins${status?.waiting ? `, and ${status.waiting} are left` : ''}`, status?.error)
     const last = this.#progress.get(blockKey(rule.cid))
-    const restMs = this.#restsUntilMs - clock.monotonicMs()
-    if (last?.state !== 'kept') return restMs <= 0 || pending(last?.detail || 'it lets Kubo go on with its pins for a moment')
-    if (!(await this.#isStillKept(last, options))) {
-      if (restMs <= 0) return true
-      this.#progress.set(blockKey(rule.cid), { ...last, dueMs: this.#restsUntilMs })
-    } else this.#set(rule, 'kept', last)
-    return false
+    if (last?.state === 'kept' && (await this.#isStillKept(last, options))) {
+      this.#set(rule, 'kept', last)
+      return false
+    }
+    const detail = last?.state === 'kept' ? searchAgain : last?.detail || 'it lets Kubo go on with its pins for a moment'
+    return clock.monotonicMs() >= this.#restsUntilMs || pending(detail)
   }
 
   /** Much cheaper than a new search. */
-  async #isStillKept({ keptBy, mfsRoot }: Progress, options: Abortable): Promise<boolean> {
+  async #isStillKept({ keptBy, mfsCids }: Progress, options: Abortable): Promise<boolean> {
     const { blocks, keepers } = this.#parts
     for (const { kind, name } of keptBy) {
-      const isKept = kind === 'mfs' ? (await blocks.mfsRoot(options)) === mfsRoot : await keepers.isManuallyPinned(name as Cid, options) // the name of a pin is its CID
+      const isKept =
+        kind === 'mfs' ? (await blocks.mfsCid(name, options)) === mfsCids?.get(name) : await keepers.isManuallyPinned(name as Cid, options) // the name of a pin is its CID
       if (!isKept) return false
     }
     return true
@@ -217,12 +219,13 @@ export class Purger {
         this.#set(rule, 'pending', { detail: 'it is searching manual pins and MFS' })
     for await (const { root, keys } of keepers.inManualPins(found, options)) for (const key of keys) add(key, { kind: 'pin', name: root })
     const mfsRoot = await blocks.mfsRoot(options)
-    for (const key of await keepers.below(mfsRoot, found, options))
-      for (const name of await keepers.mfsPaths(mfsRoot, key, options)) add(key, { kind: 'mfs', name })
+    const inMfs = new Map<string, ReadonlyMap<string, Cid>>()
+    for (const key of await keepers.below(mfsRoot, found, options)) inMfs.set(key, await keepers.mfsPaths(mfsRoot, key, options))
+    for (const [key, paths] of inMfs) for (const name of paths.keys()) add(key, { kind: 'mfs', name })
     const unkept: DenyRule[] = []
     for (const rule of rules) {
       const keptBy = found.get(blockKey(rule.cid)) ?? []
-      if (keptBy.length > 0) this.#set(rule, 'kept', { keptBy, mfsRoot })
+      if (keptBy.length > 0) this.#set(rule, 'kept', { keptBy, mfsCids: inMfs.get(blockKey(rule.cid)) })
       else unkept.push(rule)
     }
     return unkept.length === 0 ? undefined : { unkept, mfsRoot }
@@ -248,7 +251,7 @@ export class Purger {
     return slice.restMs
   }
 
-  #set(rule: DenyRule, state: Progress['state'], { detail = '', keptBy = [], mfsRoot }: Partial<Progress> = {}): Progress {
+  #set(rule: DenyRule, state: Progress['state'], { detail = '', keptBy = [], mfsCids }: Partial<Progress> = {}): Progress {
     const { pinset, clock } = this.#parts
     const key = blockKey(rule.cid)
     const last = this.#progress.get(key)
@@ -260,7 +263,7 @@ export class Purger {
         ? recheckMs[state]
         : Math.min(pendingMs.max, Math.max(pendingMs.min, (checkedAt - since) / 10))
     const dueMs = clock.monotonicMs() + (state === 'removed' && this.#unconfirmed.delete(key) ? confirmMs : pauseMs)
-    const progress = { state, detail, keptBy, mfsRoot, checkedAt, since, dueMs }
+    const progress = { state, detail, keptBy, mfsCids, checkedAt, since, dueMs }
     if (pinset.denyRules.has(key)) this.#progress.set(key, progress)
     return progress
   }

@@ -155,6 +155,7 @@ class World implements AsyncDisposable {
         has: async cid => ++this.kuboCalls > 0 && this.blocks.has(blockKey(cid)),
         mfsRoot: async () => this.mfsRoot,
         mfsEntries: async () => [],
+        mfsCid: async () => this.mfsRoot,
         async *walk(root) {
           yield* world.#below(root)
         },
@@ -287,6 +288,19 @@ test('a manual pin keeps the block and is reported, until it is removed', async 
   world.manualPins.clear()
   await world.clock.advance(2 * minuteMs)
   assert.deepEqual([world.left, world.report?.kept], [[], 0])
+})
+
+test('a folder of MFS that cannot be listed is named with a slash, and a fresh state notices at once that it is gone', async () => {
+  await using world = await World.open()
+  world.mfsRoot = world.put(folder, file)
+  await world.setRule(true)
+  await world.clock.advance(10 * minuteMs)
+  assert.deepEqual([world.left.length, await world.state(true)], [4, 'kept: /'])
+
+  world.mfsRoot = mfs
+  assert.match(await world.state(true), /^pending/)
+  await world.clock.advance(1_000)
+  assert.deepEqual(world.left, [])
 })
 
 test('a block that Kubo gets again is removed within the hour, after an outage of Kubo, and when its state is asked for', async () => {

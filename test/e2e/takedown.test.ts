@@ -1,0 +1,177 @@
+/** A file inside a folder is taken down while one Kubo is stopped. The tests build on each other. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { after, before, describe, test } from 'node:test'
+import { FlotillaClient } from '../../src/client.ts'
+import type { ListedDenyRule } from '../../src/content/deny.ts'
+import { isFault } from '../../src/errors.ts'
+import { otherVersionOf, parseCid } from '../../src/text/codec.ts'
+import type { Cid } from '../../src/types.ts'
+import { TestKubo } from '../support/kubo.ts'
+import { KuboWorld } from '../support/kubo-world.ts'
+import { until } from '../support/until.ts'
+
+const chunkBytes = 262_144
+const numbers = [0, 1, 2]
+const isTakenDown = (error: unknown) => isFault(error, 'refused') && error.fault.isDenied === true && /was taken down/.test(error.message)
+
+describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
+  const owned = new AsyncDisposableStack()
+  const chunks = Array.from({ length: 6 }, () => randomBytes(chunkBytes))
+  /** The chunks of the denied file that other files have too. The first is in a pin of the cluster, under the other version of its CID. */
+  const [inPin, inManualPin, inMfs] = chunks as [Buffer, Buffer, Buffer]
+  const customers: FlotillaClient[] = []
+  let world: KuboWorld
+  let cids: Record<'file' | 'folder' | 'older' | 'unrelated' | 'manual' | 'loose', Cid>
+  let blocks: readonly Cid[]
+  const operator = () => world.peer(0).client
+
+  /** @returns the CID of the file, or of the folder around several */
+  async function add(kubo: TestKubo, files: Readonly<Record<string, readonly Buffer[]>>, query = 'pin=false'): Promise<Cid> {
+    const form = new FormData()
+    for (const [name, parts] of Object.entries(files)) form.append('file', new Blob([Buffer.concat(parts)]), name)
+    const isFolder = Object.keys(files).length > 1
+    const { text } = await kubo.call(`add?raw-leaves=false&wrap-with-directory=${isFolder}&${query}`, form)
+    return parseCid((JSON.parse(text.trim().split('\n').at(-1) ?? '') as { Hash: string }).Hash)
+  }
+  const other = () => [randomBytes(chunkBytes)]
+  const has = async (kubo: TestKubo, cid: Cid) => (await kubo.call(`block/stat?arg=${cid}&offline=true`)).status === 200
+  const isWhole = async (kubo: TestKubo, cid: Cid) => /UniqueBlocks/.test((await kubo.call(`dag/stat?arg=${cid}&offline=true`)).text)
+  const chunksIn = async (kubo: TestKubo) => (await Promise.all(blocks.map(cid => has(kubo, cid)))).flatMap((is, at) => (is ? [at] : []))
+  const untilPinned = (cid: Cid) => Array.fromAsync(operator().follow(cid, { until: 'all' }))
+  const ruleOf = async (cid: Cid) => (await Array.fromAsync(operator().denyRules({ cid })))[0]
+  const statesOf = ({ peers }: ListedDenyRule) =>
+    peers.map(({ peerName, state, keptBy }) => [peerName, state, ...keptBy.map(({ kind, name }) => `${kind} ${name}`)].join(' ')).sort()
+
+  async function untilStates(cid: Cid, expected: readonly string[]): Promise<void> {
+    let rule: ListedDenyRule | undefined
+    const isReached = async () => String(statesOf((rule = await ruleOf(cid)) as ListedDenyRule)) === String(expected)
+    await until('the states of the rule', isReached).catch(() => assert.fail(`${JSON.stringify(rule)} should be ${expected}`))
+  }
+
+  before(async () => {
+    world = owned.use(await KuboWorld.open({ peers: 3, hasGateways: true, variables: { CLUSTER_FLOTILLA_UNPINDELAY: '168h' } }))
+    const { source } = world
+    cids = {
+      file: await add(source, { file: chunks }),
+      folder: await add(source, { file: chunks, other: other() }),
+      older: await add(source, { file: chunks, older: other() }),
+      unrelated: await add(source, { unrelated: [inPin, ...other()] }, 'pin=false&cid-version=1'),
+      manual: await add(world.kubo(0), { manual: [inManualPin, ...other()] }, 'pin=true&cid-version=1'),
+      loose: await add(world.kubo(0), { loose: [inMfs, ...other()] }, 'pin=false&to-files=/loose')
+    }
+    const { text } = await source.call(`refs?arg=${cids.file}`)
+    blocks = text
+      .trim()
+      .split('\n')
+      .map(line => parseCid((JSON.parse(line) as { Ref: string }).Ref))
+    for (const name of ['ann', 'bob']) {
+      const { token } = await operator().addToken(name, { prefix: `${name}/` })
+      customers.push(owned.use(new FlotillaClient({ address: world.peer(0).rest, token: token.reveal() })))
+      await customers.at(-1)?.pin(cids.folder, { name: 'site' })
+    }
+    for (const name of ['older', 'unrelated'] as const) await operator().pin(cids[name], { name })
+    for (const cid of [cids.folder, cids.older, cids.unrelated]) await untilPinned(cid)
+    await operator().unpin(cids.older)
+    await source.stop()
+    // Kubo's own `block/rm` would overlook both.
+    assert.equal((await world.kubo(1).call(`pin/add?arg=${otherVersionOf(cids.file)}&name=mine`)).status, 200)
+    assert.equal((await world.kubo(1).call(`files/cp?arg=/ipfs/${cids.folder}&arg=/site`)).status, 200)
+  })
+  after(() => owned.disposeAsync())
+
+  test('the preview names the folder with both owners, and a held pin', async () => {
+    const items = await Array.fromAsync(operator().previewDeny(cids.file))
+    assert.deepEqual(
+      items.flatMap(({ pins }) => pins).sort((one, another) => Number(one.isHeld) - Number(another.isHeld)),
+      [
+        { cid: cids.folder, name: 'bob/site', owners: ['ann', 'bob'], isHeld: false },
+        { cid: cids.older, name: 'older', owners: [''], isHeld: true }
+      ]
+    )
+    assert.deepEqual({ ...items.at(-1), pins: [] }, { pins: [], found: 2, unindexed: 0, unsearched: [], done: true })
+  })
+
+  test('the pins go to the trash without a hold, and a manual pin, MFS and a stopped Kubo are reported', async () => {
+    await world.kubo(2).stop()
+    await operator().deny(cids.file, { reason: 'complaint 7' })
+    await untilStates(cids.file, ['peer-0 removed', `peer-1 kept pin ${otherVersionOf(cids.file)} mfs /site/file`, 'peer-2 unknown'])
+
+    const rows = await Array.fromAsync(operator().trash())
+    assert.deepEqual(rows.map(({ name, reason, heldUntil, deniedCid }) => [name, reason, heldUntil, deniedCid]).sort(), [
+      ['ann/site', 'denied', null, cids.file],
+      ['bob/site', 'denied', null, cids.file],
+      ['older', 'removed', null, cids.file]
+    ])
+    assert.deepEqual(
+      (await Array.fromAsync(operator().allocations())).map(({ cid }) => cid),
+      [cids.unrelated]
+    )
+    assert.ok(await isWhole(world.kubo(1), cids.folder), 'what MFS has is whole')
+  })
+
+  test('both versions of the CID get 410 on every peer, without the reason', async () => {
+    for (const number of numbers)
+      for (const cid of [cids.file, otherVersionOf(cids.file)]) {
+        const answer = await fetch(`http://${world.peer(number).metrics}/ipfs/${cid}`)
+        assert.equal(answer.status, 410)
+        assert.doesNotMatch(await answer.text(), /complaint/)
+      }
+  })
+
+  test('the blocks go from a Kubo that was down, and once nothing keeps them; shared chunks stay', async () => {
+    await world.kubo(2).run()
+    await world.kubo(1).call(`pin/rm?arg=${otherVersionOf(cids.file)}`)
+    await world.kubo(1).call('files/rm?arg=/site&recursive=true')
+    await untilStates(cids.file, ['peer-0 removed', 'peer-1 removed', 'peer-2 removed'])
+
+    assert.deepEqual(await Promise.all(world.kubos.map(chunksIn)), [[0, 1, 2], [0], [0]])
+    for (const kubo of world.kubos) assert.ok(await isWhole(kubo, cids.unrelated))
+    for (const cid of [cids.manual, cids.loose]) assert.ok(await isWhole(world.kubo(0), cid))
+  })
+
+  test('an outside Kubo that is connected to all gets the block from nobody', async () => {
+    await using outside = await TestKubo.start()
+    for (const { swarm, id } of world.kubos)
+      assert.equal((await outside.call(`swarm/connect?arg=/ip4/127.0.0.1/tcp/${swarm}/p2p/${id}`)).status, 200)
+    assert.equal((await outside.call(`block/stat?arg=${cids.unrelated}&timeout=20s`)).status, 200)
+
+    const answers = await Promise.all([cids.file, blocks.at(-1)].map(cid => outside.call(`block/stat?arg=${cid}&timeout=2s`)))
+    for (const { text } of answers) assert.match(text, /deadline exceeded/)
+  })
+
+  test('the file and the folders cannot be pinned or restored, and an upload of the file is removed again', async () => {
+    const [ann = operator()] = customers
+    for (const cid of [cids.file, cids.folder, otherVersionOf(cids.older) as Cid]) await assert.rejects(ann.pin(cid), isTakenDown)
+    for (const { result, error } of await Array.fromAsync(operator().restoreTrash())) {
+      assert.equal(result, 'failed')
+      assert.match(error, /, which was taken down/)
+    }
+    const upload = ann.upload([{ path: 'file', content: new Blob([Buffer.concat(chunks)]) }])
+    await assert.rejects(upload, isTakenDown)
+    await until('the upload is removed', async () => String(await chunksIn(world.kubo(0))) === '0,1,2')
+  })
+
+  test('a new pin that contains the file is taken down, and a waiting client learns why, whether the block is there or not', async () => {
+    const folders = await Promise.all(['whole', 'stuck'].map(name => add(world.kubo(0), { file: chunks, [name]: other() })))
+    const [whole, stuck] = folders as [Cid, Cid]
+    await operator().pin(whole)
+    await until('the pin is gone', async () => (await Array.fromAsync(operator().trash({ cids: [whole] }))).length === 1)
+    await untilStates(cids.file, ['peer-0 removed', 'peer-1 removed', 'peer-2 removed'])
+
+    await operator().pin(stuck)
+    await assert.rejects(untilPinned(stuck), isTakenDown)
+  })
+
+  test('after the rule is removed, the pins stay in the trash and can be restored', async () => {
+    await operator().removeDenyRule(otherVersionOf(cids.file) as Cid)
+    assert.equal((await Array.fromAsync(operator().allocations())).length, 1)
+    const outcomes = await Array.fromAsync(operator().restoreTrash({ cids: [cids.folder] }))
+    assert.deepEqual(
+      outcomes.map(({ result, content }) => `${result} ${content}`),
+      ['restored gone', 'restored gone']
+    )
+    const { problems } = await operator().overview()
+    assert.doesNotMatch(problems.join(), /trash restore/)
+  })
+})
