@@ -184,7 +184,7 @@ test('an export says what it lacks: tokens, and the pins outside of the prefix o
 })
 
 test('a dry run leaves no event', async () => {
-  const imports = async () => (await collect(client.events())).filter(({ text }) => text.includes('of an import')).length
+  const imports = async () => (await collect(client.events())).filter(({ text }) => text.endsWith(' imported')).length
   const before = await imports()
   await printed(['state', 'import', '--dry-run'], outputs['state export'])
   assert.ok(before > 0)
