@@ -14,6 +14,7 @@ import type { Consensus } from '../consensus/consensus.ts'
 import type { CopyVerifier } from '../copies/verify.ts'
 import type { RemovalEvents } from '../health/removal-events.ts'
 import { allocate, asPresent, type Candidate, canTake, moveTo, relocate } from '../placement/allocator.ts'
+import { reaches } from '../state/deny-rules.ts'
 import { decodeResult, encodeOperation, type PinOperation, type SingleChange } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { authorOfRemoval, type Removal, type TrashRow } from '../state/trash.ts'
@@ -159,10 +160,13 @@ export class Pins {
     return { operation: this.#removal(before as Pin, edit, { reason: 'removed', author }), before } // there is one, or `unpinned` throws
   }
 
-  /** Removes a pin with all its requests, because it contains `denied`. @throws ClusterError `not_pinned`; `refused` if there is no such rule */
+  /**
+   * Removes a pin with all its requests, because it contains `denied`.
+   * @throws ClusterError `not_pinned`, also for a direct pin of another block; `refused` if there is no such rule
+   */
   async prepareTakedown(cid: Cid, denied: Cid): Promise<Prepared> {
     const before = await this.#parts.pinset.get(cid)
-    if (before === undefined) throw notPinned(cid)
+    if (before === undefined || !reaches(before, denied)) throw notPinned(cid)
     // Read after the pin, which may have been restored since the rule was lifted.
     const rule = this.#parts.denials?.ruleOf(denied)
     if (rule === undefined) throw refused(`${denied} is no longer denied`)

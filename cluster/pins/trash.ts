@@ -10,6 +10,7 @@ import type { ContentState, RestoreOptions, RestoreOutcome, TrashedRequest, Tras
 import type { Cid, Pin } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { EmitEvent } from '../health/events.ts'
+import { reaches } from '../state/deny-rules.ts'
 import { keyText } from '../state/keys.ts'
 import { encodeOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -179,7 +180,7 @@ export class Trash {
     const { pinset, features } = this.#parts
     if (pinset.trashCounts.held === 0) return
     features.require('deny', 'holds on denied content can be ended')
-    const rows = (await Promise.all(cids.map(cid => pinset.trash.held(cid)))).flat()
+    const rows = (await Promise.all(cids.map(cid => pinset.trash.held(cid)))).flat().filter(row => reaches(pinOfRow(row), deniedCid))
     for await (const batch of batches(rows, editsMax))
       await this.#propose(
         batch.map(({ id }) => ({ id, change: 'release', deniedCid })),

@@ -3,7 +3,7 @@ import { decode, encode } from 'cborg'
 import type { DenyRule } from '../../src/content/deny.ts'
 import { tryParse } from '../../src/errors.ts'
 import { cidBytes, cidFromBytes, multihashOf } from '../../src/text/codec.ts'
-import type { Cid } from '../../src/types.ts'
+import type { Cid, Pin } from '../../src/types.ts'
 import { key, keyText, prefixRange } from './keys.ts'
 import type { Rows, WriteOp } from './store.ts'
 
@@ -21,6 +21,11 @@ export const denyPrefix = 'D/'
 /** The multihash of a CID, as a key of a `Map`. */
 export function blockKey(cid: Cid): string {
   return keyText(multihashOf(cid))
+}
+
+/** Whether a block that was found in a copy of `pin` belongs to the pin. Kubo may have a recursive copy of a direct pin. */
+export function reaches(pin: Pick<Pin, 'cid' | 'mode'>, block: Cid): boolean {
+  return pin.mode === 'recursive' || blockKey(pin.cid) === blockKey(block)
 }
 
 export function denyWrite({ multihash, rule }: DenyChange): WriteOp {

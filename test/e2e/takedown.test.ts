@@ -163,6 +163,22 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
     await assert.rejects(untilPinned(stuck), isTakenDown)
   })
 
+  test('a direct pin stays that a Kubo has recursively, and becomes direct there once that pin is removed', async () => {
+    const kubo = world.kubo(0)
+    const child = await add(kubo, { child: [Buffer.from('below a direct pin')] })
+    const root = await add(kubo, { child: [Buffer.from('below a direct pin')], sibling: other() }, 'pin=true')
+    await operator().pin(root, { mode: 'direct' })
+    await untilPinned(root)
+    assert.equal((await Array.fromAsync(operator().previewDeny(child))).at(-1)?.found, 0)
+    await operator().deny(child, { reason: 'complaint 8' })
+    await untilStates(child, [`peer-0 kept pin ${root}`, 'peer-1 removed', 'peer-2 removed'])
+
+    await kubo.call(`pin/rm?arg=${root}`)
+    await untilStates(child, ['peer-0 removed', 'peer-1 removed', 'peer-2 removed'])
+    assert.equal((await kubo.call(`pin/ls?arg=${root}&type=direct`)).status, 200)
+    await operator().unpin(root)
+  })
+
   test('after the rule is removed, the pins stay in the trash and can be restored', async () => {
     await operator().removeDenyRule(otherVersionOf(cids.file) as Cid)
     assert.equal((await Array.fromAsync(operator().allocations())).length, 1)

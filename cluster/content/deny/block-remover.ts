@@ -1,14 +1,16 @@
 /** Removes blocks in short slices. Each `block/rm` walks all pins under Kubo's pin lock, so pins must not wait behind it, nor it behind them. */
-import { ClusterError, isFault } from '../../../src/errors.ts'
+import { ClusterError, isFault, refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../../src/runtime/lifetime.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import type { KuboTracker } from '../../tracker/tracker.ts'
+import type { LocalIndex } from '../block-index.ts'
 
 export interface BlockRemoverParts {
   readonly blocks: Pick<LocalBlocks, 'remove' | 'mfsRoot'>
   readonly tracker: Pick<KuboTracker, 'suspend'>
+  readonly index: Pick<LocalIndex, 'status' | 'lagMs'>
   /** Resolves once this peer has applied everything that was committed before the call. */
   readonly readBarrier: (options: Abortable) => Promise<void>
   readonly clock: Clock
@@ -32,18 +34,50 @@ const sliceMs = 2_000
 const preemptedRestMs = 60_000
 /** Kubo tries to fetch the missing blocks of a damaged pin during its walk, and holds the lock meanwhile. The limit doubles after each timeout. */
 const firstLimitMs = 120_000
+const limitMsMax = 8 * firstLimitMs
+/** Time for the index to read the pins that were finished last. */
+const indexWaitMs = 2_000
+/** The least pause after a timeout. It is long, because every attempt blocks all pins. */
+const timeoutRestMs = 600_000
+const timedOut = 'Kubo did not remove a block in time'
 
 export class BlockRemover {
   readonly #parts: BlockRemoverParts
   #limitMs = firstLimitMs
+  /** From a timeout until Kubo answers a removal: no slice begins before this time of the monotonic clock, whichever worker asks. */
+  #nextTryMs: number | undefined
 
   constructor(parts: BlockRemoverParts) {
     this.#parts = parts
   }
 
-  /** @throws ClusterError `no_leader` and others if it cannot be found out which rules there are */
+  /** Why no removal is tried: it would only block all pins until the next timeout. Empty if one is. */
+  get obstacle(): string {
+    const { index, clock } = this.#parts
+    if (this.#nextTryMs === undefined) return ''
+    if (partlyIndexed(index) > 0) return `${timedOut}, and has pins that are damaged or cannot be read: repair or remove them`
+    return clock.monotonicMs() < this.#nextTryMs ? `${timedOut}, so it tries again later: one of its pins may lack blocks` : ''
+  }
+
+  /** Waits a moment for the index. @returns whether it has read, or tried to read, every copy that was recorded before the call */
+  async awaitIndex({ signal }: Abortable): Promise<boolean> {
+    const { index, clock } = this.#parts
+    for (const startMs = clock.monotonicMs(); ; await clock.sleep(50, { signal })) {
+      const { lagMs } = index
+      const waitedMs = clock.monotonicMs() - startMs
+      if (lagMs === null) return false
+      if (lagMs <= waitedMs) return true
+      if (waitedMs >= indexWaitMs) return false
+    }
+  }
+
+  /**
+   * Call {@link awaitIndex} before it, so that no fetch is preempted in vain, and after it, for the pins that have ended meanwhile.
+   * @throws ClusterError `no_leader` and others if it cannot be found out which rules there are; `refused` with the {@link obstacle}
+   */
   async begin({ signal }: Abortable): Promise<Slice> {
     const { blocks, tracker, readBarrier, clock } = this.#parts
+    if (this.obstacle !== '') throw refused(this.obstacle)
     await readBarrier({ signal })
     const suspension = await tracker.suspend({ signal })
     const startMs = clock.monotonicMs()
@@ -66,20 +100,33 @@ export class BlockRemover {
   }
 
   async #remove(cid: Cid, { signal }: Abortable): Promise<Cid | null> {
-    const minutes = this.#limitMs / 60_000
+    const { blocks, clock } = this.#parts
+    const startMs = clock.monotonicMs()
+    const limitMs = this.#limitMs
+    const nextTryMs = startMs + limitMs + Math.max(timeoutRestMs, 2 * limitMs)
+    if (this.#nextTryMs !== undefined) this.#nextTryMs = nextTryMs
+    const minutes = Math.round(limitMs / 60_000)
     const reason = () =>
       new ClusterError({ code: 'timeout' }, `Kubo did not remove a block in ${minutes} minutes: one of its pins may lack blocks`)
-    using limit = new Limit([signal], { ms: this.#limitMs, reason })
+    using limit = new Limit([signal])
+    using _timer = clock.every(limitMs, () => limit.abort(reason()))
     try {
-      return await this.#parts.blocks.remove(cid, limit)
+      const pinnedBy = await blocks.remove(cid, limit)
+      this.#nextTryMs = undefined
+      // With many pins, the next walk takes as long as this one.
+      this.#limitMs = Math.min(limitMsMax, Math.max(firstLimitMs, 2 * (clock.monotonicMs() - startMs)))
+      return pinnedBy
     } catch (error) {
-      if (isFault(error, 'timeout')) this.#limitMs *= 2
+      if (isFault(error, 'timeout')) {
+        this.#nextTryMs = nextTryMs
+        this.#limitMs = Math.min(limitMsMax, 2 * limitMs)
+      }
       throw error
     }
   }
 }
 
-/** The pause after a failure. After a timeout it is long, because every attempt blocks all pins. */
-export function retryMsAfter(error: ClusterError): number {
-  return error.code === 'timeout' ? 5 * firstLimitMs : 0
+/** The copies of which the index knows only a part. */
+export function partlyIndexed({ status }: Pick<LocalIndex, 'status'>): number {
+  return status === null ? 0 : status.failed + status.damaged
 }

@@ -70,10 +70,14 @@ export class Keepers {
     return record?.isOurs === true && record.isPinned
   }
 
+  isPinnedRecursively(cid: Cid, options: Abortable): Promise<boolean> {
+    return this.#parts.kubo.hasPin({ cid, mode: 'recursive' }, options)
+  }
+
   async isManuallyPinned(cid: Cid, options: Abortable): Promise<boolean> {
     const { kubo } = this.#parts
     if (await this.isOurs(cid)) return false
-    return (await kubo.hasPin({ cid, mode: 'recursive' }, options)) || kubo.hasPin({ cid, mode: 'direct' }, options)
+    return (await this.isPinnedRecursively(cid, options)) || kubo.hasPin({ cid, mode: 'direct' }, options)
   }
 
   async *#manualPins(mode: PinMode, options: Abortable): AsyncIterable<Cid> {

@@ -18,7 +18,7 @@ import type { Pinset } from '../../state/pinset.ts'
 import type { Store } from '../../state/store.ts'
 import type { Tracker } from '../../tracker/tracker-api.ts'
 import type { BlockIndex } from '../index-api.ts'
-import { type BlockRemover, retryMsAfter } from './block-remover.ts'
+import { type BlockRemover, partlyIndexed } from './block-remover.ts'
 import type { Keepers } from './keepers.ts'
 
 export interface LeftoversParts {
@@ -28,9 +28,11 @@ export interface LeftoversParts {
   readonly index: Pick<BlockIndex, 'status' | 'copiesWith'>
   readonly tracker: Pick<Tracker, 'operations'>
   readonly keepers: Pick<Keepers, 'below' | 'inManualPins'>
-  readonly remover: Pick<BlockRemover, 'begin'>
+  readonly remover: Pick<BlockRemover, 'begin' | 'awaitIndex' | 'obstacle'>
   /** Pins the content here that other holders still have to fetch, see `GarbageCollector.keepAwaited`. */
   readonly keepAwaited: (options: Abortable) => Promise<void>
+  /** Resolves once this peer has applied everything that was committed before the call. */
+  readonly readBarrier: (options: Abortable) => Promise<void>
   /** Called with the key of a rule whose list has become shorter. */
   readonly onProgress: (rule: string) => void
   readonly clock: Clock
@@ -57,8 +59,6 @@ interface Plan {
 const prefix = 'p/denied/'
 const planMax = 50_000
 const planMsMin = 600_000
-/** Time for the index to read the pins that were finished last, while no new ones start. */
-const indexWaitMs = 2_000
 const retryMs = 5_000
 const idleMs = 86_400_000
 
@@ -75,6 +75,11 @@ export class Leftovers {
   /** Keys of the rules whose lists have become shorter in this run. */
   readonly #advanced = new Set<string>()
   #plan: Plan | undefined
+  /** No slice begins before this time of the monotonic clock, also if the worker is woken. */
+  #restsUntilMs = Number.NEGATIVE_INFINITY
+  /** How often pins were agreed, and how often that had happened when the last complete `keepAwaited` began. */
+  #pinnings = 0
+  #keptPinnings = 0
   #error = ''
 
   constructor(parts: LeftoversParts) {
@@ -103,6 +108,11 @@ export class Leftovers {
     this.#wakeup.wake()
   }
 
+  /** Call it when pins were added or changed. Their content may be here only, without a pin in Kubo. */
+  onPinned(): void {
+    this.#pinnings++
+  }
+
   async remainFor({ cid }: DenyRule): Promise<boolean> {
     const gte = key(prefix, multihashOf(cid))
     for await (const _ of this.#parts.store.rows({ gte, lt: Buffer.concat([gte, Uint8Array.of(0xff)]) }, { limit: 1 })) return true
@@ -111,17 +121,20 @@ export class Leftovers {
 
   /** One slice. @returns the pause after it */
   async #work(signal: AbortSignal): Promise<number | undefined> {
+    const { clock } = this.#parts
+    const restLeftMs = () => Math.max(0, this.#restsUntilMs - clock.monotonicMs())
+    if (restLeftMs() > 0) return restLeftMs()
     try {
-      if (this.#plan === undefined || this.#parts.clock.monotonicMs() > this.#plan.untilMs) this.#plan = await this.#newPlan({ signal })
+      if (this.#plan === undefined || clock.monotonicMs() > this.#plan.untilMs) this.#plan = await this.#newPlan({ signal })
       const plan = this.#plan
-      const restMs = plan && (await this.#removeSome(plan, { signal }))
+      if (plan !== undefined) await this.#removeSome(plan, { signal })
       if (plan?.blocks.size === 0) this.#plan = undefined
       this.#error = ''
-      return restMs
+      return plan && restLeftMs()
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error
       this.#error = messageOf(error)
-      return Math.max(retryMs, retryMsAfter(error))
+      return Math.max(retryMs, restLeftMs())
     } finally {
       for (const rule of this.#advanced) this.#parts.onProgress(rule)
       this.#advanced.clear()
@@ -130,7 +143,7 @@ export class Leftovers {
 
   /** `undefined` if nothing is left. */
   async #newPlan(options: Abortable): Promise<Plan | undefined> {
-    const { store, keepers, keepAwaited, clock } = this.#parts
+    const { store, keepers, clock } = this.#parts
     const startMs = clock.monotonicMs()
     const blocks = new Map<string, Leftover>()
     for await (const [row, value] of store.rows(prefixRange(prefix), { limit: planMax })) {
@@ -144,21 +157,34 @@ export class Leftovers {
     for (const [block, leftover] of blocks)
       if (!this.#isDenied(leftover) || !(await this.#parts.blocks.has(leftover.cid, options))) await this.#drop(blocks, [block])
     if (blocks.size > 0) {
-      await keepAwaited(options)
+      await this.#keepAwaited(options)
       for await (const { keys } of keepers.inManualPins(blocks, options)) await this.#drop(blocks, keys)
     }
     const nowMs = clock.monotonicMs()
     return { blocks, untilMs: nowMs + Math.max(planMsMin, 10 * (nowMs - startMs)), mfsRoot: undefined, searched: new Recent(20_000) }
   }
 
-  async #removeSome(plan: Plan, options: Abortable): Promise<number> {
-    const { blocks, remover } = this.#parts
-    if (plan.blocks.size === 0) return 0
+  async #keepAwaited(options: Abortable): Promise<void> {
+    const pinnings = this.#pinnings
+    await this.#parts.keepAwaited(options)
+    this.#keptPinnings = pinnings
+  }
+
+  async #removeSome(plan: Plan, options: Abortable): Promise<void> {
+    const { blocks, remover, readBarrier, clock } = this.#parts
+    if (plan.blocks.size === 0) return
+    if (remover.obstacle !== '') throw refused(remover.obstacle)
+    await readBarrier(options)
+    if (this.#keptPinnings !== this.#pinnings) await this.#keepAwaited(options)
     const mfsRoot = await this.#searchAgain(plan, options)
-    if (plan.blocks.size === 0) return 0
-    this.#requireIndex({ waitingMax: 100 })
+    if (plan.blocks.size === 0) return
+    await this.#requireIndex(options)
     using slice = await remover.begin(options)
-    await this.#untilIndexed(options)
+    using ending = new DisposableStack()
+    ending.defer(() => {
+      if (plan.blocks.size > 0) this.#restsUntilMs = clock.monotonicMs() + slice.restMs
+    })
+    await this.#requireIndex(options)
     for (const [block, leftover] of plan.blocks) {
       if (slice.isOver) break
       // An upload may have been pinned meanwhile.
@@ -168,7 +194,6 @@ export class Leftovers {
       if (isGarbage && (await slice.remove(leftover.cid, mfsRoot)) === 'mfs changed') break
       await this.#drop(plan.blocks, [block])
     }
-    return plan.blocks.size === 0 ? 0 : slice.restMs
   }
 
   /** Takes out of the plan what MFS and unfinished pins have now. @returns the root of MFS */
@@ -186,17 +211,11 @@ export class Leftovers {
     return mfsRoot
   }
 
-  async #untilIndexed({ signal }: Abortable): Promise<void> {
-    const { index, clock } = this.#parts
-    for (let waitedMs = 0; !index.status?.isCurrent && waitedMs < indexWaitMs; waitedMs += 50) await clock.sleep(50, { signal })
-    this.#requireIndex({ waitingMax: -1 })
-  }
-
-  /** @throws ClusterError `refused` unless the index knows the blocks of all copies, or soon will */
-  #requireIndex({ waitingMax }: { readonly waitingMax: number }): void {
-    const { status } = this.#parts.index
-    if (status === null || (!status.isCurrent && status.waiting > waitingMax)) throw refused('its pins are not all indexed yet')
-    if (status.failed + status.damaged > 0) throw refused('it has pins that are damaged or cannot be read, and they may need these blocks')
+  /** @throws ClusterError `refused` unless the index knows the blocks of all copies */
+  async #requireIndex(options: Abortable): Promise<void> {
+    const { index, remover } = this.#parts
+    if (!(await remover.awaitIndex(options))) throw refused('its pins are not all indexed yet')
+    if (partlyIndexed(index) > 0) throw refused('it has pins that are damaged or cannot be read, and they may need these blocks')
   }
 
   #isDenied({ rows }: Leftover): boolean {

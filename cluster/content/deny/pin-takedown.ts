@@ -8,13 +8,14 @@ import { batches } from '../../../src/runtime/batches.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import { cidFromBytes, multihashOf, otherVersionOf } from '../../../src/text/codec.ts'
-import type { Cid } from '../../../src/types.ts'
+import type { Cid, Pin } from '../../../src/types.ts'
 import type { EmitEvent } from '../../health/events.ts'
 import type { BulkChanges } from '../../pins/bulk-changes.ts'
 import type { Pins } from '../../pins/pins.ts'
 import type { Trash } from '../../pins/trash.ts'
-import { blockKey } from '../../state/deny-rules.ts'
+import { blockKey, reaches } from '../../state/deny-rules.ts'
 import type { Pinset } from '../../state/pinset.ts'
+import { pinOfRow } from '../../state/trash.ts'
 import type { BlockIndex } from '../index-api.ts'
 
 export interface PinTakedownParts {
@@ -92,7 +93,9 @@ export class PinTakedown {
     try {
       for await (const all of found) {
         for (const root of all) onFound(root)
-        const roots = (await Promise.all(all.map(async root => ((await this.#isKept(root)) ? [root] : [])))).flat()
+        const roots = (
+          await Promise.all(all.map(async root => ((await this.#pinsOf(root)).some(pin => reaches(pin, rule.cid)) ? [root] : [])))
+        ).flat()
         if (roots.length === 0) continue
         // The rule may have been lifted while this peer was cut off.
         await readBarrier({ signal })
@@ -114,8 +117,17 @@ export class PinTakedown {
     }
   }
 
-  async #isKept(root: Cid): Promise<boolean> {
+  /** Whether the copy of `root` stays although it has the block of `rule`: the cluster pins or holds only its root. */
+  async spares(root: Cid, rule: DenyRule): Promise<boolean> {
+    const pins = await this.#pinsOf(root)
+    return pins.length > 0 && !pins.some(pin => reaches(pin, rule.cid))
+  }
+
+  /** The agreed pin, and those that the trash holds. */
+  async #pinsOf(root: Cid): Promise<readonly Pin[]> {
     const { pinset } = this.#parts
-    return (await pinset.get(root)) !== undefined || (pinset.trashCounts.held > 0 && (await pinset.trash.held(root)).length > 0)
+    const held = pinset.trashCounts.held > 0 ? (await pinset.trash.held(root)).map(pinOfRow) : []
+    const pin = await pinset.get(root)
+    return pin === undefined ? held : [pin, ...held]
   }
 }

@@ -3,7 +3,7 @@
  * because any reader can have Kubo fetch the block again.
  */
 import { type DenyRule, type Keeper, keepersMax, type PeerDenyState } from '../../../src/content/deny.ts'
-import { ClusterError, messageOf } from '../../../src/errors.ts'
+import { ClusterError, messageOf, refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
@@ -15,7 +15,7 @@ import { blockKey } from '../../state/deny-rules.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { KuboTracker } from '../../tracker/tracker.ts'
 import type { LocalIndex } from '../block-index.ts'
-import { type BlockRemover, retryMsAfter } from './block-remover.ts'
+import { type BlockRemover, partlyIndexed } from './block-remover.ts'
 import type { Keepers } from './keepers.ts'
 import type { Leftovers } from './leftovers.ts'
 import type { PinTakedown } from './pin-takedown.ts'
@@ -23,11 +23,11 @@ import type { PinTakedown } from './pin-takedown.ts'
 export interface PurgerParts {
   readonly pinset: Pick<Pinset, 'denyRules'>
   readonly blocks: Pick<LocalBlocks, 'has' | 'mfsRoot' | 'mfsCid'>
-  readonly tracker: Pick<KuboTracker, 'kuboError' | 'kuboBackMs'>
-  readonly index: Pick<LocalIndex, 'status' | 'lagMs' | 'copiesWith'>
-  readonly takedown: Pick<PinTakedown, 'request' | 'takeDown' | 'error'>
+  readonly tracker: Pick<KuboTracker, 'kuboError' | 'kuboBackMs' | 'recover'>
+  readonly index: Pick<LocalIndex, 'status' | 'copiesWith'>
+  readonly takedown: Pick<PinTakedown, 'request' | 'takeDown' | 'spares' | 'error'>
   readonly keepers: Keepers
-  readonly remover: Pick<BlockRemover, 'begin'>
+  readonly remover: Pick<BlockRemover, 'begin' | 'awaitIndex' | 'obstacle'>
   readonly leftovers: Pick<Leftovers, 'record' | 'wake' | 'remainFor' | 'error'>
   /** Called when {@link Purger.reportSection} has changed. */
   readonly onChange: () => void
@@ -43,6 +43,8 @@ interface Progress extends LocalDenyState {
   readonly dueMs: number
   /** With `kept`: the CIDs that its paths in MFS had. */
   readonly mfsCids?: ReadonlyMap<string, Cid> | undefined
+  /** With `kept`: its pins are recursive copies of direct pins, see `PinTakedown.spares`. */
+  readonly isSpared?: boolean
 }
 
 const recheckMs = { removed: 3_600_000, kept: 60_000 }
@@ -50,12 +52,16 @@ const recheckMs = { removed: 3_600_000, kept: 60_000 }
 const confirmMs = 10_000
 /** A pending rule is checked again after a tenth of the time for which it has been pending, within these limits. */
 const pendingMs = { min: 200, max: 30_000 }
+/** With many rules the upper limit is this much for each, because one damaged pin can keep them all pending. */
+const pendingMsPerRule = 50
 /** While there are rules, the worker looks this often whether Kubo was away. */
 const lookMs = 10_000
 const checksMax = 200
 const idleMs = 86_400_000
 const examplesMax = 3
 const searchAgain = 'what kept the block has changed, so it searches again'
+const pinsRemain = 'pins that contain the block are not removed yet'
+const indexing = 'it is indexing its pins'
 
 export class Purger {
   readonly #wakeup = new Wakeup()
@@ -107,7 +113,7 @@ export class Purger {
     if (last === undefined || isOutdated) return other('pending', 'it has not asked its Kubo yet')
     if (!isFresh || (last.state !== 'removed' && last.state !== 'kept')) return last
     try {
-      const isTrue = last.state === 'kept' ? await this.#isStillKept(last, { signal }) : !(await blocks.has(rule.cid, { signal }))
+      const isTrue = last.state === 'kept' ? await this.#isStillKept(rule, last, { signal }) : !(await blocks.has(rule.cid, { signal }))
       if (isTrue) return { ...last, checkedAt: clock.wallMs() }
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error
@@ -118,14 +124,16 @@ export class Purger {
   }
 
   async #work(signal: AbortSignal): Promise<number | undefined> {
-    const { pinset, tracker } = this.#parts
+    const { pinset, tracker, remover } = this.#parts
     if (tracker.kuboBackMs !== this.#kuboBackMs) this.#progress.clear()
     this.#kuboBackMs = tracker.kuboBackMs
     if (tracker.kuboError === '') {
       const present: DenyRule[] = []
-      for (const rule of this.#due()) {
+      const due = this.#due()
+      const isIndexed = due.length > 0 && (await remover.awaitIndex({ signal }))
+      for (const rule of due) {
         try {
-          if (await this.#check(rule, { signal })) present.push(rule)
+          if (await this.#check(rule, isIndexed, { signal })) present.push(rule)
         } catch (error) {
           this.#failed([rule], error)
         }
@@ -146,47 +154,73 @@ export class Purger {
   }
 
   /** @throws `error` unless it is an operating fault */
-  #failed(rules: readonly DenyRule[], error: unknown): ClusterError {
+  #failed(rules: readonly DenyRule[], error: unknown): void {
     if (!(error instanceof ClusterError)) throw error
     for (const rule of rules) this.#set(rule, error.code === 'kubo_unreachable' ? 'unknown' : 'pending', { detail: messageOf(error) })
-    return error
   }
 
-  /** @returns whether Kubo has the block, and it is time to remove it */
-  async #check(rule: DenyRule, options: Abortable): Promise<boolean> {
-    const { blocks, index, takedown, leftovers, clock } = this.#parts
+  /**
+   * @param isIndexed the index has the copies that were recorded before this round of checks
+   * @returns whether Kubo has the block, and it is time to remove it
+   */
+  async #check(rule: DenyRule, isIndexed: boolean, options: Abortable): Promise<boolean> {
+    const { blocks, index, remover, leftovers, clock } = this.#parts
     const pending = (detail: string, error = '') => {
       this.#set(rule, 'pending', { detail: error === '' ? detail : `${detail}: ${error}` })
       return false
     }
-    // Once the index has been current it lacks only recent pins, and Kubo refuses to remove their blocks.
-    const { status, lagMs } = index
+    const { status } = index
+    const unindexed = () => pending(`${indexing}${status?.waiting ? `, and ${status.waiting} are left` : ''}`, status?.error)
     const isPresent = await blocks.has(rule.cid, options)
-    for await (const _ of index.copiesWith(multihashOf(rule.cid), options)) {
-      takedown.request(blockKey(rule.cid), 'urgent')
-      return pending('pins that contain the block are not removed yet', takedown.error)
-    }
+    if (await this.#isInCopies(rule, options)) return false
+    const last = this.#progress.get(blockKey(rule.cid))
     if (!isPresent) {
       if (await leftovers.remainFor(rule)) return pending('the block is gone, but not yet all blocks below it', leftovers.error)
+      // A pin that lacks the block is indexed only up to it, and its repair would fetch it again.
+      if (last?.state !== 'removed') {
+        if (!isIndexed) return unindexed()
+        if (partlyIndexed(index) > 0)
+          return pending('the block is gone, but pins that are damaged or cannot be read may contain it: repair or remove them')
+      }
       this.#set(rule, 'removed')
       return false
     }
-    if (lagMs === null) return pending(`it is indexing its pins${status?.waiting ? `, and ${status.waiting} are left` : ''}`, status?.error)
-    const last = this.#progress.get(blockKey(rule.cid))
-    if (last?.state === 'kept' && (await this.#isStillKept(last, options))) {
+    if (last?.state === 'kept' && (await this.#isStillKept(rule, last, options))) {
       this.#set(rule, 'kept', last)
       return false
     }
+    if (!isIndexed) return unindexed()
+    if (remover.obstacle !== '') return pending(remover.obstacle)
     const detail = last?.state === 'kept' ? searchAgain : last?.detail || 'it lets Kubo go on with its pins for a moment'
     return clock.monotonicMs() >= this.#restsUntilMs || pending(detail)
   }
 
+  /** Whether an indexed copy has the block. If so, it sets the state, and has the pins taken down. */
+  async #isInCopies(rule: DenyRule, options: Abortable): Promise<boolean> {
+    const { index, takedown, keepers, tracker } = this.#parts
+    const keptBy: Keeper[] = []
+    for await (const root of index.copiesWith(multihashOf(rule.cid), options)) {
+      if (!(await takedown.spares(root, rule))) takedown.request(blockKey(rule.cid), 'urgent')
+      // The recursive pin was removed as advised, and the tracker has not made the direct one yet.
+      else if (!(await keepers.isPinnedRecursively(root, options))) await tracker.recover({ cid: root })
+      else {
+        if (keptBy.length < keepersMax) keptBy.push({ kind: 'pin', name: root })
+        continue
+      }
+      this.#set(rule, 'pending', { detail: takedown.error === '' ? pinsRemain : `${pinsRemain}: ${takedown.error}` })
+      return true
+    }
+    if (keptBy.length > 0) this.#set(rule, 'kept', { keptBy, isSpared: true })
+    return keptBy.length > 0
+  }
+
   /** Much cheaper than a new search. */
-  async #isStillKept({ keptBy, mfsCids }: Progress, options: Abortable): Promise<boolean> {
-    const { blocks, keepers } = this.#parts
+  async #isStillKept(rule: DenyRule, { keptBy, mfsCids, isSpared }: Progress, options: Abortable): Promise<boolean> {
+    const { blocks, keepers, takedown } = this.#parts
+    const isPinned = async (root: Cid) =>
+      isSpared ? (await takedown.spares(root, rule)) && keepers.isPinnedRecursively(root, options) : keepers.isManuallyPinned(root, options)
     for (const { kind, name } of keptBy) {
-      const isKept =
-        kind === 'mfs' ? (await blocks.mfsCid(name, options)) === mfsCids?.get(name) : await keepers.isManuallyPinned(name as Cid, options) // the name of a pin is its CID
+      const isKept = kind === 'mfs' ? (await blocks.mfsCid(name, options)) === mfsCids?.get(name) : await isPinned(name as Cid) // the name of a pin is its CID
       if (!isKept) return false
     }
     return true
@@ -195,17 +229,16 @@ export class Purger {
   async #purge(rules: readonly DenyRule[], options: Abortable): Promise<void> {
     const { leftovers, clock } = this.#parts
     const startMs = clock.monotonicMs()
-    let restMs = 0
     let open = rules
     try {
       const found = await this.#search(rules, options)
       open = found?.unkept ?? []
-      if (found !== undefined) restMs = await this.#remove(open, found.mfsRoot, options)
+      if (found !== undefined) await this.#remove(open, found.mfsRoot, options)
     } catch (error) {
-      restMs = retryMsAfter(this.#failed(open, error))
+      this.#failed(open, error)
     }
     const endMs = clock.monotonicMs()
-    this.#restsUntilMs = endMs + Math.max(restMs, 2 * (endMs - startMs))
+    this.#restsUntilMs = Math.max(this.#restsUntilMs, endMs + 2 * (endMs - startMs))
     leftovers.wake()
   }
 
@@ -231,13 +264,20 @@ export class Purger {
     return unkept.length === 0 ? undefined : { unkept, mfsRoot }
   }
 
-  /** @returns the pause that pins should get */
-  async #remove(rules: readonly DenyRule[], mfsRoot: Cid, options: Abortable): Promise<number> {
-    const { pinset, keepers, remover, takedown, leftovers } = this.#parts
+  async #remove(rules: readonly DenyRule[], mfsRoot: Cid, options: Abortable): Promise<void> {
+    const { pinset, keepers, remover, takedown, leftovers, clock } = this.#parts
     for (const rule of rules) await leftovers.record(rule, options)
+    // Kubo would remove the block from under a new pin that has it under another CID.
+    if (!(await remover.awaitIndex(options))) throw refused(indexing)
     using slice = await remover.begin(options)
+    using ending = new DisposableStack()
+    ending.defer(() => {
+      this.#restsUntilMs = clock.monotonicMs() + slice.restMs
+    })
+    if (!(await remover.awaitIndex(options))) throw refused(indexing)
     for (const rule of rules) {
       const key = blockKey(rule.cid)
+      if (await this.#isInCopies(rule, options)) continue
       const outcome = slice.isOver || !pinset.denyRules.has(key) ? 'later' : await slice.remove(rule.cid, mfsRoot)
       if (typeof outcome === 'string') {
         this.#set(rule, 'pending', { detail: outcome === 'mfs changed' ? 'MFS has changed during the search' : 'it is removing blocks' })
@@ -245,13 +285,18 @@ export class Purger {
       } else if (await keepers.isOurs(outcome.pinnedBy)) {
         // The index does not have this copy yet.
         await takedown.takeDown([[outcome.pinnedBy]], rule, options)
-        this.#set(rule, 'pending', { detail: 'pins that contain the block are not removed yet' })
+        if (await takedown.spares(outcome.pinnedBy, rule))
+          this.#set(rule, 'kept', { keptBy: [{ kind: 'pin', name: outcome.pinnedBy }], isSpared: true })
+        else this.#set(rule, 'pending', { detail: pinsRemain })
       } else this.#set(rule, 'kept', { keptBy: [{ kind: 'pin', name: outcome.pinnedBy }] })
     }
-    return slice.restMs
   }
 
-  #set(rule: DenyRule, state: Progress['state'], { detail = '', keptBy = [], mfsCids }: Partial<Progress> = {}): Progress {
+  #set(
+    rule: DenyRule,
+    state: Progress['state'],
+    { detail = '', keptBy = [], mfsCids, isSpared = false }: Partial<Progress> = {}
+  ): Progress {
     const { pinset, clock } = this.#parts
     const key = blockKey(rule.cid)
     const last = this.#progress.get(key)
@@ -261,9 +306,9 @@ export class Purger {
     const pauseMs =
       state === 'removed' || state === 'kept'
         ? recheckMs[state]
-        : Math.min(pendingMs.max, Math.max(pendingMs.min, (checkedAt - since) / 10))
+        : Math.min(Math.max(pendingMs.max, pendingMsPerRule * pinset.denyRules.size), Math.max(pendingMs.min, (checkedAt - since) / 10))
     const dueMs = clock.monotonicMs() + (state === 'removed' && this.#unconfirmed.delete(key) ? confirmMs : pauseMs)
-    const progress = { state, detail, keptBy, mfsCids, checkedAt, since, dueMs }
+    const progress = { state, detail, keptBy, mfsCids, isSpared, checkedAt, since, dueMs }
     if (pinset.denyRules.has(key)) this.#progress.set(key, progress)
     return progress
   }

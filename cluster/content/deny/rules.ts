@@ -22,6 +22,7 @@ import type { EmitEvent } from '../../health/events.ts'
 import { bytes, endpoint, tuple } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import type { Owners } from '../../pins/owners.ts'
+import { reaches } from '../../state/deny-rules.ts'
 import { keyText } from '../../state/keys.ts'
 import { decodeResult, encodeOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
@@ -137,7 +138,7 @@ export class Rules {
     let found = 0
     let members: readonly SearchedMember[] = []
     for await (const item of this.#parts.search.search(cid, { ...(waitMs !== undefined && { waitMs }), signal })) {
-      const pin = item.kind === 'root' ? await this.#described(item.cid) : undefined
+      const pin = item.kind === 'root' ? await this.#described(item.cid, cid) : undefined
       if (pin !== undefined) {
         pins.push(pin)
         found++
@@ -149,11 +150,12 @@ export class Rules {
     }
   }
 
-  /** `undefined` if the copy is only waiting for its removal. */
-  async #described(cid: Cid): Promise<ContainingPin | undefined> {
+  /** `undefined` if the copy is only waiting for its removal, or is that of a direct pin of another block. */
+  async #described(cid: Cid, block: Cid): Promise<ContainingPin | undefined> {
     const { pinset, owners } = this.#parts
-    const agreed = await pinset.get(cid)
-    const pins = agreed ? [agreed] : (await pinset.trash.held(cid)).map(pinOfRow)
+    const pin = await pinset.get(cid)
+    const agreed = pin !== undefined && reaches(pin, block)
+    const pins = agreed ? [pin] : (await pinset.trash.held(cid)).map(pinOfRow).filter(held => reaches(held, block))
     const name = pins.at(-1)?.name
     return name === undefined ? undefined : { cid, name, owners: [...new Set(pins.flatMap(pin => owners.ownersOf(pin)))], isHeld: !agreed }
   }

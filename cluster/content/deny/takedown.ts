@@ -31,6 +31,7 @@ export class Takedown {
   readonly #parts: TakedownParts
   readonly #pins: PinTakedown
   readonly #stuck: StuckPins
+  readonly #leftovers: Leftovers
   /** Held while there are rules. */
   #watching: Disposable | undefined
 
@@ -42,6 +43,7 @@ export class Takedown {
     const leftovers = new Leftovers({ ...parts, keepers, remover, onProgress: rule => this.purger.request(rule) })
     this.purger = new Purger({ ...parts, takedown, keepers, remover, leftovers })
     this.#pins = takedown
+    this.#leftovers = leftovers
     this.#stuck = new StuckPins({ ...parts, takedown })
     this.workers = [takedown.worker, this.#stuck.worker, this.purger.worker, leftovers.worker]
   }
@@ -68,6 +70,7 @@ export class Takedown {
   }
 
   #requestAll(): void {
+    this.#leftovers.onPinned()
     this.#onRules()
     for (const key of this.#parts.pinset.denyRules.keys()) this.#pins.request(key, 'routine')
     this.purger.request()
@@ -89,6 +92,8 @@ export class Takedown {
     const subscriptions = new DisposableStack()
     const onBlock = (key: string) => pinset.denyRules.has(key) && this.#request(key)
     subscriptions.use(index.need())
+    // Changes were not counted while there was no rule.
+    this.#leftovers.onPinned()
     subscriptions.use(
       index.onIndexed((_, multihashes) => {
         for (const multihash of multihashes) onBlock(keyText(multihash))
@@ -98,6 +103,7 @@ export class Takedown {
     subscriptions.use(
       pinset.onChange(changes => {
         for (const { cid, after } of changes) if (after) onBlock(blockKey(cid))
+        if (changes.some(({ after }) => after)) this.#leftovers.onPinned()
       })
     )
     // Another peer may have found the block first, while this Kubo was fetching it for the same pin.

@@ -14,7 +14,7 @@ import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { Tasks } from '../../../src/runtime/lifetime.ts'
 import { cidFromBytes, multihashOf, otherVersionOf, parseCid } from '../../../src/text/codec.ts'
-import type { Cid } from '../../../src/types.ts'
+import type { Cid, PinMode } from '../../../src/types.ts'
 import { inline, testCid } from '../../support/cids.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { MemoryDisk } from '../../support/memory-store.ts'
@@ -40,6 +40,13 @@ class World implements AsyncDisposable {
   kuboCalls = 0
   needs = 0
   preempted = 0
+  suspensions = 0
+  /** When the oldest copy was recorded that the index has not read. */
+  unindexedMs: number | null = null
+  /** While set, Kubo answers no removal, and this gets the time for which each was awaited. */
+  hangsMs: number[] | undefined
+  onSuspend = () => {}
+  onKeepAwaited = () => {}
   /** Called before Kubo removes a block. */
   onRemove = (_cid: Cid) => {}
   onOperation = () => {}
@@ -90,8 +97,8 @@ class World implements AsyncDisposable {
     return this.apply({ type: 'deny', change: { multihash: multihashOf(file), rule } })
   }
 
-  pin(cid: Cid): Promise<void> {
-    return this.apply({ type: 'pin', pin: { ...examplePin, cid, mode: 'recursive', maxDepth: -1, version: 0 }, basedOn: 0 })
+  pin(cid: Cid, mode: PinMode = 'recursive'): Promise<void> {
+    return this.apply({ type: 'pin', pin: { ...examplePin, cid, mode, maxDepth: mode === 'direct' ? 0 : -1, version: 0 }, basedOn: 0 })
   }
 
   async restart(): Promise<void> {
@@ -126,7 +133,7 @@ class World implements AsyncDisposable {
         emit() {},
         onFound() {},
         onChange() {},
-        async keepAwaited() {}
+        keepAwaited: async () => this.onKeepAwaited()
       },
       records: { get: async () => undefined },
       trash: { async endHolds() {} },
@@ -159,7 +166,10 @@ class World implements AsyncDisposable {
         async *walk(root) {
           yield* world.#below(root)
         },
-        async remove(cid) {
+        async remove(cid, { signal } = {}) {
+          const { hangsMs } = world
+          const startMs = clock.monotonicMs()
+          if (hangsMs) await clock.sleep(1_000 * minuteMs, { signal }).finally(() => hangsMs.push(clock.monotonicMs() - startMs))
           world.onRemove(cid)
           world.blocks.delete(blockKey(cid))
           return null
@@ -167,7 +177,12 @@ class World implements AsyncDisposable {
       },
       tracker: Object.assign(tracker, {
         operations: () => this.operations,
-        suspend: async () => ({ ...nothing, preempted: this.preempted }),
+        recover: async ({ cid }: { cid?: Cid } = {}) => Number(cid !== undefined && this.copies.delete(cid)),
+        suspend: async () => {
+          this.suspensions++
+          this.onSuspend()
+          return { ...nothing, preempted: this.preempted }
+        },
         onEveryChange(listener: (cid: Cid) => void) {
           world.onOperation = () => listener(folder)
           return nothing
@@ -176,6 +191,7 @@ class World implements AsyncDisposable {
       index: {
         status: indexStatus,
         get lagMs() {
+          if (world.unindexedMs !== null) return Math.max(1, clock.monotonicMs() - world.unindexedMs + 1)
           return indexStatus.isCurrent ? 0 : null
         },
         onIndexed: () => nothing,
@@ -382,6 +398,117 @@ test('pins are taken down whose root is denied in another version, that came aft
     (await Array.fromAsync(world.pinset.list())).map(({ cid }) => cid),
     [innocent]
   )
+})
+
+test('a direct pin stays if its recursive copy has the block, and is reported until Kubo has only its root', async () => {
+  await using world = await World.open()
+  await world.pin(world.put(folder, file), 'direct')
+  for (const pins of [world.copies, world.manualPins]) pins.add(folder)
+  await world.setRule(true)
+  await world.clock.advance(10 * minuteMs)
+  assert.deepEqual([world.pinset.count, world.left.length, await world.state(true)], [1, 4, `kept: ${folder}`])
+
+  world.manualPins.clear()
+  await world.clock.advance(2 * minuteMs)
+  assert.deepEqual([world.pinset.count, world.left, await world.state()], [1, [], 'removed'])
+})
+
+test('no fetch is preempted while the index lags, and only once a minute if it begins to lag in each slice', async () => {
+  await using world = await World.open()
+  const lag = () => Object.assign(world.indexStatus, { isCurrent: false }) && (world.unindexedMs = world.clock.monotonicMs())
+  world.preempted = 1
+  world.onRemove = lag
+  await world.setRule(true)
+  await world.clock.advance(5 * minuteMs)
+  assert.deepEqual([world.left, world.suspensions], [[one, two, three], 1])
+
+  world.onSuspend = lag
+  for (let tens = 0; tens < 17; tens++) {
+    world.unindexedMs = null
+    world.indexStatus.isCurrent = true
+    // Each purge wakes the worker.
+    world.manualPins.add(world.put(folder, file))
+    world.put(file)
+    await world.setRule(true)
+    await world.clock.advance(10_000)
+    world.manualPins.clear()
+    world.blocks.delete(blockKey(file))
+    await world.state(true)
+  }
+  assert.deepEqual([world.left, world.suspensions], [[one, two, three], 1 + 3])
+})
+
+test('a removal that hangs blocks pins for at most 16 minutes, for 2 again after a success, and not again while a copy is damaged', async () => {
+  await using world = await World.open()
+  const minutes = () => world.hangsMs?.map(ms => ms / minuteMs)
+  world.hangsMs = []
+  await world.setRule(true)
+  await world.clock.advance(120 * minuteMs)
+  assert.deepEqual(minutes(), [2, 4, 8, 16, 16])
+
+  world.hangsMs = undefined
+  await world.clock.advance(60 * minuteMs)
+  assert.deepEqual(world.left, [])
+
+  world.hangsMs = []
+  world.indexStatus.damaged = 1
+  world.put(file)
+  await world.state(true)
+  await world.clock.advance(60 * minuteMs)
+  assert.deepEqual(minutes(), [2])
+  assert.match(await world.state(), /^pending: Kubo did not remove a block in time, and has pins that are damaged/)
+})
+
+for (const when of ['before the rule', 'as the tracker is suspended'])
+  test(`the block is not removed from under a pin that ends ${when}, and is not indexed yet`, async () => {
+    await using world = await World.open()
+    await world.pin(world.put(folder, otherVersionOf(file) as Cid))
+    const finish = () => void (world.unindexedMs = world.clock.monotonicMs())
+    if (when === 'before the rule') finish()
+    else world.onSuspend = finish
+    await world.setRule(true)
+    await world.clock.advance(100)
+    assert.equal(world.left.length, 4)
+
+    const pinsAtRemoval = new Set<number>()
+    world.onRemove = () => pinsAtRemoval.add(world.pinset.count)
+    world.onSuspend = () => {}
+    world.copies.add(folder)
+    world.unindexedMs = null
+    await world.clock.advance(minuteMs)
+    assert.deepEqual([[...pinsAtRemoval], await world.state()], [[0], 'removed'])
+  })
+
+test('a block that is gone counts as removed only once every copy is indexed to its end, and later damage does not undo that', async () => {
+  await using world = await World.open()
+  world.blocks.delete(blockKey(file))
+  world.indexStatus.isCurrent = false
+  await world.setRule(true)
+  for (const [status, state] of [
+    [{}, /^pending: it is indexing/],
+    [{ isCurrent: true, failed: 1 }, /^pending: the block is gone, but pins that are damaged/],
+    [{ failed: 0 }, /^removed/],
+    [{ damaged: 1 }, /^removed/]
+  ] as const) {
+    Object.assign(world.indexStatus, status)
+    await world.clock.advance(61 * minuteMs)
+    assert.match(await world.state(), state)
+  }
+})
+
+test('a chunk stays that a pin for other holders needs, if that is agreed between two slices', async () => {
+  await using world = await World.open()
+  world.onRemove = cid => {
+    if (cid !== file) throw unreachable()
+  }
+  await world.setRule(true)
+  await world.clock.advance(minuteMs)
+
+  await world.pin(world.put(folder, two))
+  world.onKeepAwaited = () => world.copies.add(folder)
+  world.onRemove = () => {}
+  await world.clock.advance(minuteMs)
+  assert.deepEqual(world.left, [two])
 })
 
 test('inline CIDs, the empty file and the empty folder cannot be denied, and a rule needs a short reason', () => {
