@@ -18,9 +18,12 @@ export async function excessOf(
     return Math.max(1, user + system)
   }
   await timed(small, factor)
-  const long = await timed(small * factor, 1)
-  const first = long / (await timed(small, factor))
-  if (first > 2 * enough && long > 100_000) return first
+  const [long, short] = [await timed(small * factor, 1), await timed(small, factor)]
+  if (long > 2 * enough * short && long > 100_000) {
+    // One measurement may contain the collection of a heap that earlier tests have filled.
+    const again = (await timed(small * factor, 1)) / short
+    if (again > 2 * enough) return Math.min(again, long / short)
+  }
   // Repeated, because times below a few milliseconds are inaccurate.
   const repeated = Math.max(1, Math.ceil(1_000 / (await timed(small, factor))))
   let least = Number.POSITIVE_INFINITY
