@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import type { Duplex } from 'node:stream'
 import type { Connection, Stream } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
+import { PacedReader } from '../../src/content/paced-reader.ts'
 import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
@@ -223,6 +224,7 @@ export class Network implements Rpc, AsyncDisposable {
   }
 
   send(to: PeerId, channel: string, payload: Uint8Array): boolean {
+    PacedReader.giveWay()
     return this.#keepers.get(to)?.link?.message(channel, payload) ?? false
   }
 
@@ -233,7 +235,10 @@ export class Network implements Rpc, AsyncDisposable {
 
   receive(channel: string, handler: MessageHandler): void {
     assert(isName(channel) && !this.#channels.has(channel), `channel ${channel} is no name, or has a handler already`)
-    this.#channels.set(channel, handler)
+    this.#channels.set(channel, (from, payload) => {
+      PacedReader.giveWay()
+      handler(from, payload)
+    })
   }
 
   isConnected(peer: PeerId): boolean {

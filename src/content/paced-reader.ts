@@ -5,8 +5,20 @@
  */
 import { chunkBytes } from './chunks.ts'
 
-/** After a long turn of other work, readers get a chunk for each of its milliseconds, or downloads would crawl. That adds about a third. */
-const chunksMax = 8
+/**
+ * After a long turn of other work, readers get a chunk for each `msPerChunk` of it, or downloads would crawl. That is several times what a
+ * chunk takes on a busy machine, so long turns do not keep themselves going.
+ */
+const msPerChunk = 4
+const chunksMax = 4
+/**
+ * How long waiting readers stay paused after a message of consensus: about a write to disk and an answer. On a busy machine short turns are
+ * not enough, because the system makes a thread that never sleeps wait for the processor after each of them.
+ */
+const pauseMs = 5
+/** Such pauses take at most this part of the time, after a burst of `creditMsMax`. */
+const pausedPartMax = 1 / 2
+const creditMsMax = 30
 
 export class PacedReader {
   static readonly #waiting = new Set<PacedReader>()
@@ -14,12 +26,29 @@ export class PacedReader {
   /** When the end of this turn was scheduled; `undefined` if it is not. */
   static #scheduledAtMs: number | undefined
 
+  static #pausedUntilMs = 0
+  /** Time that pauses may still take, and when that was computed. */
+  static #credit = { ms: 0, atMs: Number.NEGATIVE_INFINITY }
+
   readonly #source: { pause(): unknown; resume(): unknown }
   #isHeld = false
 
   /** @param source may be resumed after it was closed */
   constructor(source: { pause(): unknown; resume(): unknown }) {
     this.#source = source
+  }
+
+  /** Call for each message between peers. It costs nothing unless readers wait for their turns. */
+  static giveWay(): void {
+    if (PacedReader.#waiting.size === 0) return
+    const nowMs = performance.now()
+    const before = PacedReader.#credit
+    const creditMs = Math.min(before.ms + (nowMs - before.atMs) * pausedPartMax, creditMsMax)
+    const fromMs = Math.max(nowMs, PacedReader.#pausedUntilMs)
+    const addedMs = nowMs + pauseMs - fromMs
+    if (addedMs > creditMs) return
+    PacedReader.#credit = { ms: creditMs - addedMs, atMs: nowMs }
+    PacedReader.#pausedUntilMs = nowMs + pauseMs
   }
 
   /** Call after each read. */
@@ -53,7 +82,12 @@ export class PacedReader {
 
   static #endTurn(): void {
     const waiting = PacedReader.#waiting
-    let chunks = Math.min(Math.max(1, Math.floor(performance.now() - (PacedReader.#scheduledAtMs ?? 0))), chunksMax)
+    const nowMs = performance.now()
+    if (nowMs < PacedReader.#pausedUntilMs) {
+      PacedReader.#scheduledAtMs = PacedReader.#pausedUntilMs
+      return void setTimeout(PacedReader.#endTurn, PacedReader.#pausedUntilMs - nowMs)
+    }
+    let chunks = Math.min(Math.max(1, Math.floor((nowMs - (PacedReader.#scheduledAtMs ?? 0)) / msPerChunk)), chunksMax)
     PacedReader.#scheduledAtMs = undefined
     PacedReader.#leftBytes = chunks * chunkBytes
     for (const reader of waiting) {

@@ -61,8 +61,27 @@ test('after a long turn of other work, readers get more, but a bounded amount', 
   let nowMs = 0
   t.mock.method(performance, 'now', () => nowMs)
   await using world = readersOf(1)
-  await world.turn(() => (nowMs += 5))
-  assert.equal(await world.turn(() => (nowMs += 1_000)), 5)
-  assert.equal(await world.turn(), 8)
+  await world.turn(() => (nowMs += 12))
+  assert.equal(await world.turn(() => (nowMs += 1_000)), 3)
+  assert.equal(await world.turn(), 4)
   assert.equal(await world.turn(), 1)
+})
+
+test('waiting readers pause for a message between peers, but messages without end leave them half of the time', async t => {
+  let nowMs = 10_000
+  t.mock.method(performance, 'now', () => nowMs)
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  await using world = readersOf(5)
+  await world.turn()
+  const reads: number[] = []
+  for (; nowMs < 11_000; nowMs++) {
+    PacedReader.giveWay()
+    t.mock.timers.tick(1)
+    reads.push(await world.turn())
+  }
+  assert.deepEqual(reads.slice(1, 30), Array(29).fill(0))
+  const readingMs = reads.filter(count => count > 0).length
+  assert.ok(readingMs > 450 && readingMs < 650, `${readingMs} ms`)
+  nowMs += 100
+  t.mock.timers.tick(100)
 })
