@@ -121,11 +121,17 @@ test('the streams of a member are bounded, and those that it does not dial expir
   await request()
 })
 
-test('a burst of streams does not evict its own handshakes', async () => {
+test('a burst of streams has fewer handshakes at a time than the listener allows one address', async () => {
   await using pair = await openPair()
-  using _ = pair.server.carrier.serve('greeting', stream => void stream.end('hello'))
+  const waiting = { now: 0, most: 0 }
+  using _ = pair.server.carrier.serve('greeting', stream => {
+    waiting.most = Math.max(waiting.most, ++waiting.now)
+    stream.write('hello', () => waiting.now--)
+    stream.end()
+  })
   const greet = async () => String(await readAll(await pair.client.carrier.open(pair.server.self, 'greeting')))
   assert.deepEqual(new Set(await Promise.all(Array.from({ length: 200 }, greet))), new Set(['hello']))
+  assert.ok(waiting.most <= 64, `${waiting.most} streams waited for their handshakes`)
 })
 
 test('after one failed handshake, a member that was just reached is dialled again', async () => {
