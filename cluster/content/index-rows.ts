@@ -3,7 +3,7 @@
  *
  * | key | value |
  * |---|---|
- * | `b/` multihash, label, id, codec | empty: the copy has this block |
+ * | `b/` multihash, label, id, codec | one unused byte: the copy has this block |
  * | `c/` id, number | a chunk: CIDs in the order of the walk, each after two bytes of length. The first of all is the root |
  * | `p/` root | the {@link Entry} of the copy |
  * | `m/counts` | the {@link Counts}, as JSON |
@@ -52,6 +52,8 @@ export const cidBytesMax = 256
 const idBytes = 16
 const countsKey = key('m/counts')
 const noValue = new Uint8Array()
+/** Not empty, because classic-level 3.0.0 leaks the allocation of each empty value (`DisposeSliceBuffer` in its binding.cc). */
+const mark = Buffer.of(0)
 const dagPb = Uint8Array.of(0x70)
 
 /** One caller at a time may change a copy. */
@@ -100,7 +102,7 @@ export class IndexRows {
     const ops: WriteOp[] = []
     if (!isSameBytes(stored.subarray(0, value.length), value)) {
       ops.push({ type: 'put', key: row, value })
-      for (const cid of chunk.cids) ops.push({ type: 'put', key: blockKey(cid, after.label, id), value: noValue })
+      for (const cid of chunk.cids) ops.push({ type: 'put', key: blockKey(cid, after.label, id), value: mark })
       this.#counts.blocks += chunk.cids.length - decodeChunk(stored).length
     }
     await this.#write(root, { before, after }, ops)
@@ -116,7 +118,7 @@ export class IndexRows {
       if (cids.length === 0) break
       const ops = cids.flatMap((cid): WriteOp[] => [
         { type: 'delete', key: blockKey(cid, label === 'held' ? 'wanted' : 'held', id) },
-        { type: 'put', key: blockKey(cid, label, id), value: noValue }
+        { type: 'put', key: blockKey(cid, label, id), value: mark }
       ])
       await this.#store.write(ops, { sync: false })
       yield cids
