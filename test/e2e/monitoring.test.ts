@@ -35,6 +35,7 @@ test('alerts begin and end with what happens to peers, Kubos and disks', {
   context.after(() => receiver.close())
   await using world = await KuboWorld.open({
     peers: 3,
+    hasGateways: true,
     configure: (config, number) => number === 1 && Object.assign(config.Datastore ?? {}, { StorageMax: '20MB' }),
     variables: {
       CLUSTER_METRICS_ENABLESTATS: 'true',
