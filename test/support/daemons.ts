@@ -62,7 +62,7 @@ export class Daemons implements AsyncDisposable {
       CLUSTER_RESTAPI_HTTPLISTENMULTIADDRESS: at(number, 0),
       CLUSTER_IPFSPROXY_LISTENMULTIADDRESS: at(number, 1),
       CLUSTER_PINSVCAPI_HTTPLISTENMULTIADDRESS: at(number, 3),
-      CLUSTER_METRICS_PROMETHEUSENDPOINT: at(number, 4),
+      CLUSTER_METRICS_PROMETHEUSENDPOINT: at(number, 8),
       ...special
     }
     const changes = gateway
@@ -75,7 +75,7 @@ export class Daemons implements AsyncDisposable {
       client: new FlotillaClient({ address: at(number, 0) }),
       rest: at(number, 0),
       pinning: `http://127.0.0.1:${this.#port + 10 * number + 3}`,
-      metrics: `127.0.0.1:${this.#port + 10 * number + 4}`
+      metrics: `127.0.0.1:${this.#port + 10 * number + 8}`
     }
     this.#running.push(daemon)
     return daemon
