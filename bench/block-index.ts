@@ -122,7 +122,7 @@ const daemons = opened.use(await Daemons.open({ peers: 1 }))
 const variables = { CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.address, CLUSTER_MDNSINTERVAL: '0s', CLUSTER_GATEWAY_PINNEDONLY: 'true' }
 const daemon = await daemons.start(0, variables, { gateway: `/ip4/127.0.0.1/tcp/${kubo.gateway}` })
 await daemon.process.logs('ready')
-const { client, metrics: gateway } = daemon
+const { client, gateway } = daemon
 const { pid } = daemon.process
 const progress = async () => (await client.overview()).peers[0]?.blockIndex
 

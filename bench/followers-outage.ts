@@ -62,9 +62,9 @@ class Front {
 }
 
 await using world = await KuboWorld.open({ peers: 1, hasGateways: true, variables: { CLUSTER_FLOTILLA_FOLLOWERINTERVAL: '10m' } })
-const { client, rest, metrics } = world.peer(0)
+const { client, rest, gateway } = world.peer(0)
 const front = new Front()
-front.target = `http://${metrics}`
+front.target = `http://${gateway}`
 await front.open()
 const cids = await world.content(pinCount + 1, { bytes: 100_000 })
 for (const cid of cids.slice(0, pinCount)) await client.pin(cid)

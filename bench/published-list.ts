@@ -30,7 +30,7 @@ async function waitFor(what: string, isTrue: () => Promise<boolean>): Promise<nu
 }
 
 await using world = await KuboWorld.open({ peers: 2, hasGateways: true, variables: { CLUSTER_DISABLEREPINNING: 'true' } })
-const { client, rest, metrics } = world.peer(0)
+const { client, rest, gateway } = world.peer(0)
 async function add(from: number, to: number): Promise<void> {
   const pins = async function* () {
     for (let number = from; number < to; number++)
@@ -44,7 +44,7 @@ await world.kubo(1).stop()
 await runner(rest)('peers', 'uncordon', 'peer-0')
 if ((await client.overview()).leader !== (await world.idOf(0))) throw new Error('the peer without a Kubo leads: run it again')
 say(`${count} pins are agreed`)
-const { link } = await client.publish('books', { hasNames: true, addresses: [`http://${metrics}`] })
+const { link } = await client.publish('books', { hasNames: true, addresses: [`http://${gateway}`] })
 const madeSeconds = await waitFor('the first list', async () => (await client.publications())[0]?.pins === count)
 say(`the first list is signed after ${madeSeconds} s; the peer had ${memoryMiB(world.peer(0).process.pid, 'VmHWM')} MiB at most`)
 

@@ -16,7 +16,7 @@ export interface Site {
   readonly holders: readonly PeerId[]
 }
 
-type Content = Pick<ContentApi, 'resolveName' | 'locate' | 'isDenied' | 'hasDenyRules'>
+type Content = Pick<ContentApi, 'resolveName' | 'locate' | 'isDenied' | 'wasTakenDown' | 'hasDenyRules'>
 type Wanted = Pick<Target, 'root' | 'resolution' | 'path' | 'format'>
 
 /** The empty block, inline. Clients request it to check a gateway. Any other inline CID could carry a page that nobody has pinned. */
@@ -40,6 +40,9 @@ export class Sites {
     const isPinnedOnly = this.#isPinnedOnly
     const location = await this.#content.locate(cid, { isPinnedOnly, signal })
     const isOneBlock = target.format === 'raw' && base.length === 0 && target.path.segments.length === 0
+    const isCovered = location.kind === 'found' && (location.extent === 'dag' || isOneBlock)
+    // Kubo would search the network for the denied block, also on the way to it.
+    if (!isCovered && (await this.#content.wasTakenDown(cid))) throw gone()
     // Without `pinned_only`, a Kubo that has the first block is the most likely one to have the rest, and may fetch what it lacks.
     const isBlockEnough = !isPinnedOnly || isOneBlock || target.format === 'ipns-record'
     if (location.kind === 'found' && (location.extent === 'dag' || isBlockEnough))

@@ -26,6 +26,9 @@ export interface ContentApi {
   /** Whether a deny rule names the multihash of `cid`. */
   isDenied(cid: Cid): boolean
 
+  /** Whether a pin of `cid`, in either version, was taken down for a rule that still exists, as far as the trash remembers. */
+  wasTakenDown(cid: Cid): Promise<boolean>
+
   /** Without rules, the gateway need not look into responses. */
   hasDenyRules(): boolean
 

@@ -44,7 +44,7 @@ async function pin(root: Cid): Promise<void> {
 }
 
 async function statusOf(cid: Cid | undefined): Promise<number> {
-  const response = await fetch(`http://${front.metrics}/ipfs/${cid}?format=raw`)
+  const response = await fetch(`http://${front.gateway}/ipfs/${cid}?format=raw`)
   await response.arrayBuffer()
   return response.status
 }

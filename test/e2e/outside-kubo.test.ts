@@ -40,7 +40,7 @@ before(async () => {
   const [holder, holderKubo, first] = [peers[0], kubos[0], kubos[1]]
   assert.ok(holder && holderKubo && first)
   // The gateway has the port that the metrics would have.
-  ;[, plain = 0, listingKubos = 0] = peers.map(({ metrics }) => Number(metrics.split(':')[1]))
+  ;[, plain = 0, listingKubos = 0] = peers.map(({ gateway }) => Number(gateway.split(':')[1]))
   nonHolders = kubos.slice(1)
 
   const form = new FormData()

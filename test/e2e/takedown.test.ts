@@ -110,10 +110,10 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
     assert.ok(await isWhole(world.kubo(1), cids.folder), 'what MFS has is whole')
   })
 
-  test('both versions of the CID get 410 on every peer, without the reason', async () => {
+  test('both versions of the CID, and paths in its pins, get 410 on every peer, without the reason', async () => {
     for (const number of numbers)
-      for (const cid of [cids.file, otherVersionOf(cids.file)]) {
-        const answer = await fetch(`http://${world.peer(number).metrics}/ipfs/${cid}`)
+      for (const path of [cids.file, otherVersionOf(cids.file), `${cids.folder}/file`, `${otherVersionOf(cids.folder)}/other`]) {
+        const answer = await fetch(`http://${world.peer(number).gateway}/ipfs/${path}`)
         assert.equal(answer.status, 410)
         assert.doesNotMatch(await answer.text(), /complaint/)
       }

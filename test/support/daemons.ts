@@ -18,6 +18,8 @@ export interface Daemon {
   readonly pinning: string
   /** Host and port of the metrics, if the test turns them on. */
   readonly metrics: string
+  /** Host and port of the gateway, if it is open. */
+  readonly gateway: string
 }
 
 export class Daemons implements AsyncDisposable {
@@ -75,6 +77,7 @@ export class Daemons implements AsyncDisposable {
       client: new FlotillaClient({ address: at(number, 0) }),
       rest: at(number, 0),
       pinning: `http://127.0.0.1:${this.#port + 10 * number + 3}`,
+      gateway: `127.0.0.1:${this.#port + 10 * number + 4}`,
       metrics: `127.0.0.1:${this.#port + 10 * number + 8}`
     }
     this.#running.push(daemon)

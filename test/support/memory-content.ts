@@ -40,6 +40,10 @@ export class MemoryContent implements ContentApi {
     return bothVersions(cid).some(version => this.denied.has(version))
   }
 
+  async wasTakenDown(): Promise<boolean> {
+    return false
+  }
+
   hasDenyRules(): boolean {
     return this.denied.size > 0
   }

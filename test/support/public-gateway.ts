@@ -45,6 +45,7 @@ export async function openPublicGateway({ section, kubo = (_request, response) =
     locate: async () => ({ kind: 'found', extent: 'dag', holders: [{ peer: self }] }),
     members: () => [],
     isDenied: () => false,
+    wasTakenDown: async () => false,
     hasDenyRules: () => false,
     resolveName: async () => ({ kind: 'absent' }),
     gatewayConfig: async () => defaultGatewayConfig,
