@@ -39,7 +39,6 @@ before(async () => {
   )
   const [holder, holderKubo, first] = [peers[0], kubos[0], kubos[1]]
   assert.ok(holder && holderKubo && first)
-  // The gateway has the port that the metrics would have.
   ;[, plain = 0, listingKubos = 0] = peers.map(({ gateway }) => Number(gateway.split(':')[1]))
   nonHolders = kubos.slice(1)
 
