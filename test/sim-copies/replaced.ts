@@ -35,7 +35,8 @@ export async function openFolder(folder: string): Promise<Store> {
 /** For `cluster/parts/network.ts`. The members are known from the start, so nobody is looked for. */
 export async function openNetwork({ settings }: Basis) {
   const { openRpc, access } = hostOf(settings.dataFolder)
-  const network = Object.assign(openRpc(), { addresses: [], relayed: [], serveSockets: async () => new DisposableStack() })
+  const carrier = { serve: () => new DisposableStack() }
+  const network = Object.assign(openRpc(), { addresses: [], relayed: [], carrier, serveSockets: async () => new DisposableStack() })
   accessByRpc.set(network, access)
   return {
     network,
