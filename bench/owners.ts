@@ -42,8 +42,8 @@ const samples = 50
 /** Within this time after a mass removal, the peers begin to count it in the trash. */
 const recountMs = 2_000
 const idleLimitMs = 1_200_000
-/** Of one core. Less than a leader takes while it counts the copies of all pins, which it does for a third of the time without Kubos. */
-const idleShare = 0.15
+/** Of one core, for all peers together. With a million pins and no Kubos, the leader of each version keeps using about an eighth. */
+const idleShare = 0.4
 const everywhere = { replicationMin: -1, replicationMax: -1 }
 const startMs = Date.now() - pins - 60_000
 
