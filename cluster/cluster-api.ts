@@ -203,6 +203,18 @@ export function clusterApi({ settings, pinset, agreed, ipfs }: Core, parts: Clus
           events.emit('pins imported', `${pins === 1 ? '1 pin was' : `${pins} pins were`} imported`, { author: options?.author })
       }
     },
+    saveState: () => {
+      throw invalid('not built')
+    },
+    restoreState: () => {
+      throw invalid('not built')
+    },
+    reportBackup: () => {
+      throw invalid('not built')
+    },
+    endBackups: () => {
+      throw invalid('not built')
+    },
     secretStatus: options => secrets.status(options),
     replaceSecret: options => audited(secrets.replace(options), 'secret replaced', 'the secret of the cluster was replaced', options),
     endOldSecret: options => audited(secrets.endOld(options), 'old secret ended', 'the old secret of the cluster was ended', options),

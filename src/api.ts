@@ -4,6 +4,7 @@
  */
 
 import type { DenyPreview, DenyRule, ListedDenyRule } from './content/deny.ts'
+import type { BackupReport, RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from './content/saved-state.ts'
 import type { ClusterError } from './errors.ts'
 import type { FeedOptions, FeedPage } from './feed.ts'
 import type { PinPage } from './pin-page.ts'
@@ -535,6 +536,26 @@ export interface ClusterApi {
    * @throws ClusterError as {@link pin}; pins that were counted until then are agreed
    */
   importPins(pins: AsyncIterable<Pin>, options?: ImportOptions & Signed): AsyncIterable<ImportProgress>
+
+  /**
+   * What a backup saves beside the pins: tokens, deny rules, published pinsets and names, as of one moment. No change is missing that was
+   * agreed before the call. The last page has `done`.
+   * @throws ClusterError `no_leader`, `not_ready`
+   */
+  saveState(options?: SaveStateOptions & Signed): AsyncIterable<SavedPage>
+
+  /**
+   * Adds the items of one page of {@link saveState} that the cluster lacks, and tells what became of each. It replaces and removes nothing,
+   * and is idempotent. Restore published pinsets only after the pins: followers drop what a list lacks.
+   * @throws ClusterError `invalid` before anything is changed; `older_peers`, `no_leader`, `not_ready`
+   */
+  restoreState(page: SavedState, options?: RestoreStateOptions & Signed): Promise<readonly RestoredItem[]>
+
+  /** Records the end of a backup for {@link overview}. A limited one is ignored. @throws ClusterError `older_peers`, `no_leader`, `not_ready` */
+  reportBackup(report: BackupReport, options?: Signed): Promise<void>
+
+  /** No backup is expected until the next is reported. @throws ClusterError as {@link reportBackup} */
+  endBackups(options?: Signed): Promise<void>
 
   /** Whether the secret of the network is being replaced, and how far each member is. The secret itself is not in the answer. */
   secretStatus(options?: Abortable): Promise<SecretStatus>

@@ -11,6 +11,7 @@ import type { PeerHealth as FullHealth, Overview as FullOverview } from './types
 export type * from './api.ts'
 export { FlotillaClient } from './client.ts'
 export type * from './content/deny.ts'
+export type * from './content/saved-state.ts'
 export { ClusterError, type Fault, isFault } from './errors.ts'
 export type * from './feed.ts'
 export type { ClientSettings } from './http/calls.ts'

@@ -91,6 +91,11 @@ const rules: Readonly<Record<keyof ClusterApi, Rule>> = {
   removeToken: { right: 'administer', optionsAt: 1 },
   collectGarbage: { right: 'administer', optionsAt: 0 },
   importPins: { right: 'administer', optionsAt: 1, hasEndlessInput: true },
+  saveState: { right: 'administer', optionsAt: 0, isEndless: true },
+  restoreState: { right: 'administer', optionsAt: 1 },
+  // Otherwise a stolen token could hide that backups have stopped.
+  reportBackup: { right: 'administer', optionsAt: 1 },
+  endBackups: { right: 'administer', optionsAt: 0 },
   secretStatus: { right: 'administer' },
   replaceSecret: { right: 'administer', optionsAt: 0 },
   endOldSecret: { right: 'administer', optionsAt: 0 }

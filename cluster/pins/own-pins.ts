@@ -317,6 +317,10 @@ export class OwnPins implements ClusterApi {
   denyRules = this.#refuse
   removeDenyRule = this.#refuse
   resolve = this.#refuse
+  saveState = this.#refuse
+  restoreState = this.#refuse
+  reportBackup = this.#refuse
+  endBackups = this.#refuse
   secretStatus = this.#refuse
   replaceSecret = this.#refuse
   endOldSecret = this.#refuse

@@ -5,11 +5,12 @@ import { invalid, messageOf } from '../../src/errors.ts'
  * An empty body is `{}`.
  *
  * @param limit.tooLong the message for a body of more than `bytesMax`
+ * @param limit.isSecret the body may contain keys, which the parser's error would quote
  * @throws ClusterError `invalid`
  */
 export async function jsonBody(
   body: AsyncIterable<Uint8Array>,
-  { bytesMax, tooLong }: { readonly bytesMax: number; readonly tooLong: string }
+  { bytesMax, tooLong, isSecret }: { readonly bytesMax: number; readonly tooLong: string; readonly isSecret?: boolean }
 ): Promise<unknown> {
   const chunks: Uint8Array[] = []
   let bytes = 0
@@ -22,6 +23,6 @@ export async function jsonBody(
   try {
     return JSON.parse(new TextDecoder().decode(Buffer.concat(chunks)) || '{}')
   } catch (error) {
-    throw invalid(`the body is not JSON: ${messageOf(error)}`, error)
+    throw isSecret ? invalid('the body is not JSON') : invalid(`the body is not JSON: ${messageOf(error)}`, error)
   }
 }

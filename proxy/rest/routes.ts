@@ -10,6 +10,7 @@ import { sendEmpty, sendJson } from '../http/reply.ts'
 import { uploadRoute } from './add-options.ts'
 import { readOptions, refuseIgnored } from './options/read-options.ts'
 import { type RestRoute, type RouteDescription, schemaOf } from './route.ts'
+import { backupRoutes } from './routes/backups.ts'
 import { bulkChangeRoutes } from './routes/bulk-changes.ts'
 import { denyRoutes } from './routes/deny.ts'
 import { descriptionRoute, tokenRoute } from './routes/description.ts'
@@ -33,6 +34,7 @@ export const routes: readonly RestRoute[] = [
   ...feedRoutes,
   ...peerRoutes,
   ...stateRoutes,
+  ...backupRoutes,
   ...tokenRoutes,
   ...publicationRoutes,
   descriptionRoute(() => described)

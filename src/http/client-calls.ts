@@ -17,6 +17,7 @@ import type {
   StatusesOptions
 } from '../api.ts'
 import type { DenyPreview, DenyRule, ListedDenyRule } from '../content/deny.ts'
+import type { BackupReport, RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from '../content/saved-state.ts'
 import { ClusterError, invalid } from '../errors.ts'
 import type { Change, FeedOptions, FeedPage } from '../feed.ts'
 import { type AddedFile, type AddOptions, addedFileJson, writeAddOptions } from '../json/add.ts'
@@ -37,6 +38,7 @@ import { placementJson, planJson } from '../json/placement.ts'
 import { activityJson } from '../json/problems.ts'
 import { outsideCopiesJson, publicationJson } from '../json/publications.ts'
 import { collectedJson, repositorySizeJson } from '../json/repositories.ts'
+import { backupReportJson, restoredItemJson, savedPageJson, savedStateJson } from '../json/saved-state.ts'
 import { secretStatusJson } from '../json/secret.ts'
 import { shortageJson } from '../json/shortage.ts'
 import {
@@ -362,6 +364,30 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
 
   async removeDenyRule(cid: Cid, { signal }: Abortable = {}): Promise<void> {
     await this.#calls.perform(`/deny/${cid}`, { method: 'DELETE', isRecent: true, signal })
+  }
+
+  saveState({ prefix, withKeys, signal }: SaveStateOptions & Abortable = {}): AsyncIterable<SavedPage> {
+    const call: Call = { query: queryOf({ prefix, keys: withKeys }), isRecent: true, isLast: isDone, signal }
+    return this.#calls.lines('/backup/state', call, savedPageJson)
+  }
+
+  async restoreState(page: SavedState, { signal, ...options }: RestoreStateOptions & Abortable = {}): Promise<readonly RestoredItem[]> {
+    const query = queryOf({ 'dry-run': options.isTrial, removed: options.withRemoved, completes: options.completes })
+    const call: Call = { method: 'POST', query, body: bytesOfJson(savedStateJson.write(page)), isRecent: true, isLong: true, signal }
+    return this.#calls.document('/backup/state', call, list(restoredItemJson))
+  }
+
+  async reportBackup(report: BackupReport, { signal }: Abortable = {}): Promise<void> {
+    await this.#calls.perform('/backup/report', {
+      method: 'POST',
+      body: bytesOfJson(backupReportJson.write(report)),
+      isRecent: true,
+      signal
+    })
+  }
+
+  async endBackups({ signal }: Abortable = {}): Promise<void> {
+    await this.#calls.perform('/backup/report', { method: 'DELETE', isRecent: true, isRepeatable: true, signal })
   }
 
   async resolve(path: IpfsPath, { signal }: Abortable = {}): Promise<Cid> {

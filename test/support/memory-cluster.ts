@@ -27,6 +27,14 @@ import type {
   Which
 } from '../../src/api.ts'
 import type { DenyPreview, DenyRule, ListedDenyRule } from '../../src/content/deny.ts'
+import type {
+  BackupReport,
+  RestoredItem,
+  RestoreStateOptions,
+  SavedPage,
+  SavedState,
+  SaveStateOptions
+} from '../../src/content/saved-state.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { FeedOptions, FeedPage } from '../../src/feed.ts'
 import { type PinPage, pagesOf } from '../../src/pin-page.ts'
@@ -86,6 +94,7 @@ import type {
   Status,
   WishedChange
 } from '../../src/types.ts'
+import { MemoryBackups } from './memory-backups.ts'
 import { MemoryDenyRules } from './memory-deny.ts'
 import { pageIn } from './memory-pin-search.ts'
 import { MemoryTokens } from './memory-tokens.ts'
@@ -409,6 +418,28 @@ export class MemoryCluster implements ClusterApi {
     const gone = this.trashed.select(this.#scoped(options))
     this.trashed.remove(gone)
     yield gone.length
+  }
+
+  readonly backups = new MemoryBackups()
+
+  async *saveState({ signal, ...options }: SaveStateOptions & Abortable = {}): AsyncIterable<SavedPage> {
+    this.#enter(signal)
+    yield* this.#stream(this.backups.save(options))
+  }
+
+  async restoreState(page: SavedState, { signal, ...options }: RestoreStateOptions & Abortable = {}): Promise<readonly RestoredItem[]> {
+    this.#enter(signal)
+    return this.backups.restore(page, options)
+  }
+
+  async reportBackup(report: BackupReport, { signal }: Abortable = {}): Promise<void> {
+    this.#enter(signal)
+    this.backups.reports.push(report)
+  }
+
+  async endBackups({ signal }: Abortable = {}): Promise<void> {
+    this.#enter(signal)
+    this.backups.reports.length = 0
   }
 
   readonly denied = new MemoryDenyRules(memoryPeers)

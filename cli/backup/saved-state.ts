@@ -1,0 +1,198 @@
+/** What `backup create` and `backup restore` do with the agreed state beside the pins: tokens, deny rules, published pinsets and names. */
+import type { ClusterApi } from '../../src/api.ts'
+import {
+  type BackupReport,
+  emptied,
+  joinedPages,
+  type RestoredItem,
+  type SavedKind,
+  type SavedSigner,
+  type SavedState,
+  savedPages,
+  stateUnder
+} from '../../src/content/saved-state.ts'
+import { invalid, isFault, messageOf } from '../../src/errors.ts'
+import { type Json, objectOf } from '../../src/json/fields.ts'
+import { restoredItemJson, savedStateJson } from '../../src/json/saved-state.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Secret } from '../../src/secret.ts'
+import { formatTime } from '../../src/text/time.ts'
+import type { Cid } from '../../src/types.ts'
+import { canAsk } from '../confirm.ts'
+import { counted } from '../output.ts'
+import { type PassphraseOptions, readPassphrase } from './passphrase.ts'
+import { type Keys, openKeys, sealKeys } from './sealed-keys.ts'
+
+const version = 1
+const nouns: Readonly<Record<SavedKind, string>> = { token: 'token', deny_rule: 'deny rule', list: 'published pinset', name: 'name' }
+
+export interface Saved {
+  /** For the snapshot. `null` if the state could not be read. */
+  readonly document: Json | null
+  /** Such as "2 tokens, 1 name". */
+  readonly summary: string
+  readonly notes: readonly string[]
+  readonly isWhole: boolean
+}
+
+/** Reads the state. Keys are requested only with a passphrase, and are in the document only encrypted. */
+export async function saveState(
+  api: Pick<ClusterApi, 'saveState'>,
+  { prefix, passphrase, signal }: { readonly prefix?: string | undefined; readonly passphrase?: Secret<string> | undefined } & Abortable
+): Promise<Saved> {
+  let pages: readonly SavedState[]
+  try {
+    pages = await Array.fromAsync(api.saveState({ prefix, withKeys: passphrase !== undefined, signal }))
+  } catch (error) {
+    if (!isFault(error, 'older_peers') && !(isFault(error, 'unauthorized') && error.fault.isKnown)) throw error
+    const note = `Tokens, names, published pinsets and deny rules are not saved: ${error.message}.`
+    return { document: null, summary: 'only pins and content', notes: [note], isWhole: false }
+  }
+  const [first, ...others] = pages
+  if (first === undefined) throw invalid('the peer has answered without a state')
+  const state = joinedPages(first, others)
+  const signers = signersOf(state)
+  const keys = Object.fromEntries(signers.flatMap(({ ipns, key }) => (key === undefined ? [] : [[ipns, key] as const])))
+  const sealed = passphrase && signers.length > 0 ? await sealKeys(keys, passphrase) : null
+  const leftOut = `${counted(signers.length, 'private key')} left out: after a restore, IPNS names and the links of followers would change. Give --passphrase-file to save keys encrypted.`
+  return {
+    document: { version, ...savedStateJson.write(withKeys(state, {})), keys: sealed },
+    summary: countsOf({ token: state.tokens.length, deny_rule: state.denyRules.length, list: state.lists.length }),
+    notes: sealed === null && signers.length > 0 ? [leftOut] : [],
+    isWhole: true
+  }
+}
+
+/** Tells the cluster how a backup has ended. @returns a note if that failed: the backup itself is no worse for it */
+export async function reportBackup(
+  api: Pick<ClusterApi, 'reportBackup'>,
+  { startedAt, target, ...report }: Omit<BackupReport, 'durationMs'> & { readonly startedAt: number },
+  { signal }: Abortable = {}
+): Promise<string | undefined> {
+  if (report.scope === 'limited') return undefined
+  // Everybody who may read sees it, and a path may contain a secret.
+  const shown = /^s3:\/\/[\w.-]{1,63}(?=\/|$)/i.exec(target)?.[0] ?? (/^s3:/i.test(target) ? 's3://' : 'folder')
+  try {
+    await api.reportBackup({ ...report, target: shown, durationMs: Math.max(0, Math.round(Date.now() - startedAt)) }, { signal })
+    return undefined
+  } catch (error) {
+    return `"flotilla health" does not know of this backup: ${messageOf(error)}.`
+  }
+}
+
+/** For yargs. */
+export const restoreStateOptions = {
+  'without-keys': { type: 'boolean', describe: 'the passphrase is lost: names and published pinsets get new keys' },
+  'bring-back-removed': {
+    type: 'boolean',
+    describe: 'also restore tokens, deny rules and published pinsets that were removed from this cluster after the backup'
+  }
+} as const
+
+export interface OpenStateOptions extends PassphraseOptions {
+  readonly withoutKeys?: boolean | undefined
+  readonly bringBackRemoved?: boolean | undefined
+  readonly prefix?: string | undefined
+  /** Only deny rules are restored. */
+  readonly isOneCid?: boolean | undefined
+  readonly isTrial?: boolean | undefined
+}
+
+export interface StateOutcome {
+  /** A summary, then a line for each item that differs from the backup. */
+  readonly lines: readonly string[]
+  readonly outcomes: readonly Json[]
+  /** `false` if something has a conflict. */
+  readonly isWhole: boolean
+}
+
+type Restorer = Pick<ClusterApi, 'restoreState'>
+
+export interface OpenState {
+  /** Deny rules, which keep content out, and tokens, whose prefixes tell an import who owns a pin. */
+  restoreBefore(api: Restorer, options?: Abortable): Promise<StateOutcome>
+  /** Names and published pinsets. Only once all pins are imported: followers drop what a list lacks. */
+  restoreAfter(api: Restorer, options: { readonly isRestored: (cid: Cid) => Promise<boolean> } & Abortable): Promise<StateOutcome>
+}
+
+/** Checks the saved state and decrypts its keys. It changes nothing. @throws ClusterError `invalid`, also for a wrong passphrase */
+export async function openState(document: unknown, options: OpenStateOptions): Promise<OpenState> {
+  const nothing = async (...lines: readonly string[]) => ({ lines, outcomes: [], isWhole: true })
+  if (document == null)
+    return {
+      restoreBefore: () => nothing('This backup has no tokens, names, published pinsets or deny rules.'),
+      restoreAfter: () => nothing()
+    }
+  const json = objectOf(document, 'state')
+  if (json.version !== version) throw invalid('the state in this backup has a format that this version does not know: upgrade flotilla')
+  const all = savedStateJson.read(json, 'state')
+  const chosen = options.isOneCid ? emptied(all) : stateUnder(all, options.prefix ?? '')
+  const needsKeys = signersOf(chosen).length > 0 && json.keys != null && !options.withoutKeys
+  const state = withKeys(chosen, needsKeys ? await keysOf(objectOf(json.keys, 'keys'), options) : {})
+  const none = emptied(state)
+  return {
+    async restoreBefore(api, { signal } = {}) {
+      // Whatever part is restored, content that was taken down must stay so.
+      const rules = await send(api, { ...emptied(all), denyRules: all.denyRules }, 'deny_rule', { ...options, signal })
+      const tokens = options.isOneCid ? [] : await send(api, { ...none, tokens: state.tokens }, 'token', { ...options, signal })
+      const warning = `Tokens that the saved cluster revoked after ${formatTime(state.takenAt)} are valid again: check "flotilla token ls".`
+      const isWarned = !options.isTrial && tokens.some(({ status }) => status === 'restored')
+      return outcomeOf([...rules, ...tokens], { ...options, notes: isWarned ? [warning] : [] })
+    },
+    async restoreAfter(api, { signal }) {
+      if (options.isOneCid) return nothing()
+      const lists = await send(api, { ...none, lists: state.lists }, 'list', { ...options, signal })
+      return outcomeOf(lists, { ...options, notes: [] })
+    }
+  }
+}
+
+async function keysOf(sealed: Json, options: PassphraseOptions): Promise<Keys> {
+  const passphrase =
+    (await readPassphrase(options, { isNew: false })) ?? (canAsk() ? await readPassphrase({ askPassphrase: true }, { isNew: false }) : null)
+  // Going on would make new keys, which then stand in the way of the old ones.
+  if (!passphrase) throw invalid('this backup has encrypted keys: give --passphrase-file, or --without-keys if the passphrase is lost')
+  return openKeys(sealed, passphrase)
+}
+
+function signersOf({ lists }: SavedState): readonly SavedSigner[] {
+  return lists
+}
+
+/** The state with exactly these keys. */
+function withKeys(state: SavedState, keys: Keys): SavedState {
+  const keyed = <T extends SavedSigner>(item: T): T => ({ ...item, key: Object.hasOwn(keys, item.ipns) ? keys[item.ipns] : undefined })
+  return { ...state, lists: state.lists.map(keyed) }
+}
+
+/** @param state has only items of `kind` */
+async function send(api: Restorer, state: SavedState, kind: SavedKind, options: OpenStateOptions & Abortable): Promise<RestoredItem[]> {
+  const { isTrial, bringBackRemoved: withRemoved, signal } = options
+  const items: RestoredItem[] = []
+  for (const { done, ...page } of savedPages(state))
+    if (!done || items.length > 0)
+      items.push(...(await api.restoreState(page, { isTrial, withRemoved, completes: done ? [kind] : [], signal })))
+  return items
+}
+
+function outcomeOf(items: readonly RestoredItem[], { isTrial, notes }: OpenStateOptions & { notes: readonly string[] }): StateOutcome {
+  const summary = (label: string, status: RestoredItem['status']) => {
+    const kinds = Map.groupBy(
+      items.filter(item => item.status === status),
+      ({ kind }) => kind
+    )
+    return kinds.size === 0 ? [] : [`${label}: ${countsOf(Object.fromEntries([...kinds].map(([kind, { length }]) => [kind, length])))}.`]
+  }
+  const details = items.filter(({ detail }) => detail !== '').map(({ kind, name, detail }) => `The ${nouns[kind]} ${name} ${detail}.`)
+  return {
+    lines: [...summary(isTrial ? 'Would restore' : 'Restored', 'restored'), ...summary('Already there', 'present'), ...details, ...notes],
+    outcomes: items.map(restoredItemJson.write),
+    isWhole: items.every(({ status }) => status !== 'conflict')
+  }
+}
+
+function countsOf(counts: Partial<Record<SavedKind, number>>): string {
+  return Object.entries(counts)
+    .map(([kind, count]) => counted(count, nouns[kind as SavedKind]))
+    .join(', ')
+}
