@@ -396,7 +396,7 @@ export class Pins {
     const source = pinUpdate ? await this.#source(pinUpdate, call) : undefined
     const defaults = { min: this.#settings.replicationMin, max: this.#settings.replicationMax }
     const wallMs = this.#parts.clock.wallMs()
-    const edit = pinned(call, { cid, before, source, nowMs: () => this.#nowMs(), wallMs, defaults, size, prefixOf })
+    const edit = pinned(call, { cid, before, source, nowMs: () => this.#parts.agreedTimeMs() ?? wallMs, wallMs, defaults, size, prefixOf })
     if (denials?.hasRules) await denials.requireAllowed({ cid, mode: edit.mode })
     const operation = { type: 'pin', pin: this.#compose(cid, call, { edit, before, source }), basedOn: before?.version ?? 0 } as const
     const addition = scope && additionOf({ cid, size, replaces: pinUpdate ?? service?.replaces?.cid }, { ...edit, before })

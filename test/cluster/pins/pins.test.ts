@@ -17,6 +17,7 @@ class Agreed {
   readonly pins = new Map<Cid, Pin>()
   proposals = 0
   readonly reported: string[] = []
+  wallMs: () => number = Date.now
   timeMs: () => number | null = () => Date.now()
   candidates: readonly Candidate[] = peers
   /** Whose Kubo has what is asked for. */
@@ -50,7 +51,7 @@ class Agreed {
           for (const pin of [...this.pins.values()]) if (pin.expireAt !== null && pin.expireAt <= nowMs) yield pin.cid
         }.bind(this)
       },
-      clock: systemClock,
+      clock: { ...systemClock, wallMs: () => this.wallMs() },
       resolve: async () => cid,
       candidates: () => this.candidates,
       self: 'peer-1' as PeerId,
@@ -159,6 +160,8 @@ test('a duration is counted by the clocks of the cluster, whatever the one of th
   agreed.timeMs = () => nowMs
   assert.equal((await agreed.verbs.pin(cid, { expireInMs: hourMs })).expireAt, nowMs + hourMs)
   agreed.timeMs = () => null
+  let wallMs = Date.now()
+  agreed.wallMs = () => wallMs++
   const { expireAt, timestamp } = await agreed.verbs.pin(cid, { expireInMs: hourMs })
   assert.equal(expireAt, timestamp + hourMs)
   await assert.rejects(
