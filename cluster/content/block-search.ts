@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { isFault } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { cidBytes, otherVersionOf } from '../../src/text/codec.ts'
+import { cidBytes, versionsOf } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import { indexSection } from '../health/report.ts'
@@ -84,7 +84,7 @@ export class ClusterSearch implements BlockSearch {
       members = await this.#progress(clock.monotonicMs() - startMs, { signal })
     }
     const cursors = members.map((member): Cursor => ({ member, roots: [], after: member.state === 'answered' ? null : undefined }))
-    const unlisted = new Set([cid, otherVersionOf(cid) ?? cid])
+    const unlisted = new Set(versionsOf(cid))
     for await (const item of this.#merge(cid, cursors, { signal })) {
       unlisted.delete(item.cid)
       yield item

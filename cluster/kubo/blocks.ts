@@ -59,10 +59,12 @@ export class Blocks {
   /**
    * Stores blocks, and pins the last one with all that it links to. What the blocks link to must be among them, or in Kubo. Without a block nothing is
    * pinned.
+   *
+   * @param options.isPinned `false` only stores the blocks
    */
   async import(
     blocks: AsyncIterable<readonly [Cid, Uint8Array]> | Iterable<readonly [Cid, Uint8Array]>,
-    { signal }: Abortable = {}
+    { isPinned = true, signal }: { readonly isPinned?: boolean } & Abortable = {}
   ): Promise<void> {
     let file: Uint8Array[] = []
     let bytes = 0
@@ -73,7 +75,7 @@ export class Blocks {
       const options = { file: [...framed([head]), ...file], bytesMax: answerBytesMax, signal: deadline(importMs, signal) }
       file = []
       bytes = 0
-      await this.#transport.bytes(`dag/import?pin-roots=${isEnd}&silent=true&allow-big-block=false`, options)
+      await this.#transport.bytes(`dag/import?pin-roots=${isEnd && isPinned}&silent=true&allow-big-block=${!isPinned}`, options)
     }
     for await (const [cid, block] of blocks) {
       if (bytes + block.length > callBytes) await send(false)

@@ -1,6 +1,5 @@
 /** Builds what serves content: finding holders, and the connections to their Kubos. */
 import type { ContentApi } from '../../src/content/api.ts'
-import { otherVersionOf } from '../../src/text/codec.ts'
 import { GatewayConfigCache } from '../content/gateway-config.ts'
 import { GatewayService } from '../content/gateway-service.ts'
 import { NameResolver } from '../content/name-resolver.ts'
@@ -34,11 +33,7 @@ export function buildContent(core: Core, { roster }: PeersParts, { locator, hold
 
     isDenied: cid => pinset.denyRuleOf(cid) !== undefined,
 
-    async wasTakenDown(cid) {
-      for (const version of [cid, otherVersionOf(cid)])
-        if (version && (await pinset.denyRuleAgainst({ cid: version, mode: 'recursive' }))) return true
-      return false
-    },
+    wasTakenDown: async cid => (await pinset.denyRuleAgainst({ cid, mode: 'recursive' })) !== undefined,
 
     hasDenyRules: () => pinset.denyRules.size > 0,
 

@@ -98,6 +98,22 @@ export function otherVersionOf(cid: Cid): Cid | undefined {
   return bytes[0] === 1 && bytes[1] === 0x70 && bytes[2] === 0x12 && bytes[3] === 0x20 ? cidFromBytes(bytes.slice(2)) : undefined
 }
 
+/** `cid`, and its other version if it has one. */
+export function versionsOf(cid: Cid): readonly Cid[] {
+  const other = otherVersionOf(cid)
+  return other === undefined ? [cid] : [cid, other]
+}
+
+/** The same block as a raw one, which has no links. */
+export function asRaw(cid: Cid): Cid {
+  return cidFromBytes(Uint8Array.of(1, 0x55, ...multihashOf(cid)))
+}
+
+/** The same block as dag-pb, in version 1. */
+export function asDagPb(cid: Cid): Cid {
+  return cidFromBytes(Uint8Array.of(1, 0x70, ...multihashOf(cid)))
+}
+
 /** The multihash, by which Kubo stores a block whatever the version and the codec of its CID. @returns shared bytes, which must not be changed */
 export function multihashOf(cid: Cid): Uint8Array {
   const bytes = cidBytes(cid)

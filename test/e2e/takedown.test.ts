@@ -1,7 +1,16 @@
 /** A file inside a folder is taken down while one Kubo is stopped. The tests build on each other. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import { truncate } from 'node:fs/promises'
+import { type IncomingMessage, request } from 'node:http'
+import { join } from 'node:path'
+import { text as textOf } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
+import { SavedBlock } from '../../cluster/content/deny/saved-block.ts'
+import { Blocks } from '../../cluster/kubo/blocks.ts'
+import { Transport } from '../../cluster/kubo/transport.ts'
 import { FlotillaClient } from '../../src/client.ts'
 import type { ListedDenyRule } from '../../src/content/deny.ts'
 import { isFault } from '../../src/errors.ts'
@@ -177,6 +186,45 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
     await untilStates(child, ['peer-0 removed', 'peer-1 removed', 'peer-2 removed'])
     assert.equal((await kubo.call(`pin/ls?arg=${root}&type=direct`)).status, 200)
     await operator().unpin(root)
+  })
+
+  test('an upload that Kubo lets finish before it removes a chunk stays whole, although it has the other version of the CID', async () => {
+    const kubo = world.kubo(0)
+    // So many chunks that their removal is still going on when the upload begins.
+    const content = randomBytes(2_000 * 512)
+    const denied = await add(kubo, { denied: [content] }, 'pin=false&chunker=size-512')
+    await operator().deny(denied, { reason: 'complaint 9' })
+    await until('the denied block is gone', async () => !(await has(kubo, denied)))
+
+    const upload = request(`http://127.0.0.1:${kubo.rpc}/api/v0/add?chunker=size-512&cid-version=1&raw-leaves=false&progress=true`, {
+      method: 'POST',
+      headers: { 'content-type': 'multipart/form-data; boundary=end' }
+    })
+    upload.write('--end\r\ncontent-disposition: form-data; name="file"; filename="upload"\r\n\r\n')
+    upload.write(content)
+    // With the first line of progress, the upload has Kubo's pin lock.
+    const [answer] = (await once(upload, 'response')) as [IncomingMessage]
+    await until('a removal waits for the upload', async () => (await kubo.running()).includes('block/rm'))
+    upload.end('and more\r\n--end--\r\n')
+    const uploaded = parseCid((JSON.parse((await textOf(answer)).trim().split('\n').at(-1) ?? '') as { Hash: string }).Hash)
+
+    await untilStates(denied, ['peer-0 removed', 'peer-1 removed', 'peer-2 removed'])
+    assert.ok(await isWhole(kubo, uploaded))
+  })
+
+  test('a saved block is put back by the next process, unless a crash has cut its file', async () => {
+    const kubo = world.kubo(1)
+    await using transport = new Transport({ api: `http://127.0.0.1:${kubo.rpc}`, requestTimeoutMs: 60_000 })
+    const file = join(kubo.folder, 'removed-block')
+    const open = () => new SavedBlock(new Blocks(transport), file)
+    for (const cutAt of [0, 10, 100, undefined]) {
+      const cid = await add(kubo, { block: [randomBytes(1_000)] })
+      await open().save(cid, {})
+      await kubo.call(`block/rm?arg=${cid}`)
+      if (cutAt !== undefined) await truncate(file, cutAt)
+      await open().putBack({})
+      assert.deepEqual([await has(kubo, cid), existsSync(file)], [cutAt === undefined, false])
+    }
   })
 
   test('after the rule is removed, the pins stay in the trash and can be restored', async () => {

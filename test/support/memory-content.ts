@@ -3,7 +3,7 @@ import type { Duplex } from 'node:stream'
 import type { ContentApi, Holder, Location } from '../../src/content/api.ts'
 import { defaultGatewayConfig, type GatewayConfig, type Resolution } from '../../src/content/names.ts'
 import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
-import { otherVersionOf } from '../../src/text/codec.ts'
+import { versionsOf } from '../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { MemoryCluster } from './memory-cluster.ts'
 
@@ -23,7 +23,7 @@ export class MemoryContent implements ContentApi {
   }
 
   async locate(cid: Cid): Promise<Location> {
-    for (const version of bothVersions(cid)) {
+    for (const version of versionsOf(cid)) {
       const location = this.locations.get(version)
       if (location) return location
       const pin = await this.#cluster.allocation(version).catch(ignoreNotPinned)
@@ -37,7 +37,7 @@ export class MemoryContent implements ContentApi {
   }
 
   isDenied(cid: Cid): boolean {
-    return bothVersions(cid).some(version => this.denied.has(version))
+    return versionsOf(cid).some(version => this.denied.has(version))
   }
 
   async wasTakenDown(): Promise<boolean> {
@@ -60,9 +60,4 @@ export class MemoryContent implements ContentApi {
   connect(peer: PeerId): Promise<Duplex> {
     return Promise.reject(new ClusterError({ code: 'peer_unreachable', peer }, 'there is no other peer'))
   }
-}
-
-function bothVersions(cid: Cid): readonly Cid[] {
-  const other = otherVersionOf(cid)
-  return other === undefined ? [cid] : [cid, other]
 }

@@ -4,6 +4,7 @@
  */
 import { keepersMax } from '../../../src/content/deny.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import type { Recent } from '../../../src/runtime/recent.ts'
 import type { Cid, PinMode } from '../../../src/types.ts'
 import type { Kubo } from '../../kubo/kubo.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
@@ -29,12 +30,21 @@ export class Keepers {
     this.#parts = parts
   }
 
-  /** The sought blocks that each manual pin has. Reads all manual pins. @throws ClusterError if one cannot be read */
-  async *inManualPins(sought: Sought, options: Abortable): AsyncIterable<{ readonly root: Cid; readonly keys: ReadonlySet<string> }> {
+  /**
+   * The sought blocks that each manual pin has. Reads all manual pins.
+   * @param options.searched recursive pins that are skipped; those that are read are added
+   * @throws ClusterError if one cannot be read
+   */
+  async *inManualPins(
+    sought: Sought,
+    { searched, ...options }: { readonly searched?: Recent<Cid, true> } & Abortable
+  ): AsyncIterable<{ readonly root: Cid; readonly keys: ReadonlySet<string> }> {
     for (const mode of ['direct', 'recursive'] as const)
       for await (const root of this.#manualPins(mode, options)) {
+        if (mode === 'recursive' && searched?.get(root)) continue
         const keys = mode === 'direct' ? new Set([blockKey(root)].filter(key => sought.has(key))) : await this.below(root, sought, options)
         if (keys.size > 0) yield { root, keys }
+        if (mode === 'recursive') searched?.set(root, true)
       }
   }
 

@@ -9,7 +9,7 @@ import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
-import { cidBytes, cidFromBytes, multihashOf } from '../../../src/text/codec.ts'
+import { asDagPb, asRaw, cidBytes, cidFromBytes, multihashOf } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import { blockKey } from '../../state/deny-rules.ts'
@@ -18,8 +18,9 @@ import type { Pinset } from '../../state/pinset.ts'
 import type { Store } from '../../state/store.ts'
 import type { Tracker } from '../../tracker/tracker-api.ts'
 import type { BlockIndex } from '../index-api.ts'
-import { type BlockRemover, partlyIndexed } from './block-remover.ts'
+import { type BlockRemover, partlyIndexed, type Slice } from './block-remover.ts'
 import type { Keepers } from './keepers.ts'
+import type { SavedBlock } from './saved-block.ts'
 
 export interface LeftoversParts {
   readonly store: Pick<Store, 'rows' | 'write'>
@@ -29,6 +30,7 @@ export interface LeftoversParts {
   readonly tracker: Pick<Tracker, 'operations'>
   readonly keepers: Pick<Keepers, 'below' | 'inManualPins'>
   readonly remover: Pick<BlockRemover, 'begin' | 'awaitIndex' | 'obstacle'>
+  readonly saved: Pick<SavedBlock, 'save' | 'putBack' | 'discard'>
   /** Pins the content here that other holders still have to fetch, see `GarbageCollector.keepAwaited`. */
   readonly keepAwaited: (options: Abortable) => Promise<void>
   /** Resolves once this peer has applied everything that was committed before the call. */
@@ -54,6 +56,8 @@ interface Plan {
   mfsRoot: Cid | undefined
   /** Unfinished pins that were searched, with the number of nodes that they had. */
   readonly searched: Recent<Cid, number>
+  /** Manual pins that were searched. */
+  readonly searchedManual: Recent<Cid, true>
 }
 
 const prefix = 'p/denied/'
@@ -96,7 +100,7 @@ export class Leftovers {
     const { store, blocks } = this.#parts
     const multihash = multihashOf(rule.cid)
     // The raw CID of a file or a folder names the same block, and hides its links.
-    const root = cidBytes(rule.cid)[1] === 0x55 ? cidFromBytes(Uint8Array.of(1, 0x70, ...multihash)) : rule.cid
+    const root = rule.cid === asRaw(rule.cid) ? asDagPb(rule.cid) : rule.cid
     for await (const batch of batches(blocks.walk(root, options), 1_000)) {
       const below = batch.filter(cid => cid !== root && multihashOf(cid)[0] !== 0).map(cidBytes)
       const writes = below.map(value => ({ type: 'put', key: key(prefix, Buffer.concat([multihash, value])), value }) as const)
@@ -143,7 +147,7 @@ export class Leftovers {
 
   /** `undefined` if nothing is left. */
   async #newPlan(options: Abortable): Promise<Plan | undefined> {
-    const { store, keepers, clock } = this.#parts
+    const { store, keepers, saved, clock } = this.#parts
     const startMs = clock.monotonicMs()
     const blocks = new Map<string, Leftover>()
     for await (const [row, value] of store.rows(prefixRange(prefix), { limit: planMax })) {
@@ -153,15 +157,18 @@ export class Leftovers {
       blocks.set(blockKey(cid), leftover)
     }
     if (blocks.size === 0) return undefined
+    await saved.putBack(options)
     // A garbage collection may have taken them.
     for (const [block, leftover] of blocks)
       if (!this.#isDenied(leftover) || !(await this.#parts.blocks.has(leftover.cid, options))) await this.#drop(blocks, [block])
+    const searchedManual = new Recent<Cid, true>(100_000)
     if (blocks.size > 0) {
       await this.#keepAwaited(options)
-      for await (const { keys } of keepers.inManualPins(blocks, options)) await this.#drop(blocks, keys)
+      for await (const { keys } of keepers.inManualPins(blocks, { searched: searchedManual, ...options })) await this.#drop(blocks, keys)
     }
     const nowMs = clock.monotonicMs()
-    return { blocks, untilMs: nowMs + Math.max(planMsMin, 10 * (nowMs - startMs)), mfsRoot: undefined, searched: new Recent(20_000) }
+    const untilMs = nowMs + Math.max(planMsMin, 10 * (nowMs - startMs))
+    return { blocks, untilMs, mfsRoot: undefined, searched: new Recent(20_000), searchedManual }
   }
 
   async #keepAwaited(options: Abortable): Promise<void> {
@@ -171,8 +178,9 @@ export class Leftovers {
   }
 
   async #removeSome(plan: Plan, options: Abortable): Promise<void> {
-    const { blocks, remover, readBarrier, clock } = this.#parts
+    const { blocks, remover, saved, readBarrier, clock } = this.#parts
     if (plan.blocks.size === 0) return
+    await saved.putBack(options)
     if (remover.obstacle !== '') throw refused(remover.obstacle)
     await readBarrier(options)
     if (this.#keptPinnings !== this.#pinnings) await this.#keepAwaited(options)
@@ -191,9 +199,44 @@ export class Leftovers {
       if (!this.#parts.index.status?.isCurrent) break
       const isGarbage =
         this.#isDenied(leftover) && !(await this.#isInCopy(leftover.cid, options)) && (await blocks.has(leftover.cid, options))
-      if (isGarbage && (await slice.remove(leftover.cid, mfsRoot)) === 'mfs changed') break
+      if (isGarbage && (await this.#remove(leftover.cid, { plan, slice, mfsRoot }, options)) === 'mfs changed') break
       await this.#drop(plan.blocks, [block])
     }
+  }
+
+  /** Removes a block, and puts it back unless it is known afterwards that nothing needs it. */
+  async #remove(
+    cid: Cid,
+    { plan, slice, mfsRoot }: { readonly plan: Plan; readonly slice: Slice; readonly mfsRoot: Cid },
+    options: Abortable
+  ): Promise<'done' | 'mfs changed'> {
+    const { blocks, saved } = this.#parts
+    await saved.save(cid, options)
+    let isNeeded = true
+    try {
+      const outcome = await slice.remove(cid, mfsRoot)
+      if (outcome === 'mfs changed' || (await blocks.mfsRoot(options)) !== mfsRoot) return 'mfs changed'
+      // A raw block has one CID, so Kubo's own check holds.
+      isNeeded = outcome === 'removed' && cid !== asRaw(cid) && (await this.#isInNewPin(cid, plan, options))
+      return 'done'
+    } finally {
+      await (isNeeded ? saved.putBack(options) : saved.discard())
+    }
+  }
+
+  /**
+   * Whether a pin has a block that was just removed. Kubo has pinned every upload that began before the removal, and a later one stores the
+   * block again. An upload is a manual pin before it is a copy, so in this order it is found as one of them.
+   */
+  async #isInNewPin(cid: Cid, plan: Plan, options: Abortable): Promise<boolean> {
+    for await (const { keys } of this.#parts.keepers.inManualPins(plan.blocks, { searched: plan.searchedManual, ...options })) {
+      // The row of the removed block stays until it is back.
+      const others = [...keys].filter(key => key !== blockKey(cid))
+      await this.#drop(plan.blocks, others)
+      if (keys.has(blockKey(cid))) return true
+    }
+    await this.#requireIndex(options)
+    return this.#isInCopy(cid, options)
   }
 
   /** Takes out of the plan what MFS and unfinished pins have now. @returns the root of MFS */

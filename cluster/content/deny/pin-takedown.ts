@@ -7,7 +7,7 @@ import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
-import { cidFromBytes, multihashOf, otherVersionOf } from '../../../src/text/codec.ts'
+import { asDagPb, asRaw, multihashOf, versionsOf } from '../../../src/text/codec.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
 import type { EmitEvent } from '../../health/events.ts'
 import type { BulkChanges } from '../../pins/bulk-changes.ts'
@@ -79,11 +79,9 @@ export class PinTakedown {
   }
 
   async *#rootsOf({ cid }: DenyRule, options: Abortable): AsyncIterable<readonly Cid[]> {
-    const multihash = multihashOf(cid)
     // A pin that no peer has fetched is in no index.
-    const asFile = cidFromBytes(Uint8Array.of(1, 0x70, ...multihash))
-    yield [...new Set([cid, asFile, otherVersionOf(asFile) ?? cid, cidFromBytes(Uint8Array.of(1, 0x55, ...multihash))])]
-    yield* batches(this.#parts.index.copiesWith(multihash, options), rootsMax)
+    yield [...new Set([cid, ...versionsOf(asDagPb(cid)), asRaw(cid)])]
+    yield* batches(this.#parts.index.copiesWith(multihashOf(cid), options), rootsMax)
   }
 
   /** @param found roots that contain the block of `rule`, pinned or not @throws ClusterError if a change cannot be agreed now */

@@ -49,7 +49,12 @@ class World implements AsyncDisposable {
   onKeepAwaited = () => {}
   /** Called before Kubo removes a block. */
   onRemove = (_cid: Cid) => {}
+  /** Called after Kubo has removed a block. */
+  onRemoved = (_cid: Cid) => {}
+  onPutBack = () => {}
   onOperation = () => {}
+  /** The block in the file of `SavedBlock`. */
+  saved: { readonly cid: Cid; readonly links: readonly Cid[] } | undefined
   pinset!: Pinset
   #takedown!: Takedown
   #state!: Spaces
@@ -172,7 +177,23 @@ class World implements AsyncDisposable {
           if (hangsMs) await clock.sleep(1_000 * minuteMs, { signal }).finally(() => hangsMs.push(clock.monotonicMs() - startMs))
           world.onRemove(cid)
           world.blocks.delete(blockKey(cid))
+          world.onRemoved(cid)
           return null
+        }
+      },
+      saved: {
+        async save(cid) {
+          assert.equal(world.saved, undefined)
+          world.saved = { cid, links: world.blocks.get(blockKey(cid)) ?? [] }
+        },
+        async putBack() {
+          if (world.saved === undefined) return
+          world.onPutBack()
+          world.put(world.saved.cid, ...world.saved.links)
+          world.saved = undefined
+        },
+        async discard() {
+          world.saved = undefined
         }
       },
       tracker: Object.assign(tracker, {
@@ -251,6 +272,56 @@ test('a chunk stays that enters MFS during the removal', async () => {
   assert.equal(kept.length, 1)
   assert.deepEqual(world.left, kept)
 })
+
+const arrivals: Record<string, (world: World, root: Cid) => void> = {
+  'a manual pin': (world, root) => world.manualPins.add(root),
+  'a copy': (world, root) => world.copies.add(root),
+  'a copy that the index has not read': (world, root) => {
+    world.unindexedMs = world.clock.monotonicMs()
+    void world.clock.sleep(10_000).then(() => {
+      world.copies.add(root)
+      world.unindexedMs = null
+    })
+  },
+  'a file in MFS': (world, root) => {
+    world.mfsRoot = root
+  }
+}
+for (const [kind, arrive] of Object.entries(arrivals))
+  test(`a chunk is put back that an upload needs, which became ${kind} while Kubo waited to remove it`, async () => {
+    await using world = await World.open()
+    const upload = world.put(node('upload'), otherVersionOf(two) as Cid)
+    world.onRemove = cid => cid === two && arrive(world, upload)
+    await world.setRule(true)
+    await world.clock.advance(minuteMs)
+    assert.deepEqual([world.left, world.saved, await world.state()], [[two], undefined, 'removed'])
+  })
+
+for (const isRestarted of [false, true])
+  test(`a chunk is put back once Kubo answers again${isRestarted ? ', also by a restarted peer whose rule was lifted' : ''}`, async () => {
+    await using world = await World.open()
+    const fail = () => {
+      throw unreachable()
+    }
+    world.onRemoved = cid => {
+      if (cid !== two) return
+      world.manualPins.add(world.put(node('upload'), otherVersionOf(two) as Cid))
+      world.onPutBack = fail
+      fail()
+    }
+    await world.setRule(true)
+    await world.clock.advance(minuteMs)
+    assert.ok(!world.left.includes(two))
+
+    if (isRestarted) {
+      await world.setRule(false)
+      await world.restart()
+    }
+    world.onPutBack = world.onRemoved = () => {}
+    await world.clock.advance(minuteMs)
+    assert.ok(world.left.includes(two))
+    assert.equal(world.saved, undefined)
+  })
 
 test('the chunks are removed after a crash that follows the removal of the denied block', async () => {
   await using world = await World.open()

@@ -1,0 +1,65 @@
+/**
+ * Keeps the block that is being removed in a file, until it is known that nothing needs it. Kubo's `block/rm` waits for running uploads, and
+ * then overlooks those that have the block under the other version of its CID. So that can only be found out afterwards.
+ */
+import { open, readFile, rm } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { CID } from 'multiformats/cid'
+import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import { asRaw, cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
+import type { Cid } from '../../../src/types.ts'
+import type { Blocks } from '../../kubo/blocks.ts'
+import { KuboError } from '../../kubo/transport.ts'
+
+/** Kubo imports no larger block. */
+const blockBytesMax = 8 << 20
+
+export class SavedBlock {
+  readonly #blocks: Pick<Blocks, 'get' | 'import'>
+  /** The CID, then the block. Not a row of the store, whose files would keep denied content until a compaction. */
+  readonly #file: string
+
+  constructor(blocks: Pick<Blocks, 'get' | 'import'>, file: string) {
+    this.#blocks = blocks
+    this.#file = file
+  }
+
+  /** @throws Error if a block is saved already */
+  async save(cid: Cid, options: Abortable): Promise<void> {
+    const block = await this.#blocks.get(cid, { bytesMax: blockBytesMax, isOffline: true, ...options })
+    await using file = await open(this.#file, 'wx', 0o600)
+    await file.writeFile(Buffer.concat([cidBytes(asRaw(cid)), block]))
+    await file.sync()
+    if (process.platform === 'win32') return
+    await using folder = await open(dirname(this.#file), 'r')
+    await folder.sync()
+  }
+
+  /** Stores the saved block in Kubo again, if there is one. @throws ClusterError if Kubo fails; the block then stays saved */
+  async putBack({ signal }: Abortable): Promise<void> {
+    const bytes = await readFile(this.#file).catch(error => (error.code === 'ENOENT' ? undefined : Promise.reject(error)))
+    if (bytes === undefined) return
+    const saved = blockIn(bytes)
+    try {
+      if (saved !== undefined) await this.#blocks.import([saved], { isPinned: false, signal })
+    } catch (error) {
+      // The block was damaged in Kubo, or a crash cut the file before the removal began.
+      if (!(error instanceof KuboError && /mismatch in content integrity/.test(error.message))) throw error
+    }
+    await this.discard()
+  }
+
+  discard(): Promise<void> {
+    return rm(this.#file, { force: true })
+  }
+}
+
+/** `undefined` if a crash has cut the CID. */
+function blockIn(bytes: Uint8Array): readonly [Cid, Uint8Array] | undefined {
+  try {
+    const [cid, block] = CID.decodeFirst(bytes)
+    return [cidFromBytes(cid.bytes), block]
+  } catch {
+    return undefined
+  }
+}
