@@ -60,6 +60,16 @@ export function clusterApi({ settings, pinset, agreed, ipfs }: Core, parts: Clus
   const scoped = <Options extends OfOwner>(options: Options): Options =>
     options.owner === undefined ? options : { ...options, scope: owners.scopeOf(options.owner) }
   return {
+    names: namesNotBuilt,
+    name: namesNotBuilt,
+    checkName: namesNotBuilt,
+    setName: namesNotBuilt,
+    rollBackName: namesNotBuilt,
+    changeName: namesNotBuilt,
+    removeName: namesNotBuilt,
+    importName: namesNotBuilt,
+    exportName: namesNotBuilt,
+    trackName: namesNotBuilt,
     id: async () => peers.own(),
     version: async () => settings.version,
     peers: (options = {}) => lists.of('peers', options, async () => peers.all(options)),
@@ -226,4 +236,8 @@ export function clusterApi({ settings, pinset, agreed, ipfs }: Core, parts: Clus
 
 async function* allWithMatched(pins: AsyncIterable<Pin>): AsyncGenerator<Pin, void, undefined> {
   for await (const pin of pins) yield withMatched(pin)
+}
+
+function namesNotBuilt(): never {
+  throw new Error('not built')
 }

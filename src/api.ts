@@ -5,6 +5,16 @@
 
 import type { DenyPreview, DenyRule, ListedDenyRule } from './content/deny.ts'
 import type { BackupReport, RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from './content/saved-state.ts'
+import type {
+  ImportNameOptions,
+  Name,
+  NameEdit,
+  NameKey,
+  NameProgress,
+  SetNameOptions,
+  Staging,
+  TrackNameOptions
+} from './content/versioned-names.ts'
 import type { ClusterError } from './errors.ts'
 import type { FeedOptions, FeedPage } from './feed.ts'
 import type { PinPage } from './pin-page.ts'
@@ -178,6 +188,8 @@ export interface PinCall extends PinOptions, RequestCall, Scoped, Abortable {
   readonly isUploaded?: boolean | undefined
   /** Not available over HTTP. */
   readonly service?: ServiceRequest | undefined
+  /** Makes the call a temporary request for the next version of a name. Its name and expiry are then ignored. */
+  readonly staging?: Staging | undefined
   /** Takes back a call that has failed: the caller's request becomes what it is in this pin. Not available over HTTP. */
   readonly rollBackTo?: Pin | undefined
   /** Time of the request, in Unix milliseconds. Default: now. */
@@ -198,6 +210,12 @@ export interface Signed extends Abortable {
   readonly author?: Author | undefined
 }
 
+/** Options of a call that changes a name. */
+export interface NameCall extends Scoped, Signed {
+  /** The caller's right, set by the cluster. Not available over HTTP. Default: `administer` */
+  readonly may?: Right | undefined
+}
+
 export interface InviteOptions {
   /** Validity in milliseconds. Default: a day; at most a year. */
   readonly forMs?: number | undefined
@@ -213,7 +231,60 @@ export interface AgreedPin extends Pin {
   readonly replaced?: Pin | null | undefined
 }
 
-export interface ClusterApi {
+/**
+ * The calls about names. `name` is a label, which may lack the caller's prefix, or an IPNS name. Changes can fail with ClusterError
+ * `invalid`, `refused`, `unauthorized`, `no_leader`, `not_ready`, and `older_peers` while a member has a version without names.
+ */
+export interface NamesApi {
+  /** By label. @param options.withRemoved also removed names, whose keys are kept @throws ClusterError `not_ready` */
+  names(options?: { readonly withRemoved?: boolean | undefined } & Scoped & ReadOptions): AsyncIterable<Name>
+
+  /** `null` if there is none, or it was removed. @throws ClusterError `not_ready` */
+  name(name: string, options?: Scoped & ReadOptions): Promise<Name | null>
+
+  /**
+   * A dry run of {@link setName} before the content exists: fails as that would for the label, the options or the caller's rights.
+   * @returns the name as it is now; `null` if it would be created
+   */
+  checkName(name: string, options?: SetNameOptions & NameCall): Promise<Name | null>
+
+  /**
+   * Pins `target`, waits for the minimum of copies, and then makes it the current version in one agreed step. A missing name is created
+   * with a new key. Nothing is changed if the call fails, or if the caller stops reading before the last item.
+   *
+   * @param target of a path under `/ipfs/`, the root is pinned; one under `/ipns/` is resolved once
+   * @throws ClusterError also as {@link ClusterApi.pin} and {@link ClusterApi.follow}
+   */
+  setName(name: string, target: Cid | IpfsPath, options?: SetNameOptions & NameCall): AsyncIterable<NameProgress>
+
+  /**
+   * Makes a kept version the current one, with a higher sequence number. Later versions stay.
+   * @param options.to its number. Default: the one before the current
+   * @throws ClusterError `refused` also if that version is no longer pinned
+   */
+  rollBackName(name: string, options?: { readonly to?: number | undefined } & NameCall): Promise<Name>
+
+  /** Changes domains and settings. Versions beyond a lower `keep` go into the trash. */
+  changeName(name: string, options: NameEdit & NameCall): Promise<Name>
+
+  /**
+   * Stops serving a name, frees its domains, and moves its versions into the trash. Its key is kept.
+   * @param options.forgetsKey also deletes the key for good, also that of a name which was removed before
+   * @returns the name as it was
+   */
+  removeName(name: string, options?: { readonly forgetsKey?: boolean | undefined } & NameCall): Promise<Name>
+
+  /** Creates a name with an existing key, and without a version. For a name that has this key, it raises the sequence number. */
+  importName(label: string, key: NameKey, options?: ImportNameOptions & NameCall): Promise<Name>
+
+  /** The private key, also of a removed name. Only for administrators, and for the customer who owns the name. */
+  exportName(name: string, options?: NameCall): Promise<NameKey>
+
+  /** Creates or changes a name whose versions the leader takes from `source`, which is `/ipns/…`. Returns before the first version. */
+  trackName(label: string, source: IpfsPath, options?: TrackNameOptions & NameCall): Promise<Name>
+}
+
+export interface ClusterApi extends NamesApi {
   /** The answering peer. Works at any time, also without a quorum or Kubo. */
   id(options?: Abortable): Promise<PeerInfo>
 

@@ -51,7 +51,8 @@ export function buildPeers(core: Core, { neighbours, onLeft }: { neighbours: Nei
       changes: () => pinset.hasCalls,
       publications: () => pinset.publications.size > 0,
       trash: () => pinset.hasTrashMarker || pinset.trashCounts.rows > 0,
-      deny: () => pinset.denyRules.size > 0
+      deny: () => pinset.denyRules.size > 0,
+      names: () => pinset.names.rows.size > 0
     }
   })
   const duties = new MachineDuties({ consensus, pinset, features, agreedTimeMs, emit, requireState })

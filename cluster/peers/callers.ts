@@ -26,6 +26,8 @@ interface Rule {
   readonly right: Right
   /** Index of the options argument, to which the caller is added as `author`. */
   readonly optionsAt?: number
+  /** The options also get the caller's right, as `may`, because some of them need a higher one. */
+  readonly takesRight?: true
   /** The result is a stream that can last for hours, so the token is checked again for each item. */
   readonly isEndless?: true
   /** So is the first argument. */
@@ -57,6 +59,17 @@ const rules: Readonly<Record<keyof ClusterApi, Rule>> = {
   exportState: { right: 'read' },
   requests: { right: 'read' },
   trash: { right: 'read' },
+  names: { right: 'read' },
+  name: { right: 'read' },
+  checkName: { right: 'pin', optionsAt: 1, takesRight: true },
+  setName: { right: 'pin', optionsAt: 2, takesRight: true, isEndless: true },
+  rollBackName: { right: 'pin', optionsAt: 1 },
+  changeName: { right: 'pin', optionsAt: 1, takesRight: true },
+  removeName: { right: 'pin', optionsAt: 1, takesRight: true },
+  importName: { right: 'pin', optionsAt: 2, takesRight: true },
+  exportName: { right: 'pin', optionsAt: 1, takesRight: true },
+  // The leader pins its versions, so no quota would apply.
+  trackName: { right: 'administer', optionsAt: 2 },
   restoreTrash: { right: 'pin', optionsAt: 0 },
   // Otherwise a stolen token could end the protection that the trash gives.
   emptyTrash: { right: 'administer', optionsAt: 0 },
@@ -215,14 +228,15 @@ function restricted(api: ClusterApi, { author, may, current }: Restrictions): Cl
       const call: unknown = Reflect.get(target, name, target)
       const rule = Object.hasOwn(rules, name) ? rules[name as keyof ClusterApi] : undefined
       if (rule === undefined || typeof call !== 'function') return undefined
-      const { right, optionsAt, isEndless, hasEndlessInput } = rule
+      const { right, optionsAt, takesRight, isEndless, hasEndlessInput } = rule
       const requireValid = () => requireRight(current?.().may ?? may, right)
       return (...given: readonly unknown[]) => {
         // A change can come long after its request was authenticated, as at the end of an upload.
         if (right === 'read' || isRollback(given[1])) requireRight(may, right)
         else requireValid()
         const args = [...given]
-        if (optionsAt !== undefined) args[optionsAt] = { ...(args[optionsAt] as object | undefined), author }
+        if (optionsAt !== undefined)
+          args[optionsAt] = { ...(args[optionsAt] as object | undefined), author, ...(takesRight && { may: current?.().may ?? may }) }
         // The casts follow from the types of these calls.
         if (hasEndlessInput && current) args[0] = whileValid(args[0] as AsyncIterable<unknown>, requireValid)
         const answer: unknown = Reflect.apply(call, target, args)

@@ -96,6 +96,18 @@ export class OwnPins implements ClusterApi {
     for await (const { cid } of this.statuses({ ...options, filter: failed })) yield this.recover(cid, options)
   }
 
+  // ---- names ----
+
+  names: ClusterApi['names'] = options => this.#parts.api.names(this.#scoped(options))
+  name: ClusterApi['name'] = (name, options) => this.#parts.api.name(name, this.#scoped(options))
+  checkName: ClusterApi['checkName'] = (name, options) => this.#parts.api.checkName(name, this.#scoped(options))
+  setName: ClusterApi['setName'] = (name, target, options) => this.#parts.api.setName(name, target, this.#scoped(options))
+  rollBackName: ClusterApi['rollBackName'] = (name, options) => this.#parts.api.rollBackName(name, this.#scoped(options))
+  changeName: ClusterApi['changeName'] = (name, options) => this.#parts.api.changeName(name, this.#scoped(options))
+  removeName: ClusterApi['removeName'] = (name, options) => this.#parts.api.removeName(name, this.#scoped(options))
+  importName: ClusterApi['importName'] = (label, key, options) => this.#parts.api.importName(label, key, this.#scoped(options))
+  exportName: ClusterApi['exportName'] = (name, options) => this.#parts.api.exportName(name, this.#scoped(options))
+
   // ---- pins ----
 
   async allocation(cid: Cid, options?: ReadOptions): Promise<Pin> {
@@ -303,6 +315,7 @@ export class OwnPins implements ClusterApi {
   rotateToken = this.#refuse
   removeCustomer = this.#refuse
   removeToken = this.#refuse
+  trackName = this.#refuse
   publish = this.#refuse
   publications = this.#refuse
   unpublish = this.#refuse

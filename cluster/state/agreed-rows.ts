@@ -11,6 +11,7 @@ import { usedKey } from './calls.ts'
 import { type DenyChange, denyChangeOfRow, denyPrefix } from './deny-rules.ts'
 import type { PinChange } from './draft.ts'
 import { isSameBytes, keyText, prefixRange } from './keys.ts'
+import { type NameRow, namePrefix, nameRowOf } from './names.ts'
 import { pins } from './pin-rows.ts'
 import { decodePin, endsInVersion, recordOf, withVersion } from './record.ts'
 import type { AgreedRow, MissingRow } from './state-machine.ts'
@@ -26,6 +27,7 @@ export interface ClassifiedRows {
   readonly trash: readonly (AgreedRow & { readonly id: Uint8Array })[]
   readonly calls: readonly WriteOp[]
   readonly denyChanges: readonly DenyChange[]
+  readonly names: readonly NameRow[]
   /** Rows that are also cached in memory. */
   readonly registryRows: readonly WriteOp[]
 }
@@ -37,6 +39,7 @@ export function classifyRows(rows: readonly AgreedRow[]): ClassifiedRows {
     trash: [] as ClassifiedRows['trash'][number][],
     calls: [] as WriteOp[],
     denyChanges: [] as DenyChange[],
+    names: [] as NameRow[],
     registryRows: [] as WriteOp[]
   }
   for (const row of rows) {
@@ -48,6 +51,7 @@ export function classifyRows(rows: readonly AgreedRow[]): ClassifiedRows {
     } else if (letter === trashPrefix[0] && key.length > trashPrefix.length)
       found.trash.push({ ...row, id: key.subarray(trashPrefix.length) })
     else if (letter === denyPrefix[0]) found.denyChanges.push(denyChangeOfRow(key, value))
+    else if (letter === namePrefix[0]) found.names.push(nameRowOf(key, value, row.index))
     else if (letter !== '' && (callLetter + registryLetters).includes(letter)) {
       const write: WriteOp = value === null ? { type: 'delete', key } : { type: 'put', key, value }
       if (letter !== callLetter) found.registryRows.push(write)

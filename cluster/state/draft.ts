@@ -7,6 +7,7 @@ import { type CallRecord, callKey, isDone, recorded, writeCall } from './calls.t
 import { type DenyChange, denyWrite } from './deny-rules.ts'
 import { isSameBytes, keyText } from './keys.ts'
 import { changedMachines, type Machines } from './machines.ts'
+import { NameDraft, type NameTable } from './names.ts'
 import type { Note } from './notes.ts'
 import type { OperationResult, PinOperation, SingleChange } from './operations.ts'
 import { changedPublications, type Publications } from './publications.ts'
@@ -54,6 +55,7 @@ export class Draft {
   readonly changes: PinChange[] = []
   readonly trashChanges: TrashChange[] = []
   readonly denyChanges: DenyChange[] = []
+  readonly names: NameDraft
   readonly notes: { readonly index: number; readonly note: Note }[] = []
   readonly skipped: SkippedEntry[] = []
   /** Must be written after the notes, because they may delete some. */
@@ -68,7 +70,8 @@ export class Draft {
   readonly #present: Map<Cid, Pin | undefined>
   readonly #trash: Loaded['trash']
 
-  constructor({ pins, calls, trash }: Loaded, registry: Registry) {
+  constructor({ pins, calls, trash }: Loaded, registry: Registry, names: NameTable) {
+    this.names = new NameDraft(names)
     this.#present = pins
     this.#trash = trash
     this.registry = registry
@@ -101,6 +104,8 @@ export class Draft {
         this.denyChanges.push(operation.change)
         this.otherWrites.push(denyWrite(operation.change))
         return { status: 'done' }
+      case 'name':
+        return this.#name(operation, index)
       case 'several':
         return this.#several(operation, index)
       case 'forget':
@@ -116,14 +121,26 @@ export class Draft {
     }
   }
 
+  #name({ change, operations }: Extract<PinOperation, { type: 'name' }>, index: number): OperationResult {
+    if (!this.names.allows(change) || !operations.every(operation => this.#allows(operation))) return { status: 'conflict', version: 0 }
+    for (const operation of operations) this.#change(operation, index)
+    this.names.write(change, index)
+    return { status: 'done' }
+  }
+
+  #allows(operation: SingleChange): boolean {
+    const { basedOn, restored } = operation
+    const [cid, quota] = operation.type === 'pin' ? [operation.pin.cid, operation.quota] : [operation.cid]
+    return basedOn === (this.#present.get(cid)?.version ?? 0) && this.#isCurrent(quota) && (!restored || this.#isInTrash(restored))
+  }
+
   #change(operation: SingleChange, index: number): OperationResult {
-    const { basedOn, removal, restored } = operation
+    const { removal, restored } = operation
     const isPin = operation.type === 'pin'
     const cid = isPin ? operation.pin.cid : operation.cid
     const quota = isPin ? operation.quota : undefined
     const before = this.#present.get(cid)
-    const version = before?.version ?? 0
-    if (basedOn !== version || !this.#isCurrent(quota) || (restored && !this.#isInTrash(restored))) return { status: 'conflict', version }
+    if (!this.#allows(operation)) return { status: 'conflict', version: before?.version ?? 0 }
     const recordBefore = removal?.record === null ? before && encodePin(before) : undefined
     const change = this.#put(cid, isPin ? (operation.record ?? recordOf(operation.pin)) : undefined, { index, recordBefore })
     if (quota !== undefined) this.#update(pinnedUnder(this.registry.tokens, quota.prefix, index))

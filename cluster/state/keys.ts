@@ -37,6 +37,7 @@
  * | `t/c/`, `t/e/`, `t/n` | held rows of the trash by CID and by the end of the hold, and the number of rows | state/trash.ts |
  * | `t/d/` cid bytes | the denied CID that a row of the trash names | state/trash.ts |
  * | `D/` multihash | a deny rule | state/deny-rules.ts |
+ * | `N/` label | a name, with its secret key, versions and record; the bare prefix: the last claim of an id or a domain | state/names.ts |
  * | `y/` hash of a key | what a call with that idempotency key has done; without a hash: there was one | state/calls.ts |
  * | `a/` index | time and text of a note: a forced recovery, or a removed peer | state/notes.ts |
  * | `i/` hash | an invitation, by the hash of its token | state/admission.ts |

@@ -11,6 +11,7 @@ import { type AdmissionChange, changeOfFields, type Denial, denials, fieldsOfCha
 import { type CallPart, fieldsOfPart, isHash, partOfFields } from './calls.ts'
 import { type DenyChange, denyChangeOfFields, fieldsOfDenyChange } from './deny-rules.ts'
 import { fieldsOfMachine, type MachineChange, machineOfFields } from './machines.ts'
+import { fieldsOfNameWrite, type NameWrite, nameWriteOfFields } from './names.ts'
 import type { Note } from './notes.ts'
 import { fieldsOfPublication, type PublicationChange, publicationOfFields } from './publications.ts'
 import { decodePin, encodePin, endsInVersion, type PinRecord } from './record.ts'
@@ -63,6 +64,11 @@ export type PinOperation =
   | { readonly type: 'publication'; readonly change: PublicationChange }
   /** May be proposed only if every member has the feature `deny`. So may a removal or an edit of the trash with a `deniedCid`. */
   | { readonly type: 'deny'; readonly change: DenyChange }
+  /**
+   * Changes a name together with the pins of its versions, each of which comes once: all of it is applied, or nothing. May be proposed only
+   * if every member has the feature `names`.
+   */
+  | { readonly type: 'name'; readonly change: NameWrite; readonly operations: readonly SingleChange[] }
 
 /** A change of one pin. */
 export type SingleChange = Extract<PinOperation, { readonly type: 'pin' | 'unpin' }>
@@ -138,6 +144,11 @@ function requireOperationRoundTrip(op: PinOperation): void {
       if ((op.change.verb === 'swap' ? swapOfFields : tokenOfFields)(fieldsOfToken(op.change)) === undefined)
         throw invalid('a token needs a name, a hash, a right and times')
       return
+    case 'name':
+      if (nameWriteOfFields(fieldsOfNameWrite(op.change)) === undefined)
+        throw invalid('a name needs a label, whole numbers and short texts')
+      for (const operation of op.operations) requireOperationRoundTrip(operation)
+      return
     case 'deny':
       if (denyChangeOfFields(fieldsOfDenyChange(op.change)) === undefined) throw invalid('a deny rule needs a CID, a reason and a time')
       return
@@ -178,6 +189,8 @@ function bytesOf(op: PinOperation): Uint8Array {
       return encode([11, ...fieldsOfPublication(op.change)])
     case 'deny':
       return encode([16, ...fieldsOfDenyChange(op.change)])
+    case 'name':
+      return encode([17, op.operations.map(bytesOf), fieldsOfNameWrite(op.change)])
   }
 }
 
@@ -240,6 +253,10 @@ function operationOfFields(fields: readonly unknown[]): PinOperation | undefined
   if (type === 10 && rest.length === 0 && Array.isArray(cid) && cid.every(isHash)) return { type: 'forget', ids: cid }
   if (type === 11) return withChange('publication', publicationOfFields(fields.slice(1)))
   if (type === 16) return withChange('deny', denyChangeOfFields(fields.slice(1)))
+  if (type === 17 && rest.length === 1) {
+    const [operations, change] = [severalOf(cid, fieldsOfPart(null))?.operations, nameWriteOfFields(rest[0])]
+    return operations && change && { type: 'name', change, operations }
+  }
   if (type === 12 && rest.length === 2) return withTrashOf(cid, rest)
   if (type === 13 && rest.length === 2) {
     const operation = severalOf(cid, rest[0])

@@ -22,6 +22,7 @@ import { Draft, type Loaded, type PinChange, type Registry } from './draft.ts'
 import { isSameBytes, key, keyText, numberKey, numberOf, prefixRange } from './keys.ts'
 import { entriesUnder, isOrdered, type ListingOptions, listed, type NameIndexEntry, requestedUnder } from './listing.ts'
 import { type Machines, readMachines } from './machines.ts'
+import { type NameChange, type NameRow, NameTable, type NameView, storedNameWrite } from './names.ts'
 import { writeNote } from './notes.ts'
 import { decodeOperation, encodeResult, type OperationResult, type PinOperation } from './operations.ts'
 import { PinPages } from './pin-pages.ts'
@@ -60,6 +61,7 @@ export class Pinset implements StateMachine, RowMachine {
   readonly #state: Rows
   readonly #trashListeners = new Set<(changes: readonly TrashChange[]) => void>()
   readonly #denyListeners = new Set<(changes: readonly DenyChange[]) => void>()
+  readonly #nameListeners = new Set<(changes: readonly NameChange[]) => void>()
   readonly #listeners = new Set<(changes: readonly PinChange[]) => void>()
   /** Pins as they are stored. `null`: there is none. A promise: it is being read. */
   #recent = new Recent<Cid, Pin | null | Promise<Pin | undefined>>(recentMax)
@@ -73,6 +75,7 @@ export class Pinset implements StateMachine, RowMachine {
   #trashCounts: TrashCounts = { rows: 0, held: 0 }
   /** Not in the registry, which is copied or read again with each change. */
   #denyRules = new Map<string, DenyRule>()
+  #names = new NameTable()
   #skipped: readonly SkippedEntry[] = []
   #registry: Registry = {
     admission: emptyAdmission,
@@ -134,6 +137,11 @@ export class Pinset implements StateMachine, RowMachine {
   /** Published pinsets, with their secret keys. */
   get publications(): Publications {
     return this.#registry.publications
+  }
+
+  /** With their secret keys. A snapshot replaces the view, so do not keep it. */
+  get names(): NameView {
+    return this.#names
   }
 
   get denyRules(): DenyRules {
@@ -317,6 +325,12 @@ export class Pinset implements StateMachine, RowMachine {
     return { [Symbol.dispose]: () => this.#denyListeners.delete(listener) }
   }
 
+  /** As {@link onChange}, for names. Called after the listeners for the pins of the same batch; see also {@link onReplaced}. */
+  onNameChange(listener: (changes: readonly NameChange[]) => void): Disposable {
+    this.#nameListeners.add(listener)
+    return { [Symbol.dispose]: () => this.#nameListeners.delete(listener) }
+  }
+
   /** Called with a pin that was proposed. It may never be committed. Must neither throw nor wait. */
   onExpected(listener: (pin: Pin) => void): Disposable {
     this.#expectedListeners.add(listener)
@@ -337,7 +351,7 @@ export class Pinset implements StateMachine, RowMachine {
   /** A dry run: the result that an operation would have now. */
   async dryRun(data: Uint8Array): Promise<OperationResult> {
     const operation = decodeOperation(data)
-    return new Draft(await this.#loadAll([operation]), this.#registry).apply(operation, 0)
+    return new Draft(await this.#loadAll([operation]), this.#registry, this.#names).apply(operation, 0)
   }
 
   expect(data: Uint8Array): void {
@@ -354,7 +368,7 @@ export class Pinset implements StateMachine, RowMachine {
 
   async apply(operations: readonly Operation[]): Promise<Applied> {
     const decoded = operations.map(({ index, data }) => ({ index, operation: decodeOperation(data) }))
-    const draft = new Draft(await this.#loadAll(decoded.map(({ operation }) => operation)), this.#registry)
+    const draft = new Draft(await this.#loadAll(decoded.map(({ operation }) => operation)), this.#registry, this.#names)
     const results = decoded.map(({ index, operation }) => encodeResult(draft.apply(operation, index)))
     const { changes, notes } = draft
     const skipped = skippedAfter(this.#skipped, draft.skipped, changes)
@@ -365,6 +379,7 @@ export class Pinset implements StateMachine, RowMachine {
       ...notes.map(writeNote),
       ...draft.admissionWrites,
       ...draft.otherWrites,
+      ...draft.names.written.map(storedNameWrite),
       ...writeSkipped(this.#skipped, skipped)
     ]
     const summaries = summariesAfter(this.#summary, changes)
@@ -380,7 +395,7 @@ export class Pinset implements StateMachine, RowMachine {
         this.#hasCalls ||= draft.hasCalls
         this.#trashCounts = trash.counts
         this.#denyCommitted(draft.denyChanges)
-        this.#committed(changes, summaries)
+        this.#committed(changes, summaries, draft.names.written)
         this.#trashCommitted(draft.trashChanges)
       }
     }
@@ -393,14 +408,14 @@ export class Pinset implements StateMachine, RowMachine {
     // No `await` from here on: the guards must describe the in-memory state that the draft reads.
     const pins = new Map([...loaded.pins].map(([cid, pin]) => [cid, { bytes: cidBytes(cid), pin }]))
     const trash = trashIdsOf(operation).map(id => ({ id, version: loaded.trash.get(keyText(id))?.version ?? 0 }))
-    const basis = { pins, trash, registry: this.#registry, calls: new Map(loaded.calls) }
-    const draft = new Draft(loaded, this.#registry)
+    const basis = { pins, trash, registry: this.#registry, names: this.#names, calls: new Map(loaded.calls) }
+    const draft = new Draft(loaded, this.#registry, this.#names)
     const result = encodeResult(draft.apply(operation, index))
     return { guards: guardsOf(operation, basis), writes: agreedWrites(draft, index), result }
   }
 
   async applyRows(rows: readonly AgreedRow[]): Promise<Step> {
-    const { pins, trash: trashRows, calls, denyChanges, registryRows } = classifyRows(rows)
+    const { pins, trash: trashRows, calls, denyChanges, names, registryRows } = classifyRows(rows)
     const trashChanges = trashChangesOf(trashRows, await this.#loadTrash(trashRows.map(({ id }) => id)))
     const trash = trashWrites(trashChanges, this.#trashCounts)
     const changes = changesOf(pins, await this.#load(pins.map(({ cid, cidBytes }) => ({ cid, bytes: cidBytes }))))
@@ -414,6 +429,7 @@ export class Pinset implements StateMachine, RowMachine {
         ...trash.writes,
         ...calls,
         ...denyChanges.map(denyWrite),
+        ...names.map(storedNameWrite),
         ...registryRows,
         ...(last ? writeSummary(last) : [])
       ],
@@ -422,7 +438,7 @@ export class Pinset implements StateMachine, RowMachine {
         this.#hasCalls ||= calls.length > 0
         this.#trashCounts = trash.counts
         this.#denyCommitted(denyChanges)
-        this.#committed(changes, summaries)
+        this.#committed(changes, summaries, names)
         this.#trashCommitted(trashChanges)
       }
     }
@@ -448,7 +464,8 @@ export class Pinset implements StateMachine, RowMachine {
     }
   }
 
-  #setCached({ summary, skipped, hasCalls, registry, trashCounts, denyRules }: CachedState): void {
+  #setCached({ summary, skipped, hasCalls, registry, trashCounts, denyRules, names }: CachedState): void {
+    this.#names = names
     this.#denyRules = denyRules
     this.#trashCounts = trashCounts
     this.#registry = registry
@@ -464,7 +481,13 @@ export class Pinset implements StateMachine, RowMachine {
     return value && decodePin(cid, value)
   }
 
-  #committed(changes: readonly PinChange[], summaries: readonly Summary[]): void {
+  #committed(changes: readonly PinChange[], summaries: readonly Summary[], names: readonly NameRow[]): void {
+    const nameChanges = names.flatMap(row => this.#names.apply(row) ?? [])
+    this.#pinsCommitted(changes, summaries)
+    if (nameChanges.length > 0) for (const listener of this.#nameListeners) listener(nameChanges)
+  }
+
+  #pinsCommitted(changes: readonly PinChange[], summaries: readonly Summary[]): void {
     for (const summary of summaries) this.#hashHistory.add(summary)
     // The backfill of the request index may have finished since the summaries were computed.
     const { requestRows } = this.#summary
@@ -534,6 +557,7 @@ interface CachedState {
   readonly hasCalls: boolean
   readonly trashCounts: TrashCounts
   readonly denyRules: Map<string, DenyRule>
+  readonly names: NameTable
 }
 
 async function readCachedState(state: Rows): Promise<CachedState> {
@@ -543,6 +567,7 @@ async function readCachedState(state: Rows): Promise<CachedState> {
     hasCalls: (await state.get(usedKey)) !== undefined,
     trashCounts: await readTrashCounts(state),
     denyRules: await readDenyRules(state),
+    names: await NameTable.read(state),
     registry: await readRegistry(state)
   }
 }
@@ -576,6 +601,7 @@ function pinRefsOf(operation: PinOperation | Unreadable): readonly PinRef[] {
     case 'merge':
       return operation.records.map(({ pin, cid }) => ({ cid: pin.cid, bytes: cid }))
     case 'several':
+    case 'name':
       return operation.operations.flatMap(pinRefsOf)
     case 'forget':
     case 'trash':
@@ -593,7 +619,7 @@ function pinRefsOf(operation: PinOperation | Unreadable): readonly PinRef[] {
 /** The existing rows of the trash that an operation changes. */
 function trashIdsOf(operation: PinOperation | Unreadable): readonly Uint8Array[] {
   if (operation.type === 'trash') return operation.edits.map(({ id }) => id)
-  if (operation.type === 'several') return operation.operations.flatMap(trashIdsOf)
+  if (operation.type === 'several' || operation.type === 'name') return operation.operations.flatMap(trashIdsOf)
   return 'restored' in operation && operation.restored ? [operation.restored.id] : []
 }
 

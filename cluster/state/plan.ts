@@ -8,6 +8,7 @@ import { stampKey, writeStamp } from './admission.ts'
 import { type CallRecord, callKey, recordRow, usedKey } from './calls.ts'
 import type { Draft, Registry } from './draft.ts'
 import { isSameBytes, keyText } from './keys.ts'
+import { agreedNameWrite, type NameTable, nameGuards } from './names.ts'
 import { writeNote } from './notes.ts'
 import type { PinOperation } from './operations.ts'
 import { pinKey } from './pin-rows.ts'
@@ -22,6 +23,7 @@ import { agreedValue, trashKey } from './trash.ts'
 export interface Basis {
   readonly pins: ReadonlyMap<Cid, { readonly bytes: Uint8Array; readonly pin: Pin | undefined }>
   readonly registry: Registry
+  readonly names: NameTable
   readonly calls: ReadonlyMap<string, CallRecord>
   readonly trash: readonly { readonly id: Uint8Array; readonly version: number }[]
 }
@@ -49,6 +51,8 @@ function valueGuardsOf(operation: PinOperation, basis: Basis): readonly Guard[] 
       const before = calls.get(keyText(call.id))
       return [...limited, { key: callKey(call.id), value: before ? recordRow(before) : null }]
     }
+    case 'name':
+      return [...operation.operations.flatMap(one => valueGuardsOf(one, basis)), ...nameGuards(operation.change, basis.names)]
     case 'note':
     case 'admission':
       return [{ key: stampKey, value: admissionStamp === null ? null : writeStamp(admissionStamp).value }]
@@ -83,6 +87,7 @@ export function agreedWrites(draft: Draft, index: number): readonly WriteOp[] {
       ({ id, after }): WriteOp =>
         after ? { type: 'put', key: trashKey(id), value: agreedValue(after) } : { type: 'delete', key: trashKey(id) }
     ),
+    ...draft.names.written.map(agreedNameWrite),
     ...admissions,
     ...(admissions.length > 0 ? [writeStamp(index)] : []),
     ...otherWrites.filter(({ key }) => !isSameBytes(key, usedKey))

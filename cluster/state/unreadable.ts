@@ -32,7 +32,7 @@ export interface Unreadable {
 }
 
 /** The highest type of an operation that this version knows. */
-const latestType = 16
+const latestType = 17
 /** The most items of a list whose length fits into its first byte, and also the largest number that takes one byte. */
 const shortMax = 23
 
@@ -48,7 +48,8 @@ export function unreadable(data: Uint8Array, error: unknown): Unreadable {
   const fields = decoded(data)
   if (type < 1 || !Array.isArray(fields)) return skipped('its bytes are damaged')
   const [, subject, record] = fields as readonly unknown[]
-  if (type === 12 || type === 13) return withTrash(type === 12 ? [subject] : Array.isArray(subject) ? subject.map(decoded) : [])
+  if (type === 12 || type === 13 || type === 17)
+    return withTrash(type === 12 ? [subject] : Array.isArray(subject) ? subject.map(decoded) : [])
   const pairs = type === 3 ? pairsOf(subject) : type === 9 ? pinsIn(subject) : [[subject, record] as const]
   const cids = pairs.flatMap(([cid]) => cidOf(cid) ?? [])
   if (type === 2 || (type > 3 && type !== 8 && type !== 9)) return skipped('its fields are not those of its type', type === 2 ? cids : [])

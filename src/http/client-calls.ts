@@ -137,6 +137,17 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     this.#calls = calls
   }
 
+  names: ClusterApi['names'] = namesNotBuilt
+  name: ClusterApi['name'] = namesNotBuilt
+  checkName: ClusterApi['checkName'] = namesNotBuilt
+  setName: ClusterApi['setName'] = namesNotBuilt
+  rollBackName: ClusterApi['rollBackName'] = namesNotBuilt
+  changeName: ClusterApi['changeName'] = namesNotBuilt
+  removeName: ClusterApi['removeName'] = namesNotBuilt
+  importName: ClusterApi['importName'] = namesNotBuilt
+  exportName: ClusterApi['exportName'] = namesNotBuilt
+  trackName: ClusterApi['trackName'] = namesNotBuilt
+
   async id(options: Abortable = {}): Promise<PeerInfo> {
     return this.#calls.document('/id', options, peerInfoJson)
   }
@@ -648,4 +659,8 @@ function requireOwnerName(owner: string | undefined): void {
 
 function ownerIgnored(): ClusterError {
   return new ClusterError({ code: 'older_peers' }, 'the peer has a version that cannot choose pins by owner: upgrade it')
+}
+
+function namesNotBuilt(): never {
+  throw new Error('not built')
 }

@@ -146,6 +146,17 @@ export class MemoryCluster implements ClusterApi {
     this.#changed()
   }
 
+  names: ClusterApi['names'] = namesNotBuilt
+  name: ClusterApi['name'] = namesNotBuilt
+  checkName: ClusterApi['checkName'] = namesNotBuilt
+  setName: ClusterApi['setName'] = namesNotBuilt
+  rollBackName: ClusterApi['rollBackName'] = namesNotBuilt
+  changeName: ClusterApi['changeName'] = namesNotBuilt
+  removeName: ClusterApi['removeName'] = namesNotBuilt
+  importName: ClusterApi['importName'] = namesNotBuilt
+  exportName: ClusterApi['exportName'] = namesNotBuilt
+  trackName: ClusterApi['trackName'] = namesNotBuilt
+
   async id({ signal }: Abortable = {}): Promise<PeerInfo> {
     this.#enter(signal)
     return this.#info(memoryPeers[0])
@@ -844,4 +855,8 @@ function resolve(target: Cid | IpfsPath): Cid {
 
 function throwing(error: Error): never {
   throw error
+}
+
+function namesNotBuilt(): never {
+  throw new Error('not built')
 }

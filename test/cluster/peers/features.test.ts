@@ -22,7 +22,8 @@ function refusal(reports: Readonly<Record<string, Pick<Report, 'version' | 'feat
       changes: () => false,
       publications: () => false,
       trash: () => false,
-      deny: () => false
+      deny: () => false,
+      names: () => false
     }
   })
   try {

@@ -31,7 +31,8 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       changes: () => false,
       publications: () => false,
       trash: () => false,
-      deny: () => false
+      deny: () => false,
+      names: () => false
     }
   })
   const parts = { self, consensus, pinset, features, quotas, rpc, clock: systemClock, nowMs, requireState: () => {}, emit: () => {} }

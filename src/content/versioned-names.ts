@@ -1,0 +1,184 @@
+/**
+ * Names that the cluster keeps: a label, an IPNS key, domains, and versions, each of which is a pin request. Times are Unix milliseconds.
+ * docs/reference/names.md has the rules.
+ */
+import { type ClusterError, invalid, refused, tryParse } from '../errors.ts'
+import type { Secret } from '../secret.ts'
+import type { Cid, IpfsPath, PinProgress } from '../types.ts'
+
+export interface Name {
+  /** A customer's label begins with its prefix. */
+  readonly label: string
+  /** The IPNS name, in base 36. `null` for a tracked name, which has no key. */
+  readonly id: string | null
+  /** In lower case and Punycode, without a trailing dot. */
+  readonly domains: readonly string[]
+  /** Versions that stay pinned, the current one included. */
+  readonly keep: number
+  /** The newest first. */
+  readonly versions: readonly NameVersion[]
+  /** The number of the version that is served. `null` before the first, and for a removed name. */
+  readonly current: number | null
+  /** The highest sequence number that the key is known to have signed. `null`: none. */
+  readonly sequence: number | null
+  /** When the signed record expires. `null` if there is none. */
+  readonly validUntil: number | null
+  /** Of its records. `null`: the default. */
+  readonly ttlMs: number | null
+  /** Copies of each new version; 0: the default of the cluster. */
+  readonly replicationMin: number
+  readonly replicationMax: number
+  /** `null` unless it follows a name of somebody else. */
+  readonly tracking: Tracking | null
+  readonly createdAt: number
+  readonly createdBy: string
+  /** A removed name has only its key, so that setting it again gives the same IPNS name. */
+  readonly removedAt: number | null
+}
+
+export interface Tracking {
+  /** `/ipns/…` */
+  readonly source: IpfsPath
+  /** Larger versions are not pinned. */
+  readonly bytesMax: number
+}
+
+/** `unpinned`: its request was removed. `denied`: its content was taken down. Only a takedown can end the current version's request. */
+export const versionStates = ['pinned', 'unpinned', 'denied'] as const
+export type VersionState = (typeof versionStates)[number]
+
+export interface NameVersion {
+  /** Counts from 1, and is never used twice for a name. */
+  readonly number: number
+  /** The pinned root. */
+  readonly cid: Cid
+  /** What is served below the root, such as `/docs`; usually empty. It is not percent-encoded. */
+  readonly path: string
+  readonly message: string
+  readonly createdAt: number
+  /** The user or the token; empty if the port needed neither, or if the caller may not know it. */
+  readonly createdBy: string
+  readonly state: VersionState
+}
+
+/** What is absent stays as it is. */
+export interface NameSettings {
+  readonly keep?: number | undefined
+  /** Added to those that the name has. Only an administrator may add one. */
+  readonly domains?: readonly string[] | undefined
+  readonly replicationMin?: number | undefined
+  readonly replicationMax?: number | undefined
+  /** How long resolvers may cache a record. */
+  readonly ttlMs?: number | undefined
+}
+
+export interface SetNameOptions extends NameSettings {
+  readonly message?: string | undefined
+  /** How long the new record is valid. Renewals have the default. */
+  readonly lifetimeMs?: number | undefined
+  /** Whether the new record also has the fields that Kubo before 0.22 needs. Default: true. */
+  readonly isV1Compatible?: boolean | undefined
+  /** Of the new record; it must be above {@link Name.sequence}. Default: the next. */
+  readonly sequence?: number | undefined
+  /** {@link Staging.id} of the upload. The call removes that request, also if it fails. */
+  readonly staging?: string | undefined
+  /** Fails instead of creating the name. */
+  readonly mustExist?: boolean | undefined
+}
+
+export interface NameEdit extends NameSettings {
+  /** Only an administrator may remove one. */
+  readonly withoutDomains?: readonly string[] | undefined
+}
+
+export interface ImportNameOptions extends NameSettings {
+  /** The last sequence number that the key has signed. The cluster also looks for it in the network, and takes the higher one. */
+  readonly sequence?: number | undefined
+}
+
+export interface TrackNameOptions extends Omit<NameSettings, 'ttlMs'> {
+  /** Default: {@link defaultTrackedBytes}, or what the name has. */
+  readonly bytesMax?: number | undefined
+}
+
+/** The last item has `name`, and the others `copies`. */
+export interface NameProgress {
+  readonly copies: PinProgress | null
+  readonly name: Name | null
+  /** With `name`: `false` if the target was the current version already. */
+  readonly isNewVersion: boolean
+  readonly done: boolean
+}
+
+/** A temporary request that keeps an upload until it becomes a version. It expires, and never goes into the trash. */
+export interface Staging {
+  readonly label: string
+  /** From {@link newStagingId}. */
+  readonly id: string
+}
+
+/** A private key as `ipfs key export` writes it: `libp2p-protobuf-cleartext`, or for an import also `pem-pkcs8-cleartext`. */
+export type NameKey = Secret<Uint8Array>
+
+export const defaultKeep = 5
+/** A name is removed in one etcd transaction, which takes two of its 128 operations for each version. */
+export const keepMax = 50
+export const domainsMax = 20
+/** Removed names count too, until their keys are forgotten. */
+export const namesMax = 10_000
+export const ownerNamesMax = 1_000
+/** Characters, without the prefix of a customer. */
+export const labelMax = 100
+/** Bytes of a message, and of a path below the root. */
+export const versionTextMax = 200
+export const defaultTrackedBytes = 10 * 2 ** 30
+
+export function currentVersion<Version extends { readonly number: number }>(name: {
+  readonly versions: readonly Version[]
+  readonly current: number | null
+}): Version | undefined {
+  return name.versions.find(({ number }) => number === name.current)
+}
+
+/** The value of a record, such as `/ipfs/bafy…/docs`. */
+export function pathOfVersion({ cid, path }: Pick<NameVersion, 'cid' | 'path'>): string {
+  return `/ipfs/${cid}${path}`
+}
+
+export function noSuchName(label: string): ClusterError {
+  return refused(`there is no name ${quoted(label)}: "flotilla name ls" lists them`)
+}
+
+/** @param prefix of the owner; `label` may begin with it @throws ClusterError `invalid` */
+export function requireLabel(label: string, prefix = ''): void {
+  const own = label.startsWith(prefix) ? label.slice(prefix.length) : label
+  if (own.length > labelMax || !/^\w[\w.-]*(\/\w[\w.-]*)*$/.test(own))
+    throw invalid(`${quoted(own)} is no label for a name: use up to ${labelMax} letters, digits and . _ - /, such as books`)
+  if (prefix !== '') return
+  if (own === 'self') throw invalid('"self" is the key of each Kubo: choose another label')
+  if (/^(k[0-9a-z]{45,}|b[a-z2-7]{50,}|(Qm|12D3Koo|16Uiu2)[1-9A-Za-z]{40,})$/.test(own))
+    throw invalid(`${quoted(own)} looks like an IPNS name or a CID: choose a label such as books`)
+}
+
+/** @returns the domain as {@link Name.domains} has it @throws ClusterError `invalid` */
+export function parseDomain(text: string): string {
+  const host = tryParse(() => new URL(text.includes('://') ? text : `http://${text}`).hostname.replace(/\.$/, '')) ?? ''
+  const isDomain = host.length <= 253 && /^((?!-)[a-z0-9-]{1,63}(?<!-)\.)+(?=[a-z])[a-z0-9-]{1,63}(?<!-)$/.test(host)
+  if (!isDomain) throw invalid(`${quoted(text)} is no domain: expected one such as books.example, without a wildcard`)
+  if (/[\s/\\:@?#%]/.test(text)) throw invalid(`a domain has no scheme, port or path: write ${host}`)
+  return host
+}
+
+export function newStagingId(): string {
+  return Array.from(crypto.getRandomValues(new Uint8Array(8)), byte => byte.toString(16).padStart(2, '0')).join('')
+}
+
+/** The id of the request. @throws ClusterError `invalid` */
+export function stagingKey(id: string): string {
+  if (!/^[0-9a-f]{16}$/.test(id)) throw invalid('the id of a staged upload has 16 hexadecimal digits')
+  return `staged-${id}`
+}
+
+function quoted(text: string): string {
+  return JSON.stringify(text.length > 220 ? `${text.slice(0, 220)}…` : text)
+}
