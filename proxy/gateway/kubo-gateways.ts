@@ -7,7 +7,7 @@ import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 import type { PeerId } from '../../src/types.ts'
 import { HolderConnections } from './holder-connections.ts'
-import type { ProxyTarget } from './kubo-proxy.ts'
+import type { KuboProxy } from './kubo-proxy.ts'
 
 /** `own`: this peer's Kubo holds the content. `holder`: another member's does. `fetched`: a configured gateway, which may have to fetch it. */
 export type SourceKind = 'own' | 'holder' | 'fetched'
@@ -17,6 +17,11 @@ export interface Source {
   readonly gateway: KuboGateway
 }
 
+interface KuboGatewaysParts {
+  readonly content: Pick<ContentApi, 'self' | 'connect'>
+  readonly proxy: KuboProxy
+}
+
 /** Minimum time between two health checks of a gateway that is down. */
 const recheckMs = 5_000
 /** An idle connection is closed after `timeout` milliseconds. */
@@ -24,14 +29,15 @@ const pooling: AgentOptions = { keepAlive: true, maxFreeSockets: 32, timeout: 30
 
 export class KuboGateways implements Disposable {
   readonly #configured: readonly KuboGateway[]
-  readonly #content: Pick<ContentApi, 'self' | 'connect'> | undefined
+  readonly #content: Pick<ContentApi, 'self' | 'connect'>
   /** One for each member that was ever asked. */
   readonly #members = new Map<PeerId, KuboGateway>()
   readonly #closing = new AbortController()
 
   /** @param addresses multiaddresses, beginning with the gateway of this peer */
-  constructor(addresses: readonly string[], content?: Pick<ContentApi, 'self' | 'connect'>) {
-    this.#configured = addresses.map(address => new KuboGateway(routeTo(address), this.#closing.signal))
+  constructor(addresses: readonly string[], { content, proxy }: KuboGatewaysParts) {
+    const routes = addresses.map((address, at) => routeTo(address, at === 0 ? ownConnections(address) : proxiedConnections(address, proxy)))
+    this.#configured = routes.map(route => new KuboGateway(route, this.#closing.signal))
     this.#content = content
   }
 
@@ -56,15 +62,11 @@ export class KuboGateways implements Disposable {
 
   [Symbol.dispose](): void {
     this.#closing.abort(new Error('closed'))
-    for (const { route } of [...this.#configured, ...this.#members.values()]) {
-      route.connections[Symbol.dispose]()
-      route.proxied?.agent.destroy()
-    }
+    for (const { route } of [...this.#configured, ...this.#members.values()]) route.connections[Symbol.dispose]()
   }
 
   #sourceOf(peer: PeerId): Source | undefined {
     const content = this.#content
-    if (content === undefined) return undefined
     const [own] = this.#configured
     if (peer === content.self) return own && { kind: 'own', gateway: own }
     const gateway = this.#members.get(peer) ?? new KuboGateway(routeToMember(peer, content), this.#closing.signal)
@@ -77,23 +79,29 @@ export class KuboGateways implements Disposable {
 interface Route {
   /** For messages. */
   readonly name: string
-  /** For content that its Kubo holds. */
-  readonly connections: HolderConnections
-  /** For content that its Kubo fetches. Only a configured gateway is asked for that. */
-  readonly proxied?: ProxyTarget
+  readonly connections: Connections
   /** @throws if the gateway does not answer */
   probe(options: Abortable): Promise<unknown>
 }
 
-function routeTo(address: string): Route {
+type Connections = Pick<HolderConnections, 'send'> & Disposable
+
+function routeTo(address: string, connections: Connections): Route {
+  return { name: urlOf(socketAddressOf(address)), connections, probe: options => findGateway(address, options) }
+}
+
+function ownConnections(address: string): Connections {
+  return new HolderConnections(options => connectToGateway(address, options))
+}
+
+function proxiedConnections(address: string, proxy: KuboProxy): Connections {
   const socket = socketAddressOf(address)
   const protocol = socket.tls ? 'https:' : 'http:'
   const where = 'path' in socket ? { host: 'localhost', port: 80, socketPath: socket.path } : { host: socket.host, port: socket.port }
+  const agent = socket.tls ? new SecureAgent(pooling) : new Agent(pooling)
   return {
-    name: urlOf(socket),
-    connections: new HolderConnections(options => connectToGateway(address, options)),
-    proxied: { target: { protocol, ...where }, agent: socket.tls ? new SecureAgent(pooling) : new Agent(pooling) },
-    probe: options => findGateway(address, options)
+    send: (request, signal) => proxy.send(request, { target: { protocol, ...where }, agent }, signal),
+    [Symbol.dispose]: () => agent.destroy()
   }
 }
 

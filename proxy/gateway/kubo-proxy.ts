@@ -1,6 +1,6 @@
 /**
- * Sends one request to a configured gateway, whose Kubo fetches the content. http-proxy makes the request, but does not write the response: it loses trailers, keeps reading
- * for clients that have left, and leaves the client waiting if Kubo aborts.
+ * Sends one request to a further gateway of the configuration. http-proxy makes the request, but does not write the response: it loses
+ * trailers, keeps reading for clients that have left, and leaves the client waiting if Kubo aborts.
  */
 import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'

@@ -2,6 +2,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyReply } from 'fastify'
 import type { ContentApi } from '../../src/content/api.ts'
+import { emptyCid } from '../../src/kubo/gateway.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Answer } from './answer.ts'
 import { headersForKubo, type ResponseChanges, sendResponse } from './client-side.ts'
@@ -10,7 +11,7 @@ import { acceptFor, type Format } from './format.ts'
 import { applyRedirects, parseRedirects, type Rule, redirectsBytesMax } from './redirects-file.ts'
 import { Refusal, sendRedirect } from './refusal.ts'
 import { encodePath, type Path } from './request-url.ts'
-import { probeCid, type Site, type Sites } from './sites.ts'
+import type { Site, Sites } from './sites.ts'
 import { carFilter, gone, rootsOf } from './takedown.ts'
 import type { Target } from './target.ts'
 import type { Upstream } from './upstream.ts'
@@ -81,7 +82,7 @@ export class Responder {
 
   /** Kubo's answer to a preflight is the same for all content. It needs no login, so it must cost no lookup. */
   async respondToOptions(reply: FastifyReply, signal: AbortSignal): Promise<void> {
-    const request = { method: 'OPTIONS', path: `/ipfs/${probeCid}`, headers: this.#headersOf(reply, 'web', false), holders: [] }
+    const request = { method: 'OPTIONS', path: `/ipfs/${emptyCid}`, headers: this.#headersOf(reply, 'web', false), holders: [] }
     return send(await this.#upstream.ask(request, signal), reply)
   }
 

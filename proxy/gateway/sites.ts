@@ -1,5 +1,6 @@
 /** Decides whether a root is served, and by whom. No Kubo has been asked for content before, so a refused request fetches nothing. */
 import type { ContentApi } from '../../src/content/api.ts'
+import { emptyCid } from '../../src/kubo/gateway.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { Refusal } from './refusal.ts'
@@ -19,9 +20,6 @@ export interface Site {
 type Content = Pick<ContentApi, 'resolveName' | 'locate' | 'isDenied' | 'wasTakenDown' | 'hasDenyRules'>
 type Wanted = Pick<Target, 'root' | 'resolution' | 'path' | 'format'>
 
-/** The empty block, inline. Clients request it to check a gateway. Any other inline CID could carry a page that nobody has pinned. */
-export const probeCid = 'bafkqaaa' as Cid
-
 export class Sites {
   readonly #content: Content
   readonly #isPinnedOnly: boolean
@@ -36,7 +34,8 @@ export class Sites {
     const { root } = target
     const { root: cid, path: base } = root.kind === 'cid' ? { root: root.cid, path: [] } : await this.#resolve(root, target, { signal })
     if (this.#content.isDenied(cid)) throw gone()
-    if (cid === probeCid) return { cid, base, holders: [] }
+    // Clients request it to check a gateway. Any other inline CID could carry a page that nobody has pinned.
+    if (cid === emptyCid) return { cid, base, holders: [] }
     const isPinnedOnly = this.#isPinnedOnly
     const location = await this.#content.locate(cid, { isPinnedOnly, signal })
     const isOneBlock = target.format === 'raw' && base.length === 0 && target.path.segments.length === 0

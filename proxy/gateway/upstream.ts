@@ -21,17 +21,15 @@ const retriedStatuses: ReadonlySet<number | undefined> = new Set([429, 500, 502,
 const errorAnswersMax = 3
 
 export class Upstream implements Disposable {
-  readonly #proxy: KuboProxy
   readonly #gateways: KuboGateways
 
-  private constructor(proxy: KuboProxy, gateways: KuboGateways) {
-    this.#proxy = proxy
+  private constructor(gateways: KuboGateways) {
     this.#gateways = gateways
   }
 
   /** @param nodes multiaddresses of Kubo's gateways, beginning with that of this peer */
-  static async open(nodes: readonly string[], content?: Pick<ContentApi, 'self' | 'connect'>): Promise<Upstream> {
-    return new Upstream(await KuboProxy.load(), new KuboGateways(nodes, content))
+  static async open(nodes: readonly string[], content: Pick<ContentApi, 'self' | 'connect'>): Promise<Upstream> {
+    return new Upstream(new KuboGateways(nodes, { content, proxy: await KuboProxy.load() }))
   }
 
   /**
@@ -77,7 +75,7 @@ export class Upstream implements Disposable {
     throw new ClusterError({ code: 'kubo_unreachable' }, `no gateway of Kubo answers at ${where}: start Kubo, or ${gatewayAdvice}`)
   }
 
-  async #send(request: KuboRequest, { kind, gateway }: Source, signal: AbortSignal, hasFallback: boolean): Promise<KuboResponse> {
+  async #send(request: KuboRequest, { gateway }: Source, signal: AbortSignal, hasFallback: boolean): Promise<KuboResponse> {
     const ended = new AbortController()
     const abort = () => ended.abort(signal.reason)
     signal.throwIfAborted()
@@ -85,10 +83,7 @@ export class Upstream implements Disposable {
     using _silence = watchSilence(gateway, { hasFallback: () => hasFallback, onSilent: error => ended.abort(error) })
     const headers = this.#gateways.isFallback(gateway) ? { ...request.headers, [failoverHeader]: 'yes' } : request.headers
     try {
-      const { proxied, connections } = gateway.route
-      const response = await (kind === 'fetched' && proxied !== undefined
-        ? this.#proxy.send({ ...request, headers }, proxied, ended.signal)
-        : connections.send(request, ended.signal))
+      const response = await gateway.route.connections.send({ ...request, headers }, ended.signal)
       gateway.record(true)
       return response
     } catch (error) {

@@ -7,9 +7,10 @@ import { type OnBytes, readsInto } from '../content/chunks.ts'
 import { ClusterError, messageOf } from '../errors.ts'
 import { type Abortable, Limit } from '../runtime/lifetime.ts'
 import { socketAddressOf, urlOf } from '../text/address.ts'
+import type { Cid } from '../types.ts'
 
 /** An identity CID: it contains its empty block, so a gateway answers without fetching anything. */
-const emptyCid = 'bafkqaaa'
+export const emptyCid = 'bafkqaaa' as Cid
 export const probePath = `/ipfs/${emptyCid}?format=raw`
 export const probeMs = 3_000
 const connectMs = 5_000
