@@ -125,18 +125,24 @@ describe('the built-in node answers as Kubo does', () => {
     assert.deepEqual(actual, expected)
   })
 
-  test('the gateway shows the same file', async () => {
-    const [added] = await both('add?cid-version=1', { 'f/a.txt': Buffer.from('some text') })
+  test('the gateway gives the same answers for the files of a site', async () => {
+    const names = ['a.txt', 'index.html', 'in/index.html', 'a.mjs', 'a.css', 'a.wasm', 'a.svg', 'a.png']
+    const [added] = await both('add?cid-version=1', Object.fromEntries(names.map(name => [`f/${name}`, Buffer.from(`text of ${name}`)])))
     const { Hash: root } = JSON.parse(added.text.trim().split('\n').at(-1) ?? '')
-    const [expected, actual] = await Promise.all(
-      [kubo.gateway, gateway].map(async port => {
-        const answer = await fetch(`http://127.0.0.1:${port}/ipfs/${root}/a.txt`)
-        const headers = ['content-type', 'content-length', 'etag', 'x-ipfs-roots'].map(name => answer.headers.get(name))
-        return { status: answer.status, text: await answer.text(), headers }
-      })
-    )
-    assert.equal(actual?.text, 'some text')
-    assert.deepEqual({ ...actual, headers: actual?.headers.slice(0, 3) }, { ...expected, headers: expected?.headers.slice(0, 3) })
+    const etag = (await fetch(`http://127.0.0.1:${kubo.gateway}/ipfs/${root}/a.txt`, { method: 'HEAD' })).headers.get('etag') ?? ''
+    const ranges = ['2-5', '2-', '-3', '2-999', '999-'].map(range => ['/a.txt', { range: `bytes=${range}` }] as const)
+    const paths = ['', '/', '/in', '/in/', '/missing', '/in/missing/below', '/a.txt?format=raw', ...names.map(name => `/${name}`)]
+    for (const [path, headers] of [...paths.map(path => [path, {}] as const), ...ranges, ['/a.txt', { 'if-none-match': etag }] as const]) {
+      const [expected, actual] = await Promise.all(
+        [kubo.gateway, gateway].map(async port => {
+          const answer = await fetch(`http://127.0.0.1:${port}/ipfs/${root}${path}`, { headers, redirect: 'manual' })
+          const compared = answer.ok ? ['content-type', 'content-length', 'content-range', 'x-ipfs-roots'] : ['location']
+          const text = await answer.text()
+          return [answer.status, answer.ok && text, ...compared.map(name => answer.headers.get(name)?.split(';')[0])]
+        })
+      )
+      assert.deepEqual(actual, expected, `${path} ${JSON.stringify(headers)}`)
+    }
   })
 
   test('no website can call it', async () => {

@@ -1,58 +1,112 @@
-/** Shows files at `/ipfs/<cid>/path` to browsers, and folders that have no `index.html` as lists. */
+/** Shows files at `/ipfs/<cid>/path` to browsers, and folders that have no `index.html` as lists. Flotilla's gateway makes sites of them. */
 import { once } from 'node:events'
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import { createServer, type IncomingHttpHeaders, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { extname } from 'node:path'
+import type { CID } from 'multiformats/cid'
 import { messageOf } from '../../../src/errors.ts'
 import type { Blocks } from './blocks.ts'
 import { contentOf, type Entry, entryOf, resolve } from './files.ts'
+import { unsupported } from './rpc-error.ts'
 
-/** Browsers find out other types by themselves. */
-const types: Readonly<Record<string, string>> = {
-  '.css': 'text/css; charset=utf-8',
-  '.html': 'text/html; charset=utf-8',
-  '.js': 'text/javascript; charset=utf-8',
-  '.json': 'application/json',
-  '.md': 'text/plain; charset=utf-8',
-  '.svg': 'image/svg+xml',
-  '.txt': 'text/plain; charset=utf-8'
+/** Those that browsers insist on, or do not find out by themselves. */
+const extensionsByType = {
+  'application/json': 'json map',
+  'application/manifest+json': 'webmanifest',
+  'application/pdf': 'pdf',
+  'application/wasm': 'wasm',
+  'application/xhtml+xml': 'xhtml',
+  'audio/mpeg': 'mp3',
+  'font/woff': 'woff',
+  'font/woff2': 'woff2',
+  'image/avif': 'avif',
+  'image/gif': 'gif',
+  'image/jpeg': 'jpg jpeg',
+  'image/png': 'png',
+  'image/svg+xml': 'svg',
+  'image/webp': 'webp',
+  'image/x-icon': 'ico',
+  'text/css; charset=utf-8': 'css',
+  'text/html; charset=utf-8': 'html htm',
+  'text/javascript; charset=utf-8': 'js mjs',
+  'text/plain; charset=utf-8': 'txt md',
+  'text/vtt; charset=utf-8': 'vtt',
+  'text/xml; charset=utf-8': 'xml',
+  'video/mp4': 'mp4',
+  'video/webm': 'webm'
 }
+const types = new Map<string, string>(
+  Object.entries(extensionsByType).flatMap(([type, all]) => all.split(' ').map(one => [`.${one}`, type] as const))
+)
 
 export function createGateway(blocks: Blocks): Server {
   return createServer((request, response) => {
     show(blocks, request, response).catch(error => {
       if (response.headersSent) response.destroy()
-      else response.writeHead(404, { 'Content-Type': 'text/plain; charset=utf-8' }).end(`${messageOf(error)}\n`)
+      // Not 404, for which a site's `_redirects` would show another page.
+      else refuse(response, 500, messageOf(error))
     })
   })
 }
 
-async function show(blocks: Blocks, { method, url = '' }: IncomingMessage, response: ServerResponse): Promise<void> {
-  const { pathname } = new URL(url, 'http://localhost')
-  const path = decodeURIComponent(pathname)
-  if (!path.startsWith('/ipfs/')) throw new Error('this gateway shows /ipfs/<cid>')
+async function show(blocks: Blocks, { method, url = '', headers }: IncomingMessage, response: ServerResponse): Promise<void> {
+  const { pathname, searchParams } = new URL(url, 'http://localhost')
+  const [namespace, root = '', ...names] = decodeURIComponent(pathname).split('/').filter(Boolean)
+  if (namespace !== 'ipfs') return refuse(response, 404, 'this gateway shows /ipfs/<cid>')
   const left = new AbortController()
   response.once('close', () => left.abort(new Error('the client has left')))
   const { signal } = left
-  const open = async (at: string) => entryOf(blocks, await resolve(blocks, at, { signal }), { signal })
-  let entry = await open(path)
-  let type = types[extname(path).toLowerCase()]
+  let entry = await entryOf(blocks, await resolve(blocks, root, { signal }), { signal })
+  const roots: CID[] = [entry.cid]
+  for (const name of names) {
+    const cid = childOf(entry, name)
+    if (cid === undefined) return refuse(response, 404, `no link named "${name}" under ${entry.cid}`)
+    roots.push(cid)
+    entry = await entryOf(blocks, cid, { signal })
+  }
+  // Flotilla's gateway looks here for content that was taken down.
+  response.setHeader('X-Ipfs-Roots', roots.join(',')).setHeader('Access-Control-Allow-Origin', '*')
+  const format = searchParams.get('format')
+  if (format === 'raw')
+    return void response.setHeader('Content-Type', 'application/vnd.ipld.raw').end(await blocks.read(entry.cid, { signal }))
+  if (format === 'car' || format === 'tar') return refuse(response, 501, unsupported(`?format=${format}`).message)
+  let type = types.get(extname(names.at(-1) ?? '').toLowerCase())
   if (entry.isFolder) {
     // Without the slash, relative links in the page would resolve against the parent folder.
-    if (!pathname.endsWith('/')) return void response.writeHead(302, { Location: `${pathname}/` }).end()
-    type = types['.html']
-    const hasIndex = entry.links.some(({ Name }) => Name === 'index.html')
-    if (!hasIndex) return void response.writeHead(200, headersFor(path, entry, type)).end(method === 'HEAD' ? '' : listOf(entry))
-    entry = await open(`${path}index.html`)
+    if (!pathname.endsWith('/')) return void response.writeHead(301, { Location: `${pathname}/` }).end()
+    type = types.get('.html')
+    const index = childOf(entry, 'index.html')
+    const page = index && (await entryOf(blocks, index, { signal }))
+    if (page === undefined || page.isFolder) return void response.writeHead(200, { 'Content-Type': type }).end(listOf(entry))
+    entry = page
   }
-  response.writeHead(200, { ...headersFor(path, entry, type), 'Content-Length': entry.size })
+  const etag = `"${entry.cid}"`
+  response.setHeader('ETag', etag).setHeader('Accept-Ranges', 'bytes')
+  if (headers['if-none-match']?.includes(etag)) return void response.writeHead(304).end()
+  const range = rangeOf(headers, entry.size, etag)
+  const { start = 0, end = entry.size } = range ?? {}
+  if (range && start >= end) return void response.writeHead(416, { 'Content-Range': `bytes */${entry.size}` }).end()
+  if (range) response.setHeader('Content-Range', `bytes ${start}-${end - 1}/${entry.size}`)
+  response.writeHead(range ? 206 : 200, { 'Content-Length': end - start, ...(type && { 'Content-Type': type }) })
   if (method !== 'HEAD')
-    for await (const piece of contentOf(blocks, entry, { signal })) if (!response.write(piece)) await once(response, 'drain', { signal })
+    for await (const piece of contentOf(blocks, entry, { start, end, signal }))
+      if (!response.write(piece)) await once(response, 'drain', { signal })
   response.end()
 }
 
-/** The gateway of flotilla reads the root from here. */
-function headersFor(path: string, { cid }: Entry, type: string | undefined): Readonly<Record<string, string>> {
-  return { ETag: `"${cid}"`, 'X-Ipfs-Roots': path.split('/')[2] ?? '', ...(type && { 'Content-Type': type }) }
+function childOf({ isFolder, links }: Entry, name: string): CID | undefined {
+  return isFolder ? links.find(({ Name }) => Name === name)?.Hash : undefined
+}
+
+/** One range, as players of videos ask for it. Several are answered with the whole file. `end` is exclusive. */
+function rangeOf(headers: IncomingHttpHeaders, size: number, etag: string): { readonly start: number; readonly end: number } | undefined {
+  const [, first, last] = /^bytes=(\d*)-(\d*)$/.exec(headers.range ?? '') ?? []
+  if ((!first && !last) || (headers['if-range'] ?? etag) !== etag) return undefined
+  if (!first) return { start: Math.max(0, size - Number(last)), end: size }
+  return { start: Number(first), end: last ? Math.min(size, Number(last) + 1) : size }
+}
+
+function refuse(response: ServerResponse, status: number, message: string): void {
+  response.writeHead(status, { 'Content-Type': 'text/plain; charset=utf-8', 'X-Content-Type-Options': 'nosniff' }).end(`${message}\n`)
 }
 
 function listOf({ cid, links }: Entry): string {
