@@ -1,6 +1,6 @@
 /** Resolves IPNS names and DNSLink domains for the gateway. Anybody can make up names, so the cache and the lookups are bounded. */
 import { z } from 'zod'
-import type { Resolution } from '../../src/content/names.ts'
+import { type OwnName, type Resolution, resolutionOf } from '../../src/content/names.ts'
 import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit, unlessAborted } from '../../src/runtime/lifetime.ts'
@@ -14,6 +14,8 @@ import type { Rpc } from '../net/rpc.ts'
 export interface NameResolverParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly kubo: Pick<Names, 'resolve'>
+  /** See `ContentApi.ownName`. */
+  readonly ownName: (name: string) => OwnName | undefined
   /** The other members that are alive. */
   readonly others: () => readonly PeerId[]
   readonly clock: Pick<Clock, 'monotonicMs' | 'sleep'>
@@ -58,7 +60,10 @@ export class NameResolver {
 
   constructor(parts: NameResolverParts) {
     this.#parts = parts
-    resolve.serve(parts.rpc, (name, { signal }) => parts.kubo.resolve(name, { signal }))
+    resolve.serve(parts.rpc, async (name, { signal }) => {
+      const resolution = await parts.kubo.resolve(name, { ownName: parts.ownName, signal })
+      return resolution.kind === 'found' ? { kind: resolution.kind, root: resolution.root, path: resolution.path } : resolution
+    })
   }
 
   /** See `ContentApi.resolveName`. */
@@ -66,6 +71,8 @@ export class NameResolver {
     name: string,
     { allowsOldMiss = false, signal }: { readonly allowsOldMiss?: boolean } & Abortable = {}
   ): Promise<Resolution> {
+    const own = this.#parts.ownName(name)
+    if (own !== undefined) return resolutionOf(own)
     const pool = this.#sites.entries.get(name) === undefined ? this.#others : this.#sites
     const entry = pool.entries.get(name)
     if (entry !== undefined && this.#parts.clock.monotonicMs() < entry.expiresMs) return entry.resolution
@@ -92,11 +99,11 @@ export class NameResolver {
   }
 
   async #lookUp(name: string): Promise<Resolution> {
-    const { kubo, clock, log } = this.#parts
+    const { kubo, ownName, clock, log } = this.#parts
     using limit = new Limit([this.#parts.signal], { ms: lookupMs })
     const { signal } = limit
     const hasFailed = Promise.withResolvers<void>()
-    const own = kubo.resolve(name, { signal }).catch(error => {
+    const own = kubo.resolve(name, { ownName, signal }).catch(error => {
       if (!signal.aborted) log.debug({ name, reason: messageOf(error) }, 'kubo does not resolve a name')
       hasFailed.resolve()
       return undefined

@@ -1,6 +1,6 @@
 /** What Kubo knows about names: where IPNS names and DNSLink domains lead, and the hosts of its gateway. No call fetches a block. */
 import { z } from 'zod'
-import type { GatewayConfig, Resolution } from '../../src/content/names.ts'
+import { type GatewayConfig, type OwnName, type Resolution, resolutionOf } from '../../src/content/names.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { tryCid, tryPeerId } from '../../src/text/codec.ts'
 import { KuboError, type Transport } from './transport.ts'
@@ -32,9 +32,13 @@ export class Names {
 
   /**
    * Follows one name at a time: a recursive `resolve` would fetch blocks, and `name/resolve` does not tell which name of a chain has failed.
+   * @param options.ownName finds a name of the cluster to which another one leads. Kubo would know only an older record of it, or none
    * @throws ClusterError if Kubo does not answer, or refuses the command
    */
-  async resolve(name: string, options: Abortable = {}): Promise<Resolution> {
+  async resolve(
+    name: string,
+    { ownName, ...options }: { readonly ownName?: (name: string) => OwnName | undefined } & Abortable = {}
+  ): Promise<Resolution> {
     const path: string[] = []
     for (let depth = 0, next = name; depth < depthMax; depth++) {
       let value: string
@@ -53,6 +57,8 @@ export class Names {
       const root = namespace === 'ipfs' ? tryCid(first) : undefined
       if (root !== undefined) return { kind: 'found', root, path }
       if (namespace !== 'ipns') break
+      const own = ownName?.(first)
+      if (own !== undefined) return resolutionOf(own, path)
       next = first
     }
     return { kind: 'broken' }

@@ -3,6 +3,8 @@ import type { ContentApi } from '../../src/content/api.ts'
 import { GatewayConfigCache } from '../content/gateway-config.ts'
 import { GatewayService } from '../content/gateway-service.ts'
 import { NameResolver } from '../content/name-resolver.ts'
+import { OwnNames } from '../content/own-names.ts'
+import { Owners } from '../pins/owners.ts'
 import type { BlockIndexParts } from './block-index.ts'
 import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
@@ -18,7 +20,13 @@ export function buildContent(core: Core, { roster }: PeersParts, { locator, hold
   opened.use(gateways.start())
   const naming = { kubo: ipfs.kubo.names, clock, log, signal: tasks.signal }
   const others = () => roster.peers.filter(({ id, isAlive }) => isAlive && id !== self).map(({ id }) => id)
-  const names = new NameResolver({ ...naming, rpc: network, others })
+  const owners = new Owners(() => pinset.tokens)
+  const ownNames = new OwnNames({ names: () => pinset.names, isOfCustomer: label => owners.prefixOf(label) !== undefined })
+  const ownName = (name: string) => {
+    agreed.requireState()
+    return ownNames.find(name)
+  }
+  const names = new NameResolver({ ...naming, rpc: network, ownName, others })
   const gatewayConfig = new GatewayConfigCache(naming)
 
   const api: ContentApi = {
@@ -36,6 +44,8 @@ export function buildContent(core: Core, { roster }: PeersParts, { locator, hold
     wasTakenDown: async cid => (await pinset.denyRuleAgainst({ cid, mode: 'recursive' })) !== undefined,
 
     hasDenyRules: () => pinset.denyRules.size > 0,
+
+    ownName,
 
     resolveName: (name, options) => names.resolve(name, options),
 

@@ -6,20 +6,23 @@ import type { Site } from './sites.ts'
 import { namespaceOf, type Target } from './target.ts'
 
 /**
- * Kubo marks all content under a CID as immutable, also a 404 page. Under a name a browser must ask again each time, or it would mix the
- * files of two versions. The ETag keeps that cheap.
+ * Kubo marks all content under a CID as immutable, also a 404 page. Under a name a browser must ask again each time, or it would keep the
+ * files of an old version. The ETag keeps that cheap.
  */
-export const mutableCacheControl = 'public, max-age=0'
+export const mutableHeaders = { 'Cache-Control': 'public, max-age=0' } as const
 
 /** Whether the client's URL is the one that Kubo gets. */
 export function isAskedAsIs({ hostKind, root, rootText }: Target): boolean {
   return hostKind === 'path' && root.kind === 'cid' && root.cid === rootText
 }
 
-/** @param rawHeaders of Kubo's response: names and values in turn */
-export function clientHeaders(rawHeaders: readonly string[], target: Target): readonly string[] {
+/**
+ * @param rawHeaders of Kubo's response: names and values in turn
+ * @param caching the headers for caches under a name, in place of Kubo's
+ */
+export function clientHeaders(rawHeaders: readonly string[], target: Target, caching: Readonly<Record<string, string>>): readonly string[] {
   const changes = headerChanges(target)
-  const headers: string[] = target.root.kind === 'cid' ? [] : ['Cache-Control', mutableCacheControl]
+  const headers: string[] = target.root.kind === 'cid' ? [] : Object.entries(caching).flat()
   for (let at = 0; at < rawHeaders.length; at += 2) {
     const [name = '', value = ''] = [rawHeaders[at], rawHeaders[at + 1]]
     const change = changes.get(name.toLowerCase())
@@ -98,7 +101,7 @@ function contentPathOf({ root, rootText, path }: Target): string {
 }
 
 /** What stands before the path in the client's URLs. */
-function prefixOf({ hostKind, root, rootText }: Target): string {
+export function prefixOf({ hostKind, root, rootText }: Target): string {
   return hostKind === 'path' ? `/${namespaceOf(root)}/${encodeSegment(rootText)}` : ''
 }
 

@@ -1,23 +1,51 @@
-/** Gets the signed record of an IPNS name from Kubo, for the router. */
+/** The signed record of an IPNS name: from the agreed state if the name is the cluster's, otherwise from Kubo. */
+import { hash } from 'node:crypto'
 import { buffer } from 'node:stream/consumers'
-import { base36 } from 'multiformats/bases/base36'
-import { base58btc } from 'multiformats/bases/base58'
+import type { FastifyReply } from 'fastify'
+import type { ContentApi } from '../../src/content/api.ts'
 import { ClusterError } from '../../src/errors.ts'
-import type { PeerId } from '../../src/types.ts'
-import { type IpnsAnswer, ipnsRecordType } from './router.ts'
+import { begin } from '../http/reply.ts'
+import type { Name } from './roots.ts'
 import type { Upstream } from './upstream.ts'
 
+export interface IpnsAnswer {
+  readonly record: Uint8Array
+  readonly etag: string
+  readonly maxAgeSeconds: number
+}
+
+export const ipnsRecordType = 'application/vnd.ipfs.ipns-record'
 /** For a record without a TTL, as the specification of the router says. */
 const defaultMaxAgeSeconds = 60
+
+/** @returns `undefined` if the key is not one of the cluster */
+export function ownRecordOf(content: Pick<ContentApi, 'ownName'>, { name }: Name): IpnsAnswer | undefined {
+  const record = content.ownName(name)?.record
+  return (
+    record && {
+      record: record.bytes,
+      etag: `"${hash('sha256', record.bytes, 'base64url')}"`,
+      maxAgeSeconds: Math.floor(record.ttlMs / 1_000)
+    }
+  )
+}
+
+export function sendRecord(
+  reply: FastifyReply,
+  { record, etag, maxAgeSeconds }: IpnsAnswer,
+  { hasUsers }: { readonly hasUsers: boolean }
+): void {
+  const headers = { ETag: etag, Vary: 'Accept', 'Cache-Control': `${hasUsers ? 'private' : 'public'}, max-age=${maxAgeSeconds}` }
+  if (reply.request.headers['if-none-match']?.includes(etag)) begin(reply, 304, headers).end()
+  else begin(reply, 200, { ...headers, 'Content-Type': ipnsRecordType, 'Content-Length': record.length }).end(record)
+}
 
 /**
  * @returns `undefined` if Kubo finds no record
  * @throws ClusterError `kubo_unreachable`, `kubo_error`
  */
-export async function ipnsRecordOf(upstream: Upstream, name: PeerId, signal: AbortSignal): Promise<IpnsAnswer | undefined> {
-  // Kubo takes a name only as a CID: version 1, with the codec libp2p-key.
-  const cid = base36.encode(Uint8Array.of(1, 0x72, ...base58btc.baseDecode(name)))
-  const request = { method: 'GET', path: `/ipns/${cid}`, headers: { host: '127.0.0.1', accept: ipnsRecordType }, holders: [] }
+export async function kuboRecordOf(upstream: Upstream, { name }: Name, signal: AbortSignal): Promise<IpnsAnswer | undefined> {
+  const request = { method: 'GET', path: `/ipns/${name}`, headers: { host: '127.0.0.1', accept: ipnsRecordType }, holders: [] }
   const answer = await upstream.ask(request, signal)
   // Kubo accepts no record above 10 KiB.
   const body = await buffer(answer)

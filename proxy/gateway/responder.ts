@@ -2,24 +2,30 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyReply } from 'fastify'
 import type { ContentApi } from '../../src/content/api.ts'
+import type { NameValue } from '../../src/content/names.ts'
 import { emptyCid } from '../../src/kubo/gateway.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Answer } from './answer.ts'
 import { headersForKubo, type ResponseChanges, sendResponse } from './client-side.ts'
-import { clientHeaders, isAskedAsIs, isListing, listingFilter, mutableCacheControl } from './client-urls.ts'
+import { clientHeaders, isAskedAsIs, isListing, listingFilter, mutableHeaders } from './client-urls.ts'
 import { acceptFor, type Format } from './format.ts'
+import { ownRecordOf, sendRecord } from './ipns-records.ts'
 import { applyRedirects, parseRedirects, type Rule, redirectsBytesMax } from './redirects-file.ts'
-import { Refusal, sendRedirect } from './refusal.ts'
+import { ignoreFinalRefusal, Refusal, sendRedirect } from './refusal.ts'
 import { encodePath, type Path } from './request-url.ts'
+import type { Name } from './roots.ts'
 import type { Site, Sites } from './sites.ts'
 import { carFilter, gone, rootsOf } from './takedown.ts'
 import type { Target } from './target.ts'
 import type { Upstream } from './upstream.ts'
+import { chooseVersion, revalidated, type VersionChoice, versionHeaders } from './versions.ts'
 
 interface ResponderParts {
   readonly upstream: Pick<Upstream, 'ask'>
   readonly content: ContentApi
   readonly sites: Sites
+  readonly clock: Clock
 }
 
 interface ResponderSettings {
@@ -30,6 +36,8 @@ interface ResponderSettings {
 /** One request for a path in a site. */
 interface Question {
   readonly site: Site
+  /** Under a name of the cluster. */
+  readonly choice?: VersionChoice | undefined
   readonly method: string
   readonly path: Path
   readonly query: string
@@ -47,13 +55,15 @@ export class Responder {
   readonly #content: ContentApi
   readonly #settings: ResponderSettings
   readonly #sites: Sites
+  readonly #clock: Clock
   readonly #redirectFiles = new Recent<string, readonly Rule[] | string>(redirectFilesMax)
 
-  constructor({ upstream, content, sites }: ResponderParts, settings: ResponderSettings) {
+  constructor({ upstream, content, sites, clock }: ResponderParts, settings: ResponderSettings) {
     this.#upstream = upstream
     this.#content = content
     this.#settings = settings
     this.#sites = sites
+    this.#clock = clock
   }
 
   /** @throws Refusal; ClusterError */
@@ -66,18 +76,19 @@ export class Responder {
       return sendRedirect(reply, redirect)
     }
     const common = { method, query: target.kuboQuery, headers: this.#headersOf(reply, target.format, root.kind !== 'cid'), signal }
-    if (target.format === 'ipns-record' && root.kind !== 'cid') {
-      const holders = await this.#sites.holdersOfRecord(root, { signal })
-      const path = `/ipns/${root.name}${common.query}`
-      // The Kubo that has resolved the name has its record.
-      const { self } = this.#content
-      const request = { method, path, headers: withoutOnlyIfCached(common.headers), holders: [...new Set([self, ...holders])] }
-      return send(await this.#upstream.ask(request, signal), reply)
-    }
-    const question = { ...common, site: await this.#sites.of(target, options), path: target.path }
+    if (target.format === 'ipns-record' && root.kind !== 'cid') return this.#respondWithRecord(root, common, reply)
+    const resolution = root.kind === 'cid' ? undefined : await this.#sites.resolve(root, target, options)
+    const choice =
+      resolution?.own && (await chooseVersion(resolution.own, { target, headers, signal }, { content: this.#content, clock: this.#clock }))
+    // Status 304 has no type, which tells whether the response is a page that gets the cookie.
+    if (choice?.cookie !== undefined) delete common.headers['if-none-match']
+    const value = choice?.version ?? resolution
+    // An old version whose request was removed is not fetched again.
+    const site = await this.#sites.of(value ? withValue(target, value) : target, { ...options, mustBePinned: choice?.isCurrent === false })
+    const question = { ...common, site, path: target.path, choice }
     const answer = await this.#askChecked(question)
-    const isMissingPage = answer.statusCode === 404 && target.hostKind !== 'path' && target.format === 'web'
-    return isMissingPage ? this.#respondToMissing(answer, target, question, reply) : this.#send(answer, target, question.site, reply)
+    const isMissingPage = answer.statusCode === 404 && target.format === 'web'
+    return isMissingPage ? this.#respondToMissing(answer, target, question, reply) : this.#send(answer, target, question, reply)
   }
 
   /** Kubo's answer to a preflight is the same for all content. It needs no login, so it must cost no lookup. */
@@ -86,27 +97,70 @@ export class Responder {
     return send(await this.#upstream.ask(request, signal), reply)
   }
 
-  /** Applies the `_redirects` of the site. */
+  async #respondWithRecord(
+    key: Name,
+    { method, query, headers, signal }: Omit<Question, 'site' | 'path'>,
+    reply: FastifyReply
+  ): Promise<void> {
+    const holders = await this.#sites.holdersOfRecord(key, { signal })
+    const own = ownRecordOf(this.#content, key)
+    if (own !== undefined) {
+      reply.raw.setHeader('Access-Control-Allow-Origin', '*').setHeader('X-Content-Type-Options', 'nosniff')
+      reply.raw.setHeader('Content-Disposition', `attachment; filename="${key.name}.ipns-record"`)
+      return sendRecord(reply, own, this.#settings)
+    }
+    // The Kubo that has resolved the name has its record.
+    const { self } = this.#content
+    const request = {
+      method,
+      path: `/ipns/${key.name}${query}`,
+      headers: withoutOnlyIfCached(headers),
+      holders: [...new Set([self, ...holders])]
+    }
+    return send(await this.#upstream.ask(request, signal), reply)
+  }
+
+  /** Applies the `_redirects` of the site, if it has a host of its own. */
   async #respondToMissing(missing: Answer, target: Target, question: Question, reply: FastifyReply): Promise<void> {
     let isSent = false
     try {
-      const rule = applyRedirects(await this.#rulesOf(question), target.path, target.query)
+      const rule = target.hostKind === 'path' ? undefined : applyRedirects(await this.#rulesOf(question), target.path, target.query)
+      if (rule?.kind === 'redirect')
+        return sendRedirect(reply, rule, target.root.kind === 'cid' ? {} : question.choice ? revalidated : mutableHeaders)
+      // A page for all missing paths is of no use to a tab that asks for a script of its version.
+      const isCatchAll = rule === undefined || rule.status !== 200 || /^$|\.html?$/.test(rule.segments.at(-1) ?? '')
+      if (isCatchAll && (await this.#sendEarlier(target, question, reply))) return
       if (rule === undefined) {
         isSent = true
-        return this.#send(missing, target, question.site, reply)
+        return this.#send(missing, target, question, reply)
       }
-      if (rule.kind === 'redirect')
-        return sendRedirect(reply, rule, target.root.kind === 'cid' ? {} : { 'Cache-Control': mutableCacheControl })
       const isErrorPage = rule.status !== 200
       const path = { ...target.path, segments: rule.segments }
       const asked = isErrorPage
         ? { ...question, path: { ...path, hasTrailingSlash: true }, query: '', headers: unconditional(question.headers) }
         : { ...question, path }
       const answer = await this.#askChecked(asked)
-      return this.#send(answer, target, question.site, reply, isErrorPage && answer.statusCode === 200 ? rule.status : undefined)
+      return this.#send(answer, target, question, reply, isErrorPage && answer.statusCode === 200 ? rule.status : undefined)
     } finally {
       if (!isSent) missing.destroy()
     }
+  }
+
+  /** Sends the file from a version that this browser has opened before. @returns whether one has it */
+  async #sendEarlier(target: Target, question: Question, reply: FastifyReply): Promise<boolean> {
+    for (const version of question.choice?.earlier ?? []) {
+      const site = await this.#sites
+        .of(withValue(target, version), { mustBePinned: true, signal: question.signal })
+        .catch(ignoreFinalRefusal)
+      if (site === undefined) continue
+      const answer = await this.#askChecked({ ...question, site })
+      if (answer.statusCode === 404) answer.destroy()
+      else {
+        this.#send(answer, target, { ...question, site }, reply)
+        return true
+      }
+    }
+    return false
   }
 
   async #rulesOf(question: Question): Promise<readonly Rule[]> {
@@ -175,9 +229,15 @@ export class Responder {
     return isDeniedAt({ segments: [...path.segments, 'index.html'], hasTrailingSlash: false })
   }
 
-  #ask({ site: { cid, base, holders }, method, path, query, headers, signal }: Question): Promise<Answer> {
-    const below = encodePath({ ...path, segments: [...base, ...path.segments] })
-    return this.#upstream.ask({ method, path: `/ipfs/${cid}${below}${query}`, headers, holders }, signal)
+  async #ask(question: Question): Promise<Answer> {
+    const { site, method, path, query, headers, signal } = question
+    const below = encodePath({ ...path, segments: [...site.base, ...path.segments] })
+    const answer = await this.#upstream.ask({ method, path: `/ipfs/${site.cid}${below}${query}`, headers, holders: site.holders }, signal)
+    if (answer.statusCode !== 200 || headers['if-range'] === undefined) return answer
+    // If the file has changed, Kubo 0.43 announces all of it, but begins at the range. That is a download resumed after a deploy.
+    answer.destroy()
+    const { range: _, 'if-range': __, ...whole } = headers
+    return this.#ask({ ...question, headers: whole })
   }
 
   #headersOf({ request }: FastifyReply, format: Format, isMutable: boolean): IncomingHttpHeaders {
@@ -189,9 +249,12 @@ export class Responder {
   }
 
   /** @param statusCode of an error page, which Kubo has sent as a plain file */
-  #send(answer: Answer, target: Target, site: Site, reply: FastifyReply, statusCode?: number): void {
+  #send(answer: Answer, target: Target, { site, choice }: Question, reply: FastifyReply, statusCode?: number): void {
     const isAsIs = isAskedAsIs(target)
-    const rawHeaders = isAsIs ? answer.rawHeaders : clientHeaders(answer.rawHeaders, target)
+    // A redirect leads to a request of its own.
+    const contentType = answer.headers.location === undefined ? answer.headers['content-type'] : ''
+    const caching = choice ? versionHeaders(choice, { headers: reply.request.headers, contentType }) : mutableHeaders
+    const rawHeaders = isAsIs ? answer.rawHeaders : clientHeaders(answer.rawHeaders, target, caching)
     const hasBody = answer.statusCode === 200 && reply.request.method === 'GET'
     const isCar = answer.headers['content-type']?.startsWith('application/vnd.ipld.car') && target.format !== 'web'
     if (hasBody && isCar && this.#content.hasDenyRules())
@@ -205,6 +268,11 @@ export class Responder {
 function send(answer: Answer, reply: FastifyReply, changes?: ResponseChanges): void {
   reply.hijack()
   sendResponse(answer, reply.request.raw, reply.raw, changes)
+}
+
+/** The target, with its name leading to this value. */
+function withValue(target: Target, { root, path }: NameValue): Target {
+  return { ...target, resolution: { kind: 'found', root, path } }
 }
 
 /** For a request that the client has not made itself. */

@@ -1,4 +1,4 @@
-/** The root of a request as it is written in a path or in a subdomain: a CID, an IPNS key or a DNSLink domain. */
+/** The root of a request as it is written in a path or in a subdomain: a CID, an IPNS key, a domain, or the label of an own name. */
 import { base36 } from 'multiformats/bases/base36'
 import { base58btc } from 'multiformats/bases/base58'
 import { CID } from 'multiformats/cid'
@@ -8,9 +8,9 @@ import type { Cid, PeerId } from '../../src/types.ts'
 
 export type Root = { readonly kind: 'cid'; readonly cid: Cid } | Name
 
-/** A key is in base36, and a domain in lower case. */
+/** A key is in base36, and a domain or label in lower case. */
 export interface Name {
-  readonly kind: 'key' | 'domain'
+  readonly kind: 'key' | 'domain' | 'label'
   readonly name: string
 }
 
@@ -49,7 +49,7 @@ export function domainOf(text: string): Name | undefined {
  * @throws ClusterError `invalid` if it is too long
  */
 export function labelOf(root: Root, { inlinesDomain }: { readonly inlinesDomain: boolean }): string {
-  if (root.kind === 'domain' && !inlinesDomain) return root.name
+  if (root.kind === 'label' || (root.kind === 'domain' && !inlinesDomain)) return root.name
   const label = root.kind === 'cid' ? cidLabelOf(root.cid) : root.name.replaceAll('-', '--').replaceAll('.', '-')
   if (label.length <= labelLengthMax) return label
   throw invalid(`${root.kind === 'domain' ? 'inlined DNSLink' : 'CID'} incompatible with DNS label length limit of 63: ${label}`)
@@ -57,7 +57,7 @@ export function labelOf(root: Root, { inlinesDomain }: { readonly inlinesDomain:
 
 /** Whether a client should be sent from this text of a subdomain to {@link labelOf}. */
 export function needsOtherLabel(root: Root, text: string): boolean {
-  if (root.kind === 'domain') return false
+  if (root.kind === 'domain' || root.kind === 'label') return false
   return text.length > labelLengthMax || (root.kind === 'key' && tryPeerId(text) === undefined)
 }
 

@@ -11,6 +11,7 @@ import { tryCid, tryPeerId } from '../../src/text/codec.ts'
 import type { PeerId } from '../../src/types.ts'
 import { begin, refuse, textErrors } from '../http/reply.ts'
 import type { Client } from './clients.ts'
+import { type IpnsAnswer, ipnsRecordType, sendRecord } from './ipns-records.ts'
 import { filterRecords, gatewayRecord, kuboRecords, type PeerRecord } from './provider-records.ts'
 
 export interface RouterSettings {
@@ -28,12 +29,6 @@ export interface RouterParts {
   ipnsRecord(name: PeerId, signal: AbortSignal): Promise<IpnsAnswer | undefined>
 }
 
-export interface IpnsAnswer {
-  readonly record: Uint8Array
-  readonly etag: string
-  readonly maxAgeSeconds: number
-}
-
 interface RouterCall {
   readonly reply: FastifyReply
   readonly client: Pick<Client, 'isLocal'>
@@ -41,7 +36,6 @@ interface RouterCall {
 }
 
 export const routerPath = '/routing/v1/'
-export const ipnsRecordType = 'application/vnd.ipfs.ipns-record'
 const ndjsonType = 'application/x-ndjson'
 /** As the specification suggests. A stale record only leads to a gateway that refuses. */
 const foundSeconds = 300
@@ -113,19 +107,17 @@ export class Router {
   }
 
   async #ipns({ reply, signal }: RouterCall, key: string): Promise<void> {
-    const { accept = '*/*', 'if-none-match': known = '' } = reply.request.raw.headers
+    const { accept = '*/*' } = reply.request.raw.headers
     const name = tryPeerId(key)
     if (name === undefined) return refuse(reply, textErrors, 400, 'the path has no IPNS name: expected text like k51…')
     if (!accept.includes(ipnsRecordType) && !accept.includes('*/*'))
       return refuse(reply, textErrors, 406, `ask again with the header Accept: ${ipnsRecordType}`)
     const found = await this.#parts.ipnsRecord(name, signal)
+    if (found !== undefined) return sendRecord(reply, found, this.#settings)
     const scope = this.#settings.hasUsers ? 'private' : 'public'
-    reply.raw.setHeader('Vary', 'Accept').setHeader('Cache-Control', `${scope}, max-age=${found?.maxAgeSeconds ?? missSeconds}`)
+    reply.raw.setHeader('Vary', 'Accept').setHeader('Cache-Control', `${scope}, max-age=${missSeconds}`)
     // The specification wants status 200 and another type for this.
-    if (found === undefined) return refuse(reply, textErrors, 200, 'this router has no record of that name')
-    const { record, etag } = found
-    if (known.includes(etag)) return void begin(reply, 304, { ETag: etag }).end()
-    begin(reply, 200, { 'Content-Type': ipnsRecordType, 'Content-Length': record.length, ETag: etag }).end(record)
+    refuse(reply, textErrors, 200, 'this router has no record of that name')
   }
 
   /** Empty if the request has no usable host. */

@@ -2,6 +2,7 @@
 import type { FastifyReply } from 'fastify'
 import type { ClusterApi } from '../../src/api.ts'
 import type { ContentApi } from '../../src/content/api.ts'
+import { systemClock } from '../../src/runtime/clock.ts'
 import type { PeerId } from '../../src/types.ts'
 import { type ApiServerParts, type ApiServerSettings, openApiServer } from '../http/api-server.ts'
 import { defaultCors } from '../http/cors.ts'
@@ -12,7 +13,7 @@ import { Admission, type AdmissionParts, type AdmissionSettings } from './admiss
 import { answerCertificateQuestion, certificatesPath } from './certificates.ts'
 import type { Client } from './clients.ts'
 import { addFollowers } from './followers.ts'
-import { ipnsRecordOf } from './ipns-records.ts'
+import { kuboRecordOf, ownRecordOf } from './ipns-records.ts'
 import { ignoreFinalRefusal, Refusal, sendRedirect, sendRefusal } from './refusal.ts'
 import { Responder } from './responder.ts'
 import { keyOf } from './roots.ts'
@@ -77,14 +78,18 @@ class Gateway {
   readonly #router: Router
   readonly #isPinnedOnly: boolean
 
-  constructor(upstream: Upstream, { content }: GatewayParts, { pinnedOnly, basicAuth, router }: GatewaySettings) {
+  constructor(upstream: Upstream, { content, clock = systemClock }: GatewayParts, { pinnedOnly, basicAuth, router }: GatewaySettings) {
     const settings = { pinnedOnly, hasUsers: basicAuth !== null }
     this.#content = content
     this.#isPinnedOnly = pinnedOnly
     const sites = new Sites(content, settings)
-    this.#responder = new Responder({ upstream, content, sites }, settings)
-    const ipnsRecord = (name: PeerId, signal: AbortSignal) =>
-      sites.holdersOfRecord(keyOf(name), { signal }).then(() => ipnsRecordOf(upstream, name, signal), ignoreFinalRefusal)
+    this.#responder = new Responder({ upstream, content, sites, clock }, settings)
+    const ipnsRecord = (id: PeerId, signal: AbortSignal) => {
+      const key = keyOf(id)
+      return sites
+        .holdersOfRecord(key, { signal })
+        .then(() => ownRecordOf(content, key) ?? kuboRecordOf(upstream, key, signal), ignoreFinalRefusal)
+    }
     this.#router = new Router({ content, ipnsRecord }, { publicUrl: '', listsKubos: false, ...router, ...settings })
   }
 

@@ -1,5 +1,6 @@
 /** Decides whether a root is served, and by whom. No Kubo has been asked for content before, so a refused request fetches nothing. */
 import type { ContentApi } from '../../src/content/api.ts'
+import type { Resolution } from '../../src/content/names.ts'
 import { emptyCid } from '../../src/kubo/gateway.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
@@ -20,6 +21,13 @@ export interface Site {
 type Content = Pick<ContentApi, 'resolveName' | 'locate' | 'isDenied' | 'wasTakenDown' | 'hasDenyRules'>
 type Wanted = Pick<Target, 'root' | 'resolution' | 'path' | 'format'>
 
+interface SiteOptions extends Abortable {
+  /** The client wants nothing that would have to be fetched. */
+  readonly isOnlyIfCached?: boolean
+  /** As with `pinned_only`. */
+  readonly mustBePinned?: boolean
+}
+
 export class Sites {
   readonly #content: Content
   readonly #isPinnedOnly: boolean
@@ -29,14 +37,14 @@ export class Sites {
     this.#isPinnedOnly = pinnedOnly
   }
 
-  /** @param options.isOnlyIfCached the client wants nothing that would have to be fetched @throws Refusal */
-  async of(target: Wanted, { isOnlyIfCached, signal }: { readonly isOnlyIfCached: boolean } & Abortable): Promise<Site> {
+  /** @throws Refusal */
+  async of(target: Wanted, { isOnlyIfCached = false, mustBePinned = false, signal }: SiteOptions): Promise<Site> {
     const { root } = target
-    const { root: cid, path: base } = root.kind === 'cid' ? { root: root.cid, path: [] } : await this.#resolve(root, target, { signal })
+    const { root: cid, path: base } = root.kind === 'cid' ? { root: root.cid, path: [] } : await this.resolve(root, target, { signal })
     if (this.#content.isDenied(cid)) throw gone()
     // Clients request it to check a gateway. Any other inline CID could carry a page that nobody has pinned.
     if (cid === emptyCid) return { cid, base, holders: [] }
-    const isPinnedOnly = this.#isPinnedOnly
+    const isPinnedOnly = this.#isPinnedOnly || mustBePinned
     const location = await this.#content.locate(cid, { isPinnedOnly, signal })
     const isOneBlock = target.format === 'raw' && base.length === 0 && target.path.segments.length === 0
     const isCovered = location.kind === 'found' && (location.extent === 'dag' || isOneBlock)
@@ -62,16 +70,17 @@ export class Sites {
   async holdersOfRecord(root: Name, { signal }: Abortable): Promise<readonly PeerId[]> {
     if (!this.#isPinnedOnly && !this.#content.hasDenyRules()) return []
     const wanted = { root, path: { segments: [], hasTrailingSlash: false }, format: 'ipns-record' } as const
-    return (await this.of(wanted, { isOnlyIfCached: false, signal })).holders
+    return (await this.of(wanted, { signal })).holders
   }
 
-  async #resolve({ name }: Name, target: Wanted, options: Abortable): Promise<{ readonly root: Cid; readonly path: readonly string[] }> {
+  /** @throws Refusal */
+  async resolve({ name }: Name, target: Pick<Wanted, 'resolution'>, options: Abortable): Promise<Resolution & { readonly kind: 'found' }> {
     const resolution = target.resolution ?? (await this.#content.resolveName(name, options))
     switch (resolution.kind) {
       case 'found':
         return resolution
       case 'absent':
-        throw new Refusal(404, `${name} has no DNSLink: it needs a TXT record at _dnslink.${name}`)
+        throw new Refusal(404, `${name} is no name of this cluster, and has no DNSLink: that needs a TXT record at _dnslink.${name}`)
       case 'broken':
         throw new Refusal(502, `failed to resolve /ipns/${name}: no valid record was found`)
       case 'unknown':

@@ -18,6 +18,7 @@ export interface Target {
   readonly kind: 'content'
   /** On a subdomain and on a domain the root has an origin of its own. */
   readonly hostKind: 'path' | 'subdomain' | 'domain'
+  readonly scheme: RequestUrl['scheme']
   /** With its port. Of a subdomain, the part behind `.ipfs.` or `.ipns.`. */
   readonly host: string
   readonly root: Root
@@ -40,19 +41,20 @@ interface Other {
   readonly kind: 'other'
 }
 
-type Names = Pick<ContentApi, 'gatewayConfig' | 'resolveName'>
+type Names = Pick<ContentApi, 'gatewayConfig' | 'resolveName' | 'ownName'>
 type Request = Pick<IncomingMessage, 'url' | 'headers' | 'socket'>
 /** A target without what follows from its query and headers. */
-type Place = Omit<Target, 'kind' | 'query' | 'kuboQuery' | 'format'>
+type Place = Omit<Target, 'kind' | 'scheme' | 'query' | 'kuboQuery' | 'format'>
 
 /** @throws ClusterError `invalid`; Refusal */
 export async function targetOf(request: Request, names: Names, options: Abortable): Promise<Target | Redirect | Other> {
   const url = requestUrlOf(request)
   const config = await names.gatewayConfig()
   const known = knownHostOf(url.host, config)
-  const subdomain = known ? undefined : subdomainOf(url.host, config)
-  const { query } = url
-  let place = subdomain ? onSubdomain(url, subdomain) : await onDomain(url, { known, config }, names, options)
+  const bound = boundDomainOf(url.host, names)
+  const subdomain = known || bound ? undefined : subdomainOf(url.host, config, names)
+  const { scheme, query } = url
+  let place = subdomain ? onSubdomain(url, subdomain) : await onDomain(url, { known, config, bound }, names, options)
   // A site owns its query: Kubo would answer `?format=tar` with an archive.
   const kuboQuery = place?.hostKind === 'domain' ? '' : query
   const format = formatOf(kuboQuery, request.headers)
@@ -60,8 +62,8 @@ export async function targetOf(request: Request, names: Names, options: Abortabl
   if (isOnPath && !(isContentPath(url.path) && (known === undefined || serves(known, url.path.segments)))) return { kind: 'other' }
   const moved = movedByQuery(kuboQuery) ?? (isOnPath ? withoutSecondNamespace(url) : undefined)
   if (moved) return moved
-  place ??= onPath(url, known, format)
-  const target = { kind: 'content', ...place, query, kuboQuery, format } as const
+  place ??= onPath(url, { known, format }, names)
+  const target = { kind: 'content', ...place, scheme, query, kuboQuery, format } as const
   if (!target.redirect) check(target, request, (known ?? subdomain?.known ?? config).isTrustlessOnly)
   return target
 }
@@ -76,7 +78,7 @@ interface Subdomain {
 }
 
 /** Unlike in Kubo, a subdomain works below any host. There Kubo would serve every other root under `/ipfs`, in the origin of this one. */
-function subdomainOf(host: string, config: GatewayConfig): Subdomain | undefined {
+function subdomainOf(host: string, config: GatewayConfig, names: Names): Subdomain | undefined {
   const labels = host.split('.')
   let unconfigured: Subdomain | undefined
   for (let at = labels.length - 2; at >= 1; at--) {
@@ -84,7 +86,7 @@ function subdomainOf(host: string, config: GatewayConfig): Subdomain | undefined
     if (namespace !== 'ipfs' && namespace !== 'ipns') continue
     const text = labels.slice(0, at).join('.')
     const parent = labels.slice(at + 1).join('.')
-    const root = rootOf(namespace, text) ?? rootOf(namespace, text.toLowerCase())
+    const root = rootIn(namespace, text, names) ?? rootOf(namespace, text.toLowerCase())
     const subdomain = { text, namespace, root, parent: parent.toLowerCase(), known: knownHostOf(parent, config) } as const
     if (subdomain.known) return subdomain
     // `docs.ipfs.tech` and `blog.ipns.example` are plain domains.
@@ -105,20 +107,33 @@ function onSubdomain(url: RequestUrl, { text, namespace, root, parent, known }: 
 /** @returns `undefined` if the host is no site, or serves this path as a gateway */
 async function onDomain(
   url: RequestUrl,
-  { known, config }: { readonly known: GatewayHost | undefined; readonly config: GatewayConfig },
+  { known, config, bound }: { readonly known: GatewayHost | undefined; readonly config: GatewayConfig; readonly bound: Name | undefined },
   names: Names,
   { signal }: Abortable
 ): Promise<Place | undefined> {
   const { segments } = url.path
   const isForRouter = segments[0] === 'routing' && segments[1] === 'v1'
   const isGateway = known !== undefined && (isForRouter || serves(known, segments))
-  const root = (known ?? config).hasDnsLink && !isGateway ? dnsLinkOf(url.host) : undefined
-  if (root === undefined) return undefined
+  const root = bound ?? ((known ?? config).hasDnsLink ? dnsLinkOf(url.host) : undefined)
+  if (root === undefined || isGateway) return undefined
   // Under the gateway's own name, requests neither wait for the DNS again and again, nor fail with it.
   const mayBeGateway = isContentPath(url.path) || isForRouter
   const resolution = await names.resolveName(root.name, { allowsOldMiss: mayBeGateway, signal })
   if (resolution.kind === 'absent' || (resolution.kind === 'unknown' && mayBeGateway)) return undefined
   return { hostKind: 'domain', host: url.host.toLowerCase(), root, rootText: root.name, path: below(url.path), resolution }
+}
+
+/** The host, if it is a domain of one of the cluster's names. That needs no DNSLink, and holds whatever Kubo's settings say of them. */
+export function boundDomainOf(host: string, names: Pick<Names, 'ownName'>): Name | undefined {
+  const domain = domainOf(withoutPort(host))
+  return domain && /\.(?!\d+$)[^.]+$/.test(domain.name) && names.ownName(domain.name) ? domain : undefined
+}
+
+/** A label of the cluster comes before the domain that its dashes could stand for. */
+function rootIn(namespace: Namespace, text: string, names: Names): Root | undefined {
+  const root = rootOf(namespace, text)
+  const name = text.toLowerCase()
+  return root?.kind === 'domain' && !name.includes('.') && names.ownName(name) ? { kind: 'label', name } : root
 }
 
 /** `undefined` for addresses and for names without a dot, which have no DNSLink. */
@@ -127,10 +142,14 @@ function dnsLinkOf(host: string): Name | undefined {
   return domain?.name.includes('.') && !/\.(\d+|localhost)$/.test(domain.name) ? domain : undefined
 }
 
-function onPath(url: RequestUrl, known: GatewayHost | undefined, format: Format): Place {
+function onPath(
+  url: RequestUrl,
+  { known, format }: { readonly known: GatewayHost | undefined; readonly format: Format },
+  names: Names
+): Place {
   const [first, text = '', ...segments] = url.path.segments
   const namespace = first === 'ipfs' ? 'ipfs' : 'ipns'
-  const root = rootOf(namespace, text)
+  const root = rootIn(namespace, text, names)
   if (root === undefined) throw invalidRoot(namespace, text)
   const path = below({ ...url.path, segments })
   const host = url.host.toLowerCase()

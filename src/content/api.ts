@@ -6,7 +6,7 @@ import type { Duplex } from 'node:stream'
 import type { Abortable } from '../runtime/lifetime.ts'
 import type { Cid, PeerId } from '../types.ts'
 import type { OnBytes } from './chunks.ts'
-import type { GatewayConfig, Resolution } from './names.ts'
+import type { GatewayConfig, OwnName, Resolution } from './names.ts'
 
 export interface ContentApi {
   /** This peer. */
@@ -33,9 +33,17 @@ export interface ContentApi {
   hasDenyRules(): boolean
 
   /**
-   * Where an IPNS key or a DNSLink domain leads. No Kubo fetches a block.
+   * A name of the cluster that has a version. It is read from this peer's copy of the agreed state, and needs no leader.
    *
-   * @param name a key in base36, or a domain in lower case
+   * @param name its key in base36, one of its domains, or its label. The labels of customers are not public, and so are not found
+   * @throws ClusterError `not_ready`
+   */
+  ownName(name: string): OwnName | undefined
+
+  /**
+   * Where a name of the cluster, another IPNS key or a DNSLink domain leads. No Kubo fetches a block.
+   *
+   * @param name a key in base36, or a domain or label in lower case
    * @param options.allowsOldMiss a name that has not led to content is answered at once, and looked up again in the background
    */
   resolveName(name: string, options?: { readonly allowsOldMiss?: boolean } & Abortable): Promise<Resolution>

@@ -2,14 +2,43 @@
 import type { Cid } from '../types.ts'
 
 export type Resolution =
-  /** `path` has the segments below the root, of which none is empty, `.` or `..`. */
-  | { readonly kind: 'found'; readonly root: Cid; readonly path: readonly string[] }
+  /** `own`: it is a name of the cluster, or leads to one. */
+  | ({ readonly kind: 'found'; readonly own?: OwnName } & NameValue)
   /** The domain has no DNSLink. */
   | { readonly kind: 'absent' }
   /** No valid record of an IPNS name was found, or a DNSLink leads to such a name. */
   | { readonly kind: 'broken' }
   /** The DNS or Kubo did not answer, or too many names are being looked up. */
   | { readonly kind: 'unknown' }
+
+export interface NameValue {
+  readonly root: Cid
+  /** The segments below the root, of which none is empty, `.` or `..`. */
+  readonly path: readonly string[]
+}
+
+/** A name of the cluster, as the agreed state has it. */
+export interface OwnName {
+  readonly current: SiteVersion
+  /** All that it keeps, with the current one. */
+  readonly versions: readonly SiteVersion[]
+  /** The number of the newest version that it has ever had. */
+  readonly lastNumber: number
+  /** The signed IPNS record. A tracked name has none. */
+  readonly record?: { readonly bytes: Uint8Array; readonly ttlMs: number } | undefined
+}
+
+export interface SiteVersion extends NameValue {
+  readonly number: number
+}
+
+/** @param below a path that is appended to that of each version */
+export function resolutionOf(name: OwnName, below: readonly string[] = []): Resolution {
+  const extend = (version: SiteVersion) => ({ ...version, path: [...version.path, ...below] })
+  const own =
+    below.length === 0 ? name : { current: extend(name.current), versions: name.versions.map(extend), lastNumber: name.lastNumber }
+  return { kind: 'found', root: own.current.root, path: own.current.path, own }
+}
 
 /** @see https://github.com/ipfs/kubo/blob/master/docs/config.md#gateway */
 export interface GatewayConfig {

@@ -1,7 +1,7 @@
 /** A `ContentApi` for a gateway without a peer. Roots come from a `MemoryCluster`, and this peer's Kubo holds everything. */
 import type { Duplex } from 'node:stream'
 import type { ContentApi, Holder, Location } from '../../src/content/api.ts'
-import { defaultGatewayConfig, type GatewayConfig, type Resolution } from '../../src/content/names.ts'
+import { defaultGatewayConfig, type GatewayConfig, type OwnName, type Resolution, resolutionOf } from '../../src/content/names.ts'
 import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
 import { versionsOf } from '../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
@@ -13,6 +13,7 @@ export class MemoryContent implements ContentApi {
   readonly locations = new Map<Cid, Location>()
   readonly denied = new Set<Cid>()
   readonly names = new Map<string, Resolution>()
+  readonly ownNames = new Map<string, OwnName>()
   /** Every name that was asked for. */
   readonly resolved: string[] = []
   config: GatewayConfig = defaultGatewayConfig
@@ -48,7 +49,13 @@ export class MemoryContent implements ContentApi {
     return this.denied.size > 0
   }
 
+  ownName(name: string): OwnName | undefined {
+    return this.ownNames.get(name)
+  }
+
   async resolveName(name: string): Promise<Resolution> {
+    const own = this.ownName(name)
+    if (own !== undefined) return resolutionOf(own)
     this.resolved.push(name)
     return this.names.get(name) ?? { kind: 'absent' }
   }

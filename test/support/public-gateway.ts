@@ -47,6 +47,7 @@ export async function openPublicGateway({ section, kubo = (_request, response) =
     isDenied: () => false,
     wasTakenDown: async () => false,
     hasDenyRules: () => false,
+    ownName: () => undefined,
     resolveName: async () => ({ kind: 'absent' }),
     gatewayConfig: async () => defaultGatewayConfig,
     connect: () => Promise.reject(new Error('there are no other members')),

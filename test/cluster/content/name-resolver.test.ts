@@ -35,7 +35,7 @@ function openPeers(count: number) {
     const [rpc, kubo] = [network.open(id), new ScriptedKubo()]
     rpc.members = ids.map(id => ({ id }))
     const others = () => ids.filter(other => other !== id)
-    return { kubo, resolver: new NameResolver({ rpc, kubo, others, clock, log, signal: stopping.signal }) }
+    return { kubo, resolver: new NameResolver({ rpc, kubo, ownName: () => undefined, others, clock, log, signal: stopping.signal }) }
   })
   return { ...(first ?? assert.fail()), others: rest.map(({ kubo }) => kubo), clock, [Symbol.dispose]: () => stopping.abort() }
 }
