@@ -103,7 +103,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const tokens = buildTokens(core, peers, pins)
   const publishing = buildPublishing(core, peers)
   const upkeep = buildUpkeep(core, { peers, pins: pins.pins, view: copies.view })
-  const health = buildHealth(core, { entrance, neighbours, peers, copies, upkeep, blocks, takedown, strayError, notify })
+  const health = buildHealth(core, { entrance, neighbours, peers, copies, upkeep, blocks, takedown, publishing, strayError, notify })
   const { reporter, notices } = health
   const feed = copies.openFeed({ events, overview: health.overview })
   const arrived = () => ipfs.tracker.arrived

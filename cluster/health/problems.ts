@@ -12,6 +12,7 @@ import { refusedScrub, unconnectedKubos, unfitKubo, unreadablePins } from './kub
 import type { LastReport } from './monitor.ts'
 import { namedPeersMax, namesOf } from './names.ts'
 import { type DetectedProblem, detected, detectedIn, ofPeer, type PeerCheck, type ReportOf, upperFirst } from './problem.ts'
+import { recordProblems } from './record-problems.ts'
 import type { Report } from './report.ts'
 import { unfinishedTakedown } from './takedown-problems.ts'
 
@@ -75,6 +76,7 @@ export function problemsOf(observed: Observed, peers: Peers): readonly DetectedP
     ...each(answering, unfinishedTakedown),
     ...each(peers, failedPins),
     ...connectivityProblems(peers, reportOf),
+    ...recordProblems(answering, reportOf, self),
     ...each(answering, lostPins),
     ...each(answering, refusedScrub),
     ...each(answering, unfitKubo({ isAlone: answering.length <= 1 })),

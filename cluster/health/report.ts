@@ -24,6 +24,9 @@ export const indexSection = z.object({
   error: z.string()
 })
 
+/** How many names, and the first few. */
+const someNames = { count: z.number(), named: z.array(z.string()) }
+
 const shape = z.object({
   name: z.string(),
   version: z.string(),
@@ -143,6 +146,14 @@ const shape = z.object({
   /** With etcd consensus: the probe result of each endpoint (`EtcdMember`). A later version may add kinds of faults. */
   etcdMembers: z
     .array(z.object({ endpoint: z.string(), version: z.string().optional(), fault: z.string().optional(), reason: z.string().optional() }))
+    .optional(),
+  /** What is wrong with IPNS records (`publishing/record-keeper.ts`). The details are those of the first name. */
+  records: z
+    .object({
+      expiring: z.object({ ...someNames, validUntil: z.number() }).optional(),
+      foreign: z.object({ ...someNames, sequence: z.number() }).optional(),
+      unresolved: z.object({ ...someNames, reason: z.string() }).optional()
+    })
     .optional(),
   /** Peers that it is removing from the cluster. */
   leaving: z.array(z.string()).optional(),

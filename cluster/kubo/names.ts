@@ -20,13 +20,15 @@ const config = z.object({
     .nullish()
 })
 
+const routing = z.object({ Routing: z.object({ Type: z.string().nullish() }).nullish() })
+
 /** Names that may lead to other names, as in Kubo. */
 const depthMax = 32
 
 export class Names {
-  readonly #transport: Pick<Transport, 'json'>
+  readonly #transport: Pick<Transport, 'json' | 'jsonIfAllowed'>
 
-  constructor(transport: Pick<Transport, 'json'>) {
+  constructor(transport: Pick<Transport, 'json' | 'jsonIfAllowed'>) {
     this.#transport = transport
   }
 
@@ -62,6 +64,11 @@ export class Names {
       next = first
     }
     return { kind: 'broken' }
+  }
+
+  /** `false` if Kubo is configured without routing: it then takes IPNS records, and stores none. @throws ClusterError if Kubo does not answer */
+  async hasRouting({ signal }: Abortable = {}): Promise<boolean> {
+    return (await this.#transport.jsonIfAllowed('config/show', routing, { signal }))?.Routing?.Type !== 'none'
   }
 
   /** Reads Kubo's configuration file, without its secrets. @throws ClusterError if Kubo does not answer, or refuses the command */

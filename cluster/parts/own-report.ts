@@ -12,6 +12,7 @@ import type { CopiesParts } from './copies.ts'
 import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
 import type { UpkeepParts } from './pins.ts'
+import type { PublishingParts } from './publishing.ts'
 import type { TakedownParts } from './takedown.ts'
 
 /** The parts above {@link Core} that contribute to the report. */
@@ -22,6 +23,7 @@ export interface ReportSources {
   readonly upkeep: UpkeepParts
   readonly blocks: BlockIndexParts
   readonly takedown: TakedownParts
+  readonly publishing: PublishingParts
   readonly strayError: () => string | null
 }
 
@@ -42,6 +44,7 @@ export function ownReport(
     upkeep: { upkeep, repinner },
     blocks,
     takedown: { purger },
+    publishing: { records },
     strayError
   }: ReportSources,
   { disk, episodes, notices, shortPins, massRemovals }: HealthSources
@@ -75,6 +78,7 @@ export function ownReport(
     ...(isPinnedOnly && { pinnedOnly: true }),
     ...(blockIndex && { blockIndex }),
     ...(purger.reportSection && { takedown: purger.reportSection }),
+    ...(records.reportSection && { records: records.reportSection }),
     ...(disk.scarceBytes !== null && { scarceBytes: disk.scarceBytes }),
     ...(informer.scarceDiskBytes !== null && { kuboDiskBytes: informer.scarceDiskBytes }),
     ...(informer.maxBytes !== null && { maxBytes: informer.maxBytes }),

@@ -1,7 +1,7 @@
-/** Builds what publishes pinsets, and what answers their followers. */
+/** Builds what publishes pinsets, what answers their followers, and what keeps IPNS records in the network. */
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { serviceAddressOf } from '../../src/text/service-address.ts'
-import type { Cid } from '../../src/types.ts'
+import type { Cid, PeerId } from '../../src/types.ts'
 import { ListPinner } from '../published/list-pinner.ts'
 import { Catalogue } from '../publishing/catalogue.ts'
 import { Challenges } from '../publishing/challenges.ts'
@@ -11,18 +11,19 @@ import { Followers } from '../publishing/followers.ts'
 import { addressesForFollowers } from '../publishing/kubo-addresses.ts'
 import { ListBuilder } from '../publishing/list-builder.ts'
 import { Publisher } from '../publishing/publisher.ts'
+import { RecordKeeper } from '../publishing/record-keeper.ts'
 import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
 
 export type PublishingParts = ReturnType<typeof buildPublishing>
 
-const defaults = { renewMs: 20_000, roundMs: 600_000, sampleMs: 3_600_000 }
+const defaults = { renewMs: 20_000, roundMs: 600_000, sampleMs: 3_600_000, putMs: 4 * 3_600_000 }
 const peersMs = 3_000
 /** Followers report at least every 75 seconds, or every third of a round if that is shorter. */
 const settleMs = 80_000
 
 export function buildPublishing(core: Core, peers: PeersParts) {
-  const { self, clock, log, settings, store, network, pinset, monitor, agreed, ipfs, emit } = core
+  const { self, clock, log, settings, store, network, pinset, monitor, agreed, ipfs, tasks, emit } = core
   const { consensus, members, isLeader, requireState } = agreed
   const { kubo, informer } = ipfs
   const pace = { ...defaults, ...settings.publishing }
@@ -50,8 +51,22 @@ export function buildPublishing(core: Core, peers: PeersParts) {
     return (reached.length > 0 ? reached : open).map(({ url }) => url)
   }
   const builder = new ListBuilder({ pinset, block, sizeOf, requireKubo: options => kubo.id(options), clock })
+  const hasKubo = (peer: PeerId) => {
+    if (peer === self) return informer.identity.error === ''
+    const report = monitor.of(peer)?.report
+    // COMPAT(0.2.0): peers of that version keep no records, except those of lists while they lead.
+    return peers.roster.isAlive(peer) && report?.kuboError === '' && report.features?.includes('names')
+  }
+  const records = new RecordKeeper(
+    {
+      ...{ rpc: network, blocks: kubo.blocks, kubo: kubo.names, isLeader, nowMs, tasks, clock, log },
+      peers: () => members().filter(hasKubo),
+      isCurrent: () => consensus.status().isAvailable
+    },
+    pace
+  )
   const shared = { consensus, rpc: network, pinset, features, blocks: kubo.blocks, isLeader, nowMs, requireState, emit, clock, log }
-  const publisher = new Publisher({ ...shared, catalogue, followers, pinner, gateways, builder }, pace)
+  const publisher = new Publisher({ ...shared, records, catalogue, followers, pinner, gateways, builder }, pace)
   const kubos = () => {
     const others = members().flatMap(peer => (peer === self ? [] : [monitor.of(peer)?.report.ipfsAddresses ?? []]))
     return addressesForFollowers([informer.identity.addresses, ...others], Math.random)
@@ -60,11 +75,13 @@ export function buildPublishing(core: Core, peers: PeersParts) {
   const sync = new FollowerSync({ rpc: network, members, followers, isPublishing })
   return {
     publisher,
+    records,
     endpoint: new FollowerEndpoint({ catalogue, followers, challenges, kubos, clock }, pace),
-    workers: [...publisher.workers, pinner.worker, sync.worker],
+    workers: [publisher.worker, records.worker, pinner.worker, sync.worker],
     /** Answers other members, and subscribes to the pinset until the result is disposed of. */
     start(): Disposable {
       sync.start()
+      records.lookup.start()
       return publisher.start()
     }
   }

@@ -14,6 +14,7 @@ import type { SecretKeeper } from '../peers/secret-rotation.ts'
 import type { PinsSettings } from '../pins/pins.ts'
 import type { FollowerEndpointSettings } from '../publishing/follower-endpoint.ts'
 import type { PublisherSettings } from '../publishing/publisher.ts'
+import type { RecordKeeperSettings } from '../publishing/record-keeper.ts'
 import type { StoreSettings } from '../state/open-store.ts'
 import type { TrackerSettings } from '../tracker/tracker.ts'
 import type { RepinnerSettings } from '../upkeep/repinning.ts'
@@ -66,7 +67,7 @@ export interface PeerSettings {
   readonly placement: Pick<RosterSettings, 'tags' | 'spreadOver'>
   readonly restoring: RepinnerSettings
   /** For tests: by default followers decide every ten minutes. */
-  readonly publishing?: Partial<PublisherSettings & FollowerEndpointSettings> | undefined
+  readonly publishing?: Partial<PublisherSettings & FollowerEndpointSettings & RecordKeeperSettings> | undefined
   readonly informerIntervalMs: number
   readonly reportIntervalMs: number
   /** Time between two checks for expired pins. */

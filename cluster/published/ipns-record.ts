@@ -72,8 +72,6 @@ export function signName(
   { value, sequence, nowMs, ...options }: Pick<RecordData, 'value' | 'sequence'> & { readonly nowMs: number } & RecordOptions
 ): SignedRecord {
   const { ttlMs = recordTtlMs, lifetimeMs = nameValidMs, isV1Compatible = true } = options
-  if (!Number.isSafeInteger(sequence))
-    throw refused(`the sequence number of ${key.ipnsName} is above 2^53, so the cluster cannot go on from it`)
   const validUntil = nowMs + Math.ceil(lifetimeMs)
   const bytes = encodeRecord(key, { value, sequence, validUntil, ttlMs }, { isV1Compatible })
   if (bytes.length > recordBytesMax) throw refused('the path is too long for an IPNS record, which has at most 10 KiB')
@@ -119,6 +117,8 @@ export function readRecord(ipns: string, bytes: Uint8Array): IpnsRecord {
 }
 
 function encodeRecord(key: SigningKey, record: RecordData, { isV1Compatible }: { readonly isV1Compatible: boolean }): Uint8Array {
+  if (!Number.isSafeInteger(record.sequence))
+    throw refused(`the sequence number of ${key.ipnsName} is above 2^53, so the cluster cannot go on from it`)
   const Value = Buffer.from(record.value)
   // Both in nanoseconds, as in Go.
   const Validity = Buffer.from(new Date(record.validUntil).toISOString().replace('Z', '000000Z'))

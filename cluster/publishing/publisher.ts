@@ -27,23 +27,24 @@ import type { Blocks } from '../kubo/blocks.ts'
 import { type Decoded, empty, endpoint, pairs } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { Features } from '../peers/features.ts'
-import { signedRecord } from '../published/ipns-record.ts'
-import { SigningKey } from '../published/keys.ts'
+import { recordTtlMs, sequenceByClock, signedRecord } from '../published/ipns-record.ts'
 import { keyOfCid } from '../published/list-format.ts'
 import type { ListPinner } from '../published/list-pinner.ts'
 import { decodeResult, encodeOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { AgreedPublication, PublicationChange } from '../state/publications.ts'
+import type { AgreedPublication, PublicationChange, Publications, SignedList } from '../state/publications.ts'
 import type { Catalogue, Published } from './catalogue.ts'
 import { type Followers, isProven, isSilent } from './followers.ts'
 import { asPublished, type BuildOptions, type BuiltList, type ListBuilder } from './list-builder.ts'
+import type { KeptRecord, RecordKeeper } from './record-keeper.ts'
 
 export interface PublisherParts {
   readonly consensus: Pick<Consensus, 'propose' | 'status'>
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly pinset: Pick<Pinset, 'publications' | 'onChange' | 'onReplaced'>
   readonly features: Pick<Features, 'require'>
-  readonly blocks: Pick<Blocks, 'import' | 'putName'>
+  readonly blocks: Pick<Blocks, 'import'>
+  readonly records: Pick<RecordKeeper, 'keep' | 'changed'>
   readonly catalogue: Catalogue
   readonly followers: Followers
   readonly builder: ListBuilder
@@ -69,10 +70,6 @@ const publicationsMax = 100
 const metadataMax = 20
 /** A record is valid for a week, so that followers find the list while the whole cluster is down. */
 const validMs = 7 * 86_400_000
-const resignMs = 86_400_000
-/** DHT servers forget records after 48 hours. */
-const putMs = 12 * 3_600_000
-const ttlMs = 60_000
 const intervalMs = 500
 /** The interval while nothing is published. */
 const idleMs = 1_000
@@ -105,20 +102,17 @@ interface BuildState {
   nextMs: number
   retryMs: number
   fullBuildMs: number
-  putAtMs: number
   error: string
   progress: NonNullable<Publication['progress']> | null
 }
 
 export class Publisher {
-  /** The announcements have their own worker, because the DHT may take a minute, and no change should wait for that. */
-  readonly workers: readonly Worker[] = [
-    { name: 'published lists', intervalMs: idleMs, isDelayed: true, work: signal => this.#updateAll(signal) },
-    { name: 'names of published lists', intervalMs: idleMs, isDelayed: true, work: signal => this.#announceAll(signal) }
-  ]
+  readonly worker: Worker = { name: 'published lists', intervalMs: idleMs, isDelayed: true, work: signal => this.#updateAll(signal) }
   readonly #parts: PublisherParts
   readonly #settings: PublisherSettings
   readonly #states = new Map<string, BuildState>()
+  /** What the keeper of records last heard of. */
+  #kept: Publications | undefined
 
   constructor(parts: PublisherParts, settings: PublisherSettings) {
     this.#parts = parts
@@ -127,7 +121,8 @@ export class Publisher {
 
   /** Answers other members, and subscribes to the pinset until the result is disposed of. */
   start(): Disposable {
-    const { pinset, rpc } = this.#parts
+    const { pinset, rpc, records } = this.#parts
+    records.keep(() => this.#records())
     progressEndpoint.serve(rpc, () => new Map([...this.#states].map(([name, { error, progress }]) => [name, { error, progress }])))
     const subscriptions = new DisposableStack()
     subscriptions.use(
@@ -219,18 +214,14 @@ export class Publisher {
 
   /** Builds lists while this peer leads. */
   async #updateAll(signal: AbortSignal): Promise<number> {
-    const { isLeader, pinset, catalogue } = this.#parts
+    const { isLeader, pinset, catalogue, records } = this.#parts
     catalogue.tidy()
     // A peer that leads again later starts with a full build.
     for (const name of this.#states.keys()) if (!isLeader() || !pinset.publications.has(name)) this.#states.delete(name)
     for (const name of [...pinset.publications.keys()]) if (isLeader()) await this.#update(name, { signal })
+    if (this.#kept !== pinset.publications) records.changed()
+    this.#kept = pinset.publications
     return Math.min(pinset.publications.size === 0 ? idleMs : intervalMs, this.#settings.renewMs)
-  }
-
-  /** Puts the IPNS records into the network while this peer leads. */
-  async #announceAll(signal: AbortSignal): Promise<number> {
-    for (const [name, state] of [...this.#states]) await this.#put(name, state, { signal })
-    return Math.min(idleMs, this.#settings.renewMs)
   }
 
   async #update(name: string, { signal }: Abortable): Promise<void> {
@@ -242,10 +233,9 @@ export class Publisher {
     if (nowMs < state.nextMs) return
     if (nowMs >= state.fullBuildMs) state.changed = null
     const isWaiting = state.waiting.size > 0 && nowMs >= state.retryMs
-    const isOld = publication.list !== null && this.#parts.nowMs() - publication.list.signedAt > resignMs
     try {
-      if (publication.list === null || state.changed === null || state.changed.size > 0 || isWaiting || isOld)
-        await this.#renew(publication, state, { isOld, signal }).finally(() => pinner.settle())
+      if (publication.list === null || state.changed === null || state.changed.size > 0 || isWaiting)
+        await this.#renew(publication, state, { signal }).finally(() => pinner.settle())
       state.error = ''
     } catch (error) {
       signal?.throwIfAborted()
@@ -260,12 +250,8 @@ export class Publisher {
     state.nextMs = clock.monotonicMs() + Math.max(this.#settings.renewMs, restMs)
   }
 
-  async #renew(
-    publication: AgreedPublication,
-    state: BuildState,
-    { isOld, signal }: { readonly isOld: boolean } & Abortable
-  ): Promise<void> {
-    const { clock, nowMs, log } = this.#parts
+  async #renew(publication: AgreedPublication, state: BuildState, { signal }: Abortable): Promise<void> {
+    const { pinset, clock, log } = this.#parts
     const startedMs = clock.monotonicMs()
     // Changes that come from now on are for the next list.
     const waiting = [...state.waiting]
@@ -276,17 +262,14 @@ export class Publisher {
     // Those that were not tried now come first next time.
     state.waiting = changed === null ? built.waiting : new Set([...waiting, ...built.waiting])
     state.retryMs = startedMs + retryMs
-    const { list } = publication
-    if (built.root === list?.root && state.waiting.size === list.waiting && !isOld) return
-    const signedAt = nowMs()
-    // Followers accept no lower number, even after the cluster was restored from an old backup. So the number tracks the clock.
-    const sequence = Math.max((list?.sequence ?? 0) + 1, Math.floor(signedAt / 1_000))
-    const key = new SigningKey(publication.seed)
-    const record = signedRecord(key, { root: built.root, sequence, validUntil: signedAt + validMs }, { ttlMs })
-    const signed = { root: built.root, record, sequence, signedAt, pins: built.pins, bytes: built.bytes, waiting: state.waiting.size }
-    const isDone = await this.#change({ verb: 'list', name: publication.name, basedOn: list?.sequence ?? 0, list: signed }, { signal })
-    if (!isDone) throw new Error('another peer has renewed it meanwhile')
-    state.putAtMs = 0
+    // The record of the same list may have been renewed during the build.
+    const agreed = pinset.publications.get(publication.name)
+    const isSame =
+      agreed !== undefined && agreed.list?.root === publication.list?.root && Buffer.compare(agreed.seed, publication.seed) === 0
+    const base = isSame ? agreed : publication
+    if (built.root === base.list?.root && state.waiting.size === base.list.waiting) return
+    const list = { root: built.root, pins: built.pins, bytes: built.bytes, waiting: state.waiting.size }
+    if (!(await this.#sign(base, list, { above: 0, signal }))) throw new Error('another peer has renewed it meanwhile')
     const tookMs = Math.round(clock.monotonicMs() - startedMs)
     log.info({ name: publication.name, pins: built.pins, tookMs }, 'a published list was renewed')
   }
@@ -314,18 +297,28 @@ export class Publisher {
     return built
   }
 
-  async #put(name: string, state: BuildState, { signal }: Abortable): Promise<void> {
-    const { pinset, blocks, clock, log } = this.#parts
-    const publication = pinset.publications.get(name)
-    if (!publication?.list || clock.monotonicMs() < state.putAtMs) return
-    state.putAtMs = clock.monotonicMs() + putMs
-    try {
-      await blocks.putName(new SigningKey(publication.seed).ipnsName, publication.list.record, { signal })
-    } catch (error) {
-      signal?.throwIfAborted()
-      // Followers that call the publisher directly do not need IPNS.
-      log.info({ name, reason: messageOf(error) }, 'the name of a published list is not in the network')
-      state.putAtMs = clock.monotonicMs() + retryMs
+  /** @returns `false` if the record of `publication` is no longer the agreed one */
+  #sign(
+    publication: AgreedPublication,
+    { root, pins, bytes, waiting }: Pick<SignedList, 'root' | 'pins' | 'bytes' | 'waiting'>,
+    { above, signal }: { readonly above: number } & Abortable
+  ): Promise<boolean> {
+    const { catalogue, nowMs } = this.#parts
+    const [signedAt, basedOn] = [nowMs(), publication.list?.sequence ?? 0]
+    // Followers accept no lower number, even after the cluster was restored from an old backup.
+    const sequence = sequenceByClock(Math.max(basedOn, above), signedAt)
+    const record = signedRecord(catalogue.of(publication).key, { root, sequence, validUntil: signedAt + validMs }, { ttlMs: recordTtlMs })
+    const list = { root, record, sequence, signedAt, pins, bytes, waiting }
+    return this.#change({ verb: 'list', name: publication.name, basedOn, list }, { signal })
+  }
+
+  *#records(): Iterable<KeptRecord> {
+    for (const { publication, key } of this.#parts.catalogue.all()) {
+      const { name, list } = publication
+      if (list === null) continue
+      const { record: bytes, sequence, signedAt } = list
+      const signed = { bytes, sequence, signedAt, validUntil: signedAt + validMs }
+      yield { ...signed, ipns: key.ipnsName, kind: 'list', label: name, renew: options => this.#sign(publication, list, options) }
     }
   }
 
@@ -333,7 +326,7 @@ export class Publisher {
     const known = this.#states.get(name)
     const publication = { prefix, metadata, hasNames, addresses, seed }
     if (known !== undefined && JSON.stringify(known.publication) === JSON.stringify(publication)) return known
-    const dueAtOnce = { nextMs: 0, retryMs: 0, fullBuildMs: 0, putAtMs: 0 }
+    const dueAtOnce = { nextMs: 0, retryMs: 0, fullBuildMs: 0 }
     const state = { changed: null, waiting: new Set<Cid>(), publication, error: '', progress: null, ...dueAtOnce }
     this.#states.set(name, state)
     return state

@@ -9,11 +9,10 @@ import { testCid } from '../../support/cids.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { examplePin } from '../../support/pins.ts'
 
-test('a change waits neither because the last list took long, nor for the network to take the name', async () => {
+test('a change does not wait because the last list took long', async () => {
   let changed = (_changes: unknown) => {}
   const builtAt: number[] = []
   const list = { root: testCid('list'), signedAt: 0, waiting: 0 }
-  const named = Promise.withResolvers<void>()
   const clock = new ManualClock()
   const parts = {
     pinset: {
@@ -31,7 +30,8 @@ test('a change waits neither because the last list took long, nor for the networ
         return { root: list.root, waiting: new Set() }
       }
     },
-    blocks: { import: (blocks: AsyncIterable<unknown>) => Array.fromAsync(blocks), putName: () => named.promise },
+    blocks: { import: (blocks: AsyncIterable<unknown>) => Array.fromAsync(blocks) },
+    records: { keep: () => {}, changed: () => {} },
     catalogue: { tidy: () => {} },
     pinner: { expect: async () => {}, settle: () => {} },
     isLeader: () => true,
@@ -43,11 +43,10 @@ test('a change waits neither because the last list took long, nor for the networ
   const publisher = new Publisher(parts, { renewMs: 20_000 })
   using _subscription = publisher.start()
   const tasks = new Tasks((_name, error) => assert.fail(error as Error))
-  tasks.spawn(clock, ...publisher.workers)
+  tasks.spawn(clock, publisher.worker)
   try {
     await clock.advanceUntil('the second list', () => builtAt.length === 2)
   } finally {
-    named.resolve()
     await tasks[Symbol.asyncDispose]()
   }
   const [first = 0, second = Number.POSITIVE_INFINITY] = builtAt
