@@ -5,6 +5,7 @@ import { messageOf } from '../src/errors.ts'
 import type { Log } from '../src/runtime/log.ts'
 import { parseMultiaddr } from '../src/text/codec.ts'
 import type { PeerServices, ServiceName } from '../src/types.ts'
+import { gatewayRecord } from './gateway/provider-records.ts'
 import { type GatewaySettings, openGatewayServer } from './gateway/server.ts'
 import type { ApiServerSettings } from './http/api-server.ts'
 import type { OpenServer } from './http/server.ts'
@@ -63,6 +64,7 @@ export async function openServers(
     settings.gateway && (await openGatewayServer({ ...served, gatewayMetrics: metrics?.ofGateway() }, settings.gateway))
   )
   const pinning: OpenServer | null = opened.use(settings.pinning && (await openPinningIfPortIsFree(served, settings.pinning)))
+  const publicUrl = settings.gateway?.router?.publicUrl
   const owned = opened.move()
   return {
     rest: rest?.addresses ?? [],
@@ -74,6 +76,7 @@ export async function openServers(
       ...serviceEntry('proxy', kubo),
       ...serviceEntry('pinning', pinning, settings.pinning),
       ...serviceEntry('gateway', gateway, settings.gateway),
+      ...(publicUrl && { public: gatewayRecord(new URL(publicUrl)).Addrs.map(parseMultiaddr) }),
       ...serviceEntry('metrics', metricsServer)
     },
     [Symbol.asyncDispose]: () => owned.disposeAsync()

@@ -351,8 +351,11 @@ export interface PeerInfo {
 export const serviceNames = ['rest', 'proxy', 'pinning', 'gateway', 'metrics'] as const
 export type ServiceName = (typeof serviceNames)[number]
 
-/** Addresses on which a peer listens, with `/https` at the end if it speaks HTTPS. A closed port is missing. */
-export type PeerServices = Readonly<Partial<Record<ServiceName, readonly Multiaddr[]>>>
+/**
+ * Addresses on which a peer listens, with `/https` at the end if it speaks HTTPS. A closed port is missing. `public` is the `public_url` of
+ * its gateway.
+ */
+export type PeerServices = Readonly<Partial<Record<ServiceName | 'public', readonly Multiaddr[]>>>
 
 /** Current connections of a peer. */
 export interface PeerLinks {

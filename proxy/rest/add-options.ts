@@ -1,6 +1,8 @@
 /** Options of `POST /add`: the command for Kubo, and the options of the pin. Names and defaults are those of ipfs-cluster. */
 
 import { z } from 'zod'
+import type { PinCall } from '../../src/api.ts'
+import { stagingKey } from '../../src/content/versioned-names.ts'
 import { invalid } from '../../src/errors.ts'
 import { addedFileJson } from '../../src/json/add.ts'
 import type { Query } from '../../src/json/options.ts'
@@ -17,7 +19,7 @@ export interface AddOptions {
   /** The query for Kubo. */
   readonly kubo: URLSearchParams
   /** `null` stores the content without a pin. */
-  readonly pin: PinOptions | null
+  readonly pin: (PinOptions & Pick<PinCall, 'staging'>) | null
   readonly isWrapped: boolean
   /** Sends a line for each file when it is stored, instead of one array at the end. */
   readonly isStream: boolean
@@ -46,6 +48,12 @@ const addOptions = lazy(() =>
     progress: goBoolean().meta({ description: '`true`: also lines with the number of received bytes of each file' }),
     'stream-channels': goBoolean().meta({ description: '`false`: one list at the end', absent: 'a stream' }),
     shard: goBoolean().meta({ description: '`true` is refused: content is not split over peers' }),
+    staging: text().meta({
+      description: '16 random hexadecimal digits: the pin is a temporary request, until `POST /names/set` makes it a version',
+      examples: ['0123456789abcdef'],
+      isOurs: true
+    }),
+    'staging-name': text().meta({ description: 'with `staging`: the label of that name', isOurs: true }),
     // These change nothing here, but wrong values are refused. Content always comes to this peer first, as `local` demands.
     local: goBoolean(),
     recursive: goBoolean(),
@@ -81,7 +89,7 @@ export function readAddOptions(query: Query): AddOptions {
   }
   const isWrapped = given['wrap-with-directory'] ?? false
   const isPinned = !given['no-pin']
-  const common = { pin: isPinned ? pin : null, isWrapped, isStream: given['stream-channels'] ?? true }
+  const common = { pin: isPinned ? { ...pin, ...stagingOf(given) } : null, isWrapped, isStream: given['stream-channels'] ?? true }
   const unixfs = unixfsOptions(given)
   if (given.format === 'car') {
     if (isWrapped) throw invalid('cannot wrap a CAR file upload: leave out wrap-with-directory')
@@ -90,6 +98,14 @@ export function readAddOptions(query: Query): AddOptions {
   const kubo = new URLSearchParams({ ...unixfs, 'wrap-with-directory': String(isWrapped), pin: String(isPinned) })
   if (isPinned && pin.name !== undefined && Buffer.byteLength(pin.name) <= kuboNameBytesMax) kubo.set('pin-name', pin.name)
   return { ...common, command: 'add', kubo }
+}
+
+function stagingOf({ staging: id, 'staging-name': label }: OutputOf<typeof addOptions>): Pick<PinCall, 'staging'> {
+  if (id === undefined && label === undefined) return {}
+  if (id === undefined || label === undefined) throw invalid('the parameters staging and staging-name belong together: give both')
+  // Refuses a wrong id before the upload.
+  stagingKey(id)
+  return { staging: { label, id } }
 }
 
 /**

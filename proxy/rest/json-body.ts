@@ -1,4 +1,4 @@
-/** Reads the body of a request as one JSON document. */
+/** Reads the body of a request as one JSON document, or as bytes. */
 import { invalid, messageOf } from '../../src/errors.ts'
 
 /**
@@ -12,6 +12,19 @@ export async function jsonBody(
   body: AsyncIterable<Uint8Array>,
   { bytesMax, tooLong, isSecret }: { readonly bytesMax: number; readonly tooLong: string; readonly isSecret?: boolean }
 ): Promise<unknown> {
+  const bytes = await boundedBody(body, { bytesMax, tooLong })
+  try {
+    return JSON.parse(new TextDecoder().decode(bytes) || '{}')
+  } catch (error) {
+    throw isSecret ? invalid('the body is not JSON') : invalid(`the body is not JSON: ${messageOf(error)}`, error)
+  }
+}
+
+/** @throws ClusterError `invalid` */
+export async function boundedBody(
+  body: AsyncIterable<Uint8Array>,
+  { bytesMax, tooLong }: { readonly bytesMax: number; readonly tooLong: string }
+): Promise<Buffer> {
   const chunks: Uint8Array[] = []
   let bytes = 0
   // The rest of a long body is read too: leaving the loop would close the connection before the error is sent.
@@ -20,9 +33,5 @@ export async function jsonBody(
     if (bytes <= bytesMax) chunks.push(chunk)
   }
   if (bytes > bytesMax) throw invalid(tooLong)
-  try {
-    return JSON.parse(new TextDecoder().decode(Buffer.concat(chunks)) || '{}')
-  } catch (error) {
-    throw isSecret ? invalid('the body is not JSON') : invalid(`the body is not JSON: ${messageOf(error)}`, error)
-  }
+  return Buffer.concat(chunks)
 }

@@ -16,6 +16,7 @@ import { denyRoutes } from './routes/deny.ts'
 import { descriptionRoute, tokenRoute } from './routes/description.ts'
 import { feedRoutes } from './routes/feed.ts'
 import { healthRoutes } from './routes/health.ts'
+import { nameRoutes } from './routes/names.ts'
 import { peerRoutes } from './routes/peers.ts'
 import { pinRoutes } from './routes/pins.ts'
 import { publicationRoutes } from './routes/publications.ts'
@@ -30,6 +31,7 @@ export const routes: readonly RestRoute[] = [
   ...bulkChangeRoutes,
   ...trashRoutes,
   ...denyRoutes,
+  ...nameRoutes,
   ...healthRoutes,
   ...feedRoutes,
   ...peerRoutes,

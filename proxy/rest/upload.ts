@@ -5,6 +5,7 @@
 import type { IncomingMessage } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { AgreedPin, ClusterApi, UploadLimit } from '../../src/api.ts'
+import { type Staging, stagingKey } from '../../src/content/versioned-names.ts'
 import { invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { tryCid } from '../../src/text/codec.ts'
@@ -97,7 +98,7 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
   } finally {
     if (!isDone) for (const root of await storage.abandon()) roots.push(root)
     storage[Symbol.dispose]()
-    if (!isDone && options.pin !== null) await rollBack(parts, roots, pins)
+    if (!isDone && options.pin !== null) await rollBack(parts, roots, pins, options.pin.staging)
   }
 }
 
@@ -291,11 +292,16 @@ async function sizeOf(kubo: Upstream, roots: readonly Root[]): Promise<Pick<Adde
 }
 
 /** Removes the pins that this upload made, and has Kubo remove its own pins of the other roots. Pins that existed before stay. */
-async function rollBack({ api, log }: UploadParts, roots: readonly Root[], pins: readonly AgreedPin[]): Promise<void> {
+async function rollBack(
+  { api, log }: UploadParts,
+  roots: readonly Root[],
+  pins: readonly AgreedPin[],
+  staging: Staging | undefined
+): Promise<void> {
   for (const { cid, version, timestamp, replaced } of pins) {
-    if (replaced !== null) continue
+    if (replaced !== null && !staging) continue
     await api
-      .unpin(cid, { version, seenCreated: timestamp, isRollback: true })
+      .unpin(cid, staging ? { request: stagingKey(staging.id) } : { version, seenCreated: timestamp, isRollback: true })
       .catch(error => log.warn({ cid, reason: messageOf(error) }, 'a pin of a failed upload stays'))
   }
   for (const { cid } of roots.slice(pins.length)) {

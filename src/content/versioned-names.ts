@@ -131,6 +131,8 @@ export const ownerNamesMax = 1_000
 export const labelMax = 100
 /** Bytes of a message, and of a path below the root. */
 export const versionTextMax = 200
+/** A file with a key, in any format. */
+export const keyFileBytesMax = 16 << 10
 export const defaultTrackedBytes = 10 * 2 ** 30
 
 export function currentVersion<Version extends { readonly number: number }>(name: {

@@ -18,7 +18,16 @@ import type {
 } from '../api.ts'
 import type { DenyPreview, DenyRule, ListedDenyRule } from '../content/deny.ts'
 import type { BackupReport, RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from '../content/saved-state.ts'
-import { ClusterError, invalid } from '../errors.ts'
+import type {
+  ImportNameOptions,
+  Name,
+  NameEdit,
+  NameKey,
+  NameProgress,
+  SetNameOptions,
+  TrackNameOptions
+} from '../content/versioned-names.ts'
+import { ClusterError, invalid, isFault } from '../errors.ts'
 import type { Change, FeedOptions, FeedPage } from '../feed.ts'
 import { type AddedFile, type AddOptions, addedFileJson, writeAddOptions } from '../json/add.ts'
 import { outcomeJson, requestedChangeToJson } from '../json/changes.ts'
@@ -29,6 +38,7 @@ import type { Codec, Json } from '../json/fields.ts'
 import { importProgressJson } from '../json/import.ts'
 import { invitationJson, newInvitationJson } from '../json/invitations.ts'
 import { type Alert, alertJson, type ConnectionGraph, eventJson, graphJson, type Metric, metricJson } from '../json/monitoring.ts'
+import { checkedNameJson, nameJson, nameKeyJson, nameProgressJson, writeNameOptions } from '../json/names.ts'
 import { durationText, queryOf, writeImportOptions, writePinFilter, writePinOptions } from '../json/options.ts'
 import { overviewJson } from '../json/overview.ts'
 import { peerInfoJson, versionJson } from '../json/peers.ts'
@@ -110,6 +120,7 @@ import type {
   WishedChange
 } from '../types.ts'
 import type { Call, HttpCalls } from './calls.ts'
+import { type Deployed, type DeployOptions, deploy } from './deploy.ts'
 import { type FeedNews, resumingFeed } from './resuming-feed.ts'
 import type { UploadProgress } from './transport.ts'
 
@@ -136,17 +147,6 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
   constructor(calls: HttpCalls) {
     this.#calls = calls
   }
-
-  names: ClusterApi['names'] = namesNotBuilt
-  name: ClusterApi['name'] = namesNotBuilt
-  checkName: ClusterApi['checkName'] = namesNotBuilt
-  setName: ClusterApi['setName'] = namesNotBuilt
-  rollBackName: ClusterApi['rollBackName'] = namesNotBuilt
-  changeName: ClusterApi['changeName'] = namesNotBuilt
-  removeName: ClusterApi['removeName'] = namesNotBuilt
-  importName: ClusterApi['importName'] = namesNotBuilt
-  exportName: ClusterApi['exportName'] = namesNotBuilt
-  trackName: ClusterApi['trackName'] = namesNotBuilt
 
   async id(options: Abortable = {}): Promise<PeerInfo> {
     return this.#calls.document('/id', options, peerInfoJson)
@@ -275,7 +275,7 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
   async pin(target: Cid | IpfsPath, { signal, ...options }: PinOptions & RequestChoice & Abortable = {}): Promise<Pin> {
     // Callers that use this class as a `ClusterApi` may pass all options of a `PinCall`.
     const { request, version, existing }: PinCall = options
-    refuseLocal(options, ['isUploaded', 'isQuiet', 'timestamp', 'replaces', 'service', 'rollBackTo'])
+    refuseLocal(options, ['isUploaded', 'isQuiet', 'timestamp', 'replaces', 'service', 'staging', 'rollBackTo'])
     if (request === undefined) refuseLocal({ existing: existing === 'renew', version }, ['existing', 'version'])
     const call: Call = { method: 'POST', query: writePinOptions(options), isRepeatable: true, signal }
     if (request === undefined) return this.#calls.document(`/pins${pathOf(target)}`, call, pinJson)
@@ -403,6 +403,78 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
 
   async resolve(path: IpfsPath, { signal }: Abortable = {}): Promise<Cid> {
     return this.#calls.document('/resolve', { query: queryOf({ path }), isRecent: true, signal }, resolvedJson)
+  }
+
+  names({ withRemoved, consistency, signal }: { readonly withRemoved?: boolean | undefined } & ReadOptions = {}): AsyncIterable<Name> {
+    return this.#calls.lines('/names', { query: queryOf({ removed: withRemoved, consistency }), isRecent: true, signal }, nameJson)
+  }
+
+  async name(name: string, { consistency, signal }: ReadOptions = {}): Promise<Name | null> {
+    const call = { query: writeNameOptions(name, {}, { consistency }), isRecent: true, isLast: () => true, signal }
+    let found: Name | null = null
+    for await (found of this.#calls.lines('/names', call, nameJson));
+    return found
+  }
+
+  async checkName(name: string, { signal, ...options }: SetNameOptions & Abortable = {}): Promise<Name | null> {
+    const call: Call = { ...nameCall(writeNameOptions(name, { ...options, staging: undefined }), signal), isRepeatable: true }
+    return this.#calls.document('/names/check', call, checkedNameJson)
+  }
+
+  setName(name: string, target: Cid | IpfsPath, { signal, ...options }: SetNameOptions & Abortable = {}): AsyncIterable<NameProgress> {
+    const call: Call = { ...nameCall(writeNameOptions(name, options, { target }), signal), isLast: isDone }
+    return this.#calls.lines('/names/set', call, nameProgressJson)
+  }
+
+  async rollBackName(name: string, { to, signal }: { readonly to?: number | undefined } & Abortable = {}): Promise<Name> {
+    return this.#calls.document('/names/rollback', nameCall(writeNameOptions(name, {}, { to }), signal), nameJson).catch(error => {
+      // Unlike other calls, this one must not simply be repeated: it would go back by one more version.
+      if (to !== undefined || !isFault(error, 'outcome_unknown')) throw error
+      throw new ClusterError(error.fault, `it is not known whether ${name} was rolled back: see its history first`, { cause: error })
+    })
+  }
+
+  async changeName(name: string, { withoutDomains, signal, ...settings }: NameEdit & Abortable): Promise<Name> {
+    const query = writeNameOptions(name, settings, { 'without-domains': withoutDomains })
+    return this.#calls.document('/names/edit', { ...nameCall(query, signal), isRepeatable: true }, nameJson)
+  }
+
+  async removeName(name: string, { forgetsKey, signal }: { readonly forgetsKey?: boolean | undefined } & Abortable = {}): Promise<Name> {
+    const query = writeNameOptions(name, {}, { 'forget-key': forgetsKey })
+    return this.#calls.document('/names', { ...nameCall(query, signal), method: 'DELETE' }, nameJson)
+  }
+
+  /** @param key the file of `ipfs key export` */
+  async importName(label: string, key: NameKey | Uint8Array, { signal, ...options }: ImportNameOptions & Abortable = {}): Promise<Name> {
+    const body = (async function* () {
+      yield key instanceof Uint8Array ? key : key.reveal()
+    })()
+    const call: Call = { ...nameCall(writeNameOptions(label, options), signal), body, type: 'application/octet-stream' }
+    return this.#calls.document('/names/import', call, nameJson)
+  }
+
+  async exportName(name: string, { signal }: Abortable = {}): Promise<NameKey> {
+    return this.#calls.document('/names/export', { ...nameCall(writeNameOptions(name, {}), signal), isRepeatable: true }, nameKeyJson)
+  }
+
+  async trackName(label: string, source: IpfsPath, { bytesMax, signal, ...settings }: TrackNameOptions & Abortable = {}): Promise<Name> {
+    const query = writeNameOptions(label, settings, { source, 'max-bytes': bytesMax })
+    return this.#calls.document('/names/track', { ...nameCall(query, signal), isRepeatable: true }, nameJson)
+  }
+
+  /**
+   * Uploads files as a site, waits for the minimum of copies, and then switches the name to it. A missing name is created.
+   *
+   * @param files all that is published, with paths below the top of the site, such as `index.html`
+   * @throws ClusterError as {@link setName} and {@link add}. The name is then unchanged, unless the code is `outcome_unknown`
+   */
+  async deploy(name: string, files: Iterable<FileToAdd>, options: DeployOptions = {}): Promise<Deployed> {
+    // Kubo needs the files of a folder in a row.
+    const sorted = [...files].sort((one, other) => (one.path < other.path ? -1 : 1))
+    if (sorted.length === 0) throw invalid('the site has no files: build it first, or choose another folder')
+    const onProgress = (sent: UploadProgress) => options.onProgress?.({ step: 'upload', ...sent })
+    const upload = async (staged: UploadOptions) => (await this.upload(sorted, { ...staged, isWrapped: true, onProgress })).at(-1)
+    return deploy(this, name, { bytes: sorted.reduce((sum, { content }) => sum + content.size, 0), upload }, options)
   }
 
   async allocation(cid: Cid, { consistency, signal }: ReadOptions = {}): Promise<Pin> {
@@ -599,6 +671,10 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
   }
 }
 
+function nameCall(query: URLSearchParams, signal: AbortSignal | undefined): Call {
+  return { method: 'POST', query, isRecent: true, signal }
+}
+
 async function* bytesOfChanges(changes: AsyncIterable<WishedChange>): AsyncGenerator<Uint8Array, void, undefined> {
   for await (const change of changes) yield utf8Bytes(`${JSON.stringify(requestedChangeToJson(change))}\n`)
 }
@@ -659,8 +735,4 @@ function requireOwnerName(owner: string | undefined): void {
 
 function ownerIgnored(): ClusterError {
   return new ClusterError({ code: 'older_peers' }, 'the peer has a version that cannot choose pins by owner: upgrade it')
-}
-
-function namesNotBuilt(): never {
-  throw new Error('not built')
 }

@@ -1,4 +1,5 @@
 /** The query options of `POST /add`, and the lines of its response. */
+import type { Staging } from '../content/versioned-names.ts'
 import type { Cid, PeerId, PinOptions } from '../types.ts'
 import { computed, field, object, omitEmpty, omitNull, optional } from './fields.ts'
 import { queryOf, writePinOptions } from './options.ts'
@@ -9,6 +10,8 @@ export interface AddOptions extends Omit<PinOptions, 'mode' | 'pinUpdate'> {
   readonly isWrapped?: boolean | undefined
   /** Default: 0. */
   readonly cidVersion?: 0 | 1 | undefined
+  /** Pins by a temporary request, for the next version of a name. */
+  readonly staging?: Staging | undefined
 }
 
 /** A file or a folder of an upload. */
@@ -32,7 +35,8 @@ export const addedFileJson = object<AddedFile, 'bytes'>({
   allocations: omitEmpty('allocations', textList(peerId))
 })
 
-export function writeAddOptions({ isWrapped, cidVersion, ...pin }: AddOptions): URLSearchParams {
+export function writeAddOptions({ isWrapped, cidVersion, staging, ...pin }: AddOptions): URLSearchParams {
   const own = queryOf({ 'stream-channels': true, 'wrap-with-directory': isWrapped, 'cid-version': cidVersion })
-  return new URLSearchParams([...writePinOptions(pin), ...own])
+  const staged = queryOf({ staging: staging?.id, 'staging-name': staging?.label })
+  return new URLSearchParams([...writePinOptions(pin), ...own, ...staged])
 }

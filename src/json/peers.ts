@@ -24,7 +24,7 @@ export const peerInfoJson = object<PeerInfo, 'commit'>({
   ipfs: field('ipfs', { ...kuboJson, read: (json, name) => kuboJson.read(json ?? {}, name) }),
   name: field('peername', text),
   links: optional('links', linksJson),
-  services: optional('services', partialRecord(serviceNames, textList(multiaddr)))
+  services: optional('services', partialRecord([...serviceNames, 'public'], textList(multiaddr)))
 })
 
 /** `Version` of ipfs-cluster. */

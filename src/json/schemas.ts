@@ -20,6 +20,7 @@ import type { Described, Row, SchemaTools } from './fields.ts'
 import { importProgressJson } from './import.ts'
 import { invitationJson, newInvitationJson } from './invitations.ts'
 import { alertJson, eventJson, graphJson, metricJson } from './monitoring.ts'
+import { nameJson, nameProgressJson, nameVersionJson, trackingJson } from './names.ts'
 import { heldSpaceJson, overviewJson, peerHealthJson } from './overview.ts'
 import { kuboJson, peerInfoJson, versionJson } from './peers.ts'
 import { pinsPageJson, pinWithCopiesJson } from './pin-query.ts'
@@ -366,6 +367,27 @@ describeFields(shortageJson, {
   unreachable: 'of these: pins that had a copy, or may have one, and none can be reached',
   arriving: 'of these: new pins that no peer has had yet',
   failed: 'only for a token with a prefix, for which all counts are of its own pins: those of the short ones with a copy in `pin_error`'
+})
+component(nameJson, 'Name', 'A name that the cluster keeps, with its versions.', {
+  label: "a customer's label begins with its prefix",
+  id: 'the IPNS name, in base 36; empty for a tracked name',
+  keep: 'how many versions stay pinned',
+  current: 'the number of the version that is served; `null` before the first',
+  versions: 'the newest first',
+  sequence: 'the highest number that the key is known to have signed',
+  valid_until: 'when the signed record expires; empty if there is none',
+  ttl_ms: '`null`: the default',
+  replication_factor_min: "copies of each new version; 0: the configuration's",
+  tracking: 'the name of somebody else that this one follows',
+  removed: 'when it was removed; only its key is left then'
+})
+component(nameVersionJson, 'NameVersion', 'A version of a name.', {
+  path: 'what is served below the CID; usually empty',
+  state: '`unpinned` if its request was removed, `denied` if its content was taken down'
+})
+describeFields(trackingJson, { max_bytes: 'larger versions are not pinned' })
+component(nameProgressJson, 'NameProgress', 'The copies of a new version, and at last the name.', {
+  new_version: '`false` if the target was the current version already'
 })
 component(metricJson, 'Metric')
 describeFields(metricJson, {

@@ -1,6 +1,6 @@
 /** Where clients reach the ports of a peer. */
 
-import type { Multiaddr, PeerInfo, ServiceName } from '../types.ts'
+import type { Multiaddr, PeerInfo, PeerServices } from '../types.ts'
 import { isLoopback, socketAddressOf, urlOf } from './address.ts'
 
 export interface ServiceAddress {
@@ -20,7 +20,7 @@ export interface ServiceAddress {
  */
 export function serviceAddressOf(
   { addresses, services }: Pick<PeerInfo, 'addresses' | 'services'>,
-  name: ServiceName,
+  name: keyof PeerServices,
   host?: string
 ): ServiceAddress | undefined {
   const listening = (services?.[name] ?? []).filter(address => !address.startsWith('/unix'))

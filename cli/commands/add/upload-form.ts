@@ -26,6 +26,10 @@ interface Entry {
   readonly bytes: number
 }
 
+export interface LocalFile extends Pick<Entry, 'name' | 'bytes'> {
+  readonly source: Buffer
+}
+
 /** A path, a web address, or stdin. */
 type Source = Buffer | URL | '-'
 
@@ -33,8 +37,7 @@ const contentTypes = { file: 'application/octet-stream', folder: 'application/x-
 const chunkBytes = 256 * 1_024
 
 export class UploadForm {
-  readonly #paths: readonly string[]
-  readonly #options: FolderOptions
+  readonly #entries: () => AsyncIterable<Entry> | Iterable<Entry>
   readonly #boundary = `flotilla-${randomUUID()}`
   /** Size of all files, measured before the upload. */
   totalBytes = 0
@@ -44,20 +47,26 @@ export class UploadForm {
   sentBytes = 0
   hiddenLeftOut = 0
 
-  private constructor(paths: readonly string[], options: FolderOptions) {
-    this.#paths = paths
-    this.#options = options
+  private constructor(entries: () => AsyncIterable<Entry> | Iterable<Entry>) {
+    this.#entries = entries
   }
 
   /** Checks all paths, so that mistakes are found before the upload. @throws ClusterError `invalid` */
   static async of(paths: readonly string[], options: FolderOptions): Promise<UploadForm> {
-    const form = new UploadForm(paths, options)
+    const form = new UploadForm(() => entriesOf(paths, options))
     const names = new Set(paths.map(path => nameOf(sourceOf(path)).toString()))
     if (names.size < paths.length) throw invalid('two of the paths end with the same name: expected different ones, or add them one by one')
-    for await (const { source, bytes } of form.#entries(() => form.hiddenLeftOut++)) {
+    for await (const { source, bytes } of entriesOf(paths, options, () => form.hiddenLeftOut++)) {
       form.totalBytes += bytes
       form.isMeasured &&= Buffer.isBuffer(source)
     }
+    return form
+  }
+
+  /** @param files those of one folder follow each other. Their folders are implied */
+  static ofFiles(files: readonly LocalFile[]): UploadForm {
+    const form = new UploadForm(() => files.values().map(file => ({ kind: 'file', ...file })))
+    for (const { bytes } of files) form.totalBytes += bytes
     return form
   }
 
@@ -93,35 +102,41 @@ export class UploadForm {
       await chunks.return?.()
     }
   }
+}
 
-  async *#entries(onHidden = () => {}): AsyncGenerator<Entry, void, undefined> {
-    for (const path of this.#paths) {
-      const source = sourceOf(path)
-      const name = nameOf(source)
-      if (!Buffer.isBuffer(source)) {
-        yield { kind: 'file', name, source, bytes: 0 }
-        continue
-      }
-      // A link that the user names is followed. Links inside of folders are not.
-      const stats = await stat(source).catch(unreadable(source))
-      if (stats.isDirectory() && !this.#options.recursive) throw invalid(`"${path}" is a folder: add -r to take all that is in it`)
-      yield* this.#under({ path: source, name, stats, onHidden })
+async function* entriesOf(paths: readonly string[], options: FolderOptions, onHidden = () => {}): AsyncGenerator<Entry, void, undefined> {
+  for (const path of paths) {
+    const source = sourceOf(path)
+    const name = nameOf(source)
+    if (!Buffer.isBuffer(source)) {
+      yield { kind: 'file', name, source, bytes: 0 }
+      continue
     }
+    // A link that the user names is followed. Links inside of folders are not.
+    const stats = await stat(source).catch(unreadable(source))
+    if (stats.isDirectory() && !options.recursive) throw invalid(`"${path}" is a folder: add -r to take all that is in it`)
+    yield* entriesUnder({ path: source, name, stats, hidden: options.hidden, onHidden })
   }
+}
 
-  async *#under({ path, name, stats, onHidden }: WalkState): AsyncGenerator<Entry, void, undefined> {
-    if (stats.isFile()) return yield { kind: 'file', name, source: path, bytes: stats.size }
-    if (stats.isSymbolicLink()) return yield { kind: 'link', name, source: path, bytes: 0 }
-    if (!stats.isDirectory()) throw invalid(`"${path}" is neither a file nor a folder: expected one of them`)
-    yield { kind: 'folder', name, source: path, bytes: 0 }
-    for (const inner of (await readdir(path, 'buffer').catch(unreadable(path))).sort(Buffer.compare)) {
-      if (inner.toString('latin1').startsWith('.') && !this.#options.hidden) {
-        onHidden()
-        continue
-      }
-      const at = Buffer.concat([path, slash, inner])
-      yield* this.#under({ path: at, name: Buffer.concat([name, slash, inner]), stats: await lstat(at).catch(unreadable(at)), onHidden })
+async function* entriesUnder({ path, name, stats, hidden, onHidden }: WalkState): AsyncGenerator<Entry, void, undefined> {
+  if (stats.isFile()) return yield { kind: 'file', name, source: path, bytes: stats.size }
+  if (stats.isSymbolicLink()) return yield { kind: 'link', name, source: path, bytes: 0 }
+  if (!stats.isDirectory()) throw invalid(`"${path}" is neither a file nor a folder: expected one of them`)
+  yield { kind: 'folder', name, source: path, bytes: 0 }
+  for (const inner of (await readdir(path, 'buffer').catch(unreadable(path))).sort(Buffer.compare)) {
+    if (inner.toString('latin1').startsWith('.') && !hidden) {
+      onHidden()
+      continue
     }
+    const at = Buffer.concat([path, slash, inner])
+    yield* entriesUnder({
+      path: at,
+      name: Buffer.concat([name, slash, inner]),
+      stats: await lstat(at).catch(unreadable(at)),
+      hidden,
+      onHidden
+    })
   }
 }
 
@@ -131,6 +146,7 @@ interface WalkState {
   readonly path: Buffer
   readonly name: Buffer
   readonly stats: Stats
+  readonly hidden: boolean
   readonly onHidden: () => void
 }
 
@@ -178,7 +194,7 @@ async function chunksOf(source: Source): Promise<AsyncIterable<Uint8Array>> {
   throw invalid(`"${source}" cannot be read: the server answers ${answer.status} ${answer.statusText}`.trimEnd())
 }
 
-function unreadable(source: Source): (error: unknown) => never {
+export function unreadable(source: Source): (error: unknown) => never {
   const name = source === '-' ? 'stdin' : `"${source}"`
   return error => {
     if (codeOf(error) !== 'ENOENT') throw invalid(`${name} cannot be read: ${messageOf(error)}`)
