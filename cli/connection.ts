@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs'
 import { FlotillaClient } from '../src/client.ts'
 import { invalid, messageOf } from '../src/errors.ts'
 import { withoutLogin } from '../src/secret.ts'
+import { socketAddressOf, urlOf } from '../src/text/address.ts'
 import { contentOf, decodeText, environment, isEmptyIn, pathIn, textIn, type Variables } from './config/environment.ts'
 import { codeOf } from './files.ts'
 
@@ -22,19 +23,26 @@ const hostAndPort = /^([\w.-]+|\[[0-9a-f:.]+\])(:\d{1,5}(?:\/.*)?)$/i
 const hostAlone = /^(localhost|[\w-]+(?:\.[\w-]+)+|\[[0-9a-f:.]+\])$/i
 
 /** The password is not an option, because every process list shows arguments. */
-export function connect({ host }: Pick<CommonOptions, 'host'>): FlotillaClient {
-  const variables = environment()
-  const address = host ?? textIn(variables, 'FLOTILLA_HOST')?.trim() ?? '/ip4/127.0.0.1/tcp/9094'
+export function connect(options: Pick<CommonOptions, 'host'>): FlotillaClient {
+  return new FlotillaClient({ address: addressOf(options), ...loginIn(environment()) })
+}
+
+/** The machine that {@link connect} contacts, as in a URL. */
+export function contactedHost(options: Pick<CommonOptions, 'host'>): string {
+  const address = addressOf(options)
+  if (address.startsWith('/unix')) return 'localhost'
+  return new URL(address.startsWith('/') ? urlOf(socketAddressOf(address)) : address).hostname
+}
+
+function addressOf({ host }: Pick<CommonOptions, 'host'>): string {
+  const address = host ?? textIn(environment(), 'FLOTILLA_HOST')?.trim() ?? '/ip4/127.0.0.1/tcp/9094'
   const [, name, port = ':9094'] = hostAndPort.exec(address) ?? hostAlone.exec(address) ?? []
   if (name === undefined && !/^(\/|https?:\/\/)/i.test(address)) {
     throw invalid(
       `"${withoutLogin(address)}" is not a multiaddress, URL or host:port: expected text like 127.0.0.1:9094 or https://example.org/cluster`
     )
   }
-  return new FlotillaClient({
-    address: name === undefined ? address : `http://${name}${port}`,
-    ...loginIn(variables)
-  })
+  return name === undefined ? address : `http://${name}${port}`
 }
 
 /**

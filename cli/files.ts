@@ -13,7 +13,11 @@ export async function makePrivateFolder(folder: string): Promise<void> {
  * Writes a temporary file, syncs it and renames it, so that a crash leaves the old file or the new one. Only the owner can read it.
  * @param options.replace `false` fails with EEXIST if the file exists
  */
-export async function writeAtomically(file: string, content: string | AsyncIterable<Uint8Array>, { replace = true } = {}): Promise<void> {
+export async function writeAtomically(
+  file: string,
+  content: string | Uint8Array | AsyncIterable<Uint8Array>,
+  { replace = true } = {}
+): Promise<void> {
   const temporary = join(dirname(file), `.${basename(file)}.${randomBytes(6).toString('hex')}`)
   try {
     await using handle = await open(temporary, 'wx', 0o600)

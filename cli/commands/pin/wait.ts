@@ -36,8 +36,7 @@ export async function waitAndPrint(
 }
 
 /**
- * Waits for the copies. Unless `isQuiet`, it shows the progress of each copy: with bars on a terminal, elsewhere with a line for each
- * change of a status.
+ * Waits for the copies. Unless `isQuiet`, it shows their progress.
  * @throws ClusterError as `ClusterApi.follow`
  */
 export async function waitForCopies(
@@ -45,17 +44,28 @@ export async function waitForCopies(
   { cid }: Pick<Pin, 'cid'>,
   { waitFor, isQuiet }: { waitFor: WaitLevel; isQuiet: boolean }
 ): Promise<PinProgress> {
-  using lines = new ProgressLines()
-  const printed = new Map<string, string>()
+  using display = new CopiesDisplay()
   let last: PinProgress | undefined
   for await (const progress of client.follow(cid, { until: waitFor })) {
     last = progress
-    if (isQuiet) continue
-    const { copies = [], pinned, wanted } = progress
-    lines.show([`${pinned} of ${wanted} copies`, ...copyLines(copies)])
-    if (!process.stderr.isTTY) for (const line of changedCopies(copies, printed)) noteLine(line)
+    if (!isQuiet) display.show(progress)
   }
   if (!last?.done)
     throw new ClusterError({ code: 'outcome_unknown' }, 'the peer no longer reports the progress; the pin continues: see flotilla status')
   return last
+}
+
+/** Shows the progress of each copy: with bars on a terminal, elsewhere with a line for each change of a status. */
+export class CopiesDisplay implements Disposable {
+  readonly #lines = new ProgressLines()
+  readonly #printed = new Map<string, string>()
+
+  show({ copies = [], pinned, wanted }: PinProgress): void {
+    this.#lines.show([`${pinned} of ${wanted} copies`, ...copyLines(copies)])
+    if (!process.stderr.isTTY) for (const line of changedCopies(copies, this.#printed)) noteLine(line)
+  }
+
+  [Symbol.dispose](): void {
+    this.#lines[Symbol.dispose]()
+  }
 }

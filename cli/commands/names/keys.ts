@@ -1,0 +1,89 @@
+/** `flotilla name import|export`. A key travels in a file or a pipe, and never in an argument, a message or to a terminal. */
+import { createReadStream } from 'node:fs'
+import { lstat } from 'node:fs/promises'
+import { keyFileBytesMax } from '../../../src/content/versioned-names.ts'
+import { invalid, reasonOf, refused } from '../../../src/errors.ts'
+import { command } from '../../command.ts'
+import { connect } from '../../connection.ts'
+import { codeOf, writeAtomically } from '../../files.ts'
+import { noteLine, printJson, printLine, shellWord } from '../../output.ts'
+import { isStdout } from '../../state/export-target.ts'
+import { labelOf, nameArgument, settingsOf, wholeNumber, withSettings } from './settings.ts'
+import { printSummary } from './summary.ts'
+
+/** The errors of the system name the path. */
+const reasons = {
+  ENOENT: 'there is no such file or folder',
+  EACCES: 'this user may not',
+  EISDIR: 'it is a folder',
+  ENAMETOOLONG: 'there is no such file'
+}
+
+export const importCommand = command({
+  command: 'import <name> <file>',
+  describe: 'Move an existing IPNS name into the cluster',
+  builder: parser =>
+    withSettings(
+      parser
+        .positional('name', nameArgument)
+        .positional('file', { type: 'string', demandOption: true, describe: 'What "ipfs key export" has written; - reads it from stdin' })
+        .option('sequence', { type: 'number', describe: 'The last sequence number that the key has signed [default: it is looked up]' })
+    )
+      .example('$0 name import books books.key', 'after "ipfs key export books" on the old machine')
+      .epilogue(
+        'The name has no version until the next deploy or "name set". Remove the key from the old Kubo, or that may take the name back.'
+      ),
+  async handler(options) {
+    const label = labelOf(options.name)
+    const settings = { ...settingsOf(options), sequence: wholeNumber('--sequence', options.sequence) }
+    const key = await readKey(options.file)
+    await using client = connect(options)
+    if (process.stderr.isTTY) noteLine('looking for the last record of the name, for up to a minute')
+    const name = await client.importName(label, key, settings)
+    await printSummary(client, { name, title: `imported, at sequence number ${name.sequence}`, domains: name.domains }, options)
+    if (name.current === null) noteLine(`It has no version yet: flotilla name set ${shellWord(name.label)} CID, or flotilla deploy`)
+    noteLine('Remove the key from the old Kubo with "ipfs key rm", or that Kubo may take the name back. Keep the key file secret.')
+  }
+})
+
+export const exportCommand = command({
+  command: 'export <name> [file]',
+  describe: 'Write the private key of a name to a file, for "ipfs key import"',
+  builder: parser =>
+    parser
+      .positional('name', nameArgument)
+      .positional('file', { type: 'string', describe: 'A new file, which only you can read; - writes to a pipe [default: NAME.key]' })
+      .epilogue('Anybody who has the key can change the name. The cluster goes on publishing it until "name rm".'),
+  async handler(options) {
+    const label = labelOf(options.name)
+    const { file = `${label.replace(/[^\w.-]/g, '-')}.key` } = options
+    const exists = refused(`${file} exists, and may be another key: name a new file`)
+    if (isStdout(file) && process.stdout.isTTY) throw invalid('a key is not printed to a terminal: name a file, or use a pipe')
+    if (!isStdout(file) && (await lstat(file).catch(() => undefined))) throw exists
+    await using client = connect(options)
+    const key = (await client.exportName(label)).reveal()
+    if (isStdout(file)) return void process.stdout.write(key)
+    await writeAtomically(file, key, { replace: false }).catch(error => {
+      throw codeOf(error) === 'EEXIST' ? exists : refused(`cannot write to ${file}: ${reasonOf(error, reasons)}`)
+    })
+    if (options.json) printJson({ file })
+    else printLine(`${file} has the key of ${label}. Anybody who reads it can change the name.`)
+  }
+})
+
+/** @throws ClusterError `invalid`, which does not repeat `file`: that may be the key itself */
+async function readKey(file: string): Promise<Uint8Array> {
+  if (file === '-' && process.stdin.isTTY) throw invalid('a key is not read from a terminal: name its file, or use a pipe')
+  let key = Buffer.alloc(0)
+  try {
+    for await (const chunk of file === '-' ? process.stdin : createReadStream(file)) {
+      key = Buffer.concat([key, chunk])
+      if (key.length > keyFileBytesMax) break
+    }
+  } catch (error) {
+    throw invalid(`the key file cannot be read: ${reasonOf(error, reasons)}`)
+  }
+  if (key.length === 0 || key.length > keyFileBytesMax)
+    throw invalid(`the key file is ${key.length === 0 ? 'empty' : 'too long'}: expected the file that "ipfs key export" writes`)
+  return key
+}

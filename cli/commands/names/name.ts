@@ -1,0 +1,211 @@
+/** `flotilla name`: lists, rolls back, changes, removes and tracks names. */
+import type { FlotillaClient } from '../../../src/client.ts'
+import { currentVersion, defaultTrackedBytes, type Name, noSuchName } from '../../../src/content/versioned-names.ts'
+import { invalid } from '../../../src/errors.ts'
+import { nameJson, nameVersionJson } from '../../../src/json/names.ts'
+import { isPath } from '../../../src/text/codec.ts'
+import { typedTarget } from '../../../src/text/typed-cid.ts'
+import type { IpfsPath } from '../../../src/types.ts'
+import { command, group } from '../../command.ts'
+import { canAsk, confirm } from '../../confirm.ts'
+import { connect } from '../../connection.ts'
+import { parseDurationOption, parseSize } from '../../option-values.ts'
+import { ago, counted, momentOf, noteLine, printJson, printLine, printLines, roughly, shellWord, sizeOf, tableOf } from '../../output.ts'
+import { setCommand } from './deploy.ts'
+import { exportCommand, importCommand } from './keys.ts'
+import { domainsOf, labelOf, nameArgument, settingsOf, withSettings } from './settings.ts'
+import { newDomains, printSummary } from './summary.ts'
+
+const listCommand = command({
+  command: ['ls', 'list'],
+  describe: 'List the names, with their current versions',
+  builder: parser => parser.option('removed', { type: 'boolean', default: false, describe: 'Also removed names, whose keys are kept' }),
+  async handler(options) {
+    await using client = connect(options)
+    const names = await Array.fromAsync(client.names({ withRemoved: options.removed }))
+    if (options.json) for (const name of names) printJson(nameJson.write(name))
+    else if (names.length === 0) noteLine('There are no names: "flotilla deploy" makes one.')
+    else printLines(tableOf(['NAME', 'VERSION', 'MADE', 'CID', 'IPNS', 'DOMAINS'], names.map(rowOf)))
+  }
+})
+
+const showCommand = command({
+  command: 'show <name>',
+  describe: 'Show a name with its addresses, settings and DNS records',
+  builder: parser => parser.positional('name', nameArgument),
+  async handler(options) {
+    await using client = connect(options)
+    const name = await existing(client, options.name)
+    await printSummary(client, { name, title: stateOf(name), domains: name.domains, rows: settingRows(name) }, options)
+  }
+})
+
+const historyCommand = command({
+  command: 'history <name>',
+  describe: 'List the versions that a name keeps, the newest first',
+  builder: parser => parser.positional('name', nameArgument),
+  async handler(options) {
+    await using client = connect(options)
+    const { label, versions, current } = await existing(client, options.name)
+    const rows = versions.map(({ number, state, createdAt, createdBy, cid, path, message }) => {
+      const shown = state === 'pinned' ? (number === current ? 'current' : 'kept') : number === current ? `current, ${state}` : state
+      return [number, shown, momentOf(createdAt), createdBy || '-', `${cid}${path}`, message]
+    })
+    if (options.json) for (const version of versions) printJson({ ...nameVersionJson.write(version), current: version.number === current })
+    else if (versions.length === 0) noteLine(`${label} has no version yet.`)
+    else printLines(tableOf(['VERSION', 'STATE', 'MADE', 'BY', 'CID', 'MESSAGE'], rows))
+  }
+})
+
+const rollbackCommand = command({
+  command: 'rollback <name> [number]',
+  describe: 'Serve another of the kept versions; later ones stay',
+  builder: parser =>
+    parser
+      .positional('name', nameArgument)
+      .positional('number', { type: 'string', describe: 'The version, from "name history" [default: the one before the current]' }),
+  async handler({ name: given, number, ...options }) {
+    if (number !== undefined && !/^v?\d{1,15}$/.test(number))
+      throw invalid(`"${number}" is not the number of a version: "flotilla name history" lists them`)
+    await using client = connect(options)
+    const name = await client.rollBackName(labelOf(given), { to: number === undefined ? undefined : Number(number.replace('v', '')) })
+    await printSummary(client, { name, title: stateOf(name), domains: [] }, options)
+  }
+})
+
+const editCommand = command({
+  command: 'edit <name>',
+  describe: 'Add or remove domains, and change the settings of a name',
+  builder: parser =>
+    withSettings(parser.positional('name', nameArgument))
+      .option('remove-domain', { type: 'string', array: true, nargs: 1, describe: 'Stop serving it under this domain; can be repeated' })
+      .option('ttl', { type: 'string', describe: 'How long other IPFS nodes may cache the name, such as 5m' })
+      .example('$0 name edit books --domain www.books.example --keep 10', 'one more domain, and a longer history')
+      .epilogue('Only an administrator changes domains. With a lower --keep, the oldest versions go into the trash at once.'),
+  async handler(options) {
+    const { ttl, removeDomain } = options
+    const edit = {
+      ...settingsOf(options),
+      withoutDomains: domainsOf(removeDomain),
+      ttlMs: ttl === undefined ? ttl : parseDurationOption(ttl)
+    }
+    if (Object.values(edit).every(value => value === undefined)) throw invalid('nothing to change: see flotilla name edit --help')
+    await using client = connect(options)
+    const before = await existing(client, options.name)
+    const name = await client.changeName(before.label, edit)
+    await printSummary(client, { name, title: stateOf(name), domains: newDomains(name, before), rows: settingRows(name) }, options)
+  }
+})
+
+const removeCommand = command({
+  command: ['rm <name>', 'remove <name>'],
+  describe: 'Stop serving a name, and move its versions into the trash',
+  builder: parser =>
+    parser
+      .positional('name', nameArgument)
+      .option('delete-key', { type: 'boolean', default: false, describe: 'Also delete the key for good, also of a name removed earlier' })
+      .option('yes', { alias: 'y', type: 'boolean', default: false, describe: 'Do not ask; a script needs this' })
+      .epilogue('Without --delete-key the cluster keeps the key, so a later deploy under the same label has the same IPNS name.'),
+  async handler({ name: given, deleteKey: forgetsKey, yes, ...options }) {
+    const label = labelOf(given)
+    if (!yes && !canAsk()) throw invalid('this takes the site offline: add --yes to do it')
+    await using client = connect(options)
+    if (!yes) await confirm(removalQuestion(forgetsKey ? await client.name(label) : await existing(client, label), { label, forgetsKey }))
+    const name = await client.removeName(label, { forgetsKey })
+    if (options.json) return printJson({ ...nameJson.write(name), key_kept: name.id !== null && !forgetsKey })
+    printLine(`${name.label} is removed${name.versions.length > 0 ? ', and its versions are in the trash' : ''}.`)
+    if (name.id === null) return
+    if (forgetsKey) printLine(`The key of /ipns/${name.id} is deleted.`)
+    else printLine(`Its key is kept: a deploy with --name ${shellWord(name.label)} has the same IPNS name again. --delete-key deletes it.`)
+    if (name.validUntil !== null) printLine(`Other IPFS nodes may resolve its last record until ${momentOf(name.validUntil)}.`)
+  }
+})
+
+const trackCommand = command({
+  command: 'track <source>',
+  describe: "Pin each new version of somebody else's name",
+  builder: parser =>
+    withSettings(
+      parser
+        .positional('source', { type: 'string', demandOption: true, describe: '/ipns/KEY, or a domain with a DNSLink' })
+        .option('name', { type: 'string', describe: 'Label under which it is kept [default: the domain, or the end of the key]' })
+        .option('max-bytes', { type: 'string', describe: `Larger versions are not pinned [at first: ${sizeOf(defaultTrackedBytes)}]` })
+    )
+      .example('$0 name track docs.ipfs.tech --max-bytes 2GB', 'a mirror of that site')
+      .epilogue('The old version stays until the new one has its copies. "name rm" ends the tracking.'),
+  async handler(options) {
+    const source = sourceOf(options.source)
+    const [, , root = ''] = source.split('/')
+    const label = labelOf(options.name ?? (root.includes('.') ? root.toLowerCase() : `ipns-${root.slice(-8)}`))
+    const bytesMax = options.maxBytes === undefined ? undefined : parseSize('--max-bytes', options.maxBytes)
+    const settings = { ...settingsOf(options), bytesMax }
+    await using client = connect(options)
+    const before = await client.name(label)
+    const name = await client.trackName(label, source, settings)
+    await printSummary(client, { name, title: stateOf(name), domains: newDomains(name, before) }, options)
+    if (!options.json)
+      noteLine(`"flotilla name history ${shellWord(name.label)}" lists what is pinned, and "flotilla health" says what fails.`)
+  }
+})
+
+export const nameCommand = group('name', [
+  ...[setCommand, listCommand, showCommand, historyCommand, rollbackCommand, editCommand, removeCommand],
+  ...[importCommand, exportCommand, trackCommand]
+])
+
+/** @throws ClusterError `refused` if there is no such name */
+async function existing(client: FlotillaClient, given: string): Promise<Name> {
+  const name = await client.name(labelOf(given))
+  if (name === null) throw noSuchName(given)
+  return name
+}
+
+function stateOf(name: Name): string {
+  const version = currentVersion(name)
+  if (version === undefined) return 'no version yet'
+  return `version ${version.number} ${{ pinned: 'is live', denied: 'was taken down', unpinned: 'is no longer pinned' }[version.state]}`
+}
+
+function rowOf(name: Name): readonly string[] {
+  const { label, id, tracking, domains, removedAt } = name
+  const version = currentVersion(name)
+  const state = version?.state === 'pinned' ? '' : ` (${version?.state})`
+  const shown = version ? [`${version.number}${state}`, ago(version.createdAt), `${version.cid}${version.path}`] : ['-', '-', '-']
+  return [label, ...(removedAt === null ? shown : shown.with(0, 'removed')), id ?? `tracks ${tracking?.source}`, domains.join(' ')]
+}
+
+function settingRows({
+  keep,
+  versions,
+  sequence,
+  validUntil,
+  ttlMs,
+  replicationMin,
+  replicationMax
+}: Name): readonly (readonly [string, string])[] {
+  const copiesOf = (copies: number) => (copies === 0 ? 'the default' : copies === -1 ? 'every peer' : `${copies}`)
+  const rows: (readonly [string, string])[] = [['keeps', `${counted(keep, 'version')}, and has ${versions.length}`]]
+  if (replicationMin || replicationMax) rows.push(['copies', `minimum ${copiesOf(replicationMin)}, maximum ${copiesOf(replicationMax)}`])
+  if (sequence !== null) rows.push(['record', `sequence number ${sequence}${validUntil ? `, valid until ${momentOf(validUntil)}` : ''}`])
+  if (ttlMs !== null) rows.push(['TTL', roughly(ttlMs)])
+  return rows
+}
+
+/** @param name `null` if it was removed before */
+function removalQuestion(name: Name | null, { label, forgetsKey }: { readonly label: string; readonly forgetsKey: boolean }): string {
+  const lost = 'Its key is deleted for good: unless you have exported it, nobody can change this IPNS name again.'
+  if (name === null) return `${label} is not served. ${lost} Delete it?`
+  const key = name.id === null ? '' : forgetsKey ? ` ${lost}` : ' Its key is kept.'
+  const domains = name.domains.length > 0 ? ` (${name.domains.join(', ')})` : ''
+  return `${name.label}${domains} goes offline, and the trash gets its ${counted(name.versions.length, 'version')}.${key} Remove it?`
+}
+
+/** @throws ClusterError `invalid` */
+function sourceOf(text: string): IpfsPath {
+  const bare = text.trim()
+  const isGateway = /\/ip[fn]s\/|\.ip[fn]s\.[^/]*\.|\.ip[fn]s\.localhost/.test(bare) && bare.includes('://')
+  const isPrefixed = /^\/|^ip[fn]s:/i.test(bare) || isGateway
+  const source = typedTarget(isPrefixed ? bare : `/ipns/${bare.replace(/^https?:\/\//i, '')}`)
+  if (isPath(source) && source.startsWith('/ipns/')) return source
+  throw invalid('a CID never changes, so pin it instead: expected /ipns/KEY, or a domain with a DNSLink')
+}
