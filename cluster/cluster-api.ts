@@ -10,6 +10,7 @@ import { resolvePath } from './content/resolve-path.ts'
 import type { Feed } from './feed/feed.ts'
 import type { Activity } from './health/activity.ts'
 import type { Events } from './health/events.ts'
+import type { BackupsParts } from './parts/backups.ts'
 import type { CopiesParts } from './parts/copies.ts'
 import type { Core } from './parts/core.ts'
 import type { HealthParts } from './parts/health.ts'
@@ -31,6 +32,7 @@ export interface ClusterApiParts {
   readonly copies: CopiesParts
   readonly health: HealthParts
   readonly rules: Rules
+  readonly backups: BackupsParts
   readonly events: Events
   readonly feed: Feed
   readonly activity: Activity
@@ -213,18 +215,7 @@ export function clusterApi({ settings, pinset, agreed, ipfs }: Core, parts: Clus
           events.emit('pins imported', `${pins === 1 ? '1 pin was' : `${pins} pins were`} imported`, { author: options?.author })
       }
     },
-    saveState: () => {
-      throw invalid('not built')
-    },
-    restoreState: () => {
-      throw invalid('not built')
-    },
-    reportBackup: () => {
-      throw invalid('not built')
-    },
-    endBackups: () => {
-      throw invalid('not built')
-    },
+    ...parts.backups,
     secretStatus: options => secrets.status(options),
     replaceSecret: options => audited(secrets.replace(options), 'secret replaced', 'the secret of the cluster was replaced', options),
     endOldSecret: options => audited(secrets.endOld(options), 'old secret ended', 'the old secret of the cluster was ended', options),

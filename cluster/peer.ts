@@ -14,6 +14,7 @@ import { EventFile } from './health/event-file.ts'
 import { type EmitEvent, Events } from './health/events.ts'
 import { Monitor } from './health/monitor.ts'
 import { Kubo, type PinRequests } from './kubo/kubo.ts'
+import { buildBackups } from './parts/backups.ts'
 import { buildBlockIndex } from './parts/block-index.ts'
 import { buildConsensus } from './parts/consensus.ts'
 import { buildContent } from './parts/content.ts'
@@ -167,7 +168,21 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
 
   const owned = opened.move()
   const lists = new ListLimiter({ clock, log })
-  const api = clusterApi(core, { peers, pins, tokens, publishing, copies, health, rules: takedown.rules, events, feed, activity, lists })
+  const backups = buildBackups(core, peers, takedown)
+  const api = clusterApi(core, {
+    peers,
+    pins,
+    tokens,
+    publishing,
+    copies,
+    health,
+    rules: takedown.rules,
+    backups,
+    events,
+    feed,
+    activity,
+    lists
+  })
   return {
     ...api,
     access: tokens.accessTo(api, copies, health),

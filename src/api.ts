@@ -4,7 +4,7 @@
  */
 
 import type { DenyPreview, DenyRule, ListedDenyRule } from './content/deny.ts'
-import type { BackupReport, RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from './content/saved-state.ts'
+import type { RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from './content/saved-state.ts'
 import type {
   ImportNameOptions,
   Name,
@@ -39,6 +39,7 @@ import type { OwnedRequest, RestoreOptions, RestoreOutcome, TrashedRequest, Tras
 import type {
   ActivitySlot,
   Author,
+  BackupReport,
   ChangeOutcome,
   Cid,
   ClusterEvent,
@@ -625,8 +626,11 @@ export interface ClusterApi extends NamesApi {
   /** Records the end of a backup for {@link overview}. A limited one is ignored. @throws ClusterError `older_peers`, `no_leader`, `not_ready` */
   reportBackup(report: BackupReport, options?: Signed): Promise<void>
 
-  /** No backup is expected until the next is reported. @throws ClusterError as {@link reportBackup} */
-  endBackups(options?: Signed): Promise<void>
+  /**
+   * Sets how long the cluster waits for the end of the next backup before that is a problem. `null`: no backups are expected.
+   * @throws ClusterError `invalid`; as {@link reportBackup}
+   */
+  expectBackups(withinMs: number | null, options?: Signed): Promise<void>
 
   /** Whether the secret of the network is being replaced, and how far each member is. The secret itself is not in the answer. */
   secretStatus(options?: Abortable): Promise<SecretStatus>

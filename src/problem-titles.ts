@@ -51,6 +51,8 @@ export const problemTitles: Readonly<Record<ProblemCode, string>> = {
   'ipfs-proxy-broken': 'Calls through an IPFS proxy fail',
   'gateway-broken': 'A gateway is down',
   'block-index-stuck': 'A peer cannot index the blocks of its pins',
+  'backups-stopped': 'Backups have stopped',
+  'backup-incomplete': 'The last backup is incomplete',
   'unexpected-error': 'A peer had an unexpected error, and kept running',
   'no-secret': 'The network has no secret, so anyone can join',
   'two-secrets': 'Two secrets of the network are valid',

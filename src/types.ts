@@ -210,6 +210,8 @@ export const problemCodes = [
   'ipfs-proxy-broken',
   'gateway-broken',
   'block-index-stuck',
+  'backups-stopped',
+  'backup-incomplete',
   'unexpected-error',
   'no-secret',
   'two-secrets',
@@ -473,6 +475,33 @@ export interface Overview {
   readonly notes?: readonly string[]
   /** Absent if nothing is held, and for a token with a prefix. */
   readonly held?: HeldSpace
+  /** Absent for a token with a prefix, and if the peer has a version that does not report it. */
+  readonly backup?: BackupStatus
+}
+
+/** How a run of `flotilla backup create` has ended. */
+export interface BackupReport {
+  readonly durationMs: number
+  /** `limited`: to a prefix, or by the rights of its token. Such a backup does not count as one of the cluster. */
+  readonly scope: 'whole' | 'limited'
+  readonly isComplete: boolean
+  readonly pins: number
+  /** Pins whose content was not saved. */
+  readonly missingPins: number
+  /** `folder`, or `s3://` and the bucket. */
+  readonly target: string
+}
+
+/** The backups of the whole cluster. Times are Unix milliseconds of cluster time. */
+export interface BackupStatus {
+  /** When the last complete backup began: later changes may be missing in it. `null` if there was none. */
+  readonly completeAt: number | null
+  /** The time since then. */
+  readonly ageMs: number | null
+  /** The last run, complete or not. `null` if there was none. */
+  readonly last: (Omit<BackupReport, 'scope'> & { readonly endedAt: number }) | null
+  /** From then on, backups count as stopped. `null` if none is expected. */
+  readonly dueAt: number | null
 }
 
 /** Which secrets of the network a member knows. */

@@ -1,7 +1,6 @@
 /** What `backup create` and `backup restore` do with the agreed state beside the pins: tokens, deny rules, published pinsets and names. */
 import type { ClusterApi } from '../../src/api.ts'
 import {
-  type BackupReport,
   emptied,
   joinedPages,
   type RestoredItem,
@@ -17,7 +16,7 @@ import { restoredItemJson, savedStateJson } from '../../src/json/saved-state.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Secret } from '../../src/secret.ts'
 import { formatTime } from '../../src/text/time.ts'
-import type { Cid } from '../../src/types.ts'
+import type { BackupReport, Cid } from '../../src/types.ts'
 import { canAsk } from '../confirm.ts'
 import { counted } from '../output.ts'
 import { type PassphraseOptions, readPassphrase } from './passphrase.ts'

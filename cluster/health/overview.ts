@@ -36,6 +36,7 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
     problems: problems.map(({ sentences }) => sentences),
     ...(dated && { problemDetails: problems.map(dated) }),
     ...(notes.length > 0 && { notes }),
+    ...(observed.backup && { backup: observed.backup.status }),
     ...(heldPins > 0 && { held: heldSpace(heldPins, peers, reportOf) })
   }
 }

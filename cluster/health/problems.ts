@@ -1,8 +1,9 @@
 /** Detects what is wrong with the cluster, worst first: as data, and as sentences that give the cause and what to do. */
 import { gatewayAdvice } from '../../src/kubo/gateway.ts'
 import { formatDuration } from '../../src/text/codec.ts'
-import type { MachineDuty, PeerHealth, PeerId } from '../../src/types.ts'
+import type { BackupStatus, MachineDuty, PeerHealth, PeerId } from '../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'
+import { backupProblems } from './backup-problems.ts'
 import { stuckIndex } from './block-index.ts'
 import { connectivityProblems } from './connectivity-problems.ts'
 import { etcdProblems } from './etcd-problems.ts'
@@ -44,6 +45,8 @@ export interface Observed {
   readonly dutyOf: (peer: PeerId) => MachineDuty
   /** The cluster has tokens for clients. */
   readonly hasTokens?: boolean
+  /** `nowMs` is cluster time. */
+  readonly backup?: { readonly status: BackupStatus; readonly nowMs: number }
   readonly massRemovals?: readonly DetectedProblem[]
 }
 
@@ -83,6 +86,8 @@ export function problemsOf(observed: Observed, peers: Peers): readonly DetectedP
     ...each(answering, brokenIpfsProxy),
     ...each(answering, brokenGateway),
     ...each(answering, stuckIndex),
+    // The state of a peer that is out of touch may be old.
+    ...(observed.backup && consensus.isReady && consensus.isAvailable ? backupProblems(observed.backup.status, observed.backup.nowMs) : []),
     ...undeliveredNotices(answering, reportOf),
     ...each(answering, uncaughtError),
     ...each(answering, nearlyFullDisk),

@@ -5,6 +5,7 @@ import type { Cid, PeerId, ProblemCode } from '../../src/types.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import { type CopyHolder, ShortageCounter } from '../copies/shortage.ts'
 import { Agreement } from '../health/agreement.ts'
+import { backupStatus } from '../health/backup-problems.ts'
 import { DiskSpace } from '../health/disk-space.ts'
 import { Episodes, emitAlerts, type Membership } from '../health/episodes.ts'
 import { MassRemovals } from '../health/mass-removals.ts'
@@ -132,6 +133,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
       otherClusters: entrance.discovery.otherClusters,
       awayMs: peer => absences.of(peer),
       dutyOf: peer => duties.of(peer),
+      backup: { status: backupStatus(pinset.backups, nowMs()), nowMs: nowMs() },
       massRemovals: massRemovals.problems,
       hasTokens: pinset.tokens.byName.size > 0
     }

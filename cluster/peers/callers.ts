@@ -108,7 +108,7 @@ const rules: Readonly<Record<keyof ClusterApi, Rule>> = {
   restoreState: { right: 'administer', optionsAt: 1 },
   // Otherwise a stolen token could hide that backups have stopped.
   reportBackup: { right: 'administer', optionsAt: 1 },
-  endBackups: { right: 'administer', optionsAt: 0 },
+  expectBackups: { right: 'administer', optionsAt: 1 },
   secretStatus: { right: 'administer' },
   replaceSecret: { right: 'administer', optionsAt: 0 },
   endOldSecret: { right: 'administer', optionsAt: 0 }

@@ -53,7 +53,7 @@ export interface TokensParts {
 
 const tokenBytes = 20
 /** Bounded because all tokens are held in memory. */
-const tokensMax = 10_000
+export const tokensMax = 10_000
 const prefixMax = 100
 const validityMsMax = 100 * 366 * 86_400_000
 const graceMsMax = 30 * 86_400_000
@@ -94,7 +94,7 @@ export class Tokens {
     const createdAt = nowMs()
     const createdBy = (author?.name ?? '').slice(0, 200)
     const expireAt = expiryOf(forMs ?? null, createdAt)
-    const token = checked({ name, hash, may, prefix, expireAt, pinsMax, bytesMax, copiesMax, createdAt, createdBy })
+    const token = checkedToken({ name, hash, may, prefix, expireAt, pinsMax, bytesMax, copiesMax, createdAt, createdBy })
     features.require('tokens', 'a token can be made')
     if (copiesMax !== undefined) features.require('trash', 'the copies of a token can be limited')
     if (pinset.tokens.byName.size >= tokensMax)
@@ -218,7 +218,7 @@ export class Tokens {
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
       await consensus.readBarrier({ signal })
       const before = this.#named(name)
-      const token = checked(edit(before, nowMs()))
+      const token = checkedToken(edit(before, nowMs()))
       features.require('trash', what)
       if (token === before) return { before, token, index: consensus.status().applied }
       const { isDone, index } = await this.#change({ verb: 'swap', name, basedOn: digestOf(before), token }, { signal })
@@ -297,7 +297,7 @@ function graceUntil({ previous }: AgreedToken, nowMs: number): number | null {
 }
 
 /** @throws ClusterError `invalid` */
-function checked(token: AgreedToken): AgreedToken {
+export function checkedToken(token: AgreedToken): AgreedToken {
   const { name, may, prefix, pinsMax, bytesMax, copiesMax = null } = token
   requireTokenName(name)
   if (prefix.length > prefixMax || /\p{Cc}/u.test(prefix) || !prefix.isWellFormed())

@@ -333,7 +333,7 @@ export class OwnPins implements ClusterApi {
   saveState = this.#refuse
   restoreState = this.#refuse
   reportBackup = this.#refuse
-  endBackups = this.#refuse
+  expectBackups = this.#refuse
   secretStatus = this.#refuse
   replaceSecret = this.#refuse
   endOldSecret = this.#refuse

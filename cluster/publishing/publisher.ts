@@ -41,7 +41,7 @@ import type { KeptRecord, RecordKeeper } from './record-keeper.ts'
 export interface PublisherParts {
   readonly consensus: Pick<Consensus, 'propose' | 'status'>
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
-  readonly pinset: Pick<Pinset, 'publications' | 'onChange' | 'onReplaced'>
+  readonly pinset: Pick<Pinset, 'publications' | 'backups' | 'onChange' | 'onReplaced'>
   readonly features: Pick<Features, 'require'>
   readonly blocks: Pick<Blocks, 'import'>
   readonly records: Pick<RecordKeeper, 'keep' | 'changed'>
@@ -66,7 +66,7 @@ export interface PublisherSettings {
   readonly renewMs: number
 }
 
-const publicationsMax = 100
+export const publicationsMax = 100
 const metadataMax = 20
 /** A record is valid for a week, so that followers find the list while the whole cluster is down. */
 const validMs = 7 * 86_400_000
@@ -77,6 +77,8 @@ const idleMs = 1_000
 const retryMs = 60_000
 /** Pins without a size that are retried per build. Each may take a while, and delays other changes. */
 const waitingAtOnce = 200
+/** For this long after a restore, no first list is signed that leaves pins out. */
+const restoredWaitMs = 86_400_000
 /** Time between two full builds, in case a change was missed. */
 const fullBuildMs = 86_400_000
 /** With more changed pins than this, a full build is done instead. */
@@ -268,8 +270,14 @@ export class Publisher {
       agreed !== undefined && agreed.list?.root === publication.list?.root && Buffer.compare(agreed.seed, publication.seed) === 0
     const base = isSame ? agreed : publication
     if (built.root === base.list?.root && state.waiting.size === base.list.waiting) return
+    const restored = base.list === null ? pinset.backups?.lists : undefined
+    // The followers of a restored pinset have an older list, and would drop what this one lacks. They may have the only copies.
+    const isRestored = restored && base.createdAt < restored.restoredAt && this.#parts.nowMs() < restored.restoredAt + restoredWaitMs
+    if (isRestored && state.waiting.size > 0)
+      throw new Error(`it was restored, and waits up to a day for pins whose content no Kubo has yet, such as ${[...state.waiting][0]}`)
     const list = { root: built.root, pins: built.pins, bytes: built.bytes, waiting: state.waiting.size }
-    if (!(await this.#sign(base, list, { above: 0, signal }))) throw new Error('another peer has renewed it meanwhile')
+    if (!(await this.#sign(base, list, { above: restored?.sequence ?? 0, signal })))
+      throw new Error('another peer has renewed it meanwhile')
     const tookMs = Math.round(clock.monotonicMs() - startedMs)
     log.info({ name: publication.name, pins: built.pins, tookMs }, 'a published list was renewed')
   }

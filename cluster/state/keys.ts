@@ -46,6 +46,7 @@
  * | `b/` name | a token, with the hash of its secret | state/tokens.ts |
  * | `e/` prefix | index of the last pin that was agreed under the quota of this prefix | state/tokens.ts |
  * | `h/` name | a published pinset, with its secret key and its current list | state/publications.ts |
+ * | `B/` | the last backup, and the saved states that were restored into this cluster | state/backups.ts |
  * | `u/` index | an entry that no peer could read, and pins that it named | state/skipped.ts |
  * | `p/count` | number of pins; one more byte with the version of the request indexes that are complete | state/summary.ts |
  * | `p/hash` | index of the last change (if the folder was of format 1: of that or a later entry), hash of all pins | state/summary.ts |

@@ -8,6 +8,7 @@ import { ClusterError, invalid } from '../../src/errors.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { type AdmissionChange, changeOfFields, type Denial, denials, fieldsOfChange } from './admission.ts'
+import { type AgreedBackups, backupsOfFields, fieldsOfBackups } from './backups.ts'
 import { type CallPart, fieldsOfPart, isHash, partOfFields } from './calls.ts'
 import { type DenyChange, denyChangeOfFields, fieldsOfDenyChange } from './deny-rules.ts'
 import { fieldsOfMachine, type MachineChange, machineOfFields } from './machines.ts'
@@ -64,6 +65,8 @@ export type PinOperation =
   | { readonly type: 'publication'; readonly change: PublicationChange }
   /** May be proposed only if every member has the feature `deny`. So may a removal or an edit of the trash with a `deniedCid`. */
   | { readonly type: 'deny'; readonly change: DenyChange }
+  /** May be proposed only if every member has the feature `backups`. */
+  | { readonly type: 'backups'; readonly change: AgreedBackups }
   /**
    * Changes a name together with the pins of its versions, each of which comes once: all of it is applied, or nothing. May be proposed only
    * if every member has the feature `names`.
@@ -149,6 +152,9 @@ function requireOperationRoundTrip(op: PinOperation): void {
         throw invalid('a name needs a label, whole numbers and short texts')
       for (const operation of op.operations) requireOperationRoundTrip(operation)
       return
+    case 'backups':
+      if (backupsOfFields(fieldsOfBackups(op.change)) === undefined) throw invalid('the record of a backup needs whole numbers and times')
+      return
     case 'deny':
       if (denyChangeOfFields(fieldsOfDenyChange(op.change)) === undefined) throw invalid('a deny rule needs a CID, a reason and a time')
       return
@@ -187,6 +193,8 @@ function bytesOf(op: PinOperation): Uint8Array {
       return encode([10, [...op.ids]])
     case 'publication':
       return encode([11, ...fieldsOfPublication(op.change)])
+    case 'backups':
+      return encode([18, ...fieldsOfBackups(op.change)])
     case 'deny':
       return encode([16, ...fieldsOfDenyChange(op.change)])
     case 'name':
@@ -257,6 +265,7 @@ function operationOfFields(fields: readonly unknown[]): PinOperation | undefined
     const [operations, change] = [severalOf(cid, fieldsOfPart(null))?.operations, nameWriteOfFields(rest[0])]
     return operations && change && { type: 'name', change, operations }
   }
+  if (type === 18) return withChange('backups', backupsOfFields(fields.slice(1)))
   if (type === 12 && rest.length === 2) return withTrashOf(cid, rest)
   if (type === 13 && rest.length === 2) {
     const operation = severalOf(cid, rest[0])

@@ -16,6 +16,7 @@ import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin, PinFilter, StateExport } from '../../src/types.ts'
 import { type Admission, emptyAdmission, readAdmission } from './admission.ts'
 import { changesOf, classifyRows, rowsAfter, rowsMissing, trashChangesOf } from './agreed-rows.ts'
+import { type AgreedBackups, readBackups } from './backups.ts'
 import { type CallRecord, callKey, callsBefore, decodeCall, usedKey } from './calls.ts'
 import { applyDenyChange, blockKey, type DenyChange, type DenyRules, denyWrite, readDenyRules } from './deny-rules.ts'
 import { Draft, type Loaded, type PinChange, type Registry } from './draft.ts'
@@ -83,6 +84,7 @@ export class Pinset implements StateMachine, RowMachine {
     machines: new Map(),
     tokens: noTokens,
     publications: new Map(),
+    backups: null,
     hasTrash: false
   }
   /** Index of the latest skipped entry that was in the state when this peer started. */
@@ -142,6 +144,10 @@ export class Pinset implements StateMachine, RowMachine {
   /** With their secret keys. A snapshot replaces the view, so do not keep it. */
   get names(): NameView {
     return this.#names
+  }
+
+  get backups(): AgreedBackups | null {
+    return this.#registry.backups
   }
 
   get denyRules(): DenyRules {
@@ -582,6 +588,7 @@ async function readRegistry(state: Pick<Rows, 'rows'>): Promise<Registry> {
     admissionStamp,
     machines: await readMachines(state),
     tokens: await readTokens(state),
+    backups: await readBackups(state),
     publications: await readPublications(state)
   }
 }
@@ -611,6 +618,7 @@ function pinRefsOf(operation: PinOperation | Unreadable): readonly PinRef[] {
     case 'token':
     case 'publication':
     case 'deny':
+    case 'backups':
     case 'unreadable':
       return []
   }

@@ -5,6 +5,7 @@
 
 import type { Cid, Pin } from '../../src/types.ts'
 import { stampKey, writeStamp } from './admission.ts'
+import { backupsRow } from './backups.ts'
 import { type CallRecord, callKey, recordRow, usedKey } from './calls.ts'
 import type { Draft, Registry } from './draft.ts'
 import { isSameBytes, keyText } from './keys.ts'
@@ -56,6 +57,8 @@ function valueGuardsOf(operation: PinOperation, basis: Basis): readonly Guard[] 
     case 'note':
     case 'admission':
       return [{ key: stampKey, value: admissionStamp === null ? null : writeStamp(admissionStamp).value }]
+    case 'backups':
+      return [backupsRow(registry.backups)]
     case 'token':
       return [tokenRow(nameIn(operation.change), tokens)]
     case 'publication': {

@@ -70,6 +70,11 @@ export const gauges: Readonly<Record<string, GaugeRow>> = {
     read: ({ problemDetails = [] }) =>
       problemDetails.reduce((sum, { code, figures }) => sum + (code === 'mass-removal' ? (figures.requests ?? 0) : 0), 0)
   },
+  flotilla_backup_age_seconds: {
+    unit: 'seconds',
+    help: 'Time since the last complete backup of the whole cluster began; absent if there was none',
+    read: ({ backup }) => (backup?.ageMs == null ? undefined : Math.round(backup.ageMs / 1_000))
+  },
   flotilla_pins_held: {
     unit: 'pins',
     help: 'Removed pins of the cluster whose content the Kubos keep for flotilla.unpin_delay',

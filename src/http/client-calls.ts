@@ -17,7 +17,7 @@ import type {
   StatusesOptions
 } from '../api.ts'
 import type { DenyPreview, DenyRule, ListedDenyRule } from '../content/deny.ts'
-import type { BackupReport, RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from '../content/saved-state.ts'
+import type { RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from '../content/saved-state.ts'
 import type {
   ImportNameOptions,
   Name,
@@ -93,6 +93,7 @@ import type {
 import type { OwnedRequest, RestoreOptions, RestoreOutcome, TrashedRequest, TrashFilter, TrashQuery } from '../trash.ts'
 import type {
   ActivitySlot,
+  BackupReport,
   ChangeOutcome,
   Cid,
   ClusterEvent,
@@ -397,8 +398,9 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     })
   }
 
-  async endBackups({ signal }: Abortable = {}): Promise<void> {
-    await this.#calls.perform('/backup/report', { method: 'DELETE', isRecent: true, isRepeatable: true, signal })
+  async expectBackups(withinMs: number | null, { signal }: Abortable = {}): Promise<void> {
+    const query = queryOf({ within: withinMs === null ? 'never' : durationText(withinMs) })
+    await this.#calls.perform('/backup/expectation', { method: 'POST', query, isRecent: true, isRepeatable: true, signal })
   }
 
   async resolve(path: IpfsPath, { signal }: Abortable = {}): Promise<Cid> {

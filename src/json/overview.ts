@@ -2,6 +2,7 @@
 import { type HeldSpace, type IndexProgress, machineDuties, type Overview, type PeerHealth, statuses } from '../types.ts'
 import { field, object, optional } from './fields.ts'
 import { problemJson } from './problems.ts'
+import { backupStatusJson } from './saved-state.ts'
 import { choice, count, flag, list, nullable, number, partialRecord, peerId, text, textMap, texts } from './values.ts'
 
 const indexProgressJson = object<IndexProgress>({
@@ -56,5 +57,6 @@ export const overviewJson = object<Overview>({
   problems: field('problems', texts),
   problemDetails: optional('problem_details', list(problemJson)),
   notes: optional('notes', texts),
-  held: optional('held', heldSpaceJson)
+  held: optional('held', heldSpaceJson),
+  backup: optional('backup', backupStatusJson)
 })

@@ -1,7 +1,6 @@
 /** The saved state and the reports of backups as JSON: of the REST API, and in a snapshot of a backup. */
+
 import {
-  type BackupReport,
-  type BackupStatus,
   type RestoredItem,
   restoredStatuses,
   type SavedList,
@@ -15,6 +14,7 @@ import { invalid } from '../errors.ts'
 import { Secret } from '../secret.ts'
 import { latin1Bytes } from '../text/bytes.ts'
 import { rights } from '../tokens.ts'
+import type { BackupReport, BackupStatus } from '../types.ts'
 import { denyRuleJson } from './deny.ts'
 import { type Codec, field, object, optional, wrongType } from './fields.ts'
 import { choice, flag, integer, list, nullable, number, parsed, storedText, text, textMap, texts, time } from './values.ts'

@@ -29,6 +29,15 @@ import { placementJson, planJson, plannedPeerJson, stayingJson } from './placeme
 import { activitySlotJson, problemJson } from './problems.ts'
 import { followerCopiesJson, outsideCopiesJson, publicationJson } from './publications.ts'
 import { collectedJson, repositorySizeJson } from './repositories.ts'
+import {
+  backupReportJson,
+  backupStatusJson,
+  restoredItemJson,
+  savedListJson,
+  savedPageJson,
+  savedStateJson,
+  savedTokenJson
+} from './saved-state.ts'
 import { peerSecretJson, secretStatusJson } from './secret.ts'
 import { shortageJson } from './shortage.ts'
 import { callerJson, changedTokenJson, customerRemovalJson, newTokenJson, removedTokenJson, rotatedTokenJson, tokenJson } from './tokens.ts'
@@ -338,6 +347,35 @@ component(heldSpaceJson, 'HeldSpace', 'Content of removed pins that the Kubos ke
   copies: 'copies that are kept for that reason alone',
   bytes: 'the sum of their sizes, including blocks that they share with other pins',
   is_complete: '`false`: there are at least that many copies and bytes'
+})
+component(backupStatusJson, 'BackupStatus', 'The backups of the whole cluster.', {
+  complete_at: 'when the last complete one began; `null` if there was none',
+  age_ms: 'the time since then',
+  last: 'the last run, complete or not',
+  due: 'from then on, backups count as stopped; `null` if none is expected'
+})
+component(backupReportJson, 'BackupReport', 'How a backup has ended.', {
+  scope: '`limited`: only a part of the cluster was saved, and the report is ignored',
+  missing_pins: 'pins whose content was not saved',
+  target: '`folder`, or `s3://` and the bucket'
+})
+component(savedStateJson, 'SavedState', 'The agreed state beside the pins, or one page of it.', {
+  origins: 'identifies the saved cluster, and those from which it was restored',
+  prefix: 'only what belongs to it was saved'
+})
+describeFields(savedPageJson, { done: 'the last page' })
+component(savedTokenJson, 'SavedToken', 'A token in a backup.', {
+  hash: 'SHA-256 of its secret',
+  previous: 'the secret before the last rotation, and the end of its grace period'
+})
+component(savedListJson, 'SavedList', 'A published pinset in a backup.', {
+  sequence: 'that of its last record',
+  key: 'its private key in base64, only if asked for; without it a restore makes a new one'
+})
+component(restoredItemJson, 'RestoredItem', 'What became of one item of a saved state.', {
+  status:
+    '`present`: the cluster has it; `superseded`: it was changed or removed on purpose since; `conflict`: it could not be restored as it was',
+  detail: 'what differs from the backup, and the way on'
 })
 component(overviewJson, 'Overview', 'The state of the whole cluster.', {
   pins: 'number of agreed pins',

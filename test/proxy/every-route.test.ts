@@ -51,6 +51,8 @@ const bodies: Readonly<Record<string, (cluster: MemoryCluster) => { headers: rea
   'REST API POST /trash/restore': () => json({ all: true }),
   'REST API POST /trash/empty': () => json({ all: true }),
   'REST API POST /deny/:cid': () => json({ reason: 'phishing' }),
+  'REST API POST /backup/state': () => json({ origins: ['a'], taken: '2026-05-11T10:17:41Z' }),
+  'REST API POST /backup/report': () => json({ scope: 'whole', is_complete: true, target: 'folder' }),
   'pinning service POST /pins': () => json({ cid }),
   'pinning service POST /pins/:id': () => json({ cid: other })
 }

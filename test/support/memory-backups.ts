@@ -1,6 +1,6 @@
 /** The saved state and the reports of `MemoryCluster`: it keeps what it is given, without the rules of a real cluster. */
+
 import {
-  type BackupReport,
   emptied,
   joinedPages,
   type RestoredItem,
@@ -11,10 +11,12 @@ import {
   savedPages,
   stateUnder
 } from '../../src/content/saved-state.ts'
+import type { BackupReport } from '../../src/types.ts'
 
 export class MemoryBackups {
   state: SavedState = emptied({ origins: ['memory'], takenAt: 1_700_000_000_000, prefix: '' })
   readonly reports: BackupReport[] = []
+  withinMs: number | null | undefined
 
   save({ prefix = '', withKeys }: SaveStateOptions): readonly SavedPage[] {
     const state = stateUnder(this.state, prefix)

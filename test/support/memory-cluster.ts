@@ -27,14 +27,7 @@ import type {
   Which
 } from '../../src/api.ts'
 import type { DenyPreview, DenyRule, ListedDenyRule } from '../../src/content/deny.ts'
-import type {
-  BackupReport,
-  RestoredItem,
-  RestoreStateOptions,
-  SavedPage,
-  SavedState,
-  SaveStateOptions
-} from '../../src/content/saved-state.ts'
+import type { RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from '../../src/content/saved-state.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { FeedOptions, FeedPage } from '../../src/feed.ts'
 import { type PinPage, pagesOf } from '../../src/pin-page.ts'
@@ -64,6 +57,7 @@ import type {
 } from '../../src/trash.ts'
 import type {
   ActivitySlot,
+  BackupReport,
   ChangeOutcome,
   Cid,
   ClusterEvent,
@@ -448,9 +442,9 @@ export class MemoryCluster implements ClusterApi {
     this.backups.reports.push(report)
   }
 
-  async endBackups({ signal }: Abortable = {}): Promise<void> {
+  async expectBackups(withinMs: number | null, { signal }: Abortable = {}): Promise<void> {
     this.#enter(signal)
-    this.backups.reports.length = 0
+    this.backups.withinMs = withinMs
   }
 
   readonly denied = new MemoryDenyRules(memoryPeers)

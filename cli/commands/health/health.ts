@@ -4,13 +4,14 @@ import { get, type IncomingMessage } from 'node:http'
 import { get as getSecurely } from 'node:https'
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import { problemJson } from '../../../src/json/problems.ts'
+import { backupStatusJson } from '../../../src/json/saved-state.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
-import type { Multiaddr, Problem } from '../../../src/types.ts'
+import type { Multiaddr, Overview, Problem } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { configFileOf, loadConfig, peerFolder } from '../../config/file.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { lockOwnerOf } from '../../folder/lock.ts'
-import { Failed, momentOf, noteLine, printJson, printLine } from '../../output.ts'
+import { Failed, momentOf, noteLine, printJson, printLine, roughly } from '../../output.ts'
 import { outsideCopies } from '../follower-copies.ts'
 import { graphCommand } from './graph.ts'
 import { describeHeld } from './held.ts'
@@ -54,14 +55,25 @@ export const healthCommand = command({
         healthy: problems.length > 0 ? false : isIncomplete ? null : true,
         problems,
         ...(problemDetails.length > 0 && { details: problemDetails.map(problemJson.write) }),
+        ...(overview.backup?.last && { backup: backupStatusJson.write(overview.backup) }),
         ...(notes.length > 0 && { notes })
       })
     else for (const [at, problem] of problems.entries()) printLine(`${problem}${ageOf(problemDetails[at])}`)
     // Not on stdout, which is empty if all is well.
-    if (!options.json) for (const line of [...notes, ...(await outsideCopies(client))]) noteLine(line)
+    if (!options.json) for (const line of [...notes, ...describeBackup(overview), ...(await outsideCopies(client))]) noteLine(line)
     if (problems.length > 0) throw new Failed('unhealthy')
   }
 })
+
+/** A cluster without backups says so only on a terminal: cron would mail it with every check. */
+function describeBackup({ backup, pins }: Overview): readonly string[] {
+  if (backup === undefined) return []
+  const { completeAt, ageMs, last, dueAt } = backup
+  const unwatched = last !== null && dueAt === null ? ' No further backups are expected.' : ''
+  if (completeAt !== null && ageMs !== null)
+    return [`The last complete backup is ${roughly(ageMs)} old (${momentOf(completeAt)}).${unwatched}`]
+  return process.stderr.isTTY && pins > 0 && dueAt === null ? ['There is no complete backup: "flotilla backup create" makes one.'] : []
+}
 
 function ageOf(problem: Problem | undefined): string {
   return problem === undefined ? '' : ` (since ${momentOf(problem.since)})`

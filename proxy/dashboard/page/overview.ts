@@ -1,6 +1,7 @@
 /** The Overview page: the headline, open problems, and what each peer holds. */
 import { activitySection } from './activity.ts'
 import { recentPins } from './add-pins.ts'
+import { backupSection } from './backup.ts'
 import { diskGauge, gaugeList } from './capacity-gauge.ts'
 import { pageHeader, section } from './components.ts'
 import { type Child, h } from './dom.ts'
@@ -48,6 +49,7 @@ function draw(): Child {
     problemList(problems),
     section(plural(members.length, 'peer'), total, gaugeList(members.map(diskGauge))),
     publishedSection(),
+    backupSection(overview?.backup),
     h('div.columns', activitySection(activity, events), latestEvents)
   ]
 }

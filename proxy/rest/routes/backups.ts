@@ -1,13 +1,14 @@
 /** Routes for what a backup saves beside pins and content, and for what the cluster knows of its backups. */
 import { z } from 'zod'
-import { savedKinds } from '../../../src/content/saved-state.ts'
+import { defaultBackupWithinMs, savedKinds } from '../../../src/content/saved-state.ts'
 import { invalid } from '../../../src/errors.ts'
 import { backupReportJson, restoredItemJson, savedPageJson, savedStateJson } from '../../../src/json/saved-state.ts'
 import { list as listOf } from '../../../src/json/values.ts'
+import { parseDuration } from '../../../src/text/codec.ts'
 import { sendLines } from '../../http/reply.ts'
 import { jsonBody } from '../json-body.ts'
 import { lazy } from '../lazy-schema.ts'
-import { flag, list, text } from '../options/kinds.ts'
+import { flag, list, parsed, text } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
 const saveOptions = lazy(() =>
@@ -24,6 +25,15 @@ const restoreOptions = lazy(() =>
     completes: list(kindOf).meta({
       description: 'kinds of which this is the last page: one that the cluster lacks later counts as removed',
       absent: 'none'
+    })
+  })
+)
+
+const expectOptions = lazy(() =>
+  z.object({
+    within: parsed(given => (given === 'never' ? null : parseDuration(given))).meta({
+      description: 'a duration such as `192h`, or `never`',
+      absent: '`48h`'
     })
   })
 )
@@ -77,14 +87,15 @@ export const backupRoutes: readonly RestRoute[] = [
     }
   }),
   route({
-    method: 'DELETE',
-    path: '/backup/report',
-    id: 'end_backups',
+    method: 'POST',
+    path: '/backup/expectation',
+    id: 'expect_backups',
     right: 'administer',
-    summary: 'says that backups have ended on purpose, so that none is expected',
+    summary: 'sets how long the cluster waits for a backup before it warns',
+    query: expectOptions,
     isStrict: true,
     errors: olderPeers,
-    answer: ({ api, signal }) => api.endBackups({ signal })
+    answer: ({ api, options: { within = defaultBackupWithinMs }, signal }) => api.expectBackups(within, { signal })
   })
 ]
 

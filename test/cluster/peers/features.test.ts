@@ -23,6 +23,7 @@ function refusal(reports: Readonly<Record<string, Pick<Report, 'version' | 'feat
       publications: () => false,
       trash: () => false,
       deny: () => false,
+      backups: () => false,
       names: () => false
     }
   })

@@ -32,6 +32,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       publications: () => false,
       trash: () => false,
       deny: () => false,
+      backups: () => false,
       names: () => false
     }
   })

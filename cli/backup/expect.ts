@@ -1,0 +1,25 @@
+/** `flotilla backup expect`: how long the cluster waits for a backup before it warns. */
+import { command } from '../command.ts'
+import { connect } from '../connection.ts'
+import { parseDurationOption } from '../option-values.ts'
+import { printJson, printLine, roughly } from '../output.ts'
+
+export const expectCommand = command({
+  command: 'expect <within>',
+  describe: 'Set how long "flotilla health" waits for the next backup before it warns',
+  builder: parser =>
+    parser
+      .positional('within', {
+        type: 'string',
+        demandOption: true,
+        describe: 'a duration, such as 8d for weekly backups, or never; at first it is 2d',
+        coerce: (text: string) => ({ ms: text === 'never' ? null : parseDurationOption(text) })
+      })
+      .example('flotilla backup expect never', 'backups have ended on purpose'),
+  async handler({ within: { ms }, ...options }) {
+    await using client = connect(options)
+    await client.expectBackups(ms)
+    if (options.json) return printJson({ within_ms: ms })
+    printLine(ms === null ? 'No backups are expected.' : `The cluster warns if no backup ends for ${roughly(ms)}.`)
+  }
+})

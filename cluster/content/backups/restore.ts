@@ -1,0 +1,231 @@
+/**
+ * Adds the items of a saved state that the cluster lacks. What the cluster has always wins, and what it has had stays removed: a backup is
+ * older than a revocation. Each item is agreed only if its name is still free, so a restore can be repeated, also by several at once.
+ */
+import type { Signed } from '../../../src/api.ts'
+import { type DenyRule, denyRulesMax } from '../../../src/content/deny.ts'
+import {
+  type RestoredItem,
+  type RestoreStateOptions,
+  type SavedKind,
+  type SavedList,
+  type SavedState,
+  type SavedToken,
+  savedPageMax
+} from '../../../src/content/saved-state.ts'
+import { invalid, isFault, tryParse } from '../../../src/errors.ts'
+import { linkText, publisherAddress, requirePublicationName } from '../../../src/publications.ts'
+import { batches } from '../../../src/runtime/batches.ts'
+import { multihashOf } from '../../../src/text/codec.ts'
+import { checkedToken, tokensMax } from '../../peers/tokens.ts'
+import { SigningKey } from '../../published/keys.ts'
+import { publicationsMax } from '../../publishing/publisher.ts'
+import { originsMax } from '../../state/backups.ts'
+import { decodeResult, encodeOperation } from '../../state/operations.ts'
+import type { Pinset } from '../../state/pinset.ts'
+import { digestOf } from '../../state/tokens.ts'
+import { requireDeniable, requireReason } from '../deny/refusals.ts'
+import type { Rules } from '../deny/rules.ts'
+import type { Ledger, LedgerParts } from './ledger.ts'
+
+export interface RestoreParts extends Omit<LedgerParts, 'pinset'> {
+  readonly pinset: Pick<Pinset, 'tokens' | 'denyRules' | 'denyRuleOf' | 'publications' | 'count' | 'trashCounts'>
+  readonly ledger: Ledger
+  readonly rules: Pick<Rules, 'preview'>
+}
+
+/** `detail` completes a sentence that begins with the item, such as "The token acme". */
+export type Outcome = Pick<RestoredItem, 'status' | 'detail'>
+
+interface Step {
+  readonly kind: SavedKind
+  readonly name: string
+  readonly run: () => Promise<Outcome>
+}
+
+export const restored: Outcome = { status: 'restored', detail: '' }
+export const present: Outcome = { status: 'present', detail: '' }
+const removed: Outcome = {
+  status: 'superseded',
+  detail: 'was left out, because it was removed from this cluster or left out before: --bring-back-removed restores it'
+}
+const stepsAtOnce = 16
+/** For the block index, which a peer builds only when it is needed. */
+const indexWaitMs = 60_000
+/** Added to the sequence number of a list, in case the clock of the saved cluster was ahead. */
+const marginSeconds = 3_600
+const sequenceMax = 2 ** 52
+
+/** One call. */
+export class Restoration {
+  readonly #parts: RestoreParts
+  readonly #page: SavedState
+  readonly #options: RestoreStateOptions & Signed
+  /** Items that are being added, so that concurrent steps keep to the limits. */
+  #adding = 0
+  /** Set once a search has given up waiting for the block index. */
+  #isIndexLate = false
+
+  constructor(parts: RestoreParts, page: SavedState, options: RestoreStateOptions & Signed = {}) {
+    this.#parts = parts
+    this.#page = page
+    this.#options = options
+  }
+
+  async run(): Promise<readonly RestoredItem[]> {
+    const { consensus, features, ledger, requireState, emit } = this.#parts
+    const { isTrial, completes = [], author, signal } = this.#options
+    const steps = this.#steps()
+    requireState()
+    await consensus.readBarrier({ signal })
+    features.require('backups', 'tokens, deny rules, published pinsets and names can be restored')
+    if (!isTrial) await this.#raiseListSequence()
+    const items: RestoredItem[] = []
+    try {
+      for await (const some of batches(steps, stepsAtOnce)) {
+        const settled = await Promise.allSettled(some.map(async ({ run, ...item }) => items.push({ ...item, ...(await run()) })))
+        for (const one of settled) if (one.status === 'rejected') throw one.reason
+      }
+    } finally {
+      const names = items.filter(({ status }) => status === 'restored').map(({ kind, name }) => `${kind.replace('_', ' ')} ${name}`)
+      const more = names.length > 5 ? ` and ${names.length - 5} more` : ''
+      if (names.length > 0 && !isTrial) emit('state restored', `restored from a backup: ${names.slice(0, 5).join(', ')}${more}`, { author })
+    }
+    if (!isTrial) for (const kind of new Set(completes)) await ledger.complete(kind, this.#page, { signal })
+    return items.sort((one, other) => (`${one.kind} ${one.name}` < `${other.kind} ${other.name}` ? -1 : 1))
+  }
+
+  /** Checks the whole page. @throws ClusterError `invalid` */
+  #steps(): readonly Step[] {
+    const { origins, takenAt, prefix, tokens, denyRules, lists } = this.#page
+    if (origins.length === 0 || origins.length > originsMax || takenAt < 0 || [prefix, ...origins].some(text => text.length > 200))
+      throw invalid('this is no saved state: it needs its origins and its time')
+    if ([tokens, denyRules, lists].some(items => items.length > savedPageMax))
+      throw invalid(`a page has at most ${savedPageMax} items of each kind`)
+    const step = (kind: SavedKind, name: string, prepare: () => Step['run']): Step => {
+      try {
+        return { kind, name, run: prepare() }
+      } catch (error) {
+        throw isFault(error, 'invalid') ? invalid(`the saved ${kind.replace('_', ' ')} ${name.slice(0, 100)}: ${error.message}`) : error
+      }
+    }
+    return [
+      ...denyRules.map(rule => step('deny_rule', rule.cid, () => this.#rule(rule))),
+      ...tokens.map(token => step('token', token.name, () => this.#token(token))),
+      ...lists.map(list => step('list', list.name, () => this.#list(list)))
+    ]
+  }
+
+  #token(token: SavedToken): Step['run'] {
+    const { pinset } = this.#parts
+    const operation = encodeOperation({
+      type: 'token',
+      change: { verb: 'swap', name: token.name, basedOn: null, token: checkedToken(token) }
+    })
+    const run = async (): Promise<Outcome> => {
+      const own = pinset.tokens.byName.get(token.name)
+      if (own !== undefined && digestOf(own) === digestOf(token)) return present
+      if (own !== undefined && (own.createdAt === token.createdAt || this.#hasHad('token', token)))
+        return {
+          status: 'superseded',
+          detail: `has ${own.hash === token.hash ? 'other settings' : 'another secret'} here, and stays as it is`
+        }
+      if (own !== undefined)
+        return conflict(`is another one here, so the saved secret does not work: remove it, and restore again with --bring-back-removed`)
+      if (this.#isRemoved('token', token)) return removed
+      return (await this.#add(operation, { count: pinset.tokens.byName.size, most: tokensMax })) ?? run()
+    }
+    return run
+  }
+
+  #rule(rule: DenyRule): Step['run'] {
+    const { pinset } = this.#parts
+    requireDeniable(rule.cid)
+    requireReason(rule.reason)
+    if (rule.createdBy.length > 200 || !rule.createdBy.isWellFormed()) throw invalid('its author is not valid')
+    const operation = encodeOperation({ type: 'deny', change: { multihash: multihashOf(rule.cid), rule } })
+    return async () => {
+      if (pinset.denyRuleOf(rule.cid) !== undefined) return present
+      if (this.#isRemoved('deny_rule', rule)) return removed
+      const harm = pinset.count + pinset.trashCounts.held === 0 ? undefined : await this.#harmOf(rule)
+      if (harm !== undefined) return conflict(`was left out, because ${harm}: "flotilla deny add ${rule.cid}" adds it`)
+      return (await this.#add(operation, { count: pinset.denyRules.size, most: denyRulesMax })) ?? present
+    }
+  }
+
+  /** Why a rule might take something away from this cluster. */
+  async #harmOf({ cid }: DenyRule): Promise<string | undefined> {
+    const options = { waitMs: this.#isIndexLate ? 0 : indexWaitMs, signal: this.#options.signal }
+    for await (const { found, unindexed, unsearched, done } of this.#parts.rules.preview(cid, options)) {
+      if (found > 0) return 'it would take down pins of this cluster'
+      if (done && unindexed === 0 && unsearched.length === 0) return undefined
+    }
+    this.#isIndexLate = true
+    return 'not all pins of this cluster could be searched for it'
+  }
+
+  #list({ key, ipns, sequence, ...options }: SavedList): Step['run'] {
+    const { pinset } = this.#parts
+    const { name, addresses } = options
+    requirePublicationName(name)
+    addresses.forEach(publisherAddress)
+    if (sequence > sequenceMax) throw invalid('its sequence number is too high')
+    const seed = key?.reveal() ?? SigningKey.newSeed()
+    const id = tryParse(() => new SigningKey(seed).ipnsName)
+    if (id === undefined || (key !== undefined && id !== ipns)) throw invalid('its key is damaged')
+    const operation = encodeOperation({ type: 'publication', change: { verb: 'add', publication: { ...options, seed, list: null } } })
+    const run = async (): Promise<Outcome> => {
+      const own = pinset.publications.get(name)
+      if (own !== undefined && new SigningKey(own.seed).ipnsName === ipns) return present
+      if (own !== undefined && key === undefined && own.createdAt === options.createdAt) return present
+      if (own !== undefined) {
+        const isReplaced = own.createdAt !== options.createdAt && this.#hasHad('list', options)
+        const detail = `has another key here. For the old link: "flotilla publish rm ${name}", and restore again with --bring-back-removed`
+        return { status: isReplaced ? 'superseded' : 'conflict', detail }
+      }
+      if (this.#isRemoved('list', options)) return removed
+      const outcome = await this.#add(operation, { count: pinset.publications.size, most: publicationsMax })
+      if (outcome !== restored || key !== undefined) return outcome ?? run()
+      const link = this.#options.isTrial ? '' : ` ${linkText({ ipns: id, addresses })}`
+      return { status: 'restored', detail: `gets a new key, so its followers need the new link${link}` }
+    }
+    return run
+  }
+
+  /** Followers accept no lower sequence number than they have seen, and the saved cluster went on to sign up to one list a second. */
+  async #raiseListSequence(): Promise<void> {
+    const { pinset, ledger, nowMs } = this.#parts
+    const { lists, takenAt } = this.#page
+    if (lists.every(({ name }) => pinset.publications.has(name))) return
+    const restoredAt = nowMs()
+    const saved = Math.max(...lists.map(({ sequence }) => sequence))
+    const least = Math.max(saved + Math.ceil(Math.max(0, restoredAt - takenAt) / 1_000), Math.floor(restoredAt / 1_000)) + marginSeconds
+    await ledger.change(row => ({ ...row, lists: { restoredAt, sequence: Math.max(least, row.lists?.sequence ?? 0) } }), this.#options)
+  }
+
+  #hasHad(kind: SavedKind, item: Parameters<Ledger['hasHad']>[1]): boolean {
+    return this.#parts.ledger.hasHad(kind, item, this.#page)
+  }
+
+  #isRemoved(kind: SavedKind, item: Parameters<Ledger['hasHad']>[1]): boolean {
+    return !this.#options.withRemoved && this.#hasHad(kind, item)
+  }
+
+  /** @returns `undefined` if its name was taken meanwhile */
+  async #add(operation: Uint8Array, { count, most }: { readonly count: number; readonly most: number }): Promise<Outcome | undefined> {
+    const { isTrial, signal } = this.#options
+    if (count + this.#adding >= most) return conflict(`was left out, because this cluster has ${most} of them, and no more are possible`)
+    if (isTrial) return restored
+    this.#adding++
+    try {
+      const { result } = await this.#parts.consensus.propose(operation, { signal })
+      return decodeResult(result).status === 'done' ? restored : undefined
+    } finally {
+      this.#adding--
+    }
+  }
+}
+
+export function conflict(detail: string): Outcome {
+  return { status: 'conflict', detail }
+}

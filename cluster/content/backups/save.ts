@@ -1,0 +1,44 @@
+/** Reads the agreed state beside the pins for a backup. */
+import type { Signed } from '../../../src/api.ts'
+import { type SavedList, type SavedPage, type SaveStateOptions, savedPages, stateUnder } from '../../../src/content/saved-state.ts'
+import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
+import { Secret } from '../../../src/secret.ts'
+import { SigningKey } from '../../published/keys.ts'
+import type { Pinset } from '../../state/pinset.ts'
+import type { AgreedPublication } from '../../state/publications.ts'
+import { removingHash } from '../../state/tokens.ts'
+import type { Ledger, LedgerParts } from './ledger.ts'
+
+export interface SaveParts extends Pick<LedgerParts, 'consensus' | 'nowMs' | 'emit'> {
+  readonly pinset: Pick<Pinset, 'tokens' | 'denyRules' | 'publications'>
+  readonly ledger: Pick<Ledger, 'origins'>
+}
+
+export async function* saveState(
+  { consensus, pinset, ledger, nowMs, emit }: SaveParts,
+  { prefix = '', withKeys = false, author, signal }: SaveStateOptions & Signed = {}
+): AsyncIterable<SavedPage> {
+  const origins = await ledger.origins({ signal })
+  await consensus.readBarrier({ signal })
+  // Without an `await`, so that all of it is of one moment.
+  const state = stateUnder(
+    {
+      ...{ origins, takenAt: nowMs(), prefix: '' },
+      tokens: [...pinset.tokens.byName.values()].filter(({ hash }) => hash !== removingHash),
+      denyRules: [...pinset.denyRules.values()],
+      lists: [...pinset.publications.values()].map(publication => savedList(publication, withKeys))
+    },
+    prefix
+  )
+  if (withKeys && state.lists.length > 0) emit('keys exported', 'private keys were read for a backup', { author })
+  const slicer = new TimeSlicer()
+  for (const page of savedPages(state)) {
+    signal?.throwIfAborted()
+    yield page
+    if (slicer.isOver) await slicer.next()
+  }
+}
+
+function savedList({ seed, list, ...options }: AgreedPublication, withKey: boolean): SavedList {
+  return { ...options, ipns: new SigningKey(seed).ipnsName, sequence: list?.sequence ?? 0, ...(withKey && { key: new Secret(seed) }) }
+}

@@ -1,0 +1,17 @@
+/** The age of the last complete backup. If backups stop or fail, that is among the problems. */
+import type { BackupStatus } from '../../../src/types.ts'
+import { section } from './components.ts'
+import { type Child, h } from './dom.ts'
+import { formatDateTime, formatDuration, plural, sanitize } from './format.ts'
+
+export function backupSection(status: BackupStatus | undefined): Child {
+  if (status === undefined) return false
+  const { completeAt, ageMs, last, dueAt } = status
+  const age =
+    completeAt === null || ageMs === null
+      ? ['There is no complete backup. ', h('code', 'flotilla backup create'), ' makes one.']
+      : ['The last complete backup is ', h('b', formatDuration(ageMs)), ` old: ${formatDateTime(completeAt)}.`]
+  const run =
+    last?.isComplete && h('small', `${plural(last.pins, 'pin')}, to ${last.target === 'folder' ? 'a folder' : sanitize(last.target)}`)
+  return section('Backup', run, h('p', age, last !== null && dueAt === null && ' No further backups are expected.'))
+}
