@@ -682,6 +682,8 @@ export interface ImportOptions {
   /** Replication factors that override those of all pins; give both or none. */
   readonly replicationMin?: number
   readonly replicationMax?: number
+  /** A new pin gets holders up to its maximum, beside those that it names. Otherwise these are enough if they reach its minimum. */
+  readonly isFilling?: boolean
   /** A dry run: only reports what would change. */
   readonly isTrial?: boolean
 }

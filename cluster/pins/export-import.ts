@@ -74,8 +74,8 @@ export class ExportImport {
       done
     })
     let outcome: { readonly error?: unknown } | undefined
-    const { existing = 'replace', isTrial = false } = options
-    const work = this.#merge(pins, { existing, isTrial, factors, tally, expired, signal: ended }).then(
+    const { existing = 'replace', isTrial = false, isFilling = false } = options
+    const work = this.#merge(pins, { existing, isTrial, isFilling, factors, tally, expired, signal: ended }).then(
       () => (outcome = {}),
       error => (outcome = { error })
     )
@@ -147,7 +147,7 @@ export class ExportImport {
   async #importBatch(batch: readonly Pin[], options: MergeOptions): Promise<Merged> {
     const candidates = this.#parts.candidates()
     const pins = batch.map(pin => this.#withFactors(pin, options.factors))
-    const records = pins.map(pin => recordOf(placed(pin, { before: undefined, candidates })))
+    const records = pins.map(pin => recordOf(placed(pin, { before: undefined, candidates, isFilling: options.isFilling })))
     const named = records.map((record, at) => (record.pin.allocations === pins[at]?.allocations ? undefined : pins[at]?.allocations))
     // Keep only the bytes of an entry while it is in flight. The pins of sixteen entries would fill V8's young generation, and be
     // promoted to the old one.
@@ -278,6 +278,7 @@ interface MergeOptions {
   /** Replication factors for all pins, instead of their own. */
   readonly factors: Factors | undefined
   readonly isTrial: boolean
+  readonly isFilling: boolean
   readonly signal: AbortSignal
 }
 

@@ -7,10 +7,16 @@ import type { Factors } from '../placement/replication.ts'
 /**
  * The present holders stay. If they are too few, those that `pin` names are added, and if these
  * are too few as well, others as for a new pin. Only members count.
+ *
+ * @param options.isFilling only the maximum is enough
  */
 export function placed(
   pin: Pin,
-  { before, candidates }: { readonly before: Pin | undefined; readonly candidates: readonly Candidate[] }
+  {
+    before,
+    candidates,
+    isFilling = false
+  }: { readonly before: Pin | undefined; readonly candidates: readonly Candidate[]; readonly isFilling?: boolean }
 ): Pin {
   const { cid, replicationMin: min, replicationMax: max } = pin
   if (pin.type === 'pin' ? min === -1 : pin.allocations.length === 0)
@@ -23,7 +29,7 @@ export function placed(
     return { ...pin, allocations: relocate({ cid, replicationMin: min, replicationMax: max, current, preferred: [], candidates }) }
   }
   const known = present.length >= min ? present : [...new Set([...present, ...members(pin.allocations)])]
-  const isEnough = known.length >= min && known.length <= max
+  const isEnough = known.length >= (isFilling ? max : min) && known.length <= max
   return { ...pin, allocations: isEnough ? known.toSorted() : chosen(known, { cid, min, max, candidates }) }
 }
 

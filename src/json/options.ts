@@ -51,8 +51,13 @@ export function writePinOptions(options: PinOptions): URLSearchParams {
   return query
 }
 
-export function writeImportOptions({ existing, replicationMin, replicationMax }: ImportOptions): URLSearchParams {
-  return queryOf({ existing, 'replication-min': replicationMin || undefined, 'replication-max': replicationMax || undefined })
+export function writeImportOptions({ existing, replicationMin, replicationMax, isFilling }: ImportOptions): URLSearchParams {
+  return queryOf({
+    existing,
+    fill: isFilling,
+    'replication-min': replicationMin || undefined,
+    'replication-max': replicationMax || undefined
+  })
 }
 
 /**

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { invalid } from '../../../src/errors.ts'
 import type { ImportOptions } from '../../../src/types.ts'
 import { lazy, type OutputOf } from '../lazy-schema.ts'
-import { oneOf } from './kinds.ts'
+import { flag, oneOf } from './kinds.ts'
 import { copies } from './pin-options.ts'
 
 export const importOptions = lazy(() =>
@@ -12,6 +12,10 @@ export const importOptions = lazy(() =>
       description: 'what happens to existing pins: `replace`; `replace-all`, so that pins may also end earlier than now; `keep`',
       absent: '`replace`'
     }),
+    fill: flag().meta({
+      description: '`true`: a new pin gets holders up to its maximum, beside those that it names',
+      absent: 'named holders are enough if they reach the minimum'
+    }),
     'replication-min': copies().meta({ description: 'for all pins; both or none', absent: 'those of each pin' }),
     'replication-max': copies().meta({ description: 'for all pins; both or none', absent: 'those of each pin' })
   })
@@ -19,11 +23,12 @@ export const importOptions = lazy(() =>
 
 /** @throws ClusterError `invalid` */
 export function importOptionsOf(asked: OutputOf<typeof importOptions>): ImportOptions {
-  const { existing, 'replication-min': replicationMin, 'replication-max': replicationMax } = asked
+  const { existing, fill, 'replication-min': replicationMin, 'replication-max': replicationMax } = asked
   if ((replicationMin === undefined) !== (replicationMax === undefined))
     throw invalid('replication-min and replication-max of an import go together: give both or none')
   return {
     ...(existing && { existing }),
+    ...(fill && { isFilling: true }),
     ...(replicationMin !== undefined && { replicationMin }),
     ...(replicationMax !== undefined && { replicationMax })
   }

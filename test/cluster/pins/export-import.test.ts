@@ -135,6 +135,21 @@ test('allocations that fit stay; others are made of members, the same ones the n
   assert.equal(again?.unchanged, given.length, 'a peer that became full keeps what it holds')
 })
 
+test('a filling import keeps the holder that a new pin names, and adds others up to the maximum', async () => {
+  await using peers = await three()
+  const peer = peers.get(1)
+  const named = peer.consensus
+    .status()
+    .members.slice(0, 1)
+    .map(({ id }) => id)
+  const asked = { replicationMin: 1, replicationMax: 2, allocations: named }
+  const holdersOf = (given: readonly Pin[]) => Promise.all(given.map(async ({ cid }) => (await peer.pinset.get(cid))?.allocations ?? []))
+  await imported(transferOf(peer), pins(0, 1, asked))
+  await imported(transferOf(peer), pins(0, 20, asked), { isFilling: true })
+  assert.deepEqual(await holdersOf(pins(0, 1)), [named], 'an existing pin keeps its holders')
+  for (const holders of await holdersOf(pins(1, 20))) assert.ok(holders.length === 2 && named.every(id => holders.includes(id)))
+})
+
 test('the factors of an import override those of the pins, and a pin that wants more copies than there are peers gets one on each', async () => {
   await using peers = await three()
   const peer = peers.get(1)
