@@ -79,6 +79,7 @@ const commands = [
   lazy('health', 'List problems; the exit code is 1 if there are any', () => import('./commands/health/health.ts')),
   lazy('events', 'Show recent decisions of the peers, and problems that began or ended', () => import('./commands/health/events.ts')),
   lazy('state', 'Export and import all pins', () => import('./state/state.ts')),
+  lazy('backup', 'Back up content and state to a folder or S3, and restore them', () => import('./commands/backup/backup.ts')),
   lazy('publish [name]', 'Publish pins, so that anybody can hold copies', () => import('./commands/publish.ts')),
   lazy('follow [link]', 'Hold a share of the pins that somebody else publishes, in your own Kubo', () => import('./follow/follow.ts')),
   lazy('token', 'Make, change, list and remove tokens for the ports', () => import('./commands/token.ts')),

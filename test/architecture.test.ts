@@ -23,7 +23,8 @@ const entrances = [
 /** One owner per dependency: a package, and the files that may import it. */
 const owners: readonly (readonly [RegExp, RegExp])[] = [
   [/^(libp2p|@libp2p\/(?!interface$).+|@multiformats\/multiaddr|@noble\/ciphers.*)$/, /^cluster\/net\//],
-  [/^(rocksdb|classic-level|abstract-level)$/, /^cluster\/state\//],
+  [/^(rocksdb|classic-level|abstract-level)$/, /^(cluster\/state\/|cli\/backup\/repository\/local-index\.ts$)/],
+  [/^aws4fetch$/, /^cli\/backup\/repository\/s3-target\.ts$/],
   [/^fastify$/, /^proxy\//],
   [/^(ipfs-unixfs-importer|@fastify\/busboy)$/, /^cli\/up\/built-in-node\//],
   [/^kubo-rpc-client$/, /^cli\/up\/local-kubo\.ts$/],

@@ -1,0 +1,103 @@
+/** Finds damage, and records it in the target: `ls` then shows it, and the next create stores those blocks again, on whichever machine. */
+import { refused } from '../../../src/errors.ts'
+import type { Cid } from '../../../src/types.ts'
+import { sizeOf } from '../../output.ts'
+import { type Pack, readCatalog, type Snapshot, viewOf, writeRecord } from './catalog.ts'
+import type { Verdict } from './documents.ts'
+import { inOrder } from './in-order.ts'
+import { sectionOf } from './index-file.ts'
+import { damageOf, overlaps, readIndex, readPack } from './pack-reader.ts'
+import type { Root } from './parts.ts'
+import type { Repository } from './repository.ts'
+import { isLasting, type StoredBlocks } from './stored-blocks.ts'
+import { Survey } from './survey.ts'
+import { ignoring } from './target.ts'
+
+export interface CheckOptions {
+  /** Whether to read a pack, and verify its blocks. */
+  readonly reads: (pack: string) => boolean
+  /** A block without an intact copy, in a pack that is damaged or lost. */
+  readonly onDamagedBlock?: (block: { readonly cid: Cid; readonly pack: string }) => void
+  /** @param pin.blocks the first that it lacks */
+  readonly onDamagedPin?: (pin: { readonly snapshot: Snapshot; readonly root: Root; readonly blocks: readonly Cid[] }) => void
+}
+
+export interface CheckResult {
+  /** By snapshot, the oldest first. */
+  readonly verdicts: Readonly<Record<string, Verdict>>
+  /** That snapshots use. */
+  readonly blocks: number
+  readonly packs: number
+  readonly read: { readonly packs: number; readonly bytes: number }
+  readonly rebuiltIndexes: number
+  /** `isNew`: no earlier check has recorded all of its damage. */
+  readonly damagedPacks: readonly { readonly name: string; readonly isMissing: boolean; readonly isNew: boolean }[]
+  /** `false` if there was something to record, and the target refused it. */
+  readonly isRecorded: boolean
+}
+
+/** @throws ClusterError `refused` if a prune has run meanwhile */
+export async function check(repository: Repository, { reads, onDamagedBlock, onDamagedPin }: CheckOptions): Promise<CheckResult> {
+  const { target } = repository
+  const { signal, clock } = repository.options
+  await using blocks = await repository.openBlocks()
+  const { catalog } = blocks
+  const packs = [...catalog.packs.values()].filter(({ isRetired }) => !isRetired)
+  const read = await verifyPacks(
+    repository,
+    blocks,
+    packs.filter(({ name, file }) => file && reads(name))
+  )
+  await requireNoPrune(repository, blocks)
+
+  const damaged = packs.filter(pack => blocks.damageIn(pack).length > 0)
+  for (const pack of damaged)
+    for (const entry of (await readIndex(target, pack, { mayWrite: false, signal }))?.entries ?? [])
+      if (overlaps(blocks.damageIn(pack), sectionOf(entry)) && !blocks.findNow(entry.cid)?.copies[0].isSound)
+        onDamagedBlock?.({ cid: entry.cid, pack: pack.name })
+
+  const survey = new Survey(repository, blocks, isLasting)
+  const verdicts: Record<string, Verdict> = {}
+  for (const snapshot of catalog.snapshots)
+    verdicts[snapshot.id] = await survey.judge(snapshot, root => onDamagedPin?.({ snapshot, root, blocks: survey.lackedBy(root) }))
+  await requireNoPrune(repository, blocks)
+
+  const news = damaged.flatMap(({ name, damage }) => {
+    const ranges = blocks.found.get(name)?.filter(([from, to]) => !damage.some(known => known[0] <= from && to <= known[1])) ?? []
+    return ranges.length > 0 ? [[name, ranges] as const] : []
+  })
+  const healed = [...blocks.found].filter(([, ranges]) => ranges.length === 0)
+  const changed = catalog.snapshots.filter(({ id, verdict }) => verdicts[id] !== verdict)
+  const isLoss = news.length > 0 || changed.some(({ id }) => verdicts[id] !== 0)
+  const record = { isLoss, ...viewOf(catalog), retired: [], damaged: Object.fromEntries([...news, ...healed]), verdicts }
+  const isRecorded =
+    (!isLoss && changed.length + healed.length === 0) ||
+    (await writeRecord(target, record, { after: catalog, wallMs: clock.wallMs(), signal }).catch(ignoring('denied', 'full'))) !== undefined
+  const damagedPacks = damaged.map(({ name, file }) => ({ name, isMissing: file === undefined, isNew: name in record.damaged }))
+  return { verdicts, blocks: survey.blocks, packs: packs.length, read, rebuiltIndexes: blocks.rebuilt.size, damagedPacks, isRecorded }
+}
+
+/** Adds what it finds to `blocks.found`. */
+async function verifyPacks({ target, options }: Repository, blocks: StoredBlocks, packs: readonly Pack[]): Promise<CheckResult['read']> {
+  const { signal, onProgress } = options
+  const total = packs.reduce((sum, { bytes }) => sum + bytes, 0)
+  const read = { packs: 0, bytes: 0 }
+  const load = (pack: Pack) => Promise.all([pack, readPack(target, pack, { signal }), readIndex(target, pack, { mayWrite: false, signal })])
+  for await (const [pack, bytes, index] of inOrder(packs, 3, load)) {
+    const damage = damageOf(pack, bytes ?? Buffer.alloc(0), index?.entries ?? [])
+    if (damage.length + pack.damage.length > 0) blocks.found.set(pack.name, damage)
+    read.packs++
+    read.bytes += pack.bytes
+    onProgress(`reading packs: ${sizeOf(read.bytes)} of ${sizeOf(total)}`)
+  }
+  return read
+}
+
+/** What a prune has deleted while this process was suspended would look like damage. */
+async function requireNoPrune({ target, options }: Repository, { catalog }: StoredBlocks): Promise<void> {
+  const now = await readCatalog(target, options)
+  const ids = new Set(now.snapshots.map(({ id }) => id))
+  const isPruned = now.records.entries().some(([id, { retired }]) => !catalog.records.has(id) && retired.length > 0)
+  if (isPruned || catalog.snapshots.some(({ id }) => !ids.has(id)))
+    throw refused(`${target.location} was pruned during this check: run the command again`)
+}

@@ -1,0 +1,247 @@
+/**
+ * Removes snapshots, and the blocks that only they have used.
+ *
+ * A pack is deleted only after a record has retired it, and a listing after that has shown no snapshot and no record that the plan does not
+ * know. A create does the reverse (`draft.ts`). So one of the two gives way, whatever the locks say, and however long either is suspended.
+ */
+import { flawOf } from '../../../src/content/blocks/verify.ts'
+import { refused } from '../../../src/errors.ts'
+import { sizeOf } from '../../output.ts'
+import { manifestFile, type Pack, packFile, recordIds, type Snapshot, startFile, type Unfinished, viewOf, writeRecord } from './catalog.ts'
+import { idPattern, newId, type Verdict } from './documents.ts'
+import { inOrder } from './in-order.ts'
+import { sectionOf } from './index-file.ts'
+import { readIndex, readPack } from './pack-reader.ts'
+import { PackWriter } from './pack-writer.ts'
+import type { Repository } from './repository.ts'
+import { countsAsComplete, keptBy, type Policy, seriesOf } from './retention.ts'
+import type { StoredBlocks } from './stored-blocks.ts'
+import { Survey } from './survey.ts'
+
+export interface PruneOptions {
+  /** Without one, all snapshots are kept. */
+  readonly policy?: Policy | undefined
+  /** Ids of snapshots that go whatever the policy says. */
+  readonly remove?: readonly string[]
+  /** Rewrite every pack with an unused block, not only those that are less than half used. */
+  readonly isCompact?: boolean
+}
+
+export interface PrunePlan {
+  /** With the rules that keep each. */
+  readonly kept: ReadonlyMap<Snapshot, readonly string[]>
+  readonly removed: readonly Snapshot[]
+  /** Packs of which nothing is used. */
+  readonly unused: readonly Pack[]
+  /** Packs whose used blocks move to new ones. */
+  readonly rewritten: readonly Pack[]
+  /** Of packs. */
+  readonly freedBytes: number
+  /** Of unused packs that an interrupted create can go on with. */
+  readonly resumableBytes: number
+  /** Deletes nothing that a kept snapshot needs, wherever it fails or is killed. The next prune does the rest. */
+  run(): Promise<void>
+}
+
+/** For so long after its last pack, the work of an interrupted create is kept. */
+export const resumableMs = 14 * 86_400_000
+/** Rewritten packs are deleted after so many, which bounds the extra space. */
+const roundPacks = 64
+
+/** Changes nothing. @throws ClusterError `refused` if a snapshot that would be kept is worse than the catalog says */
+export async function planPrune(repository: Repository, blocks: StoredBlocks, options: PruneOptions): Promise<PrunePlan> {
+  const { catalog } = blocks
+  const kept = choose(catalog.snapshots, options)
+  // A retired pack is still there, and what is used of it is copied.
+  const survey = new Survey(repository, blocks, ({ isSound }) => isSound)
+  const verdicts: Record<string, Verdict> = {}
+  for (const snapshot of kept.keys()) {
+    const { id, state } = snapshot
+    const verdict = await survey.judge(snapshot)
+    if (verdict === 'unreadable')
+      throw refused(`nothing was pruned, because the snapshot ${id} cannot be read, so its blocks are unknown: add --remove ${id}`)
+    if (verdict > 0 && state !== 'damaged') throw damageFound(`the snapshot ${id} lacks blocks`)
+    verdicts[id] = verdict
+  }
+
+  const resumable = new Set(catalog.unfinished.filter(run => isResumable(run, repository, blocks)).map(({ id }) => id))
+  const [unused, rewritten]: [Pack[], Pack[]] = [[], []]
+  let [freedBytes, resumableBytes] = [0, 0]
+  for (const pack of catalog.packs.values()) {
+    const { bytes = 0, hasDamagedBlock = false } = survey.usage.get(pack.name) ?? {}
+    const isFlawed = pack.isRetired || blocks.damageIn(pack).length > 0
+    const isSparse = options.isCompact ? pack.bytes - bytes > headerBytesMax : bytes < pack.bytes / 2
+    if (hasDamagedBlock && !pack.isRetired) continue
+    if (!isFlawed && resumable.has(runOf(pack))) resumableBytes += bytes === 0 ? pack.bytes : 0
+    else if (bytes === 0 || isFlawed || isSparse) {
+      ;(bytes === 0 ? unused : rewritten).push(pack)
+      freedBytes += Math.max(0, (pack.file?.bytes ?? 0) - bytes)
+    }
+  }
+  const orphans = catalog.unfinished.flatMap(({ id, files }) =>
+    files.flatMap(({ name }) => (name === startFile && resumable.has(id) ? [] : `snapshots/${id}/${name}`))
+  )
+  const removed = catalog.snapshots.filter(snapshot => !kept.has(snapshot))
+  const run = () => new Pruning(repository, blocks, { survey, verdicts }).run({ removed, unused, rewritten, orphans })
+  return { kept, removed, unused, rewritten, freedBytes, resumableBytes, run }
+}
+
+/** More than the header of a pack, and less than the header with any section. */
+const headerBytesMax = 32
+
+function choose(snapshots: readonly Snapshot[], { policy, remove = [] }: PruneOptions): PrunePlan['kept'] {
+  const unknown = remove.find(id => !snapshots.some(snapshot => snapshot.id === id))
+  if (unknown !== undefined) throw refused(`there is no snapshot ${unknown}: flotilla backup ls lists them`)
+  const left = snapshots.filter(({ id }) => !remove.includes(id))
+  const last = snapshots.findLast(countsAsComplete)
+  if (last !== undefined && !left.some(countsAsComplete))
+    throw refused(`${last.id} is the last complete snapshot, and is never removed: make a new one first`)
+  const rules = policy && keptBy(policy, left)
+  return new Map(left.flatMap(snapshot => (rules?.has(snapshot.id) === false ? [] : [[snapshot, [...(rules?.get(snapshot.id) ?? [])]]])))
+}
+
+/** No later run of its series has ended, and it is recent by the clock of the target. */
+function isResumable({ id, start, files }: Unfinished, { lock, options }: Repository, { catalog }: StoredBlocks): boolean {
+  if (start === undefined || catalog.snapshots.some(other => other.sequence > start.sequence && seriesOf(other) === seriesOf(start)))
+    return false
+  const sinceMs = (lock?.targetMs ?? options.clock.wallMs()) - resumableMs
+  // The packs of an earlier attempt stay as long as a later one relies on them.
+  const later = catalog.unfinished.filter(
+    other => other.start && other.start.sequence > start.sequence && seriesOf(other.start) === seriesOf(start)
+  )
+  if ([...files, ...later.flatMap(({ files }) => files)].some(({ modifiedMs }) => modifiedMs > sinceMs)) return true
+  return catalog.packs.values().some(pack => runOf(pack) === id && (pack.file?.modifiedMs ?? 0) > sinceMs)
+}
+
+function runOf({ name }: Pack): string {
+  return name.split('-', 2).join('-')
+}
+
+function damageFound(what: string): Error {
+  return refused(
+    `the prune has stopped, because ${what}: run flotilla backup check --read-data, then flotilla backup create, which repairs`
+  )
+}
+
+class Pruning {
+  readonly #repository: Repository
+  readonly #blocks: StoredBlocks
+  readonly #survey: Survey
+  readonly #verdicts: Readonly<Record<string, Verdict>>
+  readonly #writer: PackWriter
+  /** The records in the target, as far as this run knows. */
+  #records: readonly string[]
+  readonly #deleted = new Set<string>()
+
+  constructor(repository: Repository, blocks: StoredBlocks, { survey, verdicts }: { survey: Survey; verdicts: Record<string, Verdict> }) {
+    const { clock, packBytes, signal } = repository.options
+    this.#repository = repository
+    this.#blocks = blocks
+    this.#survey = survey
+    this.#verdicts = verdicts
+    this.#writer = new PackWriter({ target: repository.target }, { runId: newId(clock.wallMs()), packBytes, signal })
+    this.#records = [...blocks.catalog.records.keys()]
+  }
+
+  async run({ removed, unused, rewritten, orphans }: Pick<PrunePlan, 'removed' | 'unused' | 'rewritten'> & { orphans: readonly string[] }) {
+    const { target, options } = this.#repository
+    // A check may have found since that the kept snapshots are the damaged ones.
+    if (await this.#hasNewRecord(this.#records)) throw this.#overtaken()
+    await this.#repository.removeLeftovers()
+    for (const { id, files } of removed) {
+      options.onProgress(`removing the snapshot ${id}`)
+      // Without its manifest but with this file, it would look like an interrupted run.
+      const names = new Set([startFile, manifestFile, ...files.map(({ name }) => name)])
+      for (const name of names) await target.delete(`snapshots/${id}/${name}`, options)
+    }
+    // What needs no copying goes first, so that a full target gets space. But our first record says that the kept snapshots do not need the
+    // packs which an earlier prune has retired.
+    const { true: retired = [], false: sparse = [] } = Object.groupBy(rewritten, ({ isRetired }) => `${isRetired}` as const)
+    await this.#copy(retired)
+    const isUnverified = this.#blocks.catalog.snapshots.some(({ id, verdict }) => id in this.#verdicts && verdict !== this.#verdicts[id])
+    if (unused.length + retired.length + orphans.length > 0 || isUnverified) await this.#delete([...unused, ...retired], orphans)
+    for (let at = 0; at < sparse.length; at += roundPacks) {
+      const packs = sparse.slice(at, at + roundPacks)
+      await this.#copy(packs, `rewriting packs ${at + 1} to ${at + packs.length} of ${sparse.length}`)
+      await this.#delete(packs, [])
+    }
+  }
+
+  /** Copies the used blocks to new packs, verified. */
+  async #copy(packs: readonly Pack[], label = 'rewriting packs'): Promise<void> {
+    const { target, options } = this.#repository
+    const { signal, onProgress } = options
+    const load = (pack: Pack) =>
+      Promise.all([pack, readPack(target, pack, { signal }), readIndex(target, pack, { mayWrite: false, signal })])
+    try {
+      for await (const [pack, bytes, index] of inOrder(packs, 2, load)) {
+        let copiedBytes = 0
+        for (const { cid, offset, size, links } of index?.entries ?? []) {
+          const copy = this.#blocks.findNow(cid)?.copies[0]
+          if (copy?.pack.name !== pack.name || copy.offset !== offset || !copy.isSound || !this.#survey.isUsed(copy)) continue
+          const block = { cid, bytes: bytes?.subarray(offset, offset + size) ?? new Uint8Array() }
+          if (flawOf(block)) break
+          await this.#writer.put(block, links)
+          copiedBytes += offset + size - sectionOf(copy)[0]
+        }
+        if (copiedBytes !== this.#survey.usage.get(pack.name)?.bytes) throw damageFound(`the pack ${pack.name} is damaged or gone`)
+        onProgress(`${label}: ${sizeOf(this.#writer.written.bytes)} copied`)
+      }
+      await this.#writer.flush()
+    } finally {
+      await this.#writer.settled()
+    }
+  }
+
+  async #delete(packs: readonly Pack[], orphans: readonly string[]): Promise<void> {
+    const { target, options } = this.#repository
+    const { catalog, found } = this.#blocks
+    const retired = packs.map(({ name }) => name)
+    for (const name of retired) this.#deleted.add(name)
+    const view = viewOf(catalog, { added: this.#writer.stored, retired: this.#deleted })
+    const damaged = catalog.packs.values().flatMap(({ name, damage, file, bytes }) => {
+      // The listing shows a wrong size by itself, for as long as it is wrong.
+      const ranges = [...(file?.bytes === bytes ? damage : damage.slice(0, -1)), ...(found.get(name) ?? [])]
+      return ranges.length > 0 ? [[name, [...new Map(ranges.map(range => [range.join(), range])).values()]] as const] : []
+    })
+    const knows = [...new Set([...view.knows, ...this.#records])]
+    const record = { isLoss: true, ...view, knows, retired, damaged: Object.fromEntries(damaged), verdicts: this.#verdicts }
+    const id = await writeRecord(target, record, { after: catalog, wallMs: options.clock.wallMs(), signal: options.signal })
+    if ((await this.#hasNewRecord([...this.#records, id])) || (await this.#hasNewSnapshot())) {
+      await target.delete(`records/${id}.json`)
+      throw this.#overtaken()
+    }
+
+    // An index without its pack would look like a loss once the record is gone.
+    const files = [
+      ...orphans.map(name => [name]),
+      ...packs.map(({ name, indexFiles }) => [...new Set([...indexFiles, `index/${name}.idx`]), packFile(name)])
+    ]
+    const remove = async (names: readonly string[]) => {
+      for (const name of names) await target.delete(name, options)
+    }
+    let done = 0
+    for await (const _ of inOrder(files, 8, remove)) options.onProgress(`deleting: ${++done} of ${files.length}`)
+    // The new record says all that they said. The latest one stays for good, for a create that is still suspended.
+    await remove(this.#records.map(id => `records/${id}.json`))
+    this.#records = [id]
+  }
+
+  async #hasNewRecord(known: readonly string[]): Promise<boolean> {
+    return (await recordIds(this.#repository.target, this.#repository.options)).some(id => !known.includes(id))
+  }
+
+  async #hasNewSnapshot(): Promise<boolean> {
+    for await (const { name } of this.#repository.target.list('snapshots/', this.#repository.options)) {
+      const [id = '', file] = name.split('/')
+      if (file === manifestFile && idPattern.test(id) && !(id in this.#verdicts)) return true
+    }
+    return false
+  }
+
+  #overtaken(): Error {
+    return refused(
+      `the prune has stopped, because another command has written to ${this.#repository.target.location} meanwhile: run it again`
+    )
+  }
+}

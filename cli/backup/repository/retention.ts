@@ -1,0 +1,64 @@
+/** Which snapshots a prune keeps. */
+import { invalid } from '../../../src/errors.ts'
+import type { Snapshot } from './catalog.ts'
+
+const dayMs = 86_400_000
+
+/** The period that a snapshot falls into, in UTC. Weeks begin on Monday. */
+const periods = {
+  last: ({ id }) => id,
+  hourly: ({ time }) => Math.floor(time / 3_600_000),
+  daily: ({ time }) => Math.floor(time / dayMs),
+  // The first day of Unix time was a Thursday.
+  weekly: ({ time }) => Math.floor((time / dayMs + 3) / 7),
+  monthly: ({ time }) => new Date(time).toISOString().slice(0, 7),
+  yearly: ({ time }) => new Date(time).getUTCFullYear()
+} satisfies Record<string, (snapshot: Dated) => string | number>
+
+type Period = keyof typeof periods
+type Dated = Pick<Snapshot, 'id' | 'time' | 'cluster' | 'prefix' | 'isComplete' | 'state'>
+
+/** For each kind of period, how many of the latest that have a snapshot keep their last one. */
+export type Policy = Readonly<Partial<Record<Period, number>>>
+
+/** Parses the values of `--keep`: `7`, or `last=3,daily=7,monthly=12`. @throws ClusterError `invalid` */
+export function parsePolicy(texts: readonly string[]): Policy {
+  const policy: Partial<Record<Period, number>> = {}
+  for (const rule of texts.flatMap(text => text.split(','))) {
+    const [, name = 'last', count = '0'] = /^\s*(?:([a-z]+)[=:])?(\d{1,6})\s*$/.exec(rule) ?? []
+    if (!Object.hasOwn(periods, name) || Number(count) < 1)
+      throw invalid(`--keep takes a number from 1 on, or rules like daily=7,monthly=12 (${Object.keys(periods).join(', ')}), not "${rule}"`)
+    if (name in policy) throw invalid(`--keep has two rules for "${name}": expected one`)
+    policy[name as Period] = Number(count)
+  }
+  return policy
+}
+
+/** Snapshots of different clusters or prefixes hold different pins, so one does not replace another. */
+export function seriesOf({ cluster, prefix }: Pick<Snapshot, 'cluster' | 'prefix'>): string {
+  return JSON.stringify([cluster, prefix])
+}
+
+/** An unverified snapshot counts, because a prune verifies what it keeps before it removes anything. */
+export function countsAsComplete({ isComplete, state }: Dated): boolean {
+  return isComplete && (state === 'complete' || state === 'unverified')
+}
+
+/**
+ * Applies the policy to each series twice: to its complete snapshots, so that failed runs never push those out, and to all, so that the
+ * latest work stays although one pin is lost for good. Every rule keeps the last one.
+ *
+ * @param snapshots the oldest first
+ * @returns the rules that keep each, by id
+ */
+export function keptBy(policy: Policy, snapshots: readonly Dated[]): ReadonlyMap<string, ReadonlySet<string>> {
+  const kept = new Map<string, Set<string>>()
+  for (const series of Map.groupBy(snapshots.toReversed(), seriesOf).values())
+    for (const candidates of [series.filter(countsAsComplete), series])
+      for (const [name, periodOf] of Object.entries(periods)) {
+        const lastOfEach = Map.groupBy(candidates, (snapshot): string | number => periodOf(snapshot)).values()
+        for (const [last] of lastOfEach.take(policy[name as Period] ?? 0))
+          if (last) kept.set(last.id, (kept.get(last.id) ?? new Set()).add(name))
+      }
+  return kept
+}

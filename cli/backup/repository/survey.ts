@@ -1,0 +1,158 @@
+/**
+ * Walks the roots of snapshots through the index: which pins lack blocks, and which copies are in use. Unlike the walk of a backup it
+ * remembers every block, in one byte, so that what many snapshots share is visited once; and it goes on below a damaged block, whose links
+ * the index still has, so that a prune keeps what a repair will need.
+ */
+import { blockCid, inlineBytes } from '../../../src/content/blocks/cids.ts'
+import { linksOf } from '../../../src/content/blocks/links.ts'
+import { tryParse } from '../../../src/errors.ts'
+import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
+import type { Cid } from '../../../src/types.ts'
+import type { Snapshot } from './catalog.ts'
+import type { Verdict } from './documents.ts'
+import { sectionOf, unpackLinks } from './index-file.ts'
+import { isReadable, type Root } from './parts.ts'
+import type { Repository } from './repository.ts'
+import type { Copy, StoredBlocks } from './stored-blocks.ts'
+
+/** What the surveyed snapshots use of one pack. Of several copies of a block they use the best. */
+export interface Usage {
+  /** Of the sections of sound copies. */
+  bytes: number
+  /** It has the only trace of a block that is needed and damaged. */
+  hasDamagedBlock: boolean
+  /** Flags, by the ordinal of the copy. */
+  marks: Uint8Array
+}
+
+const [used, expanded, broken] = [1, 2, 4]
+/** Of the damaged blocks of one pin. */
+export const namedBlocksMax = 10
+
+interface Frame {
+  readonly copy: Copy | undefined
+  readonly links: Cid[]
+  isBroken: boolean
+}
+
+export class Survey {
+  /** By pack. */
+  readonly usage = new Map<string, Usage>()
+  /** That are in use. */
+  blocks = 0
+  readonly #repository: Repository
+  readonly #stored: StoredBlocks
+  readonly #counts: (copy: Copy) => boolean
+  readonly #slicer = new TimeSlicer()
+  #label = ''
+
+  /** @param counts whether a block is there, given its best copy */
+  constructor(repository: Repository, stored: StoredBlocks, counts: (copy: Copy) => boolean) {
+    this.#repository = repository
+    this.#stored = stored
+    this.#counts = counts
+  }
+
+  /** @param onDamagedPin is called for each saved pin that lacks a block */
+  async judge(snapshot: Snapshot, onDamagedPin?: (root: Root) => void): Promise<Verdict> {
+    const { target, options } = this.#repository
+    this.#label = `snapshot ${snapshot.id}`
+    if (!(await isReadable(target, snapshot, options))) return 'unreadable'
+    let damagedPins = 0
+    for await (const root of this.#repository.roots(snapshot)) {
+      // What was saved of a missing pin is kept, but it promises nothing.
+      if (!(await this.#isBroken(root)) || root.missing !== undefined) continue
+      damagedPins++
+      onDamagedPin?.(root)
+    }
+    return damagedPins
+  }
+
+  isUsed({ pack, ordinal }: Copy): boolean {
+    return ((this.usage.get(pack.name)?.marks[ordinal] ?? 0) & used) !== 0
+  }
+
+  /** The first blocks that a judged pin lacks. */
+  lackedBy({ cid, isDirect }: Root): readonly Cid[] {
+    const lacked: Cid[] = []
+    const open = new Set([blockCid(cid)])
+    for (const cid of open) {
+      const block = this.#stored.findNow(cid)
+      const inline = block ? undefined : inlineLinks(cid)
+      if (inline === undefined && !(block && this.#counts(block.copies[0])) && lacked.push(cid) === namedBlocksMax) break
+      if (isDirect || (block && (this.#mark(block.copies[0], 0) & broken) === 0)) continue
+      for (const link of block ? unpackLinks(block.links) : (inline ?? [])) open.add(link)
+    }
+    return lacked
+  }
+
+  /** Depth first, with its own stack, because a chain may be millions of blocks long. */
+  async #isBroken({ cid, isDirect }: Root): Promise<boolean> {
+    const top: Frame = { copy: undefined, links: [blockCid(cid)], isBroken: false }
+    const stack = [top]
+    for (let frame = stack.at(-1); frame !== undefined; frame = stack.at(-1)) {
+      if (this.#slicer.isOver) await this.#pause()
+      const link = frame.links.pop()
+      if (link !== undefined) {
+        const child = this.#enter(link, { isDirect })
+        if (typeof child === 'boolean') frame.isBroken ||= child
+        else stack.push(child)
+        continue
+      }
+      stack.pop()
+      if (!frame.isBroken) continue
+      if (frame.copy) this.#mark(frame.copy, broken)
+      ;(stack.at(-1) ?? top).isBroken = true
+    }
+    return top.isBroken
+  }
+
+  /** @returns whether the block is broken, if that is known without going below it */
+  #enter(cid: Cid, { isDirect }: Pick<Root, 'isDirect'>): Frame | boolean {
+    const block = this.#stored.findNow(cid)
+    if (block === undefined) {
+      const links = inlineLinks(cid)
+      return links === undefined || (!isDirect && { copy: undefined, links, isBroken: false })
+    }
+    const [copy] = block.copies
+    const isBroken = !this.#counts(copy)
+    const before = this.#mark(copy, isDirect ? used : used | expanded)
+    if (isDirect) return isBroken
+    return before & expanded ? (before & broken) !== 0 : { copy, links: unpackLinks(block.links), isBroken }
+  }
+
+  /** @returns the flags as they were */
+  #mark(copy: Copy, flags: number): number {
+    const { pack, ordinal, isSound } = copy
+    const usage = this.usage.get(pack.name) ?? { bytes: 0, hasDamagedBlock: false, marks: new Uint8Array() }
+    if (ordinal >= usage.marks.length) {
+      const marks = new Uint8Array(2 * ordinal + 1)
+      marks.set(usage.marks)
+      usage.marks = marks
+      this.usage.set(pack.name, usage)
+    }
+    const before = usage.marks[ordinal] ?? 0
+    usage.marks[ordinal] = before | flags
+    if (flags & ~before & used) {
+      const [from, to] = sectionOf(copy)
+      this.blocks++
+      if (isSound) usage.bytes += to - from
+      else usage.hasDamagedBlock = true
+    }
+    return before
+  }
+
+  /** Lets the lock be renewed. */
+  async #pause(): Promise<void> {
+    const { onProgress, signal } = this.#repository.options
+    onProgress(`${this.#label}: ${this.blocks} blocks so far`)
+    await this.#slicer.next()
+    signal?.throwIfAborted()
+  }
+}
+
+/** `undefined` unless the CID contains its block. */
+function inlineLinks(cid: Cid): Cid[] | undefined {
+  const bytes = inlineBytes(cid)
+  return bytes && tryParse(() => [...linksOf({ cid, bytes })])
+}

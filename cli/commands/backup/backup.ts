@@ -1,0 +1,46 @@
+/** `flotilla backup`, and `backup ls`. The code of the repository is loaded only by a command that needs it. */
+import type { Snapshot } from '../../backup/repository/catalog.ts'
+import { command, group } from '../../command.ts'
+import { counted, momentOf, noteLine, printJson, printLines, sizeOf, tableOf } from '../../output.ts'
+import { checkCommand } from './check.ts'
+import { pruneCommand } from './prune.ts'
+import { openRepository, snapshotJson, withTarget } from './repository.ts'
+
+const listCommand = command({
+  command: ['ls <target>', 'list <target>'],
+  describe: 'List the snapshots of a backup, the oldest first',
+  builder: parser =>
+    withTarget(parser).epilogue(
+      'STATE is "complete" if every pin was saved and no damage is known; "incomplete" if create could not save everything; "damaged" if ' +
+        'saved pins lack blocks; "unverified" if something was lost since the last check; "unreadable" if its own files are damaged.'
+    ),
+  async handler({ target, json }) {
+    await using session = await openRepository(target, 'list')
+    const { snapshots } = session.repository
+    session.progress.clear()
+    if (json) return void snapshots.map(snapshotJson).forEach(printJson)
+    if (snapshots.length === 0) return noteLine('The backup has no snapshot yet.')
+    const hasPrefixes = snapshots.some(({ prefix }) => prefix !== '')
+    const hasClusters = new Set(snapshots.map(({ cluster }) => cluster)).size > 1
+    const rowOf = (snapshot: Snapshot) => [
+      snapshot.id,
+      momentOf(snapshot.time),
+      snapshot.pins,
+      sizeOf(snapshot.written.bytes),
+      ...(hasClusters ? [snapshot.cluster.slice(-8)] : []),
+      ...(hasPrefixes ? [snapshot.prefix || '-'] : []),
+      describeState(snapshot)
+    ]
+    const head = ['SNAPSHOT', 'TIME', 'PINS', 'ADDED', ...(hasClusters ? ['CLUSTER'] : []), ...(hasPrefixes ? ['PREFIX'] : []), 'STATE']
+    printLines(tableOf(head, snapshots.map(rowOf)))
+    if (snapshots.some(({ state }) => state !== 'complete' && state !== 'incomplete'))
+      noteLine('flotilla backup check names what is damaged, and the next flotilla backup create repairs what the cluster still has.')
+  }
+})
+
+export const backupCommand = group('backup', [listCommand, checkCommand, pruneCommand])
+
+function describeState({ state, verdict, missingPins }: Snapshot): string {
+  if (state === 'damaged') return `damaged: ${counted(Number(verdict), 'pin')}`
+  return state === 'incomplete' && missingPins > 0 ? `incomplete: ${counted(missingPins, 'pin')}` : state
+}

@@ -1,0 +1,85 @@
+/** `flotilla backup prune`: its plan, the question, and the result. */
+import { invalid } from '../../../src/errors.ts'
+import { unlessAborted } from '../../../src/runtime/lifetime.ts'
+import type { Snapshot } from '../../backup/repository/catalog.ts'
+import type { PrunePlan } from '../../backup/repository/prune.ts'
+import { parsePolicy } from '../../backup/repository/retention.ts'
+import { command } from '../../command.ts'
+import { canAsk, confirm } from '../../confirm.ts'
+import { counted, momentOf, noteLine, printJson, printLine, printLines, sizeOf, tableOf } from '../../output.ts'
+import { openRepository, snapshotJson, withTarget } from './repository.ts'
+
+export const pruneCommand = command({
+  command: 'prune <target>',
+  describe: 'Remove old snapshots, and the blocks that only they have used',
+  builder: parser =>
+    withTarget(parser)
+      .option('keep', {
+        type: 'string',
+        array: true,
+        nargs: 1,
+        describe: 'A number of latest snapshots, or rules like last=3,daily=7,weekly=4,monthly=12; also hourly and yearly'
+      })
+      .option('remove', { type: 'string', array: true, nargs: 1, describe: 'A snapshot to remove, whatever --keep says' })
+      .option('compact', {
+        type: 'boolean',
+        default: false,
+        describe: 'Leave no unused block, as after a takedown. Otherwise only packs that are less than half used are rewritten'
+      })
+      .option('dry-run', { type: 'boolean', default: false, describe: 'Show what would be removed, and remove nothing' })
+      .option('yes', { alias: 'y', type: 'boolean', default: false, describe: 'Do not ask; a script needs this' })
+      .example('$0 backup prune /mnt/backup --keep daily=7,monthly=12', 'the last snapshot of each of 7 days and 12 months')
+      .epilogue(
+        'Periods are those of UTC, and count only if they have a snapshot. Each cluster and each prefix is counted by itself. ' +
+          'Snapshots that are not complete never push out complete ones.'
+      ),
+  async handler({ target, keep, remove = [], compact, dryRun, yes, json }) {
+    if (keep === undefined && remove.length === 0)
+      throw invalid('what should stay? Add --keep, such as --keep 7 or --keep daily=7,monthly=12')
+    const policy = keep && parsePolicy(keep)
+    if (!yes && !dryRun && !canAsk()) throw invalid('this cannot be undone: add --yes to do it, or --dry-run to see what it removes')
+    await using session = await openRepository(target, dryRun ? 'list' : 'prune')
+    const { repository, progress } = session
+    const { planPrune } = await import('../../backup/repository/prune.ts')
+    await using blocks = await repository.openBlocks()
+    const plan = await planPrune(repository, blocks, { policy, remove, isCompact: compact })
+    progress.clear()
+    if (!json) printPlan(plan, repository.snapshots)
+    const { removed, unused, rewritten, freedBytes } = plan
+    const totals = `${counted(removed.length, 'snapshot')} and ${sizeOf(freedBytes)}`
+    const isEmpty = removed.length + unused.length + rewritten.length === 0
+    if (!dryRun) {
+      if (!yes && !isEmpty) await unlessAborted(confirm(`Remove ${totals}? This cannot be undone.`), repository.options.signal)
+      await plan.run()
+      progress.clear()
+    }
+    if (json) return printJson(planJson(plan, dryRun))
+    const packs = `${counted(unused.length, 'pack')} unused, ${rewritten.length} rewritten`
+    printLine(
+      isEmpty ? 'There is nothing to remove.' : dryRun ? `This would remove ${totals} (${packs}).` : `Removed ${totals} (${packs}).`
+    )
+  }
+})
+
+function printPlan({ kept, resumableBytes }: PrunePlan, snapshots: readonly Snapshot[]): void {
+  const hasPrefixes = snapshots.some(({ prefix }) => prefix !== '')
+  const rows = snapshots.map(snapshot => {
+    const rules = kept.get(snapshot)
+    const action = rules === undefined ? 'remove' : `keep${rules.length > 0 ? ': ' : ''}${rules.join(', ')}`
+    return [snapshot.id, momentOf(snapshot.time), ...(hasPrefixes ? [snapshot.prefix || '-'] : []), snapshot.state, action]
+  })
+  if (rows.length > 0) printLines(tableOf(['SNAPSHOT', 'TIME', ...(hasPrefixes ? ['PREFIX'] : []), 'STATE', 'PLAN'], rows))
+  if (resumableBytes > 0) noteLine(`${sizeOf(resumableBytes)} of an interrupted create stay, so that the next one can go on.`)
+}
+
+function planJson({ kept, removed, unused, rewritten, freedBytes, resumableBytes }: PrunePlan, isDryRun: boolean) {
+  return {
+    is_dry_run: isDryRun,
+    kept: [...kept].map(([snapshot, rules]) => ({ ...snapshotJson(snapshot), rules })),
+    removed: removed.map(snapshotJson),
+    unused_packs: unused.length,
+    rewritten_packs: rewritten.length,
+    freed_bytes: freedBytes,
+    resumable_bytes: resumableBytes
+  }
+}

@@ -1,0 +1,69 @@
+/** What `backup ls`, `check` and `prune` share: their argument, and a repository with a progress line that Ctrl-C closes. */
+import type { Argv } from 'yargs'
+import type { Json } from '../../../src/json/fields.ts'
+import type { Snapshot } from '../../backup/repository/catalog.ts'
+import type { Repository, RepositoryOptions } from '../../backup/repository/repository.ts'
+import { Failed, noteLine, ProgressLine } from '../../output.ts'
+
+export function withTarget<Options>(parser: Argv<Options>) {
+  return parser.positional('target', {
+    type: 'string',
+    demandOption: true,
+    describe: 'A folder, or s3://bucket/path with the AWS_* variables'
+  })
+}
+
+interface Session extends AsyncDisposable {
+  readonly repository: Repository
+  readonly progress: ProgressLine
+}
+
+/** Between two changes of the progress line. */
+const progressMs = 100
+
+export async function openRepository(target: string, purpose: RepositoryOptions['purpose']): Promise<Session> {
+  const [{ openTarget }, { Repository }] = await Promise.all([
+    import('../../backup/repository/open-target.ts'),
+    import('../../backup/repository/repository.ts')
+  ])
+  await using stack = new AsyncDisposableStack()
+  const progress = stack.use(new ProgressLine())
+  const onNote = (text: string) => {
+    progress.clear()
+    noteLine(text)
+  }
+  let shownMs = Number.NEGATIVE_INFINITY
+  const onProgress = (text: string) => {
+    if (performance.now() < shownMs + progressMs) return
+    shownMs = performance.now()
+    progress.show(text)
+  }
+  // The first signal lets the command release its lock; a second one ends the process.
+  const stop = new AbortController()
+  const onSignal = () => {
+    onNote('Stopping. Nothing is damaged by this.')
+    stop.abort(new Failed())
+  }
+  for (const name of ['SIGINT', 'SIGTERM'] as const) {
+    process.once(name, onSignal)
+    stack.defer(() => void process.off(name, onSignal))
+  }
+  const repository = stack.use(await Repository.open(openTarget(target), { purpose, signal: stop.signal, onProgress, onNote }))
+  const owned = stack.move()
+  return { repository, progress, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+}
+
+export function snapshotJson({ id, time, cluster, prefix, pins, missingPins, written, state, verdict }: Snapshot): Json {
+  return {
+    id,
+    time: new Date(time).toISOString(),
+    state,
+    cluster,
+    prefix,
+    pins,
+    missing_pins: missingPins,
+    damaged_pins: typeof verdict === 'number' ? verdict : null,
+    added_blocks: written.blocks,
+    added_bytes: written.bytes
+  }
+}
