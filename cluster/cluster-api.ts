@@ -22,6 +22,7 @@ import { isSmallList, type ListLimiter } from './pins/list-limits.ts'
 import { asSeen, hasExpired, notPinned } from './pins/request-edits.ts'
 import { explained } from './placement/explanation.ts'
 import { planned } from './placement/plan.ts'
+import type { Names } from './publishing/names/names.ts'
 import { withMatched } from './state/pin-match.ts'
 
 export interface ClusterApiParts {
@@ -33,6 +34,7 @@ export interface ClusterApiParts {
   readonly health: HealthParts
   readonly rules: Rules
   readonly backups: BackupsParts
+  readonly names: Names
   readonly events: Events
   readonly feed: Feed
   readonly activity: Activity
@@ -40,7 +42,7 @@ export interface ClusterApiParts {
 }
 
 export function clusterApi({ settings, pinset, agreed, ipfs }: Core, parts: ClusterApiParts): ClusterApi {
-  const { publishing, health, rules, events, feed, activity, lists } = parts
+  const { names: named, publishing, health, rules, events, feed, activity, lists } = parts
   const { consensus, requireState, requireFresh } = agreed
   const { roster, candidates, absences, duties, invitations, removal, peers, secrets } = parts.peers
   const { pins, changes, transfer, trash, owners } = parts.pins
@@ -62,16 +64,6 @@ export function clusterApi({ settings, pinset, agreed, ipfs }: Core, parts: Clus
   const scoped = <Options extends OfOwner>(options: Options): Options =>
     options.owner === undefined ? options : { ...options, scope: owners.scopeOf(options.owner) }
   return {
-    names: namesNotBuilt,
-    name: namesNotBuilt,
-    checkName: namesNotBuilt,
-    setName: namesNotBuilt,
-    rollBackName: namesNotBuilt,
-    changeName: namesNotBuilt,
-    removeName: namesNotBuilt,
-    importName: namesNotBuilt,
-    exportName: namesNotBuilt,
-    trackName: namesNotBuilt,
     id: async () => peers.own(),
     version: async () => settings.version,
     peers: (options = {}) => lists.of('peers', options, async () => peers.all(options)),
@@ -109,7 +101,27 @@ export function clusterApi({ settings, pinset, agreed, ipfs }: Core, parts: Clus
     unpublish: (name, options) => publisher.unpublish(name, options),
     outsideCopies: (cid, options) => publisher.copiesOf(cid, options),
     answerFollower: (message, options) => publishing.endpoint.answer(message, options),
-    pin: (target, options) => pins.pin(target, options),
+    names: ({ reader: _, ...options } = {}) =>
+      lists.of('pins', { signal: options.signal }, async () => {
+        await requireFresh(options)
+        return named.list(options)
+      }),
+    async name(name, options = {}) {
+      await requireFresh(options)
+      return named.get(name, options)
+    },
+    checkName: (name, options) => named.checkName(name, options),
+    setName: (name, target, options) => named.setName(name, target, options),
+    rollBackName: (name, options) => named.rollBackName(name, options),
+    changeName: (name, options) => named.changeName(name, options),
+    removeName: (name, options) => named.removeName(name, options),
+    importName: (label, key, options) => named.importName(label, key, options),
+    async exportName(name, options) {
+      requireState()
+      return named.exportName(name, options)
+    },
+    trackName: (label, source, options) => named.trackName(label, source, options),
+    pin: (target, options) => (options?.staging ? named.stage(target, options.staging, options) : pins.pin(target, options)),
     unpin: async (target, options = {}) => pins.unpin(target, scoped(options)),
     changePins: (requested, options = {}) => changes.change(requested, scoped(options)),
     async requests(cid, options = {}) {
@@ -227,8 +239,4 @@ export function clusterApi({ settings, pinset, agreed, ipfs }: Core, parts: Clus
 
 async function* allWithMatched(pins: AsyncIterable<Pin>): AsyncGenerator<Pin, void, undefined> {
   for await (const pin of pins) yield withMatched(pin)
-}
-
-function namesNotBuilt(): never {
-  throw new Error('not built')
 }

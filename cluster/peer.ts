@@ -21,6 +21,7 @@ import { buildContent } from './parts/content.ts'
 import { buildCopies } from './parts/copies.ts'
 import { buildHealth } from './parts/health.ts'
 import { Later } from './parts/later.ts'
+import { buildNames } from './parts/names.ts'
 import { openNetwork } from './parts/network.ts'
 import { openFolder } from './parts/open-folder.ts'
 import { buildPeers } from './parts/peers.ts'
@@ -101,8 +102,9 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const blocks = buildBlockIndex(core, peers)
   const content = buildContent(core, peers, blocks)
   const takedown = buildTakedown(core, { peers, pins, copies, blocks })
-  const tokens = buildTokens(core, peers, pins)
   const publishing = buildPublishing(core, peers)
+  const { names, ...naming } = buildNames(core, { peers, pins, copies, publishing })
+  const tokens = buildTokens(core, peers, { ...pins, names })
   const upkeep = buildUpkeep(core, { peers, pins: pins.pins, view: copies.view })
   const health = buildHealth(core, { entrance, neighbours, peers, copies, upkeep, blocks, takedown, publishing, strayError, notify })
   const { reporter, notices } = health
@@ -123,6 +125,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   takedown.start()
   health.shortPins.start()
   tokens.start()
+  naming.start()
   ipfs.subscriptions.use(publishing.start())
   events.start()
   activity.start()
@@ -178,6 +181,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
     health,
     rules: takedown.rules,
     backups,
+    names,
     events,
     feed,
     activity,

@@ -74,6 +74,8 @@ import type {
 export interface FollowOptions extends Scoped, Abortable {
   readonly until?: WaitLevel | undefined
   readonly isBlind?: boolean | undefined
+  /** The key of the one request whose minimum counts. Not available over HTTP. */
+  readonly request?: string | undefined
 }
 
 /** The number of copies that a call waits for: `min` is the replication minimum of the caller's request, `all` every allocated peer. */

@@ -55,6 +55,9 @@ const requestsOnlyKey = 'pinsvc'
 const baseKey = `${prefix}base`
 /** Metadata key with the user or the token that made the base request. Only a peer writes it. */
 const authorKey = 'flotilla/by'
+/** Keys of the requests of names begin with these: of a version, and of an upload that may become one. */
+export const versionKeyPrefix = 'version-'
+export const stagedKeyPrefix = 'staged-'
 /** Limit for the origins of one pin. Those of the newest requests are kept. */
 const originsMax = 20
 /** The requests that are stored in metadata. Parsing one costs as much as decoding its pin, and every listener of a change asks for them. */
@@ -100,7 +103,12 @@ export function ownRequests(requests: readonly PinRequest[], namePrefix: string 
 
 /** Whether this user of the pinning service made the request there. The other ports have users of their own, with perhaps the same names. */
 export function isServiceRequestOf({ key, isPlain, user }: PinRequest, serviceUser: string): boolean {
-  return key !== '' && !isPlain && user === serviceUser
+  return key !== '' && !isPlain && user === serviceUser && !isStaged({ key }) && !key.startsWith(versionKeyPrefix)
+}
+
+/** Whether it is the temporary request of an upload for a name. */
+export function isStaged({ key }: Pick<PinRequest, 'key'>): boolean {
+  return key.startsWith(stagedKeyPrefix)
 }
 
 /** Whether the pin may have other requests than the base request. Much cheaper than {@link requestsOf}. */

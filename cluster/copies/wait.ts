@@ -101,7 +101,11 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: Follow
 }
 
 /** A caller does not wait for the copies that other owners ask for. `undefined` if the owner of a prefix no longer has a request. */
-function withOwnMinimum(pin: Pin | undefined, { scope }: FollowOptions): Pin | undefined {
+function withOwnMinimum(pin: Pin | undefined, { scope, request }: FollowOptions): Pin | undefined {
+  if (pin !== undefined && request !== undefined) {
+    const own = requestsOf(pin).find(({ key }) => key === request)
+    return own && { ...pin, replicationMin: own.replicationMin }
+  }
   if (pin === undefined || !hasRequests(pin)) return pin
   const own = scope === undefined ? requestsOf(pin).filter(({ key }) => key === '') : ownRequests(requestsOf(pin), scope.prefix)
   if (own.length === 0) return scope === undefined ? pin : undefined

@@ -70,6 +70,7 @@ const schemas = {
   resolve: z.object({ Path: z.string() }),
   id: z.object({ ID: z.string(), Addresses: z.array(z.string()).nullish(), AgentVersion: z.string().nullish() }),
   addresses: z.object({ Value: z.union([z.string(), z.array(z.string())]).nullish() }),
+  keys: z.object({ Keys: z.array(z.object({ Name: z.string() })).nullish() }),
   version: z.object({ Version: z.string() })
 }
 
@@ -339,6 +340,12 @@ export class Kubo implements AsyncDisposable {
   /** Connects Kubo to a node that has the content of a pin. */
   connect(origin: Multiaddr, options: Abortable = {}): Promise<void> {
     return this.swarm.connect([origin], options)
+  }
+
+  /** The labels of the keys in Kubo's own keystore. */
+  async keyLabels({ signal }: Abortable = {}): Promise<readonly string[]> {
+    const { Keys } = await this.#transport.json('key/list', schemas.keys, { ms: 3_000, signal })
+    return (Keys ?? []).map(({ Name }) => Name)
   }
 
   /** Resolves a path to its present CID. */

@@ -1,4 +1,6 @@
 /** Builds what changes the pinset: calls of clients, imports, and what the leader does at intervals. */
+import type { PinRequest } from '../../src/pin-requests.ts'
+import type { Pin } from '../../src/types.ts'
 import { sizesAtHolders } from '../copies/holder-sizes.ts'
 import { nameOf } from '../health/names.ts'
 import { RemovalEvents } from '../health/removal-events.ts'
@@ -11,6 +13,7 @@ import { Quotas } from '../pins/quotas.ts'
 import { Removals } from '../pins/removals.ts'
 import { Trash, type TrashParts } from '../pins/trash.ts'
 import { Usage } from '../pins/usage.ts'
+import { isServed } from '../pins/version-requests.ts'
 import { Repinner } from '../upkeep/repinning.ts'
 import { expiryWorker, Upkeep } from '../upkeep/upkeep.ts'
 import type { CopiesParts } from './copies.ts'
@@ -50,8 +53,9 @@ export function buildPins({ self, clock, settings, store, network, tasks, pinset
   }
   const removalEvents = new RemovalEvents({ pinset, isLeader, emit, clock })
   const resolve: typeof kubo.resolve = (path, options) => kubo.resolve(path, options)
+  const served = (pin: Pin, request: PinRequest) => isServed(pinset, pin, request)
   const pins = new Pins(
-    { ...shared, self, resolve, isUnder: owners.isUnder, tracker, verifier, quotas, removals, removalEvents },
+    { ...shared, self, resolve, isUnder: owners.isUnder, tracker, verifier, quotas, removals, removalEvents, isServed: served },
     settings.pins
   )
   const rowsMax = settings.etcd === null ? undefined : etcdRowsMax

@@ -4,6 +4,7 @@ import { Callers } from '../peers/callers.ts'
 import { type CustomerRemovalParts, removeCustomer } from '../peers/customer-removal.ts'
 import { Tokens } from '../peers/tokens.ts'
 import { OwnShortages } from '../pins/own-shortage.ts'
+import type { Names } from '../publishing/names/names.ts'
 import type { CopiesParts } from './copies.ts'
 import type { Core } from './core.ts'
 import type { HealthParts } from './health.ts'
@@ -15,12 +16,21 @@ export type TokensParts = ReturnType<typeof buildTokens>
 export function buildTokens(
   { self, clock, network, pinset, agreed, tasks, emit }: Core,
   { features, nowMs }: PeersParts,
-  { quotas, owners, changes }: PinsParts
+  { quotas, owners, changes, names }: PinsParts & { readonly names: Names }
 ) {
   const { consensus, requireState } = agreed
   const tokens = new Tokens({ self, consensus, pinset, features, quotas, rpc: network, clock, nowMs, requireState, emit })
   const pinsUnder = async (prefix: string) => (await quotas.use(prefix)).pins
-  const removal: CustomerRemovalParts = { tokens, consensus, pinset, owners, changePins: (...call) => changes.change(...call), nowMs, emit }
+  const removal: CustomerRemovalParts = {
+    tokens,
+    consensus,
+    pinset,
+    owners,
+    changePins: (...call) => changes.change(...call),
+    removeNames: (...call) => names.removeUnder(...call),
+    nowMs,
+    emit
+  }
   return {
     tokens,
     removeCustomer: (...call: Parameters<ClusterApi['removeCustomer']>) => removeCustomer(removal, ...call),

@@ -22,6 +22,8 @@ export interface CustomerRemovalParts {
   readonly pinset: Pick<Pinset, 'get' | 'under' | 'tokens'>
   readonly owners: Pick<Owners, 'prefixOf'>
   readonly changePins: ClusterApi['changePins']
+  /** Removes the names under a prefix, whose current versions cannot be unpinned. @returns the CIDs that they had pinned */
+  readonly removeNames?: (prefix: string, options: Signed) => Promise<readonly Cid[]>
   /** Cluster time, in whole Unix milliseconds. */
   readonly nowMs: () => number
   readonly emit: EmitEvent
@@ -51,10 +53,13 @@ export async function* removeCustomer(
   for (let pass = 1, found = -1; found !== 0; pass++) {
     if (pass > passesMax) throw stopped(name, { code: 'conflict' }, `new pins keep appearing under ${prefix}`)
     await consensus.readBarrier({ signal })
-    found = 0
+    const versions = new Set(await parts.removeNames?.(prefix, { author, signal }))
+    found = versions.size
+    progress.removed += found
+    if (found > 0) until = Math.max(until, nowMs())
     progress.leftOut = 0
     for await (const entries of batches(pinset.under(prefix), stepMax)) {
-      const step = await removeSome(parts, token, { cids: [...new Set(entries.map(({ cid }) => cid))], author, signal })
+      const step = await removeSome(parts, token, { cids: [...new Set(entries.map(({ cid }) => cid))], counted: versions, author, signal })
       if (step.found > 0) until = Math.max(until, nowMs())
       found += step.found
       progress.removed += step.removed
@@ -72,7 +77,7 @@ export async function* removeCustomer(
 async function removeSome(
   { pinset, owners, changePins }: CustomerRemovalParts,
   token: AgreedToken,
-  { cids, author, signal }: { readonly cids: readonly Cid[] } & Signed
+  { cids, counted, author, signal }: { readonly cids: readonly Cid[]; readonly counted: ReadonlySet<Cid | null> } & Signed
 ): Promise<{ readonly found: number; readonly removed: number; readonly leftOut: number }> {
   const { name, prefix } = token
   const pins = (await Promise.all(cids.map(cid => pinset.get(cid)))).filter(pin => pin !== undefined)
@@ -100,7 +105,7 @@ async function removeSome(
     else if (outcome.fault !== 'not_pinned') failure ??= outcome
   }
   if (failure !== undefined) throw stopped(name, { code: 'refused' }, `${failure.cid} was not removed (${failure.error})`)
-  return { found: changes.length, removed: removed.size, leftOut }
+  return { found: changes.length, removed: removed.difference(counted).size, leftOut }
 }
 
 async function* streamOf<Item>(items: readonly Item[]): AsyncIterable<Item> {

@@ -4,7 +4,7 @@
  */
 import type { AgreedPin, OfOwner, PinCall, Scoped, Signed, UnpinCall } from '../../src/api.ts'
 import { ClusterError, invalid, isFault, refused } from '../../src/errors.ts'
-import { hasRequests, ownRequests, type PinRequest, requestsOf, withRequests } from '../../src/pin-requests.ts'
+import { hasRequests, isStaged, ownRequests, type PinRequest, requestsOf, withRequests } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../src/runtime/mutexes.ts'
@@ -15,6 +15,7 @@ import type { CopyVerifier } from '../copies/verify.ts'
 import type { RemovalEvents } from '../health/removal-events.ts'
 import { allocate, asPresent, type Candidate, canTake, moveTo, relocate } from '../placement/allocator.ts'
 import { reaches } from '../state/deny-rules.ts'
+import type { NameWrite } from '../state/names.ts'
 import { decodeResult, encodeOperation, type PinOperation, type SingleChange } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { authorOfRemoval, type Removal, type TrashRow } from '../state/trash.ts'
@@ -40,6 +41,7 @@ import {
   shareOf,
   unpinned
 } from './request-edits.ts'
+import { sparing, stillServed } from './version-requests.ts'
 
 export interface PinsParts {
   readonly self: PeerId
@@ -62,6 +64,8 @@ export interface PinsParts {
   readonly denials?: Pick<Denials, 'hasRules' | 'ruleOf' | 'refusalOf' | 'requireAllowed'>
   readonly prefixOf?: PrefixOf
   readonly isUnder?: IsUnder
+  /** Whether a request is that of the current version of a name. Only a change of the name, or a takedown, removes it. */
+  readonly isServed?: (pin: Pin, request: PinRequest) => boolean
   readonly removalEvents?: Pick<RemovalEvents, 'addUntrashed'>
 }
 
@@ -137,7 +141,7 @@ export class Pins {
   async unpin(target: Cid | IpfsPath, call: UnpinCall = {}): Promise<Pin> {
     const cid = await this.#resolve(target, call)
     return this.#change(cid, call, async present => {
-      const edit = unpinned(cid, present, call)
+      const edit = this.#unpinned(cid, present, call)
       const before = present as Pin // there is one, or `unpinned` throws
       const answer = () => {
         if (edit.requests.length === 0 && call.scope === undefined) return before
@@ -156,8 +160,36 @@ export class Pins {
     const size = options === null || scope === undefined ? null : await this.#sizeOf(cid, { ...options, scope, signal })
     const before = await this.#parts.pinset.get(cid)
     if (options !== null) return this.#preparePin(cid, { ...options, request, author, scope }, { before, size })
-    const edit = unpinned(cid, before, { request, scope, owner })
+    const edit = this.#unpinned(cid, before, { request, scope, owner })
     return { operation: this.#removal(before as Pin, edit, { reason: 'removed', author }), before } // there is one, or `unpinned` throws
+  }
+
+  #unpinned(cid: Cid, before: Pin | undefined, call: UnpinCall): Edit {
+    const edit = unpinned(cid, before, call)
+    const { isServed } = this.#parts
+    return before && isServed ? sparing(edit, request => isServed(before, request)) : edit
+  }
+
+  /**
+   * Has the row of a name agreed, in one step with changes of the requests of its versions.
+   * @returns `false` if the name or one of the pins was changed meanwhile, and nothing was done
+   */
+  async changeWithName(
+    change: NameWrite,
+    edits: ReadonlyMap<Cid, (present: readonly PinRequest[]) => Edit>,
+    { author, signal }: Signed
+  ): Promise<boolean> {
+    const operations: SingleChange[] = []
+    for (const [cid, editOf] of edits) {
+      const before = await this.#parts.pinset.get(cid)
+      const edit = editOf(before === undefined ? [] : requestsOf(before))
+      if (before !== undefined) operations.push(this.#removal(before, edit, { reason: 'removed', author }))
+      else if (edit.requests.length > 0) {
+        const pin = withRequests({ ...newPin, cid, ...depthOf('recursive') }, edit.requests)
+        operations.push({ type: 'pin', pin: placed(pin, { before, candidates: this.#parts.candidates() }), basedOn: 0 })
+      }
+    }
+    return (await this.agree({ type: 'name', change, operations }, { signal })).result.status === 'done'
   }
 
   /**
@@ -397,10 +429,17 @@ export class Pins {
     const defaults = { min: this.#settings.replicationMin, max: this.#settings.replicationMax }
     const wallMs = this.#parts.clock.wallMs()
     const edit = pinned(call, { cid, before, source, nowMs: () => this.#parts.agreedTimeMs() ?? wallMs, wallMs, defaults, size, prefixOf })
+    const served = call.request !== undefined || service?.replaces ? this.#servedIn(before, edit) : undefined
+    if (served) throw stillServed(served)
     if (denials?.hasRules) await denials.requireAllowed({ cid, mode: edit.mode })
     const operation = { type: 'pin', pin: this.#compose(cid, call, { edit, before, source }), basedOn: before?.version ?? 0 } as const
     const addition = scope && additionOf({ cid, size, replaces: pinUpdate ?? service?.replaces?.cid }, { ...edit, before })
     return { operation, before, addition }
+  }
+
+  /** The request of a current version that `edit` would change or replace. */
+  #servedIn(before: Pin | undefined, { requests }: Edit): PinRequest | undefined {
+    return before && requestsOf(before).find(request => this.#parts.isServed?.(before, request) && !requests.includes(request))
   }
 
   #compose(cid: Cid, call: PinCall, { edit, before, source }: { edit: PinEdit; before: Pin | undefined; source: Pin | undefined }): Pin {
@@ -432,8 +471,8 @@ export class Pins {
   #removal(before: Pin, edit: Edit, cause: RemovalCause): SingleChange {
     const removal = this.#parts.removals?.of(before, edit, cause)
     const operation = this.#without(before, edit, removal)
-    if (removal === undefined && cause.reason === 'removed' && edit.removed.length > 0)
-      this.#untrashed.set(operation, { count: edit.removed.length, author: cause.author })
+    const count = removal === undefined && cause.reason === 'removed' ? edit.removed.filter(request => !isStaged(request)).length : 0
+    if (count > 0) this.#untrashed.set(operation, { count, author: cause.author })
     return operation
   }
 

@@ -1,7 +1,7 @@
 /** Decides what the trash records of removed requests, and whether a removal may go ahead if the trash cannot take it. */
 import { randomInt } from 'node:crypto'
 import { refused } from '../../src/errors.ts'
-import { withRequests } from '../../src/pin-requests.ts'
+import { isStaged, withRequests } from '../../src/pin-requests.ts'
 import type { RemovalReason } from '../../src/trash.ts'
 import type { Author, Cid, Pin } from '../../src/types.ts'
 import { numberKey } from '../state/keys.ts'
@@ -51,8 +51,10 @@ export class Removals {
    * @returns `undefined` if nothing is removed, or if a member has a version without the trash
    * @throws ClusterError `older_peers` or `refused` if the content would have to be held, and cannot be
    */
-  of(before: Pin, { requests, removed }: Edit, { reason, author, deniedCid }: RemovalCause): Removal | undefined {
+  of(before: Pin, edit: Edit, { reason, author, deniedCid }: RemovalCause): Removal | undefined {
     const { pinset, features, delayMs, nowMs } = this.#parts
+    // The row of a takedown is what remembers that the CID contains denied content.
+    const removed = deniedCid === undefined ? edit.removed.filter(request => !isStaged(request)) : edit.removed
     if (removed.length === 0) return undefined
     const holdMs = deniedCid === undefined ? delayMs() : 0
     if (deniedCid !== undefined) features.require('deny', 'pins can be taken down')
@@ -71,7 +73,7 @@ export class Removals {
       reason,
       heldUntil: holdMs > 0 ? at + Math.round(holdMs) : null,
       count: removed.length,
-      record: requests.length === 0 ? null : encodePin(withRequests(before, removed)),
+      record: edit.requests.length === 0 && removed.length === edit.removed.length ? null : encodePin(withRequests(before, removed)),
       ...(deniedCid && { deniedCid })
     }
   }

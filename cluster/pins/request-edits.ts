@@ -255,6 +255,10 @@ function targetOf(
   const replacing = (old: PinRequest | undefined, slot: Slot) => ({ old, slot, others: present.filter(one => one !== old) })
   if (service !== undefined) {
     const { key, replaces } = service
+    // A staged request is renewed under its key, which its client has chosen.
+    const same = present.find(one => one.key === key)
+    if (same !== undefined && !own.includes(same)) throw refused('another request has this id')
+    if (same !== undefined) return replacing(same, { key })
     return replacing(replaces?.cid === cid ? select(own, { scope, request: requestId(replaces) }, cid) : undefined, { key })
   }
   const isByName = request === undefined && present.length > 0

@@ -3,6 +3,7 @@
  * docs/reference/names.md has the rules.
  */
 import { type ClusterError, invalid, refused, tryParse } from '../errors.ts'
+import { stagedKeyPrefix } from '../pin-requests.ts'
 import type { Secret } from '../secret.ts'
 import type { Cid, IpfsPath, PinProgress } from '../types.ts'
 
@@ -156,10 +157,9 @@ export function requireLabel(label: string, prefix = ''): void {
   const own = label.startsWith(prefix) ? label.slice(prefix.length) : label
   if (own.length > labelMax || !/^\w[\w.-]*(\/\w[\w.-]*)*$/.test(own))
     throw invalid(`${quoted(own)} is no label for a name: use up to ${labelMax} letters, digits and . _ - /, such as books`)
-  if (prefix !== '') return
-  if (own === 'self') throw invalid('"self" is the key of each Kubo: choose another label')
-  if (/^(k[0-9a-z]{45,}|b[a-z2-7]{50,}|(Qm|12D3Koo|16Uiu2)[1-9A-Za-z]{40,})$/.test(own))
-    throw invalid(`${quoted(own)} looks like an IPNS name or a CID: choose a label such as books`)
+  if (label === 'self') throw invalid('"self" is the key of each Kubo: choose another label')
+  if (/^(k[0-9a-z]{45,}|b[a-z2-7]{50,}|(Qm|12D3Koo|16Uiu2)[1-9A-Za-z]{40,})$/.test(label))
+    throw invalid(`${quoted(label)} looks like an IPNS name or a CID: choose a label such as books`)
 }
 
 /** @returns the domain as {@link Name.domains} has it @throws ClusterError `invalid` */
@@ -178,7 +178,7 @@ export function newStagingId(): string {
 /** The id of the request. @throws ClusterError `invalid` */
 export function stagingKey(id: string): string {
   if (!/^[0-9a-f]{16}$/.test(id)) throw invalid('the id of a staged upload has 16 hexadecimal digits')
-  return `staged-${id}`
+  return `${stagedKeyPrefix}${id}`
 }
 
 function quoted(text: string): string {

@@ -33,6 +33,7 @@ import type { FeedOptions, FeedPage } from '../../src/feed.ts'
 import { type PinPage, pagesOf } from '../../src/pin-page.ts'
 import {
   isServiceRequestOf,
+  isStaged,
   ownRequests,
   type PinRequest,
   type Requested,
@@ -90,6 +91,7 @@ import type {
 } from '../../src/types.ts'
 import { MemoryBackups } from './memory-backups.ts'
 import { MemoryDenyRules } from './memory-deny.ts'
+import { MemoryNames } from './memory-names.ts'
 import { pageIn } from './memory-pin-search.ts'
 import { MemoryTokens } from './memory-tokens.ts'
 import { MemoryTrash } from './memory-trash.ts'
@@ -139,17 +141,6 @@ export class MemoryCluster implements ClusterApi {
     this.held.delete(cid)
     this.#changed()
   }
-
-  names: ClusterApi['names'] = namesNotBuilt
-  name: ClusterApi['name'] = namesNotBuilt
-  checkName: ClusterApi['checkName'] = namesNotBuilt
-  setName: ClusterApi['setName'] = namesNotBuilt
-  rollBackName: ClusterApi['rollBackName'] = namesNotBuilt
-  changeName: ClusterApi['changeName'] = namesNotBuilt
-  removeName: ClusterApi['removeName'] = namesNotBuilt
-  importName: ClusterApi['importName'] = namesNotBuilt
-  exportName: ClusterApi['exportName'] = namesNotBuilt
-  trackName: ClusterApi['trackName'] = namesNotBuilt
 
   async id({ signal }: Abortable = {}): Promise<PeerInfo> {
     this.#enter(signal)
@@ -312,6 +303,7 @@ export class MemoryCluster implements ClusterApi {
   async pin(target: Cid | IpfsPath, call: PinCall = {}): Promise<AgreedPin> {
     const { signal, scope } = call
     this.#enter(signal)
+    if (call.staging) return this.named.names.stage(target, call.staging, call)
     const cid = resolve(target)
     this.denied.requireAllowed(cid)
     const size = scope === undefined ? null : await this.known.quotas.sizeOf(scope, { cid, mode: 'recursive' })
@@ -357,9 +349,13 @@ export class MemoryCluster implements ClusterApi {
     this.#enter(options.signal)
     const call = this.#scoped(options)
     const pin = this.#agreed(resolve(target))
-    const { requests, removed } = unpinned(pin.cid, pin, call)
+    const { requests, removed } = this.named.sparing(pin, unpinned(pin.cid, pin, call))
     this.#store(pin, requests)
-    this.trashed.add(pin, removed, call.author)
+    this.trashed.add(
+      pin,
+      removed.filter(request => !isStaged(request)),
+      call.author
+    )
     if (removed.length === 0 || (requests.length === 0 && !call.scope)) return pin
     return withRequests(pin, call.scope ? asSeen(removed, call.scope.prefix, this.known.owners.isUnder) : removed)
   }
@@ -481,6 +477,38 @@ export class MemoryCluster implements ClusterApi {
     this.#enter(signal)
     this.denied.remove(cid)
   }
+
+  readonly named: MemoryNames = new MemoryNames(this, {
+    enter: signal => this.#enter(signal),
+    store: (cid, { requests, removed }, author) => {
+      const pin = this.pins.get(cid) ?? { ...examplePin, cid, mode: 'recursive', maxDepth: -1 }
+      this.#store(pin, requests)
+      this.trashed.add(pin, removed, author)
+    }
+  })
+
+  async *names(options: Parameters<ClusterApi['names']>[0] = {}): ReturnType<ClusterApi['names']> {
+    this.#enter(options.signal, options.consistency)
+    yield* this.#stream(await Array.fromAsync(this.named.names.list(options)))
+  }
+
+  name: ClusterApi['name'] = async (name, options = {}) => {
+    this.#enter(options.signal, options.consistency)
+    return this.named.names.get(name, options)
+  }
+
+  exportName: ClusterApi['exportName'] = async (name, options) => {
+    this.#enter(options?.signal)
+    return this.named.names.exportName(name, options)
+  }
+
+  checkName: ClusterApi['checkName'] = (...call) => this.named.names.checkName(...call)
+  setName: ClusterApi['setName'] = (...call) => this.named.names.setName(...call)
+  rollBackName: ClusterApi['rollBackName'] = (...call) => this.named.names.rollBackName(...call)
+  changeName: ClusterApi['changeName'] = (...call) => this.named.names.changeName(...call)
+  removeName: ClusterApi['removeName'] = (...call) => this.named.names.removeName(...call)
+  importName: ClusterApi['importName'] = (...call) => this.named.names.importName(...call)
+  trackName: ClusterApi['trackName'] = (...call) => this.named.names.trackName(...call)
 
   /** Where paths lead. Others lead nowhere. */
   readonly paths = new Map<string, Cid>([['/ipns/example', ipnsTarget]])
@@ -849,8 +877,4 @@ function resolve(target: Cid | IpfsPath): Cid {
 
 function throwing(error: Error): never {
   throw error
-}
-
-function namesNotBuilt(): never {
-  throw new Error('not built')
 }

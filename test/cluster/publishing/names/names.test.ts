@@ -1,0 +1,209 @@
+/** Names on three real peers, with both engines: what the model test does not generate. */
+import assert from 'node:assert/strict'
+import { after, afterEach, before, describe, test } from 'node:test'
+import { inspect } from 'node:util'
+import { verifiedRecord } from '../../../../cluster/published/ipns-record.ts'
+import { SigningKey } from '../../../../cluster/published/keys.ts'
+import type { ClusterApi } from '../../../../src/api.ts'
+import { currentVersion, keepMax, type Name, newStagingId } from '../../../../src/content/versioned-names.ts'
+import { ClusterError } from '../../../../src/errors.ts'
+import { Secret } from '../../../../src/secret.ts'
+import type { TokenOptions } from '../../../../src/tokens.ts'
+import type { IpfsPath } from '../../../../src/types.ts'
+import { ModelCluster, peerNumbers } from '../../../model/cluster.ts'
+import { cidOf, fileOf } from '../../../model/node.ts'
+import { broken, type File } from '../../../model/reference.ts'
+import { until } from '../../../support/until.ts'
+
+async function set(api: ClusterApi, label: string, file: File, options?: Parameters<ClusterApi['setName']>[2]): Promise<Name> {
+  const { name } = (await Array.fromAsync(api.setName(label, cidOf(file), options))).at(-1) ?? {}
+  assert.ok(name)
+  return name
+}
+
+/** Such as `3:C* 2:B`, with a star at the current version. */
+function history(name: Name | null): string {
+  const mark = (number: number) => (number === name?.current ? '*' : '')
+  const versions = name?.versions.map(
+    one => `${one.number}:${fileOf(one.cid)}${mark(one.number)}${one.state === 'pinned' ? '' : `(${one.state})`}`
+  )
+  return versions?.join(' ') ?? 'none'
+}
+
+const keyFile = (key: SigningKey) => new Secret(key.export('protobuf'))
+
+for (const engine of ['raft', 'etcd'] as const)
+  describe(`on ${engine}`, () => {
+    let cluster: ModelCluster
+    const peer = (number = 0) => cluster.peer(number)
+    /** Every request, such as `A books version`. */
+    const requests = async () => {
+      await cluster.catchUp()
+      const pins = await Array.fromAsync(peer().allocations())
+      const all = (await Promise.all(pins.map(({ cid }) => peer().requests(cid)))).flat()
+      return all.map(({ cid, name, id }) => `${fileOf(cid)} ${name} ${/^(version|staged)/.exec(id)?.[0] ?? 'plain'}`).sort()
+    }
+    const trash = async () => (await Array.fromAsync(peer().trash())).map(({ cid, name }) => `${fileOf(cid)} ${name}`).sort()
+    const holder = async (name: string, options: TokenOptions) => {
+      const caller = peer().access.holder((await peer().addToken(name, options)).token.reveal(), '')
+      assert.ok(!(caller instanceof ClusterError))
+      return caller.api
+    }
+
+    before(async () => {
+      cluster = await ModelCluster.start(engine)
+    })
+    afterEach(async () => {
+      await cluster.catchUp()
+      assert.deepEqual(cluster.fatal, [])
+      for (const { label } of await Array.fromAsync(peer().names({ withRemoved: true })))
+        await peer().removeName(label, { forgetsKey: true })
+      for (const { cid } of await Array.fromAsync(peer().allocations())) await peer().unpin(cid)
+      for (const { name } of await peer().tokens()) if (name !== 'timer') await peer().removeToken(name)
+      await Array.fromAsync(peer().emptyTrash())
+    })
+    after(() => cluster[Symbol.asyncDispose]())
+
+    test('deploys at once through all peers are all in the history, under one key, and the peers agree on the current one', async () => {
+      const files = ['A', 'B', 'C'] as const
+      const answers = await Promise.all(files.map((file, at) => set(peer(at), 'books', file)))
+      await cluster.catchUp()
+      const [name = null, ...others] = await Promise.all(peerNumbers.map(number => peer(number).name('books')))
+      assert.deepEqual(others, [name, name])
+      assert.deepEqual(name?.versions.map(({ cid }) => fileOf(cid)).sort(), files)
+      assert.deepEqual([name?.current, name?.sequence], [3, 2])
+      assert.deepEqual(new Set(answers.map(({ id }) => id)), new Set([name?.id]))
+      assert.deepEqual(await requests(), ['A books version', 'B books version', 'C books version'])
+    })
+
+    test('of three names that claim a domain or a key at once, one gets it', async () => {
+      for (const number of peerNumbers) await set(peer(), `site${number}`, 'A')
+      for (const domain of ['a.example', 'b.example', 'c.example']) {
+        const claims = await Promise.allSettled(peerNumbers.map(number => peer(number).changeName(`site${number}`, { domains: [domain] })))
+        assert.deepEqual(claims.map(one => (one.status === 'fulfilled' ? 'ok' : one.reason.code)).sort(), ['ok', 'refused', 'refused'])
+      }
+      const key = keyFile(new SigningKey(SigningKey.newSeed()))
+      const imports = await Promise.allSettled(peerNumbers.map(number => peer(number).importName(`key${number}`, key, { sequence: 1 })))
+      assert.deepEqual(imports.map(one => (one.status === 'fulfilled' ? 'ok' : one.reason.code)).sort(), ['ok', 'refused', 'refused'])
+    })
+
+    test('a rollback beside an unpin of its version never leaves the current version unpinned', async () => {
+      for (let round = 0; round < 8; round++) {
+        await set(peer(), 'books', 'A')
+        await set(peer(), 'books', 'B', { keep: 2 })
+        await cluster.catchUp()
+        const unpin = async () => {
+          // The rollback begins with a read barrier, so these vary which of the two is first.
+          for (let barrier = 0; barrier < round % 4; barrier++) await peer(2).name('books', { consistency: 'linearizable' })
+          return peer(2).unpin(cidOf('A'))
+        }
+        const ends = await Promise.allSettled([peer(1).rollBackName('books'), unpin()])
+        assert.equal(ends.filter(({ status }) => status === 'fulfilled').length, 1, inspect(ends))
+        assert.match(history(await peer().name('books', { consistency: 'linearizable' })), /^\d+:B \d+:A\*$|^\d+:B\* \d+:A\(unpinned\)$/)
+        await peer().removeName('books')
+      }
+    })
+
+    test('a set that fails, or whose caller stops reading, leaves no name, no request and nothing in the trash', async () => {
+      await peer().pin(cidOf('B'), { name: 'mine' })
+      await assert.rejects(set(peer(), 'books', broken), { code: 'pin_failed' })
+      await assert.rejects(Array.fromAsync(peer().setName('books', `/ipfs/${cidOf('A')}/docs` as IpfsPath)), /leads to no content/)
+      for await (const { copies } of peer().setName('books', cidOf('B'))) if (copies?.done) break
+      assert.deepEqual([await peer().name('books'), await requests(), await trash()], [null, ['B mine plain'], []])
+    })
+
+    test('a staged upload leaves the ordinary request alone, goes to the holders of the current version, and is taken over', async () => {
+      await set(peer(), 'books', 'A', { replicationMin: 1, replicationMax: 1 })
+      const { allocations } = await peer().allocation(cidOf('A'))
+      await peer().pin(cidOf('D'), { name: 'mine' })
+      const staging = { label: 'books', id: newStagingId() }
+      const elsewhere = peerNumbers.map(peer).find(({ peerId }) => !allocations.includes(peerId))
+      for (const file of ['B', 'C', 'D'] as const) await elsewhere?.pin(cidOf(file), { staging, isUploaded: true })
+      await cluster.catchUp()
+      for (const file of ['B', 'C'] as const) assert.deepEqual((await peer().allocation(cidOf(file))).allocations, allocations)
+      await set(peer(), 'books', 'D', { staging: staging.id })
+      await assert.rejects(set(peer(), 'books', 'C', { staging: staging.id, keep: 0 }), { code: 'invalid' })
+      const kept = ['D books version', 'D mine plain']
+      assert.deepEqual(await requests(), ['A books version', 'B books staged', ...kept])
+      await cluster.advance(2)
+      await until('the abandoned upload has expired', async () => (await Array.fromAsync(peer().allocations())).length === 2)
+      assert.deepEqual([await requests(), await trash()], [['A books version', ...kept], []])
+    })
+
+    test('a customer at its quota can deploy if an old version goes, and never learns the operator or the names of others', async () => {
+      const ann = await holder('ann', { prefix: 'ann/', pinsMax: 2 })
+      const other = await set(peer(), 'books', 'D', { domains: ['books.example'] })
+      await set(peer(), 'ann/site', 'A', { keep: 2, author: { name: 'root', address: '' }, domains: ['ann.example'] })
+      for (const file of ['B', 'C', 'A'] as const) await set(ann, 'site', file, { domains: ['ANN.example.'] })
+      assert.equal(history(await ann.name('site')), '4:A* 3:C')
+      await assert.rejects(set(ann, 'second', 'B'), /allows 2 pins/)
+      await assert.rejects(ann.checkName('site', { domains: ['books.example'] }), { code: 'unauthorized' })
+      assert.equal(await ann.name(other.id ?? ''), null)
+      for (const call of [ann.exportName, ann.rollBackName, ann.removeName])
+        await assert.rejects(call(other.id ?? ''), /there is no name "k51/)
+      await assert.rejects(set(ann, other.id ?? '', 'A'), /there is no name/)
+      await assert.rejects(ann.importName('copy', await peer().exportName('books')), {
+        message: 'this key already belongs to another name'
+      })
+      assert.doesNotMatch(JSON.stringify(await Array.fromAsync(ann.names())), /root|books/)
+    })
+
+    test('a token that may only pin neither binds domains nor gets keys, whatever it claims', async () => {
+      const ci = await holder('ci', { may: 'pin' })
+      await set(ci, 'books', 'A')
+      const may = 'administer'
+      await assert.rejects(ci.changeName('books', { domains: ['books.example'], may }), { code: 'unauthorized' })
+      await assert.rejects(ci.exportName('books', { may }), { code: 'unauthorized' })
+      await assert.rejects(ci.removeName('books', { forgetsKey: true, may }), { code: 'unauthorized' })
+      assert.throws(() => ci.trackName('mirror', '/ipns/books.example' as IpfsPath), { code: 'unauthorized' })
+    })
+
+    test('an imported key goes on at its sequence number, survives a removal and a restart, and is in no event, list or export', async () => {
+      const key = new SigningKey(SigningKey.newSeed())
+      await peer().importName('books', keyFile(key), { sequence: 5_000 })
+      await assert.rejects(set(peer(), 'books', 'A', { sequence: 5_000 }), /is at sequence number 5000/)
+      assert.equal((await set(peer(1), key.ipnsName, 'A', { domains: ['books.example'] })).sequence, 5_001)
+      await peer().removeName('books')
+      await assert.rejects(
+        peer().importName('books', keyFile(new SigningKey(SigningKey.newSeed()))),
+        /key of the removed name books is kept/
+      )
+      await cluster.restart(2)
+      const name = await set(peer(2), 'books', 'B', { ttlMs: 5_000 })
+      assert.deepEqual([name.id, name.sequence, history(name), name.domains], [key.ipnsName, 5_002, '2:B*', []])
+      assert.deepEqual((await peer().exportName('books')).reveal(), key.export('protobuf'))
+      await until('the record is in the network', () => {
+        const record = cluster.published.records.get(key.ipnsName)
+        return record && verifiedRecord(key.ipnsName, record).sequence === 5_002
+      })
+      const { value, ttlMs } = verifiedRecord(key.ipnsName, cluster.published.records.get(key.ipnsName) ?? Buffer.of())
+      assert.deepEqual([value, ttlMs], [`/ipfs/${cidOf('B')}`, 5_000])
+      const lists = [peer().names({ withRemoved: true }), peer().events(), (await peer().exportState()).pins]
+      const text = JSON.stringify(await Promise.all(lists.map(list => Array.fromAsync<unknown>(list))))
+      for (const event of [
+        'was imported as the name books',
+        'the name books was removed; its key is kept',
+        'the key of the name books was exported'
+      ])
+        assert.ok(text.includes(event), event)
+      const secret = Buffer.from(key.secret)
+      for (const form of ['"key"', secret.toString('hex'), secret.toString('base64'), secret.join()]) assert.ok(!text.includes(form))
+    })
+
+    test('a tracked name has no key, and takes no version from a caller', async () => {
+      const name = await peer().trackName('mirror', '/ipns/Books.Example./docs/' as IpfsPath, { bytesMax: 1_000 })
+      assert.deepEqual([name.id, name.tracking], [null, { source: '/ipns/books.example/docs', bytesMax: 1_000 }])
+      await assert.rejects(set(peer(), 'mirror', 'A'), /takes its versions from/)
+      await assert.rejects(peer().exportName('mirror'), /has no key/)
+      await set(peer(), 'books', 'A')
+      await assert.rejects(peer().trackName('books', '/ipns/books.example' as IpfsPath), /has a key of its own/)
+    })
+
+    test('the most versions that a name can keep share their pins, and go in one step', async () => {
+      for (let number = 0; number <= keepMax; number++) await set(peer(), 'books', number % 2 ? 'A' : 'B', { keep: keepMax })
+      const name = await peer().rollBackName('books', { to: 2 })
+      assert.deepEqual([name.versions.length, currentVersion(name)?.cid, (await requests()).length], [keepMax, cidOf('A'), keepMax])
+      await peer().removeName('books')
+      assert.deepEqual([await requests(), (await trash()).length], [[], keepMax + 1])
+    })
+  })
