@@ -1,0 +1,226 @@
+/** What every target promises, on a folder and on SeaweedFS; and how that of S3 meets a server that fails. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { mkdirSync, mkdtempDisposableSync, readdirSync, statSync, utimesSync, writeFileSync } from 'node:fs'
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
+import { after, before, describe, test } from 'node:test'
+import { openTarget, s3SettingsOf } from '../../../../cli/backup/repository/open-target.ts'
+import { S3Target } from '../../../../cli/backup/repository/s3-target.ts'
+import type { Target } from '../../../../cli/backup/repository/target.ts'
+import { batches } from '../../../../src/runtime/batches.ts'
+import { Content, Machine } from '../../../support/backup-world.ts'
+import { Seaweed, withoutSeaweed } from '../../../support/seaweed.ts'
+
+const scratch = () => mkdtempDisposableSync(join(tmpdir(), 'flotilla-target-'))
+
+async function namesIn(target: Target, folder: string): Promise<string[]> {
+  return (await Array.fromAsync(target.list(folder), ({ name, bytes }) => `${name} ${bytes}`)).sort()
+}
+
+async function keepsFiles(target: Target): Promise<void> {
+  assert.deepEqual([await target.get('a/none'), await namesIn(target, '')], [undefined, []])
+  for (const name of ['a/b/c', 'a/b/c', 'a/d', 'ab']) await target.put(name, Buffer.from('0123456789'))
+  await target.put('a/empty', new Uint8Array())
+
+  assert.deepEqual(await namesIn(target, 'a/'), ['b/c 10', 'd 10', 'empty 0'])
+  const ranges = [undefined, [2, 5], [8, 20], [10, 20]] as const
+  const read = await Promise.all(ranges.map(range => target.get('a/b/c', range && { range })))
+  assert.deepEqual(read.map(String), ['0123456789', '234', '89', ''])
+  for (const name of ['a/b/c', 'a/b/c', 'a/empty']) await target.delete(name)
+  assert.deepEqual(await namesIn(target, ''), ['a/d 10', 'ab 10'])
+}
+
+test('a folder keeps files', async () => {
+  using folder = scratch()
+  await keepsFiles(openTarget(join(folder.path, 'new/backup')))
+})
+
+test('in a folder only the owner can read, and the next create removes what a killed one has left', async () => {
+  using folder = scratch()
+  using machine = new Machine()
+  const content = new Content()
+  const path = join(folder.path, 'backup')
+  mkdirSync(join(path, 'lost+found'), { recursive: true, mode: 0o700 })
+  await machine.create(openTarget(path), content, [content.tree('a')])
+  const files = readdirSync(path, { recursive: true, encoding: 'utf8' })
+  writeFileSync(join(path, 'tmp/0123456789abcdef'), 'half a pack')
+  utimesSync(join(path, 'tmp/0123456789abcdef'), 1, 1)
+
+  await machine.create(openTarget(path), content, [])
+
+  assert.deepEqual(
+    files.filter(name => statSync(join(path, name)).mode & 0o077),
+    []
+  )
+  assert.deepEqual(readdirSync(join(path, 'tmp')), [])
+  await assert.rejects(machine.list(openTarget(join(path, 'flotilla-backup.json'))), /a part of the path is a file/)
+})
+
+describe('on SeaweedFS', { skip: withoutSeaweed }, () => {
+  let s3: Seaweed
+  before(async () => (s3 = await Seaweed.start()))
+  after(() => s3?.[Symbol.asyncDispose]())
+
+  test('a bucket keeps files, also below a path with signs that a URL or XML escapes', async () => {
+    await using target = openTarget(`s3://${s3.bucket}/a b+c&d%41/é'(x)/`, s3.variables)
+    await keepsFiles(target)
+  })
+
+  test('a listing has more than one page', async () => {
+    await using target = openTarget(`s3://${s3.bucket}/many`, s3.variables)
+    const names = Array.from({ length: 1_010 }, (_, at) => `packs/${at}`)
+    for await (const some of batches(names, 20)) await Promise.all(some.map(name => target.put(name, new Uint8Array())))
+
+    assert.deepEqual(await namesIn(target, ''), names.map(name => `${name} 0`).sort())
+  })
+
+  test('a backup is made, damaged, repaired and pruned, and restored with a key that can only read', async () => {
+    using machine = new Machine()
+    const content = new Content()
+    const open = (variables = s3.variables) => openTarget(`s3://${s3.bucket}/cycle`, variables)
+    const [a, b] = [content.tree('a'), content.tree('b')]
+    await machine.create(open(), content, [a, b])
+    await using target = open()
+    const pack = `packs/${(await Array.fromAsync(target.list('packs/')))[0]?.name}`
+    const bytes = (await target.get(pack))!.fill(0, 70, 71)
+    await target.delete(pack)
+    await target.put(pack, bytes)
+
+    await machine.check(open())
+    assert.deepEqual(await machine.states(open()), ['damaged'])
+    await machine.create(open(), content, [b])
+    assert.deepEqual(await machine.states(open()), ['complete', 'complete'])
+    await machine.prune(open(), { policy: { last: 1 } })
+    assert.deepEqual(await machine.states(open(s3.readerVariables)), ['complete'])
+    assert.deepEqual(await machine.restore(open(s3.readerVariables)), [])
+  })
+
+  test('a wrong key, secret or bucket, and missing rights, each get their sentence', async () => {
+    using machine = new Machine()
+    const create = (changes: Record<string, string>, bucket = s3.bucket) =>
+      machine.create(openTarget(`s3://${bucket}/wrong`, { ...s3.variables, ...changes }), new Content(), [])
+
+    await assert.rejects(create({ AWS_ACCESS_KEY_ID: 'other' }), /does not know the key in AWS_ACCESS_KEY_ID/)
+    await assert.rejects(create({ AWS_SECRET_ACCESS_KEY: 'other' }), /refuses the signature: check AWS_SECRET_ACCESS_KEY$/)
+    await assert.rejects(create({}, 'mistyped'), /there is no bucket "mistyped"/)
+    await assert.rejects(create(s3.readerVariables), /cannot write s3:\/\/backups\/wrong\/flotilla-backup.json: .* 403 AccessDenied/)
+  })
+})
+
+const key = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'the-secret', AWS_SESSION_TOKEN: 'the-token' }
+
+type Reply = (response: ServerResponse, request: IncomingMessage) => unknown
+
+/** A server that gives these replies in turn, and the last one from then on. */
+async function scripted(...replies: readonly Reply[]) {
+  const requests: IncomingMessage[] = []
+  const server = createServer(async (request, response) => {
+    await buffer(request)
+    replies[Math.min(requests.push(request), replies.length) - 1]?.(response, request)
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const variables = { ...key, AWS_ENDPOINT_URL: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
+  const waits: number[] = []
+  const open = (silenceMs = 60_000) =>
+    new S3Target(s3SettingsOf('s3://bucket/path', variables), { silenceMs, sleep: async ms => waits.push(ms) })
+  const close = async () => {
+    server.closeAllConnections()
+    await server[Symbol.asyncDispose]()
+  }
+  return { open, requests, waits, [Symbol.asyncDispose]: close }
+}
+
+/** Quotes the request, as AWS does. */
+const error =
+  (status: number, code: string, headers = {}): Reply =>
+  (response, request) =>
+    response.writeHead(status, headers).end(`<Error><Code>${code}</Code><Message>${JSON.stringify(request.headers)}</Message></Error>`)
+const text =
+  (body: string): Reply =>
+  response =>
+    response.end(body)
+
+test('a request is repeated after an overload, a cut answer and silence, and carries its checksum and session token', async () => {
+  const cut: Reply = response => response.writeHead(200, { 'content-length': 9 }).write('half', () => response.destroy())
+  await using server = await scripted(error(503, 'SlowDown', { 'retry-after': 7 }), cut, () => {}, text(''))
+  await using target = server.open(50)
+
+  await target.put('file', Buffer.from('abc'))
+
+  assert.deepEqual(server.waits.slice(0, 3), [7_000, 500, 1_000])
+  const { url, headers } = server.requests.at(-1)!
+  assert.deepEqual(
+    [url, headers['content-md5'], headers['content-length'], headers['x-amz-security-token']],
+    ['/bucket/path/file', 'kAFQmDzST7DWlj99KOF/cg==', '3', 'the-token']
+  )
+})
+
+test('a write succeeds where conditions are not implemented, or if only its answer was lost, but not over other bytes', async () => {
+  const exists = error(412, 'PreconditionFailed')
+  await using server = await scripted(exists, text('abc'), exists, text('xyz'), error(501, 'NotImplemented'), text(''))
+  await using target = server.open()
+
+  await target.put('file', Buffer.from('abc'))
+  await assert.rejects(target.put('file', Buffer.from('abc')), /412 PreconditionFailed/)
+  await target.put('file', Buffer.from('abc'))
+
+  assert.deepEqual(
+    server.requests.slice(-2).map(({ headers }) => headers['if-none-match']),
+    ['*', undefined]
+  )
+})
+
+test('each failure is one sentence without a secret, and none is taken for a missing file or an empty listing', async () => {
+  for (const [reply, sentence] of [
+    [error(403, 'RequestTimeTooSkewed'), /the clocks of this machine and of .* differ/],
+    [error(403, 'AccessDenied', { date: 'Mon, 01 Jan 2001 00:00:00 GMT' }), /the clocks .* differ by \d+d/],
+    [error(400, 'ExpiredToken'), /AWS_SESSION_TOKEN is invalid or has expired/],
+    [error(301, 'PermanentRedirect', { 'x-amz-bucket-region': 'eu-west-1' }), /set AWS_REGION=eu-west-1/],
+    [error(403, 'SignatureDoesNotMatch'), /check AWS_SECRET_ACCESS_KEY/],
+    [error(507, 'XMinioStorageFull'), /It is full/],
+    [error(500, 'InternalError'), /answers 500 InternalError/],
+    [response => response.writeHead(404).end('<html>not found</html>'), /answers 404. Check AWS_ENDPOINT_URL/],
+    [response => response.destroy(), /no answer from http:\/\/127.0.0.1/]
+  ] satisfies [Reply, RegExp][]) {
+    await using server = await scripted(reply)
+    await using target = server.open()
+    for (const call of [() => target.get('file'), () => namesIn(target, '')])
+      await assert.rejects(call, ({ message }: Error) => sentence.test(message) && !/the-secret|the-token|\n/.test(message))
+  }
+  for (const page of [
+    '<html>console</html>',
+    '<ListBucketResult><IsTruncated>false</IsTruncated>',
+    '<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>'
+  ]) {
+    await using server = await scripted(text(page))
+    await using target = server.open()
+    await assert.rejects(namesIn(target, ''), /does not list s3:\/\/bucket\/path as S3 does/)
+  }
+})
+
+test('the variables give the address of the bucket, and mistakes in them or in the target are refused without repeating them', () => {
+  const urlOf = (variables: Record<string, string>, bucket = 'b') => s3SettingsOf(`s3://${bucket}`, { ...key, ...variables }).bucketUrl
+  assert.equal(urlOf({ AWS_DEFAULT_REGION: '"eu-west-1"\n' }), 'https://b.s3.eu-west-1.amazonaws.com')
+  assert.equal(urlOf({}, 'a.b'), 'https://s3.us-east-1.amazonaws.com/a.b')
+  assert.equal(urlOf({ AWS_ENDPOINT_URL: 'https://a.example', AWS_ENDPOINT_URL_S3: 'http://s3.example:9000/' }), 'http://s3.example:9000/b')
+  assert.equal(urlOf({ AWS_ENDPOINT_URL: 'https://s3.example', AWS_S3_FORCE_PATH_STYLE: 'false' }), 'https://b.s3.example')
+
+  for (const [target, variables, sentence] of [
+    ['s3://b', {}, /S3 needs AWS_ACCESS_KEY_ID/],
+    ['s3://id:the-secret@b/path', key, /expected s3:\/\/bucket\/path/],
+    ['https://id:the-secret@s3.example/b', key, /a folder or s3:/],
+    ['s3:/b', key, /a folder or s3:/],
+    ['', key, /a folder or s3:/],
+    ['s3://b/../c', key, /cannot contain/],
+    ['s3://b', { ...key, AWS_ENDPOINT_URL: 's3.example:9000' }, /AWS_ENDPOINT_URL is not/],
+    ['s3://b', { ...key, AWS_SESSION_TOKEN: 'the-secret\nmore' }, /AWS_SESSION_TOKEN contains a line break/]
+  ] as const)
+    assert.throws(
+      () => openTarget(target, variables),
+      ({ message }: Error) => sentence.test(message) && !message.includes('the-secret')
+    )
+})
