@@ -1,4 +1,5 @@
 /** Passes each call of `ClusterApi` to the part that answers it. */
+
 import type { ClusterApi, OfOwner, Signed } from '../src/api.ts'
 import { invalid } from '../src/errors.ts'
 import { formatInvitation, reachable } from '../src/json/invitation-line.ts'
@@ -7,6 +8,7 @@ import { Secret } from '../src/secret.ts'
 import type { PeerId, Pin } from '../src/types.ts'
 import type { Rules } from './content/deny/rules.ts'
 import { resolvePath } from './content/resolve-path.ts'
+import type { BlockTransfer } from './content/transfer/block-transfer.ts'
 import type { Feed } from './feed/feed.ts'
 import type { Activity } from './health/activity.ts'
 import type { Events } from './health/events.ts'
@@ -33,6 +35,7 @@ export interface ClusterApiParts {
   readonly copies: CopiesParts
   readonly health: HealthParts
   readonly rules: Rules
+  readonly blocks: BlockTransfer
   readonly backups: BackupsParts
   readonly names: Names
   readonly events: Events
@@ -228,6 +231,9 @@ export function clusterApi({ settings, pinset, agreed, ipfs }: Core, parts: Clus
       }
     },
     ...parts.backups,
+    readBlocks: (wanted, options) => parts.blocks.read(wanted, options),
+    findBlocks: (cids, options) => parts.blocks.find(cids, options),
+    writeBlocks: (blocks, options) => parts.blocks.write(blocks, options),
     secretStatus: options => secrets.status(options),
     replaceSecret: options => audited(secrets.replace(options), 'secret replaced', 'the secret of the cluster was replaced', options),
     endOldSecret: options => audited(secrets.endOld(options), 'old secret ended', 'the old secret of the cluster was ended', options),

@@ -180,6 +180,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
     copies,
     health,
     rules: takedown.rules,
+    blocks: content.blocks,
     backups,
     names,
     events,

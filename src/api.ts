@@ -3,6 +3,7 @@
  * implements it over HTTP, and the CLI uses it. The package exports it as `TypedClusterApi`, see `index.ts`.
  */
 
+import type { Block, FoundBlock, KuboOfPeer, MissingBlock, ReadBlocksOptions, WantedBlock } from './content/blocks/types.ts'
 import type { DenyPreview, DenyRule, ListedDenyRule } from './content/deny.ts'
 import type { RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from './content/saved-state.ts'
 import type {
@@ -627,6 +628,33 @@ export interface ClusterApi extends NamesApi {
 
   /** Records the end of a backup for {@link overview}. A limited one is ignored. @throws ClusterError `older_peers`, `no_leader`, `not_ready` */
   reportBackup(report: BackupReport, options?: Signed): Promise<void>
+
+  /**
+   * Yields each wanted block, verified, from whichever member has it, or says why it is missing. The holders of its `root` are asked
+   * first. The order is arbitrary, and CIDs come in version 1. No Kubo fetches anything.
+   *
+   * @param wanted at most 1,000
+   * @throws ClusterError `invalid`, `overloaded`, `not_ready` before the first item
+   */
+  readBlocks(wanted: readonly WantedBlock[], options?: ReadBlocksOptions): AsyncIterable<Block | MissingBlock>
+
+  /**
+   * Those of the blocks that one member's Kubo has, with their links, by CIDs in version 1. A block that is denied, or that Kubo has
+   * damaged, is a `MissingBlock`; one that it lacks is left out.
+   *
+   * @param cids at most 1,000
+   * @throws ClusterError as {@link readBlocks}; `peer_unreachable`, `kubo_unreachable`, `timeout` if that member or its Kubo fails
+   */
+  findBlocks(cids: readonly Cid[], options?: KuboOfPeer): AsyncIterable<FoundBlock | MissingBlock>
+
+  /**
+   * Stores blocks in one member's Kubo, without a pin: a garbage collection may take them until they are pinned.
+   *
+   * @param blocks at most 16 MiB
+   * @returns those that were refused, because they are denied
+   * @throws ClusterError as {@link findBlocks}; `kubo_error` if a block does not match its CID
+   */
+  writeBlocks(blocks: readonly Block[], options?: KuboOfPeer): Promise<readonly MissingBlock[]>
 
   /**
    * Sets how long the cluster waits for the end of the next backup before that is a problem. `null`: no backups are expected.

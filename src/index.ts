@@ -10,6 +10,7 @@ import type { PeerHealth as FullHealth, Overview as FullOverview } from './types
 
 export type * from './api.ts'
 export { FlotillaClient } from './client.ts'
+export type { Block, FoundBlock, KuboOfPeer, MissingBlock, ReadBlocksOptions, WantedBlock } from './content/blocks/types.ts'
 export type * from './content/deny.ts'
 export type * from './content/saved-state.ts'
 export type * from './content/versioned-names.ts'

@@ -4,12 +4,14 @@
  *
  * @see https://docs.ipfs.tech/reference/kubo/rpc/
  */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { ClusterError, isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, Collected, FetchProgress, IpfsPath, KuboIdentity, Multiaddr, PinMode, RepositorySize } from '../../src/types.ts'
+import { BlockBatches } from './block-batches.ts'
 import { Blocks } from './blocks.ts'
 import { type KuboPin, type NamedPin, nameInKubo, unreadablePrefix } from './kubo-pin.ts'
 import { LocalBlocks, linksIn } from './local-blocks.ts'
@@ -88,6 +90,7 @@ const listTooLong = new Error('the list is too long')
 
 export class Kubo implements AsyncDisposable {
   readonly blocks: Blocks
+  readonly batches: BlockBatches
   readonly localBlocks: LocalBlocks
   readonly names: Names
   readonly swarm: Swarm
@@ -104,6 +107,7 @@ export class Kubo implements AsyncDisposable {
     this.#settings = settings
     this.#transport = new Transport(settings)
     this.blocks = new Blocks(this.#transport)
+    this.batches = new BlockBatches(this.#transport)
     this.localBlocks = new LocalBlocks(this.#transport)
     this.names = new Names(this.#transport)
     this.swarm = new Swarm(this.#transport)

@@ -134,6 +134,6 @@ export function linksIn(node: unknown): readonly Cid[] {
   return typeof link === 'string' ? [tryCid(link) ?? []].flat() : Object.values(node).flatMap(linksIn)
 }
 
-function isAbsent(error: unknown): boolean {
+export function isAbsent(error: unknown): boolean {
   return error instanceof KuboError && error.hasCommandFailed && absence.test(error.message)
 }

@@ -124,6 +124,15 @@ export class Transport implements AsyncDisposable {
     }
   }
 
+  /** A call with a binary response of any length, and with backpressure. @throws like {@link call} */
+  async *chunks(path: string, { signal }: Abortable): AsyncIterable<Uint8Array> {
+    try {
+      yield* this.#body(path, signal)
+    } catch (error) {
+      throw this.#translate(error, signal)
+    }
+  }
+
   /** A call with one JSON document on each line, and with backpressure. @param options.idleMs time limit for the next line */
   async *stream<T>(path: string, schema: z.ZodType<T>, { signal, idleMs }: Abortable & { readonly idleMs?: number }): AsyncIterable<T> {
     using limit = new Limit([signal])

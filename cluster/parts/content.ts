@@ -1,9 +1,12 @@
 /** Builds what serves content: finding holders, and the connections to their Kubos. */
+
 import type { ContentApi } from '../../src/content/api.ts'
 import { GatewayConfigCache } from '../content/gateway-config.ts'
 import { GatewayService } from '../content/gateway-service.ts'
 import { NameResolver } from '../content/name-resolver.ts'
 import { OwnNames } from '../content/own-names.ts'
+import { BlockTransfer } from '../content/transfer/block-transfer.ts'
+import { KuboBlocks } from '../content/transfer/kubo-blocks.ts'
 import { Owners } from '../pins/owners.ts'
 import type { BlockIndexParts } from './block-index.ts'
 import type { Core } from './core.ts'
@@ -18,6 +21,9 @@ export function buildContent(core: Core, { roster }: PeersParts, { locator, hold
     { gateway: settings.gateway, api: settings.kubo.api }
   )
   opened.use(gateways.start())
+  const kubos = new KuboBlocks({ self, kubo: ipfs.kubo.batches, carrier: network.carrier, tasks, clock })
+  opened.use(kubos.start())
+  const blocks = new BlockTransfer({ self, kubos, pinset, members: () => roster.peers, requireState: agreed.requireState, clock })
   const naming = { kubo: ipfs.kubo.names, clock, log, signal: tasks.signal }
   const others = () => roster.peers.filter(({ id, isAlive }) => isAlive && id !== self).map(({ id }) => id)
   const owners = new Owners(() => pinset.tokens)
@@ -53,5 +59,5 @@ export function buildContent(core: Core, { roster }: PeersParts, { locator, hold
 
     connect: (holder, options) => gateways.connect(holder, options)
   }
-  return { api }
+  return { blocks, api }
 }

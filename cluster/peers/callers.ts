@@ -107,6 +107,10 @@ const rules: Readonly<Record<keyof ClusterApi, Rule>> = {
   saveState: { right: 'administer', optionsAt: 0, isEndless: true },
   restoreState: { right: 'administer', optionsAt: 1 },
   // Otherwise a stolen token could hide that backups have stopped.
+  readBlocks: { right: 'read' },
+  findBlocks: { right: 'read' },
+  // No quota counts the blocks.
+  writeBlocks: { right: 'administer' },
   reportBackup: { right: 'administer', optionsAt: 1 },
   expectBackups: { right: 'administer', optionsAt: 1 },
   secretStatus: { right: 'administer' },

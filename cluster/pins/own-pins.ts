@@ -333,6 +333,10 @@ export class OwnPins implements ClusterApi {
   saveState = this.#refuse
   restoreState = this.#refuse
   reportBackup = this.#refuse
+  // No block says whose it is, and no quota counts blocks without a pin.
+  readBlocks = this.#refuse
+  findBlocks = this.#refuse
+  writeBlocks = this.#refuse
   expectBackups = this.#refuse
   secretStatus = this.#refuse
   replaceSecret = this.#refuse

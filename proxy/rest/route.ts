@@ -40,6 +40,8 @@ export interface RouteDescription<Query extends z.ZodObject = z.ZodObject> {
   readonly isStrict?: boolean
   /** The JSON document of the response, or of each line of a stream. Without it the response is 204. */
   readonly answers?: Schema<z.ZodType> | Described
+  /** The content type of a response that is not JSON. The handler writes it. */
+  readonly answerType?: string
   readonly isStream?: boolean
   /** The stream goes on until the client leaves, so it cannot be one list. A client can ask for it as server-sent events. */
   readonly isEndless?: boolean

@@ -1,4 +1,5 @@
 /** All routes of the REST API except `POST /add`. Each parses its options and makes one call. Decisions belong behind `ClusterApi`. */
+
 import type { FastifyInstance } from 'fastify'
 import type { Caller, ClusterApi } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'
@@ -11,6 +12,7 @@ import { uploadRoute } from './add-options.ts'
 import { readOptions, refuseIgnored } from './options/read-options.ts'
 import { type RestRoute, type RouteDescription, schemaOf } from './route.ts'
 import { backupRoutes } from './routes/backups.ts'
+import { blockRoutes } from './routes/blocks.ts'
 import { bulkChangeRoutes } from './routes/bulk-changes.ts'
 import { denyRoutes } from './routes/deny.ts'
 import { descriptionRoute, tokenRoute } from './routes/description.ts'
@@ -37,6 +39,7 @@ export const routes: readonly RestRoute[] = [
   ...peerRoutes,
   ...stateRoutes,
   ...backupRoutes,
+  ...blockRoutes,
   ...tokenRoutes,
   ...publicationRoutes,
   descriptionRoute(() => described)
@@ -48,7 +51,7 @@ export const described: readonly RouteDescription[] = [...routes, uploadRoute, t
 /** @param parts.callers identifies callers. Without it, every caller may do everything. */
 export function addRoutes(app: FastifyInstance, { api, callers }: { api: ClusterApi; callers?: Callers | undefined }): void {
   const handlerOf =
-    ({ right, query, answers, isStream, isStrict, answer }: RestRoute): Handler =>
+    ({ right, query, answers, answerType, isStream, isStrict, answer }: RestRoute): Handler =>
     async (call, reply) => {
       const caller = right === null ? undefined : await callers?.of(reply.request.raw, api)
       if (caller !== undefined && right !== null) requireRight(caller, right)
@@ -60,7 +63,7 @@ export function addRoutes(app: FastifyInstance, { api, callers }: { api: Cluster
         reply
       )
       if (answers === undefined) sendEmpty(reply)
-      else if (!isStream) sendJson(reply, 200, document as Json) // such a route returns its document
+      else if (!isStream && answerType === undefined) sendJson(reply, 200, document as Json) // such a route returns its document
     }
   for (const [path, ofPath] of Map.groupBy(routes, ({ path }) => path)) {
     const handlers = Object.fromEntries(ofPath.map(route => [route.method, handlerOf(route)]))

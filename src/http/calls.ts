@@ -209,6 +209,22 @@ export class HttpCalls implements AsyncDisposable {
       throw new ClusterError(faultFromHeader(String(trailers[faultHeader] ?? '')) ?? { code: 'refused' }, fromHeaderText(message))
   }
 
+  /** A call whose answer is binary. @param decode throws `invalid` if the answer is malformed or cut off */
+  async *decoded<T>(
+    path: string,
+    call: Call,
+    decode: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<T>
+  ): AsyncGenerator<T, void, undefined> {
+    const { body, server } = await this.request(path, call)
+    try {
+      yield* decode(body)
+    } catch (error) {
+      if (!call.signal?.aborted) this.#skip(server)
+      if (!isFault(error, 'invalid')) throw explained(error, server, call)
+      throw new ClusterError({ code: 'peer_unreachable', peer: null }, `the answer of ${server.label} cannot be read: ${error.message}`)
+    }
+  }
+
   /** Sends `bytes` as fast as the peer takes them, and yields lines of the answer at the same time. */
   async *send<T>(
     path: string,

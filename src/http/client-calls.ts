@@ -16,6 +16,7 @@ import type {
   RequestCall,
   StatusesOptions
 } from '../api.ts'
+import type { Block, FoundBlock, KuboOfPeer, MissingBlock, ReadBlocksOptions, WantedBlock } from '../content/blocks/types.ts'
 import type { DenyPreview, DenyRule, ListedDenyRule } from '../content/deny.ts'
 import type { RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from '../content/saved-state.ts'
 import type {
@@ -30,6 +31,7 @@ import type {
 import { ClusterError, invalid, isFault } from '../errors.ts'
 import type { Change, FeedOptions, FeedPage } from '../feed.ts'
 import { type AddedFile, type AddOptions, addedFileJson, writeAddOptions } from '../json/add.ts'
+import { blockCidsJson, blockFindingJson, missingBlockJson, refusedBlocksJson, wantedBlocksJson } from '../json/blocks.ts'
 import { outcomeJson, requestedChangeToJson } from '../json/changes.ts'
 import { denyPreviewJson, denyRuleJson, listedDenyRuleJson, resolvedJson } from '../json/deny.ts'
 import { indexHeader } from '../json/fault.ts'
@@ -120,6 +122,7 @@ import type {
   StateExport,
   WishedChange
 } from '../types.ts'
+import { blockStreamType, decodeBlocks, encodeBlocks } from './block-stream.ts'
 import type { Call, HttpCalls } from './calls.ts'
 import { type Deployed, type DeployOptions, deploy } from './deploy.ts'
 import { type FeedNews, resumingFeed } from './resuming-feed.ts'
@@ -387,6 +390,28 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     const query = queryOf({ 'dry-run': options.isTrial, removed: options.withRemoved, completes: options.completes })
     const call: Call = { method: 'POST', query, body: bytesOfJson(savedStateJson.write(page)), isRecent: true, isLong: true, signal }
     return this.#calls.document('/backup/state', call, list(restoredItemJson))
+  }
+
+  readBlocks(wanted: readonly WantedBlock[], { ahead, signal }: ReadBlocksOptions = {}): AsyncIterable<Block | MissingBlock> {
+    const call: Call = {
+      method: 'POST',
+      body: bytesOfJson(wantedBlocksJson.write(wanted)),
+      query: queryOf({ ahead }),
+      isRecent: true,
+      signal
+    }
+    return this.#calls.decoded('/blocks/read', call, chunks => decodeBlocks(chunks, missingBlockJson))
+  }
+
+  findBlocks(cids: readonly Cid[], { peer, signal }: KuboOfPeer = {}): AsyncIterable<FoundBlock | MissingBlock> {
+    const call: Call = { method: 'POST', body: bytesOfJson(blockCidsJson.write(cids)), query: queryOf({ peer }), isRecent: true, signal }
+    return this.#calls.lines('/blocks/find', call, blockFindingJson)
+  }
+
+  async writeBlocks(blocks: readonly Block[], { peer, signal }: KuboOfPeer = {}): Promise<readonly MissingBlock[]> {
+    const body = encodeBlocks(blocks, missingBlockJson)
+    const call: Call = { method: 'POST', body, type: blockStreamType, query: queryOf({ peer }), isRecent: true, signal }
+    return this.#calls.document('/blocks/write', call, refusedBlocksJson)
   }
 
   async reportBackup(report: BackupReport, { signal }: Abortable = {}): Promise<void> {

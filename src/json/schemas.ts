@@ -2,9 +2,11 @@
  * Builds zod schemas from the codecs of this folder, and adds the descriptions of the OpenAPI document and the reference. The client must
  * not import this file: zod would slow the start of every command, and the texts would enlarge the browser bundle.
  */
+
 import assert from 'node:assert/strict'
 import { z } from 'zod'
 import { addedFileJson } from './add.ts'
+import { blockFindingJson, missingBlockJson, wantedBlockJson } from './blocks.ts'
 import { outcomeJson, requestedChangeJson } from './changes.ts'
 import {
   containingPinJson,
@@ -446,3 +448,10 @@ component(repositorySizeJson, 'RepositorySize', 'The size of a Kubo repository. 
   error: 'why the sizes are missing'
 })
 component(collectedJson, 'Collected', 'A block that was removed, or without a `cid` an error.')
+component(wantedBlockJson, 'WantedBlock', undefined, { root: 'a pin that contains the block; its holders are asked first' })
+component(missingBlockJson, 'MissingBlock', 'A block that cannot be had or stored.')
+component(blockFindingJson, 'BlockFinding', 'A block that a Kubo has, or cannot take.', {
+  cid: 'in version 1',
+  links: 'the CIDs that it links to, if the Kubo has it intact',
+  missing: 'instead of `links`: why the block cannot be used'
+})

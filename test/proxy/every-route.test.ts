@@ -53,6 +53,8 @@ const bodies: Readonly<Record<string, (cluster: MemoryCluster) => { headers: rea
   'REST API POST /deny/:cid': () => json({ reason: 'phishing' }),
   'REST API POST /backup/state': () => json({ origins: ['a'], taken: '2026-05-11T10:17:41Z' }),
   'REST API POST /backup/report': () => json({ scope: 'whole', is_complete: true, target: 'folder' }),
+  'REST API POST /blocks/read': () => json({ blocks: [{ cid }] }),
+  'REST API POST /blocks/find': () => json({ cids: [cid] }),
   'pinning service POST /pins': () => json({ cid }),
   'pinning service POST /pins/:id': () => json({ cid: other })
 }

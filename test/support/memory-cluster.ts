@@ -26,9 +26,10 @@ import type {
   UnpinCall,
   Which
 } from '../../src/api.ts'
+import type { Block, FoundBlock, KuboOfPeer, MissingBlock, ReadBlocksOptions, WantedBlock } from '../../src/content/blocks/types.ts'
 import type { DenyPreview, DenyRule, ListedDenyRule } from '../../src/content/deny.ts'
 import type { RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from '../../src/content/saved-state.ts'
-import { ClusterError } from '../../src/errors.ts'
+import { ClusterError, tryParse } from '../../src/errors.ts'
 import type { FeedOptions, FeedPage } from '../../src/feed.ts'
 import { type PinPage, pagesOf } from '../../src/pin-page.ts'
 import {
@@ -90,6 +91,7 @@ import type {
   WishedChange
 } from '../../src/types.ts'
 import { MemoryBackups } from './memory-backups.ts'
+import { MemoryBlocks } from './memory-blocks.ts'
 import { MemoryDenyRules } from './memory-deny.ts'
 import { MemoryNames } from './memory-names.ts'
 import { pageIn } from './memory-pin-search.ts'
@@ -441,6 +443,23 @@ export class MemoryCluster implements ClusterApi {
   async expectBackups(withinMs: number | null, { signal }: Abortable = {}): Promise<void> {
     this.#enter(signal)
     this.backups.withinMs = withinMs
+  }
+
+  readonly blocks = new MemoryBlocks(cid => tryParse(() => this.denied.requireAllowed(cid) ?? true) === undefined)
+
+  async *readBlocks(wanted: readonly WantedBlock[], { signal }: ReadBlocksOptions = {}): AsyncIterable<Block | MissingBlock> {
+    this.#enter(signal)
+    yield* this.#stream(this.blocks.read(wanted))
+  }
+
+  async *findBlocks(cids: readonly Cid[], { peer = memoryPeers[0], signal }: KuboOfPeer = {}): AsyncIterable<FoundBlock | MissingBlock> {
+    this.#enter(signal)
+    yield* this.#stream(this.blocks.find(peer, cids))
+  }
+
+  async writeBlocks(blocks: readonly Block[], { peer = memoryPeers[0], signal }: KuboOfPeer = {}): Promise<readonly MissingBlock[]> {
+    this.#enter(signal)
+    return this.blocks.write(peer, blocks)
   }
 
   readonly denied = new MemoryDenyRules(memoryPeers)

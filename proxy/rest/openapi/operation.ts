@@ -99,7 +99,7 @@ const listForm = {
 }
 
 function successOf(
-  { answers, isStream = false, isEndless = false, headers = {} }: RouteDescription,
+  { answers, answerType = 'application/json', isStream = false, isEndless = false, headers = {} }: RouteDescription,
   answer: JsonSchema | undefined
 ): object {
   if (answers === undefined) return { 204: { description: 'done' } }
@@ -115,7 +115,7 @@ function successOf(
         ? `one list. As a stream of lines, it has the trailer \`X-Stream-Error\`; with the header \`${trailerLineHeader}\`, also as its last line`
         : 'the answer',
       ...(responseHeaders.length > 0 && { headers: Object.fromEntries(responseHeaders) }),
-      content: { 'application/json': { schema } }
+      content: { [answerType]: { schema } }
     },
     ...(isStream && { 204: { description: 'a stream without any line' } })
   }

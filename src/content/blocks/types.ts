@@ -3,11 +3,13 @@
  * by codec and hash: the same bytes have links as dag-pb, and none as raw. Roots keep the version of their pins.
  */
 import type { Abortable } from '../../runtime/lifetime.ts'
-import type { Cid } from '../../types.ts'
+import type { Cid, PeerId } from '../../types.ts'
 
 /** Blocks that one call may ask for, and that it may get beyond those. */
 export const wantedMax = 1_000
 export const aheadMax = 4_096
+/** Bytes of the blocks in one call of `writeBlocks`. */
+export const writtenBytesMax = 16 << 20
 
 export interface Block {
   readonly cid: Cid
@@ -21,6 +23,9 @@ export interface WantedBlock {
   readonly root: Cid
 }
 
+/** Of several reasons for one block, the last one here is reported. */
+export const missingKinds = ['absent', 'damaged', 'unreachable', 'unsupported', 'denied'] as const
+
 /** A block that could not be had, and why. */
 export interface MissingBlock {
   readonly cid: Cid
@@ -28,7 +33,7 @@ export interface MissingBlock {
    * `absent`: everybody who was asked said no. `unreachable`: somebody who may have it did not answer. `damaged`: only bytes with another
    * hash were found. `denied`: it was taken down. `unsupported`: its hash function or codec is unknown, or it cannot be decoded.
    */
-  readonly kind: 'absent' | 'unreachable' | 'damaged' | 'denied' | 'unsupported'
+  readonly kind: (typeof missingKinds)[number]
   /** A short sentence for people. */
   readonly reason: string
 }
@@ -37,6 +42,16 @@ export interface MissingBlock {
 export interface FoundBlock {
   readonly cid: Cid
   readonly links: readonly Cid[]
+}
+
+export interface ReadBlocksOptions extends Abortable {
+  /** Up to this many blocks below the wanted ones are welcome too, each after a block that links to it. At most 4,096. Default: none. */
+  readonly ahead?: number | undefined
+}
+
+export interface KuboOfPeer extends Abortable {
+  /** The member whose Kubo is meant. Default: the answering peer. */
+  readonly peer?: PeerId | undefined
 }
 
 export interface BlockSource {
@@ -53,7 +68,7 @@ export interface BlockSource {
    * `absent`. If it throws, the walk asks again for the rest. Several calls may run at once.
    *
    * @param wanted at most 1,000, each once
-   * @param options.ahead up to this many blocks below the wanted ones are welcome too, each after a block that links to it
+   * @param options.ahead as in {@link ReadBlocksOptions}
    */
   read(wanted: readonly WantedBlock[], options: { readonly ahead: number } & Abortable): AsyncIterable<Block | MissingBlock>
 }

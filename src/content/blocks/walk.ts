@@ -16,6 +16,7 @@ import {
   type BlockSource,
   type FoundBlock,
   type MissingBlock,
+  missingKinds,
   type WantedBlock,
   wantedMax
 } from './types.ts'
@@ -46,8 +47,6 @@ const heldBytesMax = 4 << 20
 const failuresMax = 3
 const defaultSilenceMs = 120_000
 const silenceTicks = 4
-/** Which of several reasons is reported for a block: the last one here. */
-const kindOrder: readonly MissingBlock['kind'][] = ['absent', 'damaged', 'unreachable', 'unsupported', 'denied']
 
 /**
  * Yields each root once it is decided, in any order. Roots are read as they are needed, so memory grows neither with their number nor
@@ -297,5 +296,5 @@ function wantedOf(asked: Round['asked']): readonly WantedBlock[] {
 
 function noteReason({ reasons }: Round, missing: MissingBlock): void {
   const earlier = reasons.get(missing.cid)
-  if (earlier === undefined || kindOrder.indexOf(missing.kind) >= kindOrder.indexOf(earlier.kind)) reasons.set(missing.cid, missing)
+  if (earlier === undefined || missingKinds.indexOf(missing.kind) >= missingKinds.indexOf(earlier.kind)) reasons.set(missing.cid, missing)
 }

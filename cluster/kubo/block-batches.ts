@@ -1,0 +1,107 @@
+/**
+ * Reads and stores many blocks in one call. Nothing here makes Kubo fetch a block.
+ *
+ * Kubo has no command that reads many blocks, so a list of them is stored as a block, and exported. Lists stay until the next garbage
+ * collection, 41 bytes for each block: `block/rm` would wait for running pins.
+ */
+import { hash } from 'node:crypto'
+import { encode } from 'cborg'
+import { carHeader, cborLink, readCar } from '../../src/content/blocks/car.ts'
+import { blockCidOf, rawCid, withCodec } from '../../src/content/blocks/cids.ts'
+import { sectionBytesMax, sectionHead } from '../../src/content/blocks/sections.ts'
+import type { Block } from '../../src/content/blocks/types.ts'
+import { isFault } from '../../src/errors.ts'
+import { batches } from '../../src/runtime/batches.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Cid } from '../../src/types.ts'
+import { isAbsent } from './local-blocks.ts'
+import { badResponse, type Transport } from './transport.ts'
+
+/** Calls of `block/get` at a time. So few blocks are not worth a list. */
+const getsMax = 8
+const answerBytesMax = 1 << 20
+
+export class BlockBatches {
+  readonly #transport: Pick<Transport, 'bytes' | 'chunks'>
+
+  constructor(transport: Pick<Transport, 'bytes' | 'chunks'>) {
+    this.#transport = transport
+  }
+
+  /**
+   * Those of the blocks that Kubo has, not verified, and up to `ahead` below them. The caller sets the time limit.
+   * @param cids in version 1
+   * @throws ClusterError unless Kubo has said of each block whether it has it
+   */
+  async *read(
+    cids: readonly Cid[],
+    { ahead = 0, signal }: { readonly ahead?: number } & Abortable
+  ): AsyncGenerator<Block, void, undefined> {
+    // The same bytes may be wanted under several codecs.
+    const left = Map.groupBy(cids, rawCid)
+    const take = ({ cid, bytes }: Block): readonly Block[] => {
+      const raw = rawCid(cid)
+      const names = left.get(raw) ?? []
+      left.delete(raw)
+      return names.map(cid => ({ cid, bytes }))
+    }
+    try {
+      let extra = 0
+      // It ends with an error at the first missing block.
+      for await (const block of ahead > 0 ? this.#export(cids, 'offline=true', signal) : []) {
+        const wanted = take(block)
+        if (wanted.length > 0) yield* wanted
+        else if (extra++ < ahead) yield block
+        else break
+      }
+    } catch (error) {
+      if (!isRefusal(error)) throw error
+    }
+    if (left.size > getsMax) {
+      try {
+        // `local-only` passes over missing blocks. It must see no links, because it follows every path to a shared block.
+        for await (const block of this.#export([...left.keys()], 'offline=true&local-only=true', signal)) yield* take(block)
+        return
+      } catch (error) {
+        // Kubo is too old for `local-only`, its disk is full, or a collection has taken the list.
+        if (!isRefusal(error)) throw error
+      }
+    }
+    for await (const some of batches([...left.keys()], getsMax))
+      for (const block of await Promise.all(some.map(cid => this.#get(cid, signal)))) if (block !== undefined) yield* take(block)
+  }
+
+  /** Kubo verifies the blocks. It keeps a damaged block that it has already, and pins nothing. */
+  async write(blocks: readonly Block[], { signal }: Abortable): Promise<void> {
+    // As raw, because Kubo refuses codecs that it does not know. It stores by the hash alone.
+    const file = [carHeader(), ...blocks.flatMap(({ cid, bytes }) => [sectionHead({ cid: rawCid(cid), bytes }), bytes])]
+    const path = 'dag/import?pin-roots=false&fast-provide-root=false&allow-big-block=true&silent=true'
+    await this.#transport.bytes(path, { file, bytesMax: answerBytesMax, signal })
+  }
+
+  async *#export(cids: readonly Cid[], options: string, signal: AbortSignal | undefined): AsyncGenerator<Block, void, undefined> {
+    const bytes = encode(cids.map(cborLink))
+    const list = blockCidOf(withCodec(0x71, Uint8Array.of(0x12, 32, ...hash('sha256', bytes, 'buffer'))))
+    await this.#transport.bytes('block/put?mhtype=sha2-256&offline=true', { file: [bytes], bytesMax: answerBytesMax, signal })
+    let hasList = false
+    for await (const block of readCar(this.#transport.chunks(`dag/export?arg=${list}&${options}`, { signal }))) {
+      if (block.cid === list) hasList = true
+      else yield block
+    }
+    if (!hasList) throw badResponse('a garbage collection has taken the list of blocks')
+  }
+
+  async #get(cid: Cid, signal: AbortSignal | undefined): Promise<Block | undefined> {
+    try {
+      return { cid, bytes: await this.#transport.bytes(`block/get?arg=${cid}&offline=true`, { bytesMax: sectionBytesMax, signal }) }
+    } catch (error) {
+      if (isAbsent(error)) return undefined
+      throw error
+    }
+  }
+}
+
+/** Kubo runs, but this way of asking has failed. */
+function isRefusal(error: unknown): boolean {
+  return isFault(error, 'kubo_error') || isFault(error, 'invalid')
+}

@@ -1,0 +1,108 @@
+/** Routes that move batches of blocks, for backups and restores. No call makes a Kubo fetch a block. */
+import type { FastifyReply } from 'fastify'
+import { z } from 'zod'
+import { aheadMax, type Block, wantedMax, writtenBytesMax } from '../../../src/content/blocks/types.ts'
+import { invalid } from '../../../src/errors.ts'
+import { blockStreamType, decodeBlocks, encodeBlocks } from '../../../src/http/block-stream.ts'
+import { blockCidsJson, blockFindingJson, missingBlockJson, refusedBlocksJson, wantedBlocksJson } from '../../../src/json/blocks.ts'
+import { Limit, unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { parsePeerId } from '../../../src/text/codec.ts'
+import { resetConnection } from '../../http/closing.ts'
+import { waitForDrain } from '../../http/reader.ts'
+import { begin, sendLines } from '../../http/reply.ts'
+import { jsonBody } from '../json-body.ts'
+import { lazy } from '../lazy-schema.ts'
+import { count, parsed } from '../options/kinds.ts'
+import { type RestRoute, route } from '../route.ts'
+
+const readOptions = lazy(() =>
+  z.object({ ahead: count().meta({ description: `also up to this many blocks below the wanted ones, at most ${aheadMax}`, absent: '0' }) })
+)
+
+const peerOptions = lazy(() =>
+  z.object({ peer: parsed(parsePeerId).meta({ description: 'the member whose Kubo is meant', absent: 'the answering peer' }) })
+)
+
+const bodyLimit = { bytesMax: 1 << 20, tooLong: `the body is too long: one call can ask for at most ${wantedMax} blocks` }
+/** A client that takes nothing for this long is dropped, because only a few calls can run at a time. */
+const stalledMs = 120_000
+const binary = () => z.string().meta({ format: 'binary' })
+
+export const blockRoutes: readonly RestRoute[] = [
+  route({
+    method: 'POST',
+    path: '/blocks/read',
+    id: 'read_blocks',
+    right: 'read',
+    summary: 'sends blocks from whichever member has them',
+    query: readOptions,
+    body: { type: 'application/json', description: `up to ${wantedMax} blocks`, schema: wantedBlocksJson },
+    answers: binary,
+    answerType: blockStreamType,
+    async answer({ api, options: { ahead }, body, signal }, reply) {
+      const wanted = wantedBlocksJson.read(await jsonBody(body, bodyLimit), 'body')
+      await sendChunks(reply, encodeBlocks(api.readBlocks(wanted, { ahead, signal }), missingBlockJson))
+    }
+  }),
+  route({
+    method: 'POST',
+    path: '/blocks/find',
+    id: 'find_blocks',
+    right: 'read',
+    summary: 'tells which blocks the Kubo of a member has, with their links',
+    query: peerOptions,
+    isStrict: true,
+    body: { type: 'application/json', description: `up to ${wantedMax} CIDs`, schema: blockCidsJson },
+    answers: blockFindingJson,
+    isStream: true,
+    async answer({ api, options: { peer }, body, signal }, reply) {
+      const cids = blockCidsJson.read(await jsonBody(body, bodyLimit), 'body')
+      await sendLines(reply, api.findBlocks(cids, { peer, signal }), blockFindingJson.write)
+    }
+  }),
+  route({
+    method: 'POST',
+    path: '/blocks/write',
+    id: 'write_blocks',
+    right: 'administer',
+    summary: 'stores blocks in the Kubo of a member, without a pin',
+    query: peerOptions,
+    isStrict: true,
+    body: { type: blockStreamType, description: `a stream of blocks, at most ${writtenBytesMax >> 20} MiB`, schema: binary },
+    answers: refusedBlocksJson,
+    async answer({ api, options: { peer }, body, signal }) {
+      return refusedBlocksJson.write(await api.writeBlocks(await blocksOf(body), { peer, signal }))
+    }
+  })
+]
+
+/** The whole body first: if an import is cut off within a block, Kubo also drops blocks before it. */
+async function blocksOf(body: AsyncIterable<Uint8Array>): Promise<readonly Block[]> {
+  const chunks: Uint8Array[] = []
+  let bytes = 0
+  // The rest of a long body is read too: leaving the loop would close the connection before the error is sent.
+  for await (const chunk of body) if ((bytes += chunk.length) <= writtenBytesMax) chunks.push(chunk)
+  if (bytes > writtenBytesMax) throw invalid(`the body is too long: one call can store at most ${writtenBytesMax >> 20} MiB`)
+  const refuseNote = (): never => {
+    throw invalid('the body has a note before its end')
+  }
+  return Array.fromAsync(decodeBlocks(chunks, { read: refuseNote }))
+}
+
+/** An error before the first chunk is thrown, so that it gets a status. */
+async function sendChunks(reply: FastifyReply, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  const response = reply.raw
+  try {
+    for await (const chunk of chunks) {
+      if (!response.headersSent) begin(reply, 200, { 'Content-Type': blockStreamType, 'X-Accel-Buffering': 'no' })
+      if (response.destroyed) return
+      if (response.write(chunk)) continue
+      using limit = new Limit([], { ms: stalledMs })
+      await unlessAborted(waitForDrain(response), limit.signal)
+    }
+    response.end()
+  } catch (error) {
+    if (!response.headersSent) throw error
+    if (response.socket) resetConnection(response.socket)
+  }
+}
