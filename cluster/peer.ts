@@ -171,7 +171,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
 
   const owned = opened.move()
   const lists = new ListLimiter({ clock, log })
-  const backups = buildBackups(core, peers, takedown)
+  const backups = buildBackups(core, peers, { rules: takedown.rules, names })
   const api = clusterApi(core, {
     peers,
     pins,

@@ -5,11 +5,13 @@ import {
   joinedPages,
   type RestoredItem,
   type SavedKind,
+  type SavedName,
   type SavedSigner,
   type SavedState,
   savedPages,
   stateUnder
 } from '../../src/content/saved-state.ts'
+import { currentVersion } from '../../src/content/versioned-names.ts'
 import { invalid, isFault, messageOf } from '../../src/errors.ts'
 import { type Json, objectOf } from '../../src/json/fields.ts'
 import { restoredItemJson, savedStateJson } from '../../src/json/saved-state.ts'
@@ -56,7 +58,12 @@ export async function saveState(
   const leftOut = `${counted(signers.length, 'private key')} left out: after a restore, IPNS names and the links of followers would change. Give --passphrase-file to save keys encrypted.`
   return {
     document: { version, ...savedStateJson.write(withKeys(state, {})), keys: sealed },
-    summary: countsOf({ token: state.tokens.length, deny_rule: state.denyRules.length, list: state.lists.length }),
+    summary: countsOf({
+      token: state.tokens.length,
+      deny_rule: state.denyRules.length,
+      list: state.lists.length,
+      name: state.names.filter(({ removedAt }) => removedAt === null).length
+    }),
     notes: sealed === null && signers.length > 0 ? [leftOut] : [],
     isWhole: true
   }
@@ -84,7 +91,7 @@ export const restoreStateOptions = {
   'without-keys': { type: 'boolean', describe: 'the passphrase is lost: names and published pinsets get new keys' },
   'bring-back-removed': {
     type: 'boolean',
-    describe: 'also restore tokens, deny rules and published pinsets that were removed from this cluster after the backup'
+    describe: 'also restore tokens, deny rules, names and published pinsets that were removed from this cluster after the backup'
   }
 } as const
 
@@ -138,10 +145,11 @@ export async function openState(document: unknown, options: OpenStateOptions): P
       const isWarned = !options.isTrial && tokens.some(({ status }) => status === 'restored')
       return outcomeOf([...rules, ...tokens], { ...options, notes: isWarned ? [warning] : [] })
     },
-    async restoreAfter(api, { signal }) {
+    async restoreAfter(api, { isRestored, signal }) {
       if (options.isOneCid) return nothing()
+      const names = await sendNames(api, state, { ...options, isRestored, signal })
       const lists = await send(api, { ...none, lists: state.lists }, 'list', { ...options, signal })
-      return outcomeOf(lists, { ...options, notes: [] })
+      return outcomeOf([...names, ...lists], { ...options, notes: [] })
     }
   }
 }
@@ -154,24 +162,49 @@ async function keysOf(sealed: Json, options: PassphraseOptions): Promise<Keys> {
   return openKeys(sealed, passphrase)
 }
 
-function signersOf({ lists }: SavedState): readonly SavedSigner[] {
-  return lists
+function signersOf({ lists, names }: SavedState): readonly SavedSigner[] {
+  return [...lists, ...names].filter(({ ipns }) => ipns !== '')
 }
 
 /** The state with exactly these keys. */
 function withKeys(state: SavedState, keys: Keys): SavedState {
   const keyed = <T extends SavedSigner>(item: T): T => ({ ...item, key: Object.hasOwn(keys, item.ipns) ? keys[item.ipns] : undefined })
-  return { ...state, lists: state.lists.map(keyed) }
+  return { ...state, lists: state.lists.map(keyed), names: state.names.map(keyed) }
 }
 
 /** @param state has only items of `kind` */
 async function send(api: Restorer, state: SavedState, kind: SavedKind, options: OpenStateOptions & Abortable): Promise<RestoredItem[]> {
   const { isTrial, bringBackRemoved: withRemoved, signal } = options
   const items: RestoredItem[] = []
-  for (const { done, ...page } of savedPages(state))
-    if (!done || items.length > 0)
+  try {
+    for (const { done, ...page } of savedPages(state))
       items.push(...(await api.restoreState(page, { isTrial, withRemoved, completes: done ? [kind] : [], signal })))
+  } catch (error) {
+    // COMPAT(0.2.0): pins and content alone can be restored beside a member of that version.
+    if (!isFault(error, 'older_peers') || !savedPages(state).next().value?.done) throw error
+  }
   return items
+}
+
+/** A name whose content is missing comes back without a current version, so that its key and its domains are not lost. */
+async function sendNames(
+  api: Restorer,
+  state: SavedState,
+  options: OpenStateOptions & Parameters<OpenState['restoreAfter']>[1]
+): Promise<readonly RestoredItem[]> {
+  const missing = new Map<string, Cid>()
+  const names: SavedName[] = []
+  for (const name of state.names) {
+    const cid = currentVersion(name)?.cid
+    if (cid !== undefined && !(await options.isRestored(cid))) missing.set(name.label, cid)
+    // A removed name is nothing but its key.
+    if (name.removedAt === null || name.key !== undefined) names.push(missing.has(name.label) ? { ...name, current: null } : name)
+  }
+  return (await send(api, { ...emptied(state), names }, 'name', options)).map(item => {
+    if (!missing.has(item.name) || item.status === 'superseded' || item.status === 'present') return item
+    const detail = `serves nothing, because ${missing.get(item.name)} is not restored: deploy it again, or "flotilla name rollback" it`
+    return { ...item, status: 'conflict', detail: item.detail === '' ? detail : `${item.detail}. It ${detail}` }
+  })
 }
 
 function outcomeOf(items: readonly RestoredItem[], { isTrial, notes }: OpenStateOptions & { notes: readonly string[] }): StateOutcome {

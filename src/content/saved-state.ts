@@ -2,6 +2,7 @@
 import type { Secret } from '../secret.ts'
 import type { Right } from '../tokens.ts'
 import type { DenyRule } from './deny.ts'
+import type { Name, NameVersion } from './versioned-names.ts'
 
 export const savedKinds = ['token', 'deny_rule', 'list', 'name'] as const
 export type SavedKind = (typeof savedKinds)[number]
@@ -16,6 +17,7 @@ export interface SavedState {
   readonly tokens: readonly SavedToken[]
   readonly denyRules: readonly DenyRule[]
   readonly lists: readonly SavedList[]
+  readonly names: readonly SavedName[]
 }
 
 export interface SavedPage extends SavedState {
@@ -40,10 +42,10 @@ export interface SavedToken {
 
 /** What signs IPNS records. */
 export interface SavedSigner {
-  /** The IPNS name, which follows from the key. */
+  /** The IPNS name, which follows from the key. Empty for a tracked name, which has none. */
   readonly ipns: string
-  /** That of the last record. */
-  readonly sequence: number
+  /** That of the last record. `null`: there was none. */
+  readonly sequence: number | null
   /** Absent unless keys were asked for. A restore then makes a new one. */
   readonly key?: Secret<Uint8Array> | undefined
 }
@@ -59,6 +61,13 @@ export interface SavedList extends SavedSigner {
   readonly createdBy: string
 }
 
+/** Also a removed name, which has only its key. The pins of its versions are saved with all others. */
+export interface SavedName extends SavedSigner, Omit<Name, 'id' | 'versions' | 'validUntil'> {
+  readonly versions: readonly Omit<NameVersion, 'state'>[]
+  /** The number of the newest version that there ever was. */
+  readonly lastNumber: number
+}
+
 export interface SaveStateOptions {
   /** Only the tokens and the names under this prefix. */
   readonly prefix?: string | undefined
@@ -69,7 +78,7 @@ export interface SaveStateOptions {
 export interface RestoreStateOptions {
   /** Only tells what would happen. */
   readonly isTrial?: boolean | undefined
-  /** Also brings back tokens, deny rules and published pinsets that were removed from this cluster. */
+  /** Also brings back what was removed from this cluster. */
   readonly withRemoved?: boolean | undefined
   /** This page is the last with items of these kinds. From then on, the cluster takes one that it lacks as removed on purpose. */
   readonly completes?: readonly SavedKind[] | undefined
@@ -93,27 +102,27 @@ export interface RestoredItem {
 export const defaultBackupWithinMs = 2 * 86_400_000
 
 /** The most items of each kind in a page. */
-export const savedPageMax = 200
-
-export function isEmptyState({ tokens, denyRules, lists }: SavedState): boolean {
-  return tokens.length + denyRules.length + lists.length === 0
-}
+export const savedPageMax = 100
 
 /** The state without items. */
 export function emptied({ origins, takenAt, prefix }: Pick<SavedState, 'origins' | 'takenAt' | 'prefix'>): SavedState {
-  return { origins, takenAt, prefix, tokens: [], denyRules: [], lists: [] }
+  return { origins, takenAt, prefix, tokens: [], denyRules: [], lists: [], names: [] }
 }
 
 /** What belongs to `prefix`. Deny rules and published pinsets belong to the whole cluster. */
 export function stateUnder(state: SavedState, prefix: string): SavedState {
   if (prefix === '') return state
   const longer = prefix.length > state.prefix.length ? prefix : state.prefix
-  return { ...emptied({ ...state, prefix: longer }), tokens: state.tokens.filter(token => token.prefix.startsWith(prefix)) }
+  return {
+    ...emptied({ ...state, prefix: longer }),
+    tokens: state.tokens.filter(token => token.prefix.startsWith(prefix)),
+    names: state.names.filter(({ label }) => label.startsWith(prefix))
+  }
 }
 
 /** Pages with one kind each, deny rules first. The last one is empty. */
 export function* savedPages(state: SavedState): Generator<SavedPage, void, undefined> {
-  for (const part of ['denyRules', 'tokens', 'lists'] as const)
+  for (const part of ['denyRules', 'tokens', 'names', 'lists'] as const)
     for (let at = 0; at < state[part].length; at += savedPageMax)
       yield { ...emptied(state), [part]: state[part].slice(at, at + savedPageMax), done: false }
   yield { ...emptied(state), done: true }
@@ -125,6 +134,7 @@ export function joinedPages(first: SavedState, others: readonly SavedState[]): S
     ...emptied(first),
     tokens: pages.flatMap(page => page.tokens),
     denyRules: pages.flatMap(page => page.denyRules),
-    lists: pages.flatMap(page => page.lists)
+    lists: pages.flatMap(page => page.lists),
+    names: pages.flatMap(page => page.names)
   }
 }

@@ -4,6 +4,7 @@ import {
   type RestoredItem,
   restoredStatuses,
   type SavedList,
+  type SavedName,
   type SavedPage,
   type SavedSigner,
   type SavedState,
@@ -17,6 +18,7 @@ import { rights } from '../tokens.ts'
 import type { BackupReport, BackupStatus } from '../types.ts'
 import { denyRuleJson } from './deny.ts'
 import { type Codec, field, object, optional, wrongType } from './fields.ts'
+import { nameJson, nameVersionJson } from './names.ts'
 import { choice, flag, integer, list, nullable, number, parsed, storedText, text, textMap, texts, time } from './values.ts'
 
 const whole: Codec<number> = {
@@ -60,7 +62,7 @@ export const savedTokenJson = object<SavedToken>({
 
 const signerJson = object<SavedSigner>({
   ipns: field('ipns', text),
-  sequence: field('sequence', whole),
+  sequence: field('sequence', nullable(whole)),
   key: optional('key', privateKeyJson)
 })
 
@@ -75,13 +77,24 @@ export const savedListJson = object<SavedList>({
   ...signerJson.fields
 })
 
+const { id: _id, validUntil: _validUntil, ...nameFields } = nameJson.fields
+const { state: _state, ...versionFields } = nameVersionJson.fields
+
+export const savedNameJson = object<SavedName>({
+  ...nameFields,
+  versions: field('versions', list(object<SavedName['versions'][number]>(versionFields))),
+  lastNumber: field('last_number', whole),
+  ...signerJson.fields
+})
+
 export const savedStateJson = object<SavedState>({
   origins: field('origins', list(storedText)),
   takenAt: field('taken', time),
   prefix: field('prefix', storedText),
   tokens: field('tokens', list(savedTokenJson)),
   denyRules: field('deny_rules', list(denyRuleJson)),
-  lists: field('lists', list(savedListJson))
+  lists: field('lists', list(savedListJson)),
+  names: field('names', list(savedNameJson))
 })
 
 export const savedPageJson = object<SavedPage>({ ...savedStateJson.fields, done: field('done', flag) })

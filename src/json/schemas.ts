@@ -36,6 +36,7 @@ import {
   backupStatusJson,
   restoredItemJson,
   savedListJson,
+  savedNameJson,
   savedPageJson,
   savedStateJson,
   savedTokenJson
@@ -373,6 +374,11 @@ component(savedTokenJson, 'SavedToken', 'A token in a backup.', {
 component(savedListJson, 'SavedList', 'A published pinset in a backup.', {
   sequence: 'that of its last record',
   key: 'its private key in base64, only if asked for; without it a restore makes a new one'
+})
+component(savedNameJson, 'SavedName', 'A name in a backup.', {
+  ipns: 'empty for a tracked name',
+  last_number: 'that of the newest version that there ever was',
+  key: 'as for a published pinset'
 })
 component(restoredItemJson, 'RestoredItem', 'What became of one item of a saved state.', {
   status:

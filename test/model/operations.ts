@@ -1,9 +1,10 @@
 /** The operations of a sequence. Each draws its arguments, and says what it does to the cluster and what to the reference model. */
 import { Readable } from 'node:stream'
+import type { SavedPage } from '../../src/content/saved-state.ts'
 import type { RestoreOptions, TrashFilter } from '../../src/trash.ts'
 import type { Pin, WishedChange } from '../../src/types.ts'
 import type { Random } from '../sim/random.ts'
-import { cidOf, contentOf } from './node.ts'
+import { cidOf, contentOf, fileOf } from './node.ts'
 import {
   broken,
   type Copies,
@@ -21,7 +22,7 @@ import {
   type Trashed,
   trashHours
 } from './reference.ts'
-import { describe, outcomeOf, type World } from './world.ts'
+import { completeBackup, describe, outcomeOf, type World } from './world.ts'
 
 export interface Step {
   /** Default: the party that was drawn. */
@@ -38,6 +39,7 @@ export interface Step {
 /** What the parties keep between the steps of a sequence. */
 export class Memory {
   readonly backups: { readonly pins: readonly Pin[]; readonly requests: readonly Request[] }[] = []
+  readonly states: { readonly pages: readonly SavedPage[]; readonly published: Reference['published'] }[] = []
   /** Batches with an idempotency key of which a change was made. */
   batches: Batch[] = []
 }
@@ -82,6 +84,9 @@ export const operations = {
   emptyTrash: [1, emptyTrash],
   exportPins: [3, exportPins],
   importPins: [5, importPins],
+  saveState: [1.5, saveState],
+  restoreState: [2, restoreState],
+  reportBackup: [1, reportBackup],
   deny: [2, deny],
   liftRule: [3, liftRule],
   publish: [1.5, publish],
@@ -408,6 +413,58 @@ function importPins({ world, model, memory, random }: Context): Step | undefined
       const added = wanted.filter(file => model.seenBy(operator, file).length === 0).length
       if (!isTrial) model.import(backup.requests, existing)
       return wanted.some(file => model.denied.has(file)) ? 'refused' : { pins: wanted.length, added }
+    }
+  }
+}
+
+function saveState({ world, model, memory, random, who: drawn }: Context): Step {
+  const who = random.chance(0.8) ? operator : drawn
+  return {
+    who,
+    text: `saves state ${memory.states.length}`,
+    async run() {
+      const answer = world.list(who, client => client.saveState({ withKeys: true }))
+      const outcome = await outcomeOf(answer)
+      if (outcome !== 'ok') return outcome
+      memory.states.push({ pages: await answer, published: model.published })
+      return (await answer).flatMap(({ denyRules }) => denyRules.map(({ cid }) => fileOf(cid))).sort()
+    },
+    apply: () => (who === operator ? [...model.denied].sort() : 'unauthorized')
+  }
+}
+
+/** Tokens, rules and names stay as they are now. Only the published list is asked back. */
+function restoreState({ world, model, memory, random }: Context): Step | undefined {
+  const [saved, withRemoved] = [random.any(memory.states), random.chance(0.6)]
+  if (saved === undefined) return undefined
+  return {
+    who: operator,
+    text: `restores state ${memory.states.indexOf(saved)}${withRemoved ? ', with a removed list' : ''}`,
+    async run() {
+      const items = await Array.fromAsync(saved.pages, page =>
+        world.rest(operator, client => client.restoreState(page, { withRemoved: withRemoved && page.lists.length > 0 }))
+      )
+      return items.flat().flatMap(({ kind, status }) => (status === 'restored' || status === 'conflict' ? [`${kind} ${status}`] : []))
+    },
+    apply() {
+      if (!withRemoved || model.published !== null || saved.published === null) return []
+      model.published = saved.published
+      return ['list restored']
+    }
+  }
+}
+
+function reportBackup({ world, model, random, who: drawn }: Context): Step {
+  const who = random.chance(0.8) ? operator : drawn
+  const [isComplete, scope] = [random.chance(0.5), random.chance(0.8) ? 'whole' : 'limited'] as const
+  return {
+    who,
+    text: `reports a ${scope} backup that is ${isComplete ? '' : 'not '}complete`,
+    run: () => outcomeOf(world.rest(who, client => client.reportBackup({ ...completeBackup, isComplete, scope }))),
+    apply() {
+      if (who !== operator) return 'unauthorized'
+      if (scope === 'whole') model.backups = { last: model.hour, complete: isComplete ? model.hour : model.backups.complete, isComplete }
+      return 'ok'
     }
   }
 }

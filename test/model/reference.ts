@@ -77,6 +77,8 @@ export class Reference {
   readonly limits = { boss: unlimited, ann: unlimited, bob: unlimited, cyd: { pinsMax: 2, bytesMax: 112_500, copiesMax: 1 } as Limits }
   /** What the published list selects; `null` if there is none. */
   published: { readonly prefix?: string; readonly metadata?: Options['meta'] } | null = null
+  /** The hours of the last backup and of the last complete one. A sequence begins with one. */
+  backups = { last: 0, complete: 0, isComplete: true }
   readonly denied = new Set<File>()
   /** Rows whose hold a takedown has ended, or prevented. */
   readonly released = new Set<Trashed>()

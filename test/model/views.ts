@@ -4,6 +4,7 @@ import { decodeRoot, decodeShard } from '../../cluster/published/list-format.ts'
 import { ignoreNotPinned } from '../../src/errors.ts'
 import type { TokenAllowance } from '../../src/tokens.ts'
 import type { Pin } from '../../src/types.ts'
+import { hourMs } from './cluster.ts'
 import { cidOf, fileOf } from './node.ts'
 import { customers, type File, files, mostCopies, operator, type Party, prefixOf, type Reference, type Request } from './reference.ts'
 import { describe, metaText, type World } from './world.ts'
@@ -91,6 +92,19 @@ export const views: Readonly<Record<string, View>> = {
       return rules.map(({ cid, createdBy, state }) => `${fileOf(cid)} by ${createdBy}: ${state}, in ${having(fileOf(cid))}`).sort()
     },
     expected: model => files.filter(file => model.denied.has(file)).map(file => `${file} by ${operator}: removed, in 0`)
+  },
+  'the age of the last complete backup, and the warnings about it': {
+    of: [operator, 'ann'],
+    isEventual: true,
+    async read(world, who) {
+      const { backup, problemDetails = [] } = await world.rest(who, client => client.overview())
+      const warnings = problemDetails.map(({ code }) => code).filter(code => code.startsWith('backup'))
+      return [...(backup ? [`${Math.round((backup.ageMs ?? Number.NaN) / hourMs)} hours`] : []), ...warnings]
+    },
+    expected({ hour, backups: { last, complete, isComplete } }, who) {
+      const warnings = hour - last > 48 ? ['backups-stopped'] : isComplete ? [] : ['backup-incomplete']
+      return who === operator ? [`${hour - complete} hours`, ...warnings] : []
+    }
   },
   'the published list': {
     of: [operator],

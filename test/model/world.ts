@@ -29,6 +29,8 @@ const reasons = {
   failed: /this file is broken/
 }
 
+export const completeBackup = { scope: 'whole', isComplete: true, durationMs: 0, pins: 0, missingPins: 0, target: 'folder' } as const
+
 class PortError extends Error {}
 
 export class World implements AsyncDisposable {
@@ -63,6 +65,7 @@ export class World implements AsyncDisposable {
     for (const { cid } of await Array.fromAsync(peer.allocations())) await peer.unpin(cid)
     await Array.fromAsync(peer.emptyTrash())
     for (const { name } of await peer.tokens()) if (name !== 'timer') await peer.removeToken(name)
+    await peer.reportBackup(completeBackup)
     world.secrets.set(operator, (await peer.addToken(operator, { may: 'administer' })).token.reveal())
     await cluster.catchUp()
     for (const who of customers) await world.addCustomer(who)

@@ -20,7 +20,8 @@ export class MemoryBackups {
 
   save({ prefix = '', withKeys }: SaveStateOptions): readonly SavedPage[] {
     const state = stateUnder(this.state, prefix)
-    return [...savedPages(withKeys ? state : { ...state, lists: state.lists.map(({ key: _, ...list }) => list) })]
+    const without = <Item>(item: Item) => ({ ...item, key: undefined })
+    return [...savedPages(withKeys ? state : { ...state, lists: state.lists.map(without), names: state.names.map(without) })]
   }
 
   restore(page: SavedState, { isTrial }: RestoreStateOptions): readonly RestoredItem[] {
@@ -29,7 +30,8 @@ export class MemoryBackups {
     return [
       ...page.denyRules.map(({ cid }) => restored('deny_rule', cid)),
       ...page.tokens.map(({ name }) => restored('token', name)),
-      ...page.lists.map(({ name }) => restored('list', name))
+      ...page.lists.map(({ name }) => restored('list', name)),
+      ...page.names.map(({ label }) => restored('name', label))
     ]
   }
 }

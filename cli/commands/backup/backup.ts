@@ -3,6 +3,7 @@ import type { Snapshot } from '../../backup/repository/catalog.ts'
 import { command, group } from '../../command.ts'
 import { counted, momentOf, noteLine, printJson, printLines, sizeOf, tableOf } from '../../output.ts'
 import { checkCommand } from './check.ts'
+import { expectCommand } from './expect.ts'
 import { pruneCommand } from './prune.ts'
 import { openRepository, snapshotJson, withTarget } from './repository.ts'
 
@@ -38,7 +39,7 @@ const listCommand = command({
   }
 })
 
-export const backupCommand = group('backup', [listCommand, checkCommand, pruneCommand])
+export const backupCommand = group('backup', [listCommand, checkCommand, pruneCommand, expectCommand])
 
 function describeState({ state, verdict, missingPins }: Snapshot): string {
   if (state === 'damaged') return `damaged: ${counted(Number(verdict), 'pin')}`

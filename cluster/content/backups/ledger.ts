@@ -68,17 +68,21 @@ export class Ledger {
     return [...new Set([origin, ...restores.toReversed().flatMap(({ origins }) => origins)])].slice(0, originsMax)
   }
 
-  /** Whether this cluster once had an item of a saved state, so that it lacks it on purpose. */
-  hasHad(kind: SavedKind, item: { readonly prefix?: string; readonly createdAt: number }, { origins }: Source): boolean {
+  /** Whether this cluster is the saved one, or an ancestor of it. */
+  isOrigin({ origins }: Source): boolean {
     const { pinset, consensus } = this.#parts
-    const { origin, restores = [] } = pinset.backups ?? {}
-    if (origins.some(one => one === origin || one === consensus.status().clusterId)) return true
-    return restores.some(
+    return origins.some(one => one === pinset.backups?.origin || one === consensus.status().clusterId)
+  }
+
+  /** Whether this cluster once had an item of a saved state, so that it lacks it on purpose. */
+  hasHad(kind: SavedKind, item: { readonly prefix?: string; readonly createdAt: number }, source: Source): boolean {
+    if (this.isOrigin(source)) return true
+    return (this.#parts.pinset.backups?.restores ?? []).some(
       restore =>
         restore.kind === kind &&
         item.createdAt <= restore.until &&
         (item.prefix ?? '').startsWith(restore.prefix) &&
-        restore.origins.some(one => origins.includes(one))
+        restore.origins.some(one => source.origins.includes(one))
     )
   }
 

@@ -9,16 +9,21 @@ import {
   type RestoreStateOptions,
   type SavedKind,
   type SavedList,
+  type SavedName,
+  type SavedSigner,
   type SavedState,
   type SavedToken,
   savedPageMax
 } from '../../../src/content/saved-state.ts'
-import { invalid, isFault, tryParse } from '../../../src/errors.ts'
+import { currentVersion, parseDomain, pathOfVersion } from '../../../src/content/versioned-names.ts'
+import { ClusterError, invalid, isFault, tryParse } from '../../../src/errors.ts'
 import { linkText, publisherAddress, requirePublicationName } from '../../../src/publications.ts'
 import { batches } from '../../../src/runtime/batches.ts'
+import { Secret } from '../../../src/secret.ts'
 import { multihashOf } from '../../../src/text/codec.ts'
 import { checkedToken, tokensMax } from '../../peers/tokens.ts'
 import { SigningKey } from '../../published/keys.ts'
+import type { Names } from '../../publishing/names/names.ts'
 import { publicationsMax } from '../../publishing/publisher.ts'
 import { originsMax } from '../../state/backups.ts'
 import { decodeResult, encodeOperation } from '../../state/operations.ts'
@@ -29,13 +34,14 @@ import type { Rules } from '../deny/rules.ts'
 import type { Ledger, LedgerParts } from './ledger.ts'
 
 export interface RestoreParts extends Omit<LedgerParts, 'pinset'> {
-  readonly pinset: Pick<Pinset, 'tokens' | 'denyRules' | 'denyRuleOf' | 'publications' | 'count' | 'trashCounts'>
+  readonly pinset: Pick<Pinset, 'tokens' | 'denyRules' | 'denyRuleOf' | 'publications' | 'names' | 'count' | 'trashCounts'>
   readonly ledger: Ledger
   readonly rules: Pick<Rules, 'preview'>
+  readonly names: Pick<Names, 'restore'>
 }
 
 /** `detail` completes a sentence that begins with the item, such as "The token acme". */
-export type Outcome = Pick<RestoredItem, 'status' | 'detail'>
+type Outcome = Pick<RestoredItem, 'status' | 'detail'>
 
 interface Step {
   readonly kind: SavedKind
@@ -43,8 +49,8 @@ interface Step {
   readonly run: () => Promise<Outcome>
 }
 
-export const restored: Outcome = { status: 'restored', detail: '' }
-export const present: Outcome = { status: 'present', detail: '' }
+const restored: Outcome = { status: 'restored', detail: '' }
+const present: Outcome = { status: 'present', detail: '' }
 const removed: Outcome = {
   status: 'superseded',
   detail: 'was left out, because it was removed from this cluster or left out before: --bring-back-removed restores it'
@@ -52,8 +58,8 @@ const removed: Outcome = {
 const stepsAtOnce = 16
 /** For the block index, which a peer builds only when it is needed. */
 const indexWaitMs = 60_000
-/** Added to the sequence number of a list, in case the clock of the saved cluster was ahead. */
-const marginSeconds = 3_600
+/** Added to the time since the backup, in case the clock of the saved cluster was ahead. */
+const marginMs = 3_600_000
 const sequenceMax = 2 ** 52
 
 /** One call. */
@@ -82,7 +88,8 @@ export class Restoration {
     if (!isTrial) await this.#raiseListSequence()
     const items: RestoredItem[] = []
     try {
-      for await (const some of batches(steps, stepsAtOnce)) {
+      // Names one by one: on etcd, those that claim an id or a domain conflict with each other.
+      for await (const some of batches(steps, this.#page.names.length > 0 ? 1 : stepsAtOnce)) {
         const settled = await Promise.allSettled(some.map(async ({ run, ...item }) => items.push({ ...item, ...(await run()) })))
         for (const one of settled) if (one.status === 'rejected') throw one.reason
       }
@@ -97,10 +104,10 @@ export class Restoration {
 
   /** Checks the whole page. @throws ClusterError `invalid` */
   #steps(): readonly Step[] {
-    const { origins, takenAt, prefix, tokens, denyRules, lists } = this.#page
+    const { origins, takenAt, prefix, tokens, denyRules, lists, names } = this.#page
     if (origins.length === 0 || origins.length > originsMax || takenAt < 0 || [prefix, ...origins].some(text => text.length > 200))
       throw invalid('this is no saved state: it needs its origins and its time')
-    if ([tokens, denyRules, lists].some(items => items.length > savedPageMax))
+    if ([tokens, denyRules, lists, names].some(items => items.length > savedPageMax))
       throw invalid(`a page has at most ${savedPageMax} items of each kind`)
     const step = (kind: SavedKind, name: string, prepare: () => Step['run']): Step => {
       try {
@@ -112,6 +119,7 @@ export class Restoration {
     return [
       ...denyRules.map(rule => step('deny_rule', rule.cid, () => this.#rule(rule))),
       ...tokens.map(token => step('token', token.name, () => this.#token(token))),
+      ...names.map(name => step('name', name.label, () => this.#name(name))),
       ...lists.map(list => step('list', list.name, () => this.#list(list)))
     ]
   }
@@ -125,7 +133,7 @@ export class Restoration {
     const run = async (): Promise<Outcome> => {
       const own = pinset.tokens.byName.get(token.name)
       if (own !== undefined && digestOf(own) === digestOf(token)) return present
-      if (own !== undefined && (own.createdAt === token.createdAt || this.#hasHad('token', token)))
+      if (own !== undefined && (own.createdAt === token.createdAt || this.#isReplaced(own, token)))
         return {
           status: 'superseded',
           detail: `has ${own.hash === token.hash ? 'other settings' : 'another secret'} here, and stays as it is`
@@ -169,21 +177,18 @@ export class Restoration {
     const { name, addresses } = options
     requirePublicationName(name)
     addresses.forEach(publisherAddress)
-    if (sequence > sequenceMax) throw invalid('its sequence number is too high')
-    const seed = key?.reveal() ?? SigningKey.newSeed()
-    const id = tryParse(() => new SigningKey(seed).ipnsName)
-    if (id === undefined || (key !== undefined && id !== ipns)) throw invalid('its key is damaged')
+    const { secret: seed, id } = signerOf({ key, ipns, sequence })
     const operation = encodeOperation({ type: 'publication', change: { verb: 'add', publication: { ...options, seed, list: null } } })
     const run = async (): Promise<Outcome> => {
       const own = pinset.publications.get(name)
       if (own !== undefined && new SigningKey(own.seed).ipnsName === ipns) return present
       if (own !== undefined && key === undefined && own.createdAt === options.createdAt) return present
       if (own !== undefined) {
-        const isReplaced = own.createdAt !== options.createdAt && this.#hasHad('list', options)
+        const isReplaced = this.#isReplaced(own, options)
         const detail = `has another key here. For the old link: "flotilla publish rm ${name}", and restore again with --bring-back-removed`
         return { status: isReplaced ? 'superseded' : 'conflict', detail }
       }
-      if (this.#isRemoved('list', options)) return removed
+      if (this.#isRemoved('list', { createdAt: options.createdAt })) return removed
       const outcome = await this.#add(operation, { count: pinset.publications.size, most: publicationsMax })
       if (outcome !== restored || key !== undefined) return outcome ?? run()
       const link = this.#options.isTrial ? '' : ` ${linkText({ ipns: id, addresses })}`
@@ -192,23 +197,75 @@ export class Restoration {
     return run
   }
 
+  #name({ key, ipns, sequence, ...saved }: SavedName): Step['run'] {
+    const { pinset, names, nowMs } = this.#parts
+    const { label, domains, tracking, createdAt, removedAt } = saved
+    if (/\p{Cc}/u.test(label) || !label.isWellFormed() || domains.some(domain => parseDomain(domain) !== domain))
+      throw invalid('its label or a domain is not valid')
+    if ((ipns === '') !== (tracking !== null)) throw invalid('it needs either a key or a source')
+    if (saved.versions.some(({ number }) => number > saved.lastNumber) || (saved.current !== null && !currentVersion(saved)))
+      throw invalid('its versions are not valid')
+    const signer = tracking ? undefined : signerOf({ key, ipns, sequence })
+    // The saved cluster went on to sign records, on average far fewer than one a millisecond.
+    const skipped = Math.max(0, nowMs() - this.#page.takenAt) + marginMs
+    const name = {
+      ...saved,
+      id: signer?.id ?? null,
+      key: signer ? new Secret(signer.secret) : null,
+      sequence: key ? (sequence ?? 0) + skipped : null
+    }
+    encodeOperation({ type: 'name', change: { label, basedOn: 0, name: { ...name, record: null, revision: 0 } }, operations: [] })
+    return async () => {
+      const own = pinset.names.anyByLabel(label)
+      const isSame = own && (own.id === (ipns || null) || (key === undefined && own.createdAt === createdAt))
+      if (own && !isSame) {
+        const isReplaced = this.#isReplaced(own, saved)
+        const detail = `has another key or source here. For the saved one: "flotilla name rm --delete-key ${label}", and restore again with --bring-back-removed`
+        return { status: isReplaced ? 'superseded' : 'conflict', detail }
+      }
+      const isRevived = own !== undefined && own.removedAt !== null && removedAt === null
+      if (isRevived ? !this.#options.withRemoved : !own && this.#isRemoved('name', { prefix: label, createdAt })) return removed
+      // A name that was imported from its key file may have fallen behind even the backup.
+      const isBehind = key !== undefined && (own?.sequence ?? -1) < (sequence ?? -1)
+      const [served, version] = [own && currentVersion(own), currentVersion(saved)]
+      const isChanged = version !== undefined && (served === undefined || pathOfVersion(served) !== pathOfVersion(version))
+      const kept: Outcome = isChanged
+        ? { status: 'superseded', detail: `stays at its present version: "flotilla name set ${label} ${pathOfVersion(version)}" goes back` }
+        : present
+      if (own && !isRevived && !isBehind) return kept
+      try {
+        const wanted = own ? { ...name, id: own.id, key: own.key, sequence: isBehind ? name.sequence : own.sequence } : name
+        const { result, leftOutDomains } = await names.restore(wanted, { ...this.#options, revives: isRevived })
+        const details = [
+          ...(signer && !key && !own ? [`gets a new key, so its IPNS name changes${this.#options.isTrial ? '' : ` to ${signer.id}`}`] : []),
+          ...(leftOutDomains.length > 0 ? [`comes without ${leftOutDomains.join(' and ')}, which another name has here`] : [])
+        ]
+        return result === 'created' ? { status: leftOutDomains.length > 0 ? 'conflict' : 'restored', detail: details.join(', and ') } : kept
+      } catch (error) {
+        if (!(error instanceof ClusterError && ['refused', 'not_enough_peers'].includes(error.fault.code))) throw error
+        return conflict(`was left out: ${error.message}`)
+      }
+    }
+  }
+
   /** Followers accept no lower sequence number than they have seen, and the saved cluster went on to sign up to one list a second. */
   async #raiseListSequence(): Promise<void> {
     const { pinset, ledger, nowMs } = this.#parts
     const { lists, takenAt } = this.#page
     if (lists.every(({ name }) => pinset.publications.has(name))) return
     const restoredAt = nowMs()
-    const saved = Math.max(...lists.map(({ sequence }) => sequence))
-    const least = Math.max(saved + Math.ceil(Math.max(0, restoredAt - takenAt) / 1_000), Math.floor(restoredAt / 1_000)) + marginSeconds
+    const saved = Math.max(...lists.map(({ sequence }) => sequence ?? 0))
+    const least = Math.max(saved + Math.ceil(Math.max(0, restoredAt - takenAt) / 1_000), Math.floor(restoredAt / 1_000)) + marginMs / 1_000
     await ledger.change(row => ({ ...row, lists: { restoredAt, sequence: Math.max(least, row.lists?.sequence ?? 0) } }), this.#options)
   }
 
-  #hasHad(kind: SavedKind, item: Parameters<Ledger['hasHad']>[1]): boolean {
-    return this.#parts.ledger.hasHad(kind, item, this.#page)
+  /** Whether the saved cluster itself has put another item in the place of the saved one. */
+  #isReplaced(own: { readonly createdAt: number }, saved: { readonly createdAt: number }): boolean {
+    return own.createdAt !== saved.createdAt && this.#parts.ledger.isOrigin(this.#page)
   }
 
   #isRemoved(kind: SavedKind, item: Parameters<Ledger['hasHad']>[1]): boolean {
-    return !this.#options.withRemoved && this.#hasHad(kind, item)
+    return !this.#options.withRemoved && this.#parts.ledger.hasHad(kind, item, this.#page)
   }
 
   /** @returns `undefined` if its name was taken meanwhile */
@@ -226,6 +283,15 @@ export class Restoration {
   }
 }
 
-export function conflict(detail: string): Outcome {
+/** The saved key, or a new one. @throws ClusterError `invalid` */
+function signerOf({ key, ipns, sequence }: SavedSigner): { readonly secret: Uint8Array; readonly id: string } {
+  if ((sequence ?? 0) > sequenceMax) throw invalid('its sequence number is too high')
+  const secret = key?.reveal() ?? SigningKey.newSeed()
+  const id = tryParse(() => new SigningKey(secret).ipnsName)
+  if (id === undefined || (key !== undefined && id !== ipns)) throw invalid('its key is damaged')
+  return { secret, id }
+}
+
+function conflict(detail: string): Outcome {
   return { status: 'conflict', detail }
 }

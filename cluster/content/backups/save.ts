@@ -1,16 +1,24 @@
 /** Reads the agreed state beside the pins for a backup. */
 import type { Signed } from '../../../src/api.ts'
-import { type SavedList, type SavedPage, type SaveStateOptions, savedPages, stateUnder } from '../../../src/content/saved-state.ts'
+import {
+  type SavedList,
+  type SavedName,
+  type SavedPage,
+  type SaveStateOptions,
+  savedPages,
+  stateUnder
+} from '../../../src/content/saved-state.ts'
 import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import { Secret } from '../../../src/secret.ts'
 import { SigningKey } from '../../published/keys.ts'
+import type { AgreedName } from '../../state/names.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { AgreedPublication } from '../../state/publications.ts'
 import { removingHash } from '../../state/tokens.ts'
 import type { Ledger, LedgerParts } from './ledger.ts'
 
 export interface SaveParts extends Pick<LedgerParts, 'consensus' | 'nowMs' | 'emit'> {
-  readonly pinset: Pick<Pinset, 'tokens' | 'denyRules' | 'publications'>
+  readonly pinset: Pick<Pinset, 'tokens' | 'denyRules' | 'publications' | 'names'>
   readonly ledger: Pick<Ledger, 'origins'>
 }
 
@@ -26,11 +34,12 @@ export async function* saveState(
       ...{ origins, takenAt: nowMs(), prefix: '' },
       tokens: [...pinset.tokens.byName.values()].filter(({ hash }) => hash !== removingHash),
       denyRules: [...pinset.denyRules.values()],
-      lists: [...pinset.publications.values()].map(publication => savedList(publication, withKeys))
+      lists: [...pinset.publications.values()].map(publication => savedList(publication, withKeys)),
+      names: [...pinset.names.rows.values()].map(name => savedName(name, withKeys))
     },
     prefix
   )
-  if (withKeys && state.lists.length > 0) emit('keys exported', 'private keys were read for a backup', { author })
+  if (withKeys && state.lists.length + state.names.length > 0) emit('keys exported', 'private keys were read for a backup', { author })
   const slicer = new TimeSlicer()
   for (const page of savedPages(state)) {
     signal?.throwIfAborted()
@@ -40,5 +49,9 @@ export async function* saveState(
 }
 
 function savedList({ seed, list, ...options }: AgreedPublication, withKey: boolean): SavedList {
-  return { ...options, ipns: new SigningKey(seed).ipnsName, sequence: list?.sequence ?? 0, ...(withKey && { key: new Secret(seed) }) }
+  return { ...options, ipns: new SigningKey(seed).ipnsName, sequence: list?.sequence ?? null, ...(withKey && { key: new Secret(seed) }) }
+}
+
+function savedName({ id, key, record: _record, revision: _revision, ...name }: AgreedName, withKey: boolean): SavedName {
+  return { ...name, ipns: id ?? '', ...(withKey && key && { key }) }
 }

@@ -315,27 +315,32 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
 
   /**
    * Creates a name as it was saved, and pins its current version if that has no request. A name that exists keeps all that it has, and a
-   * removed one stays removed; only the sequence number may grow.
+   * removed one stays removed unless `revives` is set; only the sequence number may grow.
    *
    * @throws ClusterError `refused` if the label has another key, the key another label, or the content was taken down
    */
-  async restore(saved: SavedName, call: { readonly isTrial?: boolean | undefined } & Signed = {}): Promise<RestoredName> {
+  async restore(
+    saved: SavedName,
+    call: { readonly isTrial?: boolean | undefined; readonly revives?: boolean } & Signed = {}
+  ): Promise<RestoredName> {
     const { pinset, denials, emit } = this.#parts
     const { label, id } = saved
     await this.#parts.requireWritable(call)
     let restored: RestoredName = { result: 'kept', leftOutDomains: [] }
     const decide = async (present: AgreedName | undefined): Promise<Decision> => {
       this.#requireSameKey(label, id, {})
-      if (present !== undefined) {
+      if (present !== undefined && !(call.revives && present.removedAt !== null)) {
         const isRaised = (saved.sequence ?? -1) > (present.sequence ?? -1)
         restored = { result: isRaised ? 'raised' : 'kept', leftOutDomains: [] }
         return { name: isRaised ? this.#signed({ ...present, sequence: saved.sequence }, {}) : present }
       }
-      this.#newName(label, {}, { isSaved: true })
+      if (present === undefined) this.#newName(label, {}, { isSaved: true })
       const leftOutDomains = saved.domains.filter(domain => pinset.names.byDomain(domain))
       restored = { result: 'created', leftOutDomains }
       const domains = saved.domains.filter(domain => !leftOutDomains.includes(domain))
-      const name = this.#signed({ ...saved, domains, record: null, revision: 0 }, {})
+      const lastNumber = Math.max(saved.lastNumber, present?.lastNumber ?? 0)
+      const sequence = (present?.sequence ?? -1) > (saved.sequence ?? -1) ? (present?.sequence ?? null) : saved.sequence
+      const name = this.#signed({ ...saved, domains, lastNumber, sequence, record: null, revision: 0 }, {})
       const current = currentVersion(name)
       if (current === undefined) return { name }
       await denials.requireAllowed({ cid: current.cid, mode: 'recursive' })

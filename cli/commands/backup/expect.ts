@@ -1,8 +1,8 @@
 /** `flotilla backup expect`: how long the cluster waits for a backup before it warns. */
-import { command } from '../command.ts'
-import { connect } from '../connection.ts'
-import { parseDurationOption } from '../option-values.ts'
-import { printJson, printLine, roughly } from '../output.ts'
+import { command } from '../../command.ts'
+import { connect } from '../../connection.ts'
+import { parseDurationOption } from '../../option-values.ts'
+import { printJson, printLine, roughly } from '../../output.ts'
 
 export const expectCommand = command({
   command: 'expect <within>',
