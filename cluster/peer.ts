@@ -125,7 +125,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   takedown.start()
   health.shortPins.start()
   tokens.start()
-  naming.start()
+  ipfs.subscriptions.use(naming.start())
   ipfs.subscriptions.use(publishing.start())
   events.start()
   activity.start()

@@ -8,6 +8,7 @@ import { OwnNames } from '../content/own-names.ts'
 import { BlockTransfer } from '../content/transfer/block-transfer.ts'
 import { KuboBlocks } from '../content/transfer/kubo-blocks.ts'
 import { Owners } from '../pins/owners.ts'
+import { tryIpnsName } from '../published/keys.ts'
 import type { BlockIndexParts } from './block-index.ts'
 import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
@@ -52,6 +53,14 @@ export function buildContent(core: Core, { roster }: PeersParts, { locator, hold
     hasDenyRules: () => pinset.denyRules.size > 0,
 
     ownName,
+
+    ownKey(text) {
+      const id = tryIpnsName(text)
+      const name = pinset.names.byLabel(text) ?? (id === undefined ? undefined : pinset.names.byId(id))
+      return name?.id ? { label: name.label } : undefined
+    },
+
+    hasOwnKeys: () => Iterator.from(pinset.names.all()).some(({ id }) => id !== null),
 
     resolveName: (name, options) => names.resolve(name, options),
 

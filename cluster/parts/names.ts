@@ -4,6 +4,7 @@ import { resolvePath } from '../content/resolve-path.ts'
 import { allocate } from '../placement/allocator.ts'
 import { memberWithKey, serveKuboLabels } from '../publishing/names/kubo-labels.ts'
 import { Names } from '../publishing/names/names.ts'
+import type { KeptRecord } from '../publishing/record-keeper.ts'
 import type { CopiesParts } from './copies.ts'
 import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
@@ -22,7 +23,8 @@ export function buildNames(
   }: { peers: PeersParts; pins: PinsParts; copies: CopiesParts; publishing: PublishingParts }
 ) {
   const labels = { rpc: network, kubo, members: () => peers.roster.peers }
-  const { lookup } = publishing.records
+  const { records } = publishing
+  const { lookup } = records
   const names = new Names(
     {
       ...{ pinset, pins, denials, owners, clock, emit },
@@ -44,5 +46,23 @@ export function buildNames(
     },
     { min: settings.pins.replicationMin, max: settings.pins.replicationMax }
   )
-  return { names, start: () => serveKuboLabels(labels) }
+  function* keptRecords(): Iterable<KeptRecord> {
+    for (const name of pinset.names.all()) {
+      const { id: ipns, label, record, sequence } = name
+      if (ipns === null || record === null || sequence === null) continue
+      yield { ...record, sequence, ipns, kind: 'name', label, renew: options => names.renew(name, options) }
+    }
+  }
+  return {
+    names,
+    /** Answers other members, and subscribes to the names until the result is disposed of. */
+    start(): Disposable {
+      serveKuboLabels(labels)
+      records.keep(keptRecords)
+      const subscriptions = new DisposableStack()
+      subscriptions.use(pinset.onNameChange(() => records.changed()))
+      subscriptions.use(pinset.onReplaced(() => records.changed()))
+      return subscriptions
+    }
+  }
 }

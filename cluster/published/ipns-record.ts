@@ -41,7 +41,7 @@ export interface SignedRecord {
 }
 
 export interface RecordOptions {
-  /** Default: {@link recordTtlMs}. Renewals keep it. */
+  /** Default: {@link recordTtlMs}. It is cut to the lifetime. */
   readonly ttlMs?: number | undefined
   /** Of this record only; renewals have the default, {@link nameValidMs}. */
   readonly lifetimeMs?: number | undefined
@@ -73,7 +73,7 @@ export function signName(
 ): SignedRecord {
   const { ttlMs = recordTtlMs, lifetimeMs = nameValidMs, isV1Compatible = true } = options
   const validUntil = nowMs + Math.ceil(lifetimeMs)
-  const bytes = encodeRecord(key, { value, sequence, validUntil, ttlMs }, { isV1Compatible })
+  const bytes = encodeRecord(key, { value, sequence, validUntil, ttlMs: Math.min(ttlMs, lifetimeMs) }, { isV1Compatible })
   if (bytes.length > recordBytesMax) throw refused('the path is too long for an IPNS record, which has at most 10 KiB')
   return { bytes: new Uint8Array(bytes), sequence, signedAt: nowMs, validUntil }
 }

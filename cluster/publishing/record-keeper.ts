@@ -233,7 +233,8 @@ export class RecordKeeper {
     const { putMs } = this.#settings
     const phase = (numberOf(record.ipns) / 2 ** 32 + rank / puttersMax) % 1
     const waitMs = putMs - ((this.#parts.nowMs() + phase * putMs) % putMs)
-    return waitMs < putMs / 10 ? waitMs + putMs : waitMs
+    // The two clocks drift, so this put may have come just before its time.
+    return waitMs < putMs / 200 ? waitMs + putMs : waitMs
   }
 
   /** @returns whether nothing has to be tried again soon */

@@ -11,18 +11,19 @@ import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
 import { type AccessRule, authorizationOf } from '../../src/secret.ts'
-import { tokenIn } from '../../src/tokens.ts'
+import { allows, tokenIn } from '../../src/tokens.ts'
 import { HostNames } from '../http/host-names.ts'
 import { RefusedSecrets, type SecretMetrics } from '../http/refused-secrets.ts'
 import { drain, listen, type OpenServer, opened } from '../http/server.ts'
 import type { Ports } from './admission/origins.ts'
 import { accessDenied, ProxySecrets } from './admission/proxy-secrets.ts'
-import { tokenRefusal } from './admission/token-rights.ts'
+import { readable, tokenRefusal } from './admission/token-rights.ts'
 import { isComplete } from './commands/arguments.ts'
 import { sendFailure, sendText } from './commands/command-answer.ts'
 import { CommandRunner } from './commands/command-runner.ts'
 import type { ProxyWaitLevel } from './commands/context.ts'
-import { type CommandCall, commandIn, readCall, readUpload, unreadableCall } from './commands/read-call.ts'
+import { type NameDirectory, OwnNames } from './commands/own-names.ts'
+import { type CommandCall, commandIn, readCall, readNameCall, readUpload, unreadableCall } from './commands/read-call.ts'
 import { UnreplicatedCommands } from './commands/unreplicated.ts'
 import { Connection, type Decision, type Exchange } from './http/connection.ts'
 import { headerOf, headerPairs, type RequestHead } from './http/head.ts'
@@ -65,8 +66,19 @@ interface IpfsProxyParts {
   readonly api: ClusterApi
   /** Authorizes the owners of tokens. Without it tokens are not accepted. */
   readonly access?: Access | undefined
+  /** Without it, every call about names and keys is left to Kubo. */
+  readonly content?: NameDirectory | undefined
   readonly log: Log
   readonly metrics?: IpfsProxyMetrics | undefined
+}
+
+interface Client {
+  /** Of the request, decoded. */
+  readonly path: string | undefined
+  readonly ports: Ports
+  /** The owner of a token. */
+  readonly caller: Caller | undefined
+  readonly address: string
 }
 
 const secretMissing =
@@ -90,6 +102,7 @@ class IpfsProxy implements OpenServer {
   /** For clients with a token, whose calls reach Kubo with the secret of this peer. */
   readonly #tokenRunner: CommandRunner
   readonly #unreplicated: UnreplicatedCommands
+  readonly #names: OwnNames
   readonly #hostNames: HostNames
   readonly #refusedPages: RateLimitedLine
   readonly #missingSecrets: RateLimitedLine
@@ -98,7 +111,7 @@ class IpfsProxy implements OpenServer {
   readonly #servers: Server[] = []
   readonly #connections = new Set<Connection>()
 
-  constructor({ api, access, log, metrics }: IpfsProxyParts, settings: IpfsProxySettings) {
+  constructor({ api, access, content, log, metrics }: IpfsProxyParts, settings: IpfsProxySettings) {
     const clock = systemClock
     this.#log = log
     this.#metrics = metrics
@@ -114,7 +127,8 @@ class IpfsProxy implements OpenServer {
     this.#refusedSecrets = new RefusedSecrets({ log, metrics }, 'kubo')
     this.#tasks = new Tasks(logFailures(log))
     const { waitFor, keepsTrying = false } = settings
-    const parts = { api, log, clock, tasks: this.#tasks, upstream: this.#upstream }
+    this.#names = new OwnNames(content)
+    const parts = { api, log, clock, names: this.#names, tasks: this.#tasks, upstream: this.#upstream }
     this.#runner = new CommandRunner(parts, { waitFor, keepsTrying, hasOwnSecrets: this.#secrets.isOn })
     this.#tokenRunner = new CommandRunner(parts, { waitFor, keepsTrying, hasOwnSecrets: true })
   }
@@ -169,8 +183,29 @@ class IpfsProxy implements OpenServer {
     const token = this.#tokens && tokenIn(headerOf(head.headers, 'authorization'))
     const caller = token === undefined ? undefined : this.#tokens?.holder(token, address, 'proxy')
     if (caller instanceof ClusterError) return this.#denyToken(caller)
-    const denial = caller === undefined ? this.#checkSecret(head, path) : checkToken(caller, head, path)
-    return denial ?? this.#route(head, { path, ports, caller, address })
+    const denial = caller === undefined ? this.#checkSecret(head, path) : undefined
+    if (denial !== undefined) return denial
+    const client = { path, ports, caller, address }
+    // A token may use these commands for names of the cluster, although it may not pass them to Kubo.
+    const named = path === undefined ? undefined : this.#nameCall(head, path, caller)
+    if (named !== undefined) return this.#run(named, client)
+    return (caller && checkToken(caller, head, path)) ?? this.#route(head, client)
+  }
+
+  /** @returns the call if it is about names or keys, and the cluster answers it */
+  #nameCall(head: RequestHead, path: string, caller: Caller | undefined): CommandCall | undefined {
+    const found = readNameCall(head.target, path)
+    if (found === undefined || head.method !== 'POST' || head.hasUnknownExpectation || !this.#isForCluster(found, head)) return undefined
+    const { command, call } = found
+    if (caller === undefined || caller.may === 'administer') return command.isOwn(call, this.#names) ? found : undefined
+    const mayPass = Object.hasOwn(readable, call.name)
+    return allows(caller.may, command.right) && (!mayPass || command.isOwn(call, this.#names)) ? found : undefined
+  }
+
+  #run(found: CommandCall, { ports, caller, address }: Client): Decision {
+    const runner = caller === undefined ? this.#runner : this.#tokenRunner
+    const author = caller?.author ?? { name: '', address, port: 'proxy' }
+    return { kind: 'serve', serve: exchange => runner.run(exchange, found, ports, { caller, author }) }
   }
 
   /** @returns the refusal for a client without a token; `undefined` if it may call */
@@ -181,18 +216,13 @@ class IpfsProxy implements OpenServer {
   }
 
   /** Decides whether the cluster or Kubo answers an authorized request. */
-  #route(
-    head: RequestHead,
-    { path, ports, caller, address }: { path: string | undefined; ports: Ports; caller: Caller | undefined; address: string }
-  ): Decision {
+  #route(head: RequestHead, client: Client): Decision {
+    const { path, ports, caller } = client
     const runner = caller === undefined ? this.#runner : this.#tokenRunner
     // Kubo refuses such a request, whatever its command is.
     if (head.method !== 'POST' || head.hasUnknownExpectation) return runner.pass(head, ports)
     const found = readCall(head.target)
-    if (found !== undefined && this.#isForCluster(found, head)) {
-      const author = caller?.author ?? { name: '', address, port: 'proxy' }
-      return { kind: 'serve', serve: exchange => runner.run(exchange, found, ports, { caller, author }) }
-    }
+    if (found !== undefined && this.#isForCluster(found, head)) return this.#run(found, client)
     const unreadable = unreadableCall(head.target, head.headers)
     if (unreadable !== undefined) return { kind: 'serve', serve: exchange => runner.refuse(exchange, unreadable, ports) }
     if (caller !== undefined && caller.may !== 'administer') {
@@ -201,7 +231,8 @@ class IpfsProxy implements OpenServer {
       if (isOfPins) return refuse(400, 'an argument is missing, or an option cannot be read')
     }
     const metered = caller?.beginUpload && readUpload(head.target)
-    if (metered) return { kind: 'serve', serve: exchange => runner.run(exchange, metered, ports, { caller, author: caller.author }) }
+    if (metered) return this.#run(metered, client)
+    if (head.target.includes('ipns') && readsByPath(path)) return runner.passWithPaths(head, ports)
     return this.#unreplicatedCommand(path) ?? runner.pass(head, ports)
   }
 
@@ -256,6 +287,12 @@ class IpfsProxy implements OpenServer {
 function checkToken(caller: Caller, head: RequestHead, path: string | undefined): Decision | undefined {
   const refusal = tokenRefusal(caller, head, path)
   return refusal === undefined ? undefined : refuse(403, refusal)
+}
+
+/** Whether Kubo takes the arguments of this command as paths to content that it only reads. */
+function readsByPath(path = ''): boolean {
+  const command = path.replace('/api/v0/', '')
+  return Object.hasOwn(readable, command) && command !== 'name/resolve' && command !== 'id'
 }
 
 function refuse(status: number, message: string): Decision {

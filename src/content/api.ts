@@ -40,6 +40,12 @@ export interface ContentApi {
    */
   ownName(name: string): OwnName | undefined
 
+  /** For the IPFS proxy: a name of the cluster that has a key, also a customer's, and also without a version. @param name its label or its IPNS name */
+  ownKey(name: string): { readonly label: string } | undefined
+
+  /** Whether {@link ownKey} finds any. */
+  hasOwnKeys(): boolean
+
   /**
    * Where a name of the cluster, another IPNS key or a DNSLink domain leads. No Kubo fetches a block.
    *

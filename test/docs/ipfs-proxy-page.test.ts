@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { test } from 'node:test'
 import { configKeys } from '../../cli/config/config.ts'
-import { passed, table } from '../../proxy/kubo/commands/table.ts'
+import { nameCommands, passed, table } from '../../proxy/kubo/commands/table.ts'
 import { ipfsProxyPage } from './ipfs-proxy-page.ts'
 
 const file = resolve(import.meta.dirname, '../../docs/reference/ipfs-proxy.md')
@@ -14,7 +14,7 @@ test('the page of the proxy is the one that its table prints (WRITE_PAGES=1 writ
 })
 
 test('every row is a sentence, and every key of the configuration that a page names is one', () => {
-  for (const sentence of [...Object.values(table).map(({ does }) => does), ...Object.values(passed)]) {
+  for (const sentence of [...Object.values({ ...table, ...nameCommands }).map(({ does }) => does), ...Object.values(passed)]) {
     assert.match(sentence, /^[A-Z].*\.$/)
   }
   const keys = new Set(configKeys.map(({ row }) => row.path))

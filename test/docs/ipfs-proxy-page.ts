@@ -1,6 +1,6 @@
 /** The page `docs/reference/ipfs-proxy.md`: printed from the table of commands and from the rows of the configuration. */
 import { configKeys } from '../../cli/config/config.ts'
-import { table as commands, passed } from '../../proxy/kubo/commands/table.ts'
+import { table as commands, nameCommands, passed } from '../../proxy/kubo/commands/table.ts'
 
 const settings = [
   'api.ipfsproxy.listen_multiaddress',
@@ -22,6 +22,7 @@ export function ipfsProxyPage(): string {
     [
       'Port 9095 speaks the RPC API of Kubo, so `ipfs` and other IPFS programs work with it.',
       'Calls that pin become pins of the cluster.',
+      'The cluster also answers for [its names](#names-and-keys).',
       'All other calls pass to the Kubo behind the proxy, and their answers come back unchanged.',
       'That Kubo also applies its own checks to each request: method, origin, referer, user agent and `API.Authorizations`.'
     ].join('\n'),
@@ -31,6 +32,21 @@ export function ipfsProxyPage(): string {
     [
       'Options, arguments, errors, formats (`json`, `text`, `xml`) and CID bases are those of Kubo.',
       'If a call cannot be read, Kubo refuses it.'
+    ].join('\n'),
+    '## Names and keys',
+    [
+      'A call that is about a [name of the cluster](names.md) works on any peer. `self`, and keys that live in Kubo, pass as they are.',
+      'Make the name first, by `flotilla deploy`, `flotilla name set` or `flotilla name import`.'
+    ].join('\n'),
+    table(['command', 'what happens'], [...Object.entries(nameCommands).map(([command, { does }]) => [`\`${command}\``, does])]),
+    [
+      '- `/ipns/NAME` leads to the current version at once in the arguments of `pin/add`, `pin/rm`, `pin/update`, `resolve`, `cat`, `get`, `ls`, `refs` and the commands that read a block or a DAG.',
+      '  NAME is the IPNS name, a domain, or a label without a dot that is no customer’s. Kubo gets the path under `/ipfs/`, unless it reads the argument from the body.',
+      '- `name/publish` needs the content, also with `resolve=false`. It returns when the record is agreed, a moment before the network has it, so `allow-offline` and `allow-delegated` change nothing.',
+      '  A value under `/ipns/` is resolved once; to follow it, use `flotilla name track`.',
+      '- `ttl` stays with the name. `lifetime`, `sequence` and `v1compat` apply to this record, and the cluster [renews it](names.md#records) with a long lifetime.',
+      '  The lifetimes `24h` and `48h0m0s`, and the TTLs `1h0m0s` and `5m0s`, count as not given, because older versions of `ipfs` send them by default.',
+      '- A token that may `pin` can publish to the names that it may change. It cannot use the keys of Kubo.'
     ].join('\n'),
     '## Commands that pass to one Kubo',
     table(['command', 'what to know'], [...Object.entries(passed).map(([command, knows]) => [`\`${command}\``, knows])]),

@@ -3,6 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net'
 import { Writable } from 'node:stream'
 import { accessDenied } from '../../proxy/kubo/admission/proxy-secrets.ts'
+import type { NameDirectory } from '../../proxy/kubo/commands/own-names.ts'
 import { type IpfsProxyMetrics, type IpfsProxySettings, openIpfsProxy } from '../../proxy/kubo/server.ts'
 import type { ClusterApi } from '../../src/api.ts'
 import { openLog } from '../../src/runtime/log.ts'
@@ -95,7 +96,8 @@ export async function openTestIpfsProxy(
   api: ClusterApi,
   kubo: Pick<ScriptedKubo, 'api'>,
   settings: Partial<IpfsProxySettings> = {},
-  metrics?: IpfsProxyMetrics
+  metrics?: IpfsProxyMetrics,
+  content?: NameDirectory
 ): Promise<TestIpfsProxy> {
   const logged: string[] = []
   const sink = new Writable({
@@ -105,7 +107,7 @@ export async function openTestIpfsProxy(
     }
   })
   const proxy = await openIpfsProxy(
-    { api, access: accessOf(api), log: openLog({ level: 'debug', name: 'test' }, sink), metrics },
+    { api, access: accessOf(api), content, log: openLog({ level: 'debug', name: 'test' }, sink), metrics },
     { listen: ['/ip4/127.0.0.1/tcp/0'], node: kubo.api, waitFor: 'min', closeTimeoutMs: 200, ...settings }
   )
   const port = Number(/\/tcp\/(\d+)/.exec(proxy.addresses[0] ?? '')?.[1])

@@ -14,6 +14,8 @@ export class MemoryContent implements ContentApi {
   readonly denied = new Set<Cid>()
   readonly names = new Map<string, Resolution>()
   readonly ownNames = new Map<string, OwnName>()
+  /** Labels by IPNS name. */
+  readonly ownKeys = new Map<string, string>()
   /** Every name that was asked for. */
   readonly resolved: string[] = []
   config: GatewayConfig = defaultGatewayConfig
@@ -51,6 +53,15 @@ export class MemoryContent implements ContentApi {
 
   ownName(name: string): OwnName | undefined {
     return this.ownNames.get(name)
+  }
+
+  ownKey(name: string): { readonly label: string } | undefined {
+    const label = this.ownKeys.values().find(label => label === name) ?? this.ownKeys.get(name)
+    return label === undefined ? undefined : { label }
+  }
+
+  hasOwnKeys(): boolean {
+    return this.ownKeys.size > 0
   }
 
   async resolveName(name: string): Promise<Resolution> {

@@ -48,6 +48,8 @@ export async function openPublicGateway({ section, kubo = (_request, response) =
     wasTakenDown: async () => false,
     hasDenyRules: () => false,
     ownName: () => undefined,
+    ownKey: () => undefined,
+    hasOwnKeys: () => false,
     resolveName: async () => ({ kind: 'absent' }),
     gatewayConfig: async () => defaultGatewayConfig,
     connect: () => Promise.reject(new Error('there are no other members')),

@@ -7,7 +7,7 @@ import { addCommand } from './add-command.ts'
 import { contentOf, entryOf, resolve } from './files.ts'
 import type { NodeParts } from './node-parts.ts'
 import { pinCommands } from './pin-commands.ts'
-import type { Call, Commands } from './rpc.ts'
+import type { Call, Command, Commands } from './rpc.ts'
 import { RpcError, unsupported } from './rpc-error.ts'
 
 const name = 'flotilla-built-in-node'
@@ -15,6 +15,18 @@ const name = 'flotilla-built-in-node'
 const storageBytesMax = 100e9
 /** This node has no MFS, so its root is the empty folder. */
 const mfsRoot = { Hash: 'QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn', Size: 0, CumulativeSize: 4, Blocks: 0, Type: 'directory' }
+
+const noKeys: Command = {
+  options: { l: 'flag', 'ipns-base': 'text' },
+  async *run() {
+    yield { Keys: [] }
+  }
+}
+const noNames: Command = {
+  run() {
+    throw unsupported('a name that is not of the cluster')
+  }
+}
 
 export function commandsOf(parts: NodeParts): Commands {
   const { folder, blocks, neighbours, id, address } = parts
@@ -50,6 +62,11 @@ export function commandsOf(parts: NodeParts): Commands {
         yield { Peers: [...(await neighbours.connected())].map(([Peer, Addr]) => ({ Addr, Peer })) }
       }
     },
+    // The IPFS proxy answers these for the names of the cluster, if the node behind it has the command.
+    'key/list': noKeys,
+    'key/ls': noKeys,
+    'name/publish': noNames,
+    'name/resolve': noNames,
     // There is no network to ask.
     'routing/findprovs': { options: { 'num-providers': 'text' }, async *run() {} },
     'diag/sys': {

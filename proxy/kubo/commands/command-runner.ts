@@ -20,6 +20,7 @@ import { CommandAnswer, sendFailure, sendText } from './command-answer.ts'
 import { type CallContext, KuboForClient, KuboForPrefixToken, type ProxyWaitLevel, waitLevels } from './context.ts'
 import { forwardUpload } from './forward-upload.ts'
 import { KuboHeaders } from './kubo-headers.ts'
+import type { OwnNames } from './own-names.ts'
 import type { CommandCall, UnreadableCall } from './read-call.ts'
 import type { AnsweredCommand, UploadCommand } from './table.ts'
 import { AbandonedUploads } from './upload-answer.ts'
@@ -31,6 +32,7 @@ interface CommandRunnerParts {
   readonly clock: Clock
   readonly tasks: Tasks
   readonly upstream: Upstream
+  readonly names: OwnNames
 }
 
 interface Client {
@@ -66,6 +68,13 @@ export class CommandRunner {
     return { kind: 'pass', head: this.#heads.changedRequest(head, ports), rewrite: this.#heads.response(head, ports) }
   }
 
+  /** Passes a request that reads content, and may do so by a name of the cluster. */
+  passWithPaths(head: RequestHead, ports: Ports): Decision {
+    const changed = this.#parts.names.withPaths(head)
+    if (changed === head) return this.pass(head, ports)
+    return { kind: 'pass', head: this.#heads.request(changed, ports), rewrite: this.#heads.response(head, ports) }
+  }
+
   /**
    * Checks the client as Kubo would, runs the command and writes its answer.
    * @param client.caller the owner of a token; `undefined` for a client that may do everything
@@ -87,12 +96,14 @@ export class CommandRunner {
     if (waitFor === undefined) return sendText(response, 400, `flotilla-wait must be one of ${waitLevels.join(', ')}\n`, cors)
     const authorization = this.#settings.hasOwnSecrets ? undefined : headerOf(head.headers, 'authorization')
     const ForCaller = caller === undefined || caller.prefix === '' ? KuboForClient : KuboForPrefixToken
-    const { api, upstream, tasks, log } = this.#parts
+    const { api, upstream, names, tasks, log } = this.#parts
     const context: CallContext = {
       api: caller?.api ?? api,
       author,
       call,
       kubo: new ForCaller(upstream, authorization),
+      mayUseKubo: caller === undefined || caller.may === 'administer',
+      names,
       waitFor,
       keepsTrying: this.#settings.keepsTrying,
       signal: limit.signal,

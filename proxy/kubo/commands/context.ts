@@ -8,6 +8,7 @@ import type { Author, Cid, FetchProgress, Pin } from '../../../src/types.ts'
 import { kuboError, type Upstream } from '../http/upstream.ts'
 import type { Call } from './call.ts'
 import type { CommandAnswer } from './command-answer.ts'
+import type { OwnNames } from './own-names.ts'
 
 /** When a pinning call returns: once the pin is agreed, once its minimum of copies exists, or once all holders have it. */
 export type ProxyWaitLevel = 'committed' | WaitLevel
@@ -20,6 +21,9 @@ export interface CallContext {
   readonly author: Author
   readonly call: Call
   readonly kubo: KuboForClient
+  /** Whether the client may see and change what is Kubo's own. Of tokens, only one that may administer can. */
+  readonly mayUseKubo: boolean
+  readonly names: OwnNames
   readonly waitFor: ProxyWaitLevel
   /** Whether a new pin stays if its client leaves before enough peers have it. */
   readonly keepsTrying: boolean
@@ -57,7 +61,7 @@ export class KuboForClient {
     return this.#upstream.json(command, { query: new URLSearchParams(query), headers: this.#headers, signal })
   }
 
-  text(command: string, query: Readonly<Record<string, string>>, signal: AbortSignal): Promise<string> {
+  text(command: string, query: Query, signal: AbortSignal): Promise<string> {
     return this.#upstream.text(command, { query: new URLSearchParams(query), headers: this.#headers, signal })
   }
 
@@ -86,9 +90,13 @@ export class KuboForPrefixToken extends KuboForClient {
 }
 
 /** The CID that an argument names. Kubo resolves paths, and its error is the one that the client gets. */
-export async function resolve({ kubo, call, signal }: Pick<CommandContext, 'kubo' | 'call' | 'signal'>, argument: string): Promise<Cid> {
-  const bare = tryCid(argument)
+export async function resolve(
+  { kubo, names, call, signal }: Pick<CommandContext, 'kubo' | 'names' | 'call' | 'signal'>,
+  given: string
+): Promise<Cid> {
+  const bare = tryCid(given)
   if (bare !== undefined) return bare
+  const argument = names.pathOf(given) ?? given
   const target = tryParse(() => parseTarget(argument))
   if (target !== undefined && !isPath(target)) return target
   const offline: Record<string, string> = call.isOffline ? { offline: 'true' } : {}

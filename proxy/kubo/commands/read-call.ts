@@ -2,31 +2,39 @@
 import { isOfApi, pathOf, readQuery, splitTarget } from '../http/target.ts'
 import { formOf, takesPath } from './arguments.ts'
 import { type Call, callOf, type OptionNames, optionNames } from './call.ts'
-import { type Command, table } from './table.ts'
+import { type Command, type NameCommand, nameCommands, table } from './table.ts'
 
 export interface CommandCall {
   readonly command: Command
   readonly call: Call
 }
 
-interface Entry {
+interface Entry<Row = Command> {
   readonly name: string
-  readonly command: Command
+  readonly command: Row
   readonly options: OptionNames
 }
 
-const entries: readonly Entry[] = Object.entries(table).map(([name, command]) => ({ name, command, options: optionNames(command.options) }))
+const entries = entriesOf(table)
+const nameEntries = entriesOf(nameCommands)
 
 /** @returns `undefined` if the request is not for the cluster, or cannot be read */
 export function readCall(target: string): CommandCall | undefined {
-  const { command, call } = read(target) ?? {}
+  const { command, call } = read(target, entries) ?? {}
   if (command === undefined || typeof call !== 'object') return undefined
   return command.isForCluster?.(call) === false ? undefined : { command, call }
 }
 
+/** A call of a command for names and keys; `undefined` for any other, and if it cannot be read. @param path decoded */
+export function readNameCall(target: string, path: string): { readonly command: NameCommand; readonly call: Call } | undefined {
+  if (!path.startsWith('/api/v0/name/') && !path.startsWith('/api/v0/key/')) return undefined
+  const { command, call } = read(target, nameEntries) ?? {}
+  return command !== undefined && typeof call === 'object' ? { command, call } : undefined
+}
+
 /** A call that has Kubo store its files, whether or not it pins them. */
 export function readUpload(target: string): CommandCall | undefined {
-  const { command, call } = read(target) ?? {}
+  const { command, call } = read(target, entries) ?? {}
   return command?.arguments === 'files' && typeof call === 'object' && !call.flag('only-hash', false) ? { command, call } : undefined
 }
 
@@ -40,7 +48,7 @@ export interface UnreadableCall {
  * pin or unpin without the cluster.
  */
 export function unreadableCall(target: string, headers: readonly string[]): UnreadableCall | undefined {
-  const found = read(target)
+  const found = read(target, entries)
   if (found?.command.right !== 'pin') return undefined
   const { name, command, call } = found
   if (typeof call === 'string') return { name, reason: call }
@@ -48,9 +56,16 @@ export function unreadableCall(target: string, headers: readonly string[]): Unre
   return isBroken ? { name, reason: 'no multipart boundary param in Content-Type' } : undefined
 }
 
-function read(target: string): (Pick<Entry, 'name' | 'command'> & { readonly call: Call | string }) | undefined {
+function entriesOf<Row extends Command>(rows: Readonly<Record<string, Row>>): readonly Entry<Row>[] {
+  return Object.entries(rows).map(([name, command]) => ({ name, command, options: optionNames(command.options) }))
+}
+
+function read<Row extends Command>(
+  target: string,
+  among: readonly Entry<Row>[]
+): (Pick<Entry<Row>, 'name' | 'command'> & { readonly call: Call | string }) | undefined {
   const path = pathOf(target)
-  const found = path === undefined ? undefined : find(path)
+  const found = path === undefined ? undefined : find(path, among)
   if (!found || !isOfApi(target)) return undefined
   const { name, command, options } = found.entry
   const sent = splitTarget(target)
@@ -61,14 +76,17 @@ function read(target: string): (Pick<Entry, 'name' | 'command'> & { readonly cal
 
 /** The command of the table at a decoded path, whether or not this call is for the cluster. */
 export function commandIn(path: string): Pick<Entry, 'name' | 'command'> | undefined {
-  return find(path)?.entry
+  return find(path, entries)?.entry
 }
 
 /** The last part of the path may be the first argument. */
-function find(path: string): { readonly entry: Entry; readonly args: readonly string[] } | undefined {
+function find<Row extends Command>(
+  path: string,
+  among: readonly Entry<Row>[]
+): { readonly entry: Entry<Row>; readonly args: readonly string[] } | undefined {
   if (!path.startsWith('/api/v0/')) return undefined
   const rest = path.slice('/api/v0/'.length)
-  for (const entry of entries) {
+  for (const entry of among) {
     if (rest === entry.name) return { entry, args: [] }
     if (!takesPath(entry.command.arguments) || !rest.startsWith(`${entry.name}/`)) continue
     const argument = rest.slice(entry.name.length + 1)

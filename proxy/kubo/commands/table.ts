@@ -6,6 +6,8 @@ import type { Right } from '../../../src/tokens.ts'
 import type { Arguments } from './arguments.ts'
 import type { Call, Options } from './call.ts'
 import type { CommandContext } from './context.ts'
+import { changeKuboKeys, listKeys, namePublish, nameResolve, refuseLabel } from './names.ts'
+import type { OwnNames } from './own-names.ts'
 import { pinAdd, pinUpdate } from './pin-add.ts'
 import { pinList } from './pin-list.ts'
 import { pinRemove } from './pin-remove.ts'
@@ -45,6 +47,11 @@ export interface UploadCommand extends Row {
   readonly offFlags?: readonly string[]
 }
 
+/** Passes to Kubo unless it concerns a name of the cluster. Tokens that may not use Kubo's keys always get the cluster's answer. */
+export interface NameCommand extends AnsweredCommand {
+  readonly isOwn: (call: Call, names: OwnNames) => boolean
+}
+
 export type Command = AnsweredCommand | UploadCommand
 
 const fastProvide: Options = { 'fast-provide-root': ['flag'], 'fast-provide-dag': ['flag'], 'fast-provide-wait': ['flag'] }
@@ -72,7 +79,7 @@ export const table: Readonly<Record<string, Command>> = {
   'pin/add': {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: 'Pins each argument in the cluster, after Kubo has resolved it. Returns when enough peers have it, and shows the progress of all of them.',
+    does: 'Pins each argument in the cluster, after it is resolved. Returns when enough peers have it, and shows the progress of all of them.',
     options: { recursive: ['flag', 'r'], name: ['text', 'n'], progress: ['flag'], ...fastProvide },
     arguments: 'paths',
     isStream: call => call.flag('progress', false),
@@ -157,6 +164,62 @@ export const table: Readonly<Record<string, Command>> = {
     isStream: () => true,
     run: collectGarbage
   }
+}
+
+const ofNames = { right: 'read', isAllowedWithPrefix: true } as const
+const ofKuboKeys = { right: 'administer', isAllowedWithPrefix: false, options: {}, arguments: 'optional paths' } as const
+
+const keyList: NameCommand = {
+  ...ofNames,
+  does: 'Lists the keys of the Kubo behind the proxy, and then the names of the cluster. A token that may not administer sees only the names, and a customer only its own.',
+  options: { l: ['flag'], 'ipns-base': ['text'] },
+  arguments: 'none',
+  isOwn: (_, names) => names.hasKeys,
+  run: listKeys
+}
+
+const newKey: NameCommand = {
+  ...ofKuboKeys,
+  does: 'Refused for the label of a name. Other keys are made in the Kubo behind the proxy, and are lost with it.',
+  isOwn: ({ args: [label = ''] }, names) => names.isLabel(label),
+  run: refuseLabel
+}
+
+const changedKeys: NameCommand = {
+  ...ofKuboKeys,
+  does: 'Never changes a name of the cluster. If the Kubo behind the proxy still has a key with its label, that key is meant.',
+  isOwn: ({ args }, names) => args.some(label => names.isLabel(label)),
+  run: changeKuboKeys
+}
+
+export const nameCommands: Readonly<Record<string, NameCommand>> = {
+  'name/publish': {
+    ...ofNames,
+    right: 'pin',
+    does: 'With the label or the IPNS name of a name as `key`: pins the content, waits for its minimum of copies, and makes it the current version, as `flotilla name set` does.',
+    options: {
+      ...{ key: ['text', 'k'], lifetime: ['text', 't'], ttl: ['text'], sequence: ['text'], quieter: ['flag', 'Q'], resolve: ['flag'] },
+      ...{ v1compat: ['flag'], 'allow-offline': ['flag'], 'allow-delegated': ['flag'] }
+    },
+    arguments: 'paths',
+    isOwn: (call, names) => names.isKey(call.text('key') ?? 'self'),
+    run: namePublish
+  },
+  'name/resolve': {
+    ...ofNames,
+    does: 'Answers a name of the cluster from the agreed state, without a cache.',
+    options: { recursive: ['flag', 'r'], nocache: ['flag', 'n'], stream: ['flag', 's'] },
+    arguments: 'optional paths',
+    isStream: call => call.flag('stream', false),
+    isOwn: ({ args }, names) => args.length === 1 && names.pathOf(args[0] ?? '', { mayBeBare: true }) !== undefined,
+    run: nameResolve
+  },
+  'key/ls': keyList,
+  'key/list': { ...keyList, does: 'The same as `key/ls`.' },
+  'key/gen': newKey,
+  'key/import': { ...newKey, does: 'The same as `key/gen`. `flotilla name import` moves a key into the cluster.' },
+  'key/rm': changedKeys,
+  'key/rename': { ...changedKeys, does: 'The same as `key/rm`. The label of a name is refused as the new one.' }
 }
 
 /** Commands that touch pins or storage and always pass to Kubo, with what a user should know of them. */

@@ -41,7 +41,7 @@ export function readQuery(query: string): ReadonlyMap<string, readonly string[]>
 }
 
 /** `undefined` if the pair cannot be read: Go drops it, and keeps the others. */
-function readPair(pair: string): { readonly name: string; readonly value: string } | undefined {
+export function readPair(pair: string): { readonly name: string; readonly value: string } | undefined {
   if (pair === '' || pair.includes(';')) return undefined
   const equals = pair.indexOf('=')
   const name = decode(spaced(equals === -1 ? pair : pair.slice(0, equals)))

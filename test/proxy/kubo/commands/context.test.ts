@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KuboForClient, resolve } from '../../../../proxy/kubo/commands/context.ts'
+import { OwnNames } from '../../../../proxy/kubo/commands/own-names.ts'
 import { readCall } from '../../../../proxy/kubo/commands/read-call.ts'
 import { Upstream } from '../../../../proxy/kubo/http/upstream.ts'
 import { isFault } from '../../../../src/errors.ts'
@@ -8,6 +9,7 @@ import { testCid } from '../../../support/cids.ts'
 import { type Scripted, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 
 const cid = testCid(1)
+const names = new OwnNames(undefined)
 const { signal } = new AbortController()
 
 function callOf(query: string) {
@@ -19,7 +21,7 @@ function callOf(query: string) {
 test('a CID and its own path need no Kubo; every other argument is resolved by it', async () => {
   await using kubo = await ScriptedKubo.start({ 'dag/resolve': says({ Cid: { '/': cid }, RemPath: '' }) })
   using upstream = new Upstream(kubo.api, null)
-  const asked = { kubo: new KuboForClient(upstream, 'Bearer x'), call: callOf('arg=x&offline=true'), signal }
+  const asked = { kubo: new KuboForClient(upstream, 'Bearer x'), names, call: callOf('arg=x&offline=true'), signal }
   assert.equal(await resolve(asked, cid), cid)
   assert.deepEqual(kubo.calls, [])
   assert.equal(await resolve(asked, '/ipns/example/a b'), cid)
@@ -33,6 +35,6 @@ test('what is wrong with an argument gets the message of Kubo', async () => {
   }
   await using kubo = await ScriptedKubo.start({ 'dag/resolve': refuses })
   using upstream = new Upstream(kubo.api, null)
-  const asked = { kubo: new KuboForClient(upstream, undefined), call: callOf('arg=x'), signal }
+  const asked = { kubo: new KuboForClient(upstream, undefined), names, call: callOf('arg=x'), signal }
   await assert.rejects(resolve(asked, 'x'), error => isFault(error, 'kubo_error') && error.message === 'invalid path "x": too short')
 })
