@@ -110,7 +110,9 @@ export function withCommands(parser: Argv): Argv<CommonOptions> {
 /** Refuses an option that is given twice, which yargs turns into an array. @param known yargs' option table, which its types describe wrongly */
 function requireOnce(argv: Readonly<Record<string, unknown>>, known: unknown): true {
   const { array, alias } = known as { array: readonly string[]; alias: Readonly<Record<string, readonly string[]>> }
-  const lists = new Set(array.flatMap(name => [name, ...(alias[name] ?? [])]))
+  // yargs gives each value under its name in camel case, too.
+  const camelCase = (name: string) => name.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase())
+  const lists = new Set(array.flatMap(name => [name, camelCase(name), ...(alias[name] ?? [])]))
   const twice = Object.entries(argv).find(([name, value]) => Array.isArray(value) && !/^(_|--)$/.test(name) && !lists.has(name))
   if (twice !== undefined) throw invalid(`--${twice[0]} is given more than once: expected one value`)
   return true

@@ -28,7 +28,7 @@ const slow = [
   'test/e2e/**',
   // Each command is a process.
   'test/cli/**',
-  'test/docs/{backup-unit,client,https,import,operations}.test.ts',
+  'test/docs/{backup-unit,client,https,import,operations,sites}.test.ts',
   'test/docker-entrypoint.test.ts',
   'test/package.test.ts',
   // Every route in every way, and every page by clicks.

@@ -49,7 +49,8 @@ const addOptions = lazy(() =>
     'stream-channels': goBoolean().meta({ description: '`false`: one list at the end', absent: 'a stream' }),
     shard: goBoolean().meta({ description: '`true` is refused: content is not split over peers' }),
     staging: text().meta({
-      description: '16 random hexadecimal digits: the pin is a temporary request, until `POST /names/set` makes it a version',
+      description:
+        '16 random hexadecimal digits: the pin is a temporary request, until `POST /names/set` makes it a version; only roots are answered',
       examples: ['0123456789abcdef'],
       isOurs: true
     }),

@@ -78,7 +78,8 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
   try {
     for (let step = await storage.next(); step !== null; step = await storage.next()) {
       if ('root' in step) roots.push(step.root)
-      else if (!signal.aborted) yield step.line
+      // A deploy needs only the root. nginx may stop sending the body once the response has begun.
+      else if (!signal.aborted && !options.pin?.staging) yield step.line
     }
     if (roots.length === 0) throw invalid('the form has nothing to add: expected at least one file')
     for (const { cid } of options.pin === null ? [] : roots) {

@@ -100,10 +100,12 @@ function sourceOf(client: FlotillaClient, site: Site, { json }: CommonOptions): 
       using line = new ProgressLine()
       const isShown = process.stderr.isTTY
       const showProgress = () => {
-        const text = form.sentBytes < totalBytes ? `${sizeOf(form.sentBytes)} of ${sizeOf(totalBytes)} sent` : 'everything is sent'
-        const stored = last ? `, stored up to ${last.name}` : ''
-        if (isShown) line.show(`${text}${stored}`)
-        else if (!json) noteLine(`${text}${stored}`)
+        const text =
+          form.sentBytes < totalBytes
+            ? `${sizeOf(form.sentBytes)} of ${sizeOf(totalBytes)} sent`
+            : 'everything is sent, and the peer stores it'
+        if (isShown) line.show(text)
+        else if (!json) noteLine(text)
       }
       using _timer = setInterval(showProgress, isShown ? progressMs : loggedProgressMs)
       for await (last of client.add(form.bytes(), { ...options, type: form.type, isWrapped: site.isFolder }));
