@@ -124,6 +124,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   blocks.start()
   takedown.start()
   health.shortPins.start()
+  ipfs.subscriptions.use(health.emptiedNames.start())
   tokens.start()
   ipfs.subscriptions.use(naming.start())
   ipfs.subscriptions.use(publishing.start())

@@ -199,6 +199,7 @@ export const problemCodes = [
   'name-expiring',
   'name-taken-over',
   'name-unresolved',
+  'name-without-content',
   'pins-failed',
   'pins-lost',
   'pins-unreadable',

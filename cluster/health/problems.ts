@@ -47,6 +47,7 @@ export interface Observed {
   readonly hasTokens?: boolean
   /** `nowMs` is cluster time. */
   readonly backup?: { readonly status: BackupStatus; readonly nowMs: number }
+  readonly emptiedNames?: readonly DetectedProblem[]
   readonly massRemovals?: readonly DetectedProblem[]
 }
 
@@ -80,6 +81,7 @@ export function problemsOf(observed: Observed, peers: Peers): readonly DetectedP
     ...each(peers, failedPins),
     ...connectivityProblems(peers, reportOf),
     ...recordProblems(answering, reportOf, self),
+    ...(observed.emptiedNames ?? []),
     ...each(answering, lostPins),
     ...each(answering, refusedScrub),
     ...each(answering, unfitKubo({ isAlone: answering.length <= 1 })),

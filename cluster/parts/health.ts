@@ -7,6 +7,7 @@ import { type CopyHolder, ShortageCounter } from '../copies/shortage.ts'
 import { Agreement } from '../health/agreement.ts'
 import { backupStatus } from '../health/backup-problems.ts'
 import { DiskSpace } from '../health/disk-space.ts'
+import { EmptiedNames } from '../health/emptied-names.ts'
 import { Episodes, emitAlerts, type Membership } from '../health/episodes.ts'
 import { MassRemovals } from '../health/mass-removals.ts'
 import { Notices } from '../health/notices.ts'
@@ -115,6 +116,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
   const reporter: ReportSender = opened.use(
     new ReportSender({ rpc: network, monitor, clock, log, onReport, report, members }, { intervalMs: settings.reportIntervalMs })
   )
+  const emptiedNames = new EmptiedNames(core)
   const observed = (): Observed => {
     const own = { report: report(), ageMs: 0 }
     return {
@@ -134,6 +136,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
       awayMs: peer => absences.of(peer),
       dutyOf: peer => duties.of(peer),
       backup: { status: backupStatus(pinset.backups, nowMs()), nowMs: nowMs() },
+      emptiedNames: emptiedNames.problems,
       massRemovals: massRemovals.problems,
       hasTokens: pinset.tokens.byName.size > 0
     }
@@ -146,6 +149,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
     episodes,
     notices,
     massRemovals,
+    emptiedNames,
     overview: () => overview(observed(), problem => episodes.dated(problem))
   }
 }

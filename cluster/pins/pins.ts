@@ -160,14 +160,14 @@ export class Pins {
     const size = options === null || scope === undefined ? null : await this.#sizeOf(cid, { ...options, scope, signal })
     const before = await this.#parts.pinset.get(cid)
     if (options !== null) return this.#preparePin(cid, { ...options, request, author, scope }, { before, size })
-    const edit = this.#unpinned(cid, before, { request, scope, owner })
+    const edit = this.#unpinned(cid, before, { request, scope, owner, author })
     return { operation: this.#removal(before as Pin, edit, { reason: 'removed', author }), before } // there is one, or `unpinned` throws
   }
 
   #unpinned(cid: Cid, before: Pin | undefined, call: UnpinCall): Edit {
     const edit = unpinned(cid, before, call)
     const { isServed } = this.#parts
-    return before && isServed ? sparing(edit, request => isServed(before, request)) : edit
+    return before && isServed ? sparing(edit, request => isServed(before, request), call.author) : edit
   }
 
   /**

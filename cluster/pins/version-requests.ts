@@ -1,16 +1,11 @@
-/** The pin requests of names: one for each kept version, and temporary ones for uploads. Both are named after the label. */
-import { createHash } from 'node:crypto'
+/** Keeps callers from removing the pin request of the version that a name serves. */
 import { currentVersion } from '../../src/content/versioned-names.ts'
 import { ClusterError, refused } from '../../src/errors.ts'
 import { type PinRequest, versionKeyPrefix } from '../../src/pin-requests.ts'
-import type { Pin } from '../../src/types.ts'
+import type { Author, Pin } from '../../src/types.ts'
+import { versionKey } from '../state/names.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Edit } from './request-edits.ts'
-
-/** Derived, so that the pins of an export fit the names of a backup. */
-export function versionKey(label: string, number: number): string {
-  return `${versionKeyPrefix}${number}-${createHash('sha256').update(label).digest('hex').slice(0, 16)}`
-}
 
 /** Whether a request is that of the version which a name serves. */
 export function isServed(
@@ -27,13 +22,15 @@ export function isServed(
 }
 
 /**
- * A removal without the requests of current versions, so that a script which unpins its own request still succeeds.
- * @throws ClusterError `refused` if it has no others
+ * At the IPFS proxy, a removal goes ahead without the requests of current versions: scripts for Kubo unpin the old content before they
+ * publish the new. Other callers would take a success to mean that the content is gone.
+ *
+ * @throws ClusterError `refused`
  */
-export function sparing(edit: Edit, isSpared: (request: PinRequest) => boolean): Edit {
+export function sparing(edit: Edit, isSpared: (request: PinRequest) => boolean, author: Author | undefined): Edit {
   const spared = edit.removed.filter(isSpared)
   if (spared[0] === undefined) return edit
-  if (spared.length === edit.removed.length) throw stillServed(spared[0])
+  if (author?.port !== 'proxy' || spared.length === edit.removed.length) throw stillServed(spared[0])
   return { requests: [...edit.requests, ...spared], removed: edit.removed.filter(request => !spared.includes(request)) }
 }
 

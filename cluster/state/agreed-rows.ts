@@ -11,7 +11,7 @@ import { usedKey } from './calls.ts'
 import { type DenyChange, denyChangeOfRow, denyPrefix } from './deny-rules.ts'
 import type { PinChange } from './draft.ts'
 import { isSameBytes, keyText, prefixRange } from './keys.ts'
-import { type NameRow, namePrefix, nameRowOf } from './names.ts'
+import { type NameRow, NameTable, namePrefix, nameRowOf, namesMissing } from './names.ts'
 import { pins } from './pin-rows.ts'
 import { decodePin, endsInVersion, recordOf, withVersion } from './record.ts'
 import type { AgreedRow, MissingRow } from './state-machine.ts'
@@ -82,8 +82,8 @@ export function trashChangesOf(rows: ClassifiedRows['trash'], present: Map<strin
   })
 }
 
-/** The deny rules, pins, requests and rows of the trash that another state lacks, a few hundred at a time, as writes of agreed rows. */
-export async function* rowsMissing(state: Rows, other: Pick<Rows, 'getMany'>): AsyncIterable<readonly MissingRow[]> {
+/** The deny rules, pins, requests, names and rows of the trash that another state lacks, a few hundred at a time, as writes of agreed rows. */
+export async function* rowsMissing(state: Rows, other: Pick<Rows, 'getMany' | 'rows'>): AsyncIterable<readonly MissingRow[]> {
   for await (const page of state.pages(prefixRange(denyPrefix))) {
     const found = await other.getMany(page.map(([key]) => key))
     const missing = page.filter((_, at) => found[at] === undefined)
@@ -101,6 +101,9 @@ export async function* rowsMissing(state: Rows, other: Pick<Rows, 'getMany'>): A
     })
     if (missing.length > 0) yield missing
   }
+  // After the pins, so that no name is ahead of its content.
+  const names = namesMissing(await NameTable.read(state), await NameTable.read(other))
+  if (names.length > 0) yield names
   for await (const page of batches(new TrashRows(state).list(), 200)) {
     const found = await other.getMany(page.map(({ id }) => trashKey(id)))
     const missing = page.filter((_, at) => found[at] === undefined)

@@ -4,15 +4,18 @@
  *
  * The keys are on the disk of every member, like the rest of the state. In memory they are a `Secret`.
  */
+import { createHash } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import type { Name, NameVersion } from '../../src/content/versioned-names.ts'
 import { tryParse } from '../../src/errors.ts'
+import { versionKeyPrefix } from '../../src/pin-requests.ts'
 import { Secret } from '../../src/secret.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { IpfsPath } from '../../src/types.ts'
 import { key, prefixRange } from './keys.ts'
-import type { Guard } from './state-machine.ts'
+import type { Guard, MissingRow } from './state-machine.ts'
 import type { Rows, WriteOp } from './store.ts'
 
 export interface AgreedName extends Omit<Name, 'versions' | 'validUntil'> {
@@ -170,6 +173,36 @@ export class NameDraft {
   #get(label: string): AgreedName | undefined {
     return this.#changed.has(label) ? this.#changed.get(label) : this.#table.rows.get(label)
   }
+}
+
+/** The key of the pin request of a version. It is derived, so that the pins of an export fit the names of a backup. */
+export function versionKey(label: string, number: number): string {
+  return `${versionKeyPrefix}${number}-${createHash('sha256').update(label).digest('hex').slice(0, 16)}`
+}
+
+/**
+ * The rows that put the names of `own` into a state from an older backup, so that no key is lost and no sequence number goes down. A name
+ * that was deleted since stays, without the id and the domains that others have now.
+ */
+export function namesMissing(own: NameTable, older: NameTable): readonly MissingRow[] {
+  const isNewer = (name: AgreedName) => {
+    const old = older.rows.get(name.label)
+    if (old === undefined) return true
+    // A row that another peer has put back has a new revision, so the counters go first.
+    const ahead = old.id === name.id ? (name.sequence ?? -1) - (old.sequence ?? -1) || name.lastNumber - old.lastNumber : 0
+    return ahead > 0 || (ahead === 0 && name.revision > old.revision && !isDeepStrictEqual(fieldsOf(name), fieldsOf(old)))
+  }
+  const written = new Map(own.rows.entries().filter(([, name]) => isNewer(name)))
+  const claimed = new Set([...written.values()].flatMap(claimsOf))
+  for (const name of older.rows.values()) {
+    if (written.has(name.label) || !claimsOf(name).some(claim => claimed.has(claim))) continue
+    const moved = claimed.has(`/${name.id}`) && { id: null, key: null, record: null, versions: [], current: null, domains: [] }
+    const domains = name.domains.filter(domain => !claimed.has(domain))
+    written.set(name.label, { ...name, domains, ...(moved && { ...moved, removedAt: name.createdAt }) })
+  }
+  return [...written].map(([label, name]) => {
+    return { type: 'put', key: nameKey(label), value: encode(fieldsOf(name)), changedAt: older.rows.get(label)?.revision ?? 0 }
+  })
 }
 
 /** What only one name can have: its domains, and its id after a slash. */

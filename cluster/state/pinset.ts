@@ -454,7 +454,7 @@ export class Pinset implements StateMachine, RowMachine {
     return new Pinset({ state: space })
   }
 
-  missingIn(state: Pick<Rows, 'getMany'>): ReturnType<typeof rowsMissing> {
+  missingIn(state: Pick<Rows, 'getMany' | 'rows'>): ReturnType<typeof rowsMissing> {
     return rowsMissing(this.#state, state)
   }
 

@@ -80,5 +80,5 @@ export interface RowMachine extends Adopting {
   /** A new machine on an empty space, to build a whole state there. */
   within(space: Space): Pick<RowMachine, 'applyRows'>
   /** Rows that must not get lost, and that are missing in another state. */
-  missingIn(state: Pick<Rows, 'getMany'>): AsyncIterable<readonly MissingRow[]>
+  missingIn(state: Pick<Rows, 'getMany' | 'rows'>): AsyncIterable<readonly MissingRow[]>
 }

@@ -16,6 +16,7 @@ import { leakMs, unpinnedQuotasMax } from '../../cluster/pins/upload-limits.ts'
 import { listLimits as pageLimits } from '../../proxy/pinning/listing.ts'
 import { readAheadLimits } from '../../proxy/rest/read-ahead.ts'
 import { denyReasonMax, denyRulesMax } from '../../src/content/deny.ts'
+import { domainsMax, keepMax, labelMax, namesMax, ownerNamesMax, versionTextMax } from '../../src/content/versioned-names.ts'
 
 const root = resolve(import.meta.dirname, '../..')
 const page = readFileSync(join(root, 'docs/reference/limits.md'), 'utf8')
@@ -57,6 +58,11 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ],
   ['connections on which other members', `${carrierStreamsMax.perPeer} of one member, ${carrierStreamsMax.total} together`],
   ['deny rules', `${denyRulesMax.toLocaleString('en')}, each with a reason of ${denyReasonMax} characters`],
+  [
+    '[names]',
+    `${namesMax.toLocaleString('en')}, and ${ownerNamesMax.toLocaleString('en')} of one customer; each with ${keepMax} versions and ${domainsMax} domains`
+  ],
+  ['label of a name', `${labelMax} characters; ${versionTextMax} bytes for the message and for the path of a version`],
   ['removals whose content is held', heldRowsMax.toLocaleString('en')],
   ['results of the pinning service', `${pageLimits.countedMax}, or ${pageLimits.beyondMax} beyond the page`],
   ['results beyond', `${pageLimits.tiedMax}`],

@@ -90,6 +90,7 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
     if (number < 2) await checkOwnersInMixedCluster(cluster, number, customers)
     if (number < 2)
       await assert.rejects(client.deny(testCid('denied'), { reason: 'a test' }), /can be denied once every member has a version/)
+    if (number < 2) await assert.rejects(client.checkName('books'), { code: 'older_peers' })
   }
   await until('removals go into the trash', async () => (await collect(first.trash({ limit: 1 }))).length > 0)
   await ofSite(2, client => client.unpin(owned))

@@ -351,7 +351,7 @@ export class MemoryCluster implements ClusterApi {
     this.#enter(options.signal)
     const call = this.#scoped(options)
     const pin = this.#agreed(resolve(target))
-    const { requests, removed } = this.named.sparing(pin, unpinned(pin.cid, pin, call))
+    const { requests, removed } = this.named.sparing(pin, unpinned(pin.cid, pin, call), call.author)
     this.#store(pin, requests)
     this.trashed.add(
       pin,

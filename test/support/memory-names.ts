@@ -62,7 +62,7 @@ export class MemoryNames {
     this.names = new Names(parts, { min: -1, max: -1 })
   }
 
-  sparing(pin: Pin, edit: Edit): Edit {
-    return sparing(edit, request => isServed({ names: this.table, index: pin.version }, pin, request))
+  sparing(pin: Pin, edit: Edit, author: Author | undefined): Edit {
+    return sparing(edit, request => isServed({ names: this.table, index: pin.version }, pin, request), author)
   }
 }

@@ -9,6 +9,7 @@ import { recordOf } from '../../cluster/state/record.ts'
 import { Spaces } from '../../cluster/state/spaces.ts'
 import type { Store } from '../../cluster/state/store.ts'
 import type { Pin, PinFilter } from '../../src/types.ts'
+import { AgreedRows } from './agreed-rows.ts'
 import { collect } from './stream.ts'
 
 export class PinsetWorld implements AsyncDisposable {
@@ -69,5 +70,17 @@ export class PinsetWorld implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.store[Symbol.asyncDispose]()
     await rm(this.folder, { recursive: true, force: true })
+  }
+}
+
+/** Applies operations as Raft does, or through the rows of etcd. */
+export function engineOf(world: PinsetWorld, engine: string, rows = new AgreedRows()): (operation: PinOperation) => Promise<void> {
+  return async operation => {
+    if (engine === 'raft') return world.apply(operation)
+    const before = rows.changes.length
+    rows.take(await world.pinset.plan(encodeOperation(operation), rows.index + 1))
+    const { writes, committed } = await world.pinset.applyRows(rows.changes.slice(before))
+    await world.store.write(world.state.current.writes(writes), { sync: false })
+    committed()
   }
 }

@@ -14,8 +14,7 @@ import type { PinRequest } from '../../../src/pin-requests.ts'
 import { isPath, parseCid } from '../../../src/text/codec.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'
 import type { Edit } from '../../pins/request-edits.ts'
-import { versionKey } from '../../pins/version-requests.ts'
-import type { AgreedName, AgreedVersion, NameView } from '../../state/names.ts'
+import { type AgreedName, type AgreedVersion, type NameView, versionKey } from '../../state/names.ts'
 
 const dayMs = 86_400_000
 /** Leaves room for renewals below 2^53. */

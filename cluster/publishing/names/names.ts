@@ -39,11 +39,10 @@ import type { Denials } from '../../pins/denials.ts'
 import type { Owners } from '../../pins/owners.ts'
 import type { Pins } from '../../pins/pins.ts'
 import { capped } from '../../pins/request-edits.ts'
-import { versionKey } from '../../pins/version-requests.ts'
 import { type Factors, factorsOf } from '../../placement/replication.ts'
 import { type RecordOptions, sequenceByClock, signName } from '../../published/ipns-record.ts'
 import { SigningKey, tryIpnsName } from '../../published/keys.ts'
-import type { AgreedName, AgreedVersion } from '../../state/names.ts'
+import { type AgreedName, type AgreedVersion, versionKey } from '../../state/names.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import {
   contentOf,
@@ -281,7 +280,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const label = this.#labelOf(given, call)
     const name = this.#parts.pinset.names.anyByLabel(label)
     if (name === undefined) throw noSuchName(label)
-    if (name.key === null) throw refused(`the name ${label} tracks ${name.tracking?.source}, so it has no key`)
+    if (name.key === null) throw refused(`the name ${label} has no key${name.tracking ? `: it tracks ${name.tracking.source}` : ''}`)
     this.#parts.emit('name exported', `the key of the name ${label} was exported`, { author: call.author })
     return new Secret(new SigningKey(name.key.reveal()).export('protobuf'))
   }
@@ -297,7 +296,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       if (present?.key) throw refused(`the name ${label} has a key of its own: choose another label`)
       const name = present ?? this.#newName(label, call)
       const tracking = { source, bytesMax: bytesMax ?? name.tracking?.bytesMax ?? defaultTrackedBytes }
-      return { name: pruned(this.#withSettings({ ...name, tracking }, call)) }
+      return { name: pruned(this.#withSettings({ ...name, tracking, removedAt: null }, call)) }
     })
     this.#parts.emit('name tracked', `the name ${label} tracks ${source}${describeSettings(before, after)}`, { author: call.author })
     return this.#shown(after, call)
@@ -410,7 +409,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     return this.#change(label, call, async present => {
       await denials.requireAllowed({ cid, mode: 'recursive' })
       const settable = this.#settable(label, present, call)
-      const key = present === undefined ? new SigningKey(SigningKey.newSeed()) : undefined
+      const key = settable.key === null && settable.tracking === null ? new SigningKey(SigningKey.newSeed()) : undefined
       const keyed = key ? { ...settable, id: key.ipnsName, key: new Secret(key.secret) } : settable
       const name = withVersion(keyed, { cid, path, message: call.message ?? '', ...this.#created(call) })
       const serve: Serve = (requests, versionKey) => {

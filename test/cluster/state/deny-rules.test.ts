@@ -2,13 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encode } from 'cborg'
 import { numberKey } from '../../../cluster/state/keys.ts'
-import { decodeOperation, encodeOperation, type PinOperation } from '../../../cluster/state/operations.ts'
+import { decodeOperation, type PinOperation } from '../../../cluster/state/operations.ts'
 import { cidBytes, multihashOf, otherVersionOf, parseCid } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
-import { AgreedRows } from '../../support/agreed-rows.ts'
 import { testCid } from '../../support/cids.ts'
 import { examplePin } from '../../support/pins.ts'
-import { PinsetWorld } from '../../support/pinset-world.ts'
+import { engineOf, PinsetWorld } from '../../support/pinset-world.ts'
 
 const file = parseCid('QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPbdG')
 const folder = parseCid('bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi')
@@ -27,19 +26,6 @@ const removal = {
   record: null,
   deniedCid: file
 } as const
-
-/** Applies operations as Raft does, or through the rows of etcd. */
-function engineOf(world: PinsetWorld, engine: string): (operation: PinOperation) => Promise<void> {
-  const rows = new AgreedRows()
-  return async operation => {
-    if (engine === 'raft') return world.apply(operation)
-    const before = rows.changes.length
-    rows.take(await world.pinset.plan(encodeOperation(operation), rows.index + 1))
-    const { writes, committed } = await world.pinset.applyRows(rows.changes.slice(before))
-    await world.store.write(world.state.current.writes(writes), { sync: false })
-    committed()
-  }
-}
 
 for (const engine of ['raft', 'etcd'])
   test(`on ${engine}, a rule covers both versions of its CID and of a pin that it took down, also after a snapshot, until it is lifted`, async () => {

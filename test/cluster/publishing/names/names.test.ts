@@ -172,12 +172,8 @@ for (const engine of ['raft', 'etcd'] as const)
       const name = await set(peer(2), 'books', 'B', { ttlMs: 5_000 })
       assert.deepEqual([name.id, name.sequence, history(name), name.domains], [key.ipnsName, 5_002, '2:B*', []])
       assert.deepEqual((await peer().exportName('books')).reveal(), key.export('protobuf'))
-      await until('the record is in the network', () => {
-        const record = cluster.published.records.get(key.ipnsName)
-        return record && verifiedRecord(key.ipnsName, record).sequence === 5_002
-      })
-      const { value, ttlMs } = verifiedRecord(key.ipnsName, cluster.published.records.get(key.ipnsName) ?? Buffer.of())
-      assert.deepEqual([value, ttlMs], [`/ipfs/${cidOf('B')}`, 5_000])
+      const { value, ttlMs, sequence } = verifiedRecord(key.ipnsName, peer(2).content.ownName(key.ipnsName)?.record?.bytes ?? Buffer.of())
+      assert.deepEqual([value, ttlMs, sequence], [`/ipfs/${cidOf('B')}`, 5_000, 5_002])
       const lists = [peer().names({ withRemoved: true }), peer().events(), (await peer().exportState()).pins]
       const text = JSON.stringify(await Promise.all(lists.map(list => Array.fromAsync<unknown>(list))))
       for (const event of [
@@ -188,6 +184,34 @@ for (const engine of ['raft', 'etcd'] as const)
         assert.ok(text.includes(event), event)
       const secret = Buffer.from(key.secret)
       for (const form of ['"key"', secret.toString('hex'), secret.toString('base64'), secret.join()]) assert.ok(!text.includes(form))
+    })
+
+    test('the current version can be neither unpinned nor edited, and the IPFS proxy removes only the other requests', async () => {
+      await peer().pin(cidOf('A'), { name: 'mine' })
+      await set(peer(), 'books', 'A')
+      const request = (await peer().requests(cidOf('A'))).at(-1)?.id
+      const atProxy = { author: { name: '', address: '', port: 'proxy' } } as const
+      await assert.rejects(peer().unpin(cidOf('A')), /current version of the name books/)
+      await assert.rejects(peer().pin(cidOf('A'), { request, expireInMs: 1_000 }), /current version of the name books/)
+      await peer().unpin(cidOf('A'), atProxy)
+      await assert.rejects(peer().unpin(cidOf('A'), atProxy), /current version of the name books/)
+      assert.deepEqual([await requests(), await trash()], [['A books version'], ['A mine']])
+    })
+
+    test('health names a name whose current version was taken down, also after a restart, until it is rolled back', async () => {
+      const problemAt = async (number: number) => (await peer(number).overview()).problems.find(text => text.includes('the name books'))
+      await set(peer(), 'books', 'A')
+      await set(peer(), 'books', 'D')
+      assert.equal(await problemAt(0), undefined)
+      await peer().deny(cidOf('D'), { reason: 'a complaint' })
+      await until('a peer has the problem', () => problemAt(0))
+      await cluster.restart(2)
+      await until('a restarted peer has it', () => problemAt(2))
+      assert.equal(history(await peer().name('books')), '2:D*(denied) 1:A')
+      await peer().rollBackName('books')
+      assert.equal(await problemAt(0), undefined)
+      await assert.rejects(peer().rollBackName('books', { to: 2 }), /was taken down/)
+      await peer().removeDenyRule(cidOf('D'))
     })
 
     test('a tracked name has no key, and takes no version from a caller', async () => {
