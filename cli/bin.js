@@ -1,5 +1,5 @@
 #!/usr/bin/env sh
-':' //; case " $* " in *" daemon "* | *" import "*) MALLOC_ARENA_MAX=2 exec node --min-semi-space-size=8 --max-semi-space-size=8 "$0" "$@" ;; esac; exec node "$0" "$@"
+':' //; case " $* " in *" daemon "* | *" import "* | *" backup "*) MALLOC_ARENA_MAX=2 exec node --min-semi-space-size=8 --max-semi-space-size=8 "$0" "$@" ;; esac; exec node "$0" "$@"
 /**
  * Starts the command line on a Node.js that can run it: this one, or the one in the dependencies of a checkout. Written in JavaScript that
  * old versions understand. The second line is a command for the shell and a comment for Node.js, because not every `env` can pass options
@@ -16,7 +16,7 @@ const source = new URL('./main.ts', import.meta.url)
 const isCheckout = existsSync(source)
 const isBundled = !isCheckout || isBundleCurrent()
 /** Whether this process runs long enough for the V8 flags below to pay off. */
-const isLong = process.argv.includes('daemon') || process.argv.includes('import')
+const isLong = ['daemon', 'import', 'backup'].some(word => process.argv.includes(word))
 /** The modules of Node.js that a peer loads. */
 const neededModules = 'child_process cluster dgram dns/promises fs/promises http2 https perf_hooks tty worker_threads zlib'
 const heapSizes = isLong ? ['--min-semi-space-size=8', '--max-semi-space-size=8'] : []
