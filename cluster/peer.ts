@@ -103,10 +103,22 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const content = buildContent(core, peers, blocks)
   const takedown = buildTakedown(core, { peers, pins, copies, blocks })
   const publishing = buildPublishing(core, peers)
-  const { names, ...naming } = buildNames(core, { peers, pins, copies, publishing })
+  const { names, tracked, ...naming } = buildNames(core, { peers, pins, copies, publishing })
   const tokens = buildTokens(core, peers, { ...pins, names })
   const upkeep = buildUpkeep(core, { peers, pins: pins.pins, view: copies.view })
-  const health = buildHealth(core, { entrance, neighbours, peers, copies, upkeep, blocks, takedown, publishing, strayError, notify })
+  const health = buildHealth(core, {
+    entrance,
+    neighbours,
+    peers,
+    copies,
+    upkeep,
+    blocks,
+    takedown,
+    publishing,
+    tracked,
+    strayError,
+    notify
+  })
   const { reporter, notices } = health
   const feed = copies.openFeed({ events, overview: health.overview })
   const arrived = () => ipfs.tracker.arrived
@@ -168,7 +180,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   tasks.supervise('copies', stop => upkeep.repinner.run(stop), clock)
   tasks.spawn(clock, entrance.discovery.worker, health.disk.worker, health.episodes.worker, pins.changes.worker, ...publishing.workers)
   if (notices) tasks.supervise('notices', stop => notices.run(stop), clock)
-  tasks.spawn(clock, upkeep.expiry, pins.trash.worker, ...takedown.workers)
+  tasks.spawn(clock, upkeep.expiry, pins.trash.worker, tracked.worker, ...takedown.workers)
 
   const owned = opened.move()
   const lists = new ListLimiter({ clock, log })

@@ -41,6 +41,7 @@ export const problemTitles: Readonly<Record<ProblemCode, string>> = {
   'name-taken-over': 'Somebody else publishes with the key of a name',
   'name-unresolved': 'A name does not resolve by IPNS',
   'name-without-content': 'The current version of a name is not pinned',
+  'name-behind-source': 'A tracked name cannot follow its source',
   'pins-failed': 'Pins have failed, and will be retried',
   'pins-lost': 'A Kubo has lost pins, and is fetching them again',
   'pins-unreadable': 'A Kubo cannot read some of its pins',

@@ -200,6 +200,7 @@ export const problemCodes = [
   'name-taken-over',
   'name-unresolved',
   'name-without-content',
+  'name-behind-source',
   'pins-failed',
   'pins-lost',
   'pins-unreadable',

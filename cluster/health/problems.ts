@@ -16,6 +16,7 @@ import { type DetectedProblem, detected, detectedIn, ofPeer, type PeerCheck, typ
 import { recordProblems } from './record-problems.ts'
 import type { Report } from './report.ts'
 import { unfinishedTakedown } from './takedown-problems.ts'
+import { trackedNamesBehind } from './tracking-problems.ts'
 
 /** What this peer knows of the cluster. */
 export interface Observed {
@@ -82,6 +83,7 @@ export function problemsOf(observed: Observed, peers: Peers): readonly DetectedP
     ...connectivityProblems(peers, reportOf),
     ...recordProblems(answering, reportOf, self),
     ...(observed.emptiedNames ?? []),
+    ...trackedNamesBehind(leader?.trackedNames),
     ...each(answering, lostPins),
     ...each(answering, refusedScrub),
     ...each(answering, unfitKubo({ isAlone: answering.length <= 1 })),

@@ -54,6 +54,8 @@ const shape = z.object({
       examples: z.array(z.object({ cid: z.string(), keptBy: z.array(z.object({ kind: z.enum(keeperKinds), name: z.string() })) }))
     })
     .optional(),
+  /** Only from the leader: the number of tracked names that cannot follow their sources, and the first few. */
+  trackedNames: z.object({ behind: z.number(), examples: z.array(z.object({ label: z.string(), reason: z.string() })) }).optional(),
   /** The last uncaught error in its process, within the past hour. */
   strayError: z.string().optional(),
   /** The fatal error that stops it. Only in its last report. */

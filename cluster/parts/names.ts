@@ -1,9 +1,12 @@
 /** Builds the calls about names. */
+import { ClusterError } from '../../src/errors.ts'
 import type { Cid } from '../../src/types.ts'
 import { resolvePath } from '../content/resolve-path.ts'
+import { sizesAtHolders } from '../copies/holder-sizes.ts'
 import { allocate } from '../placement/allocator.ts'
 import { memberWithKey, serveKuboLabels } from '../publishing/names/kubo-labels.ts'
 import { Names } from '../publishing/names/names.ts'
+import { TrackedNames } from '../publishing/names/tracked-names.ts'
 import type { KeptRecord } from '../publishing/record-keeper.ts'
 import type { CopiesParts } from './copies.ts'
 import type { Core } from './core.ts'
@@ -14,7 +17,7 @@ import type { PublishingParts } from './publishing.ts'
 export type NamesParts = ReturnType<typeof buildNames>
 
 export function buildNames(
-  { clock, settings, network, pinset, agreed, ipfs: { kubo }, emit }: Core,
+  { clock, settings, network, pinset, agreed, ipfs: { kubo }, emit, tasks, later }: Core,
   {
     peers,
     pins: { pins, denials, owners },
@@ -53,15 +56,33 @@ export function buildNames(
       yield { ...record, sequence, ipns, kind: 'name', label, renew: options => names.renew(name, options) }
     }
   }
+  const tracked = new TrackedNames({
+    ...{ kubo, tasks, clock },
+    names: () => pinset.names,
+    addVersion: (label, cid, options) => names.setName(label, cid, { ...options, mustExist: true }),
+    async measure(cid, options) {
+      const pin = await pinset.get(cid)
+      if (pin === undefined) throw new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned before it became a version`)
+      return (await sizesAtHolders(labels, [pin], options))[0] ?? null
+    },
+    isLeader: agreed.isLeader,
+    onChange: () => later.parts.reporter.schedule()
+  })
+  const onChange = () => {
+    records.changed()
+    tracked.wake()
+  }
   return {
     names,
+    tracked,
     /** Answers other members, and subscribes to the names until the result is disposed of. */
     start(): Disposable {
       serveKuboLabels(labels)
       records.keep(keptRecords)
       const subscriptions = new DisposableStack()
-      subscriptions.use(pinset.onNameChange(() => records.changed()))
-      subscriptions.use(pinset.onReplaced(() => records.changed()))
+      subscriptions.use(pinset.onNameChange(onChange))
+      subscriptions.use(pinset.onReplaced(onChange))
+      subscriptions.use(agreed.consensus.onChange(() => tracked.wake()))
       return subscriptions
     }
   }

@@ -10,6 +10,7 @@ import { features } from '../peers/features.ts'
 import type { BlockIndexParts } from './block-index.ts'
 import type { CopiesParts } from './copies.ts'
 import type { Core } from './core.ts'
+import type { NamesParts } from './names.ts'
 import type { PeersParts } from './peers.ts'
 import type { UpkeepParts } from './pins.ts'
 import type { PublishingParts } from './publishing.ts'
@@ -24,6 +25,7 @@ export interface ReportSources {
   readonly blocks: BlockIndexParts
   readonly takedown: TakedownParts
   readonly publishing: PublishingParts
+  readonly tracked: NamesParts['tracked']
   readonly strayError: () => string | null
 }
 
@@ -45,6 +47,7 @@ export function ownReport(
     blocks,
     takedown: { purger },
     publishing: { records },
+    tracked,
     strayError
   }: ReportSources,
   { disk, episodes, notices, shortPins, massRemovals }: HealthSources
@@ -79,6 +82,7 @@ export function ownReport(
     ...(blockIndex && { blockIndex }),
     ...(purger.reportSection && { takedown: purger.reportSection }),
     ...(records.reportSection && { records: records.reportSection }),
+    ...(tracked.reportSection && { trackedNames: tracked.reportSection }),
     ...(disk.scarceBytes !== null && { scarceBytes: disk.scarceBytes }),
     ...(informer.scarceDiskBytes !== null && { kuboDiskBytes: informer.scarceDiskBytes }),
     ...(informer.maxBytes !== null && { maxBytes: informer.maxBytes }),

@@ -1,6 +1,7 @@
 /** Names in a private DHT: the Kubos of three peers, and one outside. The `ipfs` program and kubo-rpc-client use the IPFS proxies. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
@@ -10,6 +11,7 @@ import { multihashToIPNSRoutingKey, unmarshalIPNSRecord } from 'ipns'
 import { ipnsValidator } from 'ipns/validator'
 import { create } from 'kubo-rpc-client'
 import { parseCid } from '../../src/text/codec.ts'
+import type { IpfsPath } from '../../src/types.ts'
 import { type Daemon, Daemons } from '../support/daemons.ts'
 import { type KuboConfig, kuboProgram, TestKubo } from '../support/kubo.ts'
 import { until } from '../support/until.ts'
@@ -165,6 +167,38 @@ test('every proxy answers for a name as a Kubo does for its own key', async () =
   await assert.rejects(ipfs(third.proxy, 'key', 'import', 'books', join(outsider.folder, 'rsa.exported')), /already exists/)
   assert.match(await ipfs(third.proxy, 'name', 'publish', '--key=own', cid), new RegExp(`^Published to ${ofKubo}`))
   assert.equal(JSON.parse((await post(third, `name/publish?arg=${cid}`)).text).Name, keys[0]?.id)
+})
+
+test('a tracked name follows its source, but not to a version whose root understates its size', async () => {
+  const [{ client }] = peers
+  const { Id: id } = JSON.parse((await outsider.call('key/gen?arg=theirs')).text)
+  const kubo = create({ url: outsider.url })
+  const track = async (cid: unknown, bytesMax: number) => {
+    await outsider.call(`name/publish?arg=${cid}&key=theirs&ttl=0s`)
+    await client.trackName('mirror', `/ipns/${id}` as IpfsPath, { bytesMax })
+  }
+  const versions = async () => (await client.name('mirror'))?.versions.map(({ cid, state }) => `${cid} ${state}`) ?? []
+  const { cid: small } = await kubo.add('small')
+  await track(small, 1_000)
+  await until('the first version is pinned', async () => (await versions()).length === 1, 90_000)
+
+  const { cid: large } = await kubo.add(randomBytes(5_000))
+  const root = await kubo.dag.put(
+    { Data: Uint8Array.of(8, 1), Links: [{ Name: 'large', Hash: large, Tsize: 1 }] },
+    { storeCodec: 'dag-pb' }
+  )
+  // Each change of the limit has the source resolved at once.
+  await track(root, 2_000)
+  const isReported = async () =>
+    /mirror cannot follow its source: .* more than the 2000 bytes/.test((await client.overview()).problems.join())
+  await until('health names the version', isReported, 90_000)
+  assert.deepEqual(await versions(), [`${small} pinned`])
+  await assert.rejects(client.allocation(parseCid(String(root))), /not (part of|pinned)/)
+
+  await track(root, 10_000)
+  await until('the second version is pinned', async () => (await versions()).length === 2, 90_000)
+  assert.deepEqual(await versions(), [`${root} pinned`, `${small} pinned`])
+  await client.removeName('mirror')
 })
 
 test('a name resolves after its first record has expired, although the leader that published it and its Kubo are gone', async () => {

@@ -94,6 +94,7 @@ interface Decision {
   readonly serve?: Serve
 }
 
+/** With `source`, the call adds a version to a name that still tracks it. The caller checks the size. */
 type SetCall = SetNameOptions & NameCall & { readonly source?: IpfsPath }
 
 /** A staged request lasts this long, and a call that waits for copies renews it after a third of that. */
@@ -181,15 +182,6 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const what = isNewVersion ? `has version ${after.current}, ${pathOfVersion(content)}` : `was set again to version ${after.current}`
     emit('name set', `the name ${after.label} ${what}${describeSettings(before, after)}`, { author })
     yield { copies: null, name: await this.#shown(after, call), isNewVersion, done: true }
-  }
-
-  /** Adds a version to a name that still tracks `source`, as {@link setName} does. The caller has checked its size. */
-  follow(
-    label: string,
-    target: Cid | IpfsPath,
-    call: { readonly source: IpfsPath; readonly message?: string } & Abortable
-  ): AsyncIterable<NameProgress> {
-    return this.setName(label, target, { ...call, mustExist: true })
   }
 
   async rollBackName(given: string, call: { readonly to?: number | undefined } & NameCall = {}): Promise<Name> {
