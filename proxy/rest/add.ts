@@ -1,4 +1,5 @@
 /** `POST /add`: pins the files, folders and CAR archives of a multipart form, with the requests and responses of ipfs-cluster. */
+import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { ClusterError, invalid } from '../../src/errors.ts'
 import type { Json } from '../../src/json/fields.ts'
@@ -21,6 +22,8 @@ export interface KuboSettings {
 }
 
 const defaultPinTimeoutMs = 120_000
+/** Some 20 MB. */
+const heldLinesMax = 100_000
 
 export function addUploads(
   app: FastifyInstance,
@@ -63,11 +66,19 @@ async function answer(reply: FastifyReply, lines: AsyncIterable<Added>, { isStre
   // A list is sent at the end, so every failure can still get its own status.
   if (isStream && !asksForList(reply)) {
     reply.raw.setHeader('X-Chunked-Output', '1')
-    return sendLines(reply, lines, addedToJson)
+    const { raw: request } = reply.request
+    return sendLines(reply, request.httpVersion === '1.0' ? afterBody(lines, request) : lines, addedToJson)
   }
   const all: Json[] = []
   for await (const line of lines) all.push(addedToJson(line))
   sendJson(reply, 200, all)
+}
+
+/** By default nginx speaks HTTP/1.0, and stops sending the body once the response has begun. The upload would then hang. */
+async function* afterBody(lines: AsyncIterable<Added>, request: Pick<IncomingMessage, 'complete'>): AsyncIterable<Added> {
+  const held: Added[] = []
+  for await (const line of lines) if (held.push(line) >= heldLinesMax || request.complete) yield* held.splice(0)
+  yield* held
 }
 
 function addedToJson({ name, cid, bytes, size, allocations }: Added): Json {

@@ -1,11 +1,11 @@
 /**
- * Streams files, folders, stdin (`-`) and the content of URLs as a multipart form for Kubo, each folder before its entries. Only one chunk
- * is in memory at a time.
+ * Streams files, folders, stdin (`-`) and the content of URLs as a multipart form for Kubo, each folder before its entries. Only a few
+ * chunks are in memory at a time.
  */
 
 import { isUtf8 } from 'node:buffer'
 import { randomUUID } from 'node:crypto'
-import { createReadStream, type Stats } from 'node:fs'
+import { createReadStream, readFileSync, type Stats } from 'node:fs'
 import { lstat, readdir, readlink, stat } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
 import { invalid, messageOf } from '../../../src/errors.ts'
@@ -74,19 +74,38 @@ export class UploadForm {
     return `multipart/form-data; boundary=${this.#boundary}`
   }
 
+  /** Small files are read at once and sent together: a stream and a write for each would cost more than Kubo needs to store them. */
   async *bytes(): AsyncGenerator<Uint8Array, void, undefined> {
-    for await (const { kind, name, source } of this.#entries()) {
+    const parts: Buffer[] = []
+    let partsBytes = 0
+    const append = (part: Buffer) => {
+      parts.push(part)
+      partsBytes += part.length
+    }
+    const flush = () => {
+      partsBytes = 0
+      return Buffer.concat(parts.splice(0))
+    }
+    for await (const { kind, name, source, bytes } of this.#entries()) {
       const head = [
         `--${this.#boundary}`,
         `Content-Disposition: form-data; name="file"; filename="${escaped(name)}"`,
         `Content-Type: ${contentTypes[kind]}`
       ]
-      yield Buffer.from(`${head.join('\r\n')}\r\n\r\n`)
-      if (kind === 'link' && Buffer.isBuffer(source)) yield await readlink(source, 'buffer').catch(unreadable(source))
-      if (kind === 'file') yield* this.#contentOf(source)
-      yield Buffer.from('\r\n')
+      append(Buffer.from(`${head.join('\r\n')}\r\n\r\n`))
+      if (kind === 'link' && Buffer.isBuffer(source)) append(await readlink(source, 'buffer').catch(unreadable(source)))
+      if (kind === 'file' && Buffer.isBuffer(source) && bytes < chunkBytes) {
+        append(reading(source, () => readFileSync(source)))
+        this.sentBytes += bytes
+      } else if (kind === 'file') {
+        yield flush()
+        yield* this.#contentOf(source)
+      }
+      append(Buffer.from('\r\n'))
+      if (partsBytes >= chunkBytes) yield flush()
     }
-    yield Buffer.from(`--${this.#boundary}--\r\n`)
+    append(Buffer.from(`--${this.#boundary}--\r\n`))
+    yield flush()
   }
 
   async *#contentOf(source: Source): AsyncGenerator<Uint8Array, void, undefined> {
@@ -194,7 +213,16 @@ async function chunksOf(source: Source): Promise<AsyncIterable<Uint8Array>> {
   throw invalid(`"${source}" cannot be read: the server answers ${answer.status} ${answer.statusText}`.trimEnd())
 }
 
-export function unreadable(source: Source): (error: unknown) => never {
+/** @throws ClusterError `invalid` if `read` fails */
+export function reading<T>(source: Buffer, read: () => T): T {
+  try {
+    return read()
+  } catch (error) {
+    return unreadable(source)(error)
+  }
+}
+
+function unreadable(source: Source): (error: unknown) => never {
   const name = source === '-' ? 'stdin' : `"${source}"`
   return error => {
     if (codeOf(error) !== 'ENOENT') throw invalid(`${name} cannot be read: ${messageOf(error)}`)

@@ -38,7 +38,7 @@ export const deployCommand = command({
   async handler(options) {
     const label = labelOf(options.name)
     const settings = { ...settingsOf(options), message: messageOf(options.message) }
-    const site = await readSite(options.folder, options)
+    const site = readSite(options.folder, options)
     await using client = connect(options)
     await runAndPrint(client, options, call => deploy(client, label, sourceOf(client, site, options), { ...settings, ...call }))
   }

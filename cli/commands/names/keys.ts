@@ -11,6 +11,7 @@ import { isStdout } from '../../state/export-target.ts'
 import { labelOf, nameArgument, settingsOf, wholeNumber, withSettings } from './settings.ts'
 import { printSummary } from './summary.ts'
 
+const daySeconds = 86_400
 /** The errors of the system name the path. */
 const reasons = {
   ENOENT: 'there is no such file or folder',
@@ -41,6 +42,8 @@ export const importCommand = command({
     if (process.stderr.isTTY) noteLine('looking for the last record of the name, for up to a minute')
     const name = await client.importName(label, key, settings)
     await printSummary(client, { name, title: `imported, at sequence number ${name.sequence}`, domains: name.domains }, options)
+    if (options.sequence === undefined && Math.abs((name.sequence ?? 0) - Date.now() / 1_000) < daySeconds)
+      noteLine('If no record is found, the number is the time in seconds, which is above any that a Kubo has counted to.')
     if (name.current === null) noteLine(`It has no version yet: flotilla name set ${shellWord(name.label)} CID, or flotilla deploy`)
     noteLine('Remove the key from the old Kubo with "ipfs key rm", or that Kubo may take the name back. Keep the key file secret.')
   }

@@ -204,7 +204,7 @@ function removalQuestion(name: Name | null, { label, forgetsKey }: { readonly la
 function sourceOf(text: string): IpfsPath {
   const bare = text.trim()
   const isGateway = /\/ip[fn]s\/|\.ip[fn]s\.[^/]*\.|\.ip[fn]s\.localhost/.test(bare) && bare.includes('://')
-  const isPrefixed = /^\/|^ip[fn]s:/i.test(bare) || isGateway
+  const isPrefixed = /^\/|^ip[fn]s:|^(baf|Qm)\w{40,}(\/|$)/i.test(bare) || isGateway
   const source = typedTarget(isPrefixed ? bare : `/ipns/${bare.replace(/^https?:\/\//i, '')}`)
   if (isPath(source) && source.startsWith('/ipns/')) return source
   throw invalid('a CID never changes, so pin it instead: expected /ipns/KEY, or a domain with a DNSLink')

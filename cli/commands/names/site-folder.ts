@@ -2,14 +2,11 @@
  * Lists the files of a folder that is to be deployed. Gateways do not follow symbolic links, so a link is replaced by what it leads to.
  * Empty folders are left out, as by git and browsers, so that a fresh checkout has the same CID.
  */
-import { constants } from 'node:fs'
-import { access, readdir, realpath, stat } from 'node:fs/promises'
+import { accessSync, constants, readdirSync, realpathSync, type Stats, statSync } from 'node:fs'
 import { basename, sep } from 'node:path'
 import { isLeftOut } from '../../../src/content/site-files.ts'
-import { invalid } from '../../../src/errors.ts'
-import { batches } from '../../../src/runtime/batches.ts'
-import { codeOf } from '../../files.ts'
-import { type LocalFile, unreadable } from '../add/upload-form.ts'
+import { invalid, tryParse } from '../../../src/errors.ts'
+import { type LocalFile, reading } from '../add/upload-form.ts'
 
 export interface SiteOptions {
   readonly hidden: boolean
@@ -32,21 +29,18 @@ interface Walk extends SiteOptions {
   readonly leftOut: string[]
 }
 
-/** Entries of a folder that are examined at the same time. */
-const parallelMax = 64
-
-/** @throws ClusterError `invalid` unless there is a file, and all can be read */
-export async function readSite(path: string, options: SiteOptions): Promise<Site> {
+/**
+ * It is synchronous, because that is several times as fast for many small files.
+ * @throws ClusterError `invalid` unless there is a file, and all can be read
+ */
+export function readSite(path: string, options: SiteOptions): Site {
   const source = Buffer.from(path)
-  const stats = await stat(source).catch(unreadable(source))
-  if (stats.isFile()) {
-    await access(source, constants.R_OK).catch(unreadable(source))
-    return { files: [{ name: Buffer.from(basename(path)), source, bytes: stats.size }], isFolder: false, leftOut: [] }
-  }
+  const stats = statReadable(source)
+  if (stats.isFile()) return { files: [{ name: Buffer.from(basename(path)), source, bytes: stats.size }], isFolder: false, leftOut: [] }
   if (!stats.isDirectory()) throw invalid(`"${path}" is neither a file nor a folder: expected one of them`)
-  const top = await realpath(source, 'latin1').catch(unreadable(source))
+  const top = reading(source, () => realpathSync.native(source, 'latin1'))
   const walk: Walk = { ...options, top, files: [], leftOut: [] }
-  await readFolder(walk, '', [top])
+  readFolder(walk, '', [top])
   const { files, leftOut } = walk
   if (files.length > 0) return { files, isFolder: true, leftOut }
   const what = leftOut.length === 0 ? 'no files' : `only files that are left out, such as ${leftOut[0]}`
@@ -54,37 +48,37 @@ export async function readSite(path: string, options: SiteOptions): Promise<Site
 }
 
 /** @param folders the real paths of the folder and of those around it, the innermost first */
-async function readFolder(walk: Walk, prefix: string, folders: readonly [string, ...string[]]): Promise<void> {
+function readFolder(walk: Walk, prefix: string, folders: readonly [string, ...string[]]): void {
   const [folder] = folders
-  const all = await readdir(bytesOf(folder), { encoding: 'buffer', withFileTypes: true }).catch(unreadable(bytesOf(folder)))
-  const entries = all
-    .sort((one, other) => Buffer.compare(one.name, other.name))
-    .map(entry => ({ name: entry.name.toString('latin1'), isLink: entry.isSymbolicLink() }))
-  for (const { name } of entries) if (isLeftOut(name, walk)) walk.leftOut.push(shown(prefix + name))
-  const examine = async ({ name, isLink }: (typeof entries)[number]) => {
+  const entries = reading(bytesOf(folder), () => readdirSync(bytesOf(folder), { encoding: 'buffer', withFileTypes: true }))
+  for (const entry of entries.sort((one, other) => Buffer.compare(one.name, other.name))) {
+    const name = entry.name.toString('latin1')
     const path = prefix + name
-    const real = isLink ? await targetOf(walk, path, folder + sep + name) : folder + sep + name
-    const source = bytesOf(real)
-    const [stats] = await Promise.all([stat(source), access(source, constants.R_OK)]).catch(unreadable(source))
-    return { path, real, source, stats }
-  }
-  const included = entries.filter(({ name }) => !isLeftOut(name, walk))
-  for await (const batch of batches(included, parallelMax)) {
-    for (const { path, real, source, stats } of await Promise.all(batch.map(examine))) {
-      if (stats.isFile()) walk.files.push({ name: bytesOf(path), source, bytes: stats.size })
-      else if (!stats.isDirectory()) throw invalid(`"${shown(path)}" is neither a file nor a folder: remove it`)
-      else if (folders.includes(real)) throw invalid(`the link "${shown(path)}" leads to a folder that contains it: remove it`)
-      else await readFolder(walk, `${path}/`, [real, ...folders])
+    if (isLeftOut(name, walk)) {
+      walk.leftOut.push(shown(path))
+      continue
     }
+    const real = entry.isSymbolicLink() ? targetOf(walk, path, folder + sep + name) : folder + sep + name
+    const source = bytesOf(real)
+    const stats = statReadable(source)
+    if (stats.isFile()) walk.files.push({ name: bytesOf(path), source, bytes: stats.size })
+    else if (!stats.isDirectory()) throw invalid(`"${shown(path)}" is neither a file nor a folder: remove it`)
+    else if (folders.includes(real)) throw invalid(`the link "${shown(path)}" leads to a folder that contains it: remove it`)
+    else readFolder(walk, `${path}/`, [real, ...folders])
   }
 }
 
-/** A link in a checkout must not publish other files of this machine. */
-async function targetOf(walk: Walk, path: string, link: string): Promise<string> {
-  const target = await realpath(bytesOf(link), 'latin1').catch(error => {
-    if (['ENOENT', 'ELOOP'].includes(codeOf(error))) throw invalid(`the link "${shown(path)}" leads to nothing: repair or remove it`)
-    return unreadable(bytesOf(link))(error)
+function statReadable(source: Buffer): Stats {
+  return reading(source, () => {
+    accessSync(source, constants.R_OK)
+    return statSync(source)
   })
+}
+
+/** A link in a checkout must not publish other files of this machine. */
+function targetOf(walk: Walk, path: string, link: string): string {
+  const target = tryParse(() => realpathSync.native(bytesOf(link), 'latin1'))
+  if (target === undefined) throw invalid(`the link "${shown(path)}" leads to nothing that can be read: repair or remove it`)
   const names = `${target}${sep}`.startsWith(walk.top + sep) ? target.slice(walk.top.length).split(sep) : undefined
   if (walk.followLinks || names?.every(name => !isLeftOut(name, walk))) return target
   throw invalid(

@@ -1,7 +1,9 @@
 /** `POST /add` in front of a Kubo that says what a test wants: what becomes a pin, what the client hears, and what is left of a failure. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { connect } from 'node:net'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { encode } from 'cborg'
 import { ClusterError } from '../../../src/errors.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
@@ -63,6 +65,30 @@ test('a folder becomes one pin with the options of the call, and its line comes 
   const [pin, ...others] = world.cluster.pins.values()
   assert.deepEqual(root, { name: 'dir', cid: b, size: 60, allocations: pin?.allocations })
   assert.deepEqual([pin?.cid, pin?.name, pin?.metadata, pin?.replicationMax, others], [b, 'n', { k: 'v' }, 2, []])
+})
+
+test('by HTTP/1.0, as from nginx, the answer begins only when the body has arrived', async () => {
+  const stored = Promise.withResolvers<void>()
+  await using world = await open({
+    async add(request, response) {
+      response.write(`${JSON.stringify({ Name: 'dir/x', Hash: a })}\n`, () => stored.resolve())
+      for await (const _ of request);
+      response.end(`${JSON.stringify({ Name: 'dir', Hash: b })}\n`)
+    }
+  })
+  const body = '--b\r\nContent-Disposition: form-data; name="file"; filename="dir/x"\r\n\r\nx\r\n--b--\r\n'
+  const socket = connect(Number(new URL(world.server.url).port), '127.0.0.1')
+  let answer = ''
+  socket.on('data', chunk => (answer += chunk))
+  const head = `POST /add HTTP/1.0\r\nContent-Type: multipart/form-data; boundary=b\r\nContent-Length: ${body.length}\r\n\r\n`
+  socket.write(`${head}${body.slice(0, -4)}`)
+  await stored.promise
+  await sleep(100)
+  const early = answer
+  socket.write(body.slice(-4))
+  await once(socket, 'close')
+  assert.equal(early, '')
+  assert.match(answer, new RegExp(`^HTTP/1.1 200 .*${a}.*${b}`, 's'))
 })
 
 test('without stream-channels the answer is one array', async () => {

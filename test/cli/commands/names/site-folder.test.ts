@@ -17,7 +17,7 @@ async function project(files: readonly string[], links: Readonly<Record<string, 
     await writeFile(join(dist, path), path)
   }
   for (const [path, target] of Object.entries(links)) await symlink(target, join(dist, path))
-  const read = (options: Partial<SiteOptions> = {}) => readSite(dist, { hidden: false, followLinks: false, ...options })
+  const read = async (options: Partial<SiteOptions> = {}) => readSite(dist, { hidden: false, followLinks: false, ...options })
   const contents = async (options?: Partial<SiteOptions>) =>
     Promise.all((await read(options)).files.map(async ({ name, source }) => `${name}: ${await readFile(source)}`))
   return { dist, read, contents, [Symbol.asyncDispose]: folder.remove }
