@@ -24,7 +24,8 @@ interface Block {
 
 async function blocksOf(page: string): Promise<readonly Block[]> {
   const text = await readFile(join(folder, page), 'utf8')
-  return [...text.matchAll(/^```sh(.*)\n([\s\S]*?)^```$/gm)].map(({ 1: words = '', 2: script = '', index }) => ({
+  // Blocks with `with=` need real Kubos, and test/e2e/backup.test.ts runs them.
+  return [...text.matchAll(/^```sh(?! with=)(.*)\n([\s\S]*?)^```$/gm)].map(({ 1: words = '', 2: script = '', index }) => ({
     location: `docs/${page}, line ${text.slice(0, index).split('\n').length}`,
     host: /host=(\w+)/.exec(words)?.[1] ?? 'a',
     script: script.trim(),

@@ -3,9 +3,11 @@ import type { Snapshot } from '../../backup/repository/catalog.ts'
 import { command, group } from '../../command.ts'
 import { counted, momentOf, noteLine, printJson, printLines, sizeOf, tableOf } from '../../output.ts'
 import { checkCommand } from './check.ts'
+import { createCommand } from './create.ts'
 import { expectCommand } from './expect.ts'
 import { pruneCommand } from './prune.ts'
 import { openRepository, snapshotJson, withTarget } from './repository.ts'
+import { restoreCommand } from './restore.ts'
 
 const listCommand = command({
   command: ['ls <target>', 'list <target>'],
@@ -39,7 +41,7 @@ const listCommand = command({
   }
 })
 
-export const backupCommand = group('backup', [listCommand, checkCommand, pruneCommand, expectCommand])
+export const backupCommand = group('backup', [createCommand, restoreCommand, listCommand, checkCommand, pruneCommand, expectCommand])
 
 function describeState({ state, verdict, missingPins }: Snapshot): string {
   if (state === 'damaged') return `damaged: ${counted(Number(verdict), 'pin')}`

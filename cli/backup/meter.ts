@@ -1,0 +1,75 @@
+/** Counts the blocks that a backup or a restore moves, limits their rate, and estimates the time that is left. */
+import { decode } from '@ipld/dag-pb'
+import { blockCid, partsOf } from '../../src/content/blocks/cids.ts'
+import type { Block, FoundBlock, WantedBlock } from '../../src/content/blocks/types.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Cid } from '../../src/types.ts'
+import { roughly, sizeOf } from '../output.ts'
+
+const dagPb = 0x70
+/** What a pause saves up for a burst, and what may be owed without a wait. */
+const burstMs = 100
+/** An earlier estimate would be a guess. */
+const estimateAfterMs = 3_000
+
+export class Meter {
+  blocks = 0
+  bytes = 0
+  readonly #clock: Pick<Clock, 'sleep' | 'monotonicMs'>
+  readonly #bytesPerSecond: number | undefined
+  #pins = { total: 0, done: 0, startMs: 0 }
+  /** By root: what its first block says is still to come. */
+  readonly #open = new Map<Cid, { left: number }>()
+  /** When the bytes so far have been paid for, at the limited rate. */
+  #paidMs = 0
+
+  constructor(clock: Pick<Clock, 'sleep' | 'monotonicMs'>, { bytesPerSecond }: { readonly bytesPerSecond?: number | undefined } = {}) {
+    this.#clock = clock
+    this.#bytesPerSecond = bytesPerSecond
+  }
+
+  start(pins: number): void {
+    this.#pins = { total: pins, done: 0, startMs: this.#clock.monotonicMs() }
+  }
+
+  /** @returns a promise if the caller has to wait for the limit */
+  add({ cid, bytes, links, root }: Block & FoundBlock & WantedBlock, options: Abortable = {}): Promise<void> | undefined {
+    this.blocks++
+    this.bytes += bytes.length
+    const open = this.#open.get(root)
+    if (open !== undefined) open.left = Math.max(0, open.left - bytes.length)
+    else if (links.length > 0 && cid === blockCid(root) && partsOf(cid).codec === dagPb) {
+      const size = decode(bytes).Links.reduce((sum, { Tsize = 0 }) => sum + Tsize, 0)
+      this.#open.set(root, { left: size })
+    }
+    if (this.#bytesPerSecond === undefined) return undefined
+    const nowMs = this.#clock.monotonicMs()
+    this.#paidMs = Math.max(this.#paidMs, nowMs - burstMs) + (1_000 * bytes.length) / this.#bytesPerSecond
+    return this.#paidMs - nowMs > burstMs ? this.#clock.sleep(this.#paidMs - nowMs, options) : undefined
+  }
+
+  end(root: Cid): void {
+    this.#pins.done++
+    this.#open.delete(root)
+  }
+
+  /** `120 of 500 pins, 1.2 GiB, 48.0 MiB/s, about 3m left` */
+  describe(): string {
+    const { total, done, startMs } = this.#pins
+    const elapsedMs = Math.max(1, this.#clock.monotonicMs() - startMs)
+    const leftMs = elapsedMs < estimateAfterMs ? undefined : this.#leftMs(elapsedMs)
+    const rate = `${sizeOf(Math.round((1_000 * this.bytes) / elapsedMs))}/s`
+    return `${done} of ${total} pins, ${sizeOf(this.bytes)}, ${rate}${leftMs === undefined ? '' : `, about ${roughly(leftMs)} left`}`
+  }
+
+  /** A pin that has not begun is taken to cost as much as the others, which is fair because pins come in the order of their hashes. */
+  #leftMs(elapsedMs: number): number | undefined {
+    const { total, done } = this.#pins
+    const begun = done + this.#open.size
+    if (begun === 0) return undefined
+    const leftBytes = this.#open.values().reduce((sum, { left }) => sum + left, 0)
+    const begunMs = elapsedMs * (1 + leftBytes / Math.max(1, this.bytes))
+    return (begunMs * Math.max(total, begun)) / begun - elapsedMs
+  }
+}

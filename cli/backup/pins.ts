@@ -1,0 +1,29 @@
+/** The pins of a snapshot: the lines of an export, of which a prefix selects some requests. */
+import { pinFromJson } from '../../src/json/pins.ts'
+import { linesOf } from '../../src/pin-files/lines.ts'
+import { ownRequests, requestsOf, storedForm, withRequests } from '../../src/pin-requests.ts'
+import type { Cid, Pin } from '../../src/types.ts'
+
+/** A pin that was not saved or not restored. */
+export interface LeftOut<Kind extends string> {
+  readonly cid: Cid
+  readonly name: string
+  readonly kind: Kind
+  /** A clause for people. */
+  readonly reason: string
+}
+
+export async function* pinsOfLines(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Pin> {
+  for await (const line of linesOf(bytes)) yield pinFromJson(JSON.parse(line))
+}
+
+/** The pins that have requests under `prefix`, with only these, so that the backup of one customer says nothing about another. */
+export async function* pinsUnder(pins: AsyncIterable<Pin>, prefix: string): AsyncGenerator<Pin> {
+  if (prefix === '') return yield* pins
+  for await (const given of pins) {
+    const pin = storedForm(given)
+    const all = requestsOf(pin)
+    const own = ownRequests(all, prefix)
+    if (own.length > 0) yield own.length === all.length ? pin : withRequests(pin, own)
+  }
+}

@@ -1,0 +1,208 @@
+/**
+ * Restores a snapshot, and takes nothing away from the cluster. The order matters: deny rules, which keep content out, and tokens, which
+ * tell an import who owns a pin; then content and pins; at last names and published pinsets, which must not lead to content that is not there.
+ */
+import { text } from 'node:stream/consumers'
+import type { ClusterApi } from '../../src/api.ts'
+import { blockCid } from '../../src/content/blocks/cids.ts'
+import type { Root } from '../../src/content/blocks/frontier.ts'
+import type { BlockSink } from '../../src/content/blocks/types.ts'
+import { walk } from '../../src/content/blocks/walk.ts'
+import { isFault, refused } from '../../src/errors.ts'
+import { batches } from '../../src/runtime/batches.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Cid, Pin } from '../../src/types.ts'
+import { describeMissing, type Filled, fillCluster, hasExpired, isWholeAndPinned } from '../state/fill.ts'
+import type { Meter } from './meter.ts'
+import { type LeftOut, pinsOfLines, pinsUnder } from './pins.ts'
+import type { Snapshot } from './repository/catalog.ts'
+import { unpackLinks } from './repository/index-file.ts'
+import type { Repository } from './repository/repository.ts'
+import type { StoredBlocks } from './repository/stored-blocks.ts'
+import { ignoring } from './repository/target.ts'
+import { type OpenStateOptions, openState, type StateOutcome } from './saved-state.ts'
+
+type Cluster = Parameters<typeof fillCluster>[0] & Pick<ClusterApi, 'importPins' | 'restoreState'>
+
+export type Unrestored = LeftOut<Exclude<Filled['outcome'], 'pinned'>>
+
+export interface RestoreOptions extends Omit<OpenStateOptions, 'isOneCid'> {
+  /** Empty for all pins. */
+  readonly prefix: string
+  /** Empty for all pins. */
+  readonly cids: readonly Cid[]
+  readonly pinsIncomplete?: boolean | undefined
+  readonly meter: Meter
+  readonly onUnrestored: (pin: Unrestored) => void
+  readonly onState: (outcome: StateOutcome) => void
+}
+
+export interface Restored {
+  /** Pins that are whole and pinned in a Kubo. In a dry run, those that the backup has whole. */
+  readonly pins: number
+  /** Pins that the cluster did not have. */
+  readonly added: number
+}
+
+const progressMs = 500
+
+export async function restoreSnapshot(
+  cluster: Cluster,
+  repository: Repository,
+  snapshot: Snapshot,
+  options: RestoreOptions
+): Promise<Restored> {
+  const { prefix, cids, isTrial = false, meter, onUnrestored, onState } = options
+  const { signal, clock, onProgress } = repository.options
+  // Whatever can fail without the cluster does so before anything is changed.
+  const state = await openState(await stateOf(repository, snapshot), { ...options, isOneCid: cids.length > 0 })
+  await using blocks = await repository.openBlocks()
+  const all = () => pinsUnder(pinsOfLines(repository.readPart(snapshot, 'pins')), prefix)
+  const selected = cids.length === 0 ? all : await withCids(all, { cids, blocks })
+  let count = 0
+  for await (const _ of selected()) if (++count % 10_000 === 0) onProgress(`reading the pins: ${count}`)
+  if (count === 0 && prefix !== '') throw refused(`no pin of the snapshot ${snapshot.id} has a name that begins with ${prefix}`)
+
+  onState(await state.restoreBefore(cluster, { signal }))
+  await restoreLaterRules(cluster, repository, snapshot, options)
+  const restored = { pins: 0, added: 0 }
+  const pin = async (batch: readonly Pin[]) => {
+    let added = 0
+    const given = (async function* () {
+      yield* batch
+    })()
+    try {
+      for await (const step of cluster.importPins(given, { existing: 'keep', isFilling: true, isTrial, signal })) added = step.added
+    } finally {
+      restored.added += added
+    }
+  }
+  const isRestored = async (cid: Cid) =>
+    isTrial
+      ? (await Array.fromAsync(inBackup(blocks, [{ cid }], { signal })))[0]?.missing.length === 0
+      : isWholeAndPinned(cluster, cid, { signal })
+  const onBlock: Parameters<typeof fillCluster>[2]['onBlock'] = block => meter.add(block, { signal })
+  const fill = (pins: AsyncIterable<Pin> | Iterable<Pin>) =>
+    isTrial
+      ? tryFill(blocks, pins, { pin, nowMs: clock.wallMs(), signal })
+      : fillCluster(cluster, pins, { sources: [blocks.source], pin, onBlock, pinsIncomplete: options.pinsIncomplete, clock, signal })
+  meter.start(count)
+  using _progress = clock.every(progressMs, () => onProgress(meter.describe()))
+  for await (const { root, outcome, reason } of shardsFirst(selected(), { fill, blocks })) {
+    meter.end(root.cid)
+    if (outcome === 'pinned') restored.pins++
+    else onUnrestored({ cid: root.cid, name: root.name, kind: outcome, reason })
+  }
+  onState(await state.restoreAfter(cluster, { isRestored, signal }))
+  return restored
+}
+
+async function stateOf(repository: Repository, snapshot: Snapshot): Promise<unknown> {
+  return JSON.parse((await text(repository.readPart(snapshot, 'state'))) || 'null')
+}
+
+/** An old snapshot must not bring back what was taken down since. */
+async function restoreLaterRules(cluster: Cluster, repository: Repository, restored: Snapshot, options: RestoreOptions): Promise<void> {
+  const { snapshots } = repository
+  const later = snapshots.slice(snapshots.findIndex(({ id }) => id === restored.id) + 1)
+  const latest = later.findLast(({ cluster, parts }) => cluster === restored.cluster && 'state' in parts)
+  const document = latest && (await stateOf(repository, latest).catch(ignoring('unreadable')))
+  if (document == null) return
+  const outcome = await (await openState(document, { ...options, isOneCid: true })).restoreBefore(cluster, repository.options)
+  if (outcome.outcomes.length > 0)
+    options.onState({ ...outcome, lines: outcome.lines.map(line => `From the snapshot ${latest?.id}: ${line}`) })
+}
+
+/** Selects the pins of these CIDs, in either version, and the parts of a sharded pin. @throws ClusterError `refused` if one is not there */
+async function withCids(
+  all: () => AsyncIterable<Pin>,
+  { cids, blocks }: { readonly cids: readonly Cid[]; readonly blocks: StoredBlocks }
+): Promise<() => AsyncIterable<Pin>> {
+  const wanted = new Set(cids.map(blockCid))
+  const selected = async function* () {
+    for await (const pin of all()) if (wanted.has(blockCid(pin.cid))) yield pin
+  }
+  const found = await Array.fromAsync(selected())
+  const absent = cids.find(cid => !found.some(pin => blockCid(pin.cid) === blockCid(cid)))
+  if (absent !== undefined) throw refused(`${absent} is not among the selected pins of that snapshot: see flotilla backup ls`)
+  const parts = (await Promise.all(found.map(pin => partsOf(pin, blocks)))).flat()
+  for (const cid of parts) wanted.add(cid)
+  if (parts.length > 0) return selected
+  return async function* () {
+    yield* found
+  }
+}
+
+/** The content of a meta-pin of ipfs-cluster is kept by other pins: the one that it refers to, and the shards that this links to. */
+async function partsOf({ type, reference }: Pin, blocks: StoredBlocks): Promise<readonly Cid[]> {
+  if (type !== 'meta-pin' || reference === null) return []
+  const [shards = []] = await blocks.look([reference])
+  return [blockCid(reference), ...shards]
+}
+
+/** A meta-pin comes last, and only if all its parts were restored. */
+async function* shardsFirst(
+  pins: AsyncIterable<Pin>,
+  { fill, blocks }: { readonly fill: (pins: AsyncIterable<Pin> | Iterable<Pin>) => AsyncIterable<Filled>; readonly blocks: StoredBlocks }
+): AsyncGenerator<Filled> {
+  const metaPins: Pin[] = []
+  const restoredParts = new Set<Cid>()
+  const others = async function* () {
+    for await (const pin of pins) {
+      if (pin.type === 'meta-pin') metaPins.push(pin)
+      else yield pin
+    }
+  }
+  for await (const filled of fill(others())) {
+    if (filled.root.type !== 'pin' && filled.outcome === 'pinned') restoredParts.add(blockCid(filled.root.cid))
+    yield filled
+  }
+  const whole: Pin[] = []
+  for (const root of metaPins) {
+    const parts = await partsOf(root, blocks)
+    if (parts.length > 0 && parts.every(cid => restoredParts.has(cid))) whole.push(root)
+    else
+      yield {
+        root,
+        outcome: 'incomplete',
+        missing: [],
+        reason: 'it is a sharded pin of ipfs-cluster, and not all its shards were restored'
+      }
+  }
+  yield* fill(whole)
+}
+
+/** As `fillCluster`, by the index alone: no pack is read, and `pin` only tries. */
+async function* tryFill(
+  blocks: StoredBlocks,
+  pins: AsyncIterable<Pin> | Iterable<Pin>,
+  { pin, nowMs, signal }: { readonly pin: (batch: readonly Pin[]) => Promise<void>; readonly nowMs: number } & Abortable
+): AsyncGenerator<Filled> {
+  for await (const batch of batches(inBackup(blocks, pins, { signal }), 1_000)) {
+    const outcomes = batch.map(({ root, missing }): Filled => {
+      if (hasExpired(root, nowMs)) return { root, missing: [], outcome: 'expired', reason: 'it has expired' }
+      return missing.length > 0
+        ? { root, missing, outcome: 'incomplete', reason: describeMissing(missing) }
+        : { root, missing, outcome: 'pinned', reason: '' }
+    })
+    await pin(outcomes.flatMap(({ root, outcome }) => (outcome === 'pinned' ? root : []))).catch(error => {
+      if (!isFault(error, 'refused') || !error.fault.isDenied) throw error
+    })
+    yield* outcomes
+  }
+}
+
+function inBackup<R extends Root>(blocks: StoredBlocks, roots: AsyncIterable<R> | Iterable<R>, { signal }: Abortable) {
+  const sink: BlockSink = {
+    look: async wanted =>
+      wanted.map(({ cid }) => {
+        const block = blocks.findNow(cid)
+        if (block === undefined) return { cid, kind: 'absent', reason: 'the backup does not have it' }
+        return block.copies[0].isSound
+          ? { cid, links: unpackLinks(block.links) }
+          : { cid, kind: 'damaged', reason: 'it is damaged in the backup' }
+      }),
+    put() {}
+  }
+  return walk(roots, { sources: [], sink, signal })
+}

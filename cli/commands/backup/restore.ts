@@ -1,0 +1,114 @@
+/** `flotilla backup restore`: its options and its summary. */
+import { ClusterError, invalid } from '../../../src/errors.ts'
+import { parseCid } from '../../../src/text/codec.ts'
+import type { Restored, Unrestored } from '../../backup/restore.ts'
+import { restoreStateOptions, type StateOutcome } from '../../backup/saved-state.ts'
+import { command } from '../../command.ts'
+import { connect } from '../../connection.ts'
+import { parsePastTime } from '../../option-values.ts'
+import { counted, Failed, momentOf, noteLine, printJson, printLines, sizeOf } from '../../output.ts'
+import { openRepository } from './repository.ts'
+import { incompleteExitCode, LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
+
+export const restoreCommand = command({
+  command: 'restore <target>',
+  describe: 'Bring a snapshot back into an empty or a running cluster, and take nothing away',
+  builder: parser =>
+    withTransfer(parser)
+      .option('cid', {
+        type: 'string',
+        array: true,
+        nargs: 1,
+        describe: 'Only this pin, from the latest snapshot that has it; can be repeated'
+      })
+      .option('at', { type: 'string', nargs: 1, describe: 'The latest snapshot up to this time, date or age, such as 2026-05-11 or 3d' })
+      .option('snapshot', { type: 'string', nargs: 1, describe: 'The snapshot with this id [default: the latest]' })
+      .option('dry-run', { type: 'boolean', default: false, describe: 'Show what would be restored, by the index, and change nothing' })
+      .option('pin-incomplete', {
+        type: 'boolean',
+        default: false,
+        describe: 'Also make pins whose content the backup lacks, so that the Kubos search the network for it'
+      })
+      .options(restoreStateOptions)
+      .example('$0 backup restore /mnt/backup --passphrase-file pass.txt', 'everything; goes on where it was interrupted')
+      .example('$0 backup restore /mnt/backup --prefix ann/ --at 2026-05-11', 'what one customer had on that day')
+      .epilogue('A pin counts as restored when a Kubo has pinned it whole. The exit code is 3 if some are not, which are named.'),
+  async handler(options) {
+    const { target, json, prefix = '', snapshot: id, dryRun: isTrial, pinIncomplete: pinsIncomplete } = options
+    if (id !== undefined && options.at !== undefined) throw invalid('--at and --snapshot exclude each other: give one of them')
+    const at = options.at === undefined ? undefined : parsePastTime('--at', options.at, 'end')
+    const cids = (options.cid ?? []).map(parseCid)
+    await using client = connect(options)
+    if ((await client.caller()).may !== 'administer')
+      throw new ClusterError(
+        { code: 'unauthorized', isKnown: true },
+        'a restore needs a token that may administer: ask the operator of the cluster'
+      )
+    const [{ chooseSnapshot }, { restoreSnapshot }, { Meter }] = await Promise.all([
+      import('../../backup/choose-snapshot.ts'),
+      import('../../backup/restore.ts'),
+      import('../../backup/meter.ts')
+    ])
+    await using session = await openRepository(target, 'restore')
+    const { repository, progress } = session
+    const { clock, signal } = repository.options
+    const say = (lines: readonly string[]) => {
+      progress.clear()
+      if (json) lines.forEach(noteLine)
+      else printLines(lines)
+    }
+    const snapshot = await toItsEnd(signal, () => chooseSnapshot(repository, { id, at, prefix, cids }, note => say([note])))
+    say([`Snapshot ${snapshot.id} of ${momentOf(snapshot.time)}, with ${counted(snapshot.pins, 'pin')}.`])
+    const meter = new Meter(clock, { bytesPerSecond: options.limitRate })
+    const leftOut = new LeftOutPins<Unrestored['kind']>(progress, 'not restored')
+    const states: StateOutcome[] = []
+    const onState = (outcome: StateOutcome) => {
+      states.push(outcome)
+      say(outcome.lines)
+    }
+    const asked = { ...options, prefix, cids, isTrial, pinsIncomplete, meter, onUnrestored: leftOut.add, onState }
+    const restored = await toItsEnd(signal, () => restoreSnapshot(client, repository, snapshot, asked))
+    const missing = leftOut.count('incomplete') + leftOut.count('failed')
+    const isComplete = missing === 0 && states.every(({ isWhole }) => isWhole)
+    progress.clear()
+    if (!json) printLines([...summaryOf(restored, { leftOut, sent: meter, isTrial, pinsIncomplete })])
+    else
+      printJson({
+        snapshot: snapshot.id,
+        is_complete: isComplete,
+        is_dry_run: isTrial,
+        restored_pins: restored.pins,
+        added_pins: restored.added,
+        missing_pins: missing,
+        expired_pins: leftOut.count('expired'),
+        denied_pins: leftOut.count('denied'),
+        sent_blocks: meter.blocks,
+        sent_bytes: meter.bytes,
+        unrestored: leftOut.listed,
+        state: states.flatMap(({ outcomes }) => outcomes)
+      })
+    if (!isComplete) throw new Failed(undefined, { exitCode: incompleteExitCode })
+  }
+})
+
+interface Circumstances {
+  readonly leftOut: LeftOutPins<Unrestored['kind']>
+  readonly sent: { readonly blocks: number; readonly bytes: number }
+  readonly isTrial: boolean
+  readonly pinsIncomplete: boolean
+}
+
+function* summaryOf({ pins, added }: Restored, { leftOut, sent, isTrial, pinsIncomplete }: Circumstances): Iterable<string> {
+  const counts = `${counted(pins, 'pin')}; ${added} new to the cluster`
+  yield isTrial ? `Would restore ${counts}. Nothing was changed.` : `Whole and pinned in a Kubo: ${counts}.`
+  if (!isTrial) yield `Sent ${counted(sent.blocks, 'block')}, ${sizeOf(sent.bytes)}. "flotilla status" shows how far the other copies are.`
+  const way = pinsIncomplete ? 'They are pinned, so the Kubos search the network' : 'Try an earlier snapshot, or --pin-incomplete'
+  const sentences = {
+    expired: 'Left out, because expired: %.',
+    denied: 'Left out, because taken down: %.',
+    incomplete: `NOT restored, because blocks are missing or damaged: %. ${way}.`,
+    failed: 'NOT restored, because no Kubo has pinned them: %. Solve the problem, and run this again.'
+  }
+  for (const kind of ['expired', 'denied', 'incomplete', 'failed'] as const)
+    if (leftOut.count(kind) > 0) yield sentences[kind].replace('%', counted(leftOut.count(kind), 'pin'))
+}

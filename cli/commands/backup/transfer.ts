@@ -1,0 +1,71 @@
+/** What `backup create` and `backup restore` share: their options, and the list of pins that they leave out. */
+import type { Argv } from 'yargs'
+import { invalid } from '../../../src/errors.ts'
+import type { Json } from '../../../src/json/fields.ts'
+import { passphraseOptions } from '../../backup/passphrase.ts'
+import type { LeftOut } from '../../backup/pins.ts'
+import { parseSize } from '../../option-values.ts'
+import { noteLine, type ProgressLine } from '../../output.ts'
+import { withTarget } from './repository.ts'
+
+/** The command has done what it could, and has named the rest. */
+export const incompleteExitCode = 3
+
+export function withTransfer<Options>(parser: Argv<Options>) {
+  return withTarget(parser)
+    .option('prefix', { type: 'string', nargs: 1, describe: 'Only pins, tokens and names that begin with this', coerce: parsePrefix })
+    .option('limit-rate', { type: 'string', nargs: 1, describe: 'Bytes of content a second, such as 10MB', coerce: parseRate })
+    .options(passphraseOptions)
+}
+
+function parsePrefix(text: string): string {
+  // Mostly an unset variable.
+  if (text === '') throw invalid('--prefix is empty: leave it out for all pins')
+  return text
+}
+
+function parseRate(text: string): number {
+  const bytes = parseSize('--limit-rate', String(text).replace(/\/s$/, ''))
+  if (bytes < 1_000) throw invalid(`--limit-rate "${text}" is less than 1 kB a second: expected text like 10MB`)
+  return bytes
+}
+
+/** Of the pins in the JSON document. */
+const listedMax = 1_000
+
+/** Names each pin on stderr at once, and keeps the first ones for `--json`. */
+export class LeftOutPins<Kind extends string> {
+  readonly listed: Json[] = []
+  readonly #counts = new Map<Kind, number>()
+  readonly #progress: ProgressLine
+  readonly #label: string
+
+  constructor(progress: ProgressLine, label: string) {
+    this.#progress = progress
+    this.#label = label
+  }
+
+  readonly add = ({ cid, name, kind, reason }: LeftOut<Kind>): void => {
+    this.#counts.set(kind, this.count(kind) + 1)
+    if (this.listed.length < listedMax) this.listed.push({ cid, name, kind, reason })
+    this.#progress.clear()
+    noteLine(`${this.#label}: ${cid}${name === '' ? '' : ` "${name}"`}: ${reason}`)
+  }
+
+  count(kind: Kind): number {
+    return this.#counts.get(kind) ?? 0
+  }
+}
+
+/** Runs `work` with the process kept alive, which the timers of the clock do not. An abort is reported by its reason, whatever it has interrupted. */
+export async function toItsEnd<T>(signal: AbortSignal | undefined, work: () => Promise<T>): Promise<T> {
+  const timer = setInterval(() => {}, 3_600_000)
+  try {
+    return await work()
+  } catch (error) {
+    signal?.throwIfAborted()
+    throw error
+  } finally {
+    clearInterval(timer)
+  }
+}
