@@ -10,7 +10,6 @@ import { crc32 } from 'node:zlib'
 import { ClassicLevel } from 'classic-level'
 import { ClusterError } from '../../../src/errors.ts'
 import { diskFaultOf, reasonOfWrite } from '../../../src/runtime/disk-fault.ts'
-import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { codeOf } from '../../files.ts'
 import type { Entry } from './index-file.ts'
@@ -30,10 +29,17 @@ export interface Place {
   readonly size: number
 }
 
-type Database = ClassicLevel<Uint8Array, Buffer>
+type Database = ClassicLevel<string, Buffer>
 
-/** The keys of blocks are CIDs, which begin with 1. Those of packs begin with 0; the shortest holds the counters. */
-const countersKey = Buffer.of(0)
+/**
+ * Holds the next number, and begins the keys of packs. Those of blocks are the texts of their CIDs, which begin with "b": as bytes, each key
+ * would be a native allocation.
+ */
+const counterKey = '#'
+/** A batch has native memory that only a garbage collection frees, so it must die young. */
+const batchRows = 1_000
+/** Of the rows. A cache with another one has another folder. */
+const layout = 1
 const placeBytes = 16
 /** Indexes that are not kept, and that one user may have open at a time before the folder for temporary files is used. */
 const scratchesMax = 16
@@ -64,7 +70,7 @@ export class LocalIndex implements AsyncDisposable {
         () => false
       ))
     if (isUsable && location !== undefined) {
-      const path = join(folder, hash('sha256', location).slice(0, 16))
+      const path = join(folder, hash('sha256', `${layout} ${location}`).slice(0, 16))
       const index =
         (await LocalIndex.#tryOpen(path, { isKept: true })) ?? (await LocalIndex.#tryOpen(path, { isKept: true, isEmptied: true }))
       if (index !== undefined) return index
@@ -93,13 +99,13 @@ export class LocalIndex implements AsyncDisposable {
       if (isEmptied) await ClassicLevel.destroy(path)
       // Open tables are mapped, and count as memory of the process: 64 of 1 MiB are the least that LevelDB accepts. Hashes do not compress.
       const limits = { writeBufferSize: 8 << 20, cacheSize: 1 << 20, maxOpenFiles: 74, maxFileSize: 1 << 20, compression: false }
-      db = new ClassicLevel(path, { keyEncoding: 'view', valueEncoding: 'buffer', ...limits })
+      db = new ClassicLevel(path, { keyEncoding: 'utf8', valueEncoding: 'buffer', ...limits })
       await db.open()
       const index = new LocalIndex(db, isKept)
-      for await (const [key, value] of db.iterator({ lt: Buffer.of(1) })) {
+      for await (const [key, value] of db.iterator({ lt: 'b' })) {
         const number = index.#verified(key, value).readUInt32BE()
         if (key.length === 1) index.#nextNumber = number
-        else index.#name(Buffer.from(key).toString('latin1', 1), number)
+        else index.#name(key.slice(1), number)
       }
       // Most of its rows belong to packs that are gone.
       if (index.#nextNumber > 2 * index.#numbers.size + 100) throw new Error('stale')
@@ -118,7 +124,7 @@ export class LocalIndex implements AsyncDisposable {
   keepOnly(packs: ReadonlySet<string>): Promise<void> {
     return this.#change(async () => {
       const gone = [...this.#numbers].filter(([pack]) => !packs.has(pack))
-      await this.#db.batch(gone.map(([pack]) => ({ type: 'del', key: packKey(pack) })))
+      await this.#db.batch(gone.map(([pack]) => ({ type: 'del', key: `${counterKey}${pack}` })))
       for (const [pack, number] of gone) {
         this.#numbers.delete(pack)
         this.#keys.delete(number)
@@ -126,34 +132,29 @@ export class LocalIndex implements AsyncDisposable {
     })
   }
 
-  /** Atomic, so a killed process leaves a pack known whole or not at all. */
+  /** The row of the pack is written last, so a killed process leaves it known whole or not at all. */
   add(pack: string, entries: readonly Entry[]): Promise<void> {
     return this.#change(async () => {
       if (this.has(pack)) return
       const number = this.#nextNumber++
-      const keys = entries.map(({ cid }) => cidBytes(cid))
-      const rows = await this.#db.getMany(keys)
-      const batch = this.#db.batch()
-      for (const [ordinal, { offset, size, links }] of entries.entries()) {
-        const [key, row] = [keys[ordinal] ?? countersKey, rows[ordinal]]
-        const places = [...((row && this.#parse(key, row)?.places) ?? []), { pack, ordinal, offset, size }]
-        const value = Buffer.allocUnsafe(8 + placeBytes * places.length + links.length)
-        let at = value.writeUInt32BE(places.length, 4)
-        for (const place of places)
-          for (const field of [this.#numbers.get(place.pack) ?? number, place.ordinal, place.offset, place.size])
-            at = value.writeUInt32BE(field, at)
-        value.set(links, at)
-        batch.put(key, sealed(key, value))
+      await this.#putNumber(counterKey, this.#nextNumber)
+      for (let first = 0; first < entries.length; first += batchRows) {
+        const some = entries.slice(first, first + batchRows)
+        const known = await this.find(some.map(({ cid }) => cid))
+        const batch = this.#db.batch()
+        for (const [at, { cid, offset, size, links }] of some.entries()) {
+          const places = [...(known[at]?.places ?? []), { pack, ordinal: first + at, offset, size }]
+          const row = Buffer.allocUnsafe(8 + placeBytes * places.length + links.length)
+          let end = row.writeUInt32BE(places.length, 4)
+          for (const place of places)
+            for (const field of [this.#numbers.get(place.pack) ?? number, place.ordinal, place.offset, place.size])
+              end = row.writeUInt32BE(field, end)
+          row.set(links, end)
+          batch.put(cid, sealed(cid, row))
+        }
+        await batch.write()
       }
-      for (const [key, value] of [
-        [packKey(pack), number],
-        [countersKey, this.#nextNumber]
-      ] as const) {
-        const row = Buffer.alloc(8)
-        row.writeUInt32BE(value, 4)
-        batch.put(key, sealed(key, row))
-      }
-      await batch.write()
+      await this.#putNumber(`${counterKey}${pack}`, number)
       this.#name(pack, number)
     })
   }
@@ -161,20 +162,21 @@ export class LocalIndex implements AsyncDisposable {
   async find(cids: readonly Cid[]): Promise<readonly (IndexedBlock | undefined)[]> {
     // The way to a thread and back takes longer than a few lookups.
     if (cids.length < 8) return cids.map(cid => this.findNow(cid))
-    const keys = cids.map(cidBytes)
+    // In the order of the keys, each table is opened once.
+    const keys = cids.toSorted()
     const rows = await this.#db.getMany(keys).catch(error => this.#fail(error))
-    return rows.map((row, at) => row && this.#parse(keys[at] ?? countersKey, row))
+    const found = new Map(keys.map((cid, at) => [cid, rows[at] && this.#parse(cid, rows[at])]))
+    return cids.map(cid => found.get(cid))
   }
 
   findNow(cid: Cid): IndexedBlock | undefined {
-    const key = cidBytes(cid)
     let row: Buffer | undefined
     try {
-      row = this.#db.getSync(key)
+      row = this.#db.getSync(cid)
     } catch (error) {
       this.#fail(error)
     }
-    return row && this.#parse(key, row)
+    return row && this.#parse(cid, row)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -184,6 +186,12 @@ export class LocalIndex implements AsyncDisposable {
     // Not `rm` for a folder that another process may have opened by now.
     await ClassicLevel.destroy(this.#db.location).catch(() => {})
     if (this.#db.location.startsWith(join(tmpdir(), 'flotilla-index-'))) await rm(this.#db.location, { recursive: true, force: true })
+  }
+
+  #putNumber(key: string, number: number): Promise<void> {
+    const row = Buffer.alloc(8)
+    row.writeUInt32BE(number, 4)
+    return this.#db.put(key, sealed(key, row))
   }
 
   #name(pack: string, number: number): void {
@@ -198,7 +206,7 @@ export class LocalIndex implements AsyncDisposable {
     return done
   }
 
-  #parse(key: Uint8Array, row: Buffer): IndexedBlock | undefined {
+  #parse(key: string, row: Buffer): IndexedBlock | undefined {
     const value = this.#verified(key, row)
     const linksAt = 4 + placeBytes * value.readUInt32BE()
     const places: Place[] = []
@@ -211,7 +219,7 @@ export class LocalIndex implements AsyncDisposable {
   }
 
   /** LevelDB does not verify what it reads, and a wrong link would leave blocks out of a backup. */
-  #verified(key: Uint8Array, row: Buffer): Buffer {
+  #verified(key: string, row: Buffer): Buffer {
     const value = row.subarray(4)
     if (value.length < 4 || row.readUInt32BE() !== crc32(value, crc32(key))) this.#fail(new Error('a row is damaged'))
     return value
@@ -228,12 +236,8 @@ export class LocalIndex implements AsyncDisposable {
   }
 }
 
-function packKey(pack: string): Buffer {
-  return Buffer.from(`\0${pack}`, 'latin1')
-}
-
 /** Writes the checksum into the first four bytes. */
-function sealed(key: Uint8Array, row: Buffer): Buffer {
+function sealed(key: string, row: Buffer): Buffer {
   row.writeUInt32BE(crc32(row.subarray(4), crc32(key)))
   return row
 }

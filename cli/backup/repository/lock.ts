@@ -8,7 +8,7 @@ import { readlinkSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { refused, tryParse } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, deadline, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { codeOf } from '../../files.ts'
 import { ignoring, type Target } from './target.ts'
 
@@ -17,6 +17,8 @@ export type LockKind = 'create' | 'restore' | 'check' | 'prune'
 export const renewalMs = 2 * 60_000
 export const staleMs = 10 * 60_000
 const pollMs = 2_000
+/** For each request at the end, where the target may be the reason for the end. */
+const releaseMs = 5_000
 
 /** Kind, machine, process id, a random part; then the number of the renewal, or `end`. */
 const lockName = /^((create|restore|check|prune)-([\da-f]+)-([1-9]\d*)-[\da-f]+)-(\d+|end)$/
@@ -77,11 +79,10 @@ export class Lock implements AsyncDisposable {
     if (this.#timer === undefined) return
     this.#timer[Symbol.dispose]()
     this.#timer = undefined
-    const signal = AbortSignal.timeout(10_000)
-    await Promise.race([this.#renewal, new Promise(resolve => signal.addEventListener('abort', resolve))])
+    await unlessAborted(this.#renewal ?? Promise.resolve(), deadline(releaseMs)).catch(() => {})
     await this.#target
-      .delete(this.#file(this.#renewals), { signal })
-      .catch(() => this.#target.put(this.#file('end'), nothing, { signal }))
+      .delete(this.#file(this.#renewals), { signal: deadline(releaseMs) })
+      .catch(() => this.#target.put(this.#file('end'), nothing, { signal: deadline(releaseMs) }))
       .catch(() => {})
   }
 

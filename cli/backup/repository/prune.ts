@@ -23,7 +23,7 @@ export interface PruneOptions {
   readonly policy?: Policy | undefined
   /** Ids of snapshots that go whatever the policy says. */
   readonly remove?: readonly string[]
-  /** Rewrite every pack with an unused block, not only those that are less than half used. */
+  /** Rewrite every pack with an unused block, not only those that are less than half used, and keep nothing for an interrupted create. */
   readonly isCompact?: boolean
 }
 
@@ -64,7 +64,9 @@ export async function planPrune(repository: Repository, blocks: StoredBlocks, op
     verdicts[id] = verdict
   }
 
-  const resumable = new Set(catalog.unfinished.filter(run => isResumable(run, repository, blocks)).map(({ id }) => id))
+  const resumable = new Set(
+    catalog.unfinished.filter(run => !options.isCompact && isResumable(run, repository, blocks)).map(({ id }) => id)
+  )
   const [unused, rewritten]: [Pack[], Pack[]] = [[], []]
   let [freedBytes, resumableBytes] = [0, 0]
   for (const pack of catalog.packs.values()) {
@@ -147,7 +149,7 @@ class Pruning {
     const { target, options } = this.#repository
     // A check may have found since that the kept snapshots are the damaged ones.
     if (await this.#hasNewRecord(this.#records)) throw this.#overtaken()
-    await this.#repository.removeLeftovers()
+    await this.#repository.removeLeftovers(options)
     for (const { id, files } of removed) {
       options.onProgress(`removing the snapshot ${id}`)
       // Without its manifest but with this file, it would look like an interrupted run.

@@ -3,16 +3,16 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { refused, tryParse } from '../../../src/errors.ts'
 import { type Clock, systemClock } from '../../../src/runtime/clock.ts'
-import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
 import { environment, pathIn } from '../../config/environment.ts'
 import { type Catalog, nextSequence, readCatalog, type Snapshot, startFile } from './catalog.ts'
 import { documentBytes, newId } from './documents.ts'
 import { Draft } from './draft.ts'
 import { LocalIndex } from './local-index.ts'
-import { Lock, type LockKind } from './lock.ts'
+import { Lock, type LockKind, staleMs } from './lock.ts'
 import { type Root, readPart, readRoots } from './parts.ts'
 import { StoredBlocks } from './stored-blocks.ts'
-import { ignoring, type Target } from './target.ts'
+import type { Target } from './target.ts'
 
 export interface RepositoryOptions extends Abortable {
   /** `create` makes the backup if the target is empty. `list` takes no lock, and writes nothing. */
@@ -58,7 +58,8 @@ export class Repository implements AsyncDisposable {
     await lock?.take({ signal, onNote })
     onProgress(`listing ${target.location}`)
     const repository = new Repository(target, { ...given, clock, onProgress }, { lock, catalog: await readCatalog(target, { signal }) })
-    if (purpose === 'create' && lock?.isAlone) await repository.removeLeftovers().catch(ignoring('denied'))
+    // Servers refuse a deletion in many ways, some of which look like a passing failure.
+    if (purpose === 'create' && lock?.isAlone) await repository.removeLeftovers({ signal: deadline(10_000, signal) }).catch(() => {})
     stack.move()
     return repository
   }
@@ -106,11 +107,13 @@ export class Repository implements AsyncDisposable {
   }
 
   /** Deletes the stale locks and the half-written files of killed runs. A run that was only suspended then fails, and has spoiled nothing. */
-  async removeLeftovers(): Promise<void> {
-    const { target, lock, options } = this
+  async removeLeftovers(options: Abortable): Promise<void> {
+    const { target, lock } = this
     const temporary = await Array.fromAsync(target.list('tmp/', options))
-    // A later one may belong to a command that has just started.
-    const old = temporary.filter(({ modifiedMs }) => modifiedMs < (lock?.targetMs ?? 0)).map(({ name }) => `tmp/${name}`)
+    // A small one may be the first file of a command that has no lock yet.
+    const old = temporary
+      .filter(({ bytes, modifiedMs }) => modifiedMs < (lock?.targetMs ?? 0) - (bytes > 1_000 ? 0 : staleMs))
+      .map(({ name }) => `tmp/${name}`)
     for (const name of [...old, ...(lock?.leftovers ?? [])]) await target.delete(name, options)
   }
 

@@ -27,11 +27,12 @@ export interface Usage {
 
 const [used, expanded, broken] = [1, 2, 4]
 /** Of the damaged blocks of one pin. */
-export const namedBlocksMax = 10
+const namedBlocksMax = 10
 
 interface Frame {
-  readonly copy: Copy | undefined
-  readonly links: Cid[]
+  /** Its own block, and those above that wait for nothing else, each as its usage and its ordinal. So a chain takes one frame. */
+  readonly blocks: (Usage | number)[]
+  links: Cid[]
   isBroken: boolean
 }
 
@@ -68,8 +69,8 @@ export class Survey {
     return damagedPins
   }
 
-  isUsed({ pack, ordinal }: Copy): boolean {
-    return ((this.usage.get(pack.name)?.marks[ordinal] ?? 0) & used) !== 0
+  isUsed(copy: Copy): boolean {
+    return this.#has(copy, used)
   }
 
   /** The first blocks that a judged pin lacks. */
@@ -80,7 +81,7 @@ export class Survey {
       const block = this.#stored.findNow(cid)
       const inline = block ? undefined : inlineLinks(cid)
       if (inline === undefined && !(block && this.#counts(block.copies[0])) && lacked.push(cid) === namedBlocksMax) break
-      if (isDirect || (block && (this.#mark(block.copies[0], 0) & broken) === 0)) continue
+      if (isDirect || (block && !this.#has(block.copies[0], broken))) continue
       for (const link of block ? unpackLinks(block.links) : (inline ?? [])) open.add(link)
     }
     return lacked
@@ -88,7 +89,7 @@ export class Survey {
 
   /** Depth first, with its own stack, because a chain may be millions of blocks long. */
   async #isBroken({ cid, isDirect }: Root): Promise<boolean> {
-    const top: Frame = { copy: undefined, links: [blockCid(cid)], isBroken: false }
+    const top: Frame = { blocks: [], links: [blockCid(cid)], isBroken: false }
     const stack = [top]
     for (let frame = stack.at(-1); frame !== undefined; frame = stack.at(-1)) {
       if (this.#slicer.isOver) await this.#pause()
@@ -96,12 +97,14 @@ export class Survey {
       if (link !== undefined) {
         const child = this.#enter(link, { isDirect })
         if (typeof child === 'boolean') frame.isBroken ||= child
-        else stack.push(child)
+        else if (frame.links.length > 0 || frame.isBroken) stack.push(child)
+        else Object.assign(frame, { links: child.links, isBroken: child.isBroken }).blocks.push(...child.blocks)
         continue
       }
       stack.pop()
       if (!frame.isBroken) continue
-      if (frame.copy) this.#mark(frame.copy, broken)
+      // They alternate.
+      for (let at = 0; at < frame.blocks.length; at += 2) mark(frame.blocks[at] as Usage, frame.blocks[at + 1] as number, broken)
       ;(stack.at(-1) ?? top).isBroken = true
     }
     return top.isBroken
@@ -112,34 +115,33 @@ export class Survey {
     const block = this.#stored.findNow(cid)
     if (block === undefined) {
       const links = inlineLinks(cid)
-      return links === undefined || (!isDirect && { copy: undefined, links, isBroken: false })
+      return links === undefined || (!isDirect && { blocks: [], links, isBroken: false })
     }
     const [copy] = block.copies
     const isBroken = !this.#counts(copy)
-    const before = this.#mark(copy, isDirect ? used : used | expanded)
-    if (isDirect) return isBroken
-    return before & expanded ? (before & broken) !== 0 : { copy, links: unpackLinks(block.links), isBroken }
-  }
-
-  /** @returns the flags as they were */
-  #mark(copy: Copy, flags: number): number {
-    const { pack, ordinal, isSound } = copy
-    const usage = this.usage.get(pack.name) ?? { bytes: 0, hasDamagedBlock: false, marks: new Uint8Array() }
-    if (ordinal >= usage.marks.length) {
-      const marks = new Uint8Array(2 * ordinal + 1)
-      marks.set(usage.marks)
-      usage.marks = marks
-      this.usage.set(pack.name, usage)
-    }
-    const before = usage.marks[ordinal] ?? 0
-    usage.marks[ordinal] = before | flags
-    if (flags & ~before & used) {
+    const usage = this.#usageOf(copy)
+    const before = mark(usage, copy.ordinal, isDirect ? used : used | expanded)
+    if ((before & used) === 0) {
       const [from, to] = sectionOf(copy)
       this.blocks++
-      if (isSound) usage.bytes += to - from
+      if (copy.isSound) usage.bytes += to - from
       else usage.hasDamagedBlock = true
     }
-    return before
+    if (isDirect) return isBroken
+    if (before & expanded) return (before & broken) !== 0
+    // Links are taken from the end, so raw leaves go first, and a chain whose blocks also link to data still takes one frame.
+    const links = unpackLinks(block.links).sort((one, other) => +one.startsWith('bafk') - +other.startsWith('bafk'))
+    return { blocks: [usage, copy.ordinal], links, isBroken }
+  }
+
+  #usageOf({ pack }: Copy): Usage {
+    let usage = this.usage.get(pack.name)
+    if (usage === undefined) this.usage.set(pack.name, (usage = { bytes: 0, hasDamagedBlock: false, marks: new Uint8Array() }))
+    return usage
+  }
+
+  #has({ pack, ordinal }: Copy, flag: number): boolean {
+    return ((this.usage.get(pack.name)?.marks[ordinal] ?? 0) & flag) !== 0
   }
 
   /** Lets the lock be renewed. */
@@ -149,6 +151,18 @@ export class Survey {
     await this.#slicer.next()
     signal?.throwIfAborted()
   }
+}
+
+/** @returns the flags as they were */
+function mark(usage: Usage, ordinal: number, flags: number): number {
+  if (ordinal >= usage.marks.length) {
+    const marks = new Uint8Array(2 * ordinal + 1)
+    marks.set(usage.marks)
+    usage.marks = marks
+  }
+  const before = usage.marks[ordinal] ?? 0
+  usage.marks[ordinal] = before | flags
+  return before
 }
 
 /** `undefined` unless the CID contains its block. */

@@ -34,7 +34,7 @@ export const pruneCommand = command({
           'Snapshots that are not complete never push out complete ones.'
       ),
   async handler({ target, keep, remove = [], compact, dryRun, yes, json }) {
-    if (keep === undefined && remove.length === 0)
+    if (keep === undefined && remove.length === 0 && !compact)
       throw invalid('what should stay? Add --keep, such as --keep 7 or --keep daily=7,monthly=12')
     const policy = keep && parsePolicy(keep)
     if (!yes && !dryRun && !canAsk()) throw invalid('this cannot be undone: add --yes to do it, or --dry-run to see what it removes')
@@ -69,7 +69,8 @@ function printPlan({ kept, resumableBytes }: PrunePlan, snapshots: readonly Snap
     return [snapshot.id, momentOf(snapshot.time), ...(hasPrefixes ? [snapshot.prefix || '-'] : []), snapshot.state, action]
   })
   if (rows.length > 0) printLines(tableOf(['SNAPSHOT', 'TIME', ...(hasPrefixes ? ['PREFIX'] : []), 'STATE', 'PLAN'], rows))
-  if (resumableBytes > 0) noteLine(`${sizeOf(resumableBytes)} of an interrupted create stay, so that the next one can go on.`)
+  if (resumableBytes > 0)
+    noteLine(`${sizeOf(resumableBytes)} of an interrupted create stay, so that the next one can go on; --compact removes them.`)
 }
 
 function planJson({ kept, removed, unused, rewritten, freedBytes, resumableBytes }: PrunePlan, isDryRun: boolean) {

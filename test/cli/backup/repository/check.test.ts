@@ -124,6 +124,22 @@ test('a prune keeps what lies below a block that cannot be repaired yet, and the
   assert.deepEqual(await machine.restore(target), [])
 })
 
+test('in a chain, damage reaches the pins above it and none below', async () => {
+  using machine = new Machine()
+  const [target, content] = [new MemoryTarget(), new Content()]
+  const chain = [content.leaf('first')]
+  for (let at = 1; at < 12; at++) chain.push(content.node([chain[at - 1]!, content.leaf(`entry ${at}`)]))
+  await machine.create(target, content, [chain[11]!])
+  await machine.create(target, content, chain)
+  const pack = target.names('packs/').find(name => target.bytesOf(name).includes('entry 6 '))!
+  target.flip(pack, target.bytesOf(pack).indexOf('entry 6 '))
+  const damaged = new Set<number>()
+
+  await machine.check(target, { onDamagedPin: ({ root }) => damaged.add(chain.indexOf(root.cid)) })
+
+  assert.deepEqual(damaged, new Set([6, 7, 8, 9, 10, 11]))
+})
+
 test('a pack that is put back from another copy counts again after a check', async () => {
   using w = await world()
   const sound = w.target.copy()

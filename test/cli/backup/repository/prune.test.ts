@@ -6,8 +6,7 @@ import { resumableMs } from '../../../../cli/backup/repository/prune.ts'
 import { TargetError } from '../../../../cli/backup/repository/target.ts'
 import { linksOf } from '../../../../src/content/blocks/links.ts'
 import { ClusterError } from '../../../../src/errors.ts'
-import { cidBytes } from '../../../../src/text/codec.ts'
-import type { Cid } from '../../../../src/types.ts'
+import { cidBytes, parseCid } from '../../../../src/text/codec.ts'
 import { Content, Machine, MemoryTarget, refusing, type TargetCall } from '../../../support/backup-world.ts'
 import { runsFactor, seededRandom } from '../../../support/long-run.ts'
 
@@ -31,7 +30,7 @@ async function assertWhole(target: MemoryTarget, content: Content, promised: rea
   for (const id of new Set([...promised, ...snapshots.flatMap(({ id, state }) => (state === 'complete' ? id : []))])) {
     assert.ok(frozen.files.has(`snapshots/${id}/snapshot.json`), `${id} is gone`)
     const lines = gunzipSync(frozen.bytesOf(`snapshots/${id}/roots.000000.gz`)).toString()
-    const open = new Set(lines.match(/^\w+/gm) as Cid[])
+    const open = new Set(lines.match(/^\w+/gm)?.map(parseCid))
     for (const cid of open) {
       const bytes = content.blocks.get(cid)!
       assert.ok(packs.includes(Buffer.concat([cidBytes(cid), bytes])), `${id} lacks ${cid}`)
