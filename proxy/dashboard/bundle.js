@@ -24,6 +24,7 @@ export async function bundlePage() {
     outdir: folder,
     bundle: true,
     minify: true,
+    charset: 'utf8',
     write: false,
     metafile: true,
     format: 'esm',

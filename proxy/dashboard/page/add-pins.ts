@@ -176,18 +176,30 @@ function setCopies(recent: RecentPin, copies: Copies): void {
 }
 
 /** Opens the browser's file picker. */
-export function chooseFiles({ isFolder = false, withHidden = false, onChosen = (selection: Selection) => addFiles(selection) } = {}): void {
+export function chooseFiles({
+  isFolder = false,
+  isLeftOut = isHidden,
+  onChosen = (selection: Selection) => addFiles(selection)
+} = {}): void {
   const input = h('input', { type: 'file', multiple: true, webkitdirectory: isFolder })
   input.onchange = () => {
     const files = [...(input.files ?? [])].map(fileOf)
-    onChosen(withHidden ? { files, hidden: [] } : withoutHidden(files))
+    onChosen(without(files, isLeftOut))
   }
   input.click()
 }
 
-/** Like `flotilla add`, skips dotfiles inside a folder, but not those that were picked directly. */
-function withoutHidden(files: FileToAdd[]): Selection {
-  const hiddenPart = ({ path }: FileToAdd) => /^.*?\/\.[^/]*/s.exec(path)?.[0]
+function isHidden(name: string): boolean {
+  return name.startsWith('.')
+}
+
+/** Like `flotilla add`, skips names inside a folder, but not those that were picked directly. */
+function without(files: FileToAdd[], isLeftOut: typeof isHidden): Selection {
+  const hiddenPart = ({ path }: FileToAdd) => {
+    const names = path.split('/')
+    const at = names.findIndex((name, at) => at > 0 && isLeftOut(name))
+    return at === -1 ? undefined : names.slice(0, at + 1).join('/')
+  }
   return {
     files: files.filter(file => hiddenPart(file) === undefined),
     hidden: [...new Set(files.flatMap(file => hiddenPart(file) ?? []))]
@@ -208,7 +220,7 @@ export function addDialog(text = ''): void {
     const choose = (isFolder: boolean) =>
       chooseFiles({
         isFolder,
-        withHidden: withHidden.checked,
+        isLeftOut: withHidden.checked ? () => false : isHidden,
         onChosen: selection => {
           const options = fields.options()
           box.close()
@@ -266,17 +278,17 @@ function fileOf(file: File): FileToAdd {
 }
 
 /** The dropped files, including those inside dropped folders. */
-export async function droppedFiles(transfer: DataTransfer): Promise<Selection> {
+export async function droppedFiles(transfer: DataTransfer, isLeftOut = isHidden): Promise<Selection> {
   // Read synchronously: the browser clears the items after the first `await`.
   const entries = [...transfer.items].flatMap(item => item.webkitGetAsEntry() ?? [])
-  if (entries.length === 0) return withoutHidden([...transfer.files].map(fileOf))
+  if (entries.length === 0) return without([...transfer.files].map(fileOf), isLeftOut)
   const selection: Selection = { files: [], hidden: [] }
-  for (const entry of entries) await collect(entry, selection)
+  for (const entry of entries) await collect(entry, selection, isLeftOut)
   return selection
 }
 
 /** Does not enter hidden folders, because `.git` may have more files than all the rest. */
-async function collect(entry: FileSystemEntry, selection: Selection): Promise<void> {
+async function collect(entry: FileSystemEntry, selection: Selection, isLeftOut: typeof isHidden): Promise<void> {
   const path = entry.fullPath.replace(/^\//, '')
   if (entry.isFile) {
     const content = await new Promise<File>((resolve, reject) => (entry as FileSystemFileEntry).file(resolve, reject))
@@ -289,8 +301,8 @@ async function collect(entry: FileSystemEntry, selection: Selection): Promise<vo
     const entries = await new Promise<readonly FileSystemEntry[]>((resolve, reject) => reader.readEntries(resolve, reject))
     if (entries.length === 0) return
     for (const one of entries) {
-      if (one.name.startsWith('.')) selection.hidden.push(`${path}/${one.name}`)
-      else await collect(one, selection)
+      if (isLeftOut(one.name)) selection.hidden.push(`${path}/${one.name}`)
+      else await collect(one, selection, isLeftOut)
     }
   }
 }

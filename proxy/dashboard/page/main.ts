@@ -11,6 +11,7 @@ import { eventsPage } from './events.ts'
 import { formatCount, plural, sanitize } from './format.ts'
 import { live, may } from './live.ts'
 import { isDown, isUnreachable } from './member-state.ts'
+import { namesPage } from './names.ts'
 import { currentHeadline, overviewPage } from './overview.ts'
 import type { Page } from './page.ts'
 import { peersPage } from './peers.ts'
@@ -34,6 +35,7 @@ interface Route {
 const routes: readonly Route[] = [
   { path: '/', text: 'Overview', open: overviewPage, note: () => badge(openProblems().length) },
   { path: '/pins', text: 'Pins', open: params => new PinsPage(params), note: () => formatCount(live.overview?.pins ?? 0) },
+  { path: '/names', text: 'Names', open: namesPage },
   { path: '/trash', text: 'Trash', open: params => new TrashPage(params) },
   { path: '/peers', text: 'Peers', open: peersPage, note: peersNote },
   { path: '/events', text: 'Events', open: eventsPage },
@@ -189,6 +191,7 @@ const hasFiles = ({ dataTransfer }: DragEvent) => dataTransfer?.types.includes('
 addEventListener('dragover', event => {
   if (!hasFiles(event)) return
   event.preventDefault()
+  update(drop, h('p', page?.drop?.text ?? 'Drop to add to the cluster'))
   drop.hidden = addButton.hidden
 })
 addEventListener('dragleave', event => {
@@ -201,7 +204,8 @@ addEventListener('drop', event => {
   if (addButton.hidden) return
   if (live.readOnlyReason !== '') return toast(live.readOnlyReason)
   closeDialogs()
-  void droppedFiles(event.dataTransfer).then(addFiles, error => toast(`Nothing was added: ${messageOf(error)}`))
+  const taken = page?.drop?.take(event.dataTransfer) ?? droppedFiles(event.dataTransfer).then(addFiles)
+  taken.catch(error => toast(`Nothing was added: ${messageOf(error)}`))
 })
 
 live.onChange = draw

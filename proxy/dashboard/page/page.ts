@@ -6,6 +6,8 @@ export interface Page {
   draw(): Child
   /** Takes the whole width, and scrolls by itself. */
   readonly isWide?: boolean
+  /** What dropped files are for, if they are not to be pinned. */
+  readonly drop?: { readonly text: string; take(transfer: DataTransfer): Promise<void> }
   /** Stops timers and subscriptions when another page is opened. */
   end?(): void
 }

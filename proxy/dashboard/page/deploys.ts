@@ -1,0 +1,157 @@
+/** Deploys a dropped or chosen folder. A deploy goes on while other pages are open, and stops if the tab is closed. */
+
+import { isLeftOut, siteWarnings } from '../../../src/content/site-files.ts'
+import { type Name, versionTextMax } from '../../../src/content/versioned-names.ts'
+import { isFault, messageOf } from '../../../src/errors.ts'
+import type { FileToAdd } from '../../../src/http/client-calls.ts'
+import type { DeployProgress } from '../../../src/http/deploy.ts'
+import { chooseFiles, droppedFiles, type Selection } from './add-pins.ts'
+import { asSentence, button, field, formDialog, toast } from './components.ts'
+import { type Child, h } from './dom.ts'
+import { formatBytes, fraction, plural, sanitize, someNames } from './format.ts'
+import { live } from './live.ts'
+import { nameHref } from './name-dialogs.ts'
+
+interface Site {
+  /** Empty if several things were dropped. */
+  readonly folder: string
+  /** With paths below the top of the site. */
+  readonly files: readonly FileToAdd[]
+  readonly leftOut: readonly string[]
+  readonly bytes: number
+}
+
+interface Deploy {
+  readonly label: string
+  progress: DeployProgress
+  /** Empty while it runs. */
+  failure: string
+  readonly stop: AbortController
+}
+
+const deploys = new Set<Deploy>()
+/** Reads the names of the open page again. */
+let onDeployed = () => {}
+
+export function chooseSite(onChosen: (site: Site) => void): void {
+  chooseFiles({ isFolder: true, isLeftOut, onChosen: selection => onChosen(siteOf(selection)) })
+}
+
+export async function droppedSite(transfer: DataTransfer): Promise<Site> {
+  return siteOf(await droppedFiles(transfer, isLeftOut))
+}
+
+/** A single folder is the top of the site. Several things lie side by side in it. */
+function siteOf({ files: all, hidden }: Selection): Site {
+  const topOf = ({ path }: FileToAdd) => path.split('/', 1)[0] ?? ''
+  const tops = new Set(all.map(topOf))
+  const [folder = ''] = tops.size === 1 && all[0]?.path.includes('/') ? tops : []
+  const below = (path: string) => (folder === '' ? path : path.slice(folder.length + 1))
+  const isKept = (top: string) => top === folder || !isLeftOut(top)
+  const files = all.filter(file => isKept(topOf(file))).map(file => ({ ...file, path: below(file.path) }))
+  const leftOut = [...hidden.map(below), ...[...tops].filter(top => !isKept(top))]
+  return { folder, files, leftOut, bytes: files.reduce((sum, { content }) => sum + content.size, 0) }
+}
+
+/** @param target.name the name whose page is open @param target.others those that the user can choose from otherwise */
+export function deployDialog(site: Site, { name, others }: { readonly name: Name | undefined; readonly others: readonly Name[] }): void {
+  const { folder, files, leftOut, bytes } = site
+  if (files.length === 0) return toast('The folder has no files to deploy.')
+  if (name?.tracking) return toast('This name takes its versions from the one that it tracks.')
+  const prefix = live.caller?.prefix ?? ''
+  const label = h('input', { type: 'text', required: true, spellcheck: 'false', placeholder: 'books', list: 'labels' })
+  Object.assign(label, { value: name?.label ?? '', readOnly: name !== undefined })
+  const effect = h('small', { role: 'status' })
+  const describe = () => {
+    const known = others.find(other => [label.value, prefix + label.value].includes(other.label))
+    effect.textContent = known ? `The folder becomes the current version of ${sanitize(known.label)}.` : 'A new label makes a new name.'
+  }
+  label.oninput = describe
+  describe()
+  const message = Object.assign(h('input', { type: 'text' }), { maxLength: versionTextMax })
+  const content = [
+    h('p', folder !== '' && [h('b', h('bdi', sanitize(folder, 60))), ': '], `${plural(files.length, 'file')}, ${formatBytes(bytes)}.`),
+    leftOut.length > 0 && h('small', 'Left out: ', h('bdi', someNames(leftOut))),
+    siteWarnings(files.map(({ path }) => path)).map(text => h('p.notice', h('bdi', asSentence(sanitize(text))))),
+    h('div', field('Name', label), effect),
+    h(
+      'datalist',
+      { id: 'labels' },
+      others.map(other => !other.tracking && h('option', { value: other.label }))
+    ),
+    field('Message, optional', message)
+  ]
+  const submit = async (box: HTMLDialogElement) => {
+    const [chosen, options] = [label.value.trim(), { message: message.value.trim() }]
+    // So that a refusal is shown in the form.
+    const known = await live.client.checkName(chosen, options)
+    box.close()
+    void run(known?.label ?? chosen, site, options)
+  }
+  formDialog('Deploy a folder', { content, command: 'flotilla deploy', submitLabel: 'Deploy', submit })
+}
+
+async function run(label: string, { files, bytes }: Site, options: { readonly message: string }): Promise<void> {
+  const entry: Deploy = { label, progress: { step: 'upload', sentBytes: 0, totalBytes: bytes }, failure: '', stop: new AbortController() }
+  const { signal } = entry.stop
+  const onProgress = (progress: DeployProgress) => {
+    entry.progress = progress
+    live.onChange()
+  }
+  deploys.add(entry)
+  live.onChange()
+  try {
+    const { name, isNewVersion } = await live.client.deploy(label, files, { ...options, onProgress, signal })
+    deploys.delete(entry)
+    toast(
+      isNewVersion ? `Version ${name.current} of ${name.label} is live.` : `These files are the current version of ${name.label} already.`
+    )
+    if (location.hash === '#/names' && !document.querySelector('dialog')) location.hash = nameHref(name.label)
+  } catch (error) {
+    const isUnknown = isFault(error, 'outcome_unknown')
+    entry.failure = signal.aborted && !isUnknown ? 'It was stopped.' : asSentence(sanitize(messageOf(error), 600))
+    if (!isUnknown) entry.failure += ' The name is unchanged.'
+    if (!location.hash.startsWith('#/names')) toast(`Deploy of ${label}: ${entry.failure}`, undefined, { isLasting: true })
+  }
+  onDeployed()
+  live.refresh()
+  live.onChange()
+}
+
+/** The deploys of this tab that run or have failed. @param onChange is called when one ends */
+export function deployNotices(onChange: () => void): Child {
+  onDeployed = onChange
+  return deploys.size > 0 && h('div.stack', { 'data-key': 'deploys' }, [...deploys].map(noticeOf))
+}
+
+function noticeOf(entry: Deploy): Child {
+  const { label, progress, failure, stop } = entry
+  const title = h('b', 'Deploy of ', h('bdi', sanitize(label)))
+  const dismiss = () => {
+    deploys.delete(entry)
+    live.onChange()
+  }
+  if (failure !== '')
+    return h('div.notice.bad', h('div.section-header', title, button('Close', dismiss)), h('p', { role: 'alert' }, h('bdi', failure)))
+  const [text, done] =
+    progress.step === 'upload'
+      ? [
+          `Uploading: ${formatBytes(progress.sentBytes)} of ${formatBytes(progress.totalBytes)}`,
+          fraction(progress.sentBytes, progress.totalBytes)
+        ]
+      : [
+          `Waiting for copies: ${progress.copies.pinned} of ${progress.copies.wanted}`,
+          fraction(progress.copies.pinned, progress.copies.wanted)
+        ]
+  const percent = Math.floor(100 * done)
+  return h(
+    'div.notice',
+    h(
+      'div.section-header',
+      title,
+      button('Stop', () => stop.abort(new Error('stopped')))
+    ),
+    h('p', text),
+    h('span.meter', { role: 'progressbar', 'aria-label': text, 'aria-valuenow': percent, '--level': `${percent}%` })
+  )
+}
