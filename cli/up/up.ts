@@ -326,6 +326,7 @@ function announce(ready: readonly Ready[], { json }: UpOptions): void {
   printLine()
   printLine('Try:')
   printLine(`  npx flotilla add --wait README.md${host}`)
+  printLine(`  npx flotilla deploy ./dist --name books${host}`)
   printLine(`  npx flotilla status${host}`)
   if (first?.kubo) printLine(`  ipfs --api /ip4/127.0.0.1/tcp/${first.layout.proxy} pin ls --names`)
   if (first?.gateway) printLine(`  open ${first.gateway}/ipfs/<cid> in a browser`)

@@ -1,6 +1,6 @@
 /** The first try on a machine without Kubo, kill -9 of everything, and the move to a real Kubo. */
 import assert from 'node:assert/strict'
-import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -16,6 +16,7 @@ import { until } from '../support/until.ts'
 describe('flotilla up without Kubo', () => {
   let dir = ''
   let kubo = ''
+  let siteHost = ''
   let cluster: LocalCluster
   const pins = new Map<
     string,
@@ -85,6 +86,16 @@ describe('flotilla up without Kubo', () => {
     assert.equal(code, 0, err)
   })
 
+  test('a deployed folder is a site at the address that is printed', async () => {
+    const folder = join(dir, 'dist')
+    await mkdir(join(folder, 'docs'), { recursive: true })
+    const files = { 'index.html': 'home', 'app.mjs': 'script', 'docs/index.html': 'docs', _redirects: '/* /index.html 200' }
+    for (const [name, content] of Object.entries(files)) await writeFile(join(folder, name), content)
+    const { out, err } = await start(['deploy', folder, '--name', 'books', '--host', cluster.peer(0).rest])
+    siteHost = /http:\/\/(\S+\.localhost:\d+)/.exec(out)?.[1] ?? assert.fail(err)
+    await siteIsThere()
+  })
+
   test('the next start with a Kubo moves everything into it', async () => {
     await cluster.stop()
     process.env.KUBO_BIN = kubo
@@ -94,6 +105,7 @@ describe('flotilla up without Kubo', () => {
       (await client.overview()).peers.every(({ name }, _, { length }) => length === 3 && /^peer-\d$/.test(name))
     )
     await allIsThere()
+    await siteIsThere()
     assert.deepEqual(
       (await readdir(dir)).filter(name => name.startsWith('built-in')),
       []
@@ -103,6 +115,16 @@ describe('flotilla up without Kubo', () => {
     assert.equal(code, 1)
     assert.match(err, /^flotilla: the content of this folder is in Kubo, which the built-in node cannot read: leave out --ipfs built-in\n$/)
   })
+
+  async function siteIsThere(): Promise<void> {
+    const answers: string[] = []
+    for (const path of ['/', '/app.mjs', '/docs', '/docs/', '/a/route']) {
+      const answer = await fetch(`${cluster.peer(0).gateway}${path}`, { headers: { 'x-forwarded-host': siteHost }, redirect: 'manual' })
+      const [body, { headers }] = [await answer.text(), answer]
+      answers.push(headers.get('location') ?? `${headers.get('content-type')?.split(';')[0]} ${body}`)
+    }
+    assert.deepEqual(answers, ['text/html home', 'text/javascript script', '/docs/', 'text/html docs', 'text/html home'])
+  }
 
   async function add(name: string, files: Readonly<Record<string, Buffer>>, options: Readonly<Record<string, string>> = {}): Promise<void> {
     const form = new FormData()
