@@ -253,7 +253,7 @@ export class Responder {
     const isAsIs = isAskedAsIs(target)
     // A redirect leads to a request of its own.
     const contentType = answer.headers.location === undefined ? answer.headers['content-type'] : ''
-    const caching = choice ? versionHeaders(choice, { headers: reply.request.headers, contentType }) : mutableHeaders
+    const caching = choice ? versionHeaders(choice, { target, headers: reply.request.headers, contentType }) : mutableHeaders
     const rawHeaders = isAsIs ? answer.rawHeaders : clientHeaders(answer.rawHeaders, target, caching)
     const hasBody = answer.statusCode === 200 && reply.request.method === 'GET'
     const isCar = answer.headers['content-type']?.startsWith('application/vnd.ipld.car') && target.format !== 'web'

@@ -65,13 +65,22 @@ export async function chooseVersion(
  */
 export function versionHeaders(
   { cookie }: VersionChoice,
-  { headers, contentType = 'text/html' }: { readonly headers: IncomingHttpHeaders; readonly contentType: string | undefined }
+  {
+    target,
+    headers,
+    contentType = 'text/html'
+  }: { readonly target: Target; readonly headers: IncomingHttpHeaders; readonly contentType: string | undefined }
 ): Readonly<Record<string, string>> {
   const isPage = /^(text\/html|application\/xhtml)/.test(contentType) || isWorkerUpdate(headers)
   // The Back button shows a stored page without asking, so the cookie would not be set again.
   if (cookie !== undefined && isPage) return { 'Cache-Control': 'private, no-store', 'Set-Cookie': cookie }
-  return revalidated
+  // For Back, and for a restored tab, Chromium takes stored scripts and styles without asking, whatever else their headers say.
+  const file = target.path.segments.at(-1) ?? ''
+  return /\.(m?js|css)$/i.test(file) && !fingerprinted.test(file) ? { 'Cache-Control': 'no-store' } : revalidated
 }
+
+/** A file name that changes with its content: `main.3f9a1c2e.js`, `index-DiwrgTda.js`, `jquery-3.7.1.min.js`. */
+const fingerprinted = /[\da-f]{8}|-(?=[\w-]{1,7}[A-Z\d])[\w-]{8}\.|\d\.\d+\.\d/
 
 export const revalidated = { 'Cache-Control': 'no-cache', Vary: 'Cookie' } as const
 

@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { OwnNames } from '../../../cluster/content/own-names.ts'
+import { Names } from '../../../cluster/kubo/names.ts'
+import { type AgreedName, NameTable } from '../../../cluster/state/names.ts'
+import { testCid } from '../../support/cids.ts'
+
+const peerId = '12D3KooWRBy97UB99e3J6hiPesre1MZeuNQvfan4gBziswrRJsNK'
+const id = 'k51qzi5uqu5dlvj2baxnqndepeb86cbk3ng7n3i46uzyxzyqj2xjonzllnv0v8'
+
+function namesWith(...rows: readonly (Partial<AgreedName> & { readonly label: string })[]): OwnNames {
+  const table = new NameTable()
+  const versions = [2, 1].map(number => ({ number, cid: testCid(number), path: '/docs', message: '', createdAt: 0, createdBy: '' }))
+  const plain = { id: null, domains: [], versions, current: 1, lastNumber: 2, record: null, removedAt: null }
+  // The other fields are not read.
+  for (const row of rows) table.apply({ label: row.label, name: { ...plain, ...row } as AgreedName, revision: 1 })
+  return new OwnNames({ names: () => table, isOfCustomer: label => label.startsWith('ann-') })
+}
+
+test('the label of a customer is not public, and no label stands for a domain', () => {
+  const names = namesWith(
+    { label: 'books' },
+    { label: 'ann-books', id, domains: ['ann.example'] },
+    { label: 'bank.example' },
+    { label: 'new', current: null },
+    { label: 'removed', removedAt: 1 }
+  )
+  const found = ['books', 'ann-books', id, peerId, 'ann.example', 'bank.example', 'new', 'removed'].filter(text => names.find(text))
+  assert.deepEqual(found, ['books', id, peerId, 'ann.example'])
+  assert.deepEqual(names.find('books')?.current, { number: 1, root: testCid(1), path: ['docs'] })
+})
+
+test('a DNSLink to a name of the cluster leads to its versions, without asking Kubo for its record', async () => {
+  const names = namesWith({ label: 'books', id })
+  const asked: string[] = []
+  const json = async (path: string) => asked.push(path) && { Path: `/ipns/${id}/en` }
+  const resolution = await new Names({ json } as never).resolve('site.example', { ownName: text => names.find(text) })
+  assert.ok(resolution.kind === 'found')
+  assert.deepEqual([resolution.root, resolution.path, asked.length], [testCid(1), ['docs', 'en'], 1])
+  assert.deepEqual(resolution.own?.versions[0], { number: 2, root: testCid(2), path: ['docs', 'en'] })
+})
