@@ -103,7 +103,12 @@ export function ownRequests(requests: readonly PinRequest[], namePrefix: string 
 
 /** Whether this user of the pinning service made the request there. The other ports have users of their own, with perhaps the same names. */
 export function isServiceRequestOf({ key, isPlain, user }: PinRequest, serviceUser: string): boolean {
-  return key !== '' && !isPlain && user === serviceUser && !isStaged({ key }) && !key.startsWith(versionKeyPrefix)
+  return key !== '' && !isPlain && user === serviceUser && !isStaged({ key }) && !isVersion({ key })
+}
+
+/** Whether it pins a version of a name. */
+export function isVersion({ key }: Pick<PinRequest, 'key'>): boolean {
+  return key.startsWith(versionKeyPrefix)
 }
 
 /** Whether it is the temporary request of an upload for a name. */

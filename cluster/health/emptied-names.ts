@@ -1,6 +1,6 @@
 /** Detects names whose current version has lost its pin request, which a takedown does. It reads all names only when the state is replaced. */
 import { currentVersion } from '../../src/content/versioned-names.ts'
-import { hasRequests, requestsOf, versionKeyPrefix } from '../../src/pin-requests.ts'
+import { hasRequests, isVersion, requestsOf } from '../../src/pin-requests.ts'
 import type { Tasks } from '../../src/runtime/lifetime.ts'
 import type { Pin } from '../../src/types.ts'
 import type { PinChange } from '../state/draft.ts'
@@ -76,5 +76,5 @@ export class EmptiedNames {
 }
 
 function versionsIn(pin: Pin | undefined): ReturnType<typeof requestsOf> {
-  return pin && hasRequests(pin) ? requestsOf(pin).filter(({ key }) => key.startsWith(versionKeyPrefix)) : []
+  return pin && hasRequests(pin) ? requestsOf(pin).filter(isVersion) : []
 }

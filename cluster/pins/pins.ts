@@ -41,7 +41,7 @@ import {
   shareOf,
   unpinned
 } from './request-edits.ts'
-import { sparing, stillServed } from './version-requests.ts'
+import { sparing } from './version-requests.ts'
 
 export interface PinsParts {
   readonly self: PeerId
@@ -429,17 +429,10 @@ export class Pins {
     const defaults = { min: this.#settings.replicationMin, max: this.#settings.replicationMax }
     const wallMs = this.#parts.clock.wallMs()
     const edit = pinned(call, { cid, before, source, nowMs: () => this.#parts.agreedTimeMs() ?? wallMs, wallMs, defaults, size, prefixOf })
-    const served = call.request !== undefined || service?.replaces ? this.#servedIn(before, edit) : undefined
-    if (served) throw stillServed(served)
     if (denials?.hasRules) await denials.requireAllowed({ cid, mode: edit.mode })
     const operation = { type: 'pin', pin: this.#compose(cid, call, { edit, before, source }), basedOn: before?.version ?? 0 } as const
     const addition = scope && additionOf({ cid, size, replaces: pinUpdate ?? service?.replaces?.cid }, { ...edit, before })
     return { operation, before, addition }
-  }
-
-  /** The request of a current version that `edit` would change or replace. */
-  #servedIn(before: Pin | undefined, { requests }: Edit): PinRequest | undefined {
-    return before && requestsOf(before).find(request => this.#parts.isServed?.(before, request) && !requests.includes(request))
   }
 
   #compose(cid: Cid, call: PinCall, { edit, before, source }: { edit: PinEdit; before: Pin | undefined; source: Pin | undefined }): Pin {

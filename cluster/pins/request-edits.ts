@@ -9,6 +9,8 @@ import { randomBytes } from 'node:crypto'
 import type { PinCall, UnpinCall } from '../../src/api.ts'
 import { ClusterError, invalid, refused } from '../../src/errors.ts'
 import {
+  isStaged,
+  isVersion,
   ownRequests,
   type PinRequest,
   primaryRequest,
@@ -72,6 +74,11 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
   const present = before === undefined ? [] : requestsOf(before)
   const own = ownRequests(present, scope?.prefix)
   const { old, slot, others } = targetOf(call, { present, own }, context)
+  const replaced = service === undefined ? old : isStaged(service) ? undefined : service.replaces
+  if (replaced !== undefined && (isVersion(replaced) || isStaged(replaced)))
+    throw refused(
+      'this request belongs to a name, and cannot be edited or replaced: "flotilla name set" changes its content and its copies'
+    )
   requireUnchanged(cid, { before: own.length > 0 ? before : undefined, request: old, count: present.length }, call)
   const mayPlace = service === undefined ? own.length === present.length : before === undefined
   const bytes = size ?? own.find(request => request.size !== undefined)?.size ?? null

@@ -1,7 +1,7 @@
 /** Keeps callers from removing the pin request of the version that a name serves. */
 import { currentVersion } from '../../src/content/versioned-names.ts'
 import { ClusterError, refused } from '../../src/errors.ts'
-import { type PinRequest, versionKeyPrefix } from '../../src/pin-requests.ts'
+import { isVersion, type PinRequest } from '../../src/pin-requests.ts'
 import type { Author, Pin } from '../../src/types.ts'
 import { versionKey } from '../state/names.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -13,7 +13,7 @@ export function isServed(
   { cid, version }: Pin,
   { key, name: label }: PinRequest
 ): boolean {
-  if (!key.startsWith(versionKeyPrefix)) return false
+  if (!isVersion({ key })) return false
   // A read can see a batch in the store just before the names in memory have it, and that batch may have made this version current.
   if (version > index) throw new ClusterError({ code: 'conflict' }, `pin ${cid} has been changed meanwhile`)
   const name = names.byLabel(label)
@@ -34,6 +34,6 @@ export function sparing(edit: Edit, isSpared: (request: PinRequest) => boolean, 
   return { requests: [...edit.requests, ...spared], removed: edit.removed.filter(request => !spared.includes(request)) }
 }
 
-export function stillServed({ name }: PinRequest): ClusterError {
+function stillServed({ name }: PinRequest): ClusterError {
   return refused(`this pin is the current version of the name ${name}: deploy another, roll back, or "flotilla name rm" it`)
 }

@@ -18,7 +18,8 @@ export interface RequestOwner {
 
 type Api = Pick<ClusterApi, 'allocation' | 'pin' | 'unpin' | 'statuses'>
 
-const ownId = /^([0-9a-f]{16})-(.+)$/
+/** The keys of the requests of names have a prefix. */
+const ownId = /^((?:version-\d+-|staged-)?[0-9a-f]{16})-(.+)$/
 
 /** The id of a request. For a pin that was not made by a request it is the CID, as in ipfs-cluster, whose clients may have stored such ids. */
 export function idOf({ pin, request }: Requested): string {

@@ -1,16 +1,21 @@
 /** The operations of a sequence. Each draws its arguments, and says what it does to the cluster and what to the reference model. */
+import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import type { SavedPage } from '../../src/content/saved-state.ts'
+import type { Name } from '../../src/content/versioned-names.ts'
 import type { RestoreOptions, TrashFilter } from '../../src/trash.ts'
 import type { Pin, WishedChange } from '../../src/types.ts'
 import type { Random } from '../sim/random.ts'
+import { peerNumbers } from './cluster.ts'
 import { cidOf, contentOf, fileOf } from './node.ts'
 import {
   broken,
   type Copies,
   customers,
+  domains,
   type File,
   files,
+  isVersion,
   type Limits,
   type Options,
   operator,
@@ -40,6 +45,8 @@ export interface Step {
 export class Memory {
   readonly backups: { readonly pins: readonly Pin[]; readonly requests: readonly Request[] }[] = []
   readonly states: { readonly pages: readonly SavedPage[]; readonly published: Reference['published'] }[] = []
+  /** The last answer about each name. */
+  readonly names = new Map<string, Name>()
   /** Batches with an idempotency key of which a change was made. */
   batches: Batch[] = []
 }
@@ -87,6 +94,11 @@ export const operations = {
   saveState: [1.5, saveState],
   restoreState: [2, restoreState],
   reportBackup: [1, reportBackup],
+  deploy: [10, deploy],
+  deployTwice: [2, deployTwice],
+  rollBack: [4, rollBack],
+  changeKeep: [1.5, changeKeep],
+  removeName: [1, removeName],
   deny: [2, deny],
   liftRule: [3, liftRule],
   publish: [1.5, publish],
@@ -192,7 +204,7 @@ function proxyUpdate(context: Context): Step | undefined {
       const outcome = rolledBackIfBroken(model, file, () =>
         model.pin(who, file, {}, { kept: source, replaced: isMove ? source : undefined })
       )
-      return outcome === 'ok' && isMove ? model.remove([source], { who, port: 'proxy' }) : outcome
+      return outcome === 'ok' && isMove && !isVersion(source) ? model.remove([source], { who, port: 'proxy' }) : outcome
     },
     isEventual: file === broken
   }
@@ -469,6 +481,118 @@ function reportBackup({ world, model, random, who: drawn }: Context): Step {
   }
 }
 
+// ---- names ----
+
+/** The operator also deploys for customers. Most deploys go to a name that exists. */
+function deploy(context: Context): Step {
+  const { world, model, random } = context
+  const site = random.chance(0.7) ? random.any(model.sitesOf(operator)) : undefined
+  const owner = site ? (customers.find(one => site.label.startsWith(prefixOf(one))) ?? operator) : context.who
+  const who = random.chance(0.3) ? operator : owner
+  const [label, file, domain] = [
+    `${prefixOf(owner)}site-${owner}`,
+    anyFile(context),
+    random.chance(0.25) ? random.pick(domains) : undefined
+  ]
+  return {
+    who,
+    text: `sets ${label} to ${file}${domain ? ` with ${domain}` : ''}`,
+    run: () => outcomeOf(setName(context, { who, label, file, domain, via: world.via }).then(name => requireLater(context, name))),
+    apply: () => model.deploy(who, label, file, domain),
+    isEventual: file === broken
+  }
+}
+
+/** Two deploys at once through different peers. The model takes only their order from the answers. */
+function deployTwice(context: Context): Step | undefined {
+  const { world, model, random } = context
+  const who = random.pick<Party>([operator, 'ann'])
+  const label = `${prefixOf(who)}site-${who}`
+  const usable = files.filter(file => file !== broken && !model.denied.has(file) && file !== model.sites.get(label)?.current?.file)
+  const start = random.below(usable.length || 1)
+  const both = [...usable.slice(start), ...usable.slice(0, start)].slice(0, 2)
+  if (both.length < 2) return undefined
+  const inOrder: File[] = []
+  return {
+    who,
+    text: `sets ${label} to ${both.join(' and to ')} at once`,
+    async run() {
+      const calls = both.map(async (file, at) => {
+        return { file, name: await setName(context, { who, label, file, via: (world.via + at) % peerNumbers.length }) }
+      })
+      for (const { file, name } of (await Promise.all(calls)).sort((one, other) => (one.name.current ?? 0) - (other.name.current ?? 0))) {
+        requireLater(context, name)
+        inOrder.push(file)
+      }
+      return ['ok', 'ok']
+    },
+    apply: () => inOrder.map(file => model.deploy(who, label, file))
+  }
+}
+
+function rollBack(context: Context): Step | undefined {
+  const { world, model, random } = context
+  const { who, site, isOwn } = anySite(context) ?? {}
+  if (who === undefined || site === undefined) return undefined
+  const to = random.chance(0.5) ? undefined : random.between(Math.max(1, site.lastNumber - 2), site.lastNumber)
+  const name = isOwn ? site.label : (context.memory.names.get(site.label)?.id ?? '')
+  return {
+    who,
+    text: `rolls ${site.label} back${to ? ` to ${to}` : ''}`,
+    run: () => outcomeOf(world.rest(who, client => client.rollBackName(name, { to })).then(answer => requireLater(context, answer))),
+    apply: () => (isOwn ? model.rollBack(who, site, to) : 'refused')
+  }
+}
+
+function changeKeep(context: Context): Step | undefined {
+  const { world, model, random } = context
+  const { who, site, isOwn } = anySite(context) ?? {}
+  if (who === undefined || site === undefined || !isOwn) return undefined
+  const keep = random.between(1, 4)
+  return {
+    who,
+    text: `has ${site.label} keep ${keep}`,
+    run: () => outcomeOf(world.rest(who, client => client.changeName(site.label, { keep }))),
+    apply: () => model.setKeep(who, site, keep)
+  }
+}
+
+function removeName(context: Context): Step | undefined {
+  const { world, model, memory } = context
+  const { who, site, isOwn } = anySite(context) ?? {}
+  if (who === undefined || site === undefined) return undefined
+  return {
+    who,
+    text: `removes the name ${site.label} by its id`,
+    run: () => outcomeOf(world.rest(who, client => client.removeName(memory.names.get(site.label)?.id ?? ''))),
+    apply: () => (isOwn ? model.removeSite(who, site) : 'refused')
+  }
+}
+
+async function setName(
+  { world, model }: Context,
+  { who, label, file, domain, via }: { who: Party; label: string; file: File; domain?: string | undefined; via: number }
+): Promise<Name> {
+  const options = { domains: domain ? [domain.toUpperCase()] : [], keep: model.sites.has(label) ? undefined : 2 }
+  const progress = await world.list(who, () => world.client(who, [via]).setName(label, cidOf(file), options))
+  return progress.at(-1)?.name ?? assert.fail('the last item has no name')
+}
+
+/** A name keeps its id, also through a removal, and each record has a higher sequence number. */
+function requireLater({ memory }: Context, name: Name): void {
+  const { id = name.id, sequence = -1 } = memory.names.get(name.label) ?? {}
+  assert.ok(name.id === id && (name.sequence ?? -1) > (sequence ?? -1), `${name.id} at ${name.sequence} follows ${id} at ${sequence}`)
+  memory.names.set(name.label, name)
+}
+
+/** A name, and usually a party that may change it. */
+function anySite({ model, random, who: drawn }: Context) {
+  const site = random.any(model.sitesOf(operator))
+  const mayChange = (who: Party) => site !== undefined && model.sitesOf(who).includes(site)
+  const who = random.chance(0.4) ? drawn : (customers.find(mayChange) ?? operator)
+  return site && { who, site, isOwn: mayChange(who) }
+}
+
 // ---- takedown ----
 
 /** A customer tries it too. */
@@ -568,6 +692,7 @@ function removeCustomer({ world, model, random }: Context): Step {
     },
     apply() {
       const removed = withPins ? model.usage(customer).pins : 0
+      if (withPins) for (const site of model.sitesOf(customer)) model.removeSite(operator, site)
       if (withPins) model.remove(model.seenBy(customer), { who: operator, port: 'rest' })
       return removed
     }

@@ -1,5 +1,5 @@
 /**
- * The reference model: what the docs promise about owners, limits, the trash and takedowns, as two lists. It shares no code with the product.
+ * The reference model: what the docs promise about owners, limits, the trash, takedowns and names. It shares no code with the product.
  * Time is counted in hours since the start of a sequence.
  */
 import type { Port } from '../../src/types.ts'
@@ -15,6 +15,8 @@ export type File = (typeof files)[number]
 export const sizes: Readonly<Record<File, number>> = { A: 10_000, B: 20_000, C: 40_000, D: 80_000, X: 5 }
 /** No Kubo can pin it, so its size may stay unknown. It is too small to matter for a limit. */
 export const broken: File = 'X'
+
+export const domains = ['one.example', 'two.example'] as const
 
 /** The minimum and the maximum; -1 is every peer. */
 export type Copies = readonly [number, number]
@@ -36,7 +38,7 @@ export interface Request {
   readonly by: Party
   /** The pin has its name, for the operator. The first request that the operator makes is the base request; its own takes precedence. */
   readonly isBase: boolean
-  /** 0 for the owner's ordinary request, which pinning again replaces. Each request at the pinning service has a number of its own. */
+  /** 0 for the owner's ordinary request, which pinning again replaces. Any other has a number of its own, which is negative for a version of a name. */
   readonly slot: number
   /** The order of creation. */
   readonly serial: number
@@ -44,6 +46,24 @@ export interface Request {
   readonly meta: Readonly<Record<string, string>>
   readonly copies: Copies
   readonly expires?: number | undefined
+}
+
+export interface Site {
+  readonly label: string
+  readonly keep: number
+  readonly domains: readonly string[]
+  /** The newest first. A removed name has none. */
+  readonly versions: readonly Version[]
+  readonly current: Version | undefined
+  readonly lastNumber: number
+}
+
+export interface Version {
+  readonly number: number
+  readonly file: File
+  readonly by: Party
+  /** That of its request. */
+  readonly slot: number
 }
 
 export interface Remover {
@@ -65,7 +85,7 @@ export interface Limits {
   readonly copiesMax: number | null
 }
 
-export type Outcome = 'ok' | 'refused' | 'invalid' | 'not_pinned'
+export type Outcome = 'ok' | 'refused' | 'invalid' | 'not_pinned' | 'unauthorized' | 'pin_failed'
 
 const unlimited: Limits = { pinsMax: null, bytesMax: null, copiesMax: null }
 
@@ -79,6 +99,8 @@ export class Reference {
   published: { readonly prefix?: string; readonly metadata?: Options['meta'] } | null = null
   /** The hours of the last backup and of the last complete one. A sequence begins with one. */
   backups = { last: 0, complete: 0, isComplete: true }
+  /** By label, with the removed ones. */
+  readonly sites = new Map<string, Site>()
   readonly denied = new Set<File>()
   /** Rows whose hold a takedown has ended, or prevented. */
   readonly released = new Set<Trashed>()
@@ -128,6 +150,7 @@ export class Reference {
   ): Outcome {
     const { name = kept.name ?? '', meta = kept.meta ?? {}, expires = kept.expires } = given
     if (this.hasExpired({ expires })) return 'invalid'
+    if (isVersion(edited) || (isService && isVersion(replaced))) return 'refused'
     if (this.denied.has(file)) return 'refused'
     const copies = this.#capped(who, given.copies ?? kept.copies ?? defaultCopies)
     if (given.copies !== undefined && String(copies) !== String(given.copies)) return 'refused'
@@ -148,7 +171,10 @@ export class Reference {
     return sizes[file] <= (this.limits[who].bytesMax ?? Infinity) - this.usage(who).bytes + largest
   }
 
-  remove(gone: readonly Request[], by: Remover | null): Outcome {
+  /** A current version stays, unless it is taken down. Only the IPFS proxy removes the other requests then. */
+  remove(asked: readonly Request[], by: Remover | null): Outcome {
+    const gone = asked.filter(({ slot }) => !by?.port || !this.sites.values().some(({ current }) => current?.slot === slot))
+    if (gone.length < asked.length && (by?.port !== 'proxy' || gone.length === 0)) return 'refused'
     this.requests = this.requests.filter(one => !gone.includes(one))
     this.trash = [...gone.map(request => ({ request, by, hour: this.hour })), ...this.trash]
     return gone.length === 0 ? 'not_pinned' : 'ok'
@@ -163,6 +189,46 @@ export class Reference {
     this.#put({ ...request, copies: this.#capped(who, request.copies), expires: hasExpired ? undefined : request.expires })
     this.purge([row])
     return 'restored'
+  }
+
+  sitesOf(who: Party): readonly Site[] {
+    const own = [...this.sites.values()].filter(({ label, current }) => current && label.startsWith(prefixOf(who)))
+    return own.sort((one, other) => (one.label < other.label ? -1 : 1))
+  }
+
+  requestOf(version: Version): Request | undefined {
+    return this.requests.find(({ slot }) => slot === version.slot)
+  }
+
+  /** A new name keeps two versions. */
+  deploy(who: Party, label: string, file: File, domain?: string): Outcome {
+    const old = this.sites.get(label) ?? { label, keep: 2, domains: [], versions: [], current: undefined, lastNumber: 0 }
+    const isBound = domain === undefined || old.domains.includes(domain)
+    if (!isBound && who !== operator) return 'unauthorized'
+    if (this.denied.has(file) || (!isBound && this.sites.values().some(({ domains }) => domains.includes(domain)))) return 'refused'
+    const serial = ++this.#serial
+    const current = old.current?.file === file ? old.current : { number: old.lastNumber + 1, file, by: who, slot: -serial }
+    const versions = kept([...new Set([current, old.current ?? current, ...old.versions])], old.keep)
+    const made = { file, owner: ownerOf(who, label), by: who, isBase: false, slot: current.slot, serial, name: label, meta: {} }
+    const request = { ...(this.requestOf(current) ?? made), copies: this.#capped(who, defaultCopies) }
+    if (!this.#hasRoom(who, request, old.versions.find(one => versions.every(other => other.file !== one.file))?.file)) return 'refused'
+    if (file === broken) return 'pin_failed'
+    this.#put(request)
+    const domains = isBound ? old.domains : [...old.domains, domain]
+    return this.#setSite(who, { ...old, domains, versions, current, lastNumber: Math.max(old.lastNumber, current.number) })
+  }
+
+  rollBack(who: Party, site: Site, to?: number): Outcome {
+    const current = site.versions.find(({ number }) => (to === undefined ? number < (site.current?.number ?? 0) : number === to))
+    return current && this.requestOf(current) ? this.#setSite(who, { ...site, current }) : 'refused'
+  }
+
+  setKeep(who: Party, site: Site, keep: number): Outcome {
+    return this.#setSite(who, { ...site, keep, versions: kept([...new Set([site.current ?? [], site.versions].flat())], keep) })
+  }
+
+  removeSite(who: Party, site: Site): Outcome {
+    return this.#setSite(who, { ...site, domains: [], versions: [], current: undefined })
   }
 
   deny(file: File): void {
@@ -204,6 +270,16 @@ export class Reference {
     return expires !== undefined && expires <= this.hour
   }
 
+  #setSite(who: Party, site: Site): Outcome {
+    const dropped = this.sites.get(site.label)?.versions.filter(version => !site.versions.includes(version)) ?? []
+    this.sites.set(site.label, site)
+    this.remove(
+      dropped.flatMap(version => this.requestOf(version) ?? []),
+      { who, port: 'rest' }
+    )
+    return 'ok'
+  }
+
   #counterpart({ file, owner, slot }: Request): Request | undefined {
     return this.requests.find(one => one.file === file && one.owner === owner && one.slot === slot)
   }
@@ -241,6 +317,15 @@ export function prefixOf(who: Party): string {
 export function mostCopies(requests: readonly Request[]): Copies {
   const most = (at: 0 | 1) => Math.max(...requests.map(({ copies }) => copies[at]))
   return requests.some(({ copies }) => copies[0] === -1) ? [-1, -1] : [most(0), most(1)]
+}
+
+export function isVersion(request: Pick<Request, 'slot'> | undefined): boolean {
+  return request !== undefined && request.slot < 0
+}
+
+/** @param versions the most wanted first */
+function kept(versions: readonly Version[], keep: number): readonly Version[] {
+  return versions.slice(0, keep).sort((one, other) => other.number - one.number)
 }
 
 function ownerOf(who: Party, name: string): Party {

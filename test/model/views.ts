@@ -4,9 +4,20 @@ import { decodeRoot, decodeShard } from '../../cluster/published/list-format.ts'
 import { ignoreNotPinned } from '../../src/errors.ts'
 import type { TokenAllowance } from '../../src/tokens.ts'
 import type { Pin } from '../../src/types.ts'
-import { hourMs } from './cluster.ts'
+import { hourMs, peerNumbers } from './cluster.ts'
 import { cidOf, fileOf } from './node.ts'
-import { customers, type File, files, mostCopies, operator, type Party, prefixOf, type Reference, type Request } from './reference.ts'
+import {
+  customers,
+  domains,
+  type File,
+  files,
+  mostCopies,
+  operator,
+  type Party,
+  prefixOf,
+  type Reference,
+  type Request
+} from './reference.ts'
 import { describe, metaText, type World } from './world.ts'
 
 export interface View {
@@ -105,6 +116,40 @@ export const views: Readonly<Record<string, View>> = {
       const warnings = hour - last > 48 ? ['backups-stopped'] : isComplete ? [] : ['backup-incomplete']
       return who === operator ? [`${hour - complete} hours`, ...warnings] : []
     }
+  },
+  'the names': {
+    async read(world, who) {
+      return (await world.list(who, client => client.names())).map(({ label, keep, domains, current, versions }) => {
+        const history = versions.map(({ number, cid, state, createdBy }) => `${number}:${fileOf(cid)} ${state} by ${createdBy}`)
+        return `${label} [${domains}] keeps ${keep}, at ${current} of ${history}`
+      })
+    },
+    expected: (model, who) =>
+      model.sitesOf(who).map(({ label, keep, domains, current, versions }) => {
+        const history = versions.map(version => {
+          const { number, file, by } = version
+          const state = model.denied.has(file) ? 'denied' : model.requestOf(version) ? 'pinned' : 'unpinned'
+          return `${number}:${file} ${state} by ${who === operator || who === by ? by : ''}`
+        })
+        return `${label} [${domains}] keeps ${keep}, at ${current?.number} of ${history}`
+      })
+  },
+  'what the domains serve at every peer, and whether health warns of a name': {
+    of: [operator],
+    async read({ cluster }) {
+      const lines = peerNumbers.map(async number => {
+        const peer = cluster.peer(number)
+        const isWarning = (await peer.overview()).problemDetails?.some(({ code }) => code === 'name-without-content')
+        return `${domains.map(domain => fileOf(peer.content.ownName(domain)?.current.root ?? '-'))} ${isWarning}`
+      })
+      return [...new Set(await Promise.all(lines))]
+    },
+    expected(model) {
+      const sites = model.sitesOf(operator)
+      const served = domains.map(domain => sites.find(site => site.domains.includes(domain))?.current?.file ?? '-')
+      return [`${served} ${sites.some(({ current }) => current && !model.requestOf(current))}`]
+    },
+    isEventual: true
   },
   'the published list': {
     of: [operator],

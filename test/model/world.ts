@@ -23,7 +23,7 @@ import {
 
 /** The proxy and the pinning service have no codes for these. */
 const reasons = {
-  refused: /allows|was taken down/,
+  refused: /allows|was taken down|current version|belongs to a name/,
   not_pinned: /not pinned|not recursively pinned|there is no request/,
   exists: /already/,
   failed: /this file is broken/
@@ -60,6 +60,7 @@ export class World implements AsyncDisposable {
     const peer = cluster.peer(0)
     await cluster.catchUp()
     for (const { name } of await peer.publications()) await peer.unpublish(name)
+    for (const { label } of await Array.fromAsync(peer.names({ withRemoved: true }))) await peer.removeName(label, { forgetsKey: true })
     for (const { cid } of await Array.fromAsync(peer.denyRules())) await peer.removeDenyRule(cid)
     await cluster.restoreContent(files)
     for (const { cid } of await Array.fromAsync(peer.allocations())) await peer.unpin(cid)

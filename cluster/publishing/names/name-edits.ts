@@ -125,8 +125,8 @@ export function requestEdits(
   const key = versionKey(label, current.number)
   return edits.set(current.cid, present => {
     const { request, replaces } = serve(present, key)
-    const { expireAt: _, isPlain: _isPlain, ...permanent } = request
+    const { expireAt: _, ...permanent } = request
     const { requests, removed } = drop(present)
-    return { requests: [...requests.filter(one => one.key !== key && one !== replaces), { ...permanent, key, name: label }], removed }
+    return { requests: [...requests.filter(one => one.key !== key && one !== replaces), { ...permanent, key }], removed }
   })
 }

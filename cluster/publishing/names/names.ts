@@ -397,7 +397,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     { cid, path, request, above }: Pick<AgreedVersion, 'cid' | 'path'> & { readonly request: string; readonly above: number | undefined },
     call: SetCall
   ) {
-    const { denials, nowMs } = this.#parts
+    const { denials } = this.#parts
     return this.#change(label, call, async present => {
       await denials.requireAllowed({ cid, mode: 'recursive' })
       const settable = this.#settable(label, present, call)
@@ -407,7 +407,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       const serve: Serve = (requests, versionKey) => {
         const staged = requests.find(({ key }) => key === request)
         if (staged === undefined) throw new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned before it became a version`)
-        const { user, created } = requests.find(({ key }) => key === versionKey) ?? { user: staged.user, created: nowMs() }
+        const { user, created } = requests.find(({ key }) => key === versionKey) ?? staged
         return { request: { ...staged, user, created }, replaces: staged }
       }
       return { name: this.#signed(name, { ...call, above }), serve }

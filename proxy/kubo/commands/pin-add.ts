@@ -1,7 +1,7 @@
 /** `pin/add` and `pin/update`, with Kubo's arguments and answers. The pins are made in the cluster. */
 import type { AgreedPin, PinCall } from '../../../src/api.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
-import { hasRequests, primaryRequest, requestId } from '../../../src/pin-requests.ts'
+import { hasRequests, isVersion, primaryRequest, requestId } from '../../../src/pin-requests.ts'
 import { deadline, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Cid, FetchProgress, Pin } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
@@ -154,6 +154,8 @@ function announceOption({ call }: CommandContext): Pick<PinCall, 'isQuiet'> {
 /** Removes the request whose options an update has copied, unless it has been changed since. The requests of other owners stay. */
 async function unpinUnchanged({ api, author, signal }: CommandContext, pin: Pin): Promise<void> {
   const request = primaryRequest(pin)
+  // The name is published after the update, and keeps its old versions itself.
+  if (isVersion(request)) return
   try {
     await api.unpin(pin.cid, { request: requestId(request), version: pin.version, seenCreated: request.created, author, signal })
   } catch (error) {

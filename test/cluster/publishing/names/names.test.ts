@@ -192,7 +192,7 @@ for (const engine of ['raft', 'etcd'] as const)
       const request = (await peer().requests(cidOf('A'))).at(-1)?.id
       const atProxy = { author: { name: '', address: '', port: 'proxy' } } as const
       await assert.rejects(peer().unpin(cidOf('A')), /current version of the name books/)
-      await assert.rejects(peer().pin(cidOf('A'), { request, expireInMs: 1_000 }), /current version of the name books/)
+      await assert.rejects(peer().pin(cidOf('A'), { request, expireInMs: 1_000 }), /belongs to a name/)
       await peer().unpin(cidOf('A'), atProxy)
       await assert.rejects(peer().unpin(cidOf('A'), atProxy), /current version of the name books/)
       assert.deepEqual([await requests(), await trash()], [['A books version'], ['A mine']])
