@@ -169,17 +169,15 @@ describe('a backup of two peers with one copy of each pin', () => {
     await assertTree(restored.kubos[(await restored.holders(next))[0] ?? -1], next, { ...files, added })
   })
 
-  test("a customer's backup has nothing of another owner of its CID, and it cannot restore", async () => {
-    const [own, login] = [join(folder, 'ann'), { FLOTILLA_TOKEN: customerToken }]
-    const made = await backup(saved, ['create', own], login)
+  test("the backup of a prefix has nothing of another owner of its CID; a customer's token can neither save nor restore", async () => {
+    const own = join(folder, 'ann')
+    const made = await backup(saved, ['create', own, '--prefix', 'ann/'])
     assert.deepEqual([made.code, made.prefix, made.pins, made.added_blocks], [0, 'ann/', 1, 1])
-    const byOperator = await backup(saved, ['create', own, '--prefix', 'ann/'])
-    for (const { id } of [made, byOperator]) {
-      const { stdout } = await promisify(execFile)('sh', ['-c', 'cat *.gz | gunzip'], { cwd: join(own, 'snapshots', id) })
-      assert.match(stdout, /ann\/photo/)
-      assert.doesNotMatch(stdout, /bob/)
-    }
-    assert.equal((await backup(saved, ['restore', own], login)).error.code, 'unauthorized')
+    const { stdout } = await promisify(execFile)('sh', ['-c', 'cat *.gz | gunzip'], { cwd: join(own, 'snapshots', made.id) })
+    assert.match(stdout, /ann\/photo/)
+    assert.doesNotMatch(stdout, /bob/)
+    for (const verb of ['create', 'restore'])
+      assert.equal((await backup(saved, [verb, own], { FLOTILLA_TOKEN: customerToken })).error.code, 'unauthorized')
   })
 
   test('the pins of a holder that is down are named, the rest is saved, and the exit code is 3', async () => {

@@ -1,13 +1,13 @@
 /** `flotilla backup create`: its options, its summary, and its report to the cluster. */
 import type { FlotillaClient } from '../../../src/client.ts'
+import { ClusterError } from '../../../src/errors.ts'
 import { deadline } from '../../../src/runtime/lifetime.ts'
-import { underPrefix } from '../../../src/tokens.ts'
 import type { Created, CreateOptions, Unsaved } from '../../backup/create.ts'
 import { readPassphrase } from '../../backup/passphrase.ts'
 import { reportBackup } from '../../backup/saved-state.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
-import { counted, Failed, noteLine, printJson, printLines, sizeOf } from '../../output.ts'
+import { counted, Failed, noteLine, printJson, printLines, shellWord, sizeOf } from '../../output.ts'
 import { openRepository, snapshotJson } from './repository.ts'
 import { incompleteExitCode, LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 
@@ -23,11 +23,14 @@ export const createCommand = command({
       .epilogue(
         'Content is not encrypted. The exit code is 3 if the snapshot was made, but lacks the content of some pins, which are named.'
       ),
-  async handler({ target, json, limitRate, ...options }) {
+  async handler({ target, json, limitRate, prefix = '', ...options }) {
     const passphrase = await readPassphrase(options, { isNew: true })
     await using client = connect(options)
     const caller = await client.caller()
-    const prefix = underPrefix(caller.prefix, options.prefix ?? '')
+    if (caller.prefix !== '') {
+      const way = `"flotilla state export" saves its pins, and the operator can save its content with --prefix ${shellWord(caller.prefix)}`
+      throw new ClusterError({ code: 'unauthorized', isKnown: true }, `a token with a prefix cannot read blocks: ${way}`)
+    }
     const startedAt = Date.now()
     const report = async (created?: Created) => {
       const { isComplete = false, pins = 0, missingPins = 0 } = created?.snapshot ?? {}

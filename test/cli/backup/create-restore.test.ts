@@ -1,0 +1,338 @@
+/** `createSnapshot` and `restoreSnapshot` between clusters and a target in memory, with faults at chosen moments. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type Choice, chooseSnapshot } from '../../../cli/backup/choose-snapshot.ts'
+import { createSnapshot, type Unsaved } from '../../../cli/backup/create.ts'
+import { Meter } from '../../../cli/backup/meter.ts'
+import { Repository } from '../../../cli/backup/repository/repository.ts'
+import { type RestoreOptions, restoreSnapshot, type Unrestored } from '../../../cli/backup/restore.ts'
+import { ClusterError } from '../../../src/errors.ts'
+import type { Cid, PeerId, Pin } from '../../../src/types.ts'
+import { Content, Machine, MemoryTarget, refusing } from '../../support/backup-world.ts'
+import { ContentCluster } from '../../support/content-cluster.ts'
+import { examplePin } from '../../support/pins.ts'
+
+const dayMs = 86_400_000
+const [a, b] = ['a', 'b'] as [PeerId, PeerId]
+/** Of the saved cluster. The peers of the other one have the same names, but pins do not name them. */
+const former = '12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN' as PeerId
+
+class World implements Disposable {
+  readonly machine = new Machine()
+  readonly target = new MemoryTarget({ clock: this.machine.clock })
+  readonly content = new Content()
+  readonly saved = new ContentCluster()
+  readonly fresh = new ContentCluster()
+  /** Every wait passes at once. */
+  readonly clock = { ...this.machine.clock, sleep: async (ms: number) => this.machine.clock.jump(ms) }
+
+  constructor() {
+    this.saved.peers.splice(0, 2, former)
+  }
+
+  /** Pins in the saved cluster, whose Kubo has all content so far except `lacking`. */
+  pin(cid: Cid, changes: Partial<Pin> = {}, lacking: readonly Cid[] = []): Cid {
+    const kubo = this.saved.blocks.of(former)
+    for (const [block, bytes] of this.content.blocks) kubo.set(block, bytes)
+    for (const block of lacking) kubo.delete(block) && this.content.blocks.delete(block)
+    this.saved.add({ ...examplePin, cid, replicationMin: 1, replicationMax: 1, allocations: [former], ...changes })
+    return cid
+  }
+
+  trees(count: number): readonly Cid[] {
+    return Array.from({ length: count }, (_, at) => this.pin(this.content.tree(`tree ${this.saved.pins.size} ${at}`)))
+  }
+
+  async create({ prefix = '', target = this.target, signal = new AbortController().signal } = {}) {
+    await using repository = await this.#open(target, 'create', signal)
+    const unsaved: Unsaved[] = []
+    const options = { prefix, meter: new Meter(this.clock), onUnsaved: (pin: Unsaved) => unsaved.push(pin) }
+    const { snapshot } = await createSnapshot(this.saved.api, repository, options)
+    this.machine.clock.jump(dayMs)
+    return { snapshot, unsaved: unsaved.map(({ cid, kind }) => [cid, kind]) }
+  }
+
+  async choose(choice: Partial<Choice> = {}) {
+    await using repository = await this.#open(this.target, 'restore')
+    return (await chooseSnapshot(repository, { prefix: '', cids: [], ...choice }, () => {})).id
+  }
+
+  async restore(options: Partial<RestoreOptions & Choice> = {}) {
+    await using repository = await this.#open(this.target, 'restore')
+    const unrestored: Unrestored[] = []
+    const asked = {
+      prefix: '',
+      cids: [],
+      meter: new Meter(this.clock),
+      onState() {},
+      onUnrestored: (pin: Unrestored) => unrestored.push(pin),
+      ...options
+    }
+    const { pins } = await restoreSnapshot(this.fresh.api, repository, await chooseSnapshot(repository, asked, () => {}), asked)
+    return { pins, unrestored: unrestored.map(({ cid, kind }) => [cid, kind]) }
+  }
+
+  #open(target: MemoryTarget, purpose: 'create' | 'restore', signal?: AbortSignal): Promise<Repository> {
+    return Repository.open(target, { purpose, clock: this.clock, cacheFolder: this.machine.cacheFolder, packBytes: 2_000, signal })
+  }
+
+  [Symbol.dispose](): void {
+    this.machine[Symbol.dispose]()
+  }
+}
+
+test('many pins are spread over the Kubos, and none is made before its content is there', async () => {
+  using world = new World()
+  const cids = world.trees(100)
+  await world.create()
+  assert.deepEqual(await world.restore(), { pins: 100, unrestored: [] })
+  const { fresh, content } = world
+  assert.ok(cids.every(cid => fresh.isPinned(cid)))
+  assert.deepEqual([fresh.searched, fresh.written.length], [[], content.blocks.size])
+  for (const peer of [a, b]) assert.ok(fresh.blocks.of(peer).size > content.blocks.size / 4)
+})
+
+test('the roots of the last snapshot are not walked, unless something of it is lost', async () => {
+  using world = new World()
+  const top = world.pin(world.content.tree('top'), { mode: 'direct', maxDepth: 0 })
+  world.trees(20)
+  assert.equal((await world.create()).snapshot.written.blocks, 20 * 9 + 1)
+  world.saved.read.length = 0
+  const [added] = world.trees(1) as [Cid]
+  world.pin(top)
+  const walked = new Set<Cid>()
+  await using repository = await Repository.open(world.target, {
+    purpose: 'create',
+    clock: world.clock,
+    cacheFolder: world.machine.cacheFolder
+  })
+  const begin = repository.begin.bind(repository)
+  repository.begin = async (...given) => {
+    const draft = await begin(...given)
+    const { look } = draft.sink
+    draft.sink.look = (wanted, options) => {
+      for (const { root } of wanted) walked.add(root)
+      return look(wanted, options)
+    }
+    return draft
+  }
+  await createSnapshot(world.saved.api, repository, { prefix: '', meter: new Meter(world.clock), onUnsaved() {} })
+  assert.deepEqual([walked, world.saved.read.length], [new Set([added, top]), 9 + 8])
+
+  world.target.files.delete(world.target.names('packs/')[0] ?? '')
+  assert.ok((await world.create()).snapshot.written.blocks > 0)
+  assert.deepEqual(await world.restore(), { pins: 22, unrestored: [] })
+})
+
+test('a run that is interrupted, or finds the target full, makes no snapshot, and the next one stores no block twice', async () => {
+  using world = new World()
+  world.trees(10)
+  const stop = new AbortController()
+  let reads = 0
+  world.saved.before = call => void (call === 'readBlocks' && ++reads === 3 && stop.abort(new Error('Ctrl-C')))
+  await assert.rejects(world.create({ signal: stop.signal }), /Ctrl-C/)
+  let packs = 0
+  const full = world.target.through(refusing('full', ({ verb, name }) => verb === 'put' && name.startsWith('packs/') && ++packs > 2))
+  await assert.rejects(world.create({ target: full }), /full/)
+  assert.deepEqual(await world.machine.list(world.target), [])
+  const { snapshot } = await world.create()
+  assert.ok(snapshot.isComplete && snapshot.written.blocks < 60)
+  assert.equal((await world.machine.check(world.target)).blocks, 90)
+  const stored = Buffer.concat(world.target.names('packs/').map(name => world.target.bytesOf(name)))
+  for (const bytes of world.content.blocks.values()) assert.equal(stored.indexOf(bytes), stored.lastIndexOf(bytes))
+})
+
+test('a pin that is lost, and one that is not fetched yet, make the snapshot incomplete, and are told apart', async () => {
+  using world = new World()
+  const { content, saved } = world
+  const [gone, never] = [content.leaf('gone'), content.leaf('never')]
+  const lost = world.pin(content.node([gone]), {}, [gone])
+  saved.copies.set(`${former} ${lost}`, 'pin_error')
+  world.pin(never, {}, [never])
+  world.trees(2)
+  const { snapshot, unsaved } = await world.create()
+  assert.deepEqual(Object.fromEntries(unsaved), { [lost]: 'absent', [never]: 'fetching' })
+  assert.deepEqual([snapshot.state, snapshot.pins, snapshot.missingPins], ['incomplete', 4, 2])
+  assert.equal((await world.create()).snapshot.missingPins, 2, 'the next run does not take them for saved')
+
+  const { pins, unrestored } = await world.restore()
+  assert.deepEqual([pins, Object.fromEntries(unrestored)], [2, { [lost]: 'incomplete', [never]: 'incomplete' }])
+  assert.deepEqual([world.fresh.pins.size, world.fresh.searched], [2, []])
+  assert.equal((await world.restore({ pinsIncomplete: true })).pins, 2)
+  assert.equal(world.fresh.pins.size, 4)
+})
+
+test('a pin that arrives during the run is saved; one that is unpinned or denied is left out of a complete snapshot', async () => {
+  using world = new World()
+  const { content, saved } = world
+  const [late, unpinned, banned] = [content.leaf('late'), content.leaf('unpinned'), content.leaf('banned')]
+  const denied = world.pin(content.node([banned]))
+  world.pin(unpinned)
+  world.pin(late, {}, [late])
+  saved.denied.add(banned)
+  let polls = 0
+  saved.before = call => {
+    if (call === 'readBlocks') saved.pins.delete(unpinned) && saved.blocks.of(former).delete(unpinned)
+    if (call !== 'statuses' || ++polls !== 2) return
+    saved.blocks.of(former).set(late, Buffer.alloc(200, 'late '))
+    saved.copies.set(`${former} ${late}`, 'pinned')
+  }
+  const { snapshot, unsaved } = await world.create()
+  assert.deepEqual(Object.fromEntries(unsaved), { [unpinned]: 'unpinned', [denied]: 'denied' })
+  assert.deepEqual([snapshot.state, snapshot.pins, saved.read.includes(banned)], ['complete', 1, false])
+})
+
+test('what a garbage collection takes before it is pinned is sent again', async () => {
+  using world = new World()
+  const cids = world.trees(30)
+  await world.create()
+  const { fresh } = world
+  let imports = 0
+  fresh.before = call => void (call === 'importPins' && ++imports === 1 && fresh.collect())
+  assert.deepEqual(await world.restore(), { pins: 30, unrestored: [] })
+  assert.ok(fresh.searched.length > 0 && cids.every(cid => fresh.isPinned(cid)))
+})
+
+test('content that never stays until it is pinned is not reported as restored', async () => {
+  using world = new World()
+  const [cid] = world.trees(1)
+  await world.create()
+  const { fresh } = world
+  const { writeBlocks } = fresh.api
+  fresh.api.writeBlocks = (...given) => writeBlocks(...given).finally(() => fresh.collect())
+  assert.deepEqual(await world.restore(), { pins: 0, unrestored: [[cid, 'failed']] })
+})
+
+test('a pin of the running cluster that waits for its lost content gets it on its own holder, at once', async () => {
+  using world = new World()
+  const [cid] = world.trees(1) as [Cid]
+  await world.create()
+  const pin = { ...examplePin, cid, name: 'renamed', allocations: [b] }
+  world.fresh.add(pin)
+  const startMs = world.clock.monotonicMs()
+  assert.deepEqual(await world.restore(), { pins: 1, unrestored: [] })
+  assert.deepEqual([world.fresh.pins.get(cid), world.fresh.blocks.of(a).size, world.clock.monotonicMs()], [pin, 0, startMs])
+})
+
+test('a direct pin of the running cluster is not taken for its whole tree', async () => {
+  using world = new World()
+  const [cid] = world.trees(1) as [Cid]
+  await world.create()
+  world.fresh.add({ ...examplePin, cid, mode: 'direct', maxDepth: 0, allocations: [a] })
+  assert.deepEqual(await world.restore(), { pins: 0, unrestored: [[cid, 'failed']] })
+})
+
+test('an interrupted restore goes on in the Kubos that have the blocks, whatever their free space is by then', async () => {
+  using world = new World()
+  world.trees(10)
+  await world.create()
+  const { fresh } = world
+  fresh.before = call => assert.notEqual(call, 'importPins', 'killed')
+  await assert.rejects(world.restore(), /killed/)
+  fresh.before = () => {}
+  fresh.peers.reverse()
+  assert.equal((await world.restore()).pins, 10)
+  assert.equal(fresh.written.length, 90)
+})
+
+test('if one Kubo fails the other takes its pins, and if all fail the restore says why', async () => {
+  using world = new World()
+  world.trees(20)
+  await world.create()
+  let failing = [a, b]
+  world.fresh.before = (call, peer) => {
+    if (call === 'writeBlocks' && failing.includes(peer as PeerId)) throw new ClusterError({ code: 'refused' }, 'no space left on device')
+  }
+  await assert.rejects(world.restore(), /no Kubo can take the content: .*no space left/)
+  failing = [a]
+  assert.deepEqual(await world.restore(), { pins: 20, unrestored: [] })
+  assert.deepEqual([world.fresh.blocks.of(a).size, world.fresh.searched], [0, []])
+})
+
+test('an expired pin is named and sends nothing, unless the cluster has renewed it', async () => {
+  using world = new World()
+  const expireAt = world.clock.wallMs() + dayMs / 2
+  const [expired, renewed] = ['expired', 'renewed'].map(name => world.pin(world.content.leaf(name), { expireAt })) as [Cid, Cid]
+  await world.create()
+  world.fresh.add({ ...examplePin, cid: renewed, allocations: [a] })
+  assert.deepEqual(await world.restore(), { pins: 1, unrestored: [[expired, 'expired']] })
+  assert.deepEqual(world.fresh.written, [renewed])
+})
+
+test('an earlier snapshot does not bring back what a later one has denied', async () => {
+  using world = new World()
+  const banned = world.content.leaf('banned')
+  const cid = world.pin(world.content.node([banned]))
+  const { snapshot } = await world.create()
+  world.saved.pins.clear()
+  world.saved.state = { ...world.saved.state, denyRules: [{ cid: banned, reason: 'court', createdAt: 1_000, createdBy: '' }] }
+  await world.create()
+  assert.deepEqual(await world.restore({ id: snapshot.id }), { pins: 0, unrestored: [[cid, 'denied']] })
+  assert.ok(!world.fresh.written.includes(banned) && world.fresh.pins.size === 0)
+})
+
+test('a dry run names what the backup lacks, reads no pack, and changes nothing', async () => {
+  using world = new World()
+  const never = world.content.leaf('never')
+  world.pin(never, {}, [never])
+  world.trees(3)
+  await world.create()
+  world.target.calls.length = 0
+  assert.deepEqual(await world.restore({ isTrial: true }), { pins: 3, unrestored: [[never, 'incomplete']] })
+  assert.deepEqual([world.fresh.pins.size, world.fresh.written], [0, []])
+  assert.ok(!world.target.calls.some(({ verb, name }) => verb === 'get' && name.startsWith('packs/')))
+})
+
+test('one small pin costs one range request', async () => {
+  using world = new World()
+  world.trees(10)
+  const small = world.pin(world.content.leaf('small'))
+  await world.create()
+  world.target.calls.length = 0
+  assert.equal((await world.restore({ cids: [small] })).pins, 1)
+  const reads = world.target.calls.filter(({ verb, name }) => verb === 'get' && name.startsWith('packs/'))
+  assert.deepEqual(
+    reads.map(({ range = [0, 0] }) => range[1] - range[0]),
+    [201]
+  )
+})
+
+test('a sharded pin of ipfs-cluster comes back with its shards, and not without them', async () => {
+  using world = new World()
+  const { content } = world
+  const leaves = [content.leaf('one'), content.leaf('two')]
+  const root = content.node(leaves)
+  const shards = [leaves.slice(0, 1), [...leaves.slice(1), root]].map(links =>
+    world.pin(content.node(links), { type: 'shard-pin', maxDepth: 1 })
+  )
+  const reference = world.pin(content.node(shards), { type: 'clusterdag-pin', mode: 'direct', maxDepth: 0, allocations: [] })
+  world.pin(root, { type: 'meta-pin', name: 'big', reference, allocations: [] })
+  world.trees(1)
+  assert.ok((await world.create()).snapshot.isComplete)
+  assert.deepEqual(await world.restore({ prefix: 'big' }), { pins: 0, unrestored: [[root, 'incomplete']] })
+  assert.deepEqual(await world.restore({ cids: [root] }), { pins: 4, unrestored: [] })
+  assert.ok(shards.every(cid => world.fresh.isPinned(cid)) && world.fresh.pins.has(root))
+})
+
+test('the snapshot is the latest that fits the time, the prefix or the CID, and has pins', async () => {
+  using world = new World()
+  const removed = world.pin(world.content.leaf('removed'), { name: 'ann/1' })
+  const made = async (prefix = '') => (await world.create({ prefix })).snapshot
+  const first = await made()
+  world.saved.pins.clear()
+  world.pin(world.content.leaf('kept'), { name: 'ann/2' })
+  const [second, ofAnn] = [await made(), await made('ann/')]
+  world.saved.pins.clear()
+  const empty = await made()
+  const choices = [{}, { prefix: 'ann/' }, { prefix: 'a' }, { at: second.time - 1 }, { cids: [removed] }, { id: empty.id }]
+  const chosen = []
+  for (const choice of choices) chosen.push(await world.choose(choice))
+  assert.deepEqual(
+    chosen,
+    [second, ofAnn, second, first, first, empty].map(({ id }) => id)
+  )
+  await assert.rejects(world.choose({ at: first.time - 1 }), /no snapshot of that time/)
+  await assert.rejects(world.choose({ id: 'other' }), /no snapshot other/)
+  await assert.rejects(world.choose({ cids: [world.content.leaf('unknown')] }), /no snapshot has a pin of/)
+  await assert.rejects(world.restore({ prefix: 'bob/' }), /no pin of the snapshot .* begins with bob\//)
+})

@@ -1,0 +1,137 @@
+/**
+ * As much of a cluster as a backup and a restore use, with the habits of Kubo that matter to them: it pins only what is whole, a pin that
+ * waits is not woken by written blocks, and a collection takes whatever has no pin.
+ */
+import type { ClusterApi } from '../../src/api.ts'
+import { blockCid } from '../../src/content/blocks/cids.ts'
+import { linksOf } from '../../src/content/blocks/links.ts'
+import { emptied, type SavedState, savedPages } from '../../src/content/saved-state.ts'
+import { ClusterError } from '../../src/errors.ts'
+import { cidBytes } from '../../src/text/codec.ts'
+import type { Cid, Overview, PeerId, PeerStatus, Pin, PinStatus, Status } from '../../src/types.ts'
+import { MemoryBlocks } from './memory-blocks.ts'
+import { streamOf } from './stream.ts'
+
+type Call = 'readBlocks' | 'writeBlocks' | 'importPins' | 'statuses' | 'restoreState'
+
+export class ContentCluster {
+  readonly peers = ['a', 'b'] as PeerId[]
+  readonly pins = new Map<Cid, Pin>()
+  readonly denied = new Set<Cid>()
+  readonly blocks = new MemoryBlocks(cid => this.denied.has(cid))
+  /** By `${peer} ${cid}`. */
+  readonly copies = new Map<string, Status>()
+  readonly read: Cid[] = []
+  readonly written: Cid[] = []
+  /** Pins that a Kubo has begun without their content. */
+  readonly searched: Cid[] = []
+  state: SavedState = emptied({ origins: ['cluster'], takenAt: 0, prefix: '' })
+  /** Called before these calls. It may throw. */
+  before: (call: Call, peer?: PeerId) => void = () => {}
+
+  readonly api: Pick<ClusterApi, Call | 'overview' | 'saveState' | 'exportState' | 'allocation' | 'findBlocks' | 'cancel' | 'recover'> = {
+    overview: async () => {
+      const peers = this.peers.map(id => ({ id, name: id, role: 'follower', kuboError: '', freeBytes: 1e9 }))
+      return { clusterId: 'cluster', peers } as unknown as Overview // the rest is not read
+    },
+    saveState: () => streamOf(savedPages(this.state)),
+    restoreState: async ({ denyRules }) => {
+      this.before('restoreState')
+      for (const { cid } of denyRules) this.denied.add(cid)
+      return []
+    },
+    exportState: async () => ({
+      index: 1,
+      pins: streamOf([...this.pins.values()].sort((one, other) => Buffer.compare(cidBytes(one.cid), cidBytes(other.cid))))
+    }),
+    allocation: async cid => this.pins.get(cid) ?? Promise.reject(new ClusterError({ code: 'not_pinned', cid }, 'not pinned')),
+    importPins: (pins, { isTrial = false } = {}) => this.#import(pins, isTrial),
+    statuses: ({ cids = [] } = {}) => {
+      this.before('statuses')
+      return streamOf(cids.map(cid => this.#statusOf(cid)))
+    },
+    cancel: async cid => {
+      for (const peer of this.#holders(cid))
+        if (this.copies.get(`${peer} ${cid}`) === 'pinning') this.copies.set(`${peer} ${cid}`, 'pin_error')
+      return this.#statusOf(cid)
+    },
+    recover: async cid => {
+      for (const peer of this.#holders(cid)) if (this.copies.get(`${peer} ${cid}`) === 'pin_error') this.#attempt(peer, cid)
+      return this.#statusOf(cid)
+    },
+    readBlocks: wanted => {
+      this.before('readBlocks')
+      const items = this.blocks.read(wanted)
+      this.read.push(...items.flatMap(item => ('bytes' in item ? item.cid : [])))
+      return streamOf(items)
+    },
+    findBlocks: (cids, { peer } = {}) => streamOf(this.blocks.find(peer as PeerId, cids)),
+    writeBlocks: async (blocks, { peer } = {}) => {
+      this.before('writeBlocks', peer)
+      this.written.push(...blocks.map(({ cid }) => cid))
+      return this.blocks.write(peer as PeerId, blocks)
+    }
+  }
+
+  /** Agrees on a pin, whose holders begin at once. */
+  add(pin: Pin): void {
+    this.pins.set(pin.cid, pin)
+    for (const peer of this.#holders(pin.cid)) this.#attempt(peer, pin.cid)
+  }
+
+  collect(): void {
+    for (const peer of this.peers) {
+      const pinned = [...this.pins.values()].filter(({ cid }) => this.copies.get(`${peer} ${cid}`) === 'pinned')
+      const kept = new Set(pinned.flatMap(pin => this.#blocksOf(peer, pin)))
+      for (const cid of this.blocks.of(peer).keys()) if (!kept.has(cid)) this.blocks.of(peer).delete(cid)
+    }
+  }
+
+  isPinned(cid: Cid): boolean {
+    return this.peers.some(peer => this.copies.get(`${peer} ${cid}`) === 'pinned')
+  }
+
+  async *#import(pins: AsyncIterable<Pin>, isTrial: boolean) {
+    this.before('importPins')
+    const fresh = (await Array.fromAsync(pins)).filter(({ cid }) => !this.pins.has(cid))
+    if (!isTrial) for (const pin of fresh) this.add(pin)
+    yield { pins: fresh.length, added: fresh.length, replaced: 0, unchanged: 0, done: true }
+  }
+
+  #attempt(peer: PeerId, cid: Cid): void {
+    const isWhole = this.#blocksOf(peer, this.pins.get(cid) as Pin).every(block => this.blocks.of(peer).has(block))
+    if (!isWhole) this.searched.push(cid)
+    this.copies.set(`${peer} ${cid}`, isWhole ? 'pinned' : 'pinning')
+  }
+
+  #blocksOf(peer: PeerId, { cid: root, mode }: Pin): readonly Cid[] {
+    const cids = [blockCid(root)]
+    for (const cid of mode === 'direct' ? [] : cids) {
+      const bytes = this.blocks.of(peer).get(cid)
+      if (bytes !== undefined) cids.push(...linksOf({ cid, bytes }))
+    }
+    return cids
+  }
+
+  #holders(cid: Cid): readonly PeerId[] {
+    const pin = this.pins.get(cid)
+    if (pin === undefined || pin.type === 'meta-pin') return []
+    return this.peers.filter(peer => pin.allocations.length === 0 || pin.allocations.includes(peer))
+  }
+
+  #statusOf(cid: Cid): PinStatus {
+    const copyOf = (peer: PeerId) => {
+      const status = this.copies.get(`${peer} ${cid}`) ?? 'remote'
+      return { peerName: peer, status: this.pins.has(cid) ? status : 'unpinned', error: '', progress: null } as unknown as PeerStatus // the rest is not read
+    }
+    return {
+      cid,
+      name: '',
+      allocations: [],
+      origins: [],
+      created: 0,
+      metadata: {},
+      peers: new Map(this.peers.map(peer => [peer, copyOf(peer)]))
+    }
+  }
+}
