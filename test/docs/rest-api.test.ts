@@ -71,6 +71,7 @@ test('the examples have the fields that the API answers with', async () => {
   await cluster.addToken('site', { prefix: 'site/' })
   await cluster.addToken('freespace', { prefix: 'freespace/' })
   await cluster.publish('books')
+  await Array.fromAsync(cluster.setName('books', testCid(4), { domains: ['books.example'] }))
   await cluster.pin(testCid(2))
   await fetch(`${server.url}/pins/${testCid(2)}`, { method: 'DELETE', headers })
   await cluster.deny(testCid(3), { reason: 'phishing' })

@@ -62,4 +62,8 @@ test('from an empty machine to a site with HTTPS', {
       assert.ok(said.includes(expected), `${text}${said}`)
     }
   }
+
+  await host.kill()
+  await host.start({ ...variables, CLUSTER_GATEWAY_PUBLICURL: 'https://example.net' })
+  assert.match(await run('flotilla name show books'), /open +https:\/\/example\.net\/ipns\/k51.*books\.example\. +CNAME +example\.net\./s)
 })

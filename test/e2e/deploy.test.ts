@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import type { FlotillaClient } from '../../src/client.ts'
+import { type DeploySource, deploy } from '../../src/http/deploy.ts'
 import { testCid } from '../support/cids.ts'
 import { answeredOnTerminal, bin, start } from '../support/command.ts'
 import { killOnExit } from '../support/kill-on-exit.ts'
@@ -91,6 +92,24 @@ test('a deploy leaves a pin of the same content as it is', async () => {
   const { cid, addresses } = await deployed(file, '--name', 'data')
   assert.deepEqual(await requestsFor(cid), ['mine', 'data'])
   assert.equal(await (await fetch(addresses.at(-1))).text(), 'a,b')
+  assert.match((await flotilla('name', 'set', 'table', cid)).out, /^table: version 1 is live/)
+  assert.deepEqual(await requestsFor(cid), ['mine', 'data', 'table'])
+})
+
+test('a deploy that ends between its upload and the switch leaves no pin and no trash', async () => {
+  const stop = new AbortController()
+  const before = await cluster.agreed(0)
+  const source: DeploySource = {
+    bytes: 5,
+    async upload(options) {
+      const [root] = await client.upload([new File(['lost!'], 'a')], options)
+      assert.deepEqual(await requestsFor(root?.cid ?? assert.fail()), ['cut, expires'])
+      stop.abort(new Error('stopped'))
+      return root
+    }
+  }
+  await assert.rejects(deploy(client, 'cut', source, { signal: stop.signal }), { message: 'stopped' })
+  assert.deepEqual([await cluster.agreed(0), await Array.fromAsync(client.trash())], [before, []])
 })
 
 test('bad input gets one sentence before any upload, and changes nothing', async () => {
@@ -137,12 +156,12 @@ test('a call that is interrupted or killed while it waits for copies leaves no n
 test('a customer deploys and rolls back under its prefix and within its quota, and binds no domain', async () => {
   const FLOTILLA_TOKEN = (await client.addToken('ann', { prefix: 'ann/', pinsMax: 2 })).token.reveal()
   const ann = (...words: string[]) => start([...words, '--host', cluster.peer(0).rest], { FLOTILLA_TOKEN })
-  const deploy = async (text: string, ...words: string[]) =>
+  const publish = async (text: string, ...words: string[]) =>
     ann('deploy', await folderWith('ann', { 'index.html': text }), '--name', 'shop', ...words)
-  assert.match((await deploy('1', '--domain', 'ann.example')).err, /^flotilla: only an administrator can change the domains/)
-  assert.match((await deploy('1', '-m', `${'ä'.repeat(101)}\n\nbody`)).out, /^ann\/shop: version 1 is live/)
-  assert.match((await deploy('2')).out, /version 2 is live/)
-  assert.match((await deploy('3')).err, /allows 2 pins/)
+  assert.match((await publish('1', '--domain', 'ann.example')).err, /^flotilla: only an administrator can change the domains/)
+  assert.match((await publish('1', '-m', `${'ä'.repeat(101)}\n\nbody`)).out, /^ann\/shop: version 1 is live/)
+  assert.match((await publish('2')).out, /version 2 is live/)
+  assert.match((await publish('3')).err, /allows 2 pins/)
   assert.match((await ann('name', 'rollback', 'shop')).out, /version 1 is live/)
   assert.match((await ann('name', 'history', 'shop')).out, /\n +2 +kept .* ann .*\n +1 +current .* ä{98}…\n$/)
   assert.match((await ann('name', 'ls')).out, /^NAME .*\nann\/shop .*\n$/)
