@@ -6,6 +6,7 @@
 import { ClusterError, invalid } from '../../src/errors.ts'
 import { importProgressJson } from '../../src/json/import.ts'
 import { withoutLogin } from '../../src/secret.ts'
+import { parseDuration } from '../../src/text/codec.ts'
 import type { ImportOptions, ImportProgress } from '../../src/types.ts'
 import { command } from '../command.ts'
 import { environment, textIn } from '../config/environment.ts'
@@ -15,10 +16,13 @@ import { warnIfIndirect } from '../input-items.ts'
 import { counted, noteLine, ProgressLine, printJson, printLine } from '../output.ts'
 import { remotePins } from './import-remote.ts'
 import { type ImportSource, importSource, type SourceNotes } from './import-source.ts'
+import type { Rescue } from './rescue.ts'
 
 interface ImportCall extends CommonOptions {
   readonly file?: string | undefined
   readonly from?: string | undefined
+  readonly contentFrom?: readonly string[] | undefined
+  readonly contentTimeout?: string | undefined
   readonly dryRun?: boolean | undefined
   readonly offline: boolean
   readonly keep: boolean
@@ -40,6 +44,13 @@ export const importCommand = command({
           'Address to read the pins from: REST API of flotilla or ipfs-cluster, RPC API of a Kubo (http://10.0.0.1:5001), or pinning service. ' +
           'Login: FLOTILLA_FROM_AUTH=user:password, or a token'
       })
+      .option('content-from', {
+        type: 'string',
+        array: true,
+        nargs: 1,
+        describe: 'URL of an HTTP gateway from which this command fetches the content; can be repeated'
+      })
+      .option('content-timeout', { type: 'string', nargs: 1, describe: 'How long to wait for a silent gateway [default: 30s]' })
       .option('dry-run', { type: 'boolean', default: false, describe: 'Show what would change, and change nothing' })
       .option('offline', {
         type: 'boolean',
@@ -65,12 +76,18 @@ export const importCommand = command({
       .example('$0 state import --file pins.ndjson', 'pins that are not in the file stay; can be run again if it was interrupted')
       .example('ipfs-cluster-service state export | $0 state import', 'move from ipfs-cluster')
       .example('$0 state import --from http://127.0.0.1:5001', 'the pins of a Kubo, with their names')
+      .example(
+        '$0 state import --file pins.csv --content-from https://gateway.example',
+        'the pins with their content, from a host that closes'
+      )
       .epilogue(
         'A file can be an export, JSON, a list with one CID a line, the output of "ipfs pin ls --names", or a table with the columns cid and name; ' +
           'also compressed by gzip. All of it is checked before the first pin is imported.'
       ),
   async handler(options) {
     const wanted = importOptionsOf(options)
+    await using rescue = await rescueOf(options)
+    await rescue?.requireGateway()
     await using source = await sourceOf(options)
     if (source.notes.isList && options.replaceAll) throw invalid('a list of CIDs has no expiry times: leave out --replace-all')
     // A list of CIDs has no names, metadata and copies, so it must not reset those of existing pins.
@@ -90,6 +107,7 @@ export const importCommand = command({
       return
     }
     await using client = connect(options)
+    if (rescue !== undefined && !options.dryRun) return await rescue.run(client, source, { ...asked, json: options.json })
     await showProgress(source.bytes ? client.importBytes(source.bytes, asked) : client.importPins(source.pins, asked), source, options)
   }
 })
@@ -110,6 +128,18 @@ function importOptionsOf({ keep, replaceAll, replicationMin, replicationMax, dry
     ...(replicationMin !== undefined && { replicationMin }),
     ...(replicationMax !== undefined && { replicationMax })
   }
+}
+
+async function rescueOf({ contentFrom = [], contentTimeout, offline }: ImportCall): Promise<Rescue | undefined> {
+  if (contentFrom.length === 0) {
+    if (contentTimeout !== undefined) throw invalid('--content-timeout needs --content-from')
+    return undefined
+  }
+  if (offline) throw invalid('--content-from needs a running cluster: leave out --offline')
+  const timeoutMs = parseDuration(contentTimeout ?? '30s')
+  if (timeoutMs < 100 || timeoutMs > 86_400_000) throw invalid('--content-timeout is between 100ms and 24h')
+  const { Rescue } = await import('./rescue.ts')
+  return new Rescue(contentFrom, { timeoutMs })
 }
 
 function sourceOf({ file, from }: ImportCall): Promise<ImportSource> {

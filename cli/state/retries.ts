@@ -19,10 +19,10 @@ interface RetryOptions {
 }
 
 /** Without `Retry-After` these take four minutes, which outlasts a limit per minute and a restart. */
-const attemptsMax = 10
+export const attemptsMax = 10
 const firstWaitMs = 1_000
-const waitMsMax = 60_000
-const retryAfterMsMax = 3_600_000
+export const waitMsMax = 60_000
+export const retryAfterMsMax = 3_600_000
 
 /**
  * @returns the first reply that is neither 429 nor a transient 5XX
@@ -57,7 +57,7 @@ export function statusText(status: number): string {
 }
 
 /** Seconds or a date; 0 if the header is missing or invalid. @see https://www.rfc-editor.org/rfc/rfc9110#field.retry-after */
-function retryAfterMs({ headers }: Reply): number {
+export function retryAfterMs({ headers }: Pick<Reply, 'headers'>): number {
   const text = String(headers['retry-after'] ?? '').trim()
   if (/^\d+(\.\d+)?$/.test(text)) return Number(text) * 1_000
   // The clock of the server may differ from this one.

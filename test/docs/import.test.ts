@@ -16,7 +16,7 @@ const root = resolve(import.meta.dirname, '../..')
 test('the page of imports works as it stands', async () => {
   const page = await readFile(join(root, 'docs/import.md'), 'utf8')
   const commands = [...page.matchAll(/^```sh\n([\s\S]*?)^```$/gm)].flatMap(([, block = '']) => block.trim().split('\n'))
-  assert.equal(commands.length, 8)
+  assert.equal(commands.length, 9)
   const [cluster, other] = [new MemoryCluster(), new MemoryCluster()]
   await using server = await openTestServer(cluster)
   await using otherServer = await openTestServer(other)
@@ -36,6 +36,7 @@ test('the page of imports works as it stands', async () => {
         .replace('flotilla', `"${process.execPath}" "${join(root, 'cli/bin.js')}"`)
         .replace('http://10.0.0.1:5001', kubo.api)
         .replace('http://10.0.0.2:9094', otherServer.url)
+        .replace('https://gateway.example', otherServer.url)
         .replace('https://pinning.example/psa', service.url)
       await new Promise<void>((done, fail) =>
         execFile('sh', ['-c', script], { cwd: folder, env }, (error, _out, err) => (error ? fail(new Error(`${command}: ${err}`)) : done()))

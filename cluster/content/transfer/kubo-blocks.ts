@@ -10,6 +10,7 @@ import { field, object } from '../../../src/json/fields.ts'
 import { choice, cid, count, list } from '../../../src/json/values.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, Limit, type Tasks } from '../../../src/runtime/lifetime.ts'
+import { Watchdog } from '../../../src/runtime/watchdog.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import type { BlockBatches } from '../../kubo/block-batches.ts'
 import type { Carrier } from '../../net/carrier.ts'
@@ -40,7 +41,6 @@ const requestJson = object<BlockRequest>({
 })
 /** Time for the next item. A write has only one, after Kubo has synced thousands of files. */
 export const silenceMs = { read: 25_000, find: 25_000, write: 240_000 } as const
-const silenceTicks = 5
 
 export class KuboBlocks {
   readonly #parts: KuboBlocksParts
@@ -67,18 +67,11 @@ export class KuboBlocks {
     const { self, clock } = this.#parts
     const ms = silenceMs[request.action]
     using limit = new Limit([signal])
-    let ticks: number | undefined = 0
-    using _timer = clock.every(ms / silenceTicks, () => {
-      if (ticks !== undefined && ++ticks >= silenceTicks)
-        limit.abort(new ClusterError({ code: 'timeout' }, `no answer for ${ms / 1_000} s`))
-    })
+    using watchdog = new Watchdog(clock, ms, () => limit.abort(new ClusterError({ code: 'timeout' }, `no answer for ${ms / 1_000} s`)))
     try {
-      const items = peer === self ? this.#local(request, blocks, limit.signal) : this.#remote(peer, [request, ...blocks], limit.signal)
-      for await (const item of items) {
-        ticks = undefined
-        yield item
-        ticks = 0
-      }
+      yield* watchdog.watch(
+        peer === self ? this.#local(request, blocks, limit.signal) : this.#remote(peer, [request, ...blocks], limit.signal)
+      )
     } catch (error) {
       throw limit.signal.aborted ? limit.signal.reason : error
     }

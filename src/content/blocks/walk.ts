@@ -6,6 +6,7 @@
 import { ClusterError, messageOf } from '../../errors.ts'
 import { type Clock, systemClock } from '../../runtime/clock.ts'
 import { type Abortable, Limit, unlessAborted } from '../../runtime/lifetime.ts'
+import { Watchdog } from '../../runtime/watchdog.ts'
 import type { Cid } from '../../types.ts'
 import { Frontier, type OpenBlock, type Root, type RootOutcome } from './frontier.ts'
 import { examine } from './links.ts'
@@ -46,7 +47,6 @@ const heldBytesMax = 4 << 20
 /** Calls in a row that fail without a block, after which a source is dropped. */
 const failuresMax = 3
 const defaultSilenceMs = 120_000
-const silenceTicks = 4
 
 /**
  * Yields each root once it is decided, in any order. Roots are read as they are needed, so memory grows neither with their number nor
@@ -243,9 +243,7 @@ class WatchedCall implements Disposable {
   readonly #signal: AbortSignal
   readonly #limit: Limit
   readonly #items: AsyncGenerator<Block | MissingBlock, void, undefined>
-  readonly #timer: Disposable | undefined
-  /** `undefined` while nobody waits for the source. */
-  #ticks: number | undefined
+  readonly #watchdog: Watchdog
 
   constructor(
     source: BlockSource,
@@ -255,32 +253,25 @@ class WatchedCall implements Disposable {
     const limit = new Limit([signal])
     this.#signal = signal
     this.#limit = limit
-    this.#items = (async function* () {
-      yield* source.read(wanted, { ahead, signal: limit.signal })
-    })()
-    const tick = () => {
-      if (this.#ticks === undefined || ++this.#ticks <= silenceTicks) return
+    this.#watchdog = new Watchdog(clock, silenceMs, () =>
       limit.abort(new ClusterError({ code: 'timeout' }, `${name} has sent nothing for ${Math.round(silenceMs / 1_000)} s`))
-    }
-    this.#timer = Number.isFinite(silenceMs) ? clock.every(silenceMs / silenceTicks, tick) : undefined
+    )
+    this.#items = this.#watchdog.watch(source.read(wanted, { ahead, signal: limit.signal }))
   }
 
   /** `undefined` at the end, also after a `failure`. */
   async next(): Promise<Block | MissingBlock | undefined> {
-    this.#ticks = 0
     try {
       return (await unlessAborted(this.#items.next(), this.#limit.signal)).value ?? undefined
     } catch (error) {
       this.#signal.throwIfAborted()
       this.failure = { error, isSilent: this.#limit.signal.aborted }
       return undefined
-    } finally {
-      this.#ticks = undefined
     }
   }
 
   [Symbol.dispose](): void {
-    this.#timer?.[Symbol.dispose]()
+    this.#watchdog[Symbol.dispose]()
     this.#limit.abort(callEnded)
     this.#limit[Symbol.dispose]()
     // Not awaited: a source that hangs may ignore its signal too.
