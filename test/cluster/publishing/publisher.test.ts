@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SigningKey } from '../../../cluster/published/keys.ts'
 import { Publisher, type PublisherParts } from '../../../cluster/publishing/publisher.ts'
+import { decodeOperation, encodeResult } from '../../../cluster/state/operations.ts'
 import { Tasks } from '../../../src/runtime/lifetime.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import { testCid } from '../../support/cids.ts'
@@ -51,4 +52,41 @@ test('a change does not wait because the last list took long', async () => {
   }
   const [first = 0, second = Number.POSITIVE_INFINITY] = builtAt
   assert.ok(second - first <= 31_000, `the second list came after ${second - first} ms`)
+})
+
+test('the first list after a restore waits for pins without content, and has a number above those of the lost cluster', async () => {
+  const clock = new ManualClock()
+  const signed: { readonly sequence: number; readonly pins: number }[] = []
+  const key = new SigningKey(SigningKey.newSeed())
+  const books = { name: 'books', prefix: '', metadata: {}, seed: key.secret, createdAt: -1, list: null }
+  let builds = 0
+  const parts = {
+    pinset: { publications: new Map([['books', books]]), backups: { lists: { restoredAt: clock.monotonicMs(), sequence: 5e9 } } },
+    builder: {
+      async *build() {
+        const isWhole = ++builds > 2
+        yield [testCid('list'), new Uint8Array()]
+        return { root: testCid('list'), pins: isWhole ? 2 : 1, bytes: 1, waiting: new Set(isWhole ? [] : [testCid('lost')]) }
+      }
+    },
+    consensus: {
+      async propose(data: Uint8Array) {
+        const operation = decodeOperation(data)
+        if (operation.type === 'publication' && operation.change.verb === 'list') signed.push(operation.change.list)
+        return { result: encodeResult({ status: 'done' }) }
+      }
+    },
+    blocks: { import: (blocks: AsyncIterable<unknown>) => Array.fromAsync(blocks) },
+    records: { keep: () => {}, changed: () => {} },
+    catalogue: { tidy: () => {}, of: () => ({ key }) },
+    pinner: { expect: async () => {}, settle: () => {} },
+    isLeader: () => true,
+    nowMs: clock.monotonicMs,
+    clock,
+    log: openLog({ level: 'silent', name: 'publisher' })
+  } as unknown as PublisherParts
+  await using tasks = new Tasks((_name, error) => assert.fail(error as Error))
+  tasks.spawn(clock, new Publisher(parts, { renewMs: 20_000 }).worker)
+  await clock.advanceUntil('the first list', () => signed.length > 0)
+  assert.deepEqual([signed[0]?.pins, signed[0]?.sequence], [2, 5e9 + 1])
 })
