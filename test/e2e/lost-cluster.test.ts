@@ -155,6 +155,9 @@ test('after the loss of all machines, a restore brings back files, tokens, a sit
   await until('the follower has the later list', async () => (await follower.status())?.pins === 4, slowMs)
   const last = await siteAt(old.first, id)
   await old.owned.disposeAsync()
+  let shortest = 4
+  const watcher = setInterval(async () => (shortest = Math.min(shortest, (await follower.status())?.listPins ?? shortest)), 100)
+  opened.defer(() => clearInterval(watcher))
 
   const next = await startCluster(etcd ? { CLUSTER_ETCD_ENDPOINTS: etcd.endpoints.join() } : {})
   opened.use(next.owned)
@@ -182,13 +185,8 @@ test('after the loss of all machines, a restore brings back files, tokens, a sit
   assert.equal((await siteAt(next.first, id)).text, 'first')
 
   const fresh = await upload(next.as(secrets.ann), 'fresh', randomBytes(100))
-  const listed = (await collect(next.as(secrets.ann).allocations())).map(({ cid }) => cid).filter(cid => cid !== fresh)
-  const hasFresh = async () => {
-    const held = await follower.pins()
-    assert.equal(listed.filter(cid => held.has(cid)).length, 3, 'the follower has dropped restored content')
-    return held.has(fresh)
-  }
-  await until('the follower takes a new pin by its old link', hasFresh, slowMs)
+  await until('the follower takes a new pin by its old link', async () => (await follower.pins()).has(fresh), slowMs)
+  assert.ok(shortest >= 3, `the follower was given a list of ${shortest} pins`)
 
   // A second restore, into what is now a running cluster.
   await next.admin.removeToken('bob')

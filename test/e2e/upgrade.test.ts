@@ -90,6 +90,7 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
     if (number < 2) await checkOwnersInMixedCluster(cluster, number, customers)
     if (number < 2)
       await assert.rejects(client.deny(testCid('denied'), { reason: 'a test' }), /can be denied once every member has a version/)
+    if (number < 2) await checkBackupsInMixedCluster(cluster, number)
     if (number < 2) await assert.rejects(client.checkName('books'), { code: 'older_peers' })
   }
   await until('removals go into the trash', async () => (await collect(first.trash({ limit: 1 }))).length > 0)
@@ -219,4 +220,16 @@ async function checkCopiesInMixedCluster(cluster: LocalCluster, step: number): P
     await until(`peer ${number} counts the pin without a provider`, async () => isCounted(await client.shortage()), 60_000)
   }
   await first.unpin(unavailable)
+}
+
+/** The state can be saved through a new peer; a restore and a report wait for the upgrade. The last peer is still old. */
+async function checkBackupsInMixedCluster(cluster: LocalCluster, number: number): Promise<void> {
+  await using client = cluster.client(number)
+  await using old = cluster.client(2)
+  const pages = await collect(client.saveState())
+  const page = pages.find(({ tokens }) => tokens.some(({ name }) => name === 'site')) ?? assert.fail('the token is not saved')
+  for (const call of [() => client.restoreState(page), () => client.expectBackups(null)])
+    await assert.rejects(call, /once every member has a version that knows of it: upgrade/)
+  for (const call of [() => collect(old.saveState()), () => old.restoreState(page)])
+    await assert.rejects(call, /has a version that does not know this call: upgrade it$/)
 }

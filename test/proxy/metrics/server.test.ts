@@ -42,6 +42,16 @@ test('pins that Kubo was asked for are counted under the names of ipfs-cluster, 
   assert.doesNotMatch(await new Metrics({ api: new MemoryCluster() }).text(), /pins_pin_add/)
 })
 
+test('the age of the last complete backup is absent until there is one', async () => {
+  const cluster = new MemoryCluster()
+  const overview = await cluster.overview()
+  const metrics = new Metrics({ api: cluster })
+  for (const ageMs of [null, 90_000]) {
+    cluster.overview = async () => ({ ...overview, backup: { completeAt: ageMs, ageMs, last: null, dueAt: null } })
+    assert.equal(/^flotilla_backup_age_seconds (.*)$/m.exec(await metrics.text())?.[1], ageMs === null ? undefined : '90')
+  }
+})
+
 test('followers of published pinsets are counted, but not before all have had time to report', async () => {
   const cluster = new MemoryCluster()
   const metrics = new Metrics({ api: cluster })
