@@ -17,7 +17,7 @@ import {
 } from '../../../src/content/saved-state.ts'
 import { currentVersion, parseDomain, pathOfVersion } from '../../../src/content/versioned-names.ts'
 import { ClusterError, invalid, isFault, tryParse } from '../../../src/errors.ts'
-import { linkText, publisherAddress, requirePublicationName } from '../../../src/publications.ts'
+import { linkText, requirePublicationName } from '../../../src/publications.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { Secret } from '../../../src/secret.ts'
 import { multihashOf } from '../../../src/text/codec.ts'
@@ -60,7 +60,8 @@ const stepsAtOnce = 16
 const indexWaitMs = 60_000
 /** Added to the time since the backup, in case the clock of the saved cluster was ahead. */
 const marginMs = 3_600_000
-const sequenceMax = 2 ** 52
+/** A restore skips no further, so that numbers are left for later records. */
+const sequenceMax = Number.MAX_SAFE_INTEGER - 2 ** 32
 
 /** One call. */
 export class Restoration {
@@ -172,12 +173,11 @@ export class Restoration {
     return 'not all pins of this cluster could be searched for it'
   }
 
-  #list({ key, ipns, sequence, ...options }: SavedList): Step['run'] {
+  #list({ key, ipns, sequence: _, ...options }: SavedList): Step['run'] {
     const { pinset } = this.#parts
     const { name, addresses } = options
     requirePublicationName(name)
-    addresses.forEach(publisherAddress)
-    const { secret: seed, id } = signerOf({ key, ipns, sequence })
+    const { secret: seed, id } = signerOf({ key, ipns })
     const operation = encodeOperation({ type: 'publication', change: { verb: 'add', publication: { ...options, seed, list: null } } })
     const run = async (): Promise<Outcome> => {
       const own = pinset.publications.get(name)
@@ -205,14 +205,14 @@ export class Restoration {
     if ((ipns === '') !== (tracking !== null)) throw invalid('it needs either a key or a source')
     if (saved.versions.some(({ number }) => number > saved.lastNumber) || (saved.current !== null && !currentVersion(saved)))
       throw invalid('its versions are not valid')
-    const signer = tracking ? undefined : signerOf({ key, ipns, sequence })
+    const signer = tracking ? undefined : signerOf({ key, ipns })
     // The saved cluster went on to sign records, on average far fewer than one a millisecond.
     const skipped = Math.max(0, nowMs() - this.#page.takenAt) + marginMs
     const name = {
       ...saved,
       id: signer?.id ?? null,
       key: signer ? new Secret(signer.secret) : null,
-      sequence: key ? (sequence ?? 0) + skipped : null
+      sequence: key ? raised(sequence ?? 0, skipped) : null
     }
     encodeOperation({ type: 'name', change: { label, basedOn: 0, name: { ...name, record: null, revision: 0 } }, operations: [] })
     return async () => {
@@ -255,7 +255,8 @@ export class Restoration {
     if (lists.every(({ name }) => pinset.publications.has(name))) return
     const restoredAt = nowMs()
     const saved = Math.max(...lists.map(({ sequence }) => sequence ?? 0))
-    const least = Math.max(saved + Math.ceil(Math.max(0, restoredAt - takenAt) / 1_000), Math.floor(restoredAt / 1_000)) + marginMs / 1_000
+    const skipped = Math.max(Math.ceil((restoredAt - takenAt) / 1_000), Math.floor(restoredAt / 1_000) - saved, 0)
+    const least = raised(saved, skipped + marginMs / 1_000)
     await ledger.change(row => ({ ...row, lists: { restoredAt, sequence: Math.max(least, row.lists?.sequence ?? 0) } }), this.#options)
   }
 
@@ -284,12 +285,15 @@ export class Restoration {
 }
 
 /** The saved key, or a new one. @throws ClusterError `invalid` */
-function signerOf({ key, ipns, sequence }: SavedSigner): { readonly secret: Uint8Array; readonly id: string } {
-  if ((sequence ?? 0) > sequenceMax) throw invalid('its sequence number is too high')
+function signerOf({ key, ipns }: Pick<SavedSigner, 'key' | 'ipns'>): { readonly secret: Uint8Array; readonly id: string } {
   const secret = key?.reveal() ?? SigningKey.newSeed()
   const id = tryParse(() => new SigningKey(secret).ipnsName)
   if (id === undefined || (key !== undefined && id !== ipns)) throw invalid('its key is damaged')
   return { secret, id }
+}
+
+function raised(sequence: number, skipped: number): number {
+  return Math.max(sequence, Math.min(sequence + skipped, sequenceMax))
 }
 
 function conflict(detail: string): Outcome {
