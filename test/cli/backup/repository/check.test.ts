@@ -175,15 +175,21 @@ test('a check of a sound backup writes nothing, and one that cannot record damag
   assert.equal((await w.machine.check(w.target.through(refusing('denied', ({ verb }) => verb === 'put')))).isRecorded, false)
 })
 
-test('a create that has relied on a block which a check finds damaged meanwhile makes no snapshot', async () => {
+test('a create fails if a check finds damage just before its manifest, which is not complete even where it cannot be deleted', async () => {
   using w = await world()
   using other = new Machine()
   w.damage(w.a)
-  const stalling = w.target.through(({ verb, name }) => verb === 'put' && name.endsWith('snapshot.json') && other.check(w.target))
+  for (const isAppendOnly of [false, true]) {
+    const target = w.target.copy()
+    const stalling = target.through(call => {
+      refusing('denied', ({ verb }) => verb === 'delete' && isAppendOnly)(call)
+      return call.verb === 'put' && call.name.endsWith('snapshot.json') && other.check(target)
+    })
 
-  await assert.rejects(w.machine.create(stalling, w.content, [w.a]), /found damaged during this backup/)
+    await assert.rejects(w.machine.create(stalling, w.content, [w.a]), /found damaged during this backup/)
 
-  assert.deepEqual(await other.states(w.target), ['damaged', 'complete'])
+    assert.deepEqual(await other.states(target), ['damaged', 'complete', ...(isAppendOnly ? ['unverified'] : [])])
+  }
 })
 
 test('the groups of --share hold every pack once, and a percentage about that many', () => {

@@ -200,16 +200,35 @@ test('if a prune dies before it can give way to a create, the next one saves the
 
 test('a prune that wakes up does not delete what a later create or prune has come to rely on', async () => {
   using w = await world()
+  const { machine, content } = w
+  for (const isPrunedAgain of [false, true]) {
+    const target = w.target.copy()
+    const sleeper = new Process(target, own => machine.prune(own, keepLast))
+    await sleeper.runUntil(({ verb, name }) => verb === 'delete' && name.startsWith('index/'))
+    const snapshot = await new Process(target, own => machine.create(own, content, [w.old])).finish()
+    if (isPrunedAgain) await new Process(target, own => machine.prune(own, {})).finish()
+
+    await sleeper.finish()
+
+    await assertWhole(target, content, [w.last.id, snapshot!.id])
+    assert.deepEqual(await machine.states(target), ['complete', 'complete'])
+  }
+})
+
+test('of two prunes that would each keep another copy of a block, the one that was suspended gives way', async () => {
+  using w = await world()
   const { machine, target, content } = w
-  const sleeper = new Process(target, own => machine.prune(own, keepLast))
-  await sleeper.runUntil(({ verb, name }) => verb === 'delete' && name.startsWith('index/'))
-  const snapshot = await new Process(target, own => machine.create(own, content, [w.old])).finish()
-  await new Process(target, own => machine.prune(own, {})).finish()
+  // The first has rewritten the sparse packs. Its clock is behind, so the second prefers the old copies, and deletes the new pack.
+  machine.clock.setWallMs(0)
+  const first = new Process(target, own => machine.prune(own, keepLast))
+  await first.runUntil(({ verb, name }) => verb === 'put' && name.startsWith('records/') && target.names('packs/1970').length > 0)
+  const second = new Process(target, own => machine.prune(own, keepLast))
+  await second.runUntil(({ verb, name }) => verb === 'put' && name.startsWith('packs/'))
+  await second.kill()
 
-  await sleeper.finish()
+  assert.equal(await first.finish(), undefined)
 
-  await assertWhole(target, content, [w.last.id, snapshot!.id])
-  assert.deepEqual(await machine.states(target), ['complete', 'complete'])
+  await assertWhole(target, content, [w.last.id])
 })
 
 test('a restore that is suspended at any request, while a prune moves its blocks, gets them all', async () => {
