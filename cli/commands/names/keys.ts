@@ -74,7 +74,7 @@ export const exportCommand = command({
   }
 })
 
-/** @throws ClusterError `invalid`, which does not repeat `file`: that may be the key itself */
+/** @throws ClusterError `invalid` */
 async function readKey(file: string): Promise<Uint8Array> {
   if (file === '-' && process.stdin.isTTY) throw invalid('a key is not read from a terminal: name its file, or use a pipe')
   let key = Buffer.alloc(0)
@@ -84,7 +84,9 @@ async function readKey(file: string): Promise<Uint8Array> {
       if (key.length > keyFileBytesMax) break
     }
   } catch (error) {
-    throw invalid(`the key file cannot be read: ${reasonOf(error, reasons)}`)
+    // The text may be the key itself, which is longer, and has no dot.
+    const named = file.length < 40 || file.includes('.') ? ` ${file}` : ''
+    throw invalid(`the key file${named} cannot be read: ${reasonOf(error, reasons)}`)
   }
   if (key.length === 0 || key.length > keyFileBytesMax)
     throw invalid(`the key file is ${key.length === 0 ? 'empty' : 'too long'}: expected the file that "ipfs key export" writes`)

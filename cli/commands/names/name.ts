@@ -108,7 +108,7 @@ const removeCommand = command({
       .epilogue('Without --delete-key the cluster keeps the key, so a later deploy under the same label has the same IPNS name.'),
   async handler({ name: given, deleteKey: forgetsKey, yes, ...options }) {
     const label = labelOf(given)
-    if (!yes && !canAsk()) throw invalid('this takes the site offline: add --yes to do it')
+    if (!yes && !canAsk()) throw invalid(`this takes ${label} offline: add --yes to do it`)
     await using client = connect(options)
     if (!yes) await confirm(removalQuestion(forgetsKey ? await client.name(label) : await existing(client, label), { label, forgetsKey }))
     const name = await client.removeName(label, { forgetsKey })
