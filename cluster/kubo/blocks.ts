@@ -86,11 +86,18 @@ export class Blocks {
     await send(true)
   }
 
-  /** Publishes a signed IPNS record. Kubo keeps it if the network does not take it. */
-  async putName(ipns: string, record: Uint8Array, { signal }: Abortable = {}): Promise<void> {
+  /**
+   * Publishes a signed IPNS record. Kubo keeps it if the network does not take it.
+   * @param options.isUnchecked Kubo does not first search the network for a later record, which takes as long as the put. That one still wins
+   */
+  async putName(
+    ipns: string,
+    record: Uint8Array,
+    { isUnchecked = false, signal }: { isUnchecked?: boolean } & Abortable = {}
+  ): Promise<void> {
     const options = { file: [record], bytesMax: answerBytesMax, signal: deadline(nameMs, signal) }
     try {
-      await this.#transport.bytes(`name/put?arg=${ipns}&allow-offline=true`, options)
+      await this.#transport.bytes(`name/put?arg=${ipns}&allow-offline=true&force=${isUnchecked}`, options)
     } catch (error) {
       if (!isUnknownCommand(error)) throw error
       await this.#transport.bytes(`routing/put?arg=/ipns/${ipns}&allow-offline=true`, options)

@@ -52,7 +52,7 @@ export function buildPublishing(core: Core, peers: PeersParts) {
   }
   const builder = new ListBuilder({ pinset, block, sizeOf, requireKubo: options => kubo.id(options), clock })
   const hasKubo = (peer: PeerId) => {
-    if (peer === self) return informer.identity.error === ''
+    if (peer === self) return (ipfs.tracker.kuboError || informer.identity.error) === ''
     const report = monitor.of(peer)?.report
     // COMPAT(0.2.0): peers of that version keep no records, except those of lists while they lead.
     return peers.roster.isAlive(peer) && report?.kuboError === '' && report.features?.includes('names')

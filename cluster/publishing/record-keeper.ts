@@ -55,7 +55,7 @@ interface Entry {
   record: KeptRecord
   /** The place of this peer among the keepers; -1 if it is none. */
   rank: number
-  /** Of the monotonic clock, both. */
+  /** Of the monotonic clock, both. 0: it has not been done yet. */
   putAtMs: number
   renewAfterMs: number
   putting: Limit | undefined
@@ -68,6 +68,8 @@ const puttersMax = 2
 /** A put into the public DHT takes tens of seconds. New records have as many more, so they do not wait for routine work. */
 const routinePutsMax = 8
 const newMs = 60_000
+/** Time for a Kubo that has just started to find the DHT. */
+const bootstrapMs = 120_000
 /** Doubles with each failure. A finding is reported from the second on, because a record takes a moment to spread. */
 const retryMs = 15_000
 const retryMsMax = 30 * 60_000
@@ -206,7 +208,9 @@ export class RecordKeeper {
   }
 
   #startPut(entry: Entry): void {
-    const { tasks, clock } = this.#parts
+    const { tasks, clock, peers } = this.#parts
+    // Without a third Kubo to check it, a first put may reach nobody unnoticed, as right after a start.
+    const isRepeated = entry.putAtMs === 0 && peers().length <= puttersMax
     tasks.run('put an ipns record', async signal => {
       using limit = new Limit([signal])
       this.#puts++
@@ -220,7 +224,7 @@ export class RecordKeeper {
       } finally {
         entry.failures = isWell ? 0 : entry.failures + 1
         const waitMs = Math.min(retryMs * 2 ** (entry.failures - 1), retryMsMax, this.#settings.putMs)
-        entry.putAtMs = clock.monotonicMs() + (isWell ? this.#untilNextPutMs(entry) : waitMs)
+        entry.putAtMs = clock.monotonicMs() + (!isWell ? waitMs : isRepeated ? bootstrapMs : this.#untilNextPutMs(entry))
         entry.putting = undefined
         this.#puts--
         this.#passSoon()
@@ -243,20 +247,16 @@ export class RecordKeeper {
     const { record } = entry
     let refusal: string | undefined
     try {
-      await blocks.putName(record.ipns, record.bytes, { signal })
+      await blocks.putName(record.ipns, record.bytes, { isUnchecked: true, signal })
     } catch (error) {
       signal?.throwIfAborted()
       if (!isUnrouted(error)) refusal = messageOf(error)
     }
     if (refusal !== undefined) this.#failedPuts.warn({ name: record.label, reason: refusal }, 'kubo does not take an ipns record')
     if (entry.rank !== 0) return refusal === undefined
-    // Kubo reports success even if no other node has taken the record, and then finds it in its own store. It refuses a record that a later one replaces.
-    const witness =
-      refusal === undefined
-        ? (ranked(record.ipns, peers())
-            .slice(0, puttersMax + 1)
-            .at(-1) ?? rpc.self)
-        : rpc.self
+    // Kubo reports success even if no other node has taken the record, and then finds it in its own store.
+    const keepers = ranked(record.ipns, peers())
+    const witness = (refusal === undefined && (keepers[puttersMax] ?? keepers.at(-1))) || rpc.self
     const sighting = await this.lookup.at(witness, record.ipns, { signal })
     const finding = findingOf(record, sighting, refusal)
     if (finding?.kind === 'foreign' && !isCurrent()) return false

@@ -99,9 +99,7 @@ class World implements AsyncDisposable {
           if (this.network === 'slow' && signal) await aborted(signal).then(() => signal.throwIfAborted())
           if (this.network === 'refusing') throw new KuboError(403, 'Kubo RPC Access Denied')
           const known = store().get(ipns)
-          if (known && Buffer.compare(known, bytes) !== 0 && ownRecord(known).sequence >= ownRecord(bytes).sequence)
-            throw kuboError('existing IPNS record has a higher sequence')
-          store().set(ipns, bytes)
+          if (known === undefined || ownRecord(known).sequence < ownRecord(bytes).sequence) store().set(ipns, bytes)
         },
         getName: async ipns => {
           requireUp()
@@ -154,6 +152,17 @@ test('the last peer keeps all records in the network without a leader, and warns
   await world.clock.advance(minuteMs)
   assert.deepEqual(world.problems, [])
   for (const bytes of world.dht.values()) assert.equal(ownRecord(bytes).sequence, 2)
+})
+
+test('a peer that is alone repeats its first put once, because its Kubo may not have found the DHT yet', async () => {
+  await using world = new World()
+  for (const id of ids.slice(1)) world.down.add(id)
+  world.network = 'alone'
+  world.publish('books')
+  await world.clock.advance(minuteMs)
+  world.network = 'dht'
+  await world.clock.advance(5 * minuteMs)
+  assert.deepEqual([world.dht.size, world.puts.length], [1, 2])
 })
 
 test('a record with a short lifetime is renewed before it expires, and a long one not within four days', async () => {
