@@ -113,7 +113,7 @@ export class RecordLookup {
 
 /** Whether the node runs offline, or has no commands for IPNS, like the built-in one of `flotilla up`. */
 export function isUnrouted(error: unknown): boolean {
-  return isFault(error, 'kubo_error') && (error.fault.status === 404 || /must be run in online mode/.test(error.message))
+  return isFault(error, 'kubo_error') && ([404, 501].includes(error.fault.status) || /must be run in online mode/.test(error.message))
 }
 
 function highestOf(ipns: string, answers: readonly Answer[]): RecordData | undefined {

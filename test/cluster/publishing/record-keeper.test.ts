@@ -28,7 +28,7 @@ class World implements AsyncDisposable {
   readonly down = new Set<PeerId>()
   leader: PeerId | undefined = ids[0]
   /** `alone`: each Kubo keeps what it gets to itself. `slow`: no put ends. */
-  network: 'dht' | 'alone' | 'none' | 'refusing' | 'slow' = 'dht'
+  network: 'dht' | 'alone' | 'none' | 'built-in' | 'refusing' | 'slow' = 'dht'
   readonly #tasks = new Tasks((_name, error) => assert.fail(error as Error))
   readonly #handlers = new Map<PeerId, CallHandler>()
 
@@ -83,6 +83,7 @@ class World implements AsyncDisposable {
     const store = () => (this.network === 'dht' ? this.dht : this.network === 'alone' ? own : new Map<string, Uint8Array>())
     const requireUp = () => {
       if (this.down.has(self)) throw new ClusterError({ code: 'kubo_unreachable' }, 'down')
+      if (this.network === 'built-in') throw new KuboError(501, JSON.stringify({ Message: 'this needs Kubo' }))
     }
     const rpc = {
       self,
@@ -94,8 +95,8 @@ class World implements AsyncDisposable {
       rpc: rpc as unknown as RecordKeeperParts['rpc'],
       blocks: {
         putName: async (ipns, bytes, { signal } = {}) => {
-          requireUp()
           this.puts.push({ peer: self, ipns, atMs: this.clock.monotonicMs() })
+          requireUp()
           if (this.network === 'slow' && signal) await aborted(signal).then(() => signal.throwIfAborted())
           if (this.network === 'refusing') throw new KuboError(403, 'Kubo RPC Access Denied')
           const known = store().get(ipns)
@@ -230,13 +231,15 @@ for (const [network, cause] of [
   })
 }
 
-test('Kubos without routing cause no problem, and no retries', async () => {
-  await using world = new World()
-  world.network = 'none'
-  world.publish('books')
-  await world.clock.advance(10 * minuteMs)
-  assert.deepEqual([world.problems, world.puts.length], [[], 2])
-})
+for (const network of ['none', 'built-in'] as const) {
+  test(`nodes without routing (${network}) cause no problem, and no retries`, async () => {
+    await using world = new World()
+    world.network = network
+    world.publish('books')
+    await world.clock.advance(10 * minuteMs)
+    assert.deepEqual([world.problems, world.puts.length], [[], 2])
+  })
+}
 
 test('a slow network has few puts at a time, and a change waits neither for them nor for the put of its own last record', async () => {
   await using world = new World()
