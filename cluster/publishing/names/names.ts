@@ -138,10 +138,10 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
 
   /** Makes or renews a staged request. It goes to the holders of the current version, which have most of its blocks. */
   async stage(cid: Cid | IpfsPath, { label: given, id }: Staging, call: PinCall): Promise<AgreedPin> {
-    const { pinset, pins, owners } = this.#parts
+    const { pinset, pins } = this.#parts
+    // A bad label is refused when the name is set. Here an error would leave Kubo's own pin of an upload behind.
     const label = this.#labelOf(given, call)
     const name = pinset.names.anyByLabel(label)
-    if (name === undefined) requireNewLabel(label, owners.prefixOf(label) ?? call.scope?.prefix)
     const current = name && currentVersion(name)
     const holders = current && (await pinset.get(current.cid))?.allocations
     // The version that this one pushes out makes room under a quota.
@@ -300,6 +300,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
    * @returns `false` if the name has been changed since it was read
    */
   async renew(name: AgreedName, { above, signal }: { readonly above?: number | undefined } & Abortable = {}): Promise<boolean> {
+    await this.#parts.requireWritable({ signal })
     const write = { label: name.label, basedOn: name.revision, name: this.#signed(name, { above }) }
     return this.#parts.pins.changeWithName(write, new Map(), { signal })
   }
@@ -471,8 +472,9 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
   #newName(label: string, call: NameCall, { isSaved = false } = {}): AgreedName {
     const { rows } = this.#parts.pinset.names
     const prefix = call.scope?.prefix
+    if (tryIpnsName(label) !== undefined) throw noSuchName(label)
     // The token that made a saved label valid may be gone.
-    if (!isSaved) requireNewLabel(label, this.#parts.owners.prefixOf(label) ?? prefix)
+    if (!isSaved) requireLabel(label, this.#parts.owners.prefixOf(label) ?? prefix)
     const full = 'removed ones count until their keys are deleted too'
     if (rows.size >= namesMax) throw refused(`a cluster has at most ${namesMax} names; ${full}`)
     if (prefix !== undefined && [...rows.keys()].filter(other => other.startsWith(prefix)).length >= ownerNamesMax)
@@ -540,11 +542,6 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
 function existing(label: string, name: AgreedName | undefined): AgreedName {
   if (name === undefined || name.removedAt !== null) throw noSuchName(label)
   return name
-}
-
-function requireNewLabel(label: string, prefix: string | undefined): void {
-  if (tryIpnsName(label) !== undefined) throw noSuchName(label)
-  requireLabel(label, prefix)
 }
 
 function isAdministrator({ may = 'administer', scope }: NameCall): boolean {

@@ -1,6 +1,7 @@
 /** Mirrors that were offline, and etcds that have lost their history or their keys, or are full. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { newName } from '../../../../cluster/publishing/names/name-edits.ts'
 import { decodeResult, encodeOperation, type PinOperation } from '../../../../cluster/state/operations.ts'
 import { isFault } from '../../../../src/errors.ts'
 import { inline } from '../../../support/cids.ts'
@@ -90,10 +91,20 @@ test('a peer that has listed everything again watches etcd while it still delete
 test('pins that a restored backup of etcd lacks are put back by the peers, also by one that comes later', { skip }, async () => {
   await using peers = await EtcdPeers.open()
   const [first] = [await peers.start(1), await peers.start(2)]
+  const setName = (label: string, sequence: number) => {
+    const name = { ...newName(label, { createdAt: 1, createdBy: '' }), sequence }
+    return propose(first, {
+      type: 'name',
+      change: { label, basedOn: first.pinset.names.byLabel(label)?.revision ?? 0, name },
+      operations: []
+    })
+  }
+  await setName('old', 1)
   const basedOn = await pin(first, 'in the backup')
   const backup = `${peers.servers.folderOf(0)}.backup`
   await peers.servers.ctl('snapshot', 'save', backup)
   await pin(first, 'after the backup')
+  for (const label of ['old', 'new']) await setName(label, 2)
   const metadata = { 'pinsvc/k': '{"name":"a later owner","created":"2026-05-11T10:17:41Z"}' }
   const shared = { ...examplePin, cid: inline('in the backup'), name: 'in the backup', metadata }
   await propose(first, { type: 'pin', pin: shared, basedOn })
@@ -124,6 +135,7 @@ test('pins that a restored backup of etcd lacks are put back by the peers, also 
   const { consensus, pinset } = await peers.start(2)
   await consensus.readBarrier()
   assert.deepEqual([pinset.count, pinset.hash], [13, first.pinset.hash])
+  assert.deepEqual([pinset.names.byLabel('old')?.sequence, pinset.names.byLabel('new')?.sequence], [2, 2])
 })
 
 test('pins are put back also if the restored etcd has higher revisions, and has forgotten the earlier ones', { skip }, async () => {

@@ -13,6 +13,7 @@ import type { IpfsPath } from '../../../../src/types.ts'
 import { ModelCluster, peerNumbers } from '../../../model/cluster.ts'
 import { cidOf, fileOf } from '../../../model/node.ts'
 import { broken, type File } from '../../../model/reference.ts'
+import { inline } from '../../../support/cids.ts'
 import { until } from '../../../support/until.ts'
 
 async function set(api: ClusterApi, label: string, file: File, options?: Parameters<ClusterApi['setName']>[2]): Promise<Name> {
@@ -223,10 +224,14 @@ for (const engine of ['raft', 'etcd'] as const)
       await assert.rejects(peer().trackName('books', '/ipns/books.example' as IpfsPath), /has a key of its own/)
     })
 
-    test('the most versions that a name can keep share their pins, and go in one step', async () => {
-      for (let number = 0; number <= keepMax; number++) await set(peer(), 'books', number % 2 ? 'A' : 'B', { keep: keepMax })
+    test('the most versions that a name can keep go into the trash in one step', async () => {
+      for (let number = 0; number <= keepMax; number++)
+        await Array.fromAsync(peer().setName('books', inline(`version ${number + 1}`), { keep: keepMax }))
       const name = await peer().rollBackName('books', { to: 2 })
-      assert.deepEqual([name.versions.length, currentVersion(name)?.cid, (await requests()).length], [keepMax, cidOf('A'), keepMax])
+      assert.deepEqual(
+        [name.versions.length, currentVersion(name)?.cid, (await requests()).length],
+        [keepMax, inline('version 2'), keepMax]
+      )
       await peer().removeName('books')
       assert.deepEqual([await requests(), (await trash()).length], [[], keepMax + 1])
     })
