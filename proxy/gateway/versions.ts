@@ -27,7 +27,7 @@ interface VersionParts {
 }
 
 /** Versions in one cookie. */
-export const rememberedVersionsMax = 3
+const rememberedVersionsMax = 3
 /** How long a peer waits to learn of a version that another peer has served. That may take an election. */
 export const catchUpMs = 10_000
 const catchUpPollMs = 100

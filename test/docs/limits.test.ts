@@ -104,6 +104,7 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['blocks that a peer adds', `${blocksPerSecondMax} a second`],
   ['how long a lookup waits', seconds(indexWaitMs)],
   ['silence of Kubo', seconds(constantOf('proxy/gateway/silence.ts', 'idleTimeoutMs'))],
+  ['how long the gateway waits for a version', seconds(constantOf('proxy/gateway/versions.ts', 'catchUpMs'))],
   ['arguments in the body', mib(constantOf('proxy/kubo/commands/arguments.ts', 'bodyBytesMax'))],
   ['pins that one `pin add --wait`', `${constantOf('cli/commands/pin/pin.ts', 'awaitedMax')}`],
   ['lists at a time', `${listLimits.activeMax}`],
