@@ -71,7 +71,6 @@ test('the examples have the fields that the API answers with', async () => {
   await cluster.addToken('site', { prefix: 'site/' })
   await cluster.addToken('freespace', { prefix: 'freespace/' })
   await cluster.publish('books')
-  await Array.fromAsync(cluster.setName('books', testCid(4), { domains: ['books.example'] }))
   await cluster.pin(testCid(2))
   await fetch(`${server.url}/pins/${testCid(2)}`, { method: 'DELETE', headers })
   await cluster.deny(testCid(3), { reason: 'phishing' })
@@ -80,6 +79,8 @@ test('the examples have the fields that the API answers with', async () => {
   for (const { routes, example } of sections) {
     const [method = '', path = ''] = routes[0]?.split(' ') ?? []
     if (example === undefined || path === '/add') continue
+    // Only now, because the examples of pins have no version among them.
+    if (path === '/names') await Array.fromAsync(cluster.setName('books', testCid(4), { domains: ['books.example'] }))
     const filled = path.replace('{cid}', cid).replace('{peer}', memoryPeers[0]).replace('{name}', 'freespace')
     const options = method === 'POST' && filled.endsWith(cid) ? '?name=site&replication-min=1&replication-max=2&meta-owner=ann' : ''
     const answer = await fetch(`${server.url}${filled}${options}`, { method, headers })
