@@ -27,7 +27,8 @@ const left = [
   '/changes',
   '/pins/{cid}/progress',
   // Kubo would ask the name servers of this machine for generated names.
-  '/pins/ipns/{path}'
+  '/pins/ipns/{path}',
+  '/names/track'
 ]
 const checks = [
   'not_a_server_error',

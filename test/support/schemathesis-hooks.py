@@ -17,3 +17,6 @@ def before_call(context, case, kwargs):
     # Generated texts are nearly never a CID, and would only be refused.
     if isinstance(case.path_parameters, dict) and "cid" in case.path_parameters and choose.random() < 0.7:
         case.path_parameters["cid"] = cid
+    # This call waits for the content.
+    if case.path == "/names/set" and isinstance(case.query, dict):
+        case.query["target"] = cid
