@@ -98,7 +98,7 @@ function extended(commands: Commands, { blocks, records }: Published): Commands 
       }
     },
     'name/put': {
-      options: { 'allow-offline': 'flag' },
+      options: { 'allow-offline': 'flag', force: 'flag' },
       async *run(call) {
         records.set(call.arg, await uploadOf(call))
         yield {}
