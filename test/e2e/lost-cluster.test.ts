@@ -10,9 +10,11 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { text as textOf } from 'node:stream/consumers'
 import { test } from 'node:test'
+import { openState, saveState } from '../../cli/backup/saved-state.ts'
 import { verifiedRecord } from '../../cluster/published/ipns-record.ts'
+import { SigningKey } from '../../cluster/published/keys.ts'
 import { FlotillaClient } from '../../src/client.ts'
-import type { Cid } from '../../src/types.ts'
+import type { Cid, IpfsPath } from '../../src/types.ts'
 import { testCid } from '../support/cids.ts'
 import { start } from '../support/command.ts'
 import { type Daemon, Daemons } from '../support/daemons.ts'
@@ -121,6 +123,8 @@ test('after the loss of all machines, a restore brings back files, tokens, a sit
   await old.as(secrets.bob).pin(shared, { name: 'also mine' })
   await deploy('first')
   await deploy('second')
+  const source = `/ipns/${new SigningKey(SigningKey.newSeed()).ipnsName}` as IpfsPath
+  await old.admin.trackName('mirror', source, { bytesMax: 1_000 })
   await old.admin.deny(testCid('phishing'), { reason: 'case 7' })
   const address = `http://127.0.0.1:${(front.address() as AddressInfo).port}`
   const { link } = await old.admin.publish('library', { prefix: 'ann/', addresses: [address] })
@@ -141,13 +145,13 @@ test('after the loss of all machines, a restore brings back files, tokens, a sit
     })
     const { sequence: _, validUntil: __, ...name } = (await admin.name('books')) ?? assert.fail('the name is missing')
     const rules = (await collect(admin.denyRules())).map(({ cid, reason, createdAt, createdBy }) => ({ cid, reason, createdAt, createdBy }))
-    return { owners, name, rules, links: (await admin.publications()).map(({ link }) => link) }
+    return { owners, name, mirror: await admin.name('mirror'), rules, links: (await admin.publications()).map(({ link }) => link) }
   }
   const saved = await seenBy(old)
   const id = saved.name.id ?? assert.fail()
   const key = Buffer.from((await old.admin.exportName('books')).reveal()).subarray(4, 36)
   const created = await succeeds(['backup', 'create', target])
-  assert.match(await succeeds(['health']), /The last complete backup is \d+. old/)
+  assert.match((await flotilla(['health'])).err, /The last complete backup is \d+. old/)
 
   // The cluster goes on publishing after its last backup.
   await deploy('lost')
@@ -192,11 +196,30 @@ test('after the loss of all machines, a restore brings back files, tokens, a sit
   await next.admin.removeToken('bob')
   await next.admin.removeName('books')
   assert.match(await succeeds(['backup', 'restore', target]), /token bob was left out.*name books was left out/s)
-  assert.deepEqual([(await next.admin.tokens()).map(({ name }) => name), await collect(next.admin.names())], [['ann'], []])
+  assert.deepEqual(
+    [(await next.admin.tokens()).map(({ name }) => name), (await collect(next.admin.names())).map(({ label }) => label)],
+    [['ann'], ['mirror']]
+  )
   await collect(next.admin.setName('other', shared, { domains: ['books.example'] }))
   const again = await flotilla(['backup', 'restore', target, '--bring-back-removed'])
   assert.match(again.out + again.err, /name books comes without books\.example, which another name has here/)
   assert.deepEqual([again.code !== 0, (await next.admin.name('books'))?.id, (await seenBy(next)).owners[1]], [true, id, saved.owners[1]])
+
+  // The passphrase is lost.
+  for (const label of ['books', 'other']) await next.admin.removeName(label, { forgetsKey: true })
+  const keyless = await succeeds(['backup', 'restore', target, '--without-keys', '--bring-back-removed'], {
+    FLOTILLA_BACKUP_PASSPHRASE: ''
+  })
+  const newId = /name books gets a new key, so its IPNS name changes to (\w+)/.exec(keyless)?.[1] ?? assert.fail(keyless)
+  assert.deepEqual([newId === id, (await siteAt(next.first, newId)).text], [false, 'second'])
+
+  // The content of a site is not in the backup.
+  const state = await openState((await saveState(next.admin, {})).document, { bringBackRemoved: true })
+  await next.admin.removeName('books')
+  const { lines, isWhole } = await state.restoreAfter(next.admin, { isRestored: async () => false })
+  assert.match(lines.join(), /name books serves nothing, because \w+ is not restored/)
+  const bare = await next.admin.name('books')
+  assert.deepEqual([isWhole, bare?.id, bare?.domains, bare?.current], [false, newId, ['books.example'], null])
 
   const logs = [...old.peers, ...next.peers].map(({ process }) => process.output)
   for (const text of [created, restored, following.output, ...logs])
