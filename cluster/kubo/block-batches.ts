@@ -10,6 +10,7 @@ import { carHeader, cborLink, readCar } from '../../src/content/blocks/car.ts'
 import { blockCidOf, rawCid, withCodec } from '../../src/content/blocks/cids.ts'
 import { sectionBytesMax, sectionHead } from '../../src/content/blocks/sections.ts'
 import type { Block } from '../../src/content/blocks/types.ts'
+import { blockBuffer } from '../../src/content/chunks.ts'
 import { isFault } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -29,7 +30,7 @@ export class BlockBatches {
   }
 
   /**
-   * Those of the blocks that Kubo has, not verified, and up to `ahead` below them. The caller sets the time limit.
+   * Those of the blocks that Kubo has, not verified, and up to `ahead` below them. The caller sets the time limit, and may `recycle` the bytes.
    * @param cids in version 1
    * @throws ClusterError unless Kubo has said of each block whether it has it
    */
@@ -43,7 +44,7 @@ export class BlockBatches {
       const raw = rawCid(cid)
       const names = left.get(raw) ?? []
       left.delete(raw)
-      return names.map(cid => ({ cid, bytes }))
+      return names.map((cid, at) => ({ cid, bytes: at === 0 ? bytes : Buffer.from(bytes) }))
     }
     try {
       let extra = 0
@@ -84,7 +85,7 @@ export class BlockBatches {
     const list = blockCidOf(withCodec(0x71, Uint8Array.of(0x12, 32, ...hash('sha256', bytes, 'buffer'))))
     await this.#transport.bytes('block/put?mhtype=sha2-256&offline=true', { file: [bytes], bytesMax: answerBytesMax, signal })
     let hasList = false
-    for await (const block of readCar(this.#transport.chunks(`dag/export?arg=${list}&${options}`, { signal }))) {
+    for await (const block of readCar(this.#transport.chunks(`dag/export?arg=${list}&${options}`, { signal }), blockBuffer)) {
       if (block.cid === list) hasList = true
       else yield block
     }

@@ -5,12 +5,14 @@
  * @see https://docs.ipfs.tech/reference/kubo/rpc/
  */
 import { randomBytes } from 'node:crypto'
+import type { Readable } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
 import type { Dispatcher } from 'undici'
 import { z } from 'zod'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
 import { Agent } from '../../src/runtime/http-agent.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { unjoined } from '../../src/runtime/unjoined.ts'
 import { kuboAddress } from '../../src/text/address.ts'
 
 export interface TransportSettings {
@@ -125,9 +127,9 @@ export class Transport implements AsyncDisposable {
   }
 
   /** A call with a binary response of any length, and with backpressure. @throws like {@link call} */
-  async *chunks(path: string, { signal }: Abortable): AsyncIterable<Uint8Array> {
+  async *chunks(path: string, { signal }: Abortable): AsyncIterable<readonly Uint8Array[]> {
     try {
-      yield* this.#body(path, signal)
+      yield* this.#read(unjoined, { path, signal })
     } catch (error) {
       throw this.#translate(error, signal)
     }
@@ -159,7 +161,14 @@ export class Transport implements AsyncDisposable {
   }
 
   /** The chunks of a successful response. */
-  async *#body(path: string, signal: AbortSignal | undefined, file?: readonly Uint8Array[]): AsyncIterable<Buffer> {
+  #body(path: string, signal: AbortSignal | undefined, file?: readonly Uint8Array[]): AsyncIterable<Buffer> {
+    return this.#read<Buffer>(body => body, { path, signal, file })
+  }
+
+  async *#read<T>(
+    itemsOf: (body: Readable) => AsyncIterable<T>,
+    { path, signal, file }: { readonly path: string; readonly file?: readonly Uint8Array[] | undefined } & Abortable
+  ): AsyncIterable<T> {
     const request = { origin: this.#origin, path: `/api/v0/${path}`, method: 'POST', headers: this.#headers } as const
     const { statusCode, body, trailers } = await this.#agent.request({
       ...request,
@@ -172,7 +181,7 @@ export class Transport implements AsyncDisposable {
         rejectProxyStatus(statusCode)
         throw new KuboError(statusCode, text)
       }
-      yield* body
+      yield* itemsOf(body)
       const streamError = trailers['x-stream-error']
       if (streamError) throw new KuboError(statusCode, streamError)
     } finally {

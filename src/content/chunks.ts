@@ -11,7 +11,12 @@ export const chunkBytes = 256 << 10
 const pooledBytesMin = 16 << 10
 const sparesMax = 16
 
+/** Buffers for blocks have a multiple of this size. Smaller blocks get none. */
+const blockStepBytes = 64 << 10
+const spareBlockBytesMax = 6 << 20
+
 const spares: Buffer[] = []
+const spareBlocks: Buffer[] = []
 /** The buffers of the chunks that were handed out, by their memory. */
 const lent = new WeakMap<ArrayBufferLike, Buffer>()
 let readBuffer: Buffer | undefined
@@ -71,8 +76,18 @@ export class ChunkWriter {
   }
 }
 
+/** Memory for a block, not cleared. It belongs to the caller, who may {@link recycle} it. */
+export function blockBuffer(length: number): Buffer {
+  if (length < blockStepBytes) return Buffer.allocUnsafe(length)
+  const size = Math.ceil(length / blockStepBytes) * blockStepBytes
+  const at = spareBlocks.findLastIndex(spare => spare.length === size)
+  const [buffer = Buffer.allocUnsafeSlow(size)] = at === -1 ? [] : spareBlocks.splice(at, 1)
+  lent.set(buffer.buffer, buffer)
+  return buffer.subarray(0, length)
+}
+
 /** Call when nothing will read `chunk` again. Any buffer may be given. A chunk that is not recycled is left to the garbage collector. */
-export function recycle(chunk: Buffer): void {
+export function recycle(chunk: Uint8Array): void {
   const buffer = lent.get(chunk.buffer)
   if (buffer === undefined) return
   lent.delete(chunk.buffer)
@@ -80,5 +95,10 @@ export function recycle(chunk: Buffer): void {
 }
 
 function keep(buffer: Buffer): void {
-  if (spares.length < sparesMax) spares.push(buffer)
+  if (buffer.length === chunkBytes) {
+    if (spares.length < sparesMax) spares.push(buffer)
+    return
+  }
+  spareBlocks.push(buffer)
+  while (spareBlocks.reduce((sum, { length }) => sum + length, 0) > spareBlockBytesMax) spareBlocks.shift()
 }

@@ -4,7 +4,7 @@
  */
 
 import { emptyCid } from '../content/blocks/cids.ts'
-import { blockOfSection, SectionReader, sectionHead } from '../content/blocks/sections.ts'
+import { type Allocate, blockOfSection, type Chunks, SectionReader, sectionHead } from '../content/blocks/sections.ts'
 import type { Block } from '../content/blocks/types.ts'
 import { ClusterError, invalid, messageOf, tryParse } from '../errors.ts'
 import { faultFromHeader, faultToHeader } from '../json/fault.ts'
@@ -51,10 +51,11 @@ export async function* encodeBlocks<Note extends object>(
 
 /** The blocks are not verified. @throws ClusterError the one that ends the stream; `invalid` if it is malformed or cut off */
 export async function* decodeBlocks<Note>(
-  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-  notes: Pick<Codec<Note>, 'read'>
+  chunks: Chunks,
+  notes: Pick<Codec<Note>, 'read'>,
+  allocate?: Allocate
 ): AsyncGenerator<Block | Note, void, undefined> {
-  const reader = new SectionReader()
+  const reader = new SectionReader(allocate)
   let end: Json | undefined
   // Read beyond the last note, so that the connection can be used again.
   for await (const chunk of chunks) {

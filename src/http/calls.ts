@@ -2,6 +2,7 @@
  * Calls to the HTTP API of a peer: requests with failover, responses that are documents or streams of lines, and errors as faults. The
  * routes are in `client-calls.ts`.
  */
+import type { Chunks } from '../content/blocks/sections.ts'
 import { ClusterError, type Fault, invalid, isFault, messageOf, tryParse } from '../errors.ts'
 import {
   errorFromJson,
@@ -210,14 +211,10 @@ export class HttpCalls implements AsyncDisposable {
   }
 
   /** A call whose answer is binary. @param decode throws `invalid` if the answer is malformed or cut off */
-  async *decoded<T>(
-    path: string,
-    call: Call,
-    decode: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<T>
-  ): AsyncGenerator<T, void, undefined> {
+  async *decoded<T>(path: string, call: Call, decode: (chunks: Chunks) => AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
     const { body, server } = await this.request(path, call)
     try {
-      yield* decode(body)
+      yield* decode(body.unjoined?.() ?? body)
     } catch (error) {
       if (!call.signal?.aborted) this.#skip(server)
       if (!isFault(error, 'invalid')) throw explained(error, server, call)

@@ -392,11 +392,11 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
     return this.#calls.document('/backup/state', call, list(restoredItemJson))
   }
 
-  readBlocks(wanted: readonly WantedBlock[], { ahead, signal }: ReadBlocksOptions = {}): AsyncIterable<Block | MissingBlock> {
+  readBlocks(wanted: readonly WantedBlock[], { ahead, isUnverified, signal }: ReadBlocksOptions = {}): AsyncIterable<Block | MissingBlock> {
     const call: Call = {
       method: 'POST',
       body: bytesOfJson(wantedBlocksJson.write(wanted)),
-      query: queryOf({ ahead }),
+      query: queryOf({ ahead, unverified: isUnverified }),
       isRecent: true,
       signal
     }

@@ -1,6 +1,7 @@
 /** Requests of the client in Node.js. */
 import { Readable } from 'node:stream'
 import { Agent } from '../runtime/http-agent.ts'
+import { unjoined } from '../runtime/unjoined.ts'
 import {
   type FormRequest,
   type HttpReply,
@@ -43,6 +44,7 @@ export class NodeTransport implements HttpTransport {
       })
       // The answer may end before the whole body is sent.
       if (readable) reply.body.once('close', () => readable.destroy())
+      Object.assign(reply.body, { unjoined: () => unjoined(reply.body) })
       return reply
     } catch (error) {
       readable?.destroy()

@@ -31,7 +31,11 @@ export interface HttpReply {
   /** Complete once the body has been read. Empty in browsers, which do not expose them. */
   readonly trailers: Trailers
   /** The caller reads or dumps it. */
-  readonly body: AsyncIterable<Uint8Array> & { text(): Promise<string>; dump(): Promise<void> }
+  readonly body: AsyncIterable<Uint8Array> & {
+    text(): Promise<string>
+    dump(): Promise<void>
+    unjoined?(): AsyncIterable<readonly Uint8Array[]>
+  }
 }
 
 /** The connections to one peer. Errors of the network have a `code`, as in Node.js and undici. */

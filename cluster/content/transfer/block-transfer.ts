@@ -52,7 +52,10 @@ export class BlockTransfer {
     this.#parts = parts
   }
 
-  async *read(wanted: readonly WantedBlock[], { ahead = 0, signal }: ReadBlocksOptions = {}): AsyncIterable<Block | MissingBlock> {
+  async *read(
+    wanted: readonly WantedBlock[],
+    { ahead = 0, isUnverified = false, signal }: ReadBlocksOptions = {}
+  ): AsyncIterable<Block | MissingBlock> {
     if (ahead > aheadMax) throw invalid(`at most ${aheadMax} blocks can be read ahead`)
     using _permit = this.#admit(wanted.length)
     const orders = await this.#ordersOf(new Set(wanted.map(({ root }) => root)))
@@ -67,7 +70,7 @@ export class BlockTransfer {
     while (left.size > 0) {
       for (const [member, searches] of Map.groupBy(left, ([, { members }]) => members.shift())) {
         const cids = searches.map(([cid]) => cid).filter(cid => left.has(cid))
-        if (member !== undefined) yield* this.#readFrom(member, cids, { left, failures, ahead, signal })
+        if (member !== undefined) yield* this.#readFrom(member, cids, { left, failures, ahead, isUnverified, signal })
         else for (const [cid, { obstacles }] of searches) if (left.delete(cid)) yield verdictOf(cid, obstacles)
       }
     }
@@ -116,10 +119,10 @@ export class BlockTransfer {
   async *#readFrom(
     member: KnownPeer,
     cids: readonly Cid[],
-    call: { left: Map<Cid, Search>; failures: Map<PeerId, string>; ahead: number; signal: AbortSignal | undefined }
+    call: { left: Map<Cid, Search>; failures: Map<PeerId, string>; ahead: number; isUnverified: boolean; signal: AbortSignal | undefined }
   ): AsyncIterable<Block | MissingBlock> {
     const { kubos, clock } = this.#parts
-    const { left, failures, ahead, signal } = call
+    const { left, failures, ahead, isUnverified, signal } = call
     let failure = failures.get(member.id) ?? this.#absenceOf(member)
     // What follows a denied or damaged block may lie below it.
     let isAheadWelcome = true
@@ -129,7 +132,7 @@ export class BlockTransfer {
         const search = left.get(block.cid)
         if (!('bytes' in block) || (search === undefined && !isAheadWelcome)) continue
         // Verified here, so that another copy is tried if this one has rotted.
-        const flaw = this.#refusalOf(block.cid) ?? flawOf(block)
+        const flaw = this.#refusalOf(block.cid) ?? (isUnverified ? undefined : flawOf(block))
         if (flaw !== undefined) isAheadWelcome = false
         if (flaw?.kind === 'damaged') search?.obstacles.push({ kind: 'damaged', reason: `the copy of ${nameOf(member)} is damaged` })
         else if (left.delete(block.cid) || flaw === undefined) yield flaw ?? block

@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
 import { examine } from '../../../src/content/blocks/links.ts'
 import type { Block, FoundBlock, MissingBlock } from '../../../src/content/blocks/types.ts'
+import { blockBuffer, recycle } from '../../../src/content/chunks.ts'
 import { ClusterError, invalid } from '../../../src/errors.ts'
 import { decodeBlocks, encodeBlocks } from '../../../src/http/block-stream.ts'
 import { blockFindingJson } from '../../../src/json/blocks.ts'
@@ -10,6 +11,7 @@ import { field, object } from '../../../src/json/fields.ts'
 import { choice, cid, count, list } from '../../../src/json/values.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, Limit, type Tasks } from '../../../src/runtime/lifetime.ts'
+import { unjoined } from '../../../src/runtime/unjoined.ts'
 import { Watchdog } from '../../../src/runtime/watchdog.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import type { BlockBatches } from '../../kubo/block-batches.ts'
@@ -87,7 +89,7 @@ export class KuboBlocks {
     const stream = await this.#parts.carrier.open(peer, service, { signal })
     using _closing = closedOnAbort(stream, signal)
     await send(stream, encodeBlocks(sent, requestJson), signal)
-    yield* decodeBlocks(stream, blockFindingJson)
+    yield* decodeBlocks(recycled(stream), blockFindingJson, blockBuffer)
   }
 
   async #serve(stream: Duplex, stop: AbortSignal): Promise<void> {
@@ -103,7 +105,7 @@ export class KuboBlocks {
       yield* local(request, blocks as Block[], signal) // a member sends one request
     }
     // If the stream breaks, the member that has asked reports it.
-    await send(stream, encodeBlocks(answer(), blockFindingJson, { isErrorNoted: true }), signal).then(
+    await send(stream, encodeBlocks(answer(), blockFindingJson, { isErrorNoted: true }), signal, { isRecycled: true }).then(
       () => closed,
       () => {}
     )
@@ -111,12 +113,20 @@ export class KuboBlocks {
 }
 
 /** Writes with backpressure, and ends this direction. */
-async function send(stream: Duplex, chunks: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+async function send(stream: Duplex, chunks: AsyncIterable<Uint8Array>, signal: AbortSignal, { isRecycled = false } = {}): Promise<void> {
   for await (const chunk of chunks) {
     if (stream.destroyed) throw stream.errored ?? signal.reason
-    if (!stream.write(chunk)) await once(stream, 'drain', { signal })
+    if (!stream.write(chunk, () => isRecycled && recycle(chunk))) await once(stream, 'drain', { signal })
   }
   stream.end()
+}
+
+/** The chunks of a stream, each valid until the next ones are read. */
+async function* recycled(stream: Duplex): AsyncIterable<readonly Uint8Array[]> {
+  for await (const chunks of unjoined(stream)) {
+    yield chunks
+    chunks.forEach(recycle)
+  }
 }
 
 function closedOnAbort(stream: Duplex, signal: AbortSignal): Disposable {

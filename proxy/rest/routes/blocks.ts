@@ -2,6 +2,7 @@
 import type { FastifyReply } from 'fastify'
 import { z } from 'zod'
 import { aheadMax, type Block, wantedMax, writtenBytesMax } from '../../../src/content/blocks/types.ts'
+import { recycle } from '../../../src/content/chunks.ts'
 import { invalid } from '../../../src/errors.ts'
 import { blockStreamType, decodeBlocks, encodeBlocks } from '../../../src/http/block-stream.ts'
 import { blockCidsJson, blockFindingJson, missingBlockJson, refusedBlocksJson, wantedBlocksJson } from '../../../src/json/blocks.ts'
@@ -12,11 +13,16 @@ import { waitForDrain } from '../../http/reader.ts'
 import { begin, sendLines } from '../../http/reply.ts'
 import { jsonBody } from '../json-body.ts'
 import { lazy } from '../lazy-schema.ts'
-import { count, parsed } from '../options/kinds.ts'
+import { count, flag, parsed } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
 const readOptions = lazy(() =>
-  z.object({ ahead: count().meta({ description: `also up to this many blocks below the wanted ones, at most ${aheadMax}`, absent: '0' }) })
+  z.object({
+    ahead: count().meta({ description: `also up to this many blocks below the wanted ones, at most ${aheadMax}`, absent: '0' }),
+    unverified: flag().meta({
+      description: 'the peer does not hash the blocks, because the client does; a damaged copy may then hide a good one'
+    })
+  })
 )
 
 const peerOptions = lazy(() =>
@@ -39,9 +45,9 @@ export const blockRoutes: readonly RestRoute[] = [
     body: { type: 'application/json', description: `up to ${wantedMax} blocks`, schema: wantedBlocksJson },
     answers: binary,
     answerType: blockStreamType,
-    async answer({ api, options: { ahead }, body, signal }, reply) {
+    async answer({ api, options: { ahead, unverified }, body, signal }, reply) {
       const wanted = wantedBlocksJson.read(await jsonBody(body, bodyLimit), 'body')
-      await sendChunks(reply, encodeBlocks(api.readBlocks(wanted, { ahead, signal }), missingBlockJson))
+      await sendChunks(reply, encodeBlocks(api.readBlocks(wanted, { ahead, isUnverified: unverified, signal }), missingBlockJson))
     }
   }),
   route({
@@ -96,7 +102,7 @@ async function sendChunks(reply: FastifyReply, chunks: AsyncIterable<Uint8Array>
     for await (const chunk of chunks) {
       if (!response.headersSent) begin(reply, 200, { 'Content-Type': blockStreamType, 'X-Accel-Buffering': 'no' })
       if (response.destroyed) return
-      if (response.write(chunk)) continue
+      if (response.write(chunk, error => error || recycle(chunk))) continue
       using limit = new Limit([], { ms: stalledMs })
       await unlessAborted(waitForDrain(response), limit.signal)
     }

@@ -10,7 +10,7 @@ import { invalid } from '../../errors.ts'
 import { cidBytes } from '../../text/codec.ts'
 import type { Cid } from '../../types.ts'
 import { emptyCid } from './cids.ts'
-import { blockOfSection, framed, SectionReader } from './sections.ts'
+import { type Allocate, blockOfSection, type Chunks, framed, SectionReader } from './sections.ts'
 import type { Block } from './types.ts'
 
 export interface CarBlock extends Block {
@@ -22,8 +22,8 @@ export interface CarBlock extends Block {
  * The blocks of a CAR, not verified. Its end says nothing about whether a DAG is whole.
  * @throws ClusterError `invalid` at the first section that is malformed, too large or cut off, after the blocks before it
  */
-export async function* readCar(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): AsyncGenerator<CarBlock, void, undefined> {
-  const reader = new SectionReader()
+export async function* readCar(chunks: Chunks, allocate?: Allocate): AsyncGenerator<CarBlock, void, undefined> {
+  const reader = new SectionReader(allocate)
   let hasHeader = false
   for await (const chunk of chunks) {
     for (const section of reader.push(chunk)) {

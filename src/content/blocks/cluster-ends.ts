@@ -37,13 +37,14 @@ export function clusterSource(api: ReadingApi, { clock }: Waiting = {}): BlockSo
   return {
     name: 'the cluster',
     isRequired: true,
+    hasCopies: true,
     silenceMs: Number.POSITIVE_INFINITY,
-    async *read(wanted, { ahead, signal }) {
+    async *read(wanted, { ahead, wasDamaged, signal }) {
       const left = new Map(wanted.map(block => [block.cid, block]))
       for (let failures = 0; left.size > 0; failures++) {
         if (givenUp) throw givenUp.error
         try {
-          for await (const item of api.readBlocks([...left.values()], { ahead, signal })) {
+          for await (const item of api.readBlocks([...left.values()], { ahead, isUnverified: !wasDamaged, signal })) {
             if (left.delete(item.cid)) failures = 0
             yield item
           }

@@ -39,6 +39,9 @@ interface Top {
 }
 
 export const missingMax = 100
+/** Links that the blocks of one round are expected to bring. */
+const roundLinksMax = 200_000
+const guessedLinksMax = 1_024
 const rememberedMax = 100_000
 const compactAtMin = 20_000
 const whole: readonly MissingBlock[] = []
@@ -68,10 +71,14 @@ export class Frontier<R extends Root> {
 
   take(count: number): OpenBlock[] {
     const taken: OpenBlock[] = []
-    for (let top = this.#waiting.at(-1); top !== undefined && taken.length < count; top = this.#waiting.at(-1)) {
+    let links = 0
+    for (let top = this.#waiting.at(-1); top !== undefined && taken.length < count && links < roundLinksMax; top = this.#waiting.at(-1)) {
       if (!('links' in top) || top.next === top.links.length - 1) this.#waiting.pop()
       const block = 'links' in top ? this.#link(top.parent, top.links[top.next++] as Cid) : top // `next` is below the length
-      if (block !== undefined) taken.push(block)
+      if (block === undefined) continue
+      taken.push(block)
+      // A block that is not raw may have as many links as its parent.
+      if ('links' in top && !block.cid.startsWith('bafk')) links += Math.min(top.links.length, guessedLinksMax)
     }
     return taken
   }

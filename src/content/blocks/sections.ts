@@ -34,7 +34,13 @@ export function blockOfSection(section: Uint8Array): Block {
   return { cid, bytes: section.subarray(length) }
 }
 
-/** Splits a stream into sections. One that lies within a chunk is not copied, any other once. */
+/** A stream of bytes, whose chunks may come in groups (`unjoined`). */
+export type Chunks = AsyncIterable<Uint8Array | readonly Uint8Array[]> | Iterable<Uint8Array>
+
+/** Memory for a section. It need not be cleared. */
+export type Allocate = (length: number) => Uint8Array
+
+/** Splits a stream into sections. Each is copied once, so it keeps no chunk in memory. */
 export class SectionReader {
   /** Bytes of the stream up to the end of the last section. */
   position = 0
@@ -43,13 +49,23 @@ export class SectionReader {
   #partial: Uint8Array | undefined
   #filled = 0
 
+  readonly #allocate: Allocate
+
+  constructor(allocate: Allocate = length => globalThis.Buffer?.allocUnsafe(length) ?? new Uint8Array(length)) {
+    this.#allocate = allocate
+  }
+
   /** Whether the stream may end here. */
   get isBetweenSections(): boolean {
     return this.#lengthBytes === 0
   }
 
-  /** The sections that `chunk` completes, without their lengths. @throws ClusterError `invalid`, before memory is taken for a section */
-  *push(chunk: Uint8Array): Generator<Uint8Array, void, undefined> {
+  /** The sections that the chunks complete, without their lengths. @throws ClusterError `invalid`, before memory is taken for a section */
+  *push(chunks: Uint8Array | readonly Uint8Array[]): Generator<Uint8Array, void, undefined> {
+    for (const chunk of chunks instanceof Uint8Array ? [chunks] : chunks) yield* this.#split(chunk)
+  }
+
+  *#split(chunk: Uint8Array): Generator<Uint8Array, void, undefined> {
     for (let at = 0; at < chunk.length; ) {
       if (this.#partial === undefined) {
         const byte = chunk[at++] ?? 0
@@ -57,12 +73,7 @@ export class SectionReader {
         if (this.#length > sectionBytesMax || this.#lengthBytes > 4) throw invalid('a section of the CAR is larger than 8 MiB')
         if (byte > 0x7f) continue
         if (this.#length === 0) throw invalid('a section of the CAR is empty')
-        if (at + this.#length <= chunk.length) {
-          at += this.#length
-          yield this.#complete(chunk.subarray(at - this.#length, at))
-          continue
-        }
-        this.#partial = globalThis.Buffer?.allocUnsafeSlow(this.#length) ?? new Uint8Array(this.#length)
+        this.#partial = this.#allocate(this.#length)
       }
       const part = chunk.subarray(at, at + this.#length - this.#filled)
       this.#partial.set(part, this.#filled)

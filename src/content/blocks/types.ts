@@ -47,6 +47,8 @@ export interface FoundBlock {
 export interface ReadBlocksOptions extends Abortable {
   /** Up to this many blocks below the wanted ones are welcome too, each after a block that links to it. At most 4,096. Default: none. */
   readonly ahead?: number | undefined
+  /** The caller verifies the blocks, and asks again without this for a damaged one. */
+  readonly isUnverified?: boolean | undefined
 }
 
 export interface KuboOfPeer extends Abortable {
@@ -59,6 +61,8 @@ export interface BlockSource {
   readonly name: string
   /** If the source has to be dropped, the walk fails with its error. Otherwise the walk goes on without it. */
   readonly isRequired?: boolean
+  /** It has several copies of a block, so after wrong bytes it is asked once more, with `wasDamaged`. */
+  readonly hasCopies?: boolean
   /** It sends the blocks below a wanted one whatever `ahead` says, as a gateway does. */
   readonly sendsDags?: boolean
   /** A call that yields nothing for this long is aborted. Default: two minutes. `Infinity` for a source with its own time limits. */
@@ -69,8 +73,12 @@ export interface BlockSource {
    *
    * @param wanted at most 1,000, each once
    * @param options.ahead as in {@link ReadBlocksOptions}
+   * @param options.wasDamaged see `hasCopies`
    */
-  read(wanted: readonly WantedBlock[], options: { readonly ahead: number } & Abortable): AsyncIterable<Block | MissingBlock>
+  read(
+    wanted: readonly WantedBlock[],
+    options: { readonly ahead: number; readonly wasDamaged?: boolean } & Abortable
+  ): AsyncIterable<Block | MissingBlock>
 }
 
 /** A walk never makes two calls at once. An error of the sink ends the walk. */

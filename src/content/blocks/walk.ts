@@ -102,6 +102,7 @@ interface Round {
   readonly expected: Map<Cid, OpenBlock>
   readonly reasons: Map<Cid, MissingBlock>
   readonly ahead: number
+  readonly wasDamaged: boolean
 }
 
 type Verified = Parameters<BlockSink['put']>[0]
@@ -127,8 +128,12 @@ class Walker {
     for (const found of known) this.#settle(asked, found)
     this.#narrowRounds = known.length === 0 && blocks.length < narrowBlocks ? this.#narrowRounds + 1 : 0
     const ahead = this.#narrowRounds < narrowRoundsMin ? 0 : Math.min(2 ** this.#narrowRounds, aheadMax)
-    const round: Round = { asked, expected: new Map(), reasons: new Map(), ahead }
-    for (const source of sources) await this.#exhaust(source, round)
+    const round: Round = { asked, expected: new Map(), reasons: new Map(), ahead, wasDamaged: false }
+    for (const source of sources) {
+      await this.#exhaust(source, round)
+      const isDamaged = (cid: Cid) => round.reasons.get(cid)?.kind === 'damaged'
+      if (source.hasCopies && asked.keys().some(isDamaged)) await this.#exhaust(source, { ...round, wasDamaged: true })
+    }
     for (const cid of asked.keys()) this.#settle(asked, round.reasons.get(cid) ?? { cid, kind: 'absent', reason: 'it was not found' })
   }
 
@@ -159,8 +164,8 @@ class Walker {
   /** One call of a source. Only errors of the sink, and an abort, are thrown. */
   async #read(source: BlockSource, round: Round): Promise<'complete' | 'wasteful' | { error: unknown; isSilent: boolean }> {
     const { sink, signal, clock = systemClock } = this.#options
-    const { asked, expected, ahead } = round
-    using call = new WatchedCall(source, { wanted: wantedOf(asked), ahead, clock, signal })
+    const { asked, expected, ahead, wasDamaged } = round
+    using call = new WatchedCall(source, { wanted: wantedOf(asked), ahead, wasDamaged, clock, signal })
     const isStream = ahead > 0 || source.sendsDags === true
     const held = { blocks: [] as { block: Verified; open: OpenBlock }[], bytes: 0, blocksMax: 1 }
     let credit = creditBytes
@@ -247,7 +252,12 @@ class WatchedCall implements Disposable {
 
   constructor(
     source: BlockSource,
-    { wanted, ahead, clock, signal }: { wanted: readonly WantedBlock[]; ahead: number; clock: Pick<Clock, 'every'>; signal: AbortSignal }
+    {
+      wanted,
+      clock,
+      signal,
+      ...options
+    }: Pick<Round, 'ahead' | 'wasDamaged'> & { wanted: readonly WantedBlock[]; clock: Pick<Clock, 'every'>; signal: AbortSignal }
   ) {
     const { name, silenceMs = defaultSilenceMs } = source
     const limit = new Limit([signal])
@@ -256,7 +266,7 @@ class WatchedCall implements Disposable {
     this.#watchdog = new Watchdog(clock, silenceMs, () =>
       limit.abort(new ClusterError({ code: 'timeout' }, `${name} has sent nothing for ${Math.round(silenceMs / 1_000)} s`))
     )
-    this.#items = this.#watchdog.watch(source.read(wanted, { ahead, signal: limit.signal }))
+    this.#items = this.#watchdog.watch(source.read(wanted, { ...options, signal: limit.signal }))
   }
 
   /** `undefined` at the end, also after a `failure`. */

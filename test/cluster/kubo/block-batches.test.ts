@@ -21,7 +21,7 @@ for (const fault of ['a full disk', 'a collection that takes the list', 'an expo
         return dags.blocks.get(cid) ?? Promise.reject(failure(`ipld: could not find ${cid}`))
       },
       async *chunks() {
-        yield carHeader()
+        yield [carHeader()]
         if (fault === 'an export that fails') throw new KuboError(200, 'block was not found locally (offline)')
       }
     })
