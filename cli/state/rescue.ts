@@ -79,7 +79,7 @@ export class Rescue implements AsyncDisposable {
     if (json) printJson({ ...tally, done: true })
     else printLine(tally.incomplete > 0 ? `# ${summary}` : summary)
     if (tally.incomplete === 0) return
-    noteLine('run the command again, or with another gateway: it fetches only what the cluster lacks')
+    noteLine('run the command again, or with another gateway: it fetches only what is still missing')
     throw new Failed()
   }
 

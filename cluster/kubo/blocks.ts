@@ -1,6 +1,7 @@
 /** Single blocks in Kubo, the blocks below one, and signed IPNS records. */
-import { encode, Tagged } from 'cborg'
 import { z } from 'zod'
+import { carHeader } from '../../src/content/blocks/car.ts'
+import { sectionHead } from '../../src/content/blocks/sections.ts'
 import { isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { cidBytes, tryCid } from '../../src/text/codec.ts'
@@ -71,15 +72,14 @@ export class Blocks {
     let last: Cid | undefined
     const send = async (isEnd: boolean) => {
       if (last === undefined) return
-      const head = encode({ roots: [new Tagged(42, Buffer.concat([Uint8Array.of(0), cidBytes(last)]))], version: 1 })
-      const options = { file: [...framed([head]), ...file], bytesMax: answerBytesMax, signal: deadline(importMs, signal) }
+      const options = { file: [carHeader(last), ...file], bytesMax: answerBytesMax, signal: deadline(importMs, signal) }
       file = []
       bytes = 0
       await this.#transport.bytes(`dag/import?pin-roots=${isEnd && isPinned}&silent=true&allow-big-block=${!isPinned}`, options)
     }
     for await (const [cid, block] of blocks) {
       if (bytes + block.length > callBytes) await send(false)
-      file.push(...framed([cidBytes(cid), block]))
+      file.push(sectionHead({ cid, bytes: block }), block)
       bytes += block.length
       last = cid
     }
@@ -120,12 +120,4 @@ export class Blocks {
 /** Kubo has `name/put` and `name/get` since 0.40. Older versions answer 404, and do the same by `routing/put` and `routing/get`. */
 function isUnknownCommand(error: unknown): boolean {
   return isFault(error, 'kubo_error') && error.fault.status === 404
-}
-
-/** A section of a CAR file: its length, and its parts. @see https://ipld.io/specs/transport/car/carv1/ */
-function framed(parts: readonly Uint8Array[]): readonly Uint8Array[] {
-  const bytes: number[] = []
-  let rest = parts.reduce((sum, { length }) => sum + length, 0)
-  for (; rest > 0x7f; rest >>>= 7) bytes.push((rest & 0x7f) | 0x80)
-  return [Uint8Array.of(...bytes, rest), ...parts]
 }
