@@ -198,7 +198,7 @@ export class S3Target implements Target {
     if (code === 'InvalidObjectState') return failed(`${what}. The file is in an archive class: restore it in the bucket first`)
     if (status === 403 || status === 405 || /Lock|WORM/.test(code)) return new TargetError('denied', `${what}. Check the rights of the key`)
     return failed(
-      `${what}. ${status >= 500 || status === 429 ? 'Look at the server, and run the command again' : 'Check AWS_ENDPOINT_URL'}`
+      `${what}. ${status >= 500 || status === 429 ? 'Look at the server, which may be full, and run the command again' : 'Check AWS_ENDPOINT_URL'}`
     )
   }
 }
