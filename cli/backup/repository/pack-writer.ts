@@ -8,7 +8,7 @@ import { type Entry, indexBytes } from './index-file.ts'
 import type { Target } from './target.ts'
 
 /** Twice the largest section, so every block fits. */
-export const packBytesMax = 16 << 20
+const packBytesMax = 16 << 20
 /** Bounds the memory for the entries of tiny blocks. */
 const packBlocksMax = 16_384
 const uploadsMax = 2

@@ -6,6 +6,7 @@
  */
 import { flawOf } from '../../../src/content/blocks/verify.ts'
 import { refused } from '../../../src/errors.ts'
+import { batches } from '../../../src/runtime/batches.ts'
 import { sizeOf } from '../../output.ts'
 import { manifestFile, type Pack, packFile, recordIds, type Snapshot, startFile, type Unfinished, viewOf, writeRecord } from './catalog.ts'
 import { idPattern, newId, type Verdict } from './documents.ts'
@@ -178,14 +179,16 @@ class Pruning {
     try {
       for await (const [pack, bytes, index] of inOrder(packs, 2, load)) {
         let copiedBytes = 0
-        for (const { cid, offset, size, links } of index?.entries ?? []) {
-          const copy = this.#blocks.findNow(cid)?.copies[0]
-          if (copy?.pack.name !== pack.name || copy.offset !== offset || !copy.isSound || !this.#survey.isUsed(copy)) continue
-          const block = { cid, bytes: bytes?.subarray(offset, offset + size) ?? new Uint8Array() }
-          if (flawOf(block)) break
-          await this.#writer.put(block, links)
-          copiedBytes += offset + size - sectionOf(copy)[0]
-        }
+        for await (const entries of batches(index?.entries ?? [], 2_000))
+          for (const stored of await this.#blocks.find(entries.map(({ cid }) => cid))) {
+            const copy = stored?.copies[0]
+            if (!stored || copy?.pack.name !== pack.name || !copy.isSound || !this.#survey.isUsed(copy)) continue
+            const [from, to] = sectionOf(copy)
+            const block = { cid: copy.cid, bytes: bytes?.subarray(copy.offset, to) ?? new Uint8Array() }
+            if (flawOf(block)) continue
+            await this.#writer.put(block, stored.links)
+            copiedBytes += to - from
+          }
         if (copiedBytes !== this.#survey.usage.get(pack.name)?.bytes) throw damageFound(`the pack ${pack.name} is damaged or gone`)
         onProgress(`${label}: ${sizeOf(this.#writer.written.bytes)} copied`)
       }

@@ -111,7 +111,7 @@ export class StoredBlocks implements AsyncDisposable {
 
   /** The links of each block; `undefined` if it is absent. A block that is there says nothing about those below it. */
   async look(cids: readonly Cid[]): Promise<(readonly Cid[] | undefined)[]> {
-    return (await this.#find(cids)).map(block => {
+    return (await this.find(cids)).map(block => {
       const counts = this.#isRestore ? block?.copies.some(({ pack }) => pack.file) : block && isLasting(block.copies[0])
       return block && counts ? unpackLinks(block.links) : undefined
     })
@@ -125,7 +125,7 @@ export class StoredBlocks implements AsyncDisposable {
   /** Those of the blocks that the backup has, not verified; then up to `ahead` blocks below them, parents first. */
   async *read(cids: readonly Cid[], ahead = 0, { signal }: Abortable = {}): AsyncGenerator<Block> {
     await this.#refresh
-    const blocks = (await this.#find(cids)).filter(block => block !== undefined)
+    const blocks = (await this.find(cids)).filter(block => block !== undefined)
     const seen = new Set(blocks.map(({ cid }) => cid))
     for (let [at, most] = [0, seen.size + ahead]; at < blocks.length && seen.size < most; at++)
       for (const link of unpackLinks(blocks[at]?.links ?? new Uint8Array())) {
@@ -139,7 +139,8 @@ export class StoredBlocks implements AsyncDisposable {
     return this.#parts.index[Symbol.asyncDispose]()
   }
 
-  async #find(cids: readonly Cid[]): Promise<readonly (StoredBlock | undefined)[]> {
+  /** As {@link findNow}, and faster for many. */
+  async find(cids: readonly Cid[]): Promise<readonly (StoredBlock | undefined)[]> {
     const keys = cids.map(blockCid)
     const rows = await this.#parts.index.find(keys)
     return keys.map((cid, at) => this.#blockOf(cid, rows[at]))
@@ -193,7 +194,7 @@ export class StoredBlocks implements AsyncDisposable {
       for (const { cid, pack } of copies) tried.add(`${cid} ${pack.name}`)
       // A prune has moved the blocks to other packs.
       if (hasVanished) await this.#renew(catalog, { signal })
-      open = (await this.#find(open.map(({ cid }) => cid))).flatMap(block => (block && nextCopy(block) ? block : []))
+      open = (await this.find(open.map(({ cid }) => cid))).flatMap(block => (block && nextCopy(block) ? block : []))
     }
     return blocks.flatMap(({ cid }) => {
       const bytes = read.get(cid)
