@@ -105,7 +105,9 @@ test(`every answer is described (seed ${seed})`, async () => {
       const text = await answer.text()
       statuses.add(answer.status)
       assert.ok(operation.responses[answer.status], `${request}: ${answer.status} ${text}`)
-      assert.equal(answer.headers.get('content-type'), 'application/json', request)
+      const type = (answer.status === 200 && route.answerType) || 'application/json'
+      assert.equal(answer.headers.get('content-type'), type, request)
+      if (type !== 'application/json') continue
       if (answer.status >= 400) assert.deepEqual(Object.keys(JSON.parse(text)), ['code', 'message'], request)
       else if (answer.status === 204) assert.equal(text, '', request)
       else if (route.isStream) for (const item of JSON.parse(text)) assertDescribed(item, route, request)
