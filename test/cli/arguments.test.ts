@@ -21,7 +21,9 @@ const refused: Readonly<Record<string, readonly string[]>> = {
   // What it publishes could be ended once only.
   publish: ['--address', '@'],
   // Each token is another one.
-  'token add': ['--for', 'soon']
+  'token add': ['--for', 'soon'],
+  // It would make a folder, and another snapshot each time.
+  'backup create': ['--limit-rate', 'fast']
 }
 
 /** What yargs knows of a command. */

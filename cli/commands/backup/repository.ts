@@ -1,6 +1,8 @@
 /** What `backup ls`, `check` and `prune` share: their argument, and a repository with a progress line that Ctrl-C closes. */
 import type { Argv } from 'yargs'
+import { invalid } from '../../../src/errors.ts'
 import type { Json } from '../../../src/json/fields.ts'
+import { withoutLogin } from '../../../src/secret.ts'
 import type { Snapshot } from '../../backup/repository/catalog.ts'
 import type { Repository, RepositoryOptions } from '../../backup/repository/repository.ts'
 import { Failed, noteLine, ProgressLine } from '../../output.ts'
@@ -9,8 +11,16 @@ export function withTarget<Options>(parser: Argv<Options>) {
   return parser.positional('target', {
     type: 'string',
     demandOption: true,
-    describe: 'A folder, or s3://bucket/path with the AWS_* variables'
+    describe: 'A folder, or s3://bucket/path with the AWS_* variables',
+    coerce: plainTarget
   })
+}
+
+/** A mistake in a script must not make a backup in a folder such as `--yes`. */
+function plainTarget(text: string): string {
+  if (text.startsWith('-'))
+    throw invalid(`"${withoutLogin(text)}" is no target: expected a folder or s3://bucket/path. Begin such a folder with ./`)
+  return text
 }
 
 interface Session extends AsyncDisposable {
