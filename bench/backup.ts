@@ -123,7 +123,7 @@ async function exported(shape: Shape): Promise<number> {
   })
 }
 
-/** The command prints its own peak of memory and its CPU time when it ends. */
+/** The command, which gets the sizes of the heap as from `bin.js`, prints its own peak of memory and its CPU time when it ends. */
 const probe = `import { readFileSync } from 'node:fs'
 process.on('exit', () => console.error(readFileSync('/proc/self/status', 'utf8').match(/VmHWM:\\s+(\\d+)/)[1], process.cpuUsage().user + process.cpuUsage().system))`
 
@@ -133,7 +133,18 @@ async function backup({ rest, pids }: typeof source, ...words: string[]) {
   const before = [cpuMs([pids.peer]), cpuMs([pids.kubo])] as const
   const running = promisify(execFile)(
     process.execPath,
-    ['--import', `data:text/javascript,${encodeURIComponent(probe)}`, bin, 'backup', ...words, '--json', '--host', rest],
+    [
+      '--min-semi-space-size=8',
+      '--max-semi-space-size=8',
+      '--import',
+      `data:text/javascript,${encodeURIComponent(probe)}`,
+      bin,
+      'backup',
+      ...words,
+      '--json',
+      '--host',
+      rest
+    ],
     { env }
   )
   const time = await seconds(() => running)

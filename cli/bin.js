@@ -63,6 +63,12 @@ function setHeapFlags() {
   // Collects young objects also while old ones are marked, as Node 22 does. Otherwise all objects of that time become old. Later versions
   // of Node.js refuse this flag.
   if (major === 24) setFlagsFromString('--no-separate-gc-phases')
+  // Young buffers are collected when they have twice this size. With the default of Node 24 that is the limit for all buffers, so a stream
+  // of blocks would cause a full collection every few MiB.
+  if (major === 24) setFlagsFromString('--scavenger-max-new-space-capacity-mb=8')
+  // Started as `node bin.js`, without the sizes, the young generation of a backup would grow to 128 MiB.
+  if (process.argv.includes('backup') && !process.execArgv.some(word => heapSizes.includes(word)))
+    setFlagsFromString('--semi-space-growth-factor=1')
 }
 
 async function run() {
