@@ -64,11 +64,11 @@ function setHeapFlags() {
   // of Node.js refuse this flag.
   if (major === 24) setFlagsFromString('--no-separate-gc-phases')
   // Young buffers are collected when they have twice this size. With the default of Node 24 that is the limit for all buffers, so a stream
-  // of blocks would cause a full collection every few MiB.
-  if (major === 24) setFlagsFromString('--scavenger-max-new-space-capacity-mb=8')
+  // of blocks would cause a full collection every few MiB. The smaller the heap, the earlier that comes.
+  const isBackup = process.argv.includes('backup')
+  if (major === 24) setFlagsFromString(`--scavenger-max-new-space-capacity-mb=${isBackup ? 2 : 8}`)
   // Started as `node bin.js`, without the sizes, the young generation of a backup would grow to 128 MiB.
-  if (process.argv.includes('backup') && !process.execArgv.some(word => heapSizes.includes(word)))
-    setFlagsFromString('--semi-space-growth-factor=1')
+  if (isBackup && !process.execArgv.some(word => heapSizes.includes(word))) setFlagsFromString('--semi-space-growth-factor=1')
 }
 
 async function run() {

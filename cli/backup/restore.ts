@@ -86,14 +86,16 @@ export async function restoreSnapshot(
     isTrial
       ? tryFill(blocks, pins, { pin, nowMs: clock.wallMs(), signal })
       : fillCluster(cluster, pins, { sources: [blocks.source], pin, onBlock, pinsIncomplete: options.pinsIncomplete, clock, signal })
+  let lacksPins = false
   meter.start(count)
   using _progress = clock.every(progressMs, () => onProgress(meter.describe()))
   for await (const { root, outcome, reason } of shardsFirst(selected(), { fill, blocks })) {
     meter.end(root.cid)
+    lacksPins ||= outcome === 'incomplete' && !options.pinsIncomplete
     if (outcome === 'pinned') restored.pins++
     else onUnrestored({ cid: root.cid, name: root.name, kind: outcome, reason })
   }
-  onState(await state.restoreAfter(cluster, { isRestored, signal }))
+  onState(await state.restoreAfter(cluster, { isRestored, lacksPins, signal }))
   return restored
 }
 

@@ -117,8 +117,14 @@ type Restorer = Pick<ClusterApi, 'restoreState'>
 export interface OpenState {
   /** Deny rules, which keep content out, and tokens, whose prefixes tell an import who owns a pin. */
   restoreBefore(api: Restorer, options?: Abortable): Promise<StateOutcome>
-  /** Names and published pinsets. Only once all pins are imported: followers drop what a list lacks. */
-  restoreAfter(api: Restorer, options: { readonly isRestored: (cid: Cid) => Promise<boolean> } & Abortable): Promise<StateOutcome>
+  /**
+   * Names and published pinsets. Only once all pins are imported: followers drop what a list lacks.
+   * @param options.lacksPins some were not made for lack of content, of which followers may have the last copy. Pinsets then wait
+   */
+  restoreAfter(
+    api: Restorer,
+    options: { readonly isRestored: (cid: Cid) => Promise<boolean>; readonly lacksPins?: boolean } & Abortable
+  ): Promise<StateOutcome>
 }
 
 /** Checks the saved state and decrypts its keys. It changes nothing. @throws ClusterError `invalid`, also for a wrong passphrase */
@@ -145,10 +151,14 @@ export async function openState(document: unknown, options: OpenStateOptions): P
       const isWarned = !options.isTrial && tokens.some(({ status }) => status === 'restored')
       return outcomeOf([...rules, ...tokens], { ...options, notes: isWarned ? [warning] : [] })
     },
-    async restoreAfter(api, { isRestored, signal }) {
+    async restoreAfter(api, { isRestored, lacksPins, signal }) {
       if (options.isOneCid) return nothing()
       const names = await sendNames(api, state, { ...options, isRestored, signal })
-      const lists = await send(api, { ...none, lists: state.lists }, 'list', { ...options, signal })
+      const detail =
+        'is not restored yet, because its followers would drop the pins that were left out: run this again with --pin-incomplete'
+      const lists = lacksPins
+        ? state.lists.map(({ name }): RestoredItem => ({ kind: 'list', name, status: 'conflict', detail }))
+        : await send(api, { ...none, lists: state.lists }, 'list', { ...options, signal })
       return outcomeOf([...names, ...lists], { ...options, notes: [] })
     }
   }

@@ -62,7 +62,7 @@ async function lackingInExport(client: FlotillaClient): Promise<string | undefin
   const what = lists
     ? `${counted(lists[0].length, 'token')} and ${counted(lists[1].length, 'published pinset')}`
     : 'tokens and published pinsets'
-  return `not in the export: ${what}. Only a copy of the folder of a peer keeps them`
+  return `not in the export: ${what}. "flotilla backup create" saves them`
 }
 
 /** `false` also if the caller may not know. */

@@ -35,8 +35,9 @@ export class ContentCluster {
       return { clusterId: 'cluster', peers } as unknown as Overview // the rest is not read
     },
     saveState: () => streamOf(savedPages(this.state)),
-    restoreState: async ({ denyRules }) => {
+    restoreState: async ({ denyRules, lists }) => {
       this.before('restoreState')
+      this.state = { ...this.state, lists: [...this.state.lists, ...lists] }
       for (const { cid } of denyRules) this.denied.add(cid)
       return []
     },

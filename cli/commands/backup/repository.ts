@@ -30,6 +30,8 @@ interface Session extends AsyncDisposable {
 
 /** Between two changes of the progress line. */
 const progressMs = 100
+/** Between two lines in a log, which has no progress line. */
+const loggedProgressMs = 300_000
 
 export async function openRepository(target: string, purpose: RepositoryOptions['purpose']): Promise<Session> {
   const [{ openTarget }, { Repository }] = await Promise.all([
@@ -43,7 +45,12 @@ export async function openRepository(target: string, purpose: RepositoryOptions[
     noteLine(text)
   }
   let shownMs = Number.NEGATIVE_INFINITY
+  let loggedMs = performance.now()
   const onProgress = (text: string) => {
+    if (!process.stderr.isTTY && performance.now() >= loggedMs + loggedProgressMs) {
+      loggedMs = performance.now()
+      noteLine(text)
+    }
     if (performance.now() < shownMs + progressMs) return
     shownMs = performance.now()
     progress.show(text)

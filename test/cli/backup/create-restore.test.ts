@@ -271,6 +271,29 @@ test('an earlier snapshot does not bring back what a later one has denied', asyn
   assert.ok(!world.fresh.written.includes(banned) && world.fresh.pins.size === 0)
 })
 
+test('a published pinset comes back only with all pins, because followers may have the content that the backup lacks', async () => {
+  using world = new World()
+  const never = world.content.leaf('never')
+  world.pin(never, {}, [never])
+  const list = {
+    name: 'all',
+    ipns: '',
+    sequence: 1,
+    prefix: '',
+    metadata: {},
+    hasNames: true,
+    addresses: [],
+    createdAt: 1_000,
+    createdBy: ''
+  }
+  world.saved.state = { ...world.saved.state, lists: [list] }
+  await world.create()
+  await world.restore()
+  assert.equal(world.fresh.state.lists.length, 0)
+  await world.restore({ pinsIncomplete: true })
+  assert.equal(world.fresh.state.lists.length, 1)
+})
+
 test('a dry run names what the backup lacks, reads no pack, and changes nothing', async () => {
   using world = new World()
   const never = world.content.leaf('never')
