@@ -124,6 +124,16 @@ test('the roots of the last snapshot are not walked, unless something of it is l
   assert.deepEqual(await world.restore(), { pins: 22, unrestored: [] })
 })
 
+test('a pin of the last snapshot is not taken for saved if the backup and the cluster have both lost it', async () => {
+  using world = new World()
+  const [cid] = world.trees(1)
+  await world.create()
+  for (const name of world.target.names('packs/')) world.target.files.delete(name)
+  world.saved.blocks.of(former).clear()
+  const { snapshot, unsaved } = await world.create()
+  assert.deepEqual([snapshot.state, unsaved], ['incomplete', [[cid, 'absent']]])
+})
+
 test('a run that is interrupted, or finds the target full, makes no snapshot, and the next one stores no block twice', async () => {
   using world = new World()
   world.trees(10)
@@ -131,6 +141,9 @@ test('a run that is interrupted, or finds the target full, makes no snapshot, an
   let reads = 0
   world.saved.before = call => void (call === 'readBlocks' && ++reads === 3 && stop.abort(new Error('Ctrl-C')))
   await assert.rejects(world.create({ signal: stop.signal }), /Ctrl-C/)
+  const packBytes = () => Buffer.concat(world.target.names('packs/').map(name => world.target.bytesOf(name)))
+  const isStored = (cid: Cid) => packBytes().includes(world.content.blocks.get(cid) as Buffer)
+  assert.equal(world.saved.read.filter(isStored).length, 30, 'the two levels that were read')
   let packs = 0
   const full = world.target.through(refusing('full', ({ verb, name }) => verb === 'put' && name.startsWith('packs/') && ++packs > 2))
   await assert.rejects(world.create({ target: full }), /full/)
@@ -138,7 +151,7 @@ test('a run that is interrupted, or finds the target full, makes no snapshot, an
   const { snapshot } = await world.create()
   assert.ok(snapshot.isComplete && snapshot.written.blocks < 60)
   assert.equal((await world.machine.check(world.target)).blocks, 90)
-  const stored = Buffer.concat(world.target.names('packs/').map(name => world.target.bytesOf(name)))
+  const stored = packBytes()
   for (const bytes of world.content.blocks.values()) assert.equal(stored.indexOf(bytes), stored.lastIndexOf(bytes))
 })
 
