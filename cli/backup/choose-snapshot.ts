@@ -2,7 +2,7 @@
 import { blockCid } from '../../src/content/blocks/cids.ts'
 import { refused } from '../../src/errors.ts'
 import type { Cid } from '../../src/types.ts'
-import { momentOf } from '../output.ts'
+import { counted, momentOf } from '../output.ts'
 import type { Snapshot } from './repository/catalog.ts'
 import type { Repository } from './repository/repository.ts'
 import { ignoring } from './repository/target.ts'
@@ -13,6 +13,7 @@ export interface Choice {
   readonly at?: number | undefined
   readonly prefix: string
   readonly cids: readonly Cid[]
+  readonly withoutKeys?: boolean | undefined
 }
 
 const seeList = 'see flotilla backup ls'
@@ -20,11 +21,11 @@ const seeList = 'see flotilla backup ls'
 /**
  * Without an id: the latest snapshot up to `at` that covers the prefix, or that has all the CIDs.
  * @param onNote told about a later snapshot that is passed over
- * @throws ClusterError `refused` if there is none
+ * @throws ClusterError `refused` if there is none, or if an earlier one has what it lacks
  */
 export async function chooseSnapshot(
   repository: Pick<Repository, 'snapshots' | 'roots'>,
-  { id, at, prefix, cids }: Choice,
+  { id, at, prefix, cids, withoutKeys = false }: Choice,
   onNote: (text: string) => void
 ): Promise<Snapshot> {
   const { snapshots } = repository
@@ -32,7 +33,7 @@ export async function chooseSnapshot(
   if (id !== undefined) return snapshots.find(snapshot => snapshot.id === id) ?? fail(`the backup has no snapshot ${id}: ${seeList}`)
   const early = snapshots.filter(({ time }) => at === undefined || time <= at).reverse()
   if (early.length === 0) throw refused(`the backup has no snapshot of that time: its first is of ${momentOf(snapshots[0]?.time ?? 0)}`)
-  if (cids.length > 0) return withCids(repository, early, cids)
+  if (cids.length > 0) return withCids(repository, early, { prefix, cids, onNote })
   const covering = early.filter(snapshot => prefix.startsWith(snapshot.prefix))
   // The backup of one customer has nothing else.
   const isOneSeries = early.every(snapshot => snapshot.prefix === early[0]?.prefix && snapshot.prefix.startsWith(prefix))
@@ -42,12 +43,44 @@ export async function chooseSnapshot(
   // A timer may have saved the empty cluster that is about to be restored.
   const readable = fitting.filter(({ state }) => state !== 'unreadable')
   const chosen = readable.find(({ pins }) => pins > 0) ?? readable[0] ?? fail(`no snapshot can be read: ${seeList}`)
+  requireNoBetter(chosen, readable.slice(readable.indexOf(chosen) + 1), { withoutKeys })
   for (const { id, state } of fitting.slice(0, fitting.indexOf(chosen)))
     onNote(`The later snapshot ${id} ${state === 'unreadable' ? 'cannot be read' : 'has no pins'}, and is passed over.`)
   return chosen
 }
 
-async function withCids(repository: Pick<Repository, 'roots'>, latestFirst: readonly Snapshot[], cids: readonly Cid[]): Promise<Snapshot> {
+/** A restore of `chosen` would report success without what only an earlier snapshot has. @param earlier the latest first */
+function requireNoBetter(chosen: Snapshot, earlier: readonly Snapshot[], { withoutKeys }: { readonly withoutKeys: boolean }): void {
+  const described = ({ id, time, pins }: Snapshot) => `${id} (${momentOf(time)}, ${counted(pins, 'pin')})`
+  const other = earlier.find(one => one.pins > 0 && !isSameCluster(one, chosen))
+  if (other !== undefined && !other.origins.some(origin => chosen.continues.includes(origin)))
+    throw refused(
+      `the snapshot ${described(chosen)} is of another cluster than ${described(other)}, and may lack what that has: choose with --snapshot`
+    )
+  const lacking = (what: string, better: Snapshot, otherWay = '') =>
+    refused(
+      `the snapshot ${chosen.id} lacks the ${what} that ${described(better)} has: restore both with --snapshot, the earlier one first${otherWay}`
+    )
+  const withState = earlier.find(({ parts }) => 'state' in parts)
+  if (!('state' in chosen.parts) && withState !== undefined) throw lacking('tokens, names, published pinsets and deny rules', withState)
+  const keyed = earlier.find(({ keys, parts }) => keys !== 'left_out' && 'state' in parts)
+  if (chosen.keys === 'left_out' && keyed?.keys === 'saved' && !withoutKeys)
+    throw lacking('private keys', keyed, ', or give --without-keys')
+}
+
+/** By the origin, which a forced recovery keeps and a new setup does not. Where one has none, by the id. */
+export function isSameCluster(one: Snapshot, other: Snapshot): boolean {
+  // COMPAT(0.2.0): beside a member of that version, the id stands in for the origin.
+  const [first, second] = [one, other].map(({ origins: [origin], cluster }) => (origin === cluster ? undefined : origin))
+  return first === undefined || second === undefined ? one.cluster === other.cluster : first === second
+}
+
+/** The snapshot of a narrower prefix lacks the other owners, so it is taken only if no other has the CIDs. */
+async function withCids(
+  repository: Pick<Repository, 'roots'>,
+  latestFirst: readonly Snapshot[],
+  { prefix, cids, onNote }: Pick<Choice, 'prefix' | 'cids'> & { readonly onNote: (text: string) => void }
+): Promise<Snapshot> {
   const unseen = new Map(cids.map(cid => [blockCid(cid), cid]))
   const hasAll = async (snapshot: Snapshot) => {
     const wanted = new Set(cids.map(blockCid))
@@ -58,7 +91,22 @@ async function withCids(repository: Pick<Repository, 'roots'>, latestFirst: read
     }
     return false
   }
-  for (const snapshot of latestFirst) if (await hasAll(snapshot).catch(ignoring('unreadable'))) return snapshot
+  let narrower: Snapshot | undefined
+  for (const snapshot of latestFirst) {
+    const isCovering = prefix.startsWith(snapshot.prefix)
+    if (!isCovering && (narrower !== undefined || !snapshot.prefix.startsWith(prefix))) continue
+    const isFound = await hasAll(snapshot).catch(ignoring('unreadable'))
+    if (isFound === undefined) onNote(`The snapshot ${snapshot.id} cannot be read, and is passed over.`)
+    if (!isFound) continue
+    if (isCovering && narrower)
+      onNote(`The later snapshot ${narrower.id} has only the requests under ${narrower.prefix}, and is passed over.`)
+    if (isCovering) return snapshot
+    narrower = snapshot
+  }
+  if (narrower !== undefined) {
+    onNote(`The snapshot ${narrower.id} has only the requests under ${narrower.prefix}: other owners are not restored.`)
+    return narrower
+  }
   const [cid] = unseen.values()
   throw refused(cid === undefined ? 'no snapshot has all these CIDs: restore them one by one' : `no snapshot has a pin of ${cid}`)
 }

@@ -70,7 +70,7 @@ export async function createSnapshot(cluster: Cluster, repository: Repository, o
     }
   }
   await using spool = await spooledInput(exportBytes(counted()))
-  const draft = await repository.begin(blocks, { cluster: clusterId, prefix })
+  const draft = await repository.begin(blocks, { cluster: clusterId, origins: state.origins, prefix })
   const run = new Run({ cluster, repository, draft }, options)
   meter.start(count)
   using _progress = clock.every(progressMs, () => onProgress(meter.describe()))
@@ -79,7 +79,7 @@ export async function createSnapshot(cluster: Cluster, repository: Repository, o
     await run.savePins(pinsOfLines(spool.read().chunks), lacking)
     if (document !== null) await draft.write('state', JSON.stringify(document))
     const repaired = await repairOlder(repository, draft, run.ends)
-    return { snapshot: await draft.commit({ isComplete: true }), state, repaired }
+    return { snapshot: await draft.commit({ isComplete: true, continues: state.continues, keys: state.keys }), state, repaired }
   } catch (error) {
     // If the target has failed, that is the error to report.
     await draft.flush().catch(() => {})

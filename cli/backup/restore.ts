@@ -13,6 +13,7 @@ import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { describeMissing, type Filled, fillCluster, hasExpired, isWholeAndPinned } from '../state/fill.ts'
+import { isSameCluster } from './choose-snapshot.ts'
 import type { Meter } from './meter.ts'
 import { type LeftOut, pinsOfLines, pinsUnder } from './pins.ts'
 import type { Snapshot } from './repository/catalog.ts'
@@ -20,13 +21,13 @@ import { unpackLinks } from './repository/index-file.ts'
 import type { Repository } from './repository/repository.ts'
 import type { StoredBlocks } from './repository/stored-blocks.ts'
 import { ignoring } from './repository/target.ts'
-import { type OpenStateOptions, openState, type StateOutcome } from './saved-state.ts'
+import { type LaterState, type OpenStateOptions, openState, type StateOutcome } from './saved-state.ts'
 
 type Cluster = Parameters<typeof fillCluster>[0] & Pick<ClusterApi, 'importPins' | 'restoreState'>
 
 export type Unrestored = LeftOut<Exclude<Filled['outcome'], 'pinned'>>
 
-export interface RestoreOptions extends Omit<OpenStateOptions, 'isOneCid'> {
+export interface RestoreOptions extends Omit<OpenStateOptions, 'isOneCid' | 'later'> {
   /** Empty for all pins. */
   readonly prefix: string
   /** Empty for all pins. */
@@ -55,7 +56,8 @@ export async function restoreSnapshot(
   const { prefix, cids, isTrial = false, meter, onUnrestored, onState } = options
   const { signal, clock, onProgress } = repository.options
   // Whatever can fail without the cluster does so before anything is changed.
-  const state = await openState(await stateOf(repository, snapshot), { ...options, isOneCid: cids.length > 0 })
+  const later = await laterStates(repository, snapshot)
+  const state = await openState(await stateOf(repository, snapshot), { ...options, isOneCid: cids.length > 0, later })
   await using blocks = await repository.openBlocks()
   const all = () => pinsUnder(pinsOfLines(repository.readPart(snapshot, 'pins')), prefix)
   const selected = cids.length === 0 ? all : await withCids(all, { cids, blocks })
@@ -63,8 +65,8 @@ export async function restoreSnapshot(
   for await (const _ of selected()) if (++count % 10_000 === 0) onProgress(`reading the pins: ${count}`)
   if (count === 0 && prefix !== '') throw refused(`no pin of the snapshot ${snapshot.id} has a name that begins with ${prefix}`)
 
-  onState(await state.restoreBefore(cluster, { signal }))
-  await restoreLaterRules(cluster, repository, snapshot, options)
+  const { denied, ...before } = await state.restoreBefore(cluster, { signal })
+  onState(before)
   const restored = { pins: 0, added: 0 }
   const pin = async (batch: readonly Pin[]) => {
     let added = 0
@@ -85,17 +87,26 @@ export async function restoreSnapshot(
   const fill = (pins: AsyncIterable<Pin> | Iterable<Pin>) =>
     isTrial
       ? tryFill(blocks, pins, { pin, nowMs: clock.wallMs(), signal })
-      : fillCluster(cluster, pins, { sources: [blocks.source], pin, onBlock, pinsIncomplete: options.pinsIncomplete, clock, signal })
-  let lacksPins = false
+      : fillCluster(cluster, pins, {
+          sources: [blocks.source],
+          pin,
+          onBlock,
+          denied,
+          pinsIncomplete: options.pinsIncomplete,
+          clock,
+          signal
+        })
+  let [lacksPins, hasFailed] = [false, false]
   meter.start(count)
   using _progress = clock.every(progressMs, () => onProgress(meter.describe()))
   for await (const { root, outcome, reason } of shardsFirst(selected(), { fill, blocks })) {
     meter.end(root.cid)
     lacksPins ||= outcome === 'incomplete' && !options.pinsIncomplete
+    hasFailed ||= outcome === 'failed'
     if (outcome === 'pinned') restored.pins++
     else onUnrestored({ cid: root.cid, name: root.name, kind: outcome, reason })
   }
-  onState(await state.restoreAfter(cluster, { isRestored, lacksPins, signal }))
+  onState(await state.restoreAfter(cluster, { isRestored, lacksPins, hasFailed, signal }))
   return restored
 }
 
@@ -103,16 +114,19 @@ async function stateOf(repository: Repository, snapshot: Snapshot): Promise<unkn
   return JSON.parse((await text(repository.readPart(snapshot, 'state'))) || 'null')
 }
 
-/** An old snapshot must not bring back what was taken down since. */
-async function restoreLaterRules(cluster: Cluster, repository: Repository, restored: Snapshot, options: RestoreOptions): Promise<void> {
+/** The last state of each series that goes on from `restored`, the latest first: an old snapshot must not bring back what was withdrawn. */
+async function laterStates(repository: Repository, restored: Snapshot): Promise<readonly LaterState[]> {
   const { snapshots } = repository
-  const later = snapshots.slice(snapshots.findIndex(({ id }) => id === restored.id) + 1)
-  const latest = later.findLast(({ cluster, parts }) => cluster === restored.cluster && 'state' in parts)
-  const document = latest && (await stateOf(repository, latest).catch(ignoring('unreadable')))
-  if (document == null) return
-  const outcome = await (await openState(document, { ...options, isOneCid: true })).restoreBefore(cluster, repository.options)
-  if (outcome.outcomes.length > 0)
-    options.onState({ ...outcome, lines: outcome.lines.map(line => `From the snapshot ${latest?.id}: ${line}`) })
+  const states = new Map<string, LaterState>()
+  for (const snapshot of snapshots.slice(snapshots.findIndex(({ id }) => id === restored.id) + 1).reverse()) {
+    const { id, origins, continues, prefix, parts } = snapshot
+    const descends = (from: readonly string[]) => isSameCluster(snapshot, restored) || from.some(one => one === restored.origins[0])
+    const series = JSON.stringify([origins[0], prefix])
+    if (!('state' in parts) || states.has(series) || !descends(origins)) continue
+    const document = await stateOf(repository, snapshot).catch(ignoring('unreadable'))
+    states.set(document == null ? id : series, { id, document, hadAllTokens: descends(continues) })
+  }
+  return [...states.values()]
 }
 
 /** Selects the pins of these CIDs, in either version, and the parts of a sharded pin. @throws ClusterError `refused` if one is not there */

@@ -2,12 +2,14 @@
 import type { ClusterApi } from '../../src/api.ts'
 import {
   emptied,
+  isPostponed,
   joinedPages,
   type RestoredItem,
   type SavedKind,
   type SavedName,
   type SavedSigner,
   type SavedState,
+  type SavedToken,
   savedPages,
   stateUnder
 } from '../../src/content/saved-state.ts'
@@ -17,11 +19,13 @@ import { type Json, objectOf } from '../../src/json/fields.ts'
 import { restoredItemJson, savedStateJson } from '../../src/json/saved-state.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Secret } from '../../src/secret.ts'
+import { parseCid } from '../../src/text/codec.ts'
 import { formatTime } from '../../src/text/time.ts'
 import type { BackupReport, Cid } from '../../src/types.ts'
 import { canAsk } from '../confirm.ts'
 import { counted } from '../output.ts'
 import { type PassphraseOptions, readPassphrase } from './passphrase.ts'
+import type { Manifest } from './repository/documents.ts'
 import { type Keys, openKeys, sealKeys } from './sealed-keys.ts'
 
 const version = 1
@@ -30,6 +34,9 @@ const nouns: Readonly<Record<SavedKind, string>> = { token: 'token', deny_rule: 
 export interface Saved {
   /** For the snapshot. `null` if the state could not be read. */
   readonly document: Json | null
+  readonly origins: readonly string[]
+  readonly continues: readonly string[]
+  readonly keys: Manifest['keys']
   /** Such as "2 tokens, 1 name". */
   readonly summary: string
   readonly notes: readonly string[]
@@ -47,7 +54,7 @@ export async function saveState(
   } catch (error) {
     if (!isFault(error, 'older_peers') && !(isFault(error, 'unauthorized') && error.fault.isKnown)) throw error
     const note = `Tokens, names, published pinsets and deny rules are not saved: ${error.message}.`
-    return { document: null, summary: 'only pins and content', notes: [note], isWhole: false }
+    return { document: null, origins: [], continues: [], keys: 'none', summary: 'only pins and content', notes: [note], isWhole: false }
   }
   const [first, ...others] = pages
   if (first === undefined) throw invalid('the peer has answered without a state')
@@ -58,6 +65,9 @@ export async function saveState(
   const leftOut = `${counted(signers.length, 'private key')} left out: after a restore, IPNS names and the links of followers would change. Give --passphrase-file to save keys encrypted.`
   return {
     document: { version, ...savedStateJson.write(withKeys(state, {})), keys: sealed },
+    origins: state.origins,
+    continues: state.continues ?? [],
+    keys: signers.length === 0 ? 'none' : sealed === null ? 'left_out' : 'saved',
     summary: countsOf({
       token: state.tokens.length,
       deny_rule: state.denyRules.length,
@@ -102,6 +112,17 @@ export interface OpenStateOptions extends PassphraseOptions {
   /** Only deny rules are restored. */
   readonly isOneCid?: boolean | undefined
   readonly isTrial?: boolean | undefined
+  /** The latest first. */
+  readonly later?: readonly LaterState[] | undefined
+}
+
+/** The state in a later snapshot of the saved cluster, or of one that was restored from it. */
+export interface LaterState {
+  readonly id: string
+  /** `undefined` if it cannot be read. */
+  readonly document: unknown
+  /** So one that it lacks was revoked. */
+  readonly hadAllTokens: boolean
 }
 
 export interface StateOutcome {
@@ -115,53 +136,85 @@ export interface StateOutcome {
 type Restorer = Pick<ClusterApi, 'restoreState'>
 
 export interface OpenState {
-  /** Deny rules, which keep content out, and tokens, whose prefixes tell an import who owns a pin. */
-  restoreBefore(api: Restorer, options?: Abortable): Promise<StateOutcome>
+  /**
+   * Deny rules, which keep content out, and tokens, whose prefixes tell an import who owns a pin.
+   * @returns in `denied` the rules that could not be added: the caller must keep their content out
+   */
+  restoreBefore(api: Restorer, options?: Abortable): Promise<StateOutcome & { readonly denied: readonly Cid[] }>
   /**
    * Names and published pinsets. Only once all pins are imported: followers drop what a list lacks.
    * @param options.lacksPins some were not made for lack of content, of which followers may have the last copy. Pinsets then wait
+   * @param options.hasFailed no Kubo has pinned some, so the restore is not at its end
    */
   restoreAfter(
     api: Restorer,
-    options: { readonly isRestored: (cid: Cid) => Promise<boolean>; readonly lacksPins?: boolean } & Abortable
+    options: { readonly isRestored: (cid: Cid) => Promise<boolean>; readonly lacksPins?: boolean; readonly hasFailed?: boolean } & Abortable
   ): Promise<StateOutcome>
 }
 
 /** Checks the saved state and decrypts its keys. It changes nothing. @throws ClusterError `invalid`, also for a wrong passphrase */
 export async function openState(document: unknown, options: OpenStateOptions): Promise<OpenState> {
-  const nothing = async (...lines: readonly string[]) => ({ lines, outcomes: [], isWhole: true })
+  const nothing = async () => ({ lines: [], outcomes: [], isWhole: true })
+  const later = (options.later ?? []).flatMap(({ document, ...one }) => (document == null ? [] : { ...one, state: readState(document) }))
+  const unread = (options.later ?? []).flatMap(({ id, document }) =>
+    document == null ? `The later snapshot ${id} cannot be read: add its deny rules, and revoke the tokens that it lacks, again.` : []
+  )
+  /** Whatever part is restored, content that was taken down must stay so. */
+  const sendRules = async (api: Restorer, own: readonly SavedState[], { signal }: Abortable = {}) => {
+    const items = new Map<string, RestoredItem>()
+    for (const one of [...own, ...later.map(({ state }) => state).filter(({ prefix }) => prefix === '')]) {
+      const denyRules = one.denyRules.filter(({ cid }) => items.get(cid)?.status !== 'restored')
+      for (const item of await send(api, { ...emptied(one), denyRules }, 'deny_rule', { ...options, signal }))
+        if (!items.has(item.name) || item.status !== 'superseded') items.set(item.name, item)
+    }
+    const rules = [...items.values()]
+    return { rules, denied: rules.flatMap(({ name, status }) => (status === 'conflict' ? parseCid(name) : [])) }
+  }
   if (document == null)
     return {
-      restoreBefore: () => nothing('This backup has no tokens, names, published pinsets or deny rules.'),
-      restoreAfter: () => nothing()
+      async restoreBefore(api, call) {
+        const { rules, denied } = await sendRules(api, [], call)
+        const notes = ['This snapshot has no tokens, names, published pinsets or deny rules.', ...unread]
+        return { ...outcomeOf(rules, { ...options, notes }), denied }
+      },
+      restoreAfter: nothing
     }
   const json = objectOf(document, 'state')
-  if (json.version !== version) throw invalid('the state in this backup has a format that this version does not know: upgrade flotilla')
-  const all = savedStateJson.read(json, 'state')
+  const all = readState(json)
   const chosen = options.isOneCid ? emptied(all) : stateUnder(all, options.prefix ?? '')
   const needsKeys = signersOf(chosen).length > 0 && json.keys != null && !options.withoutKeys
   const state = withKeys(chosen, needsKeys ? await keysOf(objectOf(json.keys, 'keys'), options) : {})
   const none = emptied(state)
+  let lacksItems = false
   return {
     async restoreBefore(api, { signal } = {}) {
-      // Whatever part is restored, content that was taken down must stay so.
-      const rules = await send(api, { ...emptied(all), denyRules: all.denyRules }, 'deny_rule', { ...options, signal })
-      const tokens = options.isOneCid ? [] : await send(api, { ...none, tokens: state.tokens }, 'token', { ...options, signal })
+      const { rules, denied } = await sendRules(api, [all], { signal })
+      const witnesses = options.bringBackRemoved ? [] : later.filter(({ hadAllTokens }) => hadAllTokens)
+      const tokens = options.isOneCid ? [] : await sendTokens(api, state, witnesses, { ...options, signal })
+      lacksItems = [...rules, ...tokens].some(isPostponed)
       const warning = `Tokens that the saved cluster revoked after ${formatTime(state.takenAt)} are valid again: check "flotilla token ls".`
       const isWarned = !options.isTrial && tokens.some(({ status }) => status === 'restored')
-      return outcomeOf([...rules, ...tokens], { ...options, notes: isWarned ? [warning] : [] })
+      return { ...outcomeOf([...rules, ...tokens], { ...options, notes: [...unread, ...(isWarned ? [warning] : [])] }), denied }
     },
-    async restoreAfter(api, { isRestored, lacksPins, signal }) {
+    async restoreAfter(api, { isRestored, lacksPins, hasFailed, signal }) {
       if (options.isOneCid) return nothing()
       const names = await sendNames(api, state, { ...options, isRestored, signal })
+      // The cluster takes the completion of the pinsets for the end of the restore.
+      const isUnfinished = hasFailed || lacksItems || names.some(isPostponed)
       const detail =
         'is not restored yet, because its followers would drop the pins that were left out: run this again with --pin-incomplete'
       const lists = lacksPins
         ? state.lists.map(({ name }): RestoredItem => ({ kind: 'list', name, status: 'conflict', detail }))
-        : await send(api, { ...none, lists: state.lists }, 'list', { ...options, signal })
+        : await send(api, { ...none, lists: state.lists }, 'list', { ...options, isUnfinished, signal })
       return outcomeOf([...names, ...lists], { ...options, notes: [] })
     }
   }
+}
+
+function readState(document: unknown): SavedState {
+  const json = objectOf(document, 'state')
+  if (json.version !== version) throw invalid('the state in this backup has a format that this version does not know: upgrade flotilla')
+  return savedStateJson.read(json, 'state')
 }
 
 async function keysOf(sealed: Json, options: PassphraseOptions): Promise<Keys> {
@@ -183,17 +236,69 @@ function withKeys(state: SavedState, keys: Keys): SavedState {
 }
 
 /** @param state has only items of `kind` */
-async function send(api: Restorer, state: SavedState, kind: SavedKind, options: OpenStateOptions & Abortable): Promise<RestoredItem[]> {
+async function send(
+  api: Restorer,
+  state: SavedState,
+  kind: SavedKind,
+  options: OpenStateOptions & { readonly isUnfinished?: boolean } & Abortable
+): Promise<RestoredItem[]> {
   const { isTrial, bringBackRemoved: withRemoved, signal } = options
   const items: RestoredItem[] = []
   try {
-    for (const { done, ...page } of savedPages(state))
-      items.push(...(await api.restoreState(page, { isTrial, withRemoved, completes: done ? [kind] : [], signal })))
+    for (const { done, ...page } of savedPages(state)) {
+      // Once a kind is complete, the next restore would take a postponed item for one that was removed.
+      const completes = done && !options.isUnfinished && !items.some(isPostponed) ? [kind] : []
+      items.push(...(await api.restoreState(page, { isTrial, withRemoved, completes, signal })))
+    }
   } catch (error) {
     // COMPAT(0.2.0): pins and content alone can be restored beside a member of that version.
     if (!isFault(error, 'older_peers') || !savedPages(state).next().value?.done) throw error
   }
   return items
+}
+
+/**
+ * Leaves out the tokens whose secret a later state no longer has. One that was rotated gets neither secret: the old one may have leaked,
+ * and the new one may be that of the intruder because of whom an earlier snapshot is restored.
+ */
+async function sendTokens(
+  api: Restorer,
+  state: SavedState,
+  later: readonly { readonly id: string; readonly state: SavedState }[],
+  options: OpenStateOptions & Abortable
+): Promise<readonly RestoredItem[]> {
+  const witnesses = later.map(({ id, state }) => ({
+    id,
+    prefix: state.prefix,
+    hashes: new Map(state.tokens.map(one => [one.name, one.hash]))
+  }))
+  const withdrawn = new Map<string, Pick<RestoredItem, 'status' | 'detail'>>()
+  for (const { name, prefix, hash } of state.tokens) {
+    const witness = witnesses.find(one => prefix.startsWith(one.prefix))
+    if (witness === undefined || witness.hashes.get(name) === hash) continue
+    const isRotated = witness.hashes.has(name)
+    const why = isRotated ? 'another secret for it: add it anew' : 'it no longer'
+    const detail = `is not restored, because the snapshot ${witness.id} has ${why}. With --bring-back-removed its old secret works again`
+    withdrawn.set(name, { status: isRotated ? 'conflict' : 'superseded', detail })
+  }
+  const only = (isWanted: (token: SavedToken) => boolean) => ({ ...emptied(state), tokens: state.tokens.filter(isWanted) })
+  // The trial tells which of them the cluster lacks.
+  const tried =
+    withdrawn.size === 0
+      ? []
+      : await send(
+          api,
+          only(({ name }) => withdrawn.has(name)),
+          'token',
+          { ...options, isTrial: true }
+        )
+  const sent = await send(
+    api,
+    only(({ name }) => !withdrawn.has(name)),
+    'token',
+    options
+  )
+  return [...sent, ...tried.map(item => (item.status === 'restored' ? { ...item, ...withdrawn.get(item.name) } : item))]
 }
 
 /** A name whose content is missing comes back without a current version, so that its key and its domains are not lost. */
@@ -212,7 +317,7 @@ async function sendNames(
   }
   return (await send(api, { ...emptied(state), names }, 'name', options)).map(item => {
     if (!missing.has(item.name) || item.status === 'superseded' || item.status === 'present') return item
-    const detail = `serves nothing, because ${missing.get(item.name)} is not restored: deploy it again, or "flotilla name rollback" it`
+    const detail = `serves nothing, because ${missing.get(item.name)} is not restored: restore again, deploy it again, or "flotilla name rollback" it`
     return { ...item, status: 'conflict', detail: item.detail === '' ? detail : `${item.detail}. It ${detail}` }
   })
 }

@@ -8,7 +8,7 @@
 import { hash } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
 import type { ClusterApi } from '../../src/api.ts'
-import { blockCid, inlineBytes } from '../../src/content/blocks/cids.ts'
+import { blockCid, inlineBytes, rawCid } from '../../src/content/blocks/cids.ts'
 import { ClusterSink } from '../../src/content/blocks/cluster-ends.ts'
 import type { BlockSink, BlockSource, MissingBlock } from '../../src/content/blocks/types.ts'
 import { walk } from '../../src/content/blocks/walk.ts'
@@ -31,6 +31,8 @@ export interface FillOptions extends Abortable {
   readonly onBlock?: ((block: Parameters<BlockSink['put']>[0]) => Promise<void> | void) | undefined
   /** Pins whose content the sources lack are made too, so that the Kubos search the network for it. */
   readonly pinsIncomplete?: boolean | undefined
+  /** Blocks that are not sent, although the cluster has no rule against them. */
+  readonly denied?: readonly Cid[] | undefined
   readonly clock?: Pick<Clock, 'sleep' | 'monotonicMs' | 'wallMs'> | undefined
 }
 
@@ -50,6 +52,8 @@ interface Job {
   readonly mode: Pin['mode']
   /** Of its holders, as last seen. Empty while the cluster does not have the pin. */
   copies: ReadonlyMap<PeerId, PeerStatus>
+  /** The most blocks that each holder has counted. Kubo counts from 0 in each attempt, which is no progress. */
+  readonly nodes: Map<PeerId, number>
   /** The cluster had the pin before. */
   readonly wasAgreed: boolean
   /** Whose Kubo gets the blocks. */
@@ -141,6 +145,7 @@ class Filler {
   readonly #options: FillOptions & { readonly clock: NonNullable<FillOptions['clock']>; readonly signal: AbortSignal }
   /** Peers whose Kubos have failed to take blocks, with the reason. They get no more. */
   readonly #failed = new Map<PeerId, string>()
+  readonly #denied: ReadonlySet<Cid>
 
   constructor(
     cluster: Cluster,
@@ -148,6 +153,7 @@ class Filler {
   ) {
     this.#cluster = cluster
     this.#options = options
+    this.#denied = new Set(options.denied?.map(rawCid))
   }
 
   /** Afterwards the content of each job without a result is in the Kubo of its peer. */
@@ -160,7 +166,7 @@ class Filler {
     )
     const jobs = batch.map((root, at): Job => {
       const held = copies[at] ?? new Map()
-      return { root, cid: root.cid, mode: root.mode, copies: held, wasAgreed: held.size > 0 }
+      return { root, cid: root.cid, mode: root.mode, copies: held, nodes: new Map(), wasAgreed: held.size > 0 }
     })
     // A pin that was renewed since still needs its content.
     for (const job of jobs) if (!job.wasAgreed && hasExpired(job.root, clock.wallMs())) end(job, 'expired', 'it has expired')
@@ -239,7 +245,7 @@ class Filler {
     const send = ([id, group]: readonly [PeerId, readonly Job[]]) =>
       this.#withSink({ id, name: group[0]?.copies.get(id)?.peerName ?? id }, async ({ look, put }) => {
         const sink: BlockSink = {
-          look,
+          look: this.#denied.size === 0 ? look : denying(look, this.#denied),
           async put(block, options) {
             written.add(id)
             await onBlock?.(block)
@@ -317,9 +323,12 @@ class Filler {
     let hasProgress = false
     for (const [at, job] of jobs.entries()) {
       const copies = all[at] ?? new Map<PeerId, PeerStatus>()
-      hasProgress ||= [...copies].some(
-        ([id, { progress }]) => (progress?.nodes ?? 0) > (job.copies.get(id)?.progress?.nodes ?? Number.POSITIVE_INFINITY)
-      )
+      for (const [id, { progress }] of copies) {
+        if (!progress) continue
+        const most = job.nodes.get(id) ?? progress.nodes
+        hasProgress ||= progress.nodes > most
+        job.nodes.set(id, Math.max(most, progress.nodes))
+      }
       job.copies = copies
       if ([...copies.values()].some(({ status }) => status === 'pinned')) end(job, 'pinned')
       else if (copies.size > 0) continue
@@ -352,6 +361,15 @@ class Filler {
       const pin = await this.#cluster.allocation(job.cid, { signal: this.#options.signal }).catch(ignoreNotPinned)
       if (pin?.mode === 'direct') end(job, 'failed', `the cluster pins only its root block: "flotilla pin add ${job.cid}" keeps all of it`)
     })
+  }
+}
+
+/** @param denied raw CIDs, because a rule is about the bytes, whatever their codec */
+function denying(look: BlockSink['look'], denied: ReadonlySet<Cid>): BlockSink['look'] {
+  const reason = 'it was taken down, and its deny rule could not be restored'
+  return async (wanted, options) => {
+    const { yes = [], no = [] } = Object.groupBy(wanted, ({ cid }) => (denied.has(rawCid(cid)) ? 'yes' : 'no'))
+    return [...yes.map(({ cid }): MissingBlock => ({ cid, kind: 'denied', reason })), ...(no.length > 0 ? await look(no, options) : [])]
   }
 }
 

@@ -30,10 +30,12 @@ export interface Restore {
   readonly kind: SavedKind
   readonly prefix: string
   readonly until: number
+  /** It stands for the entries of too many prefixes, so an item may also never have been restored. */
+  readonly isMerged: boolean
 }
 
 export const originsMax = 16
-export const restoresMax = 100
+export const restoresMax = 1_000
 
 const prefix = 'B/'
 /** A kind is stored as its position in this list, so the order must not change. */
@@ -46,7 +48,7 @@ const shape = z.tuple([
   z.tuple([whole.nullable(), whole]).nullable(),
   whole.nullable(),
   z.tuple([whole, whole, z.boolean(), whole, whole, text]).nullable(),
-  z.array(z.tuple([z.array(text).max(originsMax), whole.max(kinds.length - 1), text, whole])).max(restoresMax),
+  z.array(z.tuple([z.array(text).max(originsMax), whole.max(kinds.length - 1), text, whole, z.boolean()])).max(restoresMax),
   z.tuple([whole, whole]).nullable()
 ])
 
@@ -80,7 +82,7 @@ export function fieldsOfBackups({ revision, origin, expected, completeAt, last, 
     expected && [expected.withinMs, expected.since],
     completeAt,
     last && [last.endedAt, last.durationMs, last.isComplete, last.pins, last.missingPins, last.target],
-    restores.map(({ origins, kind, prefix, until }) => [[...origins], kinds.indexOf(kind), prefix, until]),
+    restores.map(({ origins, kind, prefix, until, isMerged }) => [[...origins], kinds.indexOf(kind), prefix, until, isMerged]),
     lists && [lists.restoredAt, lists.sequence]
   ]
 }
@@ -94,7 +96,13 @@ export function backupsOfFields(fields: unknown): AgreedBackups | undefined {
     ...{ revision, origin, completeAt },
     expected: expected && { withinMs: expected[0], since: expected[1] },
     last: run && { endedAt: run[0], durationMs: run[1], isComplete: run[2], pins: run[3], missingPins: run[4], target: run[5] },
-    restores: restores.map(([origins, kind, prefix, until]) => ({ origins, kind: kinds[kind] ?? 'token', prefix, until })),
+    restores: restores.map(([origins, kind, prefix, until, isMerged]) => ({
+      origins,
+      kind: kinds[kind] ?? 'token',
+      prefix,
+      until,
+      isMerged
+    })),
     lists: lists && { restoredAt: lists[0], sequence: lists[1] }
   }
 }

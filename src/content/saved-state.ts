@@ -11,6 +11,8 @@ export type SavedKind = (typeof savedKinds)[number]
 export interface SavedState {
   /** Identifies the saved cluster, and then those from which it was restored. A cluster that is one of them knows what was removed since. */
   readonly origins: readonly string[]
+  /** Those of the origins whose backup was restored into the saved cluster wholly, and to the end. Absent if there is none. */
+  readonly continues?: readonly string[] | undefined
   readonly takenAt: number
   /** Only what belongs to this prefix was saved. Empty: everything. */
   readonly prefix: string
@@ -98,6 +100,11 @@ export interface RestoredItem {
   readonly detail: string
 }
 
+/** Whether the cluster lacks the item only because of an obstacle, so that the next restore must try it again. */
+export function isPostponed({ status, detail }: RestoredItem): boolean {
+  return status === 'conflict' && detail.startsWith('was left out')
+}
+
 /** Daily backups may miss one day. */
 export const defaultBackupWithinMs = 2 * 86_400_000
 
@@ -105,8 +112,13 @@ export const defaultBackupWithinMs = 2 * 86_400_000
 export const savedPageMax = 100
 
 /** The state without items. */
-export function emptied({ origins, takenAt, prefix }: Pick<SavedState, 'origins' | 'takenAt' | 'prefix'>): SavedState {
-  return { origins, takenAt, prefix, tokens: [], denyRules: [], lists: [], names: [] }
+export function emptied({
+  origins,
+  continues,
+  takenAt,
+  prefix
+}: Pick<SavedState, 'origins' | 'continues' | 'takenAt' | 'prefix'>): SavedState {
+  return { origins, ...(continues && { continues }), takenAt, prefix, tokens: [], denyRules: [], lists: [], names: [] }
 }
 
 /** What belongs to `prefix`. Deny rules and published pinsets belong to the whole cluster. */

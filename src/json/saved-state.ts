@@ -89,6 +89,7 @@ export const savedNameJson = object<SavedName>({
 
 export const savedStateJson = object<SavedState>({
   origins: field('origins', list(storedText)),
+  continues: optional('continues', list(storedText)),
   takenAt: field('taken', time),
   prefix: field('prefix', storedText),
   tokens: field('tokens', list(savedTokenJson)),

@@ -173,6 +173,7 @@ test('after the loss of all machines, a restore brings back files, tokens, a sit
   t.diagnostic(restored)
 
   assert.deepEqual(await seenBy(next), saved)
+  assert.equal((await saveState(next.admin, {})).continues.length, 1, 'the cluster knows that the restore has ended')
   for (const [cid, bytes] of files) {
     const copies = await Array.fromAsync(next.kubos, async ({ url }) => {
       const call = (command: string) => fetch(`${url}/api/v0/${command}?arg=${cid}&offline=true`, { method: 'POST' })
@@ -220,6 +221,8 @@ test('after the loss of all machines, a restore brings back files, tokens, a sit
   assert.match(lines.join(), /name books serves nothing, because \w+ is not restored/)
   const bare = await next.admin.name('books')
   assert.deepEqual([isWhole, bare?.id, bare?.domains, bare?.current], [false, newId, ['books.example'], null])
+  assert.ok((await state.restoreAfter(next.admin, { isRestored: async () => true })).isWhole)
+  assert.equal((await siteAt(next.first, newId)).text, 'second')
 
   const logs = [...old.peers, ...next.peers].map(({ process }) => process.output)
   for (const text of [created, restored, following.output, ...logs])

@@ -26,6 +26,7 @@ export class ContentCluster {
   /** Pins that a Kubo has begun without their content. */
   readonly searched: Cid[] = []
   state: SavedState = emptied({ origins: ['cluster'], takenAt: 0, prefix: '' })
+  refusesRules = false
   /** Called before these calls. It may throw. */
   before: (call: Call, peer?: PeerId) => void = () => {}
 
@@ -38,6 +39,8 @@ export class ContentCluster {
     restoreState: async ({ denyRules, lists }) => {
       this.before('restoreState')
       this.state = { ...this.state, lists: [...this.state.lists, ...lists] }
+      if (this.refusesRules)
+        return denyRules.map(({ cid }) => ({ kind: 'deny_rule', name: cid, status: 'conflict', detail: 'was left out' }))
       for (const { cid } of denyRules) this.denied.add(cid)
       return []
     },

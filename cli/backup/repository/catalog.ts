@@ -210,7 +210,18 @@ async function readRuns(target: Target, { signal }: Abortable): Promise<readonly
 function damagedManifest(id: string, start: Start | undefined): Manifest {
   const time = tryParse(() => new Date(id.replace(/^(....)(..)(..T..)(..)(..Z).*/, '$1-$2-$3:$4:$5')).toISOString())
   const nothing = { pins: 0, missingPins: 0, isComplete: false, written: { blocks: 0, bytes: 0 }, parts: {}, details: null }
-  return { time: time ?? new Date(0).toISOString(), sequence: 0, cluster: '', prefix: '', ...start, ...nothing, ...noView }
+  return {
+    time: time ?? new Date(0).toISOString(),
+    sequence: 0,
+    cluster: '',
+    origins: [],
+    prefix: '',
+    ...start,
+    ...nothing,
+    continues: [],
+    keys: 'none',
+    ...noView
+  }
 }
 
 async function readPacks(target: Target, records: readonly BackupRecord[], { signal }: Abortable): Promise<ReadonlyMap<string, Pack>> {

@@ -20,6 +20,8 @@ export const startSchema = z.object({
   /** One more than the highest in the target. It orders snapshots, because a clock may be wrong. */
   sequence: count,
   cluster: z.string(),
+  /** As in the saved state, and empty without one. A cluster that is set up again may have the same id, but has another first origin. */
+  origins: z.array(z.string()).default([]),
   /** Empty for all pins. */
   prefix: z.string()
 })
@@ -29,6 +31,10 @@ export const manifestSchema = startSchema.extend({
   pins: count,
   missingPins: count,
   isComplete: z.boolean(),
+  /** As in the saved state. */
+  continues: z.array(z.string()).default([]),
+  /** The private keys of names and published pinsets. `none`: there were none, or the state was not saved. */
+  keys: z.enum(['saved', 'left_out', 'none']).default('none'),
   /** What this run has added. */
   written: z.object({ blocks: count, bytes: count }),
   /** The SHA-256 of each file of each part. */

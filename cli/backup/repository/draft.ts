@@ -24,6 +24,13 @@ interface Settings extends Abortable {
   readonly packBytes: number | undefined
 }
 
+interface Ending {
+  readonly isComplete: boolean
+  readonly continues?: readonly string[]
+  readonly keys?: Manifest['keys']
+  readonly details?: unknown
+}
+
 export class Draft {
   readonly id: string
   readonly sink: BlockSink = {
@@ -99,7 +106,7 @@ export class Draft {
    * @param options.isComplete it is not, whatever this says, if a root is missing
    * @throws ClusterError `refused` if blocks that the run has relied on may be gone
    */
-  async commit({ isComplete, details = null }: { readonly isComplete: boolean; readonly details?: unknown }): Promise<Snapshot> {
+  async commit({ isComplete, continues = [], keys = 'none', details = null }: Ending): Promise<Snapshot> {
     const { target, clock } = this.#parts
     const { id, start, signal } = this.#settings
     await this.flush()
@@ -110,6 +117,8 @@ export class Draft {
       ...start,
       ...this.#counts,
       isComplete: isComplete && this.#counts.missingPins === 0,
+      continues: [...continues],
+      keys,
       written: this.written,
       parts: Object.fromEntries(this.#writers.entries().map(([part, { hashes }]) => [part, hashes])),
       ...view,

@@ -94,14 +94,17 @@ export class Repository implements AsyncDisposable {
   }
 
   /** @param series.prefix empty for all pins */
-  async begin(blocks: StoredBlocks, { cluster, prefix }: { readonly cluster: string; readonly prefix: string }): Promise<Draft> {
+  async begin(
+    blocks: StoredBlocks,
+    { cluster, origins = [], prefix }: { readonly cluster: string; readonly origins?: readonly string[]; readonly prefix: string }
+  ): Promise<Draft> {
     const { target } = this
     const { clock, packBytes, signal } = this.options
     const { snapshots, unfinished } = blocks.catalog
     const wallMs = clock.wallMs()
     const id = newId(wallMs)
     const sequence = nextSequence([...snapshots, ...unfinished.map(({ start }) => start)])
-    const start = { time: new Date(wallMs).toISOString(), sequence, cluster, prefix }
+    const start = { time: new Date(wallMs).toISOString(), sequence, cluster, origins: [...origins], prefix }
     await target.put(`snapshots/${id}/${startFile}`, documentBytes(start), { signal })
     return new Draft({ target, blocks, clock }, { id, start, packBytes, signal })
   }

@@ -16,7 +16,7 @@ const periods = {
 } satisfies Record<string, (snapshot: Dated) => string | number>
 
 type Period = keyof typeof periods
-type Dated = Pick<Snapshot, 'id' | 'time' | 'cluster' | 'prefix' | 'isComplete' | 'state'>
+type Dated = Pick<Snapshot, 'id' | 'time' | 'cluster' | 'origins' | 'prefix' | 'keys' | 'isComplete' | 'state'>
 
 /** For each kind of period, how many of the latest that have a snapshot keep their last one. */
 export type Policy = Readonly<Partial<Record<Period, number>>>
@@ -34,9 +34,9 @@ export function parsePolicy(texts: readonly string[]): Policy {
   return policy
 }
 
-/** Snapshots of different clusters or prefixes hold different pins, so one does not replace another. */
-export function seriesOf({ cluster, prefix }: Pick<Snapshot, 'cluster' | 'prefix'>): string {
-  return JSON.stringify([cluster, prefix])
+/** Snapshots of different clusters or prefixes hold different pins, so one does not replace another. Nor does one without state. */
+export function seriesOf({ cluster, origins, prefix }: Pick<Snapshot, 'cluster' | 'origins' | 'prefix'>): string {
+  return JSON.stringify([cluster, origins[0], prefix])
 }
 
 /** An unverified snapshot counts, because a prune verifies what it keeps before it removes anything. */
@@ -46,19 +46,22 @@ export function countsAsComplete({ isComplete, state }: Dated): boolean {
 
 /**
  * Applies the policy to each series twice: to its complete snapshots, so that failed runs never push those out, and to all, so that the
- * latest work stays although one pin is lost for good. Every rule keeps the last one.
+ * latest work stays although one pin is lost for good. Every rule keeps the last one. Private keys stay while later runs leave them out.
  *
  * @param snapshots the oldest first
  * @returns the rules that keep each, by id
  */
 export function keptBy(policy: Policy, snapshots: readonly Dated[]): ReadonlyMap<string, ReadonlySet<string>> {
   const kept = new Map<string, Set<string>>()
-  for (const series of Map.groupBy(snapshots.toReversed(), seriesOf).values())
+  const keep = ({ id }: Dated, rule: string) => kept.set(id, (kept.get(id) ?? new Set()).add(rule))
+  for (const series of Map.groupBy(snapshots.toReversed(), seriesOf).values()) {
     for (const candidates of [series.filter(countsAsComplete), series])
       for (const [name, periodOf] of Object.entries(periods)) {
         const lastOfEach = Map.groupBy(candidates, (snapshot): string | number => periodOf(snapshot)).values()
-        for (const [last] of lastOfEach.take(policy[name as Period] ?? 0))
-          if (last) kept.set(last.id, (kept.get(last.id) ?? new Set()).add(name))
+        for (const [last] of lastOfEach.take(policy[name as Period] ?? 0)) if (last) keep(last, name)
       }
+    const keyed = series.find(({ keys, state }) => keys !== 'left_out' && state !== 'unreadable')
+    if (keyed?.keys === 'saved' && !kept.has(keyed.id)) keep(keyed, 'keys')
+  }
   return kept
 }

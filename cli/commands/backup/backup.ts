@@ -24,13 +24,15 @@ const listCommand = command({
     if (json) return void snapshots.map(snapshotJson).forEach(printJson)
     if (snapshots.length === 0) return noteLine('The backup has no snapshot yet.')
     const hasPrefixes = snapshots.some(({ prefix }) => prefix !== '')
-    const hasClusters = new Set(snapshots.map(({ cluster }) => cluster)).size > 1
+    // Clusters with the same id differ in their origin.
+    const clusterOf = ({ origins: [origin], cluster }: Snapshot) => (origin ?? cluster).slice(-8)
+    const hasClusters = new Set(snapshots.map(clusterOf)).size > 1
     const rowOf = (snapshot: Snapshot) => [
       snapshot.id,
       momentOf(snapshot.time),
       snapshot.pins,
       sizeOf(snapshot.written.bytes),
-      ...(hasClusters ? [snapshot.cluster.slice(-8)] : []),
+      ...(hasClusters ? [clusterOf(snapshot)] : []),
       ...(hasPrefixes ? [snapshot.prefix || '-'] : []),
       describeState(snapshot)
     ]

@@ -57,7 +57,7 @@ export const restoreCommand = command({
       if (json) lines.forEach(noteLine)
       else printLines(lines)
     }
-    const snapshot = await toItsEnd(signal, () => chooseSnapshot(repository, { id, at, prefix, cids }, note => say([note])))
+    const snapshot = await toItsEnd(signal, () => chooseSnapshot(repository, { ...options, id, at, prefix, cids }, note => say([note])))
     say([`Snapshot ${snapshot.id} of ${momentOf(snapshot.time)}, with ${counted(snapshot.pins, 'pin')}.`])
     const meter = new Meter(clock, { bytesPerSecond: options.limitRate })
     const leftOut = new LeftOutPins<Unrestored['kind']>(progress, 'not restored')

@@ -68,27 +68,37 @@ export class Ledger {
     return [...new Set([origin, ...restores.toReversed().flatMap(({ origins }) => origins)])].slice(0, originsMax)
   }
 
+  /** {@link SavedState.continues}. Published pinsets are completed last, and only by a restore that has left nothing to do. */
+  continues(): readonly string[] {
+    const restores = this.#parts.pinset.backups?.restores ?? []
+    return [...new Set(restores.toReversed().flatMap(({ kind, origins }) => (kind === 'list' ? origins : [])))].slice(0, originsMax)
+  }
+
   /** Whether this cluster is the saved one, or an ancestor of it. */
   isOrigin({ origins }: Source): boolean {
     const { pinset, consensus } = this.#parts
     return origins.some(one => one === pinset.backups?.origin || one === consensus.status().clusterId)
   }
 
-  /** Whether this cluster once had an item of a saved state, so that it lacks it on purpose. */
-  hasHad(kind: SavedKind, item: { readonly prefix?: string; readonly createdAt: number }, source: Source): boolean {
+  /** Whether this cluster once had an item of a saved state, so that it lacks it on purpose. `undefined`: it no longer knows. */
+  hasHad(kind: SavedKind, item: { readonly prefix?: string; readonly createdAt: number }, source: Source): boolean | undefined {
     if (this.isOrigin(source)) return true
-    return (this.#parts.pinset.backups?.restores ?? []).some(
+    const matches = (this.#parts.pinset.backups?.restores ?? []).filter(
       restore =>
         restore.kind === kind &&
         item.createdAt <= restore.until &&
         (item.prefix ?? '').startsWith(restore.prefix) &&
         restore.origins.some(one => source.origins.includes(one))
     )
+    return matches.length > 0 && (matches.some(({ isMerged }) => !isMerged) || undefined)
   }
 
   /** Records that all items of `kind` in a saved state were offered to this cluster. */
   async complete(kind: SavedKind, { origins, prefix, takenAt }: Source, options: Abortable): Promise<void> {
-    await this.change(row => ({ ...row, restores: withRestore(row.restores, { origins, kind, prefix, until: takenAt }) }), options)
+    // These belong to no prefix.
+    if (prefix !== '' && (kind === 'list' || kind === 'deny_rule')) return
+    const added = { origins, kind, prefix, until: takenAt, isMerged: false }
+    await this.change(row => ({ ...row, restores: withRestore(row.restores, added) }), options)
   }
 
   /** Agrees on `edit` of the row as it is then. @throws ClusterError `older_peers`, `conflict`, `no_leader`, `not_ready` */
@@ -113,9 +123,14 @@ function firstRow(): AgreedBackups {
 
 /** If there are too many, those of all prefixes become one. That errs on the side of leaving a token out, which the restore reports. */
 function withRestore(restores: readonly Restore[], added: Restore): readonly Restore[] {
-  const prefix = restores.length < restoresMax ? added.prefix : ''
-  const isMerged = (one: Restore) =>
-    one.kind === added.kind && one.origins[0] === added.origins[0] && (one.prefix === prefix || restores.length >= restoresMax)
-  const until = Math.max(added.until, ...restores.filter(isMerged).map(one => one.until))
-  return [...restores.filter(one => !isMerged(one)), { ...added, prefix, until }].slice(-restoresMax)
+  const isLike = (one: Restore, other: Restore) => one.kind === other.kind && one.origins[0] === other.origins[0]
+  const joined = (all: readonly Restore[], into: Restore, isPart: (one: Restore) => boolean) => [
+    ...all.filter(one => !isPart(one)),
+    { ...into, until: Math.max(into.until, ...all.filter(isPart).map(one => one.until)) }
+  ]
+  const all = joined(restores, added, one => isLike(one, added) && one.prefix === added.prefix && !one.isMerged)
+  const oldest = all.length > restoresMax ? all.find(({ prefix }) => prefix !== '') : undefined
+  if (oldest === undefined) return all.slice(-restoresMax)
+  const merged = { ...oldest, prefix: '', isMerged: true }
+  return joined(all, merged, one => isLike(one, oldest) && (one.prefix !== '' || one.isMerged)).slice(-restoresMax)
 }

@@ -55,6 +55,9 @@ const removed: Outcome = {
   status: 'superseded',
   detail: 'was left out, because it was removed from this cluster or left out before: --bring-back-removed restores it'
 }
+const perhapsRemoved = conflict(
+  'was left out, because too many prefixes were restored to know whether it was removed since: --bring-back-removed restores it'
+)
 const stepsAtOnce = 16
 /** For the block index, which a peer builds only when it is needed. */
 const indexWaitMs = 60_000
@@ -141,8 +144,7 @@ export class Restoration {
         }
       if (own !== undefined)
         return conflict(`is another one here, so the saved secret does not work: remove it, and restore again with --bring-back-removed`)
-      if (this.#isRemoved('token', token)) return removed
-      return (await this.#add(operation, { count: pinset.tokens.byName.size, most: tokensMax })) ?? run()
+      return this.#removal('token', token) ?? (await this.#add(operation, { count: pinset.tokens.byName.size, most: tokensMax })) ?? run()
     }
     return run
   }
@@ -155,7 +157,8 @@ export class Restoration {
     const operation = encodeOperation({ type: 'deny', change: { multihash: multihashOf(rule.cid), rule } })
     return async () => {
       if (pinset.denyRuleOf(rule.cid) !== undefined) return present
-      if (this.#isRemoved('deny_rule', rule)) return removed
+      const removal = this.#removal('deny_rule', rule)
+      if (removal) return removal
       const harm = pinset.count + pinset.trashCounts.held === 0 ? undefined : await this.#harmOf(rule)
       if (harm !== undefined) return conflict(`was left out, because ${harm}: "flotilla deny add ${rule.cid}" adds it`)
       return (await this.#add(operation, { count: pinset.denyRules.size, most: denyRulesMax })) ?? present
@@ -188,8 +191,9 @@ export class Restoration {
         const detail = `has another key here. For the old link: "flotilla publish rm ${name}", and restore again with --bring-back-removed`
         return { status: isReplaced ? 'superseded' : 'conflict', detail }
       }
-      if (this.#isRemoved('list', { createdAt: options.createdAt })) return removed
-      const outcome = await this.#add(operation, { count: pinset.publications.size, most: publicationsMax })
+      const outcome =
+        this.#removal('list', { createdAt: options.createdAt }) ??
+        (await this.#add(operation, { count: pinset.publications.size, most: publicationsMax }))
       if (outcome !== restored || key !== undefined) return outcome ?? run()
       const link = this.#options.isTrial ? '' : ` ${linkText({ ipns: id, addresses })}`
       return { status: 'restored', detail: `gets a new key, so its followers need the new link${link}` }
@@ -224,15 +228,19 @@ export class Restoration {
         return { status: isReplaced ? 'superseded' : 'conflict', detail }
       }
       const isRevived = own !== undefined && own.removedAt !== null && removedAt === null
-      if (isRevived ? !this.#options.withRemoved : !own && this.#isRemoved('name', { prefix: label, createdAt })) return removed
+      if (isRevived && !this.#options.withRemoved) return removed
+      const removal = own ? undefined : this.#removal('name', { prefix: label, createdAt })
+      if (removal) return removal
       // A name that was imported from its key file may have fallen behind even the backup.
       const isBehind = key !== undefined && (own?.sequence ?? -1) < (sequence ?? -1)
       const [served, version] = [own && currentVersion(own), currentVersion(saved)]
-      const isChanged = version !== undefined && (served === undefined || pathOfVersion(served) !== pathOfVersion(version))
-      const kept: Outcome = isChanged
-        ? { status: 'superseded', detail: `stays at its present version: "flotilla name set ${label} ${pathOfVersion(version)}" goes back` }
-        : present
-      if (own && !isRevived && !isBehind) return kept
+      const command = version && `"flotilla name set ${label} ${pathOfVersion(version)}"`
+      let kept = present
+      if (own && !served && own.removedAt === null && own.versions.length > 0 && !version) kept = conflict('has no current version here')
+      else if (version && !served) kept = conflict(`has no current version here: ${command} serves the saved one`)
+      else if (version && served && pathOfVersion(served) !== pathOfVersion(version))
+        kept = { status: 'superseded', detail: `stays at its present version: ${command} goes back` }
+      if (own && !isRevived && !isBehind && (served || !version)) return kept
       try {
         const wanted = own ? { ...name, id: own.id, key: own.key, sequence: isBehind ? name.sequence : own.sequence } : name
         const { result, leftOutDomains } = await names.restore(wanted, { ...this.#options, revives: isRevived })
@@ -240,6 +248,7 @@ export class Restoration {
           ...(signer && !key && !own ? [`gets a new key, so its IPNS name changes${this.#options.isTrial ? '' : ` to ${signer.id}`}`] : []),
           ...(leftOutDomains.length > 0 ? [`comes without ${leftOutDomains.join(' and ')}, which another name has here`] : [])
         ]
+        if (result === 'served') return restored
         return result === 'created' ? { status: leftOutDomains.length > 0 ? 'conflict' : 'restored', detail: details.join(', and ') } : kept
       } catch (error) {
         if (!(error instanceof ClusterError && ['refused', 'not_enough_peers'].includes(error.fault.code))) throw error
@@ -265,8 +274,11 @@ export class Restoration {
     return own.createdAt !== saved.createdAt && this.#parts.ledger.isOrigin(this.#page)
   }
 
-  #isRemoved(kind: SavedKind, item: Parameters<Ledger['hasHad']>[1]): boolean {
-    return !this.#options.withRemoved && this.#parts.ledger.hasHad(kind, item, this.#page)
+  /** @returns `undefined` if the item, which the cluster lacks, is to be added */
+  #removal(kind: SavedKind, item: Parameters<Ledger['hasHad']>[1]): Outcome | undefined {
+    const hasHad = !this.#options.withRemoved && this.#parts.ledger.hasHad(kind, item, this.#page)
+    if (hasHad === undefined) return perhapsRemoved
+    return hasHad ? removed : undefined
   }
 
   /** @returns `undefined` if its name was taken meanwhile */

@@ -19,7 +19,7 @@ import type { Ledger, LedgerParts } from './ledger.ts'
 
 export interface SaveParts extends Pick<LedgerParts, 'consensus' | 'nowMs' | 'emit'> {
   readonly pinset: Pick<Pinset, 'tokens' | 'denyRules' | 'publications' | 'names'>
-  readonly ledger: Pick<Ledger, 'origins'>
+  readonly ledger: Pick<Ledger, 'origins' | 'continues'>
 }
 
 export async function* saveState(
@@ -28,10 +28,11 @@ export async function* saveState(
 ): AsyncIterable<SavedPage> {
   const origins = await ledger.origins({ signal })
   await consensus.readBarrier({ signal })
+  const continues = ledger.continues()
   // Without an `await`, so that all of it is of one moment.
   const state = stateUnder(
     {
-      ...{ origins, takenAt: nowMs(), prefix: '' },
+      ...{ origins, takenAt: nowMs(), prefix: '', ...(continues.length > 0 && { continues }) },
       tokens: [...pinset.tokens.byName.values()].filter(({ hash }) => hash !== removingHash),
       denyRules: [...pinset.denyRules.values()],
       lists: [...pinset.publications.values()].map(publication => savedList(publication, withKeys)),

@@ -82,8 +82,8 @@ export interface NamesParts {
 export type SavedName = Omit<AgreedName, 'record' | 'revision'>
 
 export interface RestoredName {
-  /** `raised`: the name existed, and only its sequence number has grown. */
-  readonly result: 'created' | 'raised' | 'kept'
+  /** `raised`: the name existed, and only its sequence number has grown. `served`: it had the saved version, but no current one. */
+  readonly result: 'created' | 'raised' | 'served' | 'kept'
   /** They belong to other names now. */
   readonly leftOutDomains: readonly string[]
 }
@@ -315,12 +315,19 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     saved: SavedName,
     call: { readonly isTrial?: boolean | undefined; readonly revives?: boolean } & Signed = {}
   ): Promise<RestoredName> {
-    const { pinset, denials, emit } = this.#parts
+    const { pinset, emit } = this.#parts
     const { label, id } = saved
     await this.#parts.requireWritable(call)
     let restored: RestoredName = { result: 'kept', leftOutDomains: [] }
     const decide = async (present: AgreedName | undefined): Promise<Decision> => {
       this.#requireSameKey(label, id, {})
+      const sequence = (present?.sequence ?? -1) > (saved.sequence ?? -1) ? (present?.sequence ?? null) : saved.sequence
+      const wanted = currentVersion(saved)
+      // An earlier restore lacked its content.
+      if (present?.current === null && present.versions.some(({ number, cid }) => number === wanted?.number && cid === wanted.cid)) {
+        restored = { result: 'served', leftOutDomains: [] }
+        return this.#serving({ ...present, current: saved.current, sequence })
+      }
       if (present !== undefined && !(call.revives && present.removedAt !== null)) {
         const isRaised = (saved.sequence ?? -1) > (present.sequence ?? -1)
         restored = { result: isRaised ? 'raised' : 'kept', leftOutDomains: [] }
@@ -331,28 +338,32 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       restored = { result: 'created', leftOutDomains }
       const domains = saved.domains.filter(domain => !leftOutDomains.includes(domain))
       const lastNumber = Math.max(saved.lastNumber, present?.lastNumber ?? 0)
-      const sequence = (present?.sequence ?? -1) > (saved.sequence ?? -1) ? (present?.sequence ?? null) : saved.sequence
-      const name = this.#signed({ ...saved, domains, lastNumber, sequence, record: null, revision: 0 }, {})
-      const current = currentVersion(name)
-      if (current === undefined) return { name }
-      await denials.requireAllowed({ cid: current.cid, mode: 'recursive' })
-      const { min: replicationMin, max: replicationMax } = factorsOf(name, this.#defaults)
-      const made = {
-        name: label,
-        user: current.createdBy,
-        created: current.createdAt,
-        meta: {},
-        origins: [],
-        replicationMin,
-        replicationMax
-      }
-      return { name, serve: (requests, key) => ({ request: requests.find(one => one.key === key) ?? { ...made, key } }) }
+      return this.#serving({ ...saved, domains, lastNumber, sequence, record: null, revision: 0 })
     }
     await decide(pinset.names.anyByLabel(label))
     if (call.isTrial || restored.result === 'kept') return restored
     await this.#change(label, call, decide)
     emit('name restored', `the name ${label} was restored from a backup`, { author: call.author })
     return restored
+  }
+
+  /** Signs a restored name, and keeps its current version pinned. */
+  async #serving(restored: AgreedName): Promise<Decision> {
+    const name = this.#signed(restored, {})
+    const current = currentVersion(name)
+    if (current === undefined) return { name }
+    await this.#parts.denials.requireAllowed({ cid: current.cid, mode: 'recursive' })
+    const { min: replicationMin, max: replicationMax } = factorsOf(name, this.#defaults)
+    const made = {
+      name: name.label,
+      user: current.createdBy,
+      created: current.createdAt,
+      meta: {},
+      origins: [],
+      replicationMin,
+      replicationMax
+    }
+    return { name, serve: (requests, key) => ({ request: requests.find(one => one.key === key) ?? { ...made, key } }) }
   }
 
   /** Refuses what {@link setName} would refuse at its end. */

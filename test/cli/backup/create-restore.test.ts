@@ -7,6 +7,7 @@ import { Meter } from '../../../cli/backup/meter.ts'
 import { Repository } from '../../../cli/backup/repository/repository.ts'
 import { type RestoreOptions, restoreSnapshot, type Unrestored } from '../../../cli/backup/restore.ts'
 import { ClusterError } from '../../../src/errors.ts'
+import { Secret } from '../../../src/secret.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { Content, Machine, MemoryTarget, refusing } from '../../support/backup-world.ts'
 import { ContentCluster } from '../../support/content-cluster.ts'
@@ -43,10 +44,15 @@ class World implements Disposable {
     return Array.from({ length: count }, (_, at) => this.pin(this.content.tree(`tree ${this.saved.pins.size} ${at}`)))
   }
 
-  async create({ prefix = '', target = this.target, signal = new AbortController().signal } = {}) {
+  async create({
+    prefix = '',
+    target = this.target,
+    signal = new AbortController().signal,
+    passphrase = undefined as Secret<string> | undefined
+  } = {}) {
     await using repository = await this.#open(target, 'create', signal)
     const unsaved: Unsaved[] = []
-    const options = { prefix, meter: new Meter(this.clock), onUnsaved: (pin: Unsaved) => unsaved.push(pin) }
+    const options = { prefix, passphrase, meter: new Meter(this.clock), onUnsaved: (pin: Unsaved) => unsaved.push(pin) }
     const { snapshot } = await createSnapshot(this.saved.api, repository, options)
     this.machine.clock.jump(dayMs)
     return { snapshot, unsaved: unsaved.map(({ cid, kind }) => [cid, kind]) }
@@ -371,4 +377,85 @@ test('the snapshot is the latest that fits the time, the prefix or the CID, and 
   await assert.rejects(world.choose({ id: 'other' }), /no snapshot other/)
   await assert.rejects(world.choose({ cids: [world.content.leaf('unknown')] }), /no snapshot has a pin of/)
   await assert.rejects(world.restore({ prefix: 'bob/' }), /no pin of the snapshot .* begins with bob\//)
+})
+
+test('the snapshot of a new cluster is not taken for the backup until a restore has ended there', async () => {
+  using world = new World()
+  world.trees(2)
+  world.saved.state = { ...world.saved.state, origins: ['lost'] }
+  const { snapshot } = await world.create()
+  for (const origins of [['new'], ['new', 'lost']]) {
+    world.saved.state = { ...world.saved.state, origins }
+    await world.create()
+    await assert.rejects(world.choose(), new RegExp(`is of another cluster than ${snapshot.id}`))
+  }
+  world.saved.state = { ...world.saved.state, continues: ['lost'] }
+  const { id } = (await world.create()).snapshot
+  assert.equal(await world.choose(), id)
+})
+
+test('a snapshot without keys or without state is not taken in place of one that has them', async () => {
+  using world = new World()
+  world.trees(1)
+  const options = { prefix: '', metadata: {}, hasNames: true, addresses: [], createdAt: 1_000, createdBy: '' }
+  world.saved.state = {
+    ...world.saved.state,
+    lists: [{ ...options, name: 'all', ipns: 'k51', sequence: 1, key: new Secret(new Uint8Array(32)) }]
+  }
+  const keyed = (await world.create({ passphrase: new Secret('correct horse battery') })).snapshot
+  const keyless = (await world.create()).snapshot
+  await assert.rejects(world.choose(), new RegExp(`lacks the private keys that ${keyed.id}`))
+  assert.equal(await world.choose({ withoutKeys: true }), keyless.id)
+  world.saved.api.saveState = () => assert.fail(new ClusterError({ code: 'unauthorized', isKnown: true }, 'it may only read'))
+  await world.create()
+  await assert.rejects(world.choose(), new RegExp(`lacks the tokens, .* that ${keyless.id}`))
+})
+
+test('later deny rules are found behind the snapshot of a prefix and under a new id, and hold also if the cluster cannot add them', async () => {
+  using world = new World()
+  const { saved, fresh, content } = world
+  const banned = content.leaf('banned')
+  const cid = world.pin(content.node([banned]))
+  saved.state = { ...saved.state, origins: ['origin'] }
+  const { id } = (await world.create()).snapshot
+  saved.pins.clear()
+  saved.state = { ...saved.state, denyRules: [{ cid: banned, reason: 'court', createdAt: 1_000, createdBy: '' }] }
+  const { overview } = saved.api
+  saved.api.overview = async () => ({ ...(await overview()), clusterId: 'recovered' })
+  for (const prefix of ['', 'ann/']) await world.create({ prefix })
+  for (const refusesRules of [true, false]) {
+    fresh.refusesRules = refusesRules
+    assert.deepEqual(await world.restore({ id, pinsIncomplete: true }), { pins: 0, unrestored: [[cid, 'denied']] })
+    assert.deepEqual([fresh.written.includes(banned), fresh.pins.size, fresh.denied.has(banned)], [false, 0, !refusesRules])
+  }
+})
+
+test('a CID is restored from a snapshot that has all its owners, if there is one', async () => {
+  using world = new World()
+  const shared = world.pin(world.content.leaf('shared'), { name: 'ann/1' })
+  const whole = (await world.create()).snapshot
+  const later = world.pin(world.content.leaf('later'), { name: 'ann/2' })
+  const ofAnn = (await world.create({ prefix: 'ann/' })).snapshot
+  const chosen = []
+  for (const choice of [{}, { prefix: 'bob/' }, { prefix: 'ann/' }, { cids: [later] }])
+    chosen.push(await world.choose({ cids: [shared], ...choice }))
+  assert.deepEqual(chosen, [whole.id, whole.id, ofAnn.id, ofAnn.id])
+})
+
+test('a pin that Kubo begins again and again is given up', async () => {
+  using world = new World()
+  const [cid] = world.trees(1) as [Cid]
+  await world.create()
+  const { fresh } = world
+  const { statuses } = fresh.api
+  let polls = 0
+  fresh.api.statuses = async function* (options) {
+    assert.ok(++polls < 10_000, 'it waits for ever')
+    for await (const status of statuses(options)) {
+      const walking = { status: 'pinning', progress: { nodes: polls % 5, bytes: 0 } } as const
+      const peers = [...status.peers].map(([id, copy]) => [id, copy.status === 'pinned' ? { ...copy, ...walking } : copy] as const)
+      yield { ...status, peers: new Map(peers) }
+    }
+  }
+  assert.deepEqual(await world.restore(), { pins: 0, unrestored: [[cid, 'failed']] })
 })

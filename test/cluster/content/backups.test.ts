@@ -8,15 +8,19 @@ import { Restoration, type RestoreParts } from '../../../cluster/content/backups
 import { saveState as readState } from '../../../cluster/content/backups/save.ts'
 import { backupProblems, backupStatus } from '../../../cluster/health/backup-problems.ts'
 import { SigningKey } from '../../../cluster/published/keys.ts'
+import { newName } from '../../../cluster/publishing/names/name-edits.ts'
 import { classifyRows } from '../../../cluster/state/agreed-rows.ts'
+import { restoresMax } from '../../../cluster/state/backups.ts'
 import { type AgreedToken, digestOf, removingHash } from '../../../cluster/state/tokens.ts'
 import type { ClusterApi } from '../../../src/api.ts'
-import { emptied } from '../../../src/content/saved-state.ts'
+import { emptied, type SavedName } from '../../../src/content/saved-state.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
+import { savedStateJson } from '../../../src/json/saved-state.ts'
 import { Secret } from '../../../src/secret.ts'
 import { multihashOf } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
+import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { examplePin } from '../../support/pins.ts'
 import { PinsetWorld } from '../../support/pinset-world.ts'
 
@@ -39,6 +43,8 @@ const books = {
 class Cluster implements AsyncDisposable {
   readonly world: PinsetWorld
   readonly api: Pick<ClusterApi, 'saveState' | 'restoreState' | 'reportBackup' | 'expectBackups'>
+  readonly ledger: Ledger
+  readonly parts: RestoreParts
   nowMs = startMs
   hasOlderPeer = false
   /** What a search for a denied block finds. */
@@ -73,6 +79,8 @@ class Cluster implements AsyncDisposable {
       ...{ nowMs: () => this.nowMs, requireState: () => {}, emit: () => {} }
     } as unknown as RestoreParts & Pick<PinsetWorld, 'pinset'>
     const ledger = new Ledger(shared)
+    this.ledger = ledger
+    this.parts = shared
     this.api = {
       saveState: options => readState({ ...shared, ledger }, options),
       restoreState: (page, options) => new Restoration({ ...shared, ledger }, page, options).run(),
@@ -125,9 +133,12 @@ class Cluster implements AsyncDisposable {
     return JSON.parse(JSON.stringify((await saveState(this.api, options)).document))
   }
 
-  async restore(document: unknown, options: OpenStateOptions = {}) {
+  async restore(document: unknown, options: OpenStateOptions = {}, { hasFailed = false } = {}) {
     const state = await openState(document, options)
-    const both = [await state.restoreBefore(this.api), await state.restoreAfter(this.api, { isRestored: async (_: Cid) => true })]
+    const both = [
+      await state.restoreBefore(this.api),
+      await state.restoreAfter(this.api, { isRestored: async (_: Cid) => true, hasFailed })
+    ]
     return { text: both.flatMap(({ lines }) => lines).join('\n'), isWhole: both.every(({ isWhole }) => isWhole) }
   }
 
@@ -271,6 +282,75 @@ test('another running cluster loses nothing: its token, its key and its pins sta
   other.search = { found: 0, unindexed: 0 }
   await other.restore(document, { bringBackRemoved: true })
   assert.equal(other.contents, 'ann, bob, case 7, books')
+})
+
+test('a deny rule that could not be added is tried again, and a restore is at its end only when nothing is left to do', async () => {
+  await using old = await Cluster.filled()
+  await using next = await Cluster.empty()
+  const continues = async () => (await saveState(next.api, {})).continues
+  await next.world.merge(examplePin)
+  const document = await old.save()
+  next.search = { found: 0, unindexed: 1 }
+  for (const _ of [1, 2]) assert.deepEqual([(await next.restore(document)).isWhole, await continues()], [false, []])
+  next.search = { found: 0, unindexed: 0 }
+  await next.restore(document, { prefix: 'ann/' })
+  await next.restore(document, {}, { hasFailed: true })
+  assert.deepEqual([next.contents, await continues()], ['ann, bob, case 7, books', []])
+  await next.restore(document)
+  assert.deepEqual(await continues(), [old.pinset.backups?.origin])
+})
+
+test('customers are restored one by one, and a cluster that no longer knows what it has had says so', async () => {
+  await using old = await Cluster.filled()
+  await using next = await Cluster.empty()
+  const document = await old.save()
+  for (let at = 0; at < 40; at++) await next.restore(document, { prefix: `${at}/` })
+  await next.restore(document, { prefix: 'ann/' })
+  assert.deepEqual([next.contents, next.pinset.backups?.restores.length], ['ann, case 7', 1 + 2 * 41])
+  const entry = next.pinset.backups?.restores.find(({ kind }) => kind === 'token') ?? assert.fail()
+  const restores = Array.from({ length: restoresMax }, (_, at) => ({ ...entry, prefix: `${at}/` }))
+  await next.ledger.change(row => ({ ...row, restores }), {})
+  await next.restore(document, { prefix: 'other/' })
+  for (const _ of [1, 2]) {
+    const { text, isWhole } = await next.restore(document)
+    assert.ok(!isWhole && /token bob was left out, because too many prefixes/.test(text), text)
+  }
+})
+
+test('an earlier state brings back no secret that a later one has revoked or rotated', async () => {
+  await using old = await Cluster.filled()
+  await using next = await Cluster.empty()
+  await old.setToken('cat', { ...bob, name: 'cat', hash: 'f'.repeat(64), prefix: 'cat/' })
+  const document = await old.save()
+  await old.setToken('ann', null)
+  const whole = { id: 'S2', document: await old.save(), hadAllTokens: true }
+  await old.setToken('bob', { ...bob, hash: 'd'.repeat(64) })
+  const later = [{ id: 'S3', document: await old.save({ prefix: 'bob/' }), hadAllTokens: true }, whole]
+  const { text, isWhole } = await next.restore(document, { later })
+  assert.match(text, /token ann is not restored, because the snapshot S2 .*token bob is not restored, because the snapshot S3 has another/s)
+  assert.deepEqual([isWhole, next.contents], [false, 'cat, case 7, books'])
+  assert.ok((await old.restore(document, { later })).isWhole, 'a cluster that has the new secret lacks nothing')
+  await next.restore(document, { later, bringBackRemoved: true })
+  assert.equal(next.contents, 'ann, bob, cat, case 7, books')
+})
+
+test('a name whose content was missing gets its version from the next restore', async () => {
+  await using next = await Cluster.empty()
+  const { names, table } = new MemoryCluster().named
+  const parts = { ...next.parts, names, pinset: Object.create(next.pinset, { names: { value: table } }), ledger: next.ledger }
+  const api = { restoreState: (...[page, options]: Parameters<ClusterApi['restoreState']>) => new Restoration(parts, page, options).run() }
+  const made = { createdAt: startMs - 1, createdBy: '' }
+  const { id: _, key: __, record: ___, revision: ____, ...blank } = newName('books', made)
+  const versions = [{ number: 1, cid: testCid('site'), path: '', message: '', ...made }]
+  const name: SavedName = { ...blank, ipns: new SigningKey(seed).ipnsName, versions, current: 1, lastNumber: 1 }
+  const document = { version: 1, ...savedStateJson.write({ ...emptied({ origins: ['a'], takenAt: startMs, prefix: '' }), names: [name] }) }
+  const restore = async (isThere: boolean) => {
+    const { isWhole } = await (await openState(document, {})).restoreAfter(api, { isRestored: async () => isThere })
+    return [isWhole, table.byLabel('books')?.current, Boolean(table.byLabel('books')?.record)]
+  }
+  assert.deepEqual(await restore(false), [false, null, false])
+  assert.deepEqual(await restore(false), [false, null, false])
+  assert.deepEqual(await restore(true), [true, 1, true])
 })
 
 test('lists go on above every number that the lost cluster can have signed, also if its numbers were ahead of the clock', async () => {

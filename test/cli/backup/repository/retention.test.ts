@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { SnapshotState } from '../../../../cli/backup/repository/catalog.ts'
+import type { Snapshot, SnapshotState } from '../../../../cli/backup/repository/catalog.ts'
 import { keptBy, parsePolicy } from '../../../../cli/backup/repository/retention.ts'
 
-function snapshot(id: string, { state = 'complete' as SnapshotState, cluster = 'c', prefix = '' } = {}) {
-  return { id, time: Date.parse(id), cluster, prefix, state, isComplete: state !== 'incomplete' }
+function snapshot(
+  id: string,
+  { state = 'complete' as SnapshotState, cluster = 'c', prefix = '', origins = ['o'], keys = 'none' as Snapshot['keys'] } = {}
+) {
+  return { id, time: Date.parse(id), cluster, origins, prefix, keys, state, isComplete: state !== 'incomplete' }
 }
 
 function kept(rules: string, snapshots: readonly ReturnType<typeof snapshot>[]): string[] {
@@ -50,4 +53,12 @@ test('each cluster and each prefix is counted by itself', () => {
 test('a rule that would keep nothing, or is not understood, is refused', () => {
   for (const text of ['0', '', 'daily=0', '7d', 'dayly=7', 'constructor=1', '-1', '1.5', '3,', '1,last=2'])
     assert.throws(() => parsePolicy([text]), /--keep/, text)
+})
+
+test('a snapshot is not pushed out by one of a new cluster with the same id, by one without state, or by those without its keys', () => {
+  const [first, second, third] = ['2027-01-01', '2027-01-02', '2027-01-03']
+  const saved = snapshot(first, { keys: 'saved' })
+  for (const later of [{ origins: ['new'] }, { origins: [] }, { keys: 'left_out' as const }])
+    assert.deepEqual(kept('1', [saved, snapshot(second, later), snapshot(third, later)]), [first, third])
+  assert.deepEqual(kept('1', [saved, snapshot(second, { keys: 'left_out' }), snapshot(third, { keys: 'saved' })]), [third])
 })
