@@ -185,19 +185,20 @@ export class RecordKeeper {
       if (inMs > 0) waitMs = Math.min(waitMs, inMs)
       return inMs <= 0
     }
-    let oldest: Entry | undefined
+    // In the order in which they became due, so that records whose renewal fails, or that expire at once, hold up no others.
+    let first: { readonly entry: Entry; readonly inMs: number } | undefined
     const puts: Entry[] = []
     for (const entry of this.#entries.values()) {
       const { record } = entry
       if (entry.rank >= 0 && agreedMs < record.validUntil && isDue(entry.putAtMs - monotonicMs) && !entry.putting) puts.push(entry)
-      const isRenewable = leads && isDue(Math.max(timeAt(record, renewedAt) - agreedMs, entry.renewAfterMs - monotonicMs))
-      if (isRenewable && record.validUntil < (oldest?.record.validUntil ?? Number.POSITIVE_INFINITY)) oldest = entry
+      const inMs = Math.max(timeAt(record, renewedAt) - agreedMs, entry.renewAfterMs - monotonicMs)
+      if (leads && isDue(inMs) && (first === undefined || inMs < first.inMs)) first = { entry, inMs }
       if (isDue(timeAt(record, expiringAt) - agreedMs)) expiring.push(record)
       if (entry.finding !== undefined && entry.failures > 1) troubled.push(entry)
     }
     for (const entry of puts.sort((one, other) => one.putAtMs - other.putAtMs || other.record.signedAt - one.record.signedAt))
       if (this.#puts < routinePutsMax * (agreedMs - entry.record.signedAt < newMs ? 2 : 1)) this.#startPut(entry)
-    if (oldest !== undefined && !this.#isRenewing) this.#startRenewal(oldest)
+    if (first !== undefined && !this.#isRenewing) this.#startRenewal(first.entry)
     this.#section = sectionOf(expiring, troubled)
     this.#nextPassMs = monotonicMs + waitMs
   }

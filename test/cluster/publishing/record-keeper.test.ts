@@ -271,3 +271,18 @@ test('a name that moves in gets the sequence number of the network, and an error
   for (const id of ids) world.down.add(id)
   await assert.rejects(lookup.search(ipnsName), /no Kubo could look up/)
 })
+
+test('records whose renewal always fails hold up no other, although they expire first', async () => {
+  await using world = new World()
+  const renew: KeptRecord['renew'] = async ({ signal }) => {
+    await world.clock.sleep(2_000, { signal })
+    throw new Error('the sequence number is too high')
+  }
+  for (let number = 0; number < 12; number++) {
+    const ipns = world.publish(`stuck${number}`, { lifetimeMs: 1_000 })
+    world.records.set(ipns, { ...(world.records.get(ipns) as KeptRecord), renew })
+  }
+  const ipns = world.publish('books', { lifetimeMs: 7 * minuteMs })
+  await world.clock.advance(2 * minuteMs)
+  assert.equal(world.records.get(ipns)?.sequence, 2)
+})
