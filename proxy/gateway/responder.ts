@@ -83,8 +83,8 @@ export class Responder {
     // Status 304 has no type, which tells whether the response is a page that gets the cookie.
     if (choice?.cookie !== undefined) delete common.headers['if-none-match']
     const value = choice?.version ?? resolution
-    // An old version whose request was removed is not fetched again.
-    const site = await this.#sites.of(value ? withValue(target, value) : target, { ...options, mustBePinned: choice?.isCurrent === false })
+    // A version that was unpinned or taken down is not fetched again.
+    const site = await this.#sites.of(value ? withValue(target, value) : target, { ...options, mustBePinned: choice !== undefined })
     const question = { ...common, site, path: target.path, choice }
     const answer = await this.#askChecked(question)
     const isMissingPage = answer.statusCode === 404 && target.format === 'web'

@@ -49,10 +49,12 @@ export function domainOf(text: string): Name | undefined {
  * @throws ClusterError `invalid` if it is too long
  */
 export function labelOf(root: Root, { inlinesDomain }: { readonly inlinesDomain: boolean }): string {
-  if (root.kind === 'label' || (root.kind === 'domain' && !inlinesDomain)) return root.name
+  if (root.kind === 'domain' && !inlinesDomain) return root.name
   const label = root.kind === 'cid' ? cidLabelOf(root.cid) : root.name.replaceAll('-', '--').replaceAll('.', '-')
   if (label.length <= labelLengthMax) return label
-  throw invalid(`${root.kind === 'domain' ? 'inlined DNSLink' : 'CID'} incompatible with DNS label length limit of 63: ${label}`)
+  throw invalid(
+    `${root.kind === 'domain' ? 'inlined DNSLink' : root.kind === 'label' ? 'name' : 'CID'} incompatible with DNS label length limit of 63: ${label}`
+  )
 }
 
 /** Whether a client should be sent from this text of a subdomain to {@link labelOf}. */

@@ -86,7 +86,9 @@ function subdomainOf(host: string, config: GatewayConfig, names: Names): Subdoma
     if (namespace !== 'ipfs' && namespace !== 'ipns') continue
     const text = labels.slice(0, at).join('.')
     const parent = labels.slice(at + 1).join('.')
-    const root = rootIn(namespace, text, names) ?? rootOf(namespace, text.toLowerCase())
+    const written = rootOf(namespace, text) ?? rootOf(namespace, text.toLowerCase())
+    // Single dashes stand for dots, so a label has its dashes doubled here. Otherwise it could take over the origin of a domain.
+    const root = orLabel(written, written?.kind === 'domain' ? written.name : '', names)
     const subdomain = { text, namespace, root, parent: parent.toLowerCase(), known: knownHostOf(parent, config) } as const
     if (subdomain.known) return subdomain
     // `docs.ipfs.tech` and `blog.ipns.example` are plain domains.
@@ -129,10 +131,8 @@ export function boundDomainOf(host: string, names: Pick<Names, 'ownName'>): Name
   return domain && /\.(?!\d+$)[^.]+$/.test(domain.name) && names.ownName(domain.name) ? domain : undefined
 }
 
-/** A label of the cluster comes before the domain that its dashes could stand for. */
-function rootIn(namespace: Namespace, text: string, names: Names): Root | undefined {
-  const root = rootOf(namespace, text)
-  const name = text.toLowerCase()
+/** `name` in place of a domain, if it is a label of the cluster. */
+function orLabel(root: Root | undefined, name: string, names: Names): Root | undefined {
   return root?.kind === 'domain' && !name.includes('.') && names.ownName(name) ? { kind: 'label', name } : root
 }
 
@@ -149,7 +149,7 @@ function onPath(
 ): Place {
   const [first, text = '', ...segments] = url.path.segments
   const namespace = first === 'ipfs' ? 'ipfs' : 'ipns'
-  const root = rootIn(namespace, text, names)
+  const root = orLabel(rootOf(namespace, text), text.toLowerCase(), names)
   if (root === undefined) throw invalidRoot(namespace, text)
   const path = below({ ...url.path, segments })
   const host = url.host.toLowerCase()

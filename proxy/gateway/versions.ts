@@ -14,7 +14,6 @@ import type { Target } from './target.ts'
 
 export interface VersionChoice {
   readonly version: SiteVersion
-  readonly isCurrent: boolean
   /** Versions that this browser has opened before, the latest first. A tab that is still open may ask for their files. */
   readonly earlier: readonly SiteVersion[]
   /** The value of `Set-Cookie`, if the browser's cookie names another version than that of this page. */
@@ -50,12 +49,12 @@ export async function chooseVersion(
     const version = versionOf(known, held)
     // The current version in its place would be the very mix.
     if (version === undefined) throw new Refusal(409, 'this page belongs to a version of the site that is no longer kept: reload it')
-    return { version, isCurrent: version === known.current, earlier: before.flatMap(tag => versionOf(known, tag) ?? []) }
+    return { version, earlier: before.flatMap(tag => versionOf(known, tag) ?? []) }
   }
   const tag = tagOf(current)
-  if (!isNavigation(headers) || held === tag) return { version: current, isCurrent: true, earlier: [] }
+  if (!isNavigation(headers) || held === tag) return { version: current, earlier: [] }
   const kept = [tag, ...tags.filter(other => digestIn(other) !== digestIn(tag))].slice(0, rememberedVersionsMax)
-  return { version: current, isCurrent: true, earlier: [], cookie: cookieOf(kept, target) }
+  return { version: current, earlier: [], cookie: cookieOf(kept, target) }
 }
 
 /**

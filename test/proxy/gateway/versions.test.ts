@@ -61,10 +61,11 @@ for (const pinned_only of [false, true])
     await using site = await openSite({ pinned_only })
     for (const root of [key, 'my-books', host]) {
       assert.equal(await site.see(`/ipns/${root}/app.js`, { host: '127.0.0.1' }), 'app.js 1')
+      const subdomain = root.replace('-', '--')
       const moved = await site.get(`/ipns/${root}/app.js`, { host: 'localhost:80' })
-      assert.equal(moved.headers.location, `http://${root}.ipns.localhost:80/app.js`)
+      assert.equal(moved.headers.location, `http://${subdomain}.ipns.localhost:80/app.js`)
       for (const parent of ['localhost:80', 'example.net'])
-        assert.equal(await site.see('/app.js', { host: `${root}.ipns.${parent}` }), 'app.js 1')
+        assert.equal(await site.see('/app.js', { host: `${subdomain}.ipns.${parent}` }), 'app.js 1')
     }
     site.switchTo(2, [2, 1])
     assert.equal(await site.see('/app.js?format=tar', { host: 'Books.Example.:8080' }), 'app.js 2')
@@ -73,6 +74,19 @@ for (const pinned_only of [false, true])
     for (const domain of ['my-books', 'my-books.ipns.example.net', key])
       assert.equal(await site.see(`/certificates/v1?domain=${domain}`, { host: '127.0.0.1' }), 404)
   })
+
+test('a label does not get the subdomain of the domain that its dashes stand for', async () => {
+  await using site = await openSite()
+  const { status, body } = await site.get('/app.js', { host: 'my-books.ipns.localhost:80' })
+  assert.equal(status, 404)
+  assert.match(body, /_dnslink\.my\.books/)
+})
+
+test('a current version that has lost its pin is not fetched from the network', async () => {
+  await using site = await openSite()
+  site.unpinned.add(testCid(1))
+  assert.equal(await site.see('/app.js'), 403)
+})
 
 test('the record of a name comes from the agreed state, unless its content was taken down', async () => {
   await using site = await openSite()
