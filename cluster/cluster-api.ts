@@ -44,7 +44,7 @@ export interface ClusterApiParts {
   readonly lists: ListLimiter
 }
 
-export function clusterApi({ settings, pinset, agreed, ipfs }: Core, parts: ClusterApiParts): ClusterApi {
+export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApiParts): ClusterApi {
   const { names: named, publishing, health, rules, events, feed, activity, lists } = parts
   const { consensus, requireState, requireFresh } = agreed
   const { roster, candidates, absences, duties, invitations, removal, peers, secrets } = parts.peers
@@ -148,7 +148,7 @@ export function clusterApi({ settings, pinset, agreed, ipfs }: Core, parts: Clus
     deny: (cid, options) => rules.add(cid, options),
     denyRules: options => rules.list(options),
     removeDenyRule: (cid, options) => rules.remove(cid, options),
-    resolve: (path, options) => resolvePath(ipfs.kubo, path, options),
+    resolve: (path, options) => resolvePath(parts.pins.paths, path, options),
     async allocation(cid, options) {
       await requireFresh(options)
       const pin = await pinset.get(cid)

@@ -23,6 +23,11 @@ export interface WaitParts {
   readonly requireState: () => void
 }
 
+export interface WaitOptions extends FollowOptions {
+  /** In place of the minimum. */
+  readonly isOneEnough?: boolean
+}
+
 /** The caller gets the progress at least this often, even if nothing has changed. */
 const progressMs = 500
 /** Length of a long poll if the caller ignores the progress. A holder still reports a new status at once. */
@@ -31,7 +36,7 @@ const quietPollMs = 2_000
 const underReplicatedMs = 10_000
 const ended = new Error('the wait has ended')
 
-export async function* waitForCopies(parts: WaitParts, cid: Cid, options: FollowOptions = {}): AsyncIterable<PinProgress> {
+export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOptions = {}): AsyncIterable<PinProgress> {
   const { pinset, view, clock, members, requireState } = parts
   const { until = 'min', isBlind: ignoresProgress = false, signal } = options
   requireState()
@@ -85,7 +90,7 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: Follow
       underReplicatedSinceMs = isUnderReplicated(pin, kubosOf(all)) ? (underReplicatedSinceMs ?? nowMs) : undefined
       if (nowMs - (underReplicatedSinceMs ?? nowMs) >= underReplicatedMs) throw tooFewHolders(pin, all)
       for (const { id } of holders) if (!polls.has(id)) polls.set(id, startPoll(id, pin))
-      const progress = progressOf(pin, holders, copies, until)
+      const progress = progressOf(options.isOneEnough ? { ...pin, replicationMin: 1 } : pin, holders, copies, until)
       yield progress
       if (progress.done) return
       consumed.resolve()

@@ -1,5 +1,4 @@
 /** Builds the view of the copies on all peers, the calls that serve it, and its readers, including the feed and garbage collection. */
-import type { FollowOptions } from '../../src/api.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, Overview } from '../../src/types.ts'
 import { ChangeRecorder } from '../copies/change-recorder.ts'
@@ -11,7 +10,7 @@ import { PinTable } from '../copies/pin-table.ts'
 import { Recovery } from '../copies/recovery.ts'
 import { PinStatuses } from '../copies/status.ts'
 import { CopiesView } from '../copies/view.ts'
-import { waitForCopies } from '../copies/wait.ts'
+import { type WaitOptions, waitForCopies } from '../copies/wait.ts'
 import { Feed } from '../feed/feed.ts'
 import type { Events } from '../health/events.ts'
 import type { Owners } from '../pins/owners.ts'
@@ -55,7 +54,7 @@ export function buildCopies(
       cidsLike: (pattern, after) => cidsLike(state, pattern, after),
       ownersOf: pin => owners.ownersOf(pin)
     }),
-    wait: (cid: Cid, options?: FollowOptions) => waitForCopies(reader, cid, options),
+    wait: (cid: Cid, options?: WaitOptions) => waitForCopies(reader, cid, options),
     lost: new LostPins({ ...reader, tracker, isLost, members, onChange: () => later.parts.reporter.schedule() }),
     /** The feed is built later, because it needs the overview, which needs the other parts here. */
     openFeed(sources: { events: Events; overview: () => Overview }): Feed {

@@ -20,7 +20,7 @@ export function buildNames(
   { clock, settings, network, pinset, agreed, ipfs: { kubo }, emit, tasks, later }: Core,
   {
     peers,
-    pins: { pins, denials, owners },
+    pins: { pins, denials, owners, paths },
     copies,
     publishing
   }: { peers: PeersParts; pins: PinsParts; copies: CopiesParts; publishing: PublishingParts }
@@ -36,7 +36,7 @@ export function buildNames(
         peers.features.require('names', 'names can be used')
       },
       wait: copies.wait,
-      resolve: (path, options) => resolvePath(kubo, path, options),
+      resolve: (path, options) => resolvePath(paths, path, options),
       memberWithKey: (label, options) => memberWithKey(labels, label, options),
       highestSequence: async (id, { isThorough, signal }) =>
         isThorough ? (await lookup.search(id, { signal }))?.sequence : lookup.knownSequence(id, { signal }),

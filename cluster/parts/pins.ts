@@ -1,6 +1,8 @@
 /** Builds what changes the pinset: calls of clients, imports, and what the leader does at intervals. */
 import type { PinRequest } from '../../src/pin-requests.ts'
-import type { Pin } from '../../src/types.ts'
+import type { Cid, Pin } from '../../src/types.ts'
+import { OwnNames } from '../content/own-names.ts'
+import { withOwnNames } from '../content/resolve-path.ts'
 import { sizesAtHolders } from '../copies/holder-sizes.ts'
 import { nameOf } from '../health/names.ts'
 import { RemovalEvents } from '../health/removal-events.ts'
@@ -13,7 +15,7 @@ import { Quotas } from '../pins/quotas.ts'
 import { Removals } from '../pins/removals.ts'
 import { Trash, type TrashParts } from '../pins/trash.ts'
 import { Usage } from '../pins/usage.ts'
-import { isServed } from '../pins/version-requests.ts'
+import { isListed, isServed } from '../pins/version-requests.ts'
 import { Repinner } from '../upkeep/repinning.ts'
 import { expiryWorker, Upkeep } from '../upkeep/upkeep.ts'
 import type { CopiesParts } from './copies.ts'
@@ -52,10 +54,25 @@ export function buildPins({ self, clock, settings, store, network, tasks, pinset
     prefixOf: (name: string) => owners.prefixOf(name)
   }
   const removalEvents = new RemovalEvents({ pinset, isLeader, emit, clock })
-  const resolve: typeof kubo.resolve = (path, options) => kubo.resolve(path, options)
+  const ownNames = new OwnNames({ names: () => pinset.names, isOfCustomer: label => owners.prefixOf(label) !== undefined })
+  const paths = withOwnNames({ kubo, ownName: name => ownNames.find(name), hasNames: () => pinset.names.rows.size > 0 })
+  const { resolve } = paths
+  const listed = (pin: Pin | undefined, version: { readonly cid: Cid; readonly key: string }) => isListed(pinset, pin, version)
   const served = (pin: Pin, request: PinRequest) => isServed(pinset, pin, request)
   const pins = new Pins(
-    { ...shared, self, resolve, isUnder: owners.isUnder, tracker, verifier, quotas, removals, removalEvents, isServed: served },
+    {
+      ...shared,
+      self,
+      resolve,
+      isUnder: owners.isUnder,
+      tracker,
+      verifier,
+      quotas,
+      removals,
+      removalEvents,
+      isServed: served,
+      isListed: listed
+    },
     settings.pins
   )
   const rowsMax = settings.etcd === null ? undefined : etcdRowsMax
@@ -64,6 +81,7 @@ export function buildPins({ self, clock, settings, store, network, tasks, pinset
   const defaults = { min: settings.pins.replicationMin, max: settings.pins.replicationMax }
   return {
     pins,
+    paths,
     denials,
     owners,
     usage,

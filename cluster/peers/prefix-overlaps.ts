@@ -55,6 +55,14 @@ export function existingPinsWarning({ name, prefix }: Named, pins: number): stri
   return `${what} with "${prefix}". The token ${name} now owns ${them}, and its limits count ${them}.`
 }
 
+export function existingNamesWarning({ name, prefix }: Named, labels: readonly string[]): string {
+  const more = labels.length > namedMax ? ` and ${labels.length - namedMax} more` : ''
+  return (
+    `The prefix "${prefix}" covers existing names: ${labels.toSorted().slice(0, namedMax).join(', ')}${more}. ` +
+    `If the token ${name} may pin, it can deploy to them, and export or delete the keys that are under no longer prefix.`
+  )
+}
+
 function overlapWarning(outer: Named, inner: Named): string {
   return (
     `The prefix "${inner.prefix}" of ${inner.name} begins with the prefix "${outer.prefix}" of ${outer.name}. ` +

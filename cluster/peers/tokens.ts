@@ -34,12 +34,12 @@ import { decodeResult, encodeOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { type AgreedToken, digestOf, removingHash, type TokenChange } from '../state/tokens.ts'
 import type { Features } from './features.ts'
-import { existingPinsWarning, PrefixOverlaps } from './prefix-overlaps.ts'
+import { existingNamesWarning, existingPinsWarning, PrefixOverlaps } from './prefix-overlaps.ts'
 
 export interface TokensParts {
   readonly self: PeerId
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier' | 'members' | 'status'>
-  readonly pinset: Pick<Pinset, 'tokens'>
+  readonly pinset: Pick<Pinset, 'tokens'> & Partial<Pick<Pinset, 'names'>>
   readonly features: Pick<Features, 'require'>
   readonly quotas: Pick<Quotas, 'use'>
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
@@ -110,6 +110,9 @@ export class Tokens {
     const listed = await this.#listed(token, overlaps)
     const isSecondToken = overlaps.equalTo(token).length > 0
     const warnings = [...(listed.warnings ?? []), ...(listed.pins && !isSecondToken ? [existingPinsWarning(token, listed.pins)] : [])]
+    // Removed names count too, because their keys are kept.
+    const labels = [...(pinset.names?.rows.keys() ?? [])].filter(label => prefix !== '' && label.startsWith(prefix))
+    if (labels.length > 0 && !isSecondToken) warnings.push(existingNamesWarning(token, labels))
     return { ...listed, ...(warnings.length > 0 && { warnings }), token: secret }
   }
 

@@ -33,6 +33,7 @@ import {
   type IsUnder,
   merged,
   notPinned,
+  type PinContext,
   type PinEdit,
   type PrefixOf,
   pinned,
@@ -66,6 +67,7 @@ export interface PinsParts {
   readonly isUnder?: IsUnder
   /** Whether a request is that of the current version of a name. Only a change of the name, or a takedown, removes it. */
   readonly isServed?: (pin: Pin, request: PinRequest) => boolean
+  readonly isListed?: PinContext['isListed']
   readonly removalEvents?: Pick<RemovalEvents, 'addUntrashed'>
 }
 
@@ -420,7 +422,7 @@ export class Pins {
 
   async #preparePin(cid: Cid, call: PinCall, { before, size }: { before: Pin | undefined; size: number | null }): Promise<Prepared> {
     const { pinUpdate, scope, service, rollBackTo } = call
-    const { prefixOf, denials } = this.#parts
+    const { prefixOf, denials, isListed } = this.#parts
     if (rollBackTo !== undefined) {
       const edit = rolledBack(rollBackTo, call, { before, prefixOf })
       return { operation: this.#without({ ...(before as Pin), ...depthOf(edit.mode) }, edit), before } // there is one, or `rolledBack` throws
@@ -428,7 +430,8 @@ export class Pins {
     const source = pinUpdate ? await this.#source(pinUpdate, call) : undefined
     const defaults = { min: this.#settings.replicationMin, max: this.#settings.replicationMax }
     const wallMs = this.#parts.clock.wallMs()
-    const edit = pinned(call, { cid, before, source, nowMs: () => this.#parts.agreedTimeMs() ?? wallMs, wallMs, defaults, size, prefixOf })
+    const nowMs = () => this.#parts.agreedTimeMs() ?? wallMs
+    const edit = pinned(call, { cid, before, source, nowMs, wallMs, defaults, size, prefixOf, isListed })
     if (denials?.hasRules) await denials.requireAllowed({ cid, mode: edit.mode })
     const operation = { type: 'pin', pin: this.#compose(cid, call, { edit, before, source }), basedOn: before?.version ?? 0 } as const
     const addition = scope && additionOf({ cid, size, replaces: pinUpdate ?? service?.replaces?.cid }, { ...edit, before })

@@ -44,6 +44,8 @@ export interface PinContext {
   readonly wallMs: number
   readonly defaults: Factors
   readonly prefixOf?: PrefixOf | undefined
+  /** Whether a name has the version of a request. Default: yes. */
+  readonly isListed?: ((before: Pin | undefined, request: { readonly cid: Cid; readonly key: string }) => boolean) | undefined
   /** Bytes of the content; `null` if they are unknown. */
   readonly size: number | null
 }
@@ -69,13 +71,13 @@ export const pinBytesMax = 1 << 20
 
 /** @throws ClusterError `invalid`, `refused`, `conflict`, `not_pinned` */
 export function pinned(call: PinCall, context: PinContext): PinEdit {
-  const { cid, before, source, size } = context
+  const { cid, before, source, size, isListed = () => true } = context
   const { scope, service } = call
   const present = before === undefined ? [] : requestsOf(before)
   const own = ownRequests(present, scope?.prefix)
   const { old, slot, others } = targetOf(call, { present, own }, context)
   const replaced = service === undefined ? old : isStaged(service) ? undefined : service.replaces
-  if (replaced !== undefined && (isVersion(replaced) || isStaged(replaced)))
+  if (replaced !== undefined && (isStaged(replaced) || (isVersion(replaced) && isListed(before, { cid, ...replaced }))))
     throw refused(
       'this request belongs to a name, and cannot be edited or replaced: "flotilla name set" changes its content and its copies'
     )

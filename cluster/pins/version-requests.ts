@@ -2,23 +2,38 @@
 import { currentVersion } from '../../src/content/versioned-names.ts'
 import { ClusterError, refused } from '../../src/errors.ts'
 import { isVersion, type PinRequest } from '../../src/pin-requests.ts'
-import type { Author, Pin } from '../../src/types.ts'
+import type { Author, Cid, Pin } from '../../src/types.ts'
 import { versionKey } from '../state/names.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Edit } from './request-edits.ts'
 
 /** Whether a request is that of the version which a name serves. */
-export function isServed(
-  { names, index }: Pick<Pinset, 'names' | 'index'>,
-  { cid, version }: Pin,
-  { key, name: label }: PinRequest
-): boolean {
+export function isServed({ names, index }: Pick<Pinset, 'names' | 'index'>, pin: Pin, { key, name: label }: PinRequest): boolean {
   if (!isVersion({ key })) return false
-  // A read can see a batch in the store just before the names in memory have it, and that batch may have made this version current.
-  if (version > index) throw new ClusterError({ code: 'conflict' }, `pin ${cid} has been changed meanwhile`)
+  requireApplied(pin, index)
   const name = names.byLabel(label)
   const current = name && currentVersion(name)
-  return current?.cid === cid && versionKey(label, current.number) === key
+  return current?.cid === pin.cid && versionKey(label, current.number) === key
+}
+
+/**
+ * Whether a name has the version of a request. The trash and imports also bring back requests of versions that were dropped.
+ * @param pin as the caller has read it
+ */
+export function isListed(
+  { names, index }: Pick<Pinset, 'names' | 'index'>,
+  pin: Pin | undefined,
+  { cid, key }: { readonly cid: Cid; readonly key: string }
+): boolean {
+  if (pin !== undefined) requireApplied(pin, index)
+  return Iterator.from(names.all()).some(({ label, versions }) =>
+    versions.some(one => one.cid === cid && versionKey(label, one.number) === key)
+  )
+}
+
+/** A read can see a batch in the store just before the names in memory have it, and that batch may have changed a name. */
+function requireApplied({ cid, version }: Pin, index: number): void {
+  if (version > index) throw new ClusterError({ code: 'conflict' }, `pin ${cid} has been changed meanwhile`)
 }
 
 /**

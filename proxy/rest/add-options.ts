@@ -9,7 +9,7 @@ import type { Query } from '../../src/json/options.ts'
 import { parseBoolean } from '../../src/text/codec.ts'
 import type { PinOptions } from '../../src/types.ts'
 import { lazy, type OutputOf } from './lazy-schema.ts'
-import { option, parsed, text } from './options/kinds.ts'
+import { count, option, parsed, text } from './options/kinds.ts'
 import { pinOptions, pinOptionsOf } from './options/pin-options.ts'
 import { readOptions } from './options/read-options.ts'
 import type { RouteDescription } from './route.ts'
@@ -55,6 +55,11 @@ const addOptions = lazy(() =>
       isOurs: true
     }),
     'staging-name': text().meta({ description: 'with `staging`: the label of that name', isOurs: true }),
+    'staging-keep': count().meta({
+      description: 'with `staging`: how many versions that name will keep. The copies are then those of this call alone',
+      absent: 'the name keeps its settings',
+      isOurs: true
+    }),
     // These change nothing here, but wrong values are refused. Content always comes to this peer first, as `local` demands.
     local: goBoolean(),
     recursive: goBoolean(),
@@ -101,12 +106,12 @@ export function readAddOptions(query: Query): AddOptions {
   return { ...common, command: 'add', kubo }
 }
 
-function stagingOf({ staging: id, 'staging-name': label }: OutputOf<typeof addOptions>): Pick<PinCall, 'staging'> {
+function stagingOf({ staging: id, 'staging-name': label, 'staging-keep': keep }: OutputOf<typeof addOptions>): Pick<PinCall, 'staging'> {
   if (id === undefined && label === undefined) return {}
   if (id === undefined || label === undefined) throw invalid('the parameters staging and staging-name belong together: give both')
   // Refuses a wrong id before the upload.
   stagingKey(id)
-  return { staging: { label, id } }
+  return { staging: { label, id, ...(keep !== undefined && { keep }) } }
 }
 
 /**

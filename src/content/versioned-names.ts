@@ -116,6 +116,8 @@ export interface Staging {
   readonly label: string
   /** From {@link newStagingId}. */
   readonly id: string
+  /** What the name will keep. With it, the copies of the pin call are the name's future ones too: 0 is the default, not the stored value. */
+  readonly keep?: number | undefined
 }
 
 /** A private key as `ipfs key export` writes it: `libp2p-protobuf-cleartext`, or for an import also `pem-pkcs8-cleartext`. */

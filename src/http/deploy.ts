@@ -44,10 +44,11 @@ const afterFailureMs = 10_000
 /** @throws ClusterError as `ClusterApi.setName` and an upload. The name is then unchanged, unless the code is `outcome_unknown` */
 export async function deploy(client: DeployClient, label: string, source: DeploySource, options: DeployOptions = {}): Promise<Deployed> {
   const { onProgress: _, ...call } = options
-  const { replicationMin, replicationMax, signal } = options
+  const { signal } = options
   const [before, caller] = await Promise.all([client.checkName(label, call), client.caller({ signal })])
   requireQuota(caller, source)
-  const staging = { label: before?.label ?? label, id: newStagingId() }
+  const { keep = before?.keep, replicationMin = before?.replicationMin, replicationMax = before?.replicationMax } = options
+  const staging = { label: before?.label ?? label, id: newStagingId(), keep }
   const copies = { ...(replicationMin && { replicationMin }), ...(replicationMax && { replicationMax }) }
   // Version 1, because it fits into a host name.
   const root = await source.upload({ ...copies, cidVersion: 1, staging, signal }).catch(error => {

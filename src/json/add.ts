@@ -37,6 +37,6 @@ export const addedFileJson = object<AddedFile, 'bytes'>({
 
 export function writeAddOptions({ isWrapped, cidVersion, staging, ...pin }: AddOptions): URLSearchParams {
   const own = queryOf({ 'stream-channels': true, 'wrap-with-directory': isWrapped, 'cid-version': cidVersion })
-  const staged = queryOf({ staging: staging?.id, 'staging-name': staging?.label })
+  const staged = queryOf({ staging: staging?.id, 'staging-name': staging?.label, 'staging-keep': staging?.keep })
   return new URLSearchParams([...writePinOptions(pin), ...own, ...staged])
 }

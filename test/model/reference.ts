@@ -150,7 +150,8 @@ export class Reference {
   ): Outcome {
     const { name = kept.name ?? '', meta = kept.meta ?? {}, expires = kept.expires } = given
     if (this.hasExpired({ expires })) return 'invalid'
-    if (isVersion(edited) || (isService && isVersion(replaced))) return 'refused'
+    const isListed = (request?: Request) => this.sites.values().some(({ versions }) => versions.some(({ slot }) => slot === request?.slot))
+    if (isListed(edited) || (isService && isListed(replaced))) return 'refused'
     if (this.denied.has(file)) return 'refused'
     const copies = this.#capped(who, given.copies ?? kept.copies ?? defaultCopies)
     if (given.copies !== undefined && String(copies) !== String(given.copies)) return 'refused'

@@ -27,6 +27,7 @@ export class MemoryNames {
   readonly kuboKeys = new Set<string>()
   /** Sequence numbers that the network knows, by IPNS name. */
   readonly sequences = new Map<string, number>()
+  readonly clock = { monotonicMs: () => 0 }
   #revision = 0
 
   constructor(host: Host, { enter, store }: Hooks) {
@@ -56,7 +57,7 @@ export class MemoryNames {
       memberWithKey: async label => (this.kuboKeys.has(label) ? 'peer-0' : undefined),
       highestSequence: async id => this.sequences.get(id),
       nowMs: () => host.known.nowMs(),
-      clock: { monotonicMs: () => 0 },
+      clock: this.clock,
       emit: () => {}
     }
     this.names = new Names(parts, { min: -1, max: -1 })

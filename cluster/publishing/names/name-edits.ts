@@ -80,7 +80,9 @@ export function withSettings(
 /** Content that is current already gets no new version, so that a repeated call does not push the history out. */
 export function withVersion(name: AgreedName, version: Omit<AgreedVersion, 'number'>): AgreedName {
   const current = currentVersion(name)
-  if (current?.cid === version.cid && current.path === version.path) return pruned(name)
+  // The newest version of a tracked name tells what its source had last, also after a rollback.
+  const isBehind = name.tracking !== null && current !== name.versions[0]
+  if (current?.cid === version.cid && current.path === version.path && !isBehind) return pruned(name)
   const number = name.lastNumber + 1
   return pruned({ ...name, versions: [{ ...version, number }, ...name.versions], current: number, lastNumber: number }, name.current)
 }
@@ -127,6 +129,6 @@ export function requestEdits(
     const { request, replaces } = serve(present, key)
     const { expireAt: _, ...permanent } = request
     const { requests, removed } = drop(present)
-    return { requests: [...requests.filter(one => one.key !== key && one !== replaces), { ...permanent, key }], removed }
+    return { requests: [...requests.filter(one => one.key !== key && one !== replaces), { ...permanent, key, name: label }], removed }
   })
 }

@@ -4,7 +4,7 @@
  *
  * New content is first pinned by a staged request, which expires. So a call that dies at any moment leaves either the old version or the new.
  */
-import type { AgreedPin, FollowOptions, NameCall, NamesApi, PinCall, Scoped, Signed } from '../../../src/api.ts'
+import type { AgreedPin, NameCall, NamesApi, PinCall, Scoped, Signed } from '../../../src/api.ts'
 import {
   currentVersion,
   defaultTrackedBytes,
@@ -26,7 +26,7 @@ import {
   stagingKey,
   type TrackNameOptions
 } from '../../../src/content/versioned-names.ts'
-import { ClusterError, invalid, refused } from '../../../src/errors.ts'
+import { ClusterError, invalid, isFault, refused } from '../../../src/errors.ts'
 import { type PinRequest, requestsOf } from '../../../src/pin-requests.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
@@ -34,6 +34,7 @@ import { Mutexes } from '../../../src/runtime/mutexes.ts'
 import { Secret } from '../../../src/secret.ts'
 import { underPrefix } from '../../../src/tokens.ts'
 import type { Cid, IpfsPath, PinProgress } from '../../../src/types.ts'
+import type { WaitOptions } from '../../copies/wait.ts'
 import type { EmitEvent } from '../../health/events.ts'
 import type { Denials } from '../../pins/denials.ts'
 import type { Owners } from '../../pins/owners.ts'
@@ -65,7 +66,7 @@ export interface NamesParts {
   readonly requireWritable: (options: Abortable) => Promise<void>
   /** @throws ClusterError `not_enough_peers` if new content could not get these copies */
   readonly requirePeers: (factors: Factors) => void
-  readonly wait: (cid: Cid, options: FollowOptions) => AsyncIterable<PinProgress>
+  readonly wait: (cid: Cid, options: WaitOptions) => AsyncIterable<PinProgress>
   /** @throws ClusterError `refused` if the path leads nowhere */
   readonly resolve: (path: IpfsPath, options: Abortable) => Promise<Cid>
   /** The name of a member whose Kubo has a key with this label. */
@@ -101,6 +102,8 @@ type SetCall = SetNameOptions & NameCall & { readonly source?: IpfsPath }
 export const stagedMs = 3_600_000
 /** Each conflict means that another change of the name, or of a pin of its versions, was agreed. */
 const attemptsMax = 200
+/** How long a rollback waits for a copy of its version. */
+const copyMs = 10_000
 
 export class Names implements Omit<NamesApi, 'names' | 'name'> {
   readonly #parts: NamesParts
@@ -137,7 +140,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
   }
 
   /** Makes or renews a staged request. It goes to the holders of the current version, which have most of its blocks. */
-  async stage(cid: Cid | IpfsPath, { label: given, id }: Staging, call: PinCall): Promise<AgreedPin> {
+  async stage(cid: Cid | IpfsPath, { label: given, id, keep }: Staging, call: PinCall): Promise<AgreedPin> {
     const { pinset, pins } = this.#parts
     // A bad label is refused when the name is set. Here an error would leave Kubo's own pin of an upload behind.
     const label = this.#labelOf(given, call)
@@ -145,16 +148,19 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const current = name && currentVersion(name)
     const holders = current && (await pinset.get(current.cid))?.allocations
     // The version that this one pushes out makes room under a quota.
-    const kept = name && withVersion(name, { cid: cid as Cid, path: '', message: '', createdAt: 0, createdBy: '' }).versions
+    const kept =
+      name &&
+      withVersion({ ...name, keep: keep ?? name.keep }, { cid: cid as Cid, path: '', message: '', createdAt: 0, createdBy: '' }).versions
     const dropped = name?.versions.find(version => !kept?.some(one => one.cid === version.cid))
     const replaces = dropped && { cid: dropped.cid, key: versionKey(label, dropped.number) }
+    const stored = keep === undefined ? name : undefined
     const { scope, author, signal, isUploaded, isQuiet, origins = [] } = call
     return pins.pin(cid, {
       ...{ scope, author, signal, isUploaded, isQuiet, origins },
       name: label,
       expireInMs: stagedMs,
-      replicationMin: call.replicationMin || (name?.replicationMin ?? 0),
-      replicationMax: call.replicationMax || (name?.replicationMax ?? 0),
+      replicationMin: call.replicationMin || (stored?.replicationMin ?? 0),
+      replicationMax: call.replicationMax || (stored?.replicationMax ?? 0),
       userAllocations: call.userAllocations?.length ? call.userAllocations : (holders ?? []),
       service: { key: stagingKey(id), user: scope?.name ?? author?.name ?? '', replaces }
     })
@@ -192,6 +198,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       const name = existing(label, present)
       const version = rollbackTarget(name, call.to)
       await denials.requireAllowed({ cid: version.cid, mode: 'recursive' })
+      await this.#requireCopy(label, version, call)
       const serve: Serve = (requests, key) => {
         const request = requests.find(one => one.key === key)
         if (request) return { request }
@@ -207,6 +214,8 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
   async changeName(given: string, call: NameEdit & NameCall): Promise<Name> {
     const label = await this.#enter(given, call)
     const { before, after } = await this.#change(label, call, present => {
+      // Its versions are pinned outside any quota.
+      if (present?.tracking && !isAdministrator(call)) throw unauthorized(`only an administrator can change the tracked name ${label}`)
       const name = pruned(this.#withSettings(existing(label, present), call))
       return { name: name.ttlMs === present?.ttlMs ? name : this.#signed(name, {}) }
     })
@@ -216,8 +225,8 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
 
   async removeName(given: string, call: { readonly forgetsKey?: boolean | undefined } & NameCall = {}): Promise<Name> {
     const { forgetsKey, author } = call
-    if (forgetsKey) requireKeyRight(call, 'delete')
     const label = await this.#enter(given, call)
+    if (forgetsKey) this.#requireKeyRight(label, call, 'delete')
     const { before = newName(label, this.#created(call)) } = await this.#change(label, call, present => {
       const name = forgetsKey && present ? present : existing(label, present)
       if (forgetsKey || name.key === null) return { name: null }
@@ -268,8 +277,8 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
   }
 
   async exportName(given: string, call: NameCall = {}): Promise<NameKey> {
-    requireKeyRight(call, 'export')
     const label = this.#labelOf(given, call)
+    this.#requireKeyRight(label, call, 'export')
     const name = this.#parts.pinset.names.anyByLabel(label)
     if (name === undefined) throw noSuchName(label)
     if (name.key === null) throw refused(`the name ${label} has no key${name.tracking ? `: it tracks ${name.tracking.source}` : ''}`)
@@ -393,8 +402,8 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const { scope, author, signal } = call
     const request = stagingKey(staging.id)
     const pin = async () => {
-      const { replicationMin, replicationMax } = this.#settable(staging.label, pinset.names.anyByLabel(staging.label), call)
-      await this.stage(cid, staging, { replicationMin, replicationMax, scope, author, signal })
+      const { keep, replicationMin, replicationMax } = this.#settable(staging.label, pinset.names.anyByLabel(staging.label), call)
+      await this.stage(cid, { ...staging, keep }, { replicationMin, replicationMax, scope, author, signal })
       return clock.monotonicMs()
     }
     let pinnedMs = await pin()
@@ -402,6 +411,23 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       if (clock.monotonicMs() - pinnedMs > stagedMs / 3) pinnedMs = await pin()
       yield copies
     }
+  }
+
+  /** A request that was restored from the trash may have lost its content. One copy is enough, so that a rollback works while holders are down. */
+  async #requireCopy(label: string, { cid, number }: AgreedVersion, { signal }: Abortable): Promise<void> {
+    const { wait, clock } = this.#parts
+    const startMs = clock.monotonicMs()
+    try {
+      for await (const { done } of wait(cid, { request: versionKey(label, number), isOneEnough: true, signal })) {
+        if (done) return
+        if (clock.monotonicMs() - startMs >= copyMs) break
+      }
+    } catch (error) {
+      // The change itself refuses a version without a request.
+      if (isFault(error, 'not_pinned')) return
+      if (!isFault(error, 'pin_failed') && !isFault(error, 'not_enough_peers')) throw error
+    }
+    throw refused(`no peer that answers has a whole copy of version ${number} of the name ${label}: see "flotilla status ${cid}"`)
   }
 
   #switch(
@@ -506,6 +532,14 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     return changed
   }
 
+  /** A key cannot be taken back, so a token does not get those under the longer prefix of another. */
+  #requireKeyRight(label: string, call: NameCall, verb: string): void {
+    const { scope } = call
+    const isOwner = scope !== undefined && (this.#parts.owners.prefixOf(label) ?? scope.prefix).length <= scope.prefix.length
+    if (!isOwner && !isAdministrator(call))
+      throw unauthorized(`only an administrator, or the customer who owns a name, can ${verb} its key`)
+  }
+
   #requireSameKey(label: string, id: string | null, { scope }: Scoped): void {
     const { names } = this.#parts.pinset
     const present = names.anyByLabel(label)
@@ -559,12 +593,8 @@ function isAdministrator({ may = 'administer', scope }: NameCall): boolean {
   return may === 'administer' && scope === undefined
 }
 
-function requireKeyRight(call: NameCall, verb: string): void {
-  if (isAdministrator(call) || call.scope !== undefined) return
-  throw new ClusterError(
-    { code: 'unauthorized', isKnown: true },
-    `only an administrator, or the customer who owns a name, can ${verb} its key`
-  )
+function unauthorized(message: string): ClusterError {
+  return new ClusterError({ code: 'unauthorized', isKnown: true }, message)
 }
 
 function sequenceTooLow(label: string, last: number): ClusterError {

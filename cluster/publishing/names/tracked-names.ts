@@ -2,13 +2,14 @@
  * The leader resolves the source of each tracked name, and adds a version when it has changed. The publisher is untrusted: a root can state
  * any size, so the limit is also checked while the holders fetch, and measured before the switch.
  */
+import { hash } from 'node:crypto'
 import type { NameProgress, Tracking } from '../../../src/content/versioned-names.ts'
 import { ClusterError, isFault, messageOf, refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, Limit, type Tasks } from '../../../src/runtime/lifetime.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import { versionsOf } from '../../../src/text/codec.ts'
-import type { Cid, IpfsPath } from '../../../src/types.ts'
+import type { Cid, IpfsPath, PinProgress } from '../../../src/types.ts'
 import type { Report } from '../../health/report.ts'
 import type { Kubo } from '../../kubo/kubo.ts'
 import type { NameView } from '../../state/names.ts'
@@ -17,7 +18,11 @@ export interface TrackedNamesParts {
   readonly names: () => Pick<NameView, 'all' | 'byLabel'>
   readonly kubo: Pick<Kubo, 'resolve' | 'sizeOf'>
   /** Pins `cid`, and makes it the current version. It changes nothing unless it is read past the item whose copies are done. */
-  readonly addVersion: (label: string, cid: Cid, options: { readonly source: IpfsPath } & Abortable) => AsyncIterable<NameProgress>
+  readonly addVersion: (
+    label: string,
+    cid: Cid,
+    options: { readonly source: IpfsPath; readonly staging: string } & Abortable
+  ) => AsyncIterable<NameProgress>
   /** The bytes of a pin as a holder has measured them. `null`: none has yet. */
   readonly measure: (cid: Cid, options: Abortable) => Promise<number | null>
   readonly isLeader: () => boolean
@@ -48,6 +53,9 @@ const retryMsMax = 3_600_000
 const graceMs = 3_600_000
 const rootMs = 60_000
 const measureMs = 3_600_000
+/** Kubo before 0.40 counts only nodes. Each then counts as a chunk of the default size, once there are more than a small site has. */
+const nodeBytes = 256 << 10
+const freeNodes = 1_000
 const runningMax = 8
 const examplesMax = 3
 const reasonMax = 300
@@ -133,10 +141,10 @@ export class TrackedNames {
     const { names, addVersion } = this.#parts
     const { label, source, bytesMax } = entry
     const cid = await this.#resolve(source, { signal })
-    const requireWithinLimit = (bytes: number) => {
+    const requireWithinLimit = (bytes: number, how = '') => {
       if (bytes <= bytesMax) return
       entry.tooLarge = cid
-      throw refused(`its new version ${cid} has more than the ${bytesMax} bytes that are allowed`)
+      throw refused(`its new version ${cid} has more than the ${bytesMax} bytes that are allowed${how}`)
     }
     if (entry.tooLarge === cid) requireWithinLimit(Number.POSITIVE_INFINITY)
     entry.tooLarge = undefined
@@ -144,8 +152,11 @@ export class TrackedNames {
     const newest = names().byLabel(label)?.versions[0]
     if (newest !== undefined && versionsOf(newest.cid).includes(cid)) return
     requireWithinLimit(await this.#statedBytes(cid, { signal }))
-    for await (const { copies } of addVersion(label, cid, { source, signal })) {
+    // The same on every peer, so that a new leader takes over the request of one that has died, and can end its fetch.
+    const staging = hash('sha256', label).slice(0, 16)
+    for await (const { copies } of addVersion(label, cid, { source, staging, signal })) {
       requireWithinLimit(copies?.bytes ?? 0)
+      requireWithinLimit(estimatedBytes(copies), ', as estimated from its blocks: a Kubo before 0.40 does not count bytes')
       if (copies?.done) requireWithinLimit(await this.#measuredBytes(cid, { signal }))
     }
   }
@@ -188,4 +199,11 @@ export class TrackedNames {
     this.#report = behind.length === 0 ? undefined : { behind: behind.length, examples: behind.slice(0, examplesMax) }
     if (JSON.stringify(this.#report) !== before) onChange()
   }
+}
+
+/** Of the fetches that still run, and report no bytes. */
+function estimatedBytes(progress: PinProgress | null): number {
+  const running = progress?.copies?.filter(({ status }) => status === 'pinning') ?? []
+  const nodes = Math.max(0, ...running.map(({ progress }) => (progress?.bytes === null ? progress.nodes : 0)))
+  return nodes > freeNodes ? nodes * nodeBytes : 0
 }

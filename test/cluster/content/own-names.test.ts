@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { OwnNames } from '../../../cluster/content/own-names.ts'
+import { withOwnNames } from '../../../cluster/content/resolve-path.ts'
 import { Names } from '../../../cluster/kubo/names.ts'
 import { type AgreedName, NameTable } from '../../../cluster/state/names.ts'
+import type { Cid, IpfsPath } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 
 const peerId = '12D3KooWRBy97UB99e3J6hiPesre1MZeuNQvfan4gBziswrRJsNK'
@@ -38,4 +40,14 @@ test('a DNSLink to a name of the cluster leads to its versions, without asking K
   assert.ok(resolution.kind === 'found')
   assert.deepEqual([resolution.root, resolution.path, asked.length], [testCid(1), ['docs', 'en'], 1])
   assert.deepEqual(resolution.own?.versions[0], { number: 2, root: testCid(2), path: ['docs', 'en'] })
+})
+
+test('Kubo is asked for the path of the current version, also behind a DNSLink, and for other names as they are', async () => {
+  const own = namesWith({ label: 'books', id, domains: ['books.example'] })
+  const json = async (call: string) => ({ Path: call.includes('linked.example') ? `/ipns/${id}` : '/nowhere' })
+  const kubo = { names: new Names({ json } as never), resolve: async (path: string) => path as Cid }
+  const paths = withOwnNames({ kubo, ownName: name => own.find(name), hasNames: () => true })
+  const asked = (name: string) => paths.resolve(`/ipns/${name}/a.html` as IpfsPath)
+  for (const name of ['books', id, 'books.example', 'linked.example']) assert.equal(await asked(name), `/ipfs/${testCid(1)}/docs/a.html`)
+  for (const name of ['other', 'other.example']) assert.equal(await asked(name), `/ipns/${name}/a.html`)
 })

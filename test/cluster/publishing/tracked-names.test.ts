@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TrackedNames } from '../../../cluster/publishing/names/tracked-names.ts'
 import type { AgreedName, AgreedVersion } from '../../../cluster/state/names.ts'
+import { stagingKey } from '../../../src/content/versioned-names.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Cid, IpfsPath, PinProgress } from '../../../src/types.ts'
@@ -18,6 +19,9 @@ class World implements AsyncDisposable {
   target: Cid | undefined = first
   /** What the root states, what the holders report while they fetch, and what they measure afterwards. */
   sizes = { stated: 10, fetched: 10, measured: 10 }
+  /** What a holder whose Kubo counts no bytes reports. */
+  nodes = 0
+  readonly stagings: string[] = []
   fetchMs = 1_000
   isLeader = true
   lookups = 0
@@ -30,7 +34,7 @@ class World implements AsyncDisposable {
   constructor() {
     const world = this
     const progress = (bytes: number, done: boolean) => ({
-      copies: { bytes, done } as PinProgress,
+      copies: { bytes, done, copies: [{ status: 'pinning', progress: { nodes: this.nodes, bytes: null } }] } as unknown as PinProgress,
       name: null,
       isNewVersion: false,
       done: false
@@ -44,7 +48,8 @@ class World implements AsyncDisposable {
         },
         sizeOf: async () => this.sizes.stated
       },
-      async *addVersion(label, cid, { signal }) {
+      async *addVersion(label, cid, { staging, signal }) {
+        world.stagings.push(staging)
         world.fetches++
         world.fetching++
         try {
@@ -153,4 +158,27 @@ test('of many names, eight are fetched at a time, and about one is looked up eac
   world.lookups = 0
   await world.clock.advance(10 * minuteMs)
   assert.equal(world.lookups, 600)
+})
+
+test('a fetch that reports no bytes is bounded by its blocks', async () => {
+  await using world = new World()
+  world.nodes = 4_097
+  world.track('wiki', 1 << 30)
+  await world.clock.advance(2_000)
+  assert.deepEqual([world.versions, world.fetching], [[], 0])
+  assert.match(world.reasons, /as estimated from its blocks/)
+  world.track('wiki', 2 ** 31)
+  await world.clock.advance(2_000)
+  assert.deepEqual(world.versions, [first])
+})
+
+test('each name has one staged request, whichever peer leads', async () => {
+  const stagings = []
+  for (const label of ['wiki', 'wiki', 'other']) {
+    await using world = new World()
+    world.track(label)
+    await world.clock.advance(2_000)
+    stagings.push(...world.stagings.map(stagingKey))
+  }
+  assert.deepEqual([stagings[0] === stagings[1], stagings[0] === stagings[2]], [true, false])
 })

@@ -129,3 +129,25 @@ test('a restore creates a name with its current version pinned, and only raises 
   assert.deepEqual([current, sequence], [4, 100])
   await assert.rejects(names.restore({ ...saved, label: 'other' }), /the name other exists/)
 })
+
+test('a rollback to a version of which no peer has a copy is refused after a while, and changes nothing', async () => {
+  const cluster = new MemoryCluster()
+  for (const number of [1, 2]) await set(cluster, 'books', testCid(number))
+  let nowMs = 0
+  cluster.named.clock.monotonicMs = () => (nowMs += 10_000)
+  cluster.held.add(cid)
+  await assert.rejects(cluster.rollBackName('books'), /no peer that answers has a whole copy of version 1/)
+  assert.equal((await cluster.name('books'))?.current, 2)
+})
+
+test('a source that goes back to the version of a rollback gives a new version, so that its next change is seen', async () => {
+  const cluster = new MemoryCluster()
+  const source = '/ipns/wiki.example' as IpfsPath
+  const follow = (number: number) => Array.fromAsync(cluster.named.names.setName('wiki', testCid(number), { source }))
+  await cluster.trackName('wiki', source)
+  for (const number of [1, 2]) await follow(number)
+  await cluster.rollBackName('wiki')
+  for (const number of [1, 1]) await follow(number)
+  const name = await cluster.name('wiki')
+  assert.deepEqual([name?.current, name?.versions[0]?.cid], [3, cid])
+})

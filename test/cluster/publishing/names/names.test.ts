@@ -224,6 +224,53 @@ for (const engine of ['raft', 'etcd'] as const)
       await assert.rejects(peer().trackName('books', '/ipns/books.example' as IpfsPath), /has a key of its own/)
     })
 
+    test('pins, takedowns and other names resolve a name from the agreed state', async () => {
+      const { id } = await set(peer(), 'staging', 'A')
+      await set(peer(), 'staging', 'B')
+      const path = `/ipns/${id}` as IpfsPath
+      await Array.fromAsync(peer().setName('books', path))
+      assert.equal(history(await peer().name('books')), '1:B*')
+      assert.deepEqual([await peer().resolve(path), (await peer().pin(path)).cid], [cidOf('B'), cidOf('B')])
+    })
+
+    test('a token gets no key under a longer prefix, changes no tracked name, and is made with a warning about existing names', async () => {
+      const [outer, inner] = [await holder('acme', { prefix: 'acme' }), await holder('acme2', { prefix: 'acme2/' })]
+      const { id } = await set(inner, 'site', 'A')
+      for (const given of ['acme2/site', id ?? '']) {
+        await assert.rejects(outer.exportName(given), { code: 'unauthorized' })
+        await assert.rejects(outer.removeName(given, { forgetsKey: true }), { code: 'unauthorized' })
+      }
+      await inner.exportName('site')
+      await peer().trackName('acme2/mirror', '/ipns/books.example' as IpfsPath)
+      await assert.rejects(inner.changeName('mirror', { keep: 50 }), /only an administrator can change the tracked name/)
+      await set(peer(), 'books', 'B')
+      await peer().removeName('books')
+      assert.match((await peer().addToken('book', { prefix: 'book' })).warnings?.join() ?? '', /covers existing names: books\./)
+    })
+
+    test('the request of a dropped version that comes back from the trash can be edited', async () => {
+      await set(peer(), 'books', 'A')
+      await set(peer(), 'books', 'B', { keep: 1 })
+      await Array.fromAsync(peer().restoreTrash())
+      const request = (await peer().requests(cidOf('A')))[0]?.id
+      await peer().pin(cidOf('A'), { request, name: 'archive' })
+      assert.deepEqual(await requests(), ['A archive version', 'B books version'])
+    })
+
+    test('a set is pinned with its own settings: copies go back to the default, and a lower keep makes room under a quota', async () => {
+      const copiesOf = async (file: File) => (await peer().requests(cidOf(file))).map(one => [one.replicationMin, one.replicationMax])
+      await peer().pin(cidOf('D'))
+      await set(peer(), 'books', 'A', { replicationMin: 3, replicationMax: 3 })
+      const staging = { label: 'books', id: newStagingId() }
+      await peer().pin(cidOf('B'), { staging })
+      await set(peer(), 'books', 'B', { replicationMin: 0, replicationMax: 0, staging: staging.id })
+      assert.notDeepEqual(await copiesOf('A'), await copiesOf('D'))
+      assert.deepEqual(await copiesOf('B'), await copiesOf('D'))
+      const ann = await holder('ann', { prefix: 'ann/', pinsMax: 2 })
+      for (const file of ['A', 'B'] as const) await set(ann, 'site', file)
+      assert.equal(history(await set(ann, 'site', 'C', { keep: 1 })), '3:C*')
+    })
+
     test('the most versions that a name can keep go into the trash in one step', async () => {
       for (let number = 0; number <= keepMax; number++)
         await Array.fromAsync(peer().setName('books', inline(`version ${number + 1}`), { keep: keepMax }))
