@@ -73,13 +73,8 @@ export function consensusSuite(name: string, open: () => Promise<SuiteCluster>, 
       const statuses = ends.map(({ result }) => result.status)
       assert.equal(statuses.filter(status => status === 'done').length, 1)
       assert.equal(statuses.filter(status => status === 'conflict').length, 29)
-      const gone = await Promise.all(
-        peers.map(async peer => {
-          await peer.consensus.readBarrier()
-          const version = (await peer.pinset.get(inline('contended')))?.version ?? 0
-          return propose(peer, { type: 'unpin', cid: inline('contended'), basedOn: version })
-        })
-      )
+      const basedOn = ends.find(({ result }) => result.status === 'done')?.index ?? 0
+      const gone = await Promise.all(peers.map(peer => propose(peer, { type: 'unpin', cid: inline('contended'), basedOn })))
       assert.equal(gone.filter(({ result }) => result.status === 'done').length, 1)
     })
 
