@@ -4,6 +4,7 @@ x-kubo: &kubo
   restart: unless-stopped
   # Kubo waits up to 30 s for calls that are under way.
   stop_grace_period: 45s
+  configs: [{ source: kubo-settings, target: /container-init.d/settings.sh }]
   healthcheck:
     test: ["CMD", "ipfs", "--api", "/ip4/127.0.0.1/tcp/5001", "id"]
     interval: 10s
@@ -74,6 +75,15 @@ services:
       CLUSTER_IPFSHTTP_NODEMULTIADDRESS: /dns4/kubo2/tcp/5001
     ports: ["127.0.0.1:9114:9094", "127.0.0.1:9115:9095", "127.0.0.1:9117:9097"]
     volumes: [peer2:/data/flotilla]
+
+configs:
+  # The image of Kubo runs this before each start. Inline content needs Docker Compose 2.23.1.
+  kubo-settings:
+    content: |
+      # "ipfs config" refuses the repository of an earlier version.
+      ipfs repo migrate
+      # Large files reach distant Kubos sooner than with the default of 1 MiB.
+      ipfs config --json Internal.Bitswap.MaxOutstandingBytesPerPeer 8388608
 
 volumes:
   kubo0:

@@ -19,6 +19,7 @@ const service = z.strictObject({
   restart: z.enum(['no', 'always', 'on-failure', 'unless-stopped']),
   stop_grace_period: duration.optional(),
   healthcheck: z.strictObject({ test: z.array(z.string()).min(2), interval: duration, timeout: duration, retries: z.number().int() }),
+  configs: z.array(z.strictObject({ source: z.string(), target: z.string() })).optional(),
   command: z.array(z.string()).optional(),
   depends_on: z
     .record(z.string(), z.strictObject({ condition: z.enum(['service_started', 'service_healthy', 'service_completed_successfully']) }))
@@ -27,7 +28,8 @@ const service = z.strictObject({
   ports: z.array(z.string().regex(/^127\.0\.0\.1:\d+:\d+$/)).optional(),
   volumes: z.array(z.string().regex(/^[a-z0-9]+:\/[a-z/]+$/))
 })
-const compose = z.object({ services: z.record(z.string(), service), volumes: z.record(z.string(), z.null()) })
+const configs = z.record(z.string(), z.strictObject({ content: z.string() }))
+const compose = z.object({ services: z.record(z.string(), service), configs, volumes: z.record(z.string(), z.null()) })
 const file = compose.parse(parse(readFileSync(resolve(root, 'docker-compose.yml'), 'utf8'), { merge: true }))
 const services = Object.entries(file.services)
 const dockerfile = readFileSync(resolve(root, 'Dockerfile'), 'utf8')
@@ -40,6 +42,14 @@ test('three Kubos and three peers, each peer waiting for its own healthy Kubo', 
     assert.equal(file.services[`peer${number}`]?.depends_on?.[`kubo${number}`]?.condition, 'service_healthy')
   }
   assert.equal(services.length, 6)
+})
+
+test('each Kubo gets its settings from a script in the folder that its image runs', () => {
+  for (const number of [0, 1, 2]) {
+    const [{ source = '', target = '' } = {}] = file.services[`kubo${number}`]?.configs ?? []
+    assert.match(target, /^\/container-init\.d\/\w+\.sh$/)
+    assert.match(file.configs[source]?.content ?? '', /^ipfs config --json Internal.Bitswap.MaxOutstandingBytesPerPeer 8388608$/m)
+  }
 })
 
 test('every volume is named, and none is shared', () => {

@@ -36,6 +36,10 @@ export async function prepareKubo(binary: string, folder: string, { rpc, gateway
   config.DNS = { ...config.DNS, Resolvers: {} }
   config.Routing = { ...config.Routing, Type: 'none', DelegatedRouters: [] }
   config.Ipns = { ...config.Ipns, DelegatedPublishers: [] }
+  // Kubo's 1 MiB limits a copy to 1 MiB for each round trip. A value that the user has set stays.
+  const bitswap: Record<string, unknown> = { ...(config.Internal?.Bitswap as object | undefined) }
+  bitswap.MaxOutstandingBytesPerPeer ??= 8 * 2 ** 20
+  config.Internal = { ...config.Internal, Bitswap: bitswap }
   if (isNew) config.Datastore = { ...config.Datastore, StorageMax: '100GB' }
   await writeFile(file, `${JSON.stringify(config, null, 2)}\n`, { mode: 0o600 })
 }

@@ -68,6 +68,8 @@ data:
     ipfs config Datastore.StorageMax 450GiB
     # Otherwise Kubo does not notice a block whose bytes have changed on the disk.
     ipfs config --json Datastore.HashOnRead true
+    # Large files reach distant Kubos sooner than with the default of 1 MiB.
+    ipfs config --json Internal.Bitswap.MaxOutstandingBytesPerPeer 8388608
     # Pods have private addresses, which the profile "server" would block.
     ipfs config --json Swarm.AddrFilters '[]'
     ipfs config --json Addresses.NoAnnounce '[]'

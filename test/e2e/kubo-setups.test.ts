@@ -89,6 +89,7 @@ for (const [file, scripts, maxBytes] of [
     const client = await startPeers(machines, '10.7.0.1', stack)
     await copy(client, kubos[2] as Shell, kubos)
     for (const kubo of kubos) assert.equal(JSON.parse(await kubo('ipfs repo stat --size-only --enc=json')).StorageMax, maxBytes)
+    for (const kubo of kubos) assert.equal(await kubo('ipfs config Internal.Bitswap.MaxOutstandingBytesPerPeer'), '8388608')
     const { problemDetails } = await client.overview()
     // "Nearly full" depends on the disk of the machine that runs the test.
     assert.deepEqual(
