@@ -75,7 +75,9 @@ export class Blocks {
       const options = { file: [carHeader(last), ...file], bytesMax: answerBytesMax, signal: deadline(importMs, signal) }
       file = []
       bytes = 0
-      await this.#transport.bytes(`dag/import?pin-roots=${isEnd && isPinned}&silent=true&allow-big-block=${!isPinned}`, options)
+      // Kubo would announce the root of each part, also one that it does not pin.
+      const roots = isEnd && isPinned ? 'pin-roots=true' : 'pin-roots=false&fast-provide-root=false'
+      await this.#transport.bytes(`dag/import?${roots}&silent=true&allow-big-block=${!isPinned}`, options)
     }
     for await (const [cid, block] of blocks) {
       if (bytes + block.length > callBytes) await send(false)

@@ -48,7 +48,6 @@ const cidText = z.string().transform(parseCid)
 /** Kubo's responses. It leaves out numbers that are 0. */
 const schemas = {
   pinAdd: z.object({ Pins: z.array(z.string()).nullish(), Progress: z.number().nullish(), Bytes: z.number().nullish() }),
-  pinAddBatch: z.object({ Pins: z.array(z.string()) }),
   pinLookup: z.object({ Keys: z.record(z.string(), z.object({ Name: z.string().nullish() })) }),
   pinListLine: z.object({ Cid: cidText, Name: z.string().nullish() }),
   dagStatLine: z.object({
@@ -81,6 +80,8 @@ const statCommands = { direct: 'block/stat', recursive: 'dag/stat' } as const
 /** Type of the routing events that name providers (go-libp2p, routing.QueryEventType). */
 const providerEvent = 4
 const providersMax = 20
+/** A Kubo that lacks this option ignores it, and announces no pin at once anyway. */
+const quietly = '&fast-provide-root=false'
 /** The identity CID without content. It needs no block. */
 const emptyCid = 'bafkqaaa'
 /** While the pin lock is free, Kubo answers the probe within milliseconds. */
@@ -126,7 +127,7 @@ export class Kubo implements AsyncDisposable {
    */
   pin(pin: NamedPin, { signal, onProgress }: FetchOptions = {}): Promise<void> {
     const label = pin.name === '' ? '' : `&name=${encodeURIComponent(nameInKubo(pin.name))}`
-    const path = `pin/add?arg=${pin.cid}&recursive=${pin.mode === 'recursive'}&progress=true${label}${pin.isQuiet ? '&fast-provide-root=false' : ''}`
+    const path = `pin/add?arg=${pin.cid}&recursive=${pin.mode === 'recursive'}&progress=true${label}${pin.isQuiet ? quietly : ''}`
     const attempt: Attempt = async (idleMs, report) => {
       let isPinned = false
       let last: FetchProgress = { nodes: 0, bytes: null }
@@ -147,11 +148,26 @@ export class Kubo implements AsyncDisposable {
     return this.#countPins(1, signal, this.#fetch(attempt, { onProgress, isDone: () => this.hasPin(pin, { signal }) }))
   }
 
-  /** Like {@link pin}, but pins several CIDs recursively, in order, and reports no progress. If one fails, those before it are pinned. */
-  pinTogether(cids: readonly Cid[], { signal }: Abortable = {}): Promise<void> {
-    const path = `pin/add?${cids.map(cid => `arg=${cid}`).join('&')}`
-    const call = this.#transport.call({ path, signal }).then(text => this.#transport.parse(text, schemas.pinAddBatch))
-    return this.#countPins(cids.length, signal, call)
+  /**
+   * Like {@link pin}, but pins several CIDs recursively, in order, and reports no progress. If one fails, those before it are pinned.
+   *
+   * @returns the bytes of their blocks; 0 if Kubo does not report them
+   */
+  async pinTogether(cids: readonly Cid[], { isQuiet, signal }: Pick<NamedPin, 'isQuiet'> & Abortable = {}): Promise<number> {
+    const path = `pin/add?${cids.map(cid => `arg=${cid}`).join('&')}&progress=true${isQuiet ? quietly : ''}`
+    let isPinned = false
+    let bytes = 0
+    const onLine = (line: unknown) => {
+      const { Pins, Bytes } = schemas.pinAdd.parse(line)
+      isPinned ||= Boolean(Pins)
+      bytes = Bytes ?? bytes
+      return true
+    }
+    const call = this.#transport.call({ path, onLine, signal }).then(() => {
+      if (!isPinned) throw badResponse('Kubo ended the pins without saying that they are pinned')
+    })
+    await this.#countPins(cids.length, signal, call)
+    return bytes
   }
 
   /** Removes a pin from Kubo. Succeeds if there is none. */

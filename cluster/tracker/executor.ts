@@ -11,9 +11,10 @@ import type { Cid, FetchProgress, Multiaddr, PinMode } from '../../src/types.ts'
 import { isPinnedRecursively, type Kubo } from '../kubo/kubo.ts'
 import { isDamage, type KuboPin, type NamedPin, nameInKubo } from '../kubo/kubo-pin.ts'
 import type { PinNames } from '../kubo/pin-names.ts'
+import { Announcements } from './announcements.ts'
 import { Lookups } from './lookups.ts'
 import type { AttemptEvent, Operation } from './operation.ts'
-import { PinBatches } from './pin-batches.ts'
+import { PinBatches, type PinBatchesParts } from './pin-batches.ts'
 import type { Queue } from './queue.ts'
 import { type CopyRecord, eitherName, isName, type Records } from './records.ts'
 import { repair } from './scrubber.ts'
@@ -36,7 +37,7 @@ export interface Attempt {
 /** What a waiting client needs: the `progress` of the fetch, or only its `result`. */
 export type Waiter = 'progress' | 'result'
 
-export interface ExecutorParts {
+export interface ExecutorParts extends Pick<PinBatchesParts, 'onBatchBytes'> {
   readonly kubo: Pick<Kubo, 'hasPin' | 'nameOf' | 'fewPins' | 'pin' | 'pinTogether' | 'unpin' | 'connect' | 'links' | 'complete'>
   readonly names: Pick<PinNames, 'nameOf' | 'areHidden'>
   readonly records: Records
@@ -67,6 +68,8 @@ interface PinOptions extends Pick<Attempt, 'signal' | 'waiter'> {
   readonly isOurs: boolean
   /** The name that the cluster gave that pin, if it is known. A pin with another name is manual. */
   readonly ownName?: string | undefined
+  /** See `Announcements.isOld`. */
+  readonly isOld?: boolean
   /**
    * Records the pin as ours, before Kubo is asked to make it. Not called for a manual pin.
    * @param direct name of a direct pin that becomes recursive; `null` if there is none
@@ -87,6 +90,7 @@ export class Executor {
   arrived = 0
   readonly #parts: ExecutorParts
   readonly #settings: ExecutorSettings
+  readonly #announcements: Announcements
   /** CIDs that were unpinned, and stay ours only because Kubo may still complete an interrupted pin. */
   readonly #interrupted = new Recent<Cid, true>(1_000)
   /** Calls of {@link ensurePinned} under way, and those among them that are past their lookup and claim. */
@@ -98,6 +102,7 @@ export class Executor {
     this.#settings = settings
     this.lookups = new Lookups(parts)
     this.batches = new PinBatches(parts)
+    this.#announcements = new Announcements(parts.clock)
   }
 
   /** @throws the error of Kubo, or the signal's reason */
@@ -124,8 +129,12 @@ export class Executor {
     let held: { readonly mode: PinMode; readonly name?: string }
     try {
       const isOurs = before?.isOurs || attempt.operation().isAdopted
+      const isOld = this.#announcements.isOld({ timestamp: pin.timestamp, attempts: attempt.operation().attempts })
       const isQuiet = this.unannounced.get(cid) ?? false
-      held = await this.ensurePinned({ cid, mode, name, isQuiet }, { signal, waiter, onProgress, claim, isOurs, ownName: before?.name })
+      held = await this.ensurePinned(
+        { cid, mode, name, isQuiet },
+        { signal, waiter, onProgress, claim, isOurs, isOld, ownName: before?.name }
+      )
     } catch (error) {
       if (mode === 'recursive' || !isPinnedRecursively(error)) throw error
       // The cluster wants only the root, but Kubo has a recursive pin: a manual one, or that of an older version. It contains the root,
@@ -178,7 +187,8 @@ export class Executor {
       if (!isManual) await claim(direct)
       const hiddenName = isManual && direct === '' ? await names.nameOf({ cid: pin.cid, mode: 'direct' }, options) : null
       const added = isManual ? { ...pin, name: hiddenName ?? direct } : pin
-      await this.#add(added, askedMs, options)
+      const recency = options.isOld ? 'old' : options.waiter() === null ? 'new' : 'awaited'
+      await this.#add({ ...added, isQuiet: pin.isQuiet || !this.#announcements.take(recency) }, askedMs, options)
       return { mode: added.mode, name: nameInKubo(added.name) }
     } finally {
       this.#begun--
@@ -195,7 +205,7 @@ export class Executor {
       // The batch need not wait if a client does and no other pin is about to join, or if the queue can start no other.
       const isSaturated = this.#adding - queue.count('stalled') - queue.count('long') >= this.#settings.concurrentPins
       const isLast = isSaturated || (waiter() !== null && this.#adding === this.#begun)
-      if (isBatched && (await this.batches.join({ cid: pin.cid, signal, missingMs }, { isLast }))) return
+      if (isBatched && (await this.batches.join({ cid: pin.cid, isQuiet: pin.isQuiet ?? false, signal, missingMs }, { isLast }))) return
       signal.throwIfAborted()
       // An aborted batch may have pinned it.
       if (isBatched && (await kubo.hasPin(pin, { signal }))) return

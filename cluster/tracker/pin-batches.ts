@@ -8,13 +8,16 @@ import type { Kubo } from '../kubo/kubo.ts'
 import type { NamedPin } from '../kubo/kubo-pin.ts'
 import { lookupValidMs } from './lookups.ts'
 
-interface PinBatchesParts {
+export interface PinBatchesParts {
   readonly kubo: Pick<Kubo, 'hasPin' | 'pinTogether'>
+  /** Called with the bytes of the pins of each call, if Kubo reports them. */
+  readonly onBatchBytes?: (bytes: number) => void
   readonly clock: Clock
 }
 
 interface Member {
   readonly cid: Cid
+  readonly isQuiet: boolean
   /** When Kubo last reported that it lacks the pin, on the monotonic clock. */
   readonly missingMs: number
   readonly signal: AbortSignal
@@ -50,9 +53,9 @@ export class PinBatches {
     this.#parts = parts
   }
 
-  /** Whether `pin` may join a batch now. A call has one name, one mode and one set of options for all its pins. */
-  accepts({ mode, name, isQuiet }: NamedPin): boolean {
-    return this.#quickInARow >= quickMin && mode === 'recursive' && name === '' && !isQuiet
+  /** Whether `pin` may join a batch now. A call has one name and one mode for all its pins. */
+  accepts({ mode, name }: NamedPin): boolean {
+    return this.#quickInARow >= quickMin && mode === 'recursive' && name === ''
   }
 
   /** Runs the call of a single pin, and notes whether it was quick. */
@@ -106,7 +109,7 @@ export class PinBatches {
 
   /** An aborted member still waits for the end of the call, unless all are aborted: Kubo may yet pin it, and an unpin must come later. */
   async #send(members: readonly Member[]): Promise<void> {
-    const { kubo, clock } = this.#parts
+    const { kubo, clock, onBatchBytes } = this.#parts
     this.#isInFlight = true
     const end = new AbortController()
     const endIfAllAborted = () => {
@@ -121,8 +124,12 @@ export class PinBatches {
       const isMissing = async ({ cid, missingMs }: Member) =>
         missingMs >= recentMs || !(await kubo.hasPin({ cid, mode: 'recursive' }, { signal: end.signal }))
       const stillMissing = await Promise.all(members.map(isMissing))
-      const cids = members.filter((_, index) => stillMissing[index]).map(({ cid }) => cid)
-      if (cids.length > 0) await kubo.pinTogether(cids, { signal: end.signal })
+      // Kubo announces all pins of a call, or none.
+      for (const isQuiet of [false, true]) {
+        const cids = members.filter((member, index) => stillMissing[index] && member.isQuiet === isQuiet).map(({ cid }) => cid)
+        const bytes = cids.length > 0 && (await kubo.pinTogether(cids, { isQuiet, signal: end.signal }))
+        if (bytes) onBatchBytes?.(bytes)
+      }
       isPinned = true
     } catch {
       // Each pin is now tried alone, which shows its own error.

@@ -141,7 +141,8 @@ export class FakeKubo implements AsyncDisposable {
     if (listed === 'recursive' || (listed === 'direct' && this.#isDirectNext)) this.#lists++
     if (listed === 'direct') this.#isDirectNext = false
     if (command === 'pin/add') this.pinned.push(...(url.searchParams.getAll('arg') as Cid[]))
-    if (url.searchParams.get('fast-provide-root') === 'false' && command === 'pin/add') this.quiet.push(argument as Cid)
+    if (url.searchParams.get('fast-provide-root') === 'false' && command === 'pin/add')
+      this.quiet.push(...(url.searchParams.getAll('arg') as Cid[]))
     let isGone = false
     response.on('close', () => {
       isGone = true

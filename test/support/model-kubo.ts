@@ -129,8 +129,9 @@ export class ModelKubo implements KuboCalls {
     }
   }
 
-  async pinTogether(cids: readonly Cid[], { signal }: Asked = {}): Promise<void> {
+  async pinTogether(cids: readonly Cid[], { signal }: Asked = {}): Promise<number> {
     for (const cid of cids) await this.pin({ cid, mode: 'recursive' }, { signal })
+    return 0
   }
 
   unpin(cid: Cid, { signal }: Asked = {}): Promise<void> {

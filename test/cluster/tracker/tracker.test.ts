@@ -488,7 +488,7 @@ test('a stop in the middle of a pin does not forget that the pin is ours', async
   await until('the pin to go', () => world.fake.pins.size === 0)
 })
 
-test('a pin that is not to be announced has a call of its own that says so', async () => {
+test('the call for a pin that is not to be announced says so', async () => {
   await using world = await TrackerWorld.open()
   const [loud, quiet] = ['loud', 'quiet'].map(inline) as [Cid, Cid]
   world.tracker.skipProvide(quiet, true)
@@ -670,4 +670,26 @@ test('time in the queue does not count as time without a block, so pins that hav
   const counts = () => world.tracker.counts()
   await until('each has been tried', () => counts().pinned + counts().failed === waiting.length, 30_000).finally(enough.resolve)
   assert.equal(counts().failed, 0)
+})
+
+test('of a backlog only few pins are announced at once, alone or in batches, and a more urgent pin still is', async () => {
+  for (const name of ['', 'named']) {
+    await using world = await TrackerWorld.open({ tracker: { concurrentPins: 20 } })
+    const loud = (cids: readonly Cid[]) => cids.filter(one => !world.fake.quiet.includes(one)).length
+    const [old, imported, awaited] = [many(200, 'old'), many(200, 'imported'), inline('awaited')]
+    const startedMs = world.clock.monotonicMs()
+    const refilled = () => (2 * (world.clock.monotonicMs() - startedMs)) / 1_000
+    for (const one of old) world.want(one, { name, timestamp: world.clock.wallMs() - 3_600_000 })
+    await until('the old pins', () => world.fake.pins.size === 200)
+    assert.ok(loud(old) >= 10 && loud(old) <= 10 + refilled(), `${loud(old)} old pins`)
+    for (const one of [cid, ...imported]) world.want(one, { name })
+    await until('the import', () => world.fake.pins.size === 401)
+    assert.equal(loud([cid]), 1)
+    assert.ok(loud([...old, cid, ...imported]) <= 30 + refilled(), `${loud(imported)} imported pins`)
+    using _waiting = world.tracker.prioritize(awaited, () => {}, { wantsProgress: false })
+    world.want(awaited, { name })
+    await world.untilStatus(awaited, 'pinned')
+    assert.equal(loud([awaited]), 1)
+    if (name === '') assert.ok(world.fake.calls.filter(call => call.startsWith('pin/add')).length < 100, 'quiet pins share calls')
+  }
 })
