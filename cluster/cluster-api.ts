@@ -17,7 +17,7 @@ import type { CopiesParts } from './parts/copies.ts'
 import type { Core } from './parts/core.ts'
 import type { HealthParts } from './parts/health.ts'
 import type { PeersParts } from './parts/peers.ts'
-import type { PinsParts } from './parts/pins.ts'
+import type { PinsParts, UpkeepParts } from './parts/pins.ts'
 import type { PublishingParts } from './parts/publishing.ts'
 import type { TokensParts } from './parts/tokens.ts'
 import { isSmallList, type ListLimiter } from './pins/list-limits.ts'
@@ -37,6 +37,7 @@ export interface ClusterApiParts {
   readonly rules: Rules
   readonly blocks: BlockTransfer
   readonly backups: BackupsParts
+  readonly upkeep: UpkeepParts
   readonly names: Names
   readonly events: Events
   readonly feed: Feed
@@ -44,13 +45,14 @@ export interface ClusterApiParts {
   readonly lists: ListLimiter
 }
 
-export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApiParts): ClusterApi {
+export function clusterApi({ self, settings, pinset, agreed }: Core, parts: ClusterApiParts): ClusterApi {
   const { names: named, publishing, health, rules, events, feed, activity, lists } = parts
   const { consensus, requireState, requireFresh } = agreed
   const { roster, candidates, absences, duties, invitations, removal, peers, secrets } = parts.peers
   const { pins, changes, transfer, trash, owners } = parts.pins
   const { statuses, wait, recovery, table, repositories } = parts.copies
   const { tokens } = parts.tokens
+  const { balance, balanceCalls } = parts.upkeep
   const { publisher } = publishing
   /** Looks up names quickly, for answers that name many peers. */
   const names = () => {
@@ -77,6 +79,13 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
       if (drained !== undefined && !all.some(({ id }) => id === drained))
         throw invalid(`${drained} is not a member of this cluster: "flotilla peers ls" lists the members`)
       return planned({ pinset, candidates: all, nameOf: names(), isOn: settings.restoring.delayMs !== null }, { signal })
+    },
+    planBalance: options => balanceCalls.plan(options),
+    startBalance: options => balanceCalls.start(options),
+    stopBalance: options => balanceCalls.stop(options),
+    async balance() {
+      requireState()
+      return balance.status
     },
     setDuty: (peer, duty, options) => duties.set(peer, duty, options),
     leave: options => removal.leave(options),
@@ -211,7 +220,9 @@ export function clusterApi({ settings, pinset, agreed }: Core, parts: ClusterApi
     repositories: options => repositories.sizes(options),
     collectGarbage: options => {
       events.emit('garbage collection', 'a garbage collection was asked for', { author: options?.author })
-      return repositories.collect(options)
+      const { which = 'all', signal } = options ?? {}
+      const asked = roster.ids.filter(peer => which === 'all' || (peer === self) === (which === 'local'))
+      return balanceCalls.noting(repositories.collect(options), asked, { signal })
     },
     async exportState(options = {}) {
       await lists.enter('pins', options)

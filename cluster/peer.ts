@@ -105,7 +105,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const publishing = buildPublishing(core, peers)
   const { names, tracked, ...naming } = buildNames(core, { peers, pins, copies, publishing })
   const tokens = buildTokens(core, peers, { ...pins, names })
-  const upkeep = buildUpkeep(core, { peers, pins: pins.pins, view: copies.view })
+  const upkeep = buildUpkeep(core, { peers, pins: pins.pins, copies })
   const health = buildHealth(core, {
     entrance,
     neighbours,
@@ -178,6 +178,8 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   tasks.supervise('usage', stop => pins.usage.run(stop), clock)
   tasks.supervise('upkeep', stop => upkeep.upkeep.run(stop), clock)
   tasks.supervise('copies', stop => upkeep.repinner.run(stop), clock)
+  tasks.supervise('marks', stop => upkeep.marks.run(stop), clock)
+  tasks.supervise('balance', stop => upkeep.balancer.run(stop), clock)
   tasks.spawn(clock, entrance.discovery.worker, health.disk.worker, health.episodes.worker, pins.changes.worker, ...publishing.workers)
   if (notices) tasks.supervise('notices', stop => notices.run(stop), clock)
   tasks.spawn(clock, upkeep.expiry, pins.trash.worker, tracked.worker, ...takedown.workers)
@@ -195,6 +197,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
     rules: takedown.rules,
     blocks: content.blocks,
     backups,
+    upkeep,
     names,
     events,
     feed,

@@ -41,6 +41,8 @@ import type {
   ActivitySlot,
   Author,
   BackupReport,
+  BalancePlan,
+  BalanceStatus,
   ChangeOutcome,
   Cid,
   ClusterEvent,
@@ -190,6 +192,8 @@ export interface PinCall extends PinOptions, RequestCall, Scoped, Abortable {
    * hold the content. The answering peer becomes a holder, unless `userAllocations` are enough.
    */
   readonly isUploaded?: boolean | undefined
+  /** `false` if `userAllocations` are only taken over from another pin, so that a balance may move this one. Not available over HTTP. */
+  readonly isPlacedByHand?: boolean | undefined
   /** Not available over HTTP. */
   readonly service?: ServiceRequest | undefined
   /** Makes the call a temporary request for the next version of a name. Its name and expiry are then ignored. */
@@ -402,6 +406,26 @@ export interface ClusterApi extends NamesApi {
    * @throws ClusterError `not_ready`; `invalid` for a peer that is not a member
    */
   plan(options?: { drained?: PeerId | undefined } & Abortable): Promise<readonly PlannedPeer[]>
+
+  /**
+   * What {@link startBalance} would move now. Reads all pins, which takes seconds for each million.
+   *
+   * @throws ClusterError `refused` while a balance is running; `older_peers`, `not_ready`
+   */
+  planBalance(options?: BalanceOptions & Abortable): Promise<BalancePlan>
+
+  /**
+   * Has the leader move copies from full peers to empty ones, until their disks have the same share in use. Returns when that is agreed.
+   *
+   * @throws ClusterError `refused` while a balance is running, and if the disks are even; `older_peers`, `no_leader`, `not_ready`
+   */
+  startBalance(options?: BalanceOptions & Signed): Promise<BalanceStatus>
+
+  /** Moves that are not complete are taken back within seconds. @throws ClusterError `refused` if none is running; `no_leader` */
+  stopBalance(options?: Signed): Promise<void>
+
+  /** The running balance, or else the last one. `null` if there was none. */
+  balance(options?: Abortable): Promise<BalanceStatus | null>
 
   /**
    * Removes the answering peer from the cluster, as {@link removePeer} does, and then ends its process. A peer that was removed before only
@@ -723,4 +747,9 @@ export interface Access {
 
   /** A caller without a token, with all rights: a user whose password was accepted, or anyone if the port needs none. */
   user(author: Author): Caller
+}
+
+export interface BalanceOptions {
+  /** Also moves pins of which it is not known whether they were placed by hand: those of earlier releases, and imported ones. */
+  readonly includesOlder?: boolean | undefined
 }

@@ -55,6 +55,8 @@ const requestsOnlyKey = 'pinsvc'
 const baseKey = `${prefix}base`
 /** Metadata key with the user or the token that made the base request. Only a peer writes it. */
 const authorKey = 'flotilla/by'
+/** Metadata key that is set if a client has chosen holders of the pin. Only a peer writes it, and of all answers only exports have it. */
+const placedKey = 'flotilla/placed'
 /** Keys of the requests of names begin with these: of a version, and of an upload that may become one. */
 export const versionKeyPrefix = 'version-'
 export const stagedKeyPrefix = 'staged-'
@@ -188,6 +190,7 @@ export function withRequests(pin: Pin, requests: readonly PinRequest[], replicat
   const origins = [...new Set(newest.flatMap(request => request.origins))].slice(0, Math.max(originsMax, base?.origins.length ?? 0))
   const entries: (readonly [string, string])[] = Object.entries(base?.meta ?? { [requestsOnlyKey]: 'only' })
   if (base?.user) entries.push([authorKey, base.user])
+  if (isPlacedByHand(pin)) entries.push([placedKey, 'true'])
   const own = base && { ...copiesOf(base, replication), ...(origins.length > new Set(base.origins).size && { origins: base.origins }) }
   if (base && own && Object.keys(own).length > 0) entries.push([baseKey, JSON.stringify({ at: base.created, ...own })])
   for (const request of requests) if (request.key !== '') entries.push([`${prefix}${request.key}`, entryOf(request, replication)])
@@ -277,6 +280,18 @@ export function withAuthor(metadata: Metadata, author: string): Metadata {
   return author === '' || requestsOnlyKey in rest ? rest : { ...rest, [authorKey]: author }
 }
 
+/** Whether a client has chosen holders of the pin. A balance leaves it alone. */
+export function isPlacedByHand({ metadata }: Pick<Pin, 'metadata'>): boolean {
+  return placedKey in metadata
+}
+
+/** `metadata` with or without the mark that {@link isPlacedByHand} reads. */
+export function withPlacedMark(metadata: Metadata, isPlaced: boolean): Metadata {
+  if (isPlaced === placedKey in metadata) return metadata
+  const { [placedKey]: _, ...rest } = metadata
+  return isPlaced ? { ...rest, [placedKey]: 'true' } : rest
+}
+
 /** Leaves out the keys that only a peer writes, so that the metadata of a client never pass for a request. */
 export function withoutReserved(metadata: Metadata): Metadata {
   for (const key in metadata) if (isReserved(key)) return Object.fromEntries(Object.entries(metadata).filter(([name]) => !isReserved(name)))
@@ -284,7 +299,7 @@ export function withoutReserved(metadata: Metadata): Metadata {
 }
 
 function isReserved(key: string): boolean {
-  return key === requestsOnlyKey || key === authorKey || key.startsWith(prefix)
+  return key === requestsOnlyKey || key === authorKey || key === placedKey || key.startsWith(prefix)
 }
 
 /** The options that would make the same pin again. Its holders are not among them. */

@@ -479,6 +479,8 @@ export interface Overview {
   readonly held?: HeldSpace
   /** Absent for a token with a prefix, and if the peer has a version that does not report it. */
   readonly backup?: BackupStatus
+  /** Only while a balance is running. Absent for a token with a prefix. */
+  readonly balance?: BalanceStatus
 }
 
 /** How a run of `flotilla backup create` has ended. */
@@ -568,6 +570,70 @@ export interface PlannedPeer {
   readonly losses: number
   /** Only for a drained peer, and only if the version of the answering peer counts them. */
   readonly staying?: StayingPins
+}
+
+/** A disk in a balance. Its bytes in use leave out `garbageBytes`. */
+export interface BalancedPeer {
+  readonly peer: PeerId
+  readonly peerName: string
+  /** `Datastore.StorageMax`, or less if its disk is smaller. */
+  readonly capacityBytes: number
+  readonly beforeBytes: number
+  /** While a balance runs: so far. */
+  readonly afterBytes: number
+  /** Moved copies that its Kubo keeps until a garbage collection. */
+  readonly garbageBytes: number
+  /** Numbers of copies. */
+  readonly gains: number
+  readonly losses: number
+}
+
+/** Numbers of the pins that a balance leaves where they are. */
+export interface UnmovedPins {
+  readonly everywhere: number
+  readonly byHand: number
+  /** Made before {@link BalancePlan.movesSince}. */
+  readonly older: number
+  /** Short of copies, sharded, or with a holder that is down or drained. */
+  readonly other: number
+}
+
+export interface BalancePlan {
+  /** Nothing has to move, and no pin was read. */
+  readonly isEven: boolean
+  readonly copies: number
+  readonly bytes: number
+  /** The surplus: what the full peers have above the share at which all would be even. */
+  readonly bytesMax: number
+  /** The numbers of the moves come from a sample of the pins. */
+  readonly isEstimate: boolean
+  readonly peers: readonly BalancedPeer[]
+  /** Members that take no part. The reason is the end of a sentence that begins with the name. */
+  readonly leftOut: readonly { readonly peer: PeerId; readonly peerName: string; readonly reason: string }[]
+  readonly unmoved: UnmovedPins
+  /** Of earlier pins it is not known whether they were placed by hand. Unix milliseconds; `null` if they move too. */
+  readonly movesSince: number | null
+}
+
+/** The last four are ends. `uneven`: no further pin may move or fits. `stopped`: by an operator. `interrupted`: by a fault or a drain. */
+export const balanceStates = ['running', 'stopping', 'even', 'uneven', 'stopped', 'interrupted'] as const
+export type BalanceState = (typeof balanceStates)[number]
+
+export interface BalanceStatus {
+  readonly state: BalanceState
+  /** The state for people, with what the balance waits for or why it has ended. */
+  readonly text: string
+  /** Unix milliseconds. */
+  readonly startedAt: number
+  readonly endedAt: number | null
+  /** What has moved so far. */
+  readonly copies: number
+  readonly bytes: number
+  /** The surplus at the start. */
+  readonly bytesMax: number
+  /** Moves that were taken back, because the new copy could not be fetched. */
+  readonly failed: number
+  readonly peers: readonly BalancedPeer[]
 }
 
 /** The pins that a drained peer keeps. */

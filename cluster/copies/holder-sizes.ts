@@ -15,7 +15,7 @@ export interface HolderSizesParts {
 export async function sizesAtHolders(
   { rpc, members }: HolderSizesParts,
   pins: readonly Pin[],
-  { signal }: Abortable = {}
+  { signal, onMeasuring }: Abortable & { readonly onMeasuring?: () => void } = {}
 ): Promise<readonly (number | null)[]> {
   const peers = members()
     .flatMap(({ id, isAlive }) => (isAlive || id === rpc.self ? [id] : []))
@@ -36,6 +36,7 @@ export async function sizesAtHolders(
       return asked.filter(({ at }, number) => {
         const answer = answers[number] ?? null
         if (typeof answer === 'number') sizes[at] = answer
+        if (answer === 'measuring') onMeasuring?.()
         return answer === null
       })
     })

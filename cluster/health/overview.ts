@@ -16,7 +16,9 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
   const problems = problemsOf(observed, peers)
   const answering = peers.filter(({ role }) => role !== 'unreachable')
   const reportOf = (peer: PeerId) => observed.known(peer)?.report
+  const { balance } = observed
   const notes = [
+    ...(balance ? [`${balance.text.charAt(0).toUpperCase()}${balance.text.slice(1)}.`] : []),
     ...etcdNotes(answering, reportOf),
     ...heldNotes(peers, reportOf),
     ...undialableNotes(answering, reportOf),
@@ -37,6 +39,7 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
     ...(dated && { problemDetails: problems.map(dated) }),
     ...(notes.length > 0 && { notes }),
     ...(observed.backup && { backup: observed.backup.status }),
+    ...(balance && { balance }),
     ...(heldPins > 0 && { held: heldSpace(heldPins, peers, reportOf) })
   }
 }

@@ -1,7 +1,7 @@
 /** Detects what is wrong with the cluster, worst first: as data, and as sentences that give the cause and what to do. */
 import { gatewayAdvice } from '../../src/kubo/gateway.ts'
 import { formatDuration } from '../../src/text/codec.ts'
-import type { BackupStatus, MachineDuty, PeerHealth, PeerId } from '../../src/types.ts'
+import type { BackupStatus, BalanceStatus, MachineDuty, PeerHealth, PeerId } from '../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'
 import { backupProblems } from './backup-problems.ts'
 import { stuckIndex } from './block-index.ts'
@@ -48,6 +48,8 @@ export interface Observed {
   readonly hasTokens?: boolean
   /** `nowMs` is cluster time. */
   readonly backup?: { readonly status: BackupStatus; readonly nowMs: number }
+  /** The balance that is running. */
+  readonly balance?: BalanceStatus | null
   readonly emptiedNames?: readonly DetectedProblem[]
   readonly massRemovals?: readonly DetectedProblem[]
 }

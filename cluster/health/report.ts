@@ -120,6 +120,8 @@ const shape = z.object({
   wallMs: z.number().optional(),
   /** The features of the log that it knows (`features.ts`). */
   features: z.array(z.string()).optional(),
+  /** When it first saw that all members mark pins that are placed by hand (`upkeep/marks.ts`), in Unix milliseconds. */
+  marksSince: z.number().optional(),
   /** It requires invitations. Absent if the secret is enough. */
   invitesOnly: z.boolean().optional(),
   /** Its tags for placement (`informer.tags.tags`). */

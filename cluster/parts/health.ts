@@ -137,6 +137,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
       dutyOf: peer => duties.of(peer),
       backup: { status: backupStatus(pinset.backups, nowMs()), nowMs: nowMs() },
       emptiedNames: emptiedNames.problems,
+      balance: pinset.balance?.endedAt === null ? upkeep.balance.status : null,
       massRemovals: massRemovals.problems,
       hasTokens: pinset.tokens.byName.size > 0
     }

@@ -52,6 +52,7 @@ export function buildPeers(core: Core, { neighbours, onLeft }: { neighbours: Nei
       publications: () => pinset.publications.size > 0,
       trash: () => pinset.hasTrashMarker || pinset.trashCounts.rows > 0,
       backups: () => pinset.backups !== null,
+      balance: () => pinset.balance !== null,
       deny: () => pinset.denyRules.size > 0,
       names: () => pinset.names.rows.size > 0
     }

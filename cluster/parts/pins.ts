@@ -1,6 +1,6 @@
 /** Builds what changes the pinset: calls of clients, imports, and what the leader does at intervals. */
 import type { PinRequest } from '../../src/pin-requests.ts'
-import type { Cid, Pin } from '../../src/types.ts'
+import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { OwnNames } from '../content/own-names.ts'
 import { withOwnNames } from '../content/resolve-path.ts'
 import { sizesAtHolders } from '../copies/holder-sizes.ts'
@@ -16,6 +16,10 @@ import { Removals } from '../pins/removals.ts'
 import { Trash, type TrashParts } from '../pins/trash.ts'
 import { Usage } from '../pins/usage.ts'
 import { isListed, isServed } from '../pins/version-requests.ts'
+import { BalanceCalls } from '../upkeep/balance-calls.ts'
+import { BalanceRecord } from '../upkeep/balance-record.ts'
+import { Balancer } from '../upkeep/balancer.ts'
+import { Marks } from '../upkeep/marks.ts'
 import { Repinner } from '../upkeep/repinning.ts'
 import { expiryWorker, Upkeep } from '../upkeep/upkeep.ts'
 import type { CopiesParts } from './copies.ts'
@@ -98,16 +102,35 @@ export function buildPins({ self, clock, settings, store, network, tasks, pinset
 
 export type UpkeepParts = ReturnType<typeof buildUpkeep>
 
-export function buildUpkeep(core: Core, { peers, pins, view }: { peers: PeersParts; pins: Pins; view: CopiesParts['view'] }) {
-  const { clock, log, settings, pinset, agreed, emit } = core
-  const { candidates, roster, absences } = peers
-  const shared = { pinset, pins, candidates, isLeader: agreed.isLeader, emit, clock, log }
+export function buildUpkeep(core: Core, { peers, pins, copies }: { peers: PeersParts; pins: Pins; copies: CopiesParts }) {
+  const { self, clock, log, settings, store, network, monitor, pinset, agreed, ipfs, emit } = core
+  const { consensus, requireState, isLeader } = agreed
+  const { candidates, roster, absences, features, nowMs } = peers
+  const { view, repositories } = copies
+  const shared = { pinset, pins, candidates, isLeader, emit, clock, log }
+  const moving = { ...shared, view, nowMs, nameOf: (peer: PeerId) => nameOf(roster.peers, peer) }
+  const repinner = new Repinner({ ...moving, awayMs: peer => absences.of(peer) }, settings.restoring)
+  const record = new BalanceRecord({ ...moving, consensus, features })
+  const marks = new Marks({ store, features, isReady: () => consensus.isReady, nowMs, clock })
+  const holders = { rpc: network, members: () => roster.peers }
+  const ownReport = () => ({ kuboDiskBytes: ipfs.informer.scarceDiskBytes ?? undefined, marksSince: marks.since })
   return {
     upkeep: new Upkeep(shared),
     expiry: expiryWorker(shared, { intervalMs: settings.expiryIntervalMs }),
-    repinner: new Repinner(
-      { ...shared, view, awayMs: peer => absences.of(peer), nameOf: peer => nameOf(roster.peers, peer) },
+    repinner,
+    marks,
+    balance: record,
+    balancer: new Balancer(
+      { ...moving, record, repinner, measure: (some, options) => sizesAtHolders(holders, some, options) },
       settings.restoring
+    ),
+    balanceCalls: new BalanceCalls(
+      {
+        ...{ ...moving, record, requireState },
+        sizes: ({ signal }) => repositories.sizes({ sizeOnly: true, signal }),
+        reportOf: peer => (peer === self ? ownReport() : monitor.of(peer)?.report)
+      },
+      { isFilling: settings.restoring.delayMs !== null }
     )
   }
 }

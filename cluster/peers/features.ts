@@ -9,7 +9,18 @@ import type { ClusterMember } from '../consensus/consensus.ts'
 import type { Report } from '../health/report.ts'
 
 /** The features that this version knows. Add a name only once this version applies all operations of the feature. */
-export const features = ['invitations', 'machines', 'tokens', 'changes', 'publications', 'trash', 'deny', 'names', 'backups'] as const
+export const features = [
+  'invitations',
+  'machines',
+  'tokens',
+  'changes',
+  'publications',
+  'trash',
+  'deny',
+  'names',
+  'backups',
+  'balance'
+] as const
 export type Feature = (typeof features)[number]
 
 export interface FeaturesParts {

@@ -308,6 +308,10 @@ export class OwnPins implements ClusterApi {
   revokeInvitation = this.#refuse
   setDuty = this.#refuse
   plan = this.#refuse
+  balance = this.#refuse
+  planBalance = this.#refuse
+  startBalance = this.#refuse
+  stopBalance = this.#refuse
   addToken = this.#refuse
   tokens = this.#refuse
   token = this.#refuse

@@ -4,7 +4,16 @@
  */
 import type { AgreedPin, OfOwner, PinCall, Scoped, Signed, UnpinCall } from '../../src/api.ts'
 import { ClusterError, invalid, isFault, refused } from '../../src/errors.ts'
-import { hasRequests, isStaged, ownRequests, type PinRequest, requestsOf, withRequests } from '../../src/pin-requests.ts'
+import {
+  hasRequests,
+  isPlacedByHand,
+  isStaged,
+  ownRequests,
+  type PinRequest,
+  requestsOf,
+  withPlacedMark,
+  withRequests
+} from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../src/runtime/mutexes.ts'
@@ -323,6 +332,15 @@ export class Pins {
     })
   }
 
+  /** @param holdersOf is called again if the pin was changed meanwhile. `undefined` leaves it as it is @returns whether it was changed */
+  setHolders(cid: Cid, holdersOf: (pin: Pin) => readonly PeerId[] | undefined, { signal }: Abortable): Promise<boolean> {
+    return this.#change<boolean>(cid, { signal }, async before => {
+      const allocations = before && holdersOf(before)?.toSorted()
+      if (before === undefined || allocations === undefined) return unchanged
+      return { operation: { type: 'pin', pin: { ...before, allocations }, basedOn: before.version }, answer: () => true }
+    })
+  }
+
   #relocate(cid: Cid, { cause, signal }: Abortable & { readonly cause: Cause }): Promise<boolean> {
     return this.#change<boolean>(cid, { signal }, async before => {
       // The pin was removed meanwhile.
@@ -440,12 +458,14 @@ export class Pins {
 
   #compose(cid: Cid, call: PinCall, { edit, before, source }: { edit: PinEdit; before: Pin | undefined; source: Pin | undefined }): Pin {
     const pinUpdate = edit.mayPlace ? (call.replaces ?? call.pinUpdate ?? null) : null
-    const pin = withRequests({ ...newPin, cid, ...depthOf(edit.mode), pinUpdate }, edit.requests)
+    const userAllocations = edit.mayPlace ? (call.userAllocations ?? []) : []
+    const isPlaced = (userAllocations.length > 0 && call.isPlacedByHand !== false) || isPlacedByHand(before ?? source ?? newPin)
+    const metadata = withPlacedMark(newPin.metadata, isPlaced)
+    const pin = withRequests({ ...newPin, cid, ...depthOf(edit.mode), pinUpdate, metadata }, edit.requests)
     const { replicationMin: min, replicationMax: max } = pin
     // A pin on every peer needs no allocation.
     if (min === -1) return pin
     const candidates = this.#parts.candidates()
-    const userAllocations = edit.mayPlace ? (call.userAllocations ?? []) : []
     const chosen = allocate({
       cid,
       // A call does not fail because another owner asks for more copies than are possible now. The leader adds holders later.

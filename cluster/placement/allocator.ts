@@ -217,6 +217,20 @@ function spread(
   return chosen
 }
 
+/** Whether the copies are spread over regions and zones at least as well with `to` as a holder in the place of `from`. */
+export function keepsSpread(
+  holders: readonly PeerId[],
+  { from, to }: { readonly from: PeerId; readonly to: PeerId },
+  byId: ReadonlyMap<PeerId, Candidate>
+): boolean {
+  const locationOf = (id: PeerId) => byId.get(id)?.location ?? []
+  const loadOf = (id: PeerId) =>
+    locationOf(id).map(
+      (_, depth) => holders.filter(other => other !== from && sharesDomain(locationOf(other), locationOf(id), depth + 1)).length
+    )
+  return !isLessLoaded(loadOf(from), loadOf(to))
+}
+
 /** Whether two peers have the same values in their first `depth` location tags. An unknown value equals nothing. */
 function sharesDomain(location: readonly (string | null)[], others: readonly (string | null)[], depth: number): boolean {
   const ends = Math.min(depth, Math.max(location.length, others.length))

@@ -20,7 +20,7 @@ import { agreedValue, rowOfValue, type TrashChange, type TrashRow, TrashRows, tr
 
 /** Key prefixes of the agreed rows other than pins, see `keys.ts`. */
 const callLetter = 'y'
-const registryLetters = 'afiobehzB'
+const registryLetters = 'afiobehzBL'
 
 export interface ClassifiedRows {
   readonly pins: readonly (AgreedRow & { readonly cid: Cid; readonly cidBytes: Uint8Array })[]

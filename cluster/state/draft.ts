@@ -4,6 +4,7 @@ import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { type Admission, type AdmissionStep, changedAdmission, notedAdmission } from './admission.ts'
 import { type AgreedBackups, changedBackups } from './backups.ts'
+import { type AgreedBalance, changedBalance } from './balance.ts'
 import { type CallRecord, callKey, isDone, recorded, writeCall } from './calls.ts'
 import { type DenyChange, denyWrite } from './deny-rules.ts'
 import { isSameBytes, keyText } from './keys.ts'
@@ -41,6 +42,7 @@ export interface Registry {
   readonly tokens: Tokens
   readonly publications: Publications
   readonly backups: AgreedBackups | null
+  readonly balance: AgreedBalance | null
   /** Whether the marker of the trash is agreed. */
   readonly hasTrash: boolean
 }
@@ -104,6 +106,8 @@ export class Draft {
         return this.#update(changedPublications(this.registry.publications, operation.change))
       case 'backups':
         return this.#update(changedBackups(this.registry.backups, operation.change))
+      case 'balance':
+        return this.#update(changedBalance(this.registry.balance, operation.change))
       case 'deny':
         this.denyChanges.push(operation.change)
         this.otherWrites.push(denyWrite(operation.change))

@@ -19,6 +19,7 @@
  * | `p/lists` | roots of published lists that this peer's Kubo has for the cluster | published/list-pinner.ts |
  * | `p/denied/` multihash, cid bytes | the same bytes: a block below a denied one, which Kubo still has to remove | content/deny/leftovers.ts |
  * | `p/removal` | when this peer was removed, in Unix milliseconds | peers/removal-time.ts |
+ * | `p/marks` | since when all members mark pins that are placed by hand | upkeep/marks.ts |
  * | `k/` cid bytes | the record of what this peer's Kubo holds | tracker/records.ts |
  * | `j/s/` cid bytes, mode | the size that this peer's Kubo has measured | copies/sizes.ts |
  * | `j/m/`, `j/u/` prefix, 0xfe, cid bytes | what a pin counts for a prefix: measured, or not yet | pins/usage-rows.ts |
@@ -47,6 +48,7 @@
  * | `e/` prefix | index of the last pin that was agreed under the quota of this prefix | state/tokens.ts |
  * | `h/` name | a published pinset, with its secret key and its current list | state/publications.ts |
  * | `B/` | the last backup, and the saved states that were restored into this cluster | state/backups.ts |
+ * | `L/` | the running balance, or the last one | state/balance.ts |
  * | `u/` index | an entry that no peer could read, and pins that it named | state/skipped.ts |
  * | `p/count` | number of pins; one more byte with the version of the request indexes that are complete | state/summary.ts |
  * | `p/hash` | index of the last change (if the folder was of format 1: of that or a later entry), hash of all pins | state/summary.ts |

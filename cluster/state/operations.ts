@@ -9,6 +9,7 @@ import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { type AdmissionChange, changeOfFields, type Denial, denials, fieldsOfChange } from './admission.ts'
 import { type AgreedBackups, backupsOfFields, fieldsOfBackups } from './backups.ts'
+import { type AgreedBalance, balanceOfFields, fieldsOfBalance } from './balance.ts'
 import { type CallPart, fieldsOfPart, isHash, partOfFields } from './calls.ts'
 import { type DenyChange, denyChangeOfFields, fieldsOfDenyChange } from './deny-rules.ts'
 import { fieldsOfMachine, type MachineChange, machineOfFields } from './machines.ts'
@@ -67,6 +68,8 @@ export type PinOperation =
   | { readonly type: 'deny'; readonly change: DenyChange }
   /** May be proposed only if every member has the feature `backups`. */
   | { readonly type: 'backups'; readonly change: AgreedBackups }
+  /** May be proposed only if every member has the feature `balance`. */
+  | { readonly type: 'balance'; readonly change: AgreedBalance }
   /**
    * Changes a name together with the pins of its versions, each of which comes once: all of it is applied, or nothing. May be proposed only
    * if every member has the feature `names`.
@@ -155,6 +158,9 @@ function requireOperationRoundTrip(op: PinOperation): void {
     case 'backups':
       if (backupsOfFields(fieldsOfBackups(op.change)) === undefined) throw invalid('the record of a backup needs whole numbers and times')
       return
+    case 'balance':
+      if (balanceOfFields(fieldsOfBalance(op.change)) === undefined) throw invalid('the record of a balance needs whole numbers and times')
+      return
     case 'deny':
       if (denyChangeOfFields(fieldsOfDenyChange(op.change)) === undefined) throw invalid('a deny rule needs a CID, a reason and a time')
       return
@@ -195,6 +201,8 @@ function bytesOf(op: PinOperation): Uint8Array {
       return encode([11, ...fieldsOfPublication(op.change)])
     case 'backups':
       return encode([18, ...fieldsOfBackups(op.change)])
+    case 'balance':
+      return encode([19, ...fieldsOfBalance(op.change)])
     case 'deny':
       return encode([16, ...fieldsOfDenyChange(op.change)])
     case 'name':
@@ -266,6 +274,7 @@ function operationOfFields(fields: readonly unknown[]): PinOperation | undefined
     return operations && change && { type: 'name', change, operations }
   }
   if (type === 18) return withChange('backups', backupsOfFields(fields.slice(1)))
+  if (type === 19) return withChange('balance', balanceOfFields(fields.slice(1)))
   if (type === 12 && rest.length === 2) return withTrashOf(cid, rest)
   if (type === 13 && rest.length === 2) {
     const operation = severalOf(cid, rest[0])

@@ -17,6 +17,7 @@ import type { Cid, Pin, PinFilter, StateExport } from '../../src/types.ts'
 import { type Admission, emptyAdmission, readAdmission } from './admission.ts'
 import { changesOf, classifyRows, rowsAfter, rowsMissing, trashChangesOf } from './agreed-rows.ts'
 import { type AgreedBackups, readBackups } from './backups.ts'
+import { type AgreedBalance, readBalance } from './balance.ts'
 import { type CallRecord, callKey, callsBefore, decodeCall, usedKey } from './calls.ts'
 import { applyDenyChange, blockKey, type DenyChange, type DenyRules, denyWrite, readDenyRules } from './deny-rules.ts'
 import { Draft, type Loaded, type PinChange, type Registry } from './draft.ts'
@@ -85,6 +86,7 @@ export class Pinset implements StateMachine, RowMachine {
     tokens: noTokens,
     publications: new Map(),
     backups: null,
+    balance: null,
     hasTrash: false
   }
   /** Index of the latest skipped entry that was in the state when this peer started. */
@@ -148,6 +150,10 @@ export class Pinset implements StateMachine, RowMachine {
 
   get backups(): AgreedBackups | null {
     return this.#registry.backups
+  }
+
+  get balance(): AgreedBalance | null {
+    return this.#registry.balance
   }
 
   get denyRules(): DenyRules {
@@ -589,6 +595,7 @@ async function readRegistry(state: Pick<Rows, 'rows'>): Promise<Registry> {
     machines: await readMachines(state),
     tokens: await readTokens(state),
     backups: await readBackups(state),
+    balance: await readBalance(state),
     publications: await readPublications(state)
   }
 }
@@ -619,6 +626,7 @@ function pinRefsOf(operation: PinOperation | Unreadable): readonly PinRef[] {
     case 'publication':
     case 'deny':
     case 'backups':
+    case 'balance':
     case 'unreadable':
       return []
   }

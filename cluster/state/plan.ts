@@ -6,6 +6,7 @@
 import type { Cid, Pin } from '../../src/types.ts'
 import { stampKey, writeStamp } from './admission.ts'
 import { backupsRow } from './backups.ts'
+import { balanceRow } from './balance.ts'
 import { type CallRecord, callKey, recordRow, usedKey } from './calls.ts'
 import type { Draft, Registry } from './draft.ts'
 import { isSameBytes, keyText } from './keys.ts'
@@ -59,6 +60,8 @@ function valueGuardsOf(operation: PinOperation, basis: Basis): readonly Guard[] 
       return [{ key: stampKey, value: admissionStamp === null ? null : writeStamp(admissionStamp).value }]
     case 'backups':
       return [backupsRow(registry.backups)]
+    case 'balance':
+      return [balanceRow(registry.balance)]
     case 'token':
       return [tokenRow(nameIn(operation.change), tokens)]
     case 'publication': {

@@ -32,7 +32,7 @@ export interface Unreadable {
 }
 
 /** The highest type of an operation that this version knows. */
-const latestType = 18
+const latestType = 19
 /** The most items of a list whose length fits into its first byte, and also the largest number that takes one byte. */
 const shortMax = 23
 

@@ -98,6 +98,11 @@ export class Repinner {
     return { delayMs: this.#settings.delayMs, lost, moved: this.#moved, running: this.#running.size, ...stuck }
   }
 
+  /** Whether pins of a lost or drained member are getting new holders, or are about to. */
+  get isRepairing(): boolean {
+    return this.#isDegraded && (this.#membersKey === '' || this.#stage !== 'all')
+  }
+
   /** One page of the pins that {@link reportSection} counts as stuck. */
   async listStuck(after: Cid | null): Promise<CidPage> {
     if (!this.#isDegraded) return { cids: [], next: null, total: 0 }
@@ -206,7 +211,7 @@ export class Repinner {
     const moved = new Map<string, Cid[]>()
     try {
       for (const cid of cids) {
-        await this.#awaitCapacity({ signal })
+        await this.awaitCapacity({ signal })
         // Lost members may be back, and another peer may lead.
         this.#refreshMembers()
         const before = await pinset.get(cid)
@@ -218,7 +223,7 @@ export class Repinner {
         moved.set(reason, [...batch, cid])
         if (batch.length + 1 >= eventPinsMax) this.#recordEvents(moved)
         const after = await pinset.get(cid)
-        if (after) this.#trackFetch(after, before, { signal })
+        if (after) void this.trackFetch(after, before, { signal })
       }
       return true
     } catch (error) {
@@ -251,23 +256,24 @@ export class Repinner {
     return reasons.join(' and ')
   }
 
-  /** Returns once the limits allow another pin. */
-  async #awaitCapacity({ signal }: Abortable): Promise<void> {
+  /** Returns once the limits allow another pin. A balance shares them. */
+  async awaitCapacity({ signal }: Abortable): Promise<void> {
     const { clock } = this.#parts
     while (this.#running.size >= this.#settings.pinsAtOnce) await Promise.race(this.#running)
     const restMs = this.#throttledUntilMs - clock.monotonicMs()
     if (restMs > 0) await clock.sleep(restMs, { signal })
   }
 
-  /** Counts the pin as in flight until the new holders have it, or have failed. */
-  #trackFetch(pin: Pin, before: Pin, { signal }: Abortable): void {
+  /** Counts the pin as in flight until the new holders have it, or have failed. Resolves then, and never rejects. */
+  trackFetch(pin: Pin, before: Pin, { signal }: Abortable): Promise<void> {
     const added = pin.allocations.filter(id => !before.allocations.includes(id))
     const running = Promise.all(added.map(peer => this.#fetched(peer, pin, { signal })))
       .then(bytes => this.#throttle(bytes.reduce((sum, more) => sum + more, 0)))
-      // This fails only if the peer stops.
+      // This fails only if `signal` aborts.
       .catch(() => {})
       .finally(() => this.#running.delete(running))
     this.#running.add(running)
+    return running
   }
 
   #throttle(bytes: number): void {

@@ -4,6 +4,7 @@
  */
 
 import type {
+  BalanceOptions,
   ClusterApi,
   CollectOptions,
   EventsOptions,
@@ -31,6 +32,7 @@ import type {
 import { ClusterError, invalid, isFault } from '../errors.ts'
 import type { Change, FeedOptions, FeedPage } from '../feed.ts'
 import { type AddedFile, type AddOptions, addedFileJson, writeAddOptions } from '../json/add.ts'
+import { balancePlanJson, balanceStatusJson, lastBalanceJson } from '../json/balance.ts'
 import { blockCidsJson, blockFindingJson, missingBlockJson, refusedBlocksJson, wantedBlocksJson } from '../json/blocks.ts'
 import { outcomeJson, requestedChangeToJson } from '../json/changes.ts'
 import { denyPreviewJson, denyRuleJson, listedDenyRuleJson, resolvedJson } from '../json/deny.ts'
@@ -96,6 +98,8 @@ import type { OwnedRequest, RestoreOptions, RestoreOutcome, TrashedRequest, Tras
 import type {
   ActivitySlot,
   BackupReport,
+  BalancePlan,
+  BalanceStatus,
   ChangeOutcome,
   Cid,
   ClusterEvent,
@@ -175,6 +179,24 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
 
   async plan({ drained, signal }: { drained?: PeerId | undefined } & Abortable = {}): Promise<readonly PlannedPeer[]> {
     return this.#calls.document('/peers/plan', { query: queryOf({ drained }), isLong: true, signal }, planJson)
+  }
+
+  async planBalance({ includesOlder, signal }: BalanceOptions & Abortable = {}): Promise<BalancePlan> {
+    const query = queryOf({ 'include-older': includesOlder })
+    return this.#calls.document('/balance/plan', { query, isRecent: true, isLong: true, signal }, balancePlanJson)
+  }
+
+  async startBalance({ includesOlder, signal }: BalanceOptions & Abortable = {}): Promise<BalanceStatus> {
+    const query = queryOf({ 'include-older': includesOlder })
+    return this.#calls.document('/balance', { method: 'POST', query, isRecent: true, isLong: true, signal }, balanceStatusJson)
+  }
+
+  async stopBalance({ signal }: Abortable = {}): Promise<void> {
+    await this.#calls.perform('/balance', { method: 'DELETE', isRecent: true, signal })
+  }
+
+  async balance({ signal }: Abortable = {}): Promise<BalanceStatus | null> {
+    return this.#calls.document('/balance', { isRecent: true, signal }, lastBalanceJson)
   }
 
   async leave({ force, signal }: { force?: boolean | undefined } & Abortable = {}): Promise<void> {

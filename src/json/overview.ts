@@ -1,5 +1,6 @@
 /** The state of the whole cluster as JSON. ipfs-cluster does not have it. */
 import { type HeldSpace, type IndexProgress, machineDuties, type Overview, type PeerHealth, statuses } from '../types.ts'
+import { balanceStatusJson } from './balance.ts'
 import { field, object, optional } from './fields.ts'
 import { problemJson } from './problems.ts'
 import { backupStatusJson } from './saved-state.ts'
@@ -58,5 +59,6 @@ export const overviewJson = object<Overview>({
   problemDetails: optional('problem_details', list(problemJson)),
   notes: optional('notes', texts),
   held: optional('held', heldSpaceJson),
-  backup: optional('backup', backupStatusJson)
+  backup: optional('backup', backupStatusJson),
+  balance: optional('balance', balanceStatusJson)
 })

@@ -8,7 +8,7 @@
  * @see https://ipfscluster.io/documentation/reference/api/
  */
 import { invalid } from '../errors.ts'
-import { authorOf, withAuthor } from '../pin-requests.ts'
+import { authorOf, isPlacedByHand, withAuthor, withPlacedMark } from '../pin-requests.ts'
 import { parsePeerId } from '../text/codec.ts'
 import { formatTime } from '../text/time.ts'
 import {
@@ -157,7 +157,7 @@ export function pinToJson(pin: Pin) {
     // Preferred peers are used once, when the holders are chosen, and are not stored.
     user_allocations: null,
     expire_at: formatTime(pin.expireAt),
-    metadata: sortedOrNull(withAuthor(pin.metadata, '')),
+    metadata: sortedOrNull(withPlacedMark(withAuthor(pin.metadata, ''), false)),
     pin_update: pin.pinUpdate,
     origins: pin.origins,
     cid: pin.cid,
@@ -170,6 +170,12 @@ export function pinToJson(pin: Pin) {
     ...(author !== '' && { created_by: author }),
     ...(pin.matched !== undefined && { matched: pin.matched })
   }
+}
+
+/** A pin in an export: without its version, which is valid only in one cluster, and with the mark of a pin that was placed by hand. */
+export function exportedPinToJson(pin: Pin) {
+  const json = pinToJson({ ...pin, version: 0 })
+  return isPlacedByHand(pin) ? { ...json, metadata: withPlacedMark(json.metadata ?? {}, true) } : json
 }
 
 /**
@@ -215,7 +221,7 @@ export function pinStatusToJson(status: PinStatus): Json {
     allocations: status.allocations,
     origins: status.origins,
     created: timeOrZero.write(status.created),
-    metadata: sortedOrNull(withAuthor(status.metadata, '')),
+    metadata: sortedOrNull(withPlacedMark(withAuthor(status.metadata, ''), false)),
     peer_map: Object.fromEntries([...status.peers].map(([peer, one]) => [peer, peerStatusToJson(one)])),
     ...(status.heldUntil !== undefined && { held_until: timeOrZero.write(status.heldUntil) })
   }

@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { z } from 'zod'
 import { addedFileJson } from './add.ts'
+import { balancedPeerJson, balancePlanJson, balanceStatusJson, lastBalanceJson, unmovedJson } from './balance.ts'
 import { blockFindingJson, missingBlockJson, wantedBlockJson } from './blocks.ts'
 import { outcomeJson, requestedChangeJson } from './changes.ts'
 import {
@@ -240,6 +241,36 @@ describeFields(plannedPeerJson, {
   staying: 'only for a peer that is drained: the pins that stay on it'
 })
 component(planJson, 'Plan', 'How many pins are about to move.')
+component(balancedPeerJson, 'BalancedPeer', 'A disk in a balance.')
+describeFields(balancedPeerJson, {
+  before_bytes: 'in use at the start, without `garbage_bytes`',
+  after_bytes: 'the same after the moves',
+  garbage_bytes: 'moved copies that its Kubo keeps until a garbage collection',
+  gains: 'copies that it gets',
+  losses: 'copies that it gives'
+})
+describeFields(unmovedJson, {
+  everywhere: 'pins on every peer',
+  by_hand: 'pins with `user-allocations`',
+  older: 'pins from before `moves_since`',
+  other: 'pins that are short of copies, sharded, or have a holder that is down or drained'
+})
+component(balancePlanJson, 'BalancePlan', 'What a balance would move.')
+describeFields(balancePlanJson, {
+  bytes_max: 'the surplus of the full peers',
+  is_estimate: 'the numbers of the moves come from a sample of the pins',
+  left_out: 'members that take no part',
+  unmoved: 'pins that stay',
+  moves_since: 'of earlier pins it is not known whether they were placed by hand; `null`: they move too'
+})
+component(balanceStatusJson, 'Balance', 'A balance, and what it has moved.')
+describeFields(balanceStatusJson, {
+  text: 'the state for people',
+  ended: '`null` while it runs',
+  bytes_max: 'the surplus of the full peers at the start',
+  failed: 'moves that were taken back, because the new copy could not be fetched'
+})
+component(lastBalanceJson, 'LastBalance', 'The running balance, or else the last one; `null` if there was none.')
 describeFields(changeJsonByKind.pin, { former_names: 'other names that the pin had lately', pin: '`null`: the pin was removed' })
 describeFields(changeJsonByKind.peers, { peers: 'all members, as in `GET /health/overview`' })
 describeFields(changeJsonByKind.problems, { problems: 'all present problems, as in `GET /health/overview`' })

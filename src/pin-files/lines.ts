@@ -1,7 +1,7 @@
 /** Lines of a byte stream, and pins as such lines, which is the format of exports. */
 import { invalid } from '../errors.ts'
 import { type Trailers, trailersOfLine } from '../json/fault.ts'
-import { pinToJson } from '../json/pins.ts'
+import { exportedPinToJson } from '../json/pins.ts'
 import { withAuthor } from '../pin-requests.ts'
 import { utf8Bytes } from '../text/bytes.ts'
 import type { Pin } from '../types.ts'
@@ -40,11 +40,11 @@ export async function* withoutTrailerLine(body: AsyncIterable<Uint8Array>): Asyn
 }
 
 /**
- * A pin as a line of an export, which has only the fields of ipfs-cluster. The version is valid only in one cluster. The author is in the
+ * A pin as a line of an export, which has only the fields of ipfs-cluster. The author is in the
  * metadata, as the cluster stores it: ipfs-cluster keeps it there, and flotilla 0.2.0 refuses a file with `created_by`.
  */
 export function exportLine(pin: Pin): string {
-  const json = pinToJson({ ...pin, version: 0 })
+  const json = exportedPinToJson(pin)
   const author = json.created_by
   return `${JSON.stringify(author === undefined ? json : { ...json, metadata: withAuthor(json.metadata ?? {}, author), created_by: undefined })}\n`
 }

@@ -379,3 +379,17 @@ function findOldNode(): string | undefined {
     return Number.parseInt(execFileSync(node, ['-p', 'process.versions.node'], { encoding: 'utf8' }), 10) < 24
   })
 }
+
+test('a balance shows its plan, starts only with --yes in a script, and is stopped', async () => {
+  const cluster = new MemoryCluster()
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
+  await cluster.pin(cid)
+  assert.match((await run('peers', 'balance')).out, /no pin may move or fits\.\n1 pin stays: made before .* --include-older moves/)
+  const asked = await run('peers', 'balance', '--include-older')
+  assert.match(asked.out, /peer-0 .* 90 % .* 89 % [\s\S]*1 copy with 1000 B will move/)
+  assert.deepEqual([asked.code, /add --yes/.test(asked.err), cluster.lastBalance], [2, true, null])
+  const started = await run('peers', 'balance', '--include-older', '--yes', '--no-wait', '--json')
+  assert.equal(JSON.parse(started.out).state, 'running')
+  assert.match((await run('peers', 'balance', '--stop')).out, /The balance was stopped[\s\S]*"flotilla ipfs gc" frees that space/)
+})

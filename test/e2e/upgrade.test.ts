@@ -222,14 +222,19 @@ async function checkCopiesInMixedCluster(cluster: LocalCluster, step: number): P
   await first.unpin(unavailable)
 }
 
-/** The state can be saved through a new peer; a restore and a report wait for the upgrade. The last peer is still old. */
+/** The state can be saved through a new peer; a restore, a report and a balance wait for the upgrade. The last peer is still old. */
 async function checkBackupsInMixedCluster(cluster: LocalCluster, number: number): Promise<void> {
   await using client = cluster.client(number)
   await using old = cluster.client(2)
   const pages = await collect(client.saveState())
   const page = pages.find(({ tokens }) => tokens.some(({ name }) => name === 'site')) ?? assert.fail('the token is not saved')
-  for (const call of [() => client.restoreState(page), () => client.expectBackups(null)])
+  for (const call of [
+    () => client.restoreState(page),
+    () => client.expectBackups(null),
+    () => client.planBalance(),
+    () => client.startBalance()
+  ])
     await assert.rejects(call, /once every member has a version that knows of it: upgrade/)
-  for (const call of [() => collect(old.saveState()), () => old.restoreState(page)])
+  for (const call of [() => collect(old.saveState()), () => old.restoreState(page), () => old.balance(), () => old.stopBalance()])
     await assert.rejects(call, /has a version that does not know this call: upgrade it$/)
 }

@@ -10,6 +10,7 @@ import { selected, withMatched } from '../../cluster/state/pin-match.ts'
 import type {
   Access,
   AgreedPin,
+  BalanceOptions,
   ClusterApi,
   CollectOptions,
   Consistency,
@@ -60,6 +61,8 @@ import type {
 import type {
   ActivitySlot,
   BackupReport,
+  BalancePlan,
+  BalanceStatus,
   ChangeOutcome,
   Cid,
   ClusterEvent,
@@ -171,6 +174,44 @@ export class MemoryCluster implements ClusterApi {
     this.#enter(signal)
     const losses = (peer: PeerId) => (peer === drained ? this.pins.size : 0)
     return memoryPeers.map((peer, position) => ({ peer, peerName: `peer-${position}`, gains: 0, losses: losses(peer) }))
+  }
+
+  lastBalance: BalanceStatus | null = null
+
+  /** Its pins count as older ones, and as 1,000 bytes each. */
+  async planBalance({ includesOlder, signal }: BalanceOptions & Abortable = {}): Promise<BalancePlan> {
+    this.#enter(signal)
+    const copies = includesOlder ? this.pins.size : 0
+    const peers = memoryPeers.slice(0, 2).map((peer, at) => {
+      const [gains, losses, beforeBytes] = at === 0 ? [0, copies, 90_000] : [copies, 0, 0]
+      const sizes = {
+        capacityBytes: 100_000,
+        beforeBytes,
+        afterBytes: beforeBytes + 1_000 * (gains - losses),
+        garbageBytes: 1_000 * losses
+      }
+      return { peer, peerName: `peer-${at}`, ...sizes, gains, losses }
+    })
+    const unmoved = { everywhere: 0, byHand: 0, older: this.pins.size - copies, other: 0 }
+    const amounts = { copies, bytes: 1_000 * copies, bytesMax: 45_000 }
+    return { isEven: false, isEstimate: false, ...amounts, peers, leftOut: [], unmoved, movesSince: includesOlder ? null : 1e12 }
+  }
+
+  async startBalance(options: BalanceOptions & Abortable = {}): Promise<BalanceStatus> {
+    const { copies, bytes, bytesMax, peers } = await this.planBalance(options)
+    const begun = { state: 'running', text: 'a balance is running', startedAt: 1e12, endedAt: null, failed: 0 } as const
+    this.lastBalance = { ...begun, copies, bytes, bytesMax, peers }
+    return this.lastBalance
+  }
+
+  async stopBalance({ signal }: Abortable = {}): Promise<void> {
+    this.#enter(signal)
+    this.lastBalance &&= { ...this.lastBalance, state: 'stopped', text: 'the balance was stopped', endedAt: 1e12 }
+  }
+
+  async balance({ signal }: Abortable = {}): Promise<BalanceStatus | null> {
+    this.#enter(signal)
+    return this.lastBalance
   }
 
   readonly duties = new Map<PeerId, MachineDuty>()

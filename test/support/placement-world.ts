@@ -22,6 +22,9 @@ import { Spaces } from '../../cluster/state/spaces.ts'
 import { DesiredPins } from '../../cluster/tracker/desired.ts'
 import { Records } from '../../cluster/tracker/records.ts'
 import { KuboTracker } from '../../cluster/tracker/tracker.ts'
+import { BalanceCalls } from '../../cluster/upkeep/balance-calls.ts'
+import { BalanceRecord } from '../../cluster/upkeep/balance-record.ts'
+import { Balancer } from '../../cluster/upkeep/balancer.ts'
 import { Repinner, type RepinnerSettings } from '../../cluster/upkeep/repinning.ts'
 import { Upkeep } from '../../cluster/upkeep/upkeep.ts'
 import { ClusterError } from '../../src/errors.ts'
@@ -61,6 +64,8 @@ interface Life {
   readonly absences: Absences
   readonly duties: MachineDuties
   readonly repinner: Repinner
+  readonly balance: BalanceCalls
+  readonly record: BalanceRecord
   /** Index of the last applied log entry. */
   applied: number
 }
@@ -138,10 +143,16 @@ export class PlacementWorld implements Disposable {
     return Array.fromAsync(this.#newest.pinset.list())
   }
 
-  /** Adds pins that are already in the Kubos of their holders. */
-  async fill(count: number, { min, max = min }: { readonly min: number; readonly max?: number }): Promise<void> {
+  /** Adds pins that are already in the Kubos of their holders, which are `among` the first members. */
+  async fill(
+    count: number,
+    { min, max = min, among = this.members.length }: { readonly min: number; readonly max?: number; readonly among?: number }
+  ): Promise<void> {
     const pins = Array.from({ length: count }, (_, number): Pin => {
-      const holders = this.members.map((_, at) => this.members[(number + at) % this.members.length]).slice(0, max)
+      const holders = this.members
+        .slice(0, among)
+        .map((_, at) => this.members[(number + at) % among])
+        .slice(0, max)
       const allocations = holders.flatMap(holder => (holder ? [holder.id] : [])).toSorted()
       return { ...examplePin, cid: inline(`pin ${this.#filled++}`), replicationMin: min, replicationMax: max, allocations }
     })
@@ -291,8 +302,33 @@ export class PlacementWorld implements Disposable {
     const shared = { emit: () => {}, nameOf: (peer: PeerId) => peer, awayMs: (peer: PeerId) => absences.of(peer) }
     const upkeep = new Upkeep({ pinset, pins, candidates, isLeader, clock, log, ...shared })
     const repinner = new Repinner({ pinset, pins, view, candidates, isLeader, clock, log, ...shared }, this.#settings)
+    const record = new BalanceRecord({ consensus, pinset, features: { require: () => {} }, ...shared })
+    const balancing = { record, pinset, view, candidates, clock, nowMs: () => Math.round(clock.wallMs()), ...shared }
+    const measure = async (some: readonly Pin[]) => some.map(() => pinBytes)
+    const balancer = new Balancer({ ...balancing, pins, repinner, measure, isLeader, log }, this.#settings)
+    const all = this.members
+    async function* repositories() {
+      for (const { id, kubo } of all) {
+        const [repoBytes, maxBytes] = [BigInt(kubo.blocks.size * pinBytes), BigInt(kubo.room * pinBytes)]
+        yield { peer: id, repoBytes, maxBytes, objects: 0n, error: '' }
+      }
+    }
+    const surveying = { ...balancing, sizes: repositories, reportOf: () => undefined, requireState: () => {} }
+    const balance = new BalanceCalls(surveying, { isFilling: delayMs !== null })
     const stop = new AbortController()
-    const life: Life = Object.assign(ending, { stop, pinset, pins, tracker, monitor, absences, duties, repinner, applied: member.applied })
+    const life: Life = Object.assign(ending, {
+      stop,
+      pinset,
+      pins,
+      tracker,
+      monitor,
+      absences,
+      duties,
+      repinner,
+      balance,
+      record,
+      applied: member.applied
+    })
     member.life = life
     const run = (work: Promise<void>) => void work.catch(error => life.isOver || this.violations.push(`${id}: ${error}`))
     run(this.#apply(member, life, { state, store, clock }))
@@ -300,6 +336,7 @@ export class PlacementWorld implements Disposable {
     run(this.#lead(member, { desired, clock }))
     run(upkeep.run(stop.signal))
     run(repinner.run(stop.signal))
+    run(balancer.run(stop.signal))
   }
 
   /** Ends a member like SIGKILL: its pending work never continues. */

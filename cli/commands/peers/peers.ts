@@ -14,6 +14,7 @@ import { connect } from '../../connection.ts'
 import { memberNamed } from '../../members.ts'
 import { parseValidity } from '../../option-values.ts'
 import { momentOf, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
+import { balanceCommand } from './balance.ts'
 import { dutyCommands, planCommand } from './duty.ts'
 import { describePeer } from './id.ts'
 
@@ -129,5 +130,6 @@ export const peersCommand = group('peers', [
   revokeCommand,
   removeCommand,
   planCommand,
+  balanceCommand,
   ...dutyCommands
 ])

@@ -27,7 +27,7 @@ import {
   type TrackNameOptions
 } from '../../../src/content/versioned-names.ts'
 import { ClusterError, invalid, isFault, refused } from '../../../src/errors.ts'
-import { type PinRequest, requestsOf } from '../../../src/pin-requests.ts'
+import { isPlacedByHand, type PinRequest, requestsOf } from '../../../src/pin-requests.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../../src/runtime/mutexes.ts'
@@ -146,7 +146,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const label = this.#labelOf(given, call)
     const name = pinset.names.anyByLabel(label)
     const current = name && currentVersion(name)
-    const holders = current && (await pinset.get(current.cid))?.allocations
+    const held = current && (await pinset.get(current.cid))
     // The version that this one pushes out makes room under a quota.
     const kept =
       name &&
@@ -161,7 +161,8 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       expireInMs: stagedMs,
       replicationMin: call.replicationMin || (stored?.replicationMin ?? 0),
       replicationMax: call.replicationMax || (stored?.replicationMax ?? 0),
-      userAllocations: call.userAllocations?.length ? call.userAllocations : (holders ?? []),
+      userAllocations: call.userAllocations?.length ? call.userAllocations : (held?.allocations ?? []),
+      isPlacedByHand: !!call.userAllocations?.length || (!!held && isPlacedByHand(held)),
       service: { key: stagingKey(id), user: scope?.name ?? author?.name ?? '', replaces }
     })
   }

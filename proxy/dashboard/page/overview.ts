@@ -2,6 +2,7 @@
 import { activitySection } from './activity.ts'
 import { recentPins } from './add-pins.ts'
 import { backupSection } from './backup.ts'
+import { balanceSection } from './balance.ts'
 import { diskGauge, gaugeList } from './capacity-gauge.ts'
 import { pageHeader, section } from './components.ts'
 import { type Child, h } from './dom.ts'
@@ -48,6 +49,7 @@ function draw(): Child {
     top,
     problemList(problems),
     section(plural(members.length, 'peer'), total, gaugeList(members.map(diskGauge))),
+    balanceSection(),
     publishedSection(),
     backupSection(overview?.backup),
     h('div.columns', activitySection(activity, events), latestEvents)

@@ -1,5 +1,6 @@
 /** The Peers page: state, space and queue of each member. */
 import type { ListedInvitation } from '../../../src/types.ts'
+import { balanceSection, offerBalance } from './balance.ts'
 import { actionButton, pageHeader, type TableRow, table } from './components.ts'
 import { h } from './dom.ts'
 import { formatBytes, formatCount, formatDuration, fraction, numberWord, plural, sanitize } from './format.ts'
@@ -31,9 +32,11 @@ export function peersPage(): Page {
         pageHeader(
           titleOf(members),
           faultTolerance(members),
+          may('administer') && members.length > 1 && !live.overview?.balance && actionButton('Balance disks', offerBalance),
           may('administer') && actionButton('Invite a peer', () => void invite().then(read), 'primary')
         ),
         table(columns.slice(0, shown), rows),
+        balanceSection(),
         invitationList(invitations, () => void read())
       ]
     }

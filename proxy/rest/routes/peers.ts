@@ -1,6 +1,7 @@
 /** Routes for membership: members, invitations, duties, and the network secret. */
 
 import { z } from 'zod'
+import { balancePlanJson, balanceStatusJson, lastBalanceJson } from '../../../src/json/balance.ts'
 import { describedObject, field } from '../../../src/json/fields.ts'
 import { invitationJson, newInvitationJson } from '../../../src/json/invitations.ts'
 import { peerInfoJson, versionJson } from '../../../src/json/peers.ts'
@@ -22,6 +23,10 @@ const removalErrors = { 409: 'the majority or the last copy of a pin would be lo
 
 const planOptions = lazy(() =>
   z.object({ drained: parsed(parsePeerId).meta({ description: 'the id of a peer: as if it were drained', absent: 'as things are' }) })
+)
+
+const balanceOptions = lazy(() =>
+  z.object({ 'include-older': flag().meta({ description: '`true`: also pins of which it is not known whether they were placed by hand' }) })
 )
 
 const dutyOptions = lazy(() =>
@@ -121,6 +126,44 @@ export const peerRoutes: readonly RestRoute[] = [
     errors: { 409: 'a member runs a version that does not support it' },
     answer: ({ api, params, options, signal }) =>
       api.setDuty(parsePeerId(params.peer ?? ''), options.duty, { forMs: options['for-ms'], signal })
+  }),
+  route({
+    method: 'GET',
+    path: '/balance',
+    right: 'read',
+    summary: 'shows the running balance, or the last one',
+    answers: lastBalanceJson,
+    answer: async ({ api, signal }) => lastBalanceJson.write(await api.balance({ signal }))
+  }),
+  route({
+    method: 'GET',
+    path: '/balance/plan',
+    right: 'administer',
+    summary: 'shows what a balance would move',
+    query: balanceOptions,
+    answers: balancePlanJson,
+    errors: { 409: 'a balance is running, or a member runs a version that does not support it' },
+    answer: async ({ api, options, signal }) =>
+      balancePlanJson.write(await api.planBalance({ includesOlder: options['include-older'], signal }))
+  }),
+  route({
+    method: 'POST',
+    path: '/balance',
+    right: 'administer',
+    summary: 'starts to move copies from full peers to empty ones',
+    query: balanceOptions,
+    answers: balanceStatusJson,
+    errors: { 409: 'a balance is running, the disks are even, or a member runs a version that does not support it' },
+    answer: async ({ api, options, signal }) =>
+      balanceStatusJson.write(await api.startBalance({ includesOlder: options['include-older'], signal }))
+  }),
+  route({
+    method: 'DELETE',
+    path: '/balance',
+    right: 'administer',
+    summary: 'stops the running balance',
+    errors: { 409: 'no balance is running' },
+    answer: ({ api, signal }) => api.stopBalance({ signal })
   }),
   route({
     method: 'GET',

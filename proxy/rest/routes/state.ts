@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { indexHeader } from '../../../src/json/fault.ts'
 import { importProgressJson } from '../../../src/json/import.ts'
-import { pinJson, pinToJson } from '../../../src/json/pins.ts'
+import { exportedPinToJson, pinJson } from '../../../src/json/pins.ts'
 import { pinsOfExport } from '../../../src/pin-files/pin-files.ts'
 import { sendLines } from '../../http/reply.ts'
 import { consistencyOptions } from '../options/filters.ts'
@@ -24,7 +24,7 @@ export const stateRoutes: readonly RestRoute[] = [
     answer: async ({ api, consistency, signal, reader }, reply) => {
       const { index, pins } = await api.exportState({ consistency, signal, reader })
       reply.raw.setHeader(indexHeader, index)
-      await sendLines(reply, pins, pin => pinToJson({ ...pin, version: 0 }))
+      await sendLines(reply, pins, exportedPinToJson)
     }
   }),
   ...[false, true].map(isTrial =>

@@ -24,6 +24,7 @@ function refusal(reports: Readonly<Record<string, Pick<Report, 'version' | 'feat
       trash: () => false,
       deny: () => false,
       backups: () => false,
+      balance: () => false,
       names: () => false
     }
   })

@@ -33,6 +33,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       trash: () => false,
       deny: () => false,
       backups: () => false,
+      balance: () => false,
       names: () => false
     }
   })

@@ -1,0 +1,115 @@
+/** `flotilla peers balance`: shows the plan of a balance, starts it and follows it; or stops it. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { FlotillaClient } from '../../../src/client.ts'
+import { invalid, isFault } from '../../../src/errors.ts'
+import { balancePlanJson, balanceStatusJson } from '../../../src/json/balance.ts'
+import type { BalancedPeer, BalancePlan, BalanceStatus } from '../../../src/types.ts'
+import { command } from '../../command.ts'
+import { canAsk, confirm } from '../../confirm.ts'
+import { connect } from '../../connection.ts'
+import { counted, Failed, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, sizeOf, tableOf } from '../../output.ts'
+
+const pollMs = 1_000
+/** Calls in a row that may fail, as while the peer restarts. */
+const failuresMax = 60
+
+export const balanceCommand = command({
+  command: 'balance',
+  describe: 'Move copies from full peers to empty ones, until all disks have the same share in use',
+  builder: parser =>
+    parser
+      .option('dry-run', { type: 'boolean', default: false, describe: 'Only show the plan, or the balance that is running' })
+      .option('yes', { type: 'boolean', default: false, describe: 'Start without asking' })
+      .option('wait', { type: 'boolean', default: true, describe: 'Show progress until it ends; with --no-wait it goes on unwatched' })
+      .option('include-older', {
+        type: 'boolean',
+        default: false,
+        describe: 'Also move pins of which it is not known whether they were placed by hand'
+      })
+      .option('stop', { type: 'boolean', default: false, describe: 'Stop the balance that is running; what has moved stays' })
+      .example('$0 peers balance', 'after a peer with an empty disk has joined'),
+  async handler({ 'dry-run': isDryRun, yes, wait, 'include-older': includesOlder, stop, ...options }) {
+    if (stop && isDryRun) throw invalid('--stop has no dry run: leave out one of the two')
+    await using client = connect(options)
+    if (stop) await client.stopBalance()
+    let status = await client.balance()
+    if (status === null || (!stop && status.endedAt !== null)) {
+      const plan = await client.planBalance({ includesOlder })
+      const isOnlyPlan = isDryRun || (plan.copies === 0 && !plan.isEstimate)
+      if (!options.json) printLines(planLines(plan))
+      else if (isOnlyPlan) printJson(balancePlanJson.write(plan))
+      if (isOnlyPlan) return
+      if (!yes && (options.json || !canAsk())) throw invalid('nothing was moved: add --yes to start, or --dry-run for the plan alone')
+      if (!yes) await confirm('Start?')
+      status = await client.startBalance({ includesOlder })
+    }
+    if (wait && !isDryRun) {
+      if (!stop && !options.json) noteLine('The balance goes on without this command. "flotilla peers balance --stop" ends it.')
+      status = await followed(client, status)
+    }
+    if (options.json) printJson(balanceStatusJson.write(status))
+    else printStatus(status)
+    if (status.state === 'interrupted') throw new Failed()
+  }
+})
+
+async function followed(client: FlotillaClient, first: BalanceStatus): Promise<BalanceStatus> {
+  using line = new ProgressLine()
+  let status = first
+  for (let failures = 0; status.endedAt === null; ) {
+    line.show(`${status.text}, ${sizeOf(status.bytes)}`)
+    await sleep(pollMs)
+    try {
+      status = (await client.balance()) ?? status
+      failures = 0
+    } catch (error) {
+      const isPassing = (['peer_unreachable', 'not_ready', 'no_leader'] as const).some(code => isFault(error, code))
+      if (!isPassing || ++failures === failuresMax) throw error
+    }
+  }
+  return status
+}
+
+function planLines({ isEven, peers, leftOut, unmoved, copies, bytes, bytesMax, isEstimate, movesSince }: BalancePlan): readonly string[] {
+  const amount = `${copies === 1 ? '1 copy' : `${copies} copies`} with ${sizeOf(bytes)}`
+  const stay = (count: number, why: string) => count > 0 && `${counted(count, 'pin')} ${count === 1 ? 'stays' : 'stay'}: ${why}.`
+  const lines = [
+    isEven
+      ? 'The disks are even: nothing has to move.'
+      : isEstimate
+        ? `About ${amount} will move, by a sample of the pins. The surplus of the full peers is ${sizeOf(bytesMax)}.`
+        : copies === 0
+          ? 'The disks are not even, but no pin may move or fits.'
+          : `${amount} will move.`,
+    ...leftOut.map(({ peer, peerName, reason }) => `${peerName || peer} takes no part: it ${reason}.`),
+    stay(unmoved.everywhere, 'on every peer'),
+    stay(unmoved.byHand, 'placed by hand'),
+    stay(unmoved.older, `made before ${momentOf(movesSince ?? 0)}, and perhaps placed by hand. --include-older moves these too`),
+    stay(unmoved.other, 'short of copies, sharded, or with a holder that is down or drained'),
+    copies > 0 && 'Content that was unpinned counts as in use: if there is much of it, run "flotilla ipfs gc" first.',
+    copies === 0 && garbageLine(peers)
+  ]
+  return [...peerTable(peers, 'AFTER'), '', ...lines.filter(line => line !== false)]
+}
+
+function printStatus({ text, bytes, peers, endedAt }: BalanceStatus): void {
+  printLines([...peerTable(peers, endedAt === null ? 'NOW' : 'AFTER'), ''])
+  printLine(`${text.charAt(0).toUpperCase()}${text.slice(1)} (${sizeOf(bytes)}).`)
+  const garbage = endedAt !== null && garbageLine(peers)
+  if (garbage) printLine(garbage)
+}
+
+function garbageLine(peers: readonly BalancedPeer[]): string | false {
+  const bytes = peers.reduce((sum, { garbageBytes }) => sum + garbageBytes, 0)
+  return (
+    bytes > 0 && `The Kubos keep up to ${sizeOf(bytes)} of moved copies until a garbage collection: "flotilla ipfs gc" frees that space.`
+  )
+}
+
+function peerTable(peers: readonly BalancedPeer[], afterHead: string): readonly string[] {
+  const rows = peers.map(({ peer, peerName, capacityBytes, beforeBytes, afterBytes, gains, losses }) => {
+    const use = (bytes: number) => `${Math.round((100 * bytes) / capacityBytes)} % (${sizeOf(bytes)})`
+    return [peerName || peer, sizeOf(capacityBytes), use(beforeBytes), use(afterBytes), gains, losses]
+  })
+  return tableOf(['PEER', 'DISK', 'BEFORE', afterHead, 'GETS', 'GIVES'], rows)
+}
