@@ -125,7 +125,16 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const activity = new Activity({ rpc: network, members: agreed.members, pinset, arrived, folder: settings.dataFolder, clock, log })
   const { consensus, removalTime } = agreed
   const { roster, invitations } = peers
-  later.set({ consensus, invitations, pins: pins.pins, roster, reporter, shortPins: health.shortPins, disk: health.disk })
+  later.set({
+    consensus,
+    invitations,
+    pins: pins.pins,
+    roster,
+    reporter,
+    shortPins: health.shortPins,
+    disk: health.disk,
+    memberBlocks: content.memberBlocks
+  })
 
   await removalTime.start()
   ipfs.subscriptions.use(await health.massRemovals.start())

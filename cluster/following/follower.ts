@@ -66,7 +66,8 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
         wanted: options => chosen.wanted(options),
         wantedPin: async cid => chosen.desired(cid),
         isSpare: async cid => chosen.desired(cid) === undefined,
-        space: () => informer.watchSpace()
+        space: () => informer.watchSpace(),
+        prefetchSources: { kubo: kubo.batches, localBlocks: kubo.localBlocks }
       },
       trackerSettings
     )

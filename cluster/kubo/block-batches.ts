@@ -1,5 +1,5 @@
 /**
- * Reads and stores many blocks in one call. Nothing here makes Kubo fetch a block.
+ * Reads, stores and fetches many blocks in one call. Only `fetch` makes Kubo ask other nodes.
  *
  * Kubo has no command that reads many blocks, so a list of them is stored as a block, and exported. Lists stay until the next garbage
  * collection, 41 bytes for each block: `block/rm` would wait for running pins.
@@ -80,10 +80,27 @@ export class BlockBatches {
     await this.#transport.bytes(path, { file, bytesMax: answerBytesMax, signal })
   }
 
-  async *#export(cids: readonly Cid[], options: string, signal: AbortSignal | undefined): AsyncGenerator<Block, void, undefined> {
+  /**
+   * Has Bitswap ask for all these blocks at once, without their children, and returns when Kubo has them. The caller sets the time limit.
+   * @param cids in version 1
+   * @throws ClusterError
+   */
+  async fetch(cids: readonly Cid[], { signal }: Abortable): Promise<void> {
+    const list = await this.#putList(cids.map(rawCid), signal)
+    const answer = await this.#transport.bytes(`refs?arg=${list}`, { bytesMax: answerBytesMax, signal })
+    // Kubo reports a failure as one of the lines.
+    const [, error] = /"Err":"((?:[^"\\]|\\.)+)"/.exec(Buffer.from(answer).toString()) ?? []
+    if (error !== undefined) throw badResponse(error)
+  }
+
+  async #putList(cids: readonly Cid[], signal: AbortSignal | undefined): Promise<Cid> {
     const bytes = encode(cids.map(cborLink))
-    const list = blockCidOf(withCodec(0x71, Uint8Array.of(0x12, 32, ...hash('sha256', bytes, 'buffer'))))
     await this.#transport.bytes('block/put?mhtype=sha2-256&offline=true', { file: [bytes], bytesMax: answerBytesMax, signal })
+    return blockCidOf(withCodec(0x71, Uint8Array.of(0x12, 32, ...hash('sha256', bytes, 'buffer'))))
+  }
+
+  async *#export(cids: readonly Cid[], options: string, signal: AbortSignal | undefined): AsyncGenerator<Block, void, undefined> {
+    const list = await this.#putList(cids, signal)
     let hasList = false
     for await (const block of readCar(this.#transport.chunks(`dag/export?arg=${list}&${options}`, { signal }), blockBuffer)) {
       if (block.cid === list) hasList = true

@@ -9,6 +9,7 @@ import { BlockTransfer } from '../content/transfer/block-transfer.ts'
 import { KuboBlocks } from '../content/transfer/kubo-blocks.ts'
 import { Owners } from '../pins/owners.ts'
 import { tryIpnsName } from '../published/keys.ts'
+import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
 import type { BlockIndexParts } from './block-index.ts'
 import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
@@ -68,5 +69,12 @@ export function buildContent(core: Core, { roster }: PeersParts, { locator, hold
 
     connect: (holder, options) => gateways.connect(holder, options)
   }
-  return { blocks, api }
+  const memberBlocks: MemberBlocks = {
+    readBlocks: (wanted, options) =>
+      blocks.read(wanted, { ahead: options.ahead, first: options.first, signal: options.signal, onlyOthers: true }),
+    findBlocks: (cids, options) => blocks.find(cids, options),
+    writeBlocks: (written, options) => blocks.write(written, options),
+    farHolder: (block, options) => blocks.farHolder(block, options)
+  }
+  return { blocks, memberBlocks, api }
 }

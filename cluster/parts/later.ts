@@ -10,6 +10,7 @@ import type { ReportSender } from '../health/report-sender.ts'
 import type { Invitations } from '../peers/invitations.ts'
 import type { Roster } from '../peers/roster.ts'
 import type { Pins } from '../pins/pins.ts'
+import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
 
 export interface LaterParts {
   /** The network and the tracker are built before consensus. */
@@ -26,6 +27,8 @@ export interface LaterParts {
   readonly shortPins: Pick<ShortageCounter, 'list' | 'current'>
   /** The block index must not fill the disk, and has a section in the report too. */
   readonly disk: Pick<DiskSpace, 'scarceBytes'>
+  /** The tracker streams blocks from the members, which are known only after consensus. */
+  readonly memberBlocks: MemberBlocks
 }
 
 export class Later {

@@ -47,6 +47,13 @@ export function buildTracker(
         sizeOf: (pin, options): Promise<number> => sizes.ofRemoved(pin, options),
         isSpare: (cid, options) => desired.isSpare(cid, options),
         space: () => informer.watchSpace(),
+        prefetchSources: {
+          kubo: kubo.batches,
+          localBlocks: kubo.localBlocks,
+          members: () => later.parts.memberBlocks,
+          isDenied: cid => pinset.denyRuleOf(cid) !== undefined,
+          bytesPerSecond: settings.restoring.bytesPerSecond
+        },
         async onNoSpace(cid, bytes) {
           const isTaken = await later.parts.pins.giveAway(cid, { bytes })
           if (isTaken) emit('pins given away', `${cid} goes to another peer, because the Kubo of ${settings.name} has no room for it`)

@@ -15,6 +15,7 @@ import { Announcements } from './announcements.ts'
 import { Lookups } from './lookups.ts'
 import type { AttemptEvent, Operation } from './operation.ts'
 import { PinBatches, type PinBatchesParts } from './pin-batches.ts'
+import type { Prefetcher } from './prefetch/prefetcher.ts'
 import type { Queue } from './queue.ts'
 import { type CopyRecord, eitherName, isName, type Records } from './records.ts'
 import { repair } from './scrubber.ts'
@@ -41,6 +42,7 @@ export interface ExecutorParts extends Pick<PinBatchesParts, 'onBatchBytes'> {
   readonly kubo: Pick<Kubo, 'hasPin' | 'nameOf' | 'fewPins' | 'pin' | 'pinTogether' | 'unpin' | 'connect' | 'links' | 'complete'>
   readonly names: Pick<PinNames, 'nameOf' | 'areHidden'>
   readonly records: Records
+  readonly prefetcher?: Pick<Prefetcher, 'beside'> | undefined
   readonly queue: Pick<Queue, 'count' | 'adaptTo'>
   /** Called if an operation begins for a CID whose failure was evicted from memory. */
   readonly onReadmitted: () => void
@@ -76,6 +78,8 @@ interface PinOptions extends Pick<Attempt, 'signal' | 'waiter'> {
    */
   readonly claim: (direct: string | null) => Promise<void>
   readonly onProgress: (progress: FetchProgress) => void
+  /** Bytes of the content, once they are known. */
+  readonly size?: () => number | null | undefined
 }
 
 /** The most addresses that are dialled for one pin. */
@@ -131,9 +135,10 @@ export class Executor {
       const isOurs = before?.isOurs || attempt.operation().isAdopted
       const isOld = this.#announcements.isOld({ timestamp: pin.timestamp, attempts: attempt.operation().attempts })
       const isQuiet = this.unannounced.get(cid) ?? false
+      const size = () => attempt.operation().size
       held = await this.ensurePinned(
         { cid, mode, name, isQuiet },
-        { signal, waiter, onProgress, claim, isOurs, isOld, ownName: before?.name }
+        { signal, waiter, onProgress, size, claim, isOurs, isOld, ownName: before?.name }
       )
     } catch (error) {
       if (mode === 'recursive' || !isPinnedRecursively(error)) throw error
@@ -196,7 +201,8 @@ export class Executor {
   }
 
   /** @param missingMs when Kubo last reported that it lacks the pin, on the monotonic clock */
-  async #add(pin: NamedPin, missingMs: number, { signal, waiter, onProgress }: PinOptions): Promise<void> {
+  async #add(pin: NamedPin, missingMs: number, options: PinOptions): Promise<void> {
+    const { signal, waiter } = options
     const { kubo, queue } = this.#parts
     this.#adding++
     try {
@@ -209,10 +215,26 @@ export class Executor {
       signal.throwIfAborted()
       // An aborted batch may have pinned it.
       if (isBatched && (await kubo.hasPin(pin, { signal }))) return
-      await this.batches.measure(() => kubo.pin(pin, { signal, onProgress }))
+      await this.batches.measure(() => this.#fetch(pin, options))
     } finally {
       this.#adding--
     }
+  }
+
+  /** One `pin/add`, with a prefetch beside it if it is slow. */
+  async #fetch(pin: NamedPin, { signal, onProgress, size = () => null }: PinOptions): Promise<void> {
+    const { kubo, prefetcher } = this.#parts
+    using fetch = pin.mode === 'recursive' ? prefetcher?.beside(pin.cid, { size, signal }) : undefined
+    let counted: FetchProgress | undefined
+    let reported: FetchProgress | undefined
+    const report = (progress: FetchProgress) => {
+      counted = progress
+      reported = fetch?.onProgress(progress) ?? progress
+      onProgress(reported)
+    }
+    await kubo.pin(pin, { signal, onProgress: report })
+    // The last numbers are kept, and only those of Kubo are exact.
+    if (counted !== undefined && counted !== reported) onProgress(counted)
   }
 
   /**

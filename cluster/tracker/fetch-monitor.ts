@@ -18,6 +18,8 @@ export interface FetchMonitorParts {
   readonly space?: () => KuboSpace | null
   /** Allocates a pin that needs `bytes` more than Kubo has free to another peer. @returns `false` if no other peer can take it */
   readonly onNoSpace?: (cid: Cid, bytes: number) => Promise<boolean>
+  /** Called four times a second while pins run. */
+  readonly onTick?: () => void
   readonly clock: Clock
 }
 
@@ -67,6 +69,13 @@ export class FetchMonitor {
   /** Bytes that running pins still have to fetch, as far as their size is known. */
   get missingBytes(): number {
     return [...this.#attempts].reduce((bytes, attempt) => bytes + (missingBytesOf(attempt.operation()) ?? 0), 0)
+  }
+
+  /** Free bytes in Kubo beyond those that running pins will take. 0 if its space is unknown. */
+  get spareBytes(): number {
+    const space = this.#parts.space?.()
+    if (!space) return 0
+    return Math.min(space.limitBytes, (space.diskBytes ?? Number.POSITIVE_INFINITY) - space.reserveBytes) - this.missingBytes
   }
 
   /** Watches an attempt until the result is disposed. */
@@ -146,6 +155,7 @@ export class FetchMonitor {
     }
     if (queue.hasWaiting('stalled') && queue.isFull('stalled'))
       this.#abortLongestStalled(attempts => timeSliceMs * 2 ** Math.min(attempts, 4))
+    this.#parts.onTick?.()
   }
 
   async #probeForCollection(): Promise<void> {

@@ -22,6 +22,8 @@ export interface Job {
 }
 
 const fairShare = 4
+/** How far `upcoming` looks into each class of waiting jobs. */
+const upcomingMax = 1_000
 /** Kubo is overloaded if a lookup takes longer than this on average. Usually it takes some milliseconds. */
 const slowMs = 500
 /** Weight of the newest lookup in that moving average. */
@@ -43,6 +45,8 @@ export class Queue {
   }
   readonly #running = new Map<Cid, Lane>()
   readonly #counts: Record<Lane, number> = { main: 0, stalled: 0, long: 0, quick: 0 }
+  /** Waiting jobs that {@link upcoming} has returned. */
+  readonly #announced = new WeakSet<Job>()
   readonly #ends = new Set<Promise<void>>()
   #starts = 0
   #latencyMs = 0
@@ -107,6 +111,17 @@ export class Queue {
     return (lane === 'main' ? awaited.size + priority.size + normal.size : stalled.size) > 0
   }
 
+  /** Up to `count` of the CIDs that start next in `main`, each only once. None if fewer than `least` are new, or no job may start. */
+  upcoming({ least, count }: { readonly least: number; readonly count: number }): readonly Cid[] {
+    const { priority, normal } = this.#waiting
+    if (this.#isHalted || priority.size + normal.size < least) return []
+    const isNew = (job: Job) => !this.#announced.has(job)
+    const jobs = [priority, normal].flatMap(jobs => jobs.values().take(upcomingMax).filter(isNew).take(count).toArray()).slice(0, count)
+    if (jobs.length < least) return []
+    for (const job of jobs) this.#announced.add(job)
+    return jobs.map(({ cid }) => cid)
+  }
+
   /** Moves a running job to another lane, even if that is full. */
   move(cid: Cid, lane: Lane): void {
     const before = this.#running.get(cid)
@@ -149,8 +164,12 @@ export class Queue {
     await Promise.all(this.#ends)
   }
 
+  get #isHalted(): boolean {
+    return this.#isPaused || this.#suspensions > 0 || this.#isStopped
+  }
+
   #startJobs(): void {
-    if (this.#isPaused || this.#suspensions > 0 || this.#isStopped) return
+    if (this.#isHalted) return
     for (const lane of ['main', 'stalled', 'long', 'quick'] as const) {
       // A pin that has left `stalled` for a full `main` may stall again, so its slot stays reserved.
       const reserved = lane === 'stalled' ? Math.max(0, this.#counts.main - this.#limits.main) : 0

@@ -15,6 +15,7 @@ import type { Store } from '../state/store.ts'
 import { Executor, type ExecutorParts, type ExecutorSettings } from './executor.ts'
 import { FetchMonitor, type FetchMonitorParts } from './fetch-monitor.ts'
 import { statusFromOperation, statusFromRecord } from './local-status.ts'
+import { Prefetcher, type PrefetchSources } from './prefetch/prefetcher.ts'
 import { Queue } from './queue.ts'
 import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
 import { type CopyRecord, cancelledError, meets, type RecordListener, Records } from './records.ts'
@@ -35,6 +36,8 @@ export interface TrackerParts extends FetchMonitorParts, Pick<ExecutorParts, 'is
     isHeld(cid: Cid): Promise<boolean>
   }
   readonly sizeOf?: ExecutorParts['sizeOf']
+  /** Without them only `pin/add` fetches blocks. */
+  readonly prefetchSources?: PrefetchSources
   /** Records an event (`cluster/health/events.ts`). */
   readonly emit?: (topic: string, text: string) => void
   /** Called when nothing is left to pin or to unpin. */
@@ -67,6 +70,7 @@ export class KuboTracker implements Tracker {
   readonly #scrubber: Scrubber
   readonly #executor: Executor
   readonly #monitor: FetchMonitor
+  readonly #prefetcher: Prefetcher | undefined
   readonly #scheduler: Scheduler
   /** CIDs that {@link keep} is pinning, once for each call. They have no operation, and no sweep or unpin may overtake them. */
   readonly #keeping: Cid[] = []
@@ -118,11 +122,20 @@ export class KuboTracker implements Tracker {
     // The scheduler has the executor perform the operations.
     const names = new PinNames({ ...parts, isUnpinning: cid => this.#scheduler.operations.get(cid)?.pin === null })
     const isSpare = async (cid: Cid, options: Abortable) => (await parts.isSpare(cid, options)) && !this.#keeping.includes(cid)
+    const monitor = new FetchMonitor({ ...parts, onTick: () => this.#prefetcher?.lookAhead() }, queue)
+    const prefetcher =
+      parts.prefetchSources &&
+      new Prefetcher({
+        ...parts.prefetchSources,
+        ...{ tasks, clock: parts.clock, log: parts.log },
+        spareBytes: () => monitor.spareBytes,
+        upcoming: options => queue.upcoming(options).flatMap(cid => this.#scheduler.operations.get(cid)?.pin ?? [])
+      })
     const executor = new Executor(
-      { ...parts, records, names, queue, isSpare, isHeld, sizeOf, onReadmitted: () => reconciler.onReadmitted() },
+      { ...parts, records, prefetcher, names, queue, isSpare, isHeld, sizeOf, onReadmitted: () => reconciler.onReadmitted() },
       settings
     )
-    const monitor = new FetchMonitor(parts, queue)
+    this.#prefetcher = prefetcher
     this.#names = names
     this.#executor = executor
     this.#monitor = monitor
@@ -277,6 +290,7 @@ export class KuboTracker implements Tracker {
   async suspend({ signal = this.#tasks.signal }: Abortable = {}): Promise<Disposable & { readonly preempted: number }> {
     using suspension = new DisposableStack()
     suspension.use(this.#queue.suspend())
+    this.#prefetcher?.interrupt()
     await sleepUnlessWoken(this.#parts.clock, graceMs, { woken: this.#queue.drained(), signal })
     const preempted = this.#monitor.preemptAll()
     return Object.assign(suspension.move(), { preempted })

@@ -6,17 +6,24 @@ import assert from 'node:assert/strict'
 import { mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { encode } from 'cborg'
 import { base32upper } from 'multiformats/bases/base32'
 import { CID } from 'multiformats/cid'
 import type { Dispatcher } from 'undici'
+import { carHeader, cborLink, readCar } from '../../src/content/blocks/car.ts'
+import { rawCid } from '../../src/content/blocks/cids.ts'
+import { sectionHead } from '../../src/content/blocks/sections.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { Agent } from '../../src/runtime/http-agent.ts'
+import type { Cid } from '../../src/types.ts'
 import { Random } from '../sim/random.ts'
-import { type Block, blocksByCid, blocksOf, files, smallFiles, withNames } from '../sim-copies/content.ts'
+import { type Block, blocksByCid, blocksOf, files, prefetched, smallFiles, withNames } from '../sim-copies/content.ts'
 import { Kubo } from '../sim-copies/kubo.ts'
 import { commands } from '../sim-copies/kubo-commands.ts'
 import { KuboServer } from '../sim-copies/kubo-server.ts'
+import { blockOf } from '../support/dags.ts'
 import { TestKubo } from '../support/kubo.ts'
+import { streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
 interface Answer {
@@ -27,7 +34,8 @@ interface Answer {
 
 /** A Kubo, and what can be done to its disk. */
 interface Subject {
-  dispatch(path: string, handler: Dispatcher.DispatchHandler): void
+  /** @param form a multipart body with the boundary `part` */
+  dispatch(path: string, handler: Dispatcher.DispatchHandler, form?: Buffer): void
   put(block: Block): Promise<void>
   lose(block: Block): Promise<void>
   /** Adds a raw block with `--nocopy`. @returns a function that moves its file away, or back */
@@ -52,6 +60,26 @@ class Session {
   async ask(path: string, only: (answer: Answer) => unknown = answer => answer): Promise<void> {
     used.add(path.split('?')[0] ?? '')
     this.answers.push([path, only(await this.begin(path).answer)])
+  }
+
+  /** A call with a file, or with a binary answer. @param only what is compared of the bytes of a successful answer */
+  async transfer(path: string, only: (bytes: Buffer) => unknown, file?: readonly Uint8Array[]): Promise<void> {
+    used.add(path.split('?')[0] ?? '')
+    const head = '--part\r\nContent-Disposition: form-data; name="file"; filename="file"\r\n\r\n'
+    const form = file && Buffer.concat([Buffer.from(head), ...file, Buffer.from('\r\n--part--\r\n')])
+    const chunks: Buffer[] = []
+    let status = 0
+    await new Promise((resolve, reject) => {
+      const handler: Dispatcher.DispatchHandler = {
+        onRequestStart() {},
+        onResponseStart: (_, code) => (status = code),
+        onResponseData: (_, chunk) => chunks.push(chunk),
+        onResponseError: (_, error) => reject(error),
+        onResponseEnd: resolve
+      }
+      this.kubo.dispatch(`/api/v0/${path}`, handler, form)
+    })
+    this.answers.push([path, status === 200 ? await only(Buffer.concat(chunks)) : status])
   }
 
   begin(path: string): { readonly answer: Promise<Answer>; readonly text: () => string; readonly disconnect: () => void } {
@@ -186,6 +214,21 @@ const scenarios: Readonly<Record<string, (session: Session) => Promise<void>>> =
     s.answers.push(['the collection', removed(await collection.answer)], ['the probe', await probe.answer])
     await s.ask(lookup(interrupted))
   },
+  async 'many blocks are imported, exported and fetched by a list'(s) {
+    const [root, hole] = prefetched.backlog as [Block, Block, ...Block[]]
+    const car = [carHeader(), ...blocksOf(root).flatMap(({ cid, bytes }) => [sectionHead({ cid: rawCid(cid), bytes }), bytes])]
+    const cidsIn = async (bytes: Buffer) => (await Array.fromAsync(readCar(streamOf([bytes])))).map(({ cid }) => cid)
+    const listOf = async (cids: readonly Cid[]) => {
+      const list = blockOf(encode(cids.map(cborLink)), 0x71)
+      await s.transfer('block/put?mhtype=sha2-256&offline=true', String, [list.bytes])
+      return list.cid
+    }
+    await s.transfer('dag/import?pin-roots=false&fast-provide-root=false&silent=true', String, car)
+    for (const { cid } of [root, hole]) await s.transfer(`block/get?arg=${rawCid(cid)}&offline=true`, bytes => bytes.toString('hex'))
+    await s.transfer(`dag/export?arg=${await listOf([root.cid])}&offline=true`, cidsIn)
+    await s.transfer(`dag/export?arg=${await listOf([hole.cid, root.cid].map(rawCid))}&offline=true&local-only=true`, cidsIn)
+    await s.ask(`refs?arg=${await listOf(blocksOf(root).map(({ cid }) => rawCid(cid)))}`)
+  },
   async 'a restart keeps pins, and forgets peerings'(s) {
     const add = `swarm/peering/add?arg=/sni/flotilla-a/p2p/${someNode}`
     const peerings = ({ lines }: Answer) => lines[0]?.Peers ?? []
@@ -256,7 +299,7 @@ function modelSubject(): Subject {
   const server = new KuboServer({ kubo, random: new Random(1), onCall() {}, onFailure: assert.ifError })
   const client = { name: 'test', life: new AbortController().signal }
   return {
-    dispatch: (path, handler) => server.dispatch(client, path, handler),
+    dispatch: (path, handler, form) => server.dispatch(client, path, handler, form),
     put: async block => kubo.add({ ...block, links: [] }, null),
     lose: async ({ cid }) => void kubo.blocks.delete(cid),
     async link(block) {
@@ -295,7 +338,10 @@ async function realSubject(): Promise<Subject> {
     assert.match(await answer.body.text(), new RegExp(cid))
   }
   return {
-    dispatch: (path, handler) => void agent.dispatch({ origin: kubo.url, path, method: 'POST' }, handler),
+    dispatch: (path, handler, body) => {
+      const form = body && { body, headers: { 'content-type': 'multipart/form-data; boundary=part' } }
+      agent.dispatch({ origin: kubo.url, path, method: 'POST', ...form }, handler)
+    },
     put: block => upload(`block/put?cid-codec=${block.links.length > 0 ? 'dag-pb' : 'raw'}`, block),
     // A running Kubo remembers that it has the block.
     lose: ({ cid }) =>

@@ -12,7 +12,7 @@ export interface Block {
   /** Stands for the CID in traces. */
   readonly name: string
   readonly bytes: Uint8Array
-  /** Raw blocks. Empty if this block is raw itself. */
+  /** Empty if this block is raw. */
   readonly links: readonly Block[]
 }
 
@@ -26,11 +26,39 @@ export const files: readonly Block[] = Array.from({ length: 8 }, (_, number) =>
 /** Files of one raw block. There are enough of them for a peer to pin several in one call. */
 export const smallFiles: readonly Block[] = Array.from({ length: 20 }, (_, number) => raw(`small-${number}`))
 
-export const blocksByCid: ReadonlyMap<string, Block> = new Map([...files, ...smallFiles].flatMap(blocksOf).map(block => [block.cid, block]))
+/** Content for each way of prefetching. */
+export const prefetched = {
+  tree: file(
+    'tree',
+    Array.from({ length: 3 }, (_, branch) =>
+      file(
+        `branch-${branch}`,
+        Array.from({ length: 40 }, (_, number) => raw(`twig-${branch}-${number}`))
+      )
+    )
+  ),
+  chain: Array.from({ length: 150 }).reduce<Block>((tail, _, number) => file(`link-${number}`, [tail]), raw('anchor')),
+  largeBlocks: file(
+    'large',
+    Array.from({ length: 60 }, (_, number) => raw(`chunk-${number}`, 100_000))
+  ),
+  backlog: Array.from({ length: 60 }, (_, number) => file(`queued-${number}`, [raw(`queued-leaf-${number}`)]))
+} as const
 
-/** The root first. */
+export const contents: readonly Block[] = [...files, ...smallFiles, ...Object.values(prefetched).flat()]
+const dags = new Map<Block, readonly Block[]>()
+export const blocksByCid: ReadonlyMap<string, Block> = new Map(contents.flatMap(blocksOf).map(block => [block.cid, block]))
+/** By {@link keyOf}. */
+export const blocksByKey: ReadonlyMap<string, Block> = new Map(blocksByCid.values().map(block => [keyOf(block.cid), block]))
+
+/** Level by level, the root first. */
 export function blocksOf(root: Block): readonly Block[] {
-  return [root, ...root.links]
+  const known = dags.get(root)
+  if (known) return known
+  const blocks = [root]
+  for (const { links } of blocks) blocks.push(...links)
+  dags.set(root, blocks)
+  return blocks
 }
 
 /** The CID under which Kubo's store knows a block, whatever its codec is. */
@@ -43,8 +71,8 @@ export function withNames(text: string): string {
   return text.replace(/baf[a-z2-7]{56}/g, cid => blocksByCid.get(cid)?.name ?? cid)
 }
 
-function raw(name: string): Block {
-  return block(name, rawCodec, Buffer.from(name.padEnd(1_000, '.')), [])
+function raw(name: string, bytes = 1_000): Block {
+  return block(name, rawCodec, Buffer.from(name.padEnd(bytes, '.')), [])
 }
 
 function file(name: string, links: readonly Block[]): Block {

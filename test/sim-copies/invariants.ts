@@ -7,7 +7,7 @@
 import type { PinChange } from '../../cluster/state/draft.ts'
 import type { RestoreOutcome } from '../../src/trash.ts'
 import type { Cid, PeerId, Pin, PinMode, PinStatus } from '../../src/types.ts'
-import { type Block, blocksByCid, blocksOf, files, smallFiles } from './content.ts'
+import { type Block, blocksByCid, blocksOf, contents } from './content.ts'
 import type { Call, Kubo, KuboPin } from './kubo.ts'
 import { epochMs, type Member, requestTimeoutMs } from './member.ts'
 import type { Fault } from './plan.ts'
@@ -22,6 +22,7 @@ export type Invariant =
   | 'manual pins survive'
   | 'a pin ends only if it is unpinned or has expired'
   | 'pinned is true'
+  | 'only wanted blocks are fetched'
   | 'held content is never removed'
   | 'after the hold ends, the copies go'
   | 'a restore tells the truth about content'
@@ -38,7 +39,6 @@ const uploadMs = 6_000
 const recordsMs = 60_000
 const delaying: readonly Fault[] = ['freeze kubo', 'slow kubo', 'slow link']
 const modes = ['recursive', 'direct'] as const
-const contents = [...files, ...smallFiles]
 
 /** Something that is true for a while, such as "this Kubo has a good copy". Times are those of the simulation. */
 class Fact {

@@ -1,11 +1,19 @@
 /** The commands of Kubo's RPC API that a peer uses, with Kubo's answers and error messages. */
+import { hash } from 'node:crypto'
+import { carHeader, readCar } from '../../src/content/blocks/car.ts'
+import { blockCidOf, rawCodec, withCodec } from '../../src/content/blocks/cids.ts'
+import { linksOf } from '../../src/content/blocks/links.ts'
+import { sectionHead } from '../../src/content/blocks/sections.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
-import { type Block, blocksByCid, blocksOf, keyOf } from './content.ts'
+import { streamOf } from '../support/stream.ts'
+import { type Block, blocksByCid, blocksByKey, blocksOf, keyOf } from './content.ts'
 import { type Call, CommandError, type Kubo, notFound } from './kubo.ts'
 
 export interface Request extends Call {
   readonly query: URLSearchParams
-  /** Sends one line of the answer. The first one also sends the status 200. */
+  /** The uploaded file. Empty if there is none. */
+  readonly file: Uint8Array
+  /** Sends one line of the answer, or bytes. The first one also sends the status 200. */
   readonly emit: (line: unknown) => void
 }
 
@@ -67,6 +75,46 @@ export const commands: Readonly<Record<string, Command>> = {
     const block = argumentOf(request)
     await kubo.read(block, request, optionsOf(request))
     request.emit({ Key: block.cid, Size: block.bytes.length })
+  },
+  async 'block/get'(kubo, request) {
+    const block = argumentOf(request)
+    await kubo.read(block, request, optionsOf(request))
+    request.emit(block.bytes)
+  },
+  /** Only as peers use it: for a list of blocks. The next three commands take such a list, or give its blocks. */
+  'block/put'(kubo, { file, emit }) {
+    if (kubo.isDiskFull) throw new CommandError('write /data/blocks/temp: no space left on device')
+    const cidWith = (codec: number) => blockCidOf(withCodec(codec, Uint8Array.of(0x12, 32, ...hash('sha256', file, 'buffer'))))
+    kubo.lists.set(cidWith(rawCodec), { bytes: file, links: linksOf({ cid: cidWith(0x71), bytes: file }) })
+    emit({ Key: cidWith(rawCodec), Size: file.length })
+  },
+  async refs(kubo, request) {
+    const { links } = await listOf(kubo, request)
+    const results = await Promise.allSettled(links.map(cid => kubo.read(blockOf(cid), request)))
+    request.signal.throwIfAborted()
+    for (const [at, result] of results.entries()) {
+      if (result.status === 'rejected') return request.emit({ Ref: '', Err: result.reason.message })
+      request.emit({ Ref: links[at], Err: '' })
+    }
+  },
+  async 'dag/export'(kubo, request) {
+    const { query, emit } = request
+    const { bytes, links } = await listOf(kubo, request)
+    const send = (block: Pick<Block, 'cid' | 'bytes'>) => emit(Buffer.concat([sectionHead(block), block.bytes]))
+    emit(carHeader())
+    send({ cid: query.get('arg') as Cid, bytes })
+    for (const cid of links) {
+      const root = blockOf(cid)
+      // Named as raw, a block has no links.
+      for (const block of cid === root.cid ? blocksOf(root) : [root]) {
+        if (query.get('local-only') === 'true' && !kubo.blocks.has(block.cid)) continue
+        await kubo.read(block, request, { isOffline: true })
+        send(block === root ? { ...block, cid } : block)
+      }
+    }
+  },
+  async 'dag/import'(kubo, request) {
+    for await (const { cid } of readCar(streamOf([request.file]))) kubo.put(blockOf(cid), request)
   },
   async 'dag/get'(kubo, request) {
     const block = argumentOf(request)
@@ -136,8 +184,19 @@ function argumentOf({ query }: Request): Block {
   return blockOf(query.get('arg') ?? '')
 }
 
+/** A list that a garbage collection has taken is nowhere, so Bitswap waits for it until the client leaves. */
+async function listOf(kubo: Kubo, request: Request) {
+  const cid = request.query.get('arg') as Cid
+  for (;;) {
+    const list = kubo.lists.get(keyOf(cid))
+    if (list) return list
+    if (optionsOf(request).isOffline) throw new CommandError(notFound(cid))
+    await kubo.work(progressMs, request)
+  }
+}
+
 function blockOf(path: string): Block {
-  const block = blocksByCid.get(path.replace('/ipfs/', ''))
+  const block = blocksByCid.get(path.replace('/ipfs/', '')) ?? blocksByKey.get(path)
   if (block === undefined) throw new Error(`the model of Kubo has no content ${path}`)
   return block
 }

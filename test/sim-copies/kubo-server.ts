@@ -38,13 +38,14 @@ export class KuboServer {
     this.#parts = parts
   }
 
-  /** @param path from `/api/v0/` on */
-  dispatch(client: Client, path: string, handler: Dispatcher.DispatchHandler): void {
+  /** @param path from `/api/v0/` on @param form a multipart body with one file */
+  dispatch(client: Client, path: string, handler: Dispatcher.DispatchHandler, form?: unknown): void {
     if (client.life.aborted) return
-    this.#serve(client, path.slice('/api/v0/'.length), new Connection(client, handler)).catch(this.#parts.onFailure)
+    const file = Buffer.isBuffer(form) ? form.subarray(form.indexOf('\r\n\r\n') + 4, form.lastIndexOf('\r\n--')) : Buffer.of()
+    this.#serve(client, { path: path.slice('/api/v0/'.length), file }, new Connection(client, handler)).catch(this.#parts.onFailure)
   }
 
-  async #serve(client: Client, path: string, connection: Connection): Promise<void> {
+  async #serve(client: Client, { path, file }: { path: string; file: Buffer }, connection: Connection): Promise<void> {
     const { kubo, random, onCall } = this.#parts
     const [command = '', query] = path.split('?')
     const run = commands[command]
@@ -70,7 +71,7 @@ export class KuboServer {
       if (kubo.isFrozen) await kubo.work(1, { signal })
       if (fault === 'before') throw unknownError()
       const receivedMs = kubo.clock.monotonicMs()
-      await run(kubo, { peer: client.name, command, query: new URLSearchParams(query), receivedMs, signal, emit })
+      await run(kubo, { peer: client.name, command, query: new URLSearchParams(query), file, receivedMs, signal, emit })
       if (fault === 'during' || fault === 'after') {
         lines.length = fault === 'during' ? random.below(lines.length) : 0
         throw unknownError()
@@ -121,7 +122,8 @@ class Connection {
 
   send(line: unknown, status = 200): void {
     this.#begin(status)
-    if (this.#isOpen) this.#handler.onResponseData?.(this.#controller, Buffer.from(`${JSON.stringify(line)}\n`))
+    const chunk = line instanceof Uint8Array ? Buffer.from(line) : Buffer.from(`${JSON.stringify(line)}\n`)
+    if (this.#isOpen) this.#handler.onResponseData?.(this.#controller, chunk)
   }
 
   /** An error is the body of a 500, or a trailer if the status has been sent. */

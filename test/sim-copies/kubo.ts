@@ -46,6 +46,8 @@ export class Kubo {
   readonly pins = new Map<Cid, KuboPin>()
   /** Pins that a second `pin/add` has removed, and makes again if it ends well. */
   readonly suspendedPins = new Map<Cid, KuboPin>()
+  /** Blocks that list other blocks, by their keys. */
+  readonly lists = new Map<string, { readonly bytes: Uint8Array; readonly links: readonly Cid[] }>()
   readonly connections = new Set<Kubo>()
   /** Addresses by peer id. */
   readonly peerings = new Map<string, readonly string[]>()
@@ -128,7 +130,7 @@ export class Kubo {
       if (isOffline) throw new CommandError(notFound(block.cid))
       const isAvailable = this.providers(block).length > 0
       await this.work(isAvailable ? this.blockMs : wantMs, call)
-      if (isAvailable && this.providers(block).length > 0) this.#put(block, call)
+      if (isAvailable && this.providers(block).length > 0) this.put(block, call)
     }
   }
 
@@ -142,7 +144,7 @@ export class Kubo {
     // The root is fetched before the lock is taken, and stored again under it.
     await this.read(root, call)
     using _lock = await this.#pinLock(call)
-    this.#put(root, call)
+    this.put(root, call)
     const before = this.pins.get(root.cid)
     if (pin.mode === 'direct' && before?.mode === 'recursive') throw new CommandError(`${root.cid} already pinned recursively`)
     try {
@@ -185,11 +187,12 @@ export class Kubo {
       while (this.#lockHolders > 0) await this.work(wantMs, call)
       await this.work(this.collectionMs, call)
       const roots = [...this.pins].flatMap(([cid, { mode }]) => (mode === 'recursive' ? (blocksByCid.get(cid) ?? []) : []))
-      const unreadable = roots.filter(root => root.links.length > 0 && !this.canRead(root)).map(({ cid }) => cid)
+      const unreadable = roots.flatMap(root => blocksOf(root).find(block => block.links.length > 0 && !this.canRead(block))?.cid ?? [])
       if (unreadable.length > 0) return { removed: [], unreadable }
       const kept = new Set([...this.pins.keys(), ...roots.flatMap(blocksOf).map(({ cid }) => cid)])
       const removed = [...this.blocks.keys()].filter(cid => !kept.has(cid))
       for (const cid of removed) this.blocks.delete(cid)
+      this.lists.clear()
       this.#parts.onChange(this, call)
       return { removed, unreadable }
     } finally {
@@ -215,7 +218,7 @@ export class Kubo {
     }
   }
 
-  #put({ cid }: Block, call: Call): void {
+  put({ cid }: Block, call: Call): void {
     if (this.blocks.has(cid)) return
     if (this.isDiskFull) throw new CommandError('write /data/blocks/temp: no space left on device')
     this.blocks.set(cid, 'readable')

@@ -11,6 +11,7 @@ import type { PeerId } from '../../src/types.ts'
 import { clockOf } from '../sim/clock.ts'
 import type { MemoryRpc } from '../support/memory-rpc.ts'
 import { MemoryDisk } from '../support/memory-store.ts'
+import { ModelCarrier } from './carrier.ts'
 import type { Kubo } from './kubo.ts'
 import type { KuboServer } from './kubo-server.ts'
 import { type Host, hosts } from './replaced.ts'
@@ -42,6 +43,7 @@ export class Member {
   readonly #disk = new MemoryDisk()
   #life: AbortController | null = null
   #rpc: MemoryRpc | undefined
+  #carrier: ModelCarrier | undefined
   /** Aborts when the connection to another peer ends. */
   readonly #connections = new Map<PeerId, AbortController>()
 
@@ -63,12 +65,20 @@ export class Member {
     const life = this.#life.signal
     const clock = this.#clock(life)
     const name = `${this.id}-at-${world.agenda.now}`
+    this.#carrier = new ModelCarrier(async (to, signal) => {
+      const connection = this.#connections.get(to)
+      const other = world.members.find(({ id }) => id === to)
+      if (connection === undefined || other === undefined || life.aborted) throw unreachable(to)
+      await clock.sleep(1 + other.latencyMs, { signal })
+      return { carrier: other.#carrier, lost: connection.signal }
+    })
     const host: Host = {
       name,
       store: this.#store(life, clock),
       openRpc: () => this.#openRpc(life, clock),
       access: { log: world.log, random: world.random, lagMs: () => this.lagMs },
-      dispatch: (path, handler) => this.server.dispatch({ name: this.id, life }, path, handler)
+      carrier: this.#carrier,
+      dispatch: (path, handler, form) => this.server.dispatch({ name: this.id, life }, path, handler, form)
     }
     hosts.set(name, host)
     const onFatal = (error: unknown) => life.aborted || world.crash(error)
@@ -167,7 +177,10 @@ export class Member {
       this.#world.note(`${this.id} logs: ${event} ${JSON.stringify(fields)}`)
       if (err !== undefined && !(err instanceof ClusterError)) this.#world.crash(err)
     }
-    const log = { debug() {}, info() {}, warn, error: warn, fatal: warn, child: (): unknown => log }
+    const debug = ({ shape }: { readonly shape?: string }, event: string) => {
+      if (event === 'blocks are streamed from members') this.#world.count(`streams of ${shape}`)
+    }
+    const log = { debug, info() {}, warn, error: warn, fatal: warn, child: (): unknown => log }
     return log as unknown as Log // the product always passes fields first
   }
 

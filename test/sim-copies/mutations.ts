@@ -345,6 +345,18 @@ export const mutations: readonly Mutation[] = [
     file: 'copies/restored-content',
     line: 'await isRecorded(pin.cid)',
     wrong: 'false'
+  },
+  {
+    name: 'prefetches-below-a-direct-pin',
+    file: 'tracker/prefetch/prefetcher',
+    line: '!direct.has(cid)',
+    wrong: 'true'
+  },
+  {
+    name: 'goes-on-prefetching-after-an-unpin',
+    file: 'tracker/executor',
+    line: 'prefetcher?.beside(pin.cid, { size, signal })',
+    wrong: 'prefetcher && { ...prefetcher.beside(pin.cid, { size }), [Symbol.dispose]() {} }'
   }
 ]
 

@@ -63,6 +63,8 @@ export interface Plan {
   /** Number of files, of each of the two kinds, that most calls are about. */
   readonly files: number
   readonly steps: number
+  /** The run ends with content that is prefetched. */
+  readonly prefetches?: boolean
   /** Each step is one of these. Some are here several times. */
   readonly kinds: readonly (Call | Fault)[]
 }

@@ -4,6 +4,7 @@ import type { RaftConsensusParts } from '../../cluster/consensus/raft-consensus.
 import type { Rpc } from '../../cluster/net/rpc.ts'
 import type { Basis } from '../../cluster/parts/settings.ts'
 import type { Store } from '../../cluster/state/store.ts'
+import type { ModelCarrier } from './carrier.ts'
 import { type LogAccess, ModelConsensus } from './consensus.ts'
 
 /** The surroundings of one process. */
@@ -13,8 +14,9 @@ export interface Host {
   readonly store: Store
   readonly access: LogAccess
   readonly openRpc: () => Rpc
+  readonly carrier: ModelCarrier
   /** Sends an HTTP request to its Kubo. */
-  readonly dispatch: (path: string, handler: Dispatcher.DispatchHandler) => void
+  readonly dispatch: (path: string, handler: Dispatcher.DispatchHandler, form: unknown) => void
 }
 
 /** The hosts of the running simulation, by name. */
@@ -34,8 +36,7 @@ export async function openFolder(folder: string): Promise<Store> {
 
 /** For `cluster/parts/network.ts`. The members are known from the start, so nobody is looked for. */
 export async function openNetwork({ settings }: Basis) {
-  const { openRpc, access } = hostOf(settings.dataFolder)
-  const carrier = { serve: () => new DisposableStack() }
+  const { openRpc, access, carrier } = hostOf(settings.dataFolder)
   const network = Object.assign(openRpc(), { addresses: [], relayed: [], carrier, serveSockets: async () => new DisposableStack() })
   accessByRpc.set(network, access)
   return {

@@ -26,7 +26,11 @@ test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every k
     'pinned by kubo',
     'pinned by blocks',
     'ended holds',
-    'restored as present'
+    'restored as present',
+    'prefetched rounds',
+    'imports of blocks',
+    'streams of chain',
+    'streams of bulk'
   ]
   assert.deepEqual(
     [...calls, ...trashCalls, ...faults, ...checks].filter(what => !happened.has(what)),

@@ -17,6 +17,7 @@ import { KuboServer } from './kubo-server.ts'
 import { Member } from './member.ts'
 import { type Call, calls, type Fault, type Plan, planOf, sequels, trashCalls, withHolds } from './plan.ts'
 import { replace, takeOverPlatform } from './platform.ts'
+import { runPrefetches } from './prefetches.ts'
 import { hostOf, hosts } from './replaced.ts'
 import { holdScripts, runScript } from './scripts.ts'
 
@@ -45,7 +46,7 @@ export async function simulate(seed: number, { profile = 'all', ticks, trace }: 
   const random = new Random(seed)
   const drawn = planOf(random, profile)
   const plan = seed % 4 === 0 ? withHolds(drawn, new Random(seed)) : drawn
-  const world = new World({ ...plan, steps: ticks ?? plan.steps }, random, trace)
+  const world = new World({ ...plan, steps: ticks ?? plan.steps, prefetches: seed % 8 === 1 }, random, trace)
   return { seed, ...(await world.run()) }
 }
 
@@ -96,6 +97,8 @@ export class World {
           if (polls.test(path)) return
           this.note(`${name} > ${kubo.id} ${path}: ${outcome}`)
           this.invariants.kuboAnswered(kubo, path)
+          if (/^(refs|dag\/import)/.test(path) && outcome === 'ok')
+            this.count(path.startsWith('refs') ? 'prefetched rounds' : 'imports of blocks')
           if (/^pin\/(add|rm)/.test(path)) this.members.find(({ id }) => id === name)?.onPinChanged?.()
         }
       })
@@ -177,8 +180,8 @@ export class World {
     // Stacks take a tenth of the time, and only a trace shows them.
     if (!this.#trace) undo.use(replace(Error, { stackTraceLimit: 0 }))
     undo.use(
-      takeOverPlatform(this.agenda, this.random, ({ origin, path }, handler) =>
-        hostOf(new URL(origin ?? '').hostname).dispatch(path, handler)
+      takeOverPlatform(this.agenda, this.random, ({ origin, path, body }, handler) =>
+        hostOf(new URL(origin ?? '').hostname).dispatch(path, handler, body)
       )
     )
     this.spawn(this.#scenario().then(() => (this.#isOver = true)))
@@ -227,6 +230,7 @@ export class World {
     await this.#converge(clients, faults)
     await runScript(this, steps.fork())
     await this.#converge(clients, faults)
+    if (plan.prefetches) await runPrefetches(this, steps.fork(), { faults, converge: () => this.#converge(clients, faults) })
     if (plan.unpinDelayMs === 0) return
     await runScript(this, steps.fork(), holdScripts)
     await this.#converge(clients, faults)

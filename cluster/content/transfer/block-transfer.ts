@@ -13,6 +13,7 @@ import {
 import { flawOf } from '../../../src/content/blocks/verify.ts'
 import { ClusterError, invalid, isFault, messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
+import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import type { KnownPeer } from '../../copies/enough-copies.ts'
 import { holds } from '../../placement/allocator.ts'
@@ -29,6 +30,13 @@ export interface BlockTransferParts {
   readonly clock: Pick<Clock, 'monotonicMs'>
 }
 
+/** For blocks that are to go into this peer's Kubo. */
+export interface ReadOrder {
+  /** This peer's Kubo is not asked, and the blocks are not verified: the caller's walk does that, and Kubo again. */
+  readonly onlyOthers?: boolean
+  readonly first?: PeerId | undefined
+}
+
 /** A block that is still wanted. */
 interface Search {
   /** The members that were not asked yet, in order. */
@@ -41,6 +49,9 @@ interface Search {
 export const transfersMax = 16
 /** For this time a member that was silent is not asked for blocks, or it would cost its time limit in every call. */
 export const silentMs = 60_000
+/** A member is far if an empty call takes longer than this. That is four round trips. */
+const farMs = 100
+const probedMax = 5
 
 export class BlockTransfer {
   readonly #parts: BlockTransferParts
@@ -54,11 +65,11 @@ export class BlockTransfer {
 
   async *read(
     wanted: readonly WantedBlock[],
-    { ahead = 0, isUnverified = false, signal }: ReadBlocksOptions = {}
+    { ahead = 0, isUnverified = false, signal, ...order }: ReadBlocksOptions & ReadOrder = {}
   ): AsyncIterable<Block | MissingBlock> {
     if (ahead > aheadMax) throw invalid(`at most ${aheadMax} blocks can be read ahead`)
     using _permit = this.#admit(wanted.length)
-    const orders = await this.#ordersOf(new Set(wanted.map(({ root }) => root)))
+    const orders = await this.#ordersOf(new Set(wanted.map(({ root }) => root)), order)
     const left = new Map<Cid, Search>()
     for (const [cid, root] of new Map(wanted.map(({ cid, root }) => [blockCid(cid), root]))) {
       const refusal = this.#refusalOf(cid)
@@ -70,7 +81,7 @@ export class BlockTransfer {
     while (left.size > 0) {
       for (const [member, searches] of Map.groupBy(left, ([, { members }]) => members.shift())) {
         const cids = searches.map(([cid]) => cid).filter(cid => left.has(cid))
-        if (member !== undefined) yield* this.#readFrom(member, cids, { left, failures, ahead, isUnverified, signal })
+        if (member !== undefined) yield* this.#readFrom(member, cids, { left, failures, ahead, isUnverified: isUnverified || !!order.onlyOthers, signal })
         else for (const [cid, { obstacles }] of searches) if (left.delete(cid)) yield verdictOf(cid, obstacles)
       }
     }
@@ -116,6 +127,23 @@ export class BlockTransfer {
     return refusals.filter(refusal => refusal !== undefined)
   }
 
+  /** The nearest of a few likely members that have the block, if that is distant. */
+  async farHolder({ cid, root }: WantedBlock, { signal }: Abortable): Promise<PeerId | undefined> {
+    const { self, kubos, clock } = this.#parts
+    const probe = async (peer: PeerId, cids: readonly Cid[]) => {
+      const startedMs = clock.monotonicMs()
+      const found = await Array.fromAsync(kubos.ask(peer, { action: 'find', cids, ahead: 0 }, { signal }))
+      if (found.filter(item => 'links' in item).length < cids.length) throw new Error('it lacks the block')
+      return { peer, ms: clock.monotonicMs() - startedMs }
+    }
+    const members = (await this.#ordersOf(new Set([root]))).get(root) ?? []
+    const others = members.filter(member => member.id !== self && this.#absenceOf(member) === undefined).slice(0, probedMax)
+    const nearest = await Promise.any(others.map(({ id }) => probe(id, [cid]))).catch(() => undefined)
+    if (nearest === undefined || nearest.ms < farMs) return undefined
+    // A busy Kubo or process can be a little late too.
+    return nearest.ms >= 3 * farMs || (await probe(nearest.peer, [])).ms >= farMs ? nearest.peer : undefined
+  }
+
   async *#readFrom(
     member: KnownPeer,
     cids: readonly Cid[],
@@ -149,14 +177,18 @@ export class BlockTransfer {
   }
 
   /** For each root the members: its holders first, among equals this peer first, and the others in turn. */
-  async #ordersOf(roots: ReadonlySet<Cid>): Promise<ReadonlyMap<Cid, readonly KnownPeer[]>> {
+  async #ordersOf(
+    roots: ReadonlySet<Cid>,
+    { onlyOthers = false, first: preferred }: ReadOrder = {}
+  ): Promise<ReadonlyMap<Cid, readonly KnownPeer[]>> {
     const { self, pinset, members } = this.#parts
     const others = members().filter(({ id }) => id !== self)
     const first = this.#turn++ % Math.max(1, others.length)
-    const all = [...members().filter(({ id }) => id === self), ...others.slice(first), ...others.slice(0, first)]
+    const all = [...members().filter(({ id }) => id === self && !onlyOthers), ...others.slice(first), ...others.slice(0, first)]
     const orderOf = async (root: Cid) => {
       const pin = await pinset.get(root)
-      return [root, pin ? all.toSorted((a, b) => Number(holds(b.id, pin)) - Number(holds(a.id, pin))) : all] as const
+      const rankOf = ({ id }: KnownPeer) => (id === preferred ? 2 : Number(pin && holds(id, pin)) || 0)
+      return [root, all.toSorted((a, b) => rankOf(b) - rankOf(a))] as const
     }
     return new Map(await Promise.all([...roots].map(orderOf)))
   }

@@ -1,0 +1,283 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { KuboPin } from '../../../../cluster/kubo/kubo-pin.ts'
+import { Prefetcher, type PrefetcherParts, roundMs } from '../../../../cluster/tracker/prefetch/prefetcher.ts'
+import type { MemberBlocks } from '../../../../cluster/tracker/prefetch/stream.ts'
+import { Queue } from '../../../../cluster/tracker/queue.ts'
+import { linksOf } from '../../../../src/content/blocks/links.ts'
+import { Tasks } from '../../../../src/runtime/lifetime.ts'
+import { openLog } from '../../../../src/runtime/log.ts'
+import type { Cid, PeerId } from '../../../../src/types.ts'
+import { Dags } from '../../../support/dags.ts'
+import { ManualClock } from '../../../support/manual-clock.ts'
+
+const mib = 1 << 20
+
+/** A prefetcher whose Kubo takes 100 ms for a round, and waits for ever for a block that `dags` lacks. */
+function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFar?: boolean } = {}) {
+  const clock = new ManualClock()
+  const dags = new Dags()
+  const stored = new Set<Cid>()
+  const seen = { rounds: 0, running: 0, wants: 0, wantsMax: 0, streamed: [] as Cid[] }
+  const waiting: KuboPin[] = []
+  const blocksOf = (cids: readonly Cid[]) =>
+    cids.filter(cid => stored.has(cid)).map(cid => ({ cid, bytes: dags.blocks.get(cid) as Uint8Array }))
+  const members: MemberBlocks = {
+    async *readBlocks(wanted, options) {
+      await clock.sleep(100, options)
+      yield* dags.read(wanted, options)
+      for (const { cid } of wanted) if (!dags.blocks.has(cid)) yield { cid, kind: 'absent', reason: 'no peer has it' }
+    },
+    async *findBlocks(cids) {
+      for (const block of blocksOf(cids)) yield { cid: block.cid, links: linksOf(block) }
+    },
+    async writeBlocks(blocks) {
+      for (const { cid } of blocks) stored.add(cid)
+      seen.streamed.push(...blocks.map(({ cid }) => cid))
+    },
+    farHolder: async () => (isFar ? ('far' as PeerId) : undefined)
+  }
+  const prefetcher = new Prefetcher({
+    kubo: {
+      async *read(cids, { ahead = 0 }) {
+        for (const root of cids)
+          for (const block of dags.below(root).take(ahead + 1)) {
+            if (!stored.has(block.cid)) break
+            yield block
+          }
+      },
+      async fetch(cids, options) {
+        seen.rounds++
+        seen.running++
+        seen.wantsMax = Math.max(seen.wantsMax, (seen.wants += cids.length))
+        try {
+          await clock.sleep(100, options)
+          for (const cid of cids) if (dags.blocks.has(cid)) stored.add(cid)
+          if (!cids.every(cid => stored.has(cid))) await clock.sleep(1e9, options)
+        } finally {
+          seen.running--
+          seen.wants -= cids.length
+        }
+      }
+    },
+    localBlocks: { has: async cid => stored.has(cid) },
+    ...(isFar !== undefined && { members: () => members }),
+    spareBytes: () => 1e12,
+    upcoming: ({ count }) => waiting.splice(0, count),
+    tasks: new Tasks((_, error) => assert.ifError(error)),
+    clock,
+    log: openLog({ level: 'silent', name: 'test' }),
+    ...changes
+  })
+  /** Stores the first blocks of a DAG, in the order of `pin/add`. */
+  const store = (root: Cid, count: number) => {
+    const cids = [root]
+    for (let at = 0; at < Math.min(count, cids.length); at++) {
+      const cid = cids[at] as Cid
+      const bytes = dags.blocks.get(cid)
+      if (bytes === undefined || changes.isDenied?.(cid)) continue
+      stored.add(cid)
+      cids.push(...linksOf({ cid, bytes }))
+    }
+  }
+  /** Begins a fetch of which `pin/add` reports so much after half a second. */
+  const begin = async (root: Cid, nodes: number, bytes = nodes * 1_000) => {
+    const fetch = prefetcher.beside(root, { size: () => null })
+    await clock.advance(500)
+    store(root, nodes)
+    fetch.onProgress({ nodes, bytes })
+    return fetch
+  }
+  return { clock, dags, stored, seen, waiting, prefetcher, store, begin }
+}
+
+test('a slow tree is fetched in a few rounds, and fetches with many blocks or bytes a second are left alone', async () => {
+  const { clock, dags, stored, seen, begin } = world({ isFar: true })
+  const root = dags.tree(30, 2)
+  using _manyBlocks = await begin(root, 300)
+  using _manyBytes = await begin(root, 80, 20 * mib)
+  await clock.advance(5_000)
+  assert.equal(stored.size, 300)
+
+  using _slow = await begin(root, 40)
+  await clock.advance(1_000)
+
+  assert.equal(stored.size, dags.blocks.size)
+  assert.ok(seen.rounds <= 8)
+})
+
+test('a fetch that began fast is prefetched after three slow samples in a row', async () => {
+  const { clock, dags, seen, begin } = world()
+  let nodes = 300
+  using fetch = await begin(dags.tree(2_000, 1), nodes)
+  for (const more of [100, 100, 300, 100, 100, 100]) {
+    await clock.advance(500)
+    assert.equal(seen.rounds, 0)
+    nodes += more
+    fetch.onProgress({ nodes, bytes: nodes * 1_000 })
+  }
+  await clock.advance(500)
+  assert.ok(seen.rounds > 0)
+})
+
+test('all prefetches together ask for at most 600 blocks', async () => {
+  const { clock, dags, stored, seen, waiting, prefetcher, store } = world()
+  const roots = Array.from({ length: 4 }, () => dags.tree(1_000, 1))
+  waiting.push(...Array.from({ length: 600 }, () => ({ cid: dags.leaf(), mode: 'recursive' }) as const))
+  const fetches = roots.map(root => prefetcher.beside(root, { size: () => null }))
+  await clock.advance(500)
+  for (const root of roots) store(root, 10)
+  for (const fetch of fetches) fetch.onProgress({ nodes: 10, bytes: 10_000 })
+  prefetcher.lookAhead()
+  await clock.advance(10_000)
+
+  assert.equal(stored.size, dags.blocks.size)
+  assert.equal(seen.wantsMax, 600)
+})
+
+test('a prefetch waits for a pin/add that has fallen far behind, and ends with it', async () => {
+  const { clock, dags, stored, seen, begin } = world()
+  const fetch = await begin(dags.tree(100, 2), 10)
+  await clock.advance(10_000)
+  const lead = stored.size
+  assert.ok(lead > 2_000 && lead < 3_000)
+
+  fetch.onProgress({ nodes: 500, bytes: 1 })
+  await clock.advance(50)
+  assert.ok(seen.running > 0)
+  fetch[Symbol.dispose]()
+  await clock.advance(10_000)
+  assert.deepEqual([seen.running, stored.size], [0, lead])
+})
+
+test('a block that is nowhere ends the prefetch after a few rounds, and a denied block is not asked for, nor any below it', async () => {
+  let denied: Cid | undefined
+  const { clock, dags, stored, seen, begin } = world({ isDenied: cid => cid === denied })
+  const [below, lost] = [dags.leaf(), dags.leaf()]
+  denied = dags.node([below])
+  dags.blocks.delete(lost)
+  using _fetch = await begin(dags.node([denied, dags.node([lost, dags.leaf()]), dags.tree(100, 1)]), 4)
+  await clock.advance(5 * roundMs)
+
+  assert.equal(seen.running, 0)
+  assert.deepEqual(
+    [...dags.blocks.keys()].filter(cid => !stored.has(cid)),
+    [below, denied]
+  )
+})
+
+test('nothing is prefetched into a Kubo that is nearly full, or while the budget is used up', async () => {
+  const full = world({ spareBytes: () => 500 * mib })
+  using _intoFull = await full.begin(full.dags.tree(50, 1), 10)
+  full.waiting.push({ cid: full.dags.leaf(), mode: 'recursive' })
+  full.prefetcher.lookAhead()
+  await full.clock.advance(1_000)
+  assert.equal(full.seen.rounds, 0)
+
+  const { clock, dags, stored, begin } = world({ bytesPerSecond: 10_000 })
+  using fetch = await begin(dags.tree(50, 1), 20, 20_000)
+  await clock.advance(2_000)
+  assert.equal(stored.size, 20)
+  fetch.onProgress({ nodes: 21, bytes: 21_000 })
+  await clock.advance(1_000)
+  assert.equal(stored.size, 51)
+})
+
+test('a chain is streamed from the members, and without members Bitswap soon leaves it to pin/add', async () => {
+  for (const [members, blocks] of [
+    [{ isFar: false }, 1_001],
+    [{}, 32]
+  ] as const) {
+    const { clock, dags, stored, begin } = world(members)
+    using _fetch = await begin(dags.chain(1_000), 10)
+    await clock.advance(10_000)
+    assert.equal(stored.size, blocks)
+  }
+})
+
+test('of a known chain below new nodes, about as many blocks are sent as were new', async () => {
+  const { clock, dags, stored, begin } = world({ isFar: true })
+  const known = dags.chain(3_000)
+  const head = dags.chain(300, known)
+  for (const { cid } of dags.below(known)) stored.add(cid)
+  using _fetch = await begin(head, 10)
+  await clock.advance(10_000)
+  assert.equal(stored.size, dags.blocks.size)
+  assert.ok(dags.sentBlocks < 800)
+})
+
+test('a wide DAG below a chain goes on by Bitswap if no member has it', async () => {
+  const members = () => ({ ...({} as MemberBlocks), readBlocks: () => assert.fail('the members cannot be asked') })
+  const { clock, dags, stored, begin } = world({ members })
+  using _fetch = await begin(dags.chain(10, dags.tree(300, 1)), 5)
+  await clock.advance(5_000)
+  assert.equal(stored.size, dags.blocks.size)
+})
+
+test('large blocks are streamed only from far members, from the end, and count as progress', async () => {
+  const near = world({ isFar: false })
+  using _near = await near.begin(near.dags.tree(20, 1), 4, mib)
+  await near.clock.advance(5_000)
+  assert.equal(near.stored.size, 4)
+
+  const { clock, dags, seen, begin } = world({ isFar: true })
+  const leaves = Array.from({ length: 20 }, () => dags.leaf(1_000))
+  const root = dags.node(leaves)
+  using fetch = await begin(root, 4, mib)
+  await clock.advance(300)
+
+  assert.deepEqual(seen.streamed, leaves.slice(3).toReversed())
+  assert.deepEqual(fetch.onProgress({ nodes: 5, bytes: mib + 1_000 }), { nodes: 21, bytes: mib + 17_000 })
+})
+
+test('a stream keeps to the budget', async () => {
+  const { clock, dags, seen, begin } = world({ isFar: true, bytesPerSecond: mib })
+  using _fetch = await begin(dags.tree(40, 1, mib / 2), 4, mib / 2)
+  await clock.advance(10_000)
+  assert.ok(seen.streamed.length > 10 && seen.streamed.length <= 22)
+})
+
+test('a backlog is prefetched with its small DAGs, unless Kubo has it already', async () => {
+  const { clock, dags, stored, seen, waiting, prefetcher } = world()
+  const small = Array.from({ length: 50 }, () => dags.tree(2, 2))
+  const [large, direct] = [dags.tree(17, 1), dags.tree(2, 1)]
+  const pins = [{ cid: direct, mode: 'direct' } as const, ...[large, ...small].map(cid => ({ cid, mode: 'recursive' }) as const)]
+  for (const rounds of [3, 3]) {
+    waiting.push(...pins)
+    prefetcher.lookAhead()
+    await clock.advance(1_000)
+    assert.deepEqual([stored.size, seen.rounds], [50 * 7 + 2, rounds])
+  }
+})
+
+test('a suspension ends the prefetch of a backlog, and a Kubo that refuses it is left alone for a minute', async () => {
+  const { clock, dags, stored, waiting, prefetcher } = world()
+  waiting.push({ cid: dags.leaf(), mode: 'recursive' })
+  prefetcher.lookAhead()
+  await clock.advance(50)
+  prefetcher.interrupt()
+  await clock.advance(1_000)
+  assert.equal(stored.size, 0)
+
+  let calls = 0
+  const refusing = world({ localBlocks: { has: () => Promise.reject(new Error(`refused call ${++calls}`)) } })
+  for (let second = 0; second < 90; second++) {
+    refusing.waiting.push({ cid: dags.leaf(), mode: 'recursive' })
+    refusing.prefetcher.lookAhead()
+    await refusing.clock.advance(1_000)
+  }
+  assert.equal(calls, 4)
+})
+
+test('the queue names each of the next 1,000 waiting pins once, and none while it is suspended', () => {
+  const dags = new Dags()
+  const queue = new Queue({ main: 0, long: 0, stalled: 0, quick: 0 })
+  const cids = Array.from({ length: 1_500 }, () => dags.leaf())
+  for (const cid of cids) queue.add({ cid, lane: 'main', isPriority: false, isAwaited: false, run: async () => {} })
+  const next = () => queue.upcoming({ least: 32, count: 600 })
+  {
+    using _suspension = queue.suspend()
+    assert.deepEqual(next(), [])
+  }
+  assert.deepEqual([next(), next(), next()], [cids.slice(0, 600), cids.slice(600, 1_000), []])
+})

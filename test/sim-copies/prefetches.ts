@@ -1,0 +1,59 @@
+/** The end of some runs, on the repaired cluster: content that is fetched slowly enough to be prefetched, first without faults, then with. */
+import { ClusterError } from '../../src/errors.ts'
+import type { Random } from '../sim/random.ts'
+import { type Block, blocksOf, prefetched } from './content.ts'
+import type { Faults } from './faults.ts'
+import type { Fault } from './plan.ts'
+import type { World } from './world.ts'
+
+const everywhere = { replicationMin: -1, replicationMax: -1 }
+const kinds: readonly Fault[] = [
+  ...['kill peer', 'stop peer', 'cut', 'slow link', 'kill kubo', 'freeze kubo', 'slow kubo', 'unknown errors', 'full disk'],
+  ...['lose block', 'collect by hand', 'collect by hand']
+] as const
+
+export async function runPrefetches(world: World, random: Random, run: { faults: Faults; converge: () => Promise<void> }): Promise<void> {
+  const { log, clock, invariants } = world
+  const members = world.members.filter(({ id }) => log.isMember(id))
+  const source = random.any(members)
+  const peer = source?.peer
+  if (!source || !peer) return
+  world.note(`prefetches from ${source.id}`)
+  const others = world.kubos.filter(kubo => kubo !== source.kubo)
+  const blocksIn = (content: Block) => others.flatMap(kubo => blocksOf(content).filter(block => kubo.canRead(block))).length
+  const pin = (content: Block, mode: 'recursive' | 'direct' = 'recursive') => {
+    source.kubo.add(content, null)
+    return peer.pin(content.cid, { ...everywhere, mode })
+  }
+  const { tree, chain, largeBlocks, backlog } = prefetched
+  try {
+    // The tree's first level has come, and the next is being prefetched.
+    for (const kubo of others) kubo.blockMs = 1_500
+    await pin(tree)
+    await clock.sleep(random.between(7_500, 8_500))
+    await invariants.whileUnpinning(tree.cid, peer.unpin(tree.cid))
+    await clock.sleep(200)
+    const before = blocksIn(tree)
+    await clock.sleep(5_000)
+    if (blocksIn(tree) > before) world.fail('only wanted blocks are fetched', `blocks of ${tree.cid} have come after its unpin`)
+
+    for (const kubo of world.kubos) kubo.blockMs = random.pick([40, 100])
+    source.latencyMs = 150
+    for (const content of [tree, chain, largeBlocks]) await pin(content)
+    await Promise.all(backlog.map((content, at) => pin(content, at % 2 === 0 ? 'direct' : 'recursive')))
+  } catch (error) {
+    if (!(error instanceof ClusterError)) throw error
+    world.note(`failed: prefetches: ${error.message}`)
+  }
+  for (let left = 4; left > 0; left--) {
+    await clock.sleep(random.between(1, 1_500))
+    const [member = source, content = tree] = [random.any([source, ...members]), random.any([tree, chain, largeBlocks])]
+    run.faults.cause(random.any(kinds) ?? 'cut', { member, content, random })
+  }
+  await clock.sleep(random.between(1, 15_000))
+  await run.faults.repair()
+  source.latencyMs = 0
+  await run.converge()
+  const leaf = backlog.flatMap(({ cid, links }) => (log.pins.get(cid)?.mode === 'direct' ? links : [])).find(leaf => blocksIn(leaf) > 0)
+  if (leaf) world.fail('only wanted blocks are fetched', `${leaf.cid} lies below a direct pin`)
+}
