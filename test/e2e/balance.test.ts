@@ -41,6 +41,8 @@ test('three peers at 90 % and an empty one even out, with few moves and no pin b
   for (const cid of sizes.keys()) await client.pin(cid, byHand.includes(cid) ? { userAllocations } : {})
   const hasAll = (pins: ReadonlySet<string>) => [...sizes.keys()].every(cid => pins.has(cid))
   await until('all have all', async () => (await Promise.all([0, 1, 2].map(pinsIn))).every(hasAll), slowMs)
+  const renamed = await client.pin(byHand[0] as Cid, { name: 'renamed' })
+  assert.deepEqual(renamed.metadata, {}, 'the mark stays, but clients do not see it')
   await world.startKubo(3)
   await world.start(3)
   const plan = await until('the new peer takes part', async () => {
@@ -82,7 +84,8 @@ test('three peers at 90 % and an empty one even out, with few moves and no pin b
 
   const asked = world.peer(3).client
   await until('this peer knows', async () => (await asked.balance())?.endedAt != null)
-  assert.equal((await asked.balance())?.state, 'even')
+  const status = await asked.balance()
+  assert.equal(status?.state, 'even', JSON.stringify(status))
   assert.equal(fewest, copies)
   assert.ok((await asked.planBalance()).isEven, 'a second run does not take garbage for use')
   const taken = await pinsIn(3)

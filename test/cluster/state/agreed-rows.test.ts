@@ -68,7 +68,7 @@ for (const seed of [1, 2, 3]) {
       const hash = one(['11', '22', '33']).repeat(32)
       const at = 1_000 + drawn
       const id = Buffer.alloc(16, below(2))
-      switch (below(10)) {
+      switch (below(11)) {
         case 0: {
           const records = [one(cids), one(cids)].map(cid => recordOf({ ...examplePin, cid, name: one(['a', 'c']) }))
           return { type: 'merge', records, existing: one(['keep', 'replace']) }
@@ -95,6 +95,13 @@ for (const seed of [1, 2, 3]) {
         case 8: {
           const change = await single()
           return change.type === 'pin' ? { ...change, quota: { prefix: 'site/', lastPin: below(3) } } : change
+        }
+        case 9: {
+          const revision = (log.pinset.balance?.revision ?? 0) + below(2)
+          const moves = [{ cid: one(cids), from: one(peers), to: one(peers), bytes: at }]
+          const times = { startedAt: at, endedAt: null, movesSince: 0 }
+          const rest = { state: 'running', reason: '', disks: [], cursor: one(cids), hasMoved: true, failed: 0, failedInRow: 0 } as const
+          return { type: 'balance', change: { revision: Math.max(1, revision), moves, ...times, ...rest } }
         }
         default:
           return single()
@@ -141,14 +148,14 @@ for (const seed of [1, 2, 3]) {
     const late = new Pinset({ state: second.state.spare })
     await late.start()
 
-    for (const { hash, count, machines, tokens, admission } of [first.pinset, second.pinset, newcomer, late]) {
+    for (const { hash, count, machines, balance, tokens, admission } of [first.pinset, second.pinset, newcomer, late]) {
       assert.deepEqual([hash, count], [log.pinset.hash, log.pinset.count])
-      assert.deepEqual(machines, log.pinset.machines)
+      assert.deepEqual([machines, balance], [log.pinset.machines, log.pinset.balance])
       assert.deepEqual([...tokens.byName.keys()], [...log.pinset.tokens.byName.keys()])
       assert.deepEqual(new Set(admission.removed.keys()), new Set(log.pinset.admission.removed.keys()))
       assert.deepEqual(new Set(admission.invitations.keys()), new Set(log.pinset.admission.invitations.keys()))
     }
-    assert.ok(kinds.size === 8 && conflicts > 10, `${[...kinds]}, ${conflicts} conflicts`)
+    assert.ok(kinds.size === 9 && conflicts > 10, `${[...kinds]}, ${conflicts} conflicts`)
   })
 }
 

@@ -205,6 +205,22 @@ describe('the dashboard', { skip }, () => {
     await until('it is drained', () => cluster.duties.get(memoryPeers[1]) === 'drained')
   })
 
+  test('a balance starts after its dialog has shown the plan, and is shown until it is stopped', async () => {
+    const { overview, planBalance } = MemoryCluster.prototype
+    cluster.planBalance = () => planBalance.call(cluster, { includesOlder: true })
+    cluster.overview = async () => ({
+      ...(await overview.call(cluster)),
+      ...(cluster.lastBalance?.endedAt === null && { balance: cluster.lastBalance })
+    })
+    await dashboard.goTo('peers')
+    await dashboard.press('Balance disks')
+    await dashboard.see(/copies with .* will move/)
+    await dashboard.press('Start')
+    await dashboard.see('A balance is running.')
+    await dashboard.press('Stop the balance')
+    await until('it is stopped', () => cluster.lastBalance?.state === 'stopped')
+  })
+
   test('a problem is a question, and its button is the answer', async () => {
     const since = Date.now() - 23 * 60_000
     const text = 'peer-2 does not answer peer-0 for 1380 s.'
