@@ -1,6 +1,8 @@
 /** Plain text for people, without colours and for 80 columns: lines, tables, sizes, durations. */
+
 import widthOf from 'string-width'
 import type { Json } from '../src/json/fields.ts'
+import type { Transfer } from '../src/types.ts'
 
 /** Thrown by a command that has printed its own errors. */
 export class Failed extends Error {
@@ -92,6 +94,15 @@ export function roughly(ms: number): string {
   if (seconds < 60) return `${seconds}s`
   if (seconds < 3_600) return `${Math.floor(seconds / 60)}m`
   return seconds < 172_800 ? `${Math.floor(seconds / 3_600)}h` : `${Math.floor(seconds / 86_400)}d`
+}
+
+/** `48.0 MiB/s` and `about 3m left`, as far as they are known. */
+export function estimateTexts({ bytesPerSecond, leftMs }: Pick<Transfer, 'bytesPerSecond' | 'leftMs'>): readonly string[] {
+  const rate = bytesPerSecond === undefined ? [] : [`${sizeOf(Math.round(bytesPerSecond))}/s`]
+  if (leftMs === undefined) return rate
+  // With the hours alone, 119 minutes would read as one hour.
+  const minutes = leftMs >= 3_600_000 && leftMs < 36_000_000 ? ` ${Math.floor(leftMs / 60_000) % 60}m` : ''
+  return [...rate, `about ${roughly(Math.max(1_000, leftMs))}${minutes} left`]
 }
 
 /** `12s ago`, for a time in Unix milliseconds. A time from a clock that runs ahead counts as now. */

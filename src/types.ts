@@ -131,6 +131,24 @@ export interface FetchProgress {
   readonly lastBlock?: number | undefined
   /** Number of providers of the content. Absent until they are looked up, which happens if no blocks arrive. */
   readonly providers?: number | undefined
+  /** The recent rate. Absent in the first seconds, and while no blocks arrive. */
+  readonly bytesPerSecond?: number | undefined
+  /** The estimated time left. Absent without a rate or a size. */
+  readonly leftMs?: number | undefined
+}
+
+/** The progress of fetching many pins. */
+export interface Transfer {
+  /** Pins that are done. */
+  readonly pins: number
+  /** Pins that wait or are being fetched. Absent if their number is not known. */
+  readonly pinsLeft?: number | undefined
+  /** Bytes done, including blocks that Kubo had before. 0 if Kubo does not report them. */
+  readonly bytes: number
+  /** The recent rate. Absent while nothing arrives. */
+  readonly bytesPerSecond?: number | undefined
+  /** The estimated time left. Absent while nothing arrives, and if the rest is unknown. */
+  readonly leftMs?: number | undefined
 }
 
 export interface PinStatus {
@@ -431,6 +449,8 @@ export interface PeerHealth {
   readonly heldBytes?: number
   /** Absent unless something needs its block index, and it answers. */
   readonly blockIndex?: IndexProgress
+  /** Since its queue was last empty. Absent unless it has been fetching for some seconds. */
+  readonly fetching?: Transfer
 }
 
 /** How far a peer has indexed the blocks of its copies. */
@@ -475,6 +495,8 @@ export interface Overview {
   readonly problemDetails?: readonly Problem[]
   /** Information that is not a problem, as sentences. Absent if there is none. */
   readonly notes?: readonly string[]
+  /** Pins that the leader gives to new holders: a repair, a drain or a balance. Absent if there are none, and for a token with a prefix. */
+  readonly moves?: Transfer
   /** Absent if nothing is held, and for a token with a prefix. */
   readonly held?: HeldSpace
   /** Absent for a token with a prefix, and if the peer has a version that does not report it. */

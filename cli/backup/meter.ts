@@ -3,15 +3,14 @@ import { decode } from '@ipld/dag-pb'
 import { blockCid, partsOf } from '../../src/content/blocks/cids.ts'
 import type { Block, FoundBlock, WantedBlock } from '../../src/content/blocks/types.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
+import { estimateAfterMs, timeLeftMs } from '../../src/runtime/estimates.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
-import { roughly, sizeOf } from '../output.ts'
+import { estimateTexts, sizeOf } from '../output.ts'
 
 const dagPb = 0x70
 /** What a pause saves up for a burst, and what may be owed without a wait. */
 const burstMs = 100
-/** An earlier estimate would be a guess. */
-const estimateAfterMs = 3_000
 
 export class Meter {
   blocks = 0
@@ -58,18 +57,13 @@ export class Meter {
   describe(): string {
     const { total, done, startMs } = this.#pins
     const elapsedMs = Math.max(1, this.#clock.monotonicMs() - startMs)
-    const leftMs = elapsedMs < estimateAfterMs ? undefined : this.#leftMs(elapsedMs)
-    const rate = `${sizeOf(Math.round((1_000 * this.bytes) / elapsedMs))}/s`
-    return `${done} of ${total} pins, ${sizeOf(this.bytes)}, ${rate}${leftMs === undefined ? '' : `, about ${roughly(leftMs)} left`}`
-  }
-
-  /** A pin that has not begun is taken to cost as much as the others, which is fair because pins come in the order of their hashes. */
-  #leftMs(elapsedMs: number): number | undefined {
-    const { total, done } = this.#pins
-    const begun = done + this.#open.size
-    if (begun === 0) return undefined
-    const leftBytes = this.#open.values().reduce((sum, { left }) => sum + left, 0)
-    const begunMs = elapsedMs * (1 + leftBytes / Math.max(1, this.bytes))
-    return (begunMs * Math.max(total, begun)) / begun - elapsedMs
+    const bytesPerSecond = (1_000 * this.bytes) / elapsedMs
+    const sized = this.#open.size
+    const missingBytes = this.#open.values().reduce((sum, { left }) => sum + left, 0)
+    const left = { queued: Math.max(0, total - done - sized), sized, missingBytes, unsized: 0 }
+    const pinsPerSecond = this.bytes === 0 ? (1_000 * done) / elapsedMs : undefined
+    const leftMs =
+      elapsedMs < estimateAfterMs ? undefined : timeLeftMs({ pins: done, bytes: this.bytes }, left, { bytesPerSecond, pinsPerSecond })
+    return [`${done} of ${total} pins`, sizeOf(this.bytes), ...estimateTexts({ bytesPerSecond, leftMs })].join(', ')
   }
 }

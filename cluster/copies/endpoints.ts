@@ -18,7 +18,9 @@ export const localStatus = typed<LocalStatus>(
         bytes: z.number().nullable(),
         size: z.number().optional(),
         lastBlock: z.number().optional(),
-        providers: z.number().optional()
+        providers: z.number().optional(),
+        bytesPerSecond: z.number().optional(),
+        leftMs: z.number().optional()
       })
       .nullable(),
     nextAttempt: z.number().optional()

@@ -1,5 +1,5 @@
 /** The state of the cluster for an administrator: every peer, the pins by status, and the problems. */
-import type { Overview, PeerHealth, PeerId, Problem, Role, Status } from '../../src/types.ts'
+import type { Overview, PeerHealth, PeerId, Problem, Role, Status, Transfer } from '../../src/types.ts'
 import type { ConsensusStatus } from '../consensus/consensus.ts'
 import { indexNotes } from './block-index.ts'
 import { etcdNotes } from './etcd-problems.ts'
@@ -7,6 +7,7 @@ import { undialableNotes } from './findability-problems.ts'
 import { heldNotes, heldSpace } from './held-space.ts'
 import type { DetectedProblem } from './problem.ts'
 import { type Observed, problemsOf } from './problems.ts'
+import type { Report } from './report.ts'
 
 /** @param dated adds the id and the start time to a problem */
 export function overview(observed: Observed, dated?: (problem: DetectedProblem) => Problem): Overview {
@@ -25,6 +26,7 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
     ...indexNotes(peers)
   ]
   const { heldPins = 0 } = observed
+  const moves = restoringOf(observed, consensus)?.moves
   return {
     clusterId: consensus.clusterId,
     answeredBy: self,
@@ -38,6 +40,7 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
     problems: problems.map(({ sentences }) => sentences),
     ...(dated && { problemDetails: problems.map(dated) }),
     ...(notes.length > 0 && { notes }),
+    ...(moves && { moves }),
     ...(observed.backup && { backup: observed.backup.status }),
     ...(balance && { balance }),
     ...(heldPins > 0 && { held: heldSpace(heldPins, peers, reportOf) })
@@ -49,7 +52,8 @@ export function problems(observed: Observed): readonly DetectedProblem[] {
   return problemsOf(observed, peersOf(observed, observed.status()))
 }
 
-function peersOf({ self, isConnected, known, dutyOf }: Observed, consensus: ConsensusStatus): readonly PeerHealth[] {
+function peersOf(observed: Observed, consensus: ConsensusStatus): readonly PeerHealth[] {
+  const { self, isConnected, known, dutyOf } = observed
   const voters = new Set(consensus.voters)
   return consensus.members.map(({ id, name }): PeerHealth => {
     const isVoter = voters.has(id)
@@ -57,6 +61,7 @@ function peersOf({ self, isConnected, known, dutyOf }: Observed, consensus: Cons
     const isReached = id === self || isConnected(id)
     const counts = last?.report.counts
     const index = isReached ? last?.report.blockIndex : undefined
+    const fetching = isReached ? last?.report.fetching : undefined
     return {
       id,
       name: name || id,
@@ -74,12 +79,25 @@ function peersOf({ self, isConnected, known, dutyOf }: Observed, consensus: Cons
       pinned: counts?.pinned ?? 0,
       ...(isReached && last?.report.held && { heldBytes: last.report.held.bytes }),
       ...(index && { blockIndex: { isCurrent: index.isCurrent, indexed: index.indexed, waiting: index.waiting, blocks: index.blocks } }),
+      ...(fetching && { fetching: withMoves(fetching, restoringOf(observed, consensus)) }),
       kuboError: isReached ? (last?.report.kuboError ?? '') : '',
       inspectionAgeMs: isReached ? (last?.report.inspectionAgeMs ?? null) : null,
       recordsAgeMs: isReached && last?.report.recordsAgeMs != null ? Math.round(last.report.recordsAgeMs + last.ageMs) : null,
       silentMs: id === self ? 0 : Math.round(last?.ageMs ?? 0)
     }
   })
+}
+
+function restoringOf({ self, isConnected, known }: Observed, { leader }: ConsensusStatus): Report['restoring'] {
+  return leader !== null && (leader === self || isConnected(leader)) ? known(leader)?.report.restoring : undefined
+}
+
+/** While the leader hands out pins a few at a time, the queue of a peer does not show what is left for it. */
+function withMoves(own: Transfer, restoring: Report['restoring']): Transfer {
+  if (!restoring?.moves && !restoring?.running) return own
+  const { pinsLeft: _, leftMs, ...done } = own
+  const movesMs = restoring.moves?.leftMs
+  return movesMs === undefined || own.bytesPerSecond === undefined ? done : { ...done, leftMs: Math.max(leftMs ?? 0, movesMs) }
 }
 
 function roleOf(

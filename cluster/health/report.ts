@@ -24,6 +24,15 @@ export const indexSection = z.object({
   error: z.string()
 })
 
+/** See `Transfer`. */
+const transfer = z.object({
+  pins: z.number(),
+  pinsLeft: z.number().optional(),
+  bytes: z.number(),
+  bytesPerSecond: z.number().optional(),
+  leftMs: z.number().optional()
+})
+
 /** How many names, and the first few. */
 const someNames = { count: z.number(), named: z.array(z.string()) }
 
@@ -104,6 +113,8 @@ const shape = z.object({
     })
     .optional(),
   counts: z.object({ queued: z.number(), pinning: z.number(), failed: z.number(), unpinning: z.number(), pinned: z.number() }),
+  /** What it has fetched since its queue was last empty. Absent unless that is some seconds ago. */
+  fetching: transfer.optional(),
   /** Its `flotilla.unpin_delay`. Absent if that is 0. */
   unpinDelayMs: z.number().optional(),
   /** The copies that its Kubo keeps only for the trash, their size, and how many have no known size. */
@@ -143,6 +154,8 @@ const shape = z.object({
       moved: z.number(),
       /** Pins among these whose new holders are still fetching. */
       running: z.number(),
+      /** The progress of all moves. Absent unless they have gone on for some seconds. */
+      moves: transfer.optional(),
       /** Pins that should get new holders, but that no other peer can take: their number, and the first few. */
       stuck: z.object({ count: z.number(), named: z.array(z.string()) }).optional()
     })

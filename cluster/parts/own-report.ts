@@ -58,7 +58,7 @@ export function ownReport(
   const removals = massRemovals.reportSection
   const blockIndex = blocks.index.reportSection
   const stray = strayError()
-  const { kuboGoneMs } = tracker
+  const { kuboGoneMs, fetching } = tracker
   const counted = agreed.isLeader() ? shortPins.own : undefined
   const restoring = repinner.reportSection
   const { pinning, queued, failed, unpinning, pinned, held } = tracker.counts()
@@ -92,6 +92,7 @@ export function ownReport(
     ...(notices && { notices: notices.reportSection }),
     ...(counted !== undefined && { shortage: counted }),
     counts: { pinning, queued, failed, unpinning, pinned },
+    ...(fetching && { fetching }),
     ...(unpinDelayMs > 0 && { unpinDelayMs }),
     ...(held && { held }),
     ...(lost.reportSection && { lost: lost.reportSection }),

@@ -109,8 +109,8 @@ export function buildUpkeep(core: Core, { peers, pins, copies }: { peers: PeersP
   const { view, repositories } = copies
   const shared = { pinset, pins, candidates, isLeader, emit, clock, log }
   const moving = { ...shared, view, nowMs, nameOf: (peer: PeerId) => nameOf(roster.peers, peer) }
-  const repinner = new Repinner({ ...moving, awayMs: peer => absences.of(peer) }, settings.restoring)
   const record = new BalanceRecord({ ...moving, consensus, features })
+  const repinner = new Repinner({ ...moving, awayMs: peer => absences.of(peer), balanceBytes: () => record.bytesLeft }, settings.restoring)
   const marks = new Marks({ store, features, isReady: () => consensus.isReady, nowMs, clock })
   const holders = { rpc: network, members: () => roster.peers }
   const ownReport = () => ({ kuboDiskBytes: ipfs.informer.scarceDiskBytes ?? undefined, marksSince: marks.since })

@@ -1,27 +1,38 @@
 /** The status of a pin on this peer: from its operation or, if there is none, from its record. */
+import { type Rate, rounded } from '../../src/runtime/estimates.ts'
 import type { FetchProgress } from '../../src/types.ts'
 import { type Operation, stallMs, statusOf } from './operation.ts'
 import { type CopyRecord, isHeldCopy } from './records.ts'
 import type { LocalStatus, Wanted } from './tracker-api.ts'
 
 /** @param nowMs on the monotonic clock @param kuboError why a queued operation waits, if Kubo does not answer */
-export function statusFromOperation(operation: Operation, nowMs: number, kuboError = ''): LocalStatus {
+export function statusFromOperation(operation: Operation, nowMs: number, kuboError = '', rate?: Rate): LocalStatus {
   const { attempts, isPriority, timestamp, nextAttempt } = operation
   const status = statusOf(operation)
   const failures = [operation.damage, operation.error].filter(text => text !== '').join('; ')
   const error = failures || (status === 'pin_queued' || status === 'unpin_queued' ? kuboError : stallReason(operation, nowMs))
-  const shown = { status, error, attemptCount: attempts, priorityPin: isPriority, timestamp, progress: progressOf(operation) } as const
+  const shown = {
+    status,
+    error,
+    attemptCount: attempts,
+    priorityPin: isPriority,
+    timestamp,
+    progress: progressOf(operation, nowMs, rate)
+  } as const
   return operation.error === '' || operation.state.name === 'cancelled' ? shown : { ...shown, nextAttempt }
 }
 
-function progressOf({ progress, size, lastBlock, providers, state }: Operation): FetchProgress | null {
+function progressOf({ progress, size, lastBlock, providers, state }: Operation, nowMs: number, rate?: Rate): FetchProgress | null {
   if (state.name !== 'pinning' || (progress === null && providers === undefined)) return progress
+  const bytesPerSecond = nowMs - state.progressMs < stallMs ? rate?.perSecond(nowMs) : undefined
+  const missingBytes = Math.max(0, (size ?? 0) - (progress?.bytes ?? 0))
   return {
     nodes: progress?.nodes ?? 0,
     bytes: progress?.bytes ?? null,
     ...(size != null && { size }),
     ...(lastBlock > 0 && { lastBlock }),
-    ...(providers !== undefined && { providers })
+    ...(providers !== undefined && { providers }),
+    ...rounded({ bytesPerSecond, leftMs: bytesPerSecond && (1_000 * missingBytes) / bytesPerSecond })
   }
 }
 

@@ -115,6 +115,7 @@ export class Reconciler {
   #droppedDuringSweep = { pins: 0, unpins: 0 }
   #isSweepRequested = false
   #hasSwept = false
+  #isCounting = false
   #comparedMs = Number.NEGATIVE_INFINITY
   #spotCursor: Uint8Array | undefined
 
@@ -131,6 +132,11 @@ export class Reconciler {
   /** When the last complete comparison with all of Kubo's pins began, on the monotonic clock. */
   get comparedMs(): number {
     return this.#comparedMs
+  }
+
+  /** Whether a sweep has found the first missing pins, and has not counted them all yet. */
+  get isCounting(): boolean {
+    return this.#isCounting
   }
 
   /** Whether there may be pins or unpins that are not in memory. */
@@ -324,11 +330,13 @@ export class Reconciler {
       await this.#correct(findings)
       for (const { cid, difference } of findings) {
         if (difference === undefined || isOwned(cid)) continue
+        if (difference === 'pins' && this.backlog.pins === 0) this.#isCounting = true
         if (difference !== 'failures' && hasCapacity()) await this.reconcile(cid)
         else counted[difference]++
       }
     }
     this.#hasSwept = true
+    this.#isCounting = false
     this.#refillCursor = null
     this.#isBehind = this.#needsAnotherPass || counted.pins + counted.unpins > 0
     this.backlog.pins = counted.pins + this.#droppedDuringSweep.pins

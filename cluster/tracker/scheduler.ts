@@ -5,10 +5,11 @@
  */
 import { isFault, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
+import { Rate, TransferMeter } from '../../src/runtime/estimates.ts'
 import type { Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
-import type { Cid, FetchProgress } from '../../src/types.ts'
+import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
 import { jittered, retryMinMs } from '../kubo/retries.ts'
 import { Watchers } from '../state/watchers.ts'
 import type { Attempt, Executor, Waiter } from './executor.ts'
@@ -23,7 +24,7 @@ export interface SchedulerParts {
   readonly executor: Executor
   readonly monitor: FetchMonitor
   /** Counts what does not fit into memory, and finds it again later. */
-  readonly backlog: Pick<Reconciler, 'drop' | 'onEvicted' | 'wake' | 'review'>
+  readonly backlog: Pick<Reconciler, 'drop' | 'onEvicted' | 'wake' | 'review' | 'backlog' | 'isCounting'>
   readonly tasks: Tasks
   readonly onUnreachable: (reason: string) => void
   readonly emit?: (topic: string, text: string) => void
@@ -44,6 +45,7 @@ export interface SchedulerSettings {
 
 /** The most entries in each cache of CIDs. A deferred unpin that does not fit is found by the next sweep. */
 const cacheMax = 1_000
+const noRate = new Rate(20_000)
 
 export class Scheduler {
   readonly #parts: SchedulerParts
@@ -62,6 +64,10 @@ export class Scheduler {
   /** Called with each CID whose status or progress has changed. They must not throw. */
   readonly listeners = new Set<(cid: Cid) => void>()
   readonly #counts = { pin_queued: 0, pinning: 0, pin_error: 0, unpin_queued: 0, unpinning: 0, unpin_error: 0 }
+  /** Of the bytes of each running fetch. */
+  readonly #rates = new Map<Cid, Rate>()
+  /** Since the first of the pins that wait or run was queued. */
+  #meter: TransferMeter | undefined
 
   constructor(parts: SchedulerParts, settings: SchedulerSettings) {
     this.#parts = parts
@@ -73,9 +79,29 @@ export class Scheduler {
     return this.#operations
   }
 
+  get rates(): ReadonlyMap<Cid, Rate> {
+    return this.#rates
+  }
+
   get counts(): { readonly queued: number; readonly pinning: number; readonly failed: number; readonly unpinning: number } {
     const { pin_queued, pinning, pin_error, unpin_queued, unpinning, unpin_error } = this.#counts
     return { queued: pin_queued, pinning, failed: pin_error + unpin_error, unpinning: unpin_queued + unpinning }
+  }
+
+  /** See `KuboTracker.fetching`. */
+  get fetching(): Transfer | undefined {
+    if (this.#pinsLeft === 0) return undefined
+    const { monitor, backlog } = this.#parts
+    const { pinning } = this.#counts
+    const { sized, missingBytes } = monitor.sized
+    return this.#meter?.read(
+      backlog.isCounting ? undefined : { queued: this.#pinsLeft - pinning, sized, missingBytes, unsized: pinning - sized }
+    )
+  }
+
+  /** Counts the bytes of pins that report no progress of their own. */
+  addBytes(bytes: number): void {
+    this.#meter?.add({ bytes })
   }
 
   /** Whether the reconciler may add operations. Half of the memory is reserved for new pins, so that they do not wait behind a backlog. */
@@ -136,6 +162,7 @@ export class Scheduler {
     if (after === before) return after
     if (before) this.#counts[statusOf(before)]--
     if (after) this.#counts[statusOf(after)]++
+    this.#measure(cid, event, before, after)
     if (after) this.#update(before, after)
     else if (before) this.#remove(before)
     return after
@@ -158,6 +185,21 @@ export class Scheduler {
   stop(): Promise<void> {
     for (const abort of this.#aborts.values()) abort.abort(new Error('this peer stops'))
     return this.#parts.queue.stop()
+  }
+
+  get #pinsLeft(): number {
+    return this.#counts.pin_queued + this.#counts.pinning + this.#parts.backlog.backlog.pins
+  }
+
+  #measure(cid: Cid, { type }: OperationEvent, before: Operation | undefined, after: Operation | undefined): void {
+    if (after?.state.name !== 'pinning') this.#rates.delete(cid)
+    // Kubo first reads the blocks of earlier attempts, at the speed of its disk.
+    else if (type === 'progress' && after.progress?.bytes === after.maxBytes)
+      this.#rates.set(cid, (this.#rates.get(cid) ?? noRate).after(after.state.progressMs, after.maxBytes))
+    if (this.#pinsLeft === 0) this.#meter = undefined
+    else if (this.#meter === undefined) this.#meter = new TransferMeter(this.#parts.clock)
+    else if (type === 'succeeded' && before?.pin) this.#meter.add({ pins: 1 })
+    else if (type === 'progress' && before && after && after.maxBytes > before.maxBytes) this.addBytes(after.maxBytes - before.maxBytes)
   }
 
   /** A pin that a client waits for always fits, because the number of clients is limited. */

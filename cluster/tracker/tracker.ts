@@ -6,7 +6,7 @@ import { isFault, messageOf } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import type { Cid, FetchProgress } from '../../src/types.ts'
+import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
 import { type KuboPin, nameInKubo } from '../kubo/kubo-pin.ts'
 import { PinNames } from '../kubo/pin-names.ts'
@@ -131,8 +131,9 @@ export class KuboTracker implements Tracker {
         spareBytes: () => monitor.spareBytes,
         upcoming: options => queue.upcoming(options).flatMap(cid => this.#scheduler.operations.get(cid)?.pin ?? [])
       })
+    const onBatchBytes = (bytes: number) => this.#scheduler.addBytes(bytes)
     const executor = new Executor(
-      { ...parts, records, prefetcher, names, queue, isSpare, isHeld, sizeOf, onReadmitted: () => reconciler.onReadmitted() },
+      { ...parts, onBatchBytes, records, prefetcher, names, queue, isSpare, isHeld, sizeOf, onReadmitted: () => reconciler.onReadmitted() },
       settings
     )
     this.#prefetcher = prefetcher
@@ -161,6 +162,11 @@ export class KuboTracker implements Tracker {
 
   get missingBytes(): number {
     return this.#monitor.missingBytes
+  }
+
+  /** What has arrived since no pin was last waiting, and how long the rest takes. `undefined` unless that is some seconds ago. */
+  get fetching(): Transfer | undefined {
+    return this.#scheduler.fetching
   }
 
   get isPartial(): boolean {
@@ -327,7 +333,7 @@ export class KuboTracker implements Tracker {
     // An operation may have started while the record was read.
     const operation = this.#scheduler.operations.get(cid)
     const { kuboError } = this
-    if (operation) return statusFromOperation(operation, clock.monotonicMs(), kuboError)
+    if (operation) return statusFromOperation(operation, clock.monotonicMs(), kuboError, this.#scheduler.rates.get(cid))
     const isBehind = this.#reconciler.isBehind || (wanted === null && this.#scheduler.isDeferred(cid))
     return statusFromRecord(record, wanted, { isBehind, wallMs: clock.wallMs(), fetched: this.progressOf(cid), kuboError })
   }
@@ -356,7 +362,8 @@ export class KuboTracker implements Tracker {
 
   *operations(): Iterable<readonly [Cid, LocalStatus]> {
     const nowMs = this.#parts.clock.monotonicMs()
-    for (const [cid, operation] of this.#scheduler.operations) yield [cid, statusFromOperation(operation, nowMs)]
+    for (const [cid, operation] of this.#scheduler.operations)
+      yield [cid, statusFromOperation(operation, nowMs, '', this.#scheduler.rates.get(cid))]
   }
 
   async recover({ cid, hasMissedChanges = false }: { cid?: Cid; hasMissedChanges?: boolean } = {}): Promise<number> {

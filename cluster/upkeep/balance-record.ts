@@ -37,6 +37,12 @@ export class BalanceRecord {
     return { state, text: textOf(row, moved), startedAt, endedAt, ...moved, failed, peers: disks.map(disk => this.described(disk)) }
   }
 
+  /** The surplus that has not moved yet. `undefined` unless a balance is running. */
+  get bytesLeft(): number | undefined {
+    const { row } = this
+    return row?.state === 'running' && row.reason === '' ? Math.max(0, surplusOf(row.disks) - totalsOf(row.disks).bytes) : undefined
+  }
+
   described(disk: Disk): BalancedPeer {
     const { peer, capacityBytes, usedBytes, movedBytes, movedCopies } = disk
     return {

@@ -7,6 +7,7 @@
  */
 
 import { ClusterError, messageOf } from '../../src/errors.ts'
+import type { TransferMeter } from '../../src/runtime/estimates.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { formatDuration } from '../../src/text/codec.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
@@ -19,6 +20,7 @@ import { PinSearch, type PinSearchParts } from '../pins/pin-search.ts'
 import type { Cause, Pins } from '../pins/pins.ts'
 import { type Candidate, canTake, relocate } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
+import { MoveProgress } from './move-progress.ts'
 import type { UpkeepParts } from './upkeep.ts'
 
 export interface RepinnerParts extends Omit<UpkeepParts, 'pins'> {
@@ -28,6 +30,8 @@ export interface RepinnerParts extends Omit<UpkeepParts, 'pins'> {
   /** How long a member has been away. 0 if it is there. */
   readonly awayMs: (peer: PeerId) => number
   readonly nameOf: (peer: PeerId) => string
+  /** What a running balance still has to move. */
+  readonly balanceBytes?: () => number | undefined
 }
 
 export interface RepinnerSettings {
@@ -66,6 +70,7 @@ const stalledMs = 15_000
 export class Repinner {
   readonly #parts: RepinnerParts
   readonly #settings: RepinnerSettings
+  readonly #progress: MoveProgress
   readonly #running = new Set<Promise<void>>()
   /** The members at the last check. Empty while this peer does not lead. */
   #candidates: readonly Candidate[] = []
@@ -87,6 +92,7 @@ export class Repinner {
   constructor(parts: RepinnerParts, settings: RepinnerSettings) {
     this.#parts = parts
     this.#settings = settings
+    this.#progress = new MoveProgress(parts)
   }
 
   /** `undefined` while this peer does not lead. */
@@ -95,7 +101,8 @@ export class Repinner {
     const lost = this.#candidates.filter(({ isLost }) => isLost).map(({ id }) => id)
     const { summary } = this.#stuck
     const stuck = this.#isDegraded && summary.count > 0 ? { stuck: summary } : {}
-    return { delayMs: this.#settings.delayMs, lost, moved: this.#moved, running: this.#running.size, ...stuck }
+    const moves = this.#progress.read(this.#parts.balanceBytes?.())
+    return { delayMs: this.#settings.delayMs, lost, moved: this.#moved, running: this.#running.size, ...stuck, ...(moves && { moves }) }
   }
 
   /** Whether pins of a lost or drained member are getting new holders, or are about to. */
@@ -119,6 +126,7 @@ export class Repinner {
         const startedMs = clock.monotonicMs()
         const found = this.#membersKey === '' ? undefined : await search.next()
         const tookMs = clock.monotonicMs() - startedMs
+        if (found === undefined && this.#running.size === 0) this.#progress.dropCount()
         if (found === undefined && this.#membersKey !== '' && this.#stage !== 'all') {
           if (this.#stage === 'without source') this.#stuck = this.#stuckSoFar
           this.#stuckSoFar = new PinTally()
@@ -128,6 +136,7 @@ export class Repinner {
         await clock.sleep(found === undefined ? idleMs : tookMs * (1 / dutyCycle - 1), { signal: stop })
       }
     } finally {
+      this.#progress.dropCount()
       await Promise.all(this.#running)
     }
   }
@@ -218,6 +227,7 @@ export class Repinner {
         const cause = before === undefined ? null : this.#causeOf(before)
         if (before === undefined || cause === null || (await pins.relocate([cid], { cause, signal })) === 0) continue
         this.#moved++
+        this.#progress.onMoved(cid, { key: `${this.#stage} ${this.#membersKey}`, matches: pin => this.#causeOf(pin) !== null })
         const reason = this.#reasonOf(before, cause)
         const batch = moved.get(reason) ?? []
         moved.set(reason, [...batch, cid])
@@ -267,11 +277,18 @@ export class Repinner {
   /** Counts the pin as in flight until the new holders have it, or have failed. Resolves then, and never rejects. */
   trackFetch(pin: Pin, before: Pin, { signal }: Abortable): Promise<void> {
     const added = pin.allocations.filter(id => !before.allocations.includes(id))
-    const running = Promise.all(added.map(peer => this.#fetched(peer, pin, { signal })))
-      .then(bytes => this.#throttle(bytes.reduce((sum, more) => sum + more, 0)))
+    const meter = this.#progress.begin()
+    const running = Promise.all(added.map(peer => this.#fetched(peer, pin, { meter, signal })))
+      .then(copies => {
+        if (copies.every(({ isPinned }) => isPinned)) meter.add({ pins: 1 })
+        this.#throttle(copies.reduce((sum, { bytes }) => sum + bytes, 0))
+      })
       // This fails only if `signal` aborts.
       .catch(() => {})
-      .finally(() => this.#running.delete(running))
+      .finally(() => {
+        this.#running.delete(running)
+        this.#progress.end(this.#throttledUntilMs)
+      })
     this.#running.add(running)
     return running
   }
@@ -283,21 +300,27 @@ export class Repinner {
   }
 
   /** @returns how many bytes `peer` has fetched for the pin, as far as its Kubo says */
-  async #fetched(peer: PeerId, pin: Pin, { signal }: Abortable): Promise<number> {
+  async #fetched(
+    peer: PeerId,
+    pin: Pin,
+    { meter, signal }: { readonly meter: TransferMeter } & Abortable
+  ): Promise<{ readonly bytes: number; readonly isPinned: boolean }> {
     const { view, clock, pinset } = this.#parts
     let known = notStarted
     let progressMs = clock.monotonicMs()
     let bytes = 0
     for (;;) {
       const copy = await view.copy(peer, pin, { known, waitMs, signal })
-      bytes = copy.progress?.bytes ?? bytes
-      if (copy.status !== 'pinning' && copy.status !== 'pin_queued') return bytes
+      const added = (copy.progress?.bytes ?? 0) - bytes
+      if (added > 0) meter.add({ bytes: added })
+      bytes += Math.max(0, added)
+      if (copy.status !== 'pinning' && copy.status !== 'pin_queued') return { bytes, isPinned: copy.status === 'pinned' }
       const now = fingerprint(copy)
       const nowMs = clock.monotonicMs()
       // A pin that is still queued on the new holder does not count as stalled.
       if (now !== known || copy.status === 'pin_queued') progressMs = nowMs
       known = now
-      if (nowMs - progressMs >= stalledMs || (await pinset.get(pin.cid))?.version !== pin.version) return bytes
+      if (nowMs - progressMs >= stalledMs || (await pinset.get(pin.cid))?.version !== pin.version) return { bytes, isPinned: false }
     }
   }
 }

@@ -1,5 +1,6 @@
 /** The state of the whole cluster as JSON. ipfs-cluster does not have it. */
-import { type HeldSpace, type IndexProgress, machineDuties, type Overview, type PeerHealth, statuses } from '../types.ts'
+
+import { type HeldSpace, type IndexProgress, machineDuties, type Overview, type PeerHealth, statuses, type Transfer } from '../types.ts'
 import { balanceStatusJson } from './balance.ts'
 import { field, object, optional } from './fields.ts'
 import { problemJson } from './problems.ts'
@@ -11,6 +12,14 @@ const indexProgressJson = object<IndexProgress>({
   indexed: field('indexed', count),
   waiting: field('waiting', count),
   blocks: field('blocks', count)
+})
+
+export const transferJson = object<Transfer>({
+  pins: field('pins', count),
+  pinsLeft: optional('pins_left', count),
+  bytes: field('bytes', number),
+  bytesPerSecond: optional('bytes_per_second', number),
+  leftMs: optional('left_ms', number)
 })
 
 export const peerHealthJson = object<PeerHealth>({
@@ -34,6 +43,7 @@ export const peerHealthJson = object<PeerHealth>({
   tags: optional('tags', textMap),
   heldBytes: optional('held_bytes', number),
   blockIndex: optional('block_index', indexProgressJson),
+  fetching: optional('fetching', transferJson),
   hasHiddenCounts: optional('counts_hidden', flag)
 })
 
@@ -58,6 +68,7 @@ export const overviewJson = object<Overview>({
   problems: field('problems', texts),
   problemDetails: optional('problem_details', list(problemJson)),
   notes: optional('notes', texts),
+  moves: optional('moves', transferJson),
   held: optional('held', heldSpaceJson),
   backup: optional('backup', backupStatusJson),
   balance: optional('balance', balanceStatusJson)

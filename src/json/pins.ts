@@ -85,7 +85,9 @@ export const fetchProgressJson = object<FetchProgress>({
   bytes: field('bytes', nullable(count)),
   size: optional('size', count),
   lastBlock: optional('last_block', timeOrZero),
-  providers: optional('providers', count)
+  providers: optional('providers', count),
+  bytesPerSecond: optional('bytes_per_second', count),
+  leftMs: optional('left_ms', count)
 })
 
 export const peerStatusJson = {

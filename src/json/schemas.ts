@@ -24,7 +24,7 @@ import { importProgressJson } from './import.ts'
 import { invitationJson, newInvitationJson } from './invitations.ts'
 import { alertJson, eventJson, graphJson, metricJson } from './monitoring.ts'
 import { nameJson, nameProgressJson, nameVersionJson, trackingJson } from './names.ts'
-import { heldSpaceJson, overviewJson, peerHealthJson } from './overview.ts'
+import { heldSpaceJson, overviewJson, peerHealthJson, transferJson } from './overview.ts'
 import { kuboJson, peerInfoJson, versionJson } from './peers.ts'
 import { pinsPageJson, pinWithCopiesJson } from './pin-query.ts'
 import { fetchProgressJson, peerStatusJson, pinJson, pinProgressJson, pinStatusJson } from './pins.ts'
@@ -112,7 +112,9 @@ component(fetchProgressJson, 'FetchProgress', 'What a Kubo has fetched of a pin.
   bytes: '`null` if Kubo does not report it',
   size: 'bytes of the whole content, if that is known',
   last_block: 'when the last block arrived',
-  providers: 'number of nodes that have the content; they are searched if no block arrives'
+  providers: 'number of nodes that have the content; they are searched if no block arrives',
+  bytes_per_second: 'the recent rate; absent in the first seconds, and while no blocks arrive',
+  left_ms: 'the estimated time left; absent without a rate or a size'
 })
 component(peerStatusJson, 'Copy', 'The status of a pin on one peer.', {
   ipfs_peer_id: 'the id of the Kubo',
@@ -365,6 +367,13 @@ component(outsideCopiesJson, 'OutsideCopies', 'Copies of a pin that followers ho
   copies: 'followers that hold it, and have recently passed a random block check',
   reported: 'when the latest report of a follower came; empty: none came since the answering peer started'
 })
+component(transferJson, 'Transfer', 'The progress of fetching many pins.', {
+  pins: 'pins that are done',
+  pins_left: 'pins that wait or are being fetched; absent if their number is not known',
+  bytes: 'bytes done, including blocks that Kubo had before',
+  bytes_per_second: 'the recent rate; absent while nothing arrives',
+  left_ms: 'the estimated time left; absent while nothing arrives, and if the rest is unknown'
+})
 component(peerHealthJson, 'PeerHealth')
 describeFields(peerHealthJson, {
   lag_entries: 'agreed changes that the peer has not applied yet',
@@ -374,6 +383,7 @@ describeFields(peerHealthJson, {
   records_age_ms: 'time since its records were compared with its Kubo',
   counts_hidden: 'set for a token with a prefix: `queued`, `pinning`, `failed` and `pinned` are then 0, and mean nothing',
   silent_ms: 'time since its last message',
+  fetching: 'since its queue was last empty; absent unless it has been fetching for some seconds',
   held_bytes: 'the size of the content of removed pins that its Kubo keeps'
 })
 component(heldSpaceJson, 'HeldSpace', 'Content of removed pins that the Kubos keep for `flotilla.unpin_delay`.', {
@@ -419,6 +429,7 @@ component(restoredItemJson, 'RestoredItem', 'What became of one item of a saved 
 component(overviewJson, 'Overview', 'The state of the whole cluster.', {
   pins: 'number of agreed pins',
   copies: 'number of copies in each status',
+  moves: 'pins that get new holders in a repair, a drain or a balance',
   problems: 'what is wrong, in sentences, the worst first; empty if nothing is',
   problem_details: 'the same problems as data, in the same order',
   notes: 'what is worth knowing but no problem, in sentences'

@@ -70,7 +70,7 @@ export class FakeKubo implements AsyncDisposable {
   /** Called before the answer to `dag/stat`. */
   onWalked: (() => Promise<void> | void) | undefined
   /** Time between two lines of a fault. */
-  protected readonly lineIntervalMs: number = 5
+  lineIntervalMs = 5
   #server: Server | undefined
   #sockets = new Set<Socket>()
   #port = 0

@@ -6,7 +6,7 @@ import { FakeKubo } from './fake-kubo.ts'
 
 export class VirtualKubo extends FakeKubo {
   /** As a real Kubo, which reports progress twice a second. */
-  protected override readonly lineIntervalMs = 500
+  override lineIntervalMs = 500
   readonly #open = new Set<Reply>()
   #isUp = true
 

@@ -17,6 +17,7 @@ import { graphCommand } from './graph.ts'
 import { describeHeld } from './held.ts'
 import { alertsCommand, metricsCommand } from './metrics.ts'
 import { restrictedView } from './restricted-view.ts'
+import { describeTransfers } from './transfers.ts'
 
 export const healthCommand = command({
   builder: parser =>
@@ -45,7 +46,10 @@ export const healthCommand = command({
     const overview = own?.overview ?? first
     const { problems, problemDetails = [] } = overview
     const isIncomplete = own !== undefined && !own.isComplete
+    // A healthy cluster that is busy is no reason for cron to send a mail.
+    const showsTransfers = options.json || process.stderr.isTTY || problems.length > 0
     const notes = [
+      ...(showsTransfers ? describeTransfers(overview) : []),
       ...(overview.notes ?? []),
       ...(overview.held ? [describeHeld(overview.held)] : []),
       ...(isIncomplete ? [own.summary] : [])

@@ -14,6 +14,7 @@ import { connect } from '../../connection.ts'
 import { memberNamed } from '../../members.ts'
 import { parseValidity } from '../../option-values.ts'
 import { momentOf, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
+import { transferText } from '../health/transfers.ts'
 import { balanceCommand } from './balance.ts'
 import { dutyCommands, planCommand } from './duty.ts'
 import { describePeer } from './id.ts'
@@ -23,9 +24,12 @@ const listCommand = command({
   describe: 'List the members; those that do not answer come last',
   async handler(options) {
     await using client = connect(options)
+    // The list does not depend on these figures.
+    const overview = options.json ? undefined : await client.overview().catch(() => undefined)
     for await (const info of client.peers()) {
+      const fetching = overview?.peers.find(({ id }) => id === info.id)?.fetching
       if (options.json) printJson(peerInfoJson.write(info))
-      else printLines(describePeer(info))
+      else printLines([...describePeer(info), ...(fetching ? [`  fetching: ${transferText(fetching)}`] : [])])
     }
   }
 })

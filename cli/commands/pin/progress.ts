@@ -1,25 +1,31 @@
 /** Describes the progress of copies as text. */
 import type { CopyProgress, FetchProgress } from '../../../src/types.ts'
-import { counted, roughly, sizeOf } from '../../output.ts'
+import { counted, estimateTexts, roughly, sizeOf } from '../../output.ts'
 
 const barWidth = 20
 /** Shortest pause between blocks that is mentioned, because blocks arrive in bursts. */
 const pauseMs = 5_000
 
-/** `1.2 GiB of 4.0 GiB (30 %), 4711 blocks, last one 12s ago` */
-export function fetchedText({ nodes, bytes, size, lastBlock, providers }: FetchProgress, nowMs = Date.now()): string {
+/** `1.2 GiB of 4.0 GiB (30 %), 48.0 MiB/s, about 59s left, 4711 blocks` */
+export function fetchedText(progress: FetchProgress, nowMs = Date.now()): string {
+  const { nodes, bytes, size, lastBlock, providers } = progress
   const share = shareOf({ nodes, bytes, size })
   const amount = bytes === null ? [] : [size === undefined ? sizeOf(bytes) : `${sizeOf(bytes)} of ${sizeOf(size)}`]
   const percent = share === null ? '' : ` (${Math.floor(100 * share)} %)`
   const pause = lastBlock !== undefined && nowMs - lastBlock >= pauseMs ? [`last one ${roughly(nowMs - lastBlock)} ago`] : []
   const found = providers === undefined ? [] : [`${counted(providers, 'provider')} found`]
-  return [`${amount.join('')}${percent}`, counted(nodes, 'block'), ...pause, ...found].filter(text => text !== '').join(', ')
+  return [`${amount.join('')}${percent}`, ...estimateTexts(progress), counted(nodes, 'block'), ...pause, ...found]
+    .filter(text => text !== '')
+    .join(', ')
 }
 
-/** A line for each copy, with a bar if the size is known. */
-export function copyLines(copies: readonly CopyProgress[]): readonly string[] {
+/** A line for each copy, with a bar if it fits. */
+export function copyLines(copies: readonly CopyProgress[], columns = Number.POSITIVE_INFINITY): readonly string[] {
   const width = Math.max(0, ...copies.map(copy => nameOf(copy).length))
-  return copies.map(copy => `${nameOf(copy).padEnd(width)}  ${barOf(copy)}  ${stateOf(copy)}`)
+  const lines = (hasBars: boolean) =>
+    copies.map(copy => `${nameOf(copy).padEnd(width)}  ${hasBars ? `${barOf(copy)}  ` : ''}${stateOf(copy)}`)
+  // A line that is too long is cut, and the time left says more than the bar.
+  return lines(lines(true).every(line => line.lastIndexOf(' left,') + ' left'.length < columns))
 }
 
 /** A line for each copy whose status has changed since the last call. Progress within a status is left out. */
@@ -30,6 +36,11 @@ export function* changedCopies(copies: readonly CopyProgress[], printed: Map<str
     printed.set(copy.peer, state)
     yield `${nameOf(copy)}: ${state}`
   }
+}
+
+/** A line for each copy that has a rate, for a log. */
+export function fetchingCopies(copies: readonly CopyProgress[]): readonly string[] {
+  return copies.filter(({ progress }) => progress?.bytesPerSecond !== undefined).map(copy => `${nameOf(copy)}: ${stateOf(copy)}`)
 }
 
 function nameOf({ peer, peerName }: CopyProgress): string {

@@ -28,6 +28,7 @@ import { counted, momentOf, printJson, printLine, printLines, roleOf, roughly, s
 import { copiesOutside, outsideCopies } from '../follower-copies.ts'
 import { describeHeld } from '../health/held.ts'
 import { type RestrictedView, restrictedView } from '../health/restricted-view.ts'
+import { describeTransfers } from '../health/transfers.ts'
 import { noteOtherVersion } from './other-version.ts'
 import { fetchedText } from './progress.ts'
 import { describeRequests } from './requests.ts'
@@ -176,6 +177,7 @@ function describeOverview(overview: Overview, shortage: Shortage | null): readon
     ...tableOf(['PEER', 'ROLE', 'LAG', 'FREE', 'QUEUED', 'PINNING', 'PINNED', 'FAILED', 'CHECKED'], peers.toSorted(byName).map(peerRow)),
     '',
     `${counted(overview.pins, 'pin')} agreed; copies: ${copiesOf(overview)}`,
+    ...describeTransfers(overview),
     ...(overview.held ? [describeHeld(overview.held)] : []),
     '',
     ...describeHealth(overview, shortage)

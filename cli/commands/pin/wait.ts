@@ -5,7 +5,10 @@ import { ClusterError } from '../../../src/errors.ts'
 import { pinToJson } from '../../../src/json/pins.ts'
 import type { Pin, PinOptions, PinProgress } from '../../../src/types.ts'
 import { counted, noteLine, ProgressLines, printJson, printLine } from '../../output.ts'
-import { changedCopies, copyLines } from './progress.ts'
+import { changedCopies, copyLines, fetchingCopies } from './progress.ts'
+
+/** Time between two lines about a fetch, if there is no terminal. */
+const logMs = 30_000
 
 export const waitOption = {
   choices: ['min', 'all'] as const,
@@ -55,14 +58,19 @@ export async function waitForCopies(
   return last
 }
 
-/** Shows the progress of each copy: with bars on a terminal, elsewhere with a line for each change of a status. */
+/** Shows the progress of each copy: with bars on a terminal, elsewhere with a line for each change of a status, and at intervals. */
 export class CopiesDisplay implements Disposable {
   readonly #lines = new ProgressLines()
   readonly #printed = new Map<string, string>()
+  #loggedMs = performance.now()
 
   show({ copies = [], pinned, wanted }: PinProgress): void {
-    this.#lines.show([`${pinned} of ${wanted} copies`, ...copyLines(copies)])
-    if (!process.stderr.isTTY) for (const line of changedCopies(copies, this.#printed)) noteLine(line)
+    this.#lines.show([`${pinned} of ${wanted} copies`, ...copyLines(copies, process.stderr.columns || 80)])
+    if (process.stderr.isTTY) return
+    for (const line of changedCopies(copies, this.#printed)) noteLine(line)
+    if (performance.now() - this.#loggedMs < logMs) return
+    this.#loggedMs = performance.now()
+    for (const line of fetchingCopies(copies)) noteLine(line)
   }
 
   [Symbol.dispose](): void {

@@ -1,6 +1,6 @@
 /** A gauge for one peer. Its fill level is the used part of the disk, or the fetched part of a pin; its width is the size of the disk. */
 import { type Child, h } from './dom.ts'
-import { formatBytes, formatCount, formatDuration, fraction, sanitize } from './format.ts'
+import { formatBytes, formatCount, formatDuration, formatTransfer, fraction, sanitize } from './format.ts'
 import { live, type Member } from './live.ts'
 import { dutyLabel, isDown, isNearlyFull, isUnreachable, queueLabel, spaceOf } from './member-state.ts'
 
@@ -92,7 +92,15 @@ function diskStatus(member: Member): Child {
   if (isUnreachable(member)) return member.duty === 'maintenance' ? `maintenance, offline ${downtime}` : downtime
   if (member.kuboError !== '') return h('span.alarm', 'Kubo unreachable')
   if (isNearlyFull(member)) return h('span.alarm', 'nearly full')
-  return [dutyLabel(member), queueLabel(member)].filter(Boolean).join(', ') || 'idle'
+  const queue = member.fetching ? `fetching: ${formatTransfer(member.fetching)}` : queueLabel(member)
+  const failed = member.fetching && member.failed > 0 && `${formatCount(member.failed)} failed`
+  return [dutyLabel(member), queue, failed].filter(Boolean).join(', ') || 'idle'
+}
+
+/** How far a repair, a drain or a balance is. */
+export function movesLine(): Child {
+  const moves = live.overview?.moves
+  return moves && h('p', `Pins move to new holders: ${formatTransfer(moves)}.`)
 }
 
 /** The relative width of a gauge, with a minimum that fits its labels. */

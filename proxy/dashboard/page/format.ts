@@ -1,4 +1,5 @@
 /** Formats numbers, sizes and times for display, in the browser's time zone. */
+import type { Transfer } from '../../../src/types.ts'
 
 export const formatCount: (n: number) => string = new Intl.NumberFormat('en').format
 
@@ -30,6 +31,19 @@ export function formatDuration(ms: number): string {
   if (minutes < 1) return ms < 5_000 ? 'a moment' : plural(Math.round(ms / 1_000), 'second')
   if (minutes < 90) return plural(minutes, 'minute')
   return minutes < 2_880 ? plural(Math.round(minutes / 60), 'hour') : plural(Math.round(minutes / 1_440), 'day')
+}
+
+/** `48 MB/s, about 3 minutes left`, as far as these are known. */
+export function formatEstimate({ bytesPerSecond, leftMs }: Pick<Transfer, 'bytesPerSecond' | 'leftMs'>): string {
+  const rate = bytesPerSecond !== undefined && `${formatBytes(bytesPerSecond)}/s`
+  return [rate, leftMs !== undefined && `about ${formatDuration(Math.max(5_000, leftMs))} left`].filter(Boolean).join(', ')
+}
+
+/** `120 of 500 pins, 1.2 GB, 48 MB/s, about 3 minutes left` */
+export function formatTransfer(transfer: Transfer): string {
+  const { pins, pinsLeft, bytes } = transfer
+  const count = pinsLeft === undefined ? `${plural(pins, 'pin')} so far` : `${formatCount(pins)} of ${plural(pins + pinsLeft, 'pin')}`
+  return [count, bytes > 0 && formatBytes(bytes), formatEstimate(transfer)].filter(Boolean).join(', ')
 }
 
 export const formatTime: (ms: number) => string = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' }).format

@@ -3,7 +3,7 @@ import { activitySection } from './activity.ts'
 import { recentPins } from './add-pins.ts'
 import { backupSection } from './backup.ts'
 import { balanceSection } from './balance.ts'
-import { diskGauge, gaugeList } from './capacity-gauge.ts'
+import { diskGauge, gaugeList, movesLine } from './capacity-gauge.ts'
 import { pageHeader, section } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { eventRow } from './events.ts'
@@ -48,7 +48,7 @@ function draw(): Child {
   return [
     top,
     problemList(problems),
-    section(plural(members.length, 'peer'), total, gaugeList(members.map(diskGauge))),
+    section(plural(members.length, 'peer'), total, movesLine(), gaugeList(members.map(diskGauge))),
     balanceSection(),
     publishedSection(),
     backupSection(overview?.backup),

@@ -1,9 +1,10 @@
 /** The Peers page: state, space and queue of each member. */
 import type { ListedInvitation } from '../../../src/types.ts'
 import { balanceSection, offerBalance } from './balance.ts'
+import { movesLine } from './capacity-gauge.ts'
 import { actionButton, pageHeader, type TableRow, table } from './components.ts'
 import { h } from './dom.ts'
-import { formatBytes, formatCount, formatDuration, fraction, numberWord, plural, sanitize } from './format.ts'
+import { formatBytes, formatCount, formatDuration, formatTransfer, fraction, numberWord, plural, sanitize } from './format.ts'
 import { invitationList, invite } from './invitations.ts'
 import { live, type Member, may } from './live.ts'
 import { dutyLabel, isDown, isNearlyFull, isUnreachable, queueLabel, spaceOf } from './member-state.ts'
@@ -35,6 +36,7 @@ export function peersPage(): Page {
           may('administer') && members.length > 1 && !live.overview?.balance && actionButton('Balance disks', offerBalance),
           may('administer') && actionButton('Invite a peer', () => void invite().then(read), 'primary')
         ),
+        movesLine(),
         table(columns.slice(0, shown), rows),
         balanceSection(),
         invitationList(invitations, () => void read())
@@ -92,7 +94,7 @@ function rowOf(member: Member): TableRow {
           h(isNearlyFull(member) ? 'span.meter.low' : 'span.meter', { '--level': `${Math.round(100 * fraction(used, max))}%` })
       ],
       [formatCount(pinned), inspectionAgeMs !== null && h('small', `checked within ${formatDuration(inspectionAgeMs)}`)],
-      isDown(member) ? 'unknown' : queueLabel(member) || 'idle',
+      isDown(member) ? 'unknown' : [queueLabel(member) || 'idle', member.fetching && h('small', formatTransfer(member.fetching))],
       sanitize(version, 40),
       ...(may('administer') ? [actionButton('Change…', () => changePeer(member), '', `Change… ${sanitize(name, 60)}`)] : [])
     ]

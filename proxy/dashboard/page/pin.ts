@@ -12,6 +12,7 @@ import {
   formatDate,
   formatDateTime,
   formatDuration,
+  formatEstimate,
   formatTime,
   joinNames,
   numberWord,
@@ -65,7 +66,9 @@ export function pinPage(text: string): Page {
   let polls = 0
   let reads = 0
   const read = async () => {
-    const every = isSettled ? pollsWhenComplete : live.hasFeed ? pollsWithFeed : 1
+    // The feed is silent when a fetch stalls, and its time left must go then.
+    const hasEstimate = details?.copies.values().some(({ progress }) => progress?.bytesPerSecond !== undefined)
+    const every = isSettled ? pollsWhenComplete : live.hasFeed && !hasEstimate ? pollsWithFeed : 1
     if (cid === undefined || polls++ % every !== 0) return
     const turn = ++reads
     const fresh = await readPin(cid, details?.placement)
@@ -232,6 +235,7 @@ function copyGauge({ id, name }: Member, copy: PeerStatus | undefined, size: num
     none: h('span', 'not a holder')
   }[copyState]
   const last = progress?.lastBlock === undefined ? '' : `last block ${formatDuration(Date.now() - progress.lastBlock)} ago`
+  const estimate = progress?.bytesPerSecond && `${formatBytes(progress.bytes ?? 0)} done, ${formatEstimate(progress)}`
   const next = nextAttempt !== undefined && nextAttempt > Date.now() ? ` Retrying in ${formatDuration(nextAttempt - Date.now())}.` : ''
   return gauge({
     key: id,
@@ -239,7 +243,7 @@ function copyGauge({ id, name }: Member, copy: PeerStatus | undefined, size: num
     kind: copyState,
     level: copyState === 'unreachable' ? 1 : fetched,
     top,
-    foot: error !== '' ? h('bdi', sanitize(`${error}.${next}`.replace('..', '.'))) : copyState === 'pinning' ? last : ''
+    foot: error !== '' ? h('bdi', sanitize(`${error}.${next}`.replace('..', '.'))) : copyState === 'pinning' ? estimate || last : ''
   })
 }
 

@@ -356,3 +356,16 @@ test('an index that is being built is a note, and one that is stuck is a problem
   assert.deepEqual(seen({ error: 'no answer' }, 'no answer'), [])
   assert.deepEqual(seen({ failed: 1 }), ['mending: peer-b: its Kubo could not list the blocks of 1 pin for the block index.'])
 })
+
+test('while the leader hands out pins, the short queue of a peer does not count as all that is left', () => {
+  const done = { pins: 50, bytes: 5_000, bytesPerSecond: 100 }
+  const fetching = { ...done, pinsLeft: 4, leftMs: 4_000 }
+  const shown = (restoring: Partial<NonNullable<Report['restoring']>>, connected = [b, c]) => {
+    const leader = report({ restoring: { delayMs: 0, lost: [], moved: 0, running: 0, ...restoring } })
+    return overview(observed({ connected, reports: { a: leader, b: report({ fetching }) } })).peers[1]?.fetching
+  }
+  assert.deepEqual(shown({}), fetching)
+  assert.deepEqual(shown({ running: 4, moves: { ...done, leftMs: 90_000 } }), { ...done, leftMs: 90_000 })
+  assert.deepEqual(shown({ running: 4 }), done, 'a leader of 0.2.0 reports no time left')
+  assert.equal(shown({}, [c]), undefined, 'the last figures of a silent peer are not shown')
+})

@@ -693,3 +693,32 @@ test('of a backlog only few pins are announced at once, alone or in batches, and
     if (name === '') assert.ok(world.fake.calls.filter(call => call.startsWith('pin/add')).length < 100, 'quiet pins share calls')
   }
 })
+
+test('a long fetch has a rate and a time left, and neither once it has stalled', async () => {
+  await using world = await TrackerWorld.open({ kubo: { pinTimeoutMs: 600_000 } })
+  const enough = Promise.withResolvers<void>()
+  // 100 bytes a line.
+  world.fake.lineIntervalMs = 500
+  world.fake.sizes.set(cid, 10_000)
+  world.fake.faults.set('pin/add', { type: 'slow', until: enough.promise })
+  const progress = async () => (await world.status(cid)).progress
+  const isNear = (value: number | undefined, wanted: number) => Math.abs((value ?? 0) / wanted - 1) < 0.1
+  world.want(cid)
+  await world.clock.sleep(2_000)
+  assert.deepEqual([(await progress())?.bytesPerSecond, world.tracker.fetching], [undefined, undefined])
+  await world.clock.sleep(18_000)
+  for (const shown of [await progress(), world.tracker.fetching])
+    assert.ok(
+      isNear(shown?.bytes ?? 0, 4_000) && isNear(shown?.bytesPerSecond, 200) && isNear(shown?.leftMs, 30_000),
+      JSON.stringify(shown)
+    )
+  world.fake.lineIntervalMs = 20_000
+  await world.clock.sleep(11_000)
+  for (const shown of [await progress(), world.tracker.fetching]) {
+    assert.ok(shown?.bytes)
+    assert.deepEqual([shown.bytesPerSecond, shown.leftMs], [undefined, undefined])
+  }
+  enough.resolve()
+  await world.untilStatus(cid, 'pinned')
+  assert.equal(world.tracker.fetching, undefined)
+})

@@ -137,3 +137,23 @@ test('pins of a drained peer that no other peer can take are named until one can
   assert.deepEqual(await stuck(), [])
   assert.deepEqual([drained.kubo.pinned.size, await world.short(), world.violations], [0, 0, []])
 })
+
+test('the leader says how many pins are left to move, and its time left comes true', async () => {
+  using world = await PlacementWorld.open({ ...settings, fetchMs: 5_000, delayMs: minute })
+  await world.fill(1_500, { min: 2 })
+  const lost = world.members.find(member => member !== world.leader)
+  assert.ok(lost)
+  const moves = () => world.leader?.life?.repinner.reportSection?.moves
+  world.kill(lost)
+  await world.run(50_000)
+  assert.equal(moves(), undefined)
+  await world.run(70_000)
+  const { pins = 0, pinsLeft = 0, bytes = 0, leftMs = 0 } = moves() ?? {}
+  assert.ok(pins > 100 && pinsLeft > 100, `${pins} done, ${pinsLeft} left`)
+  // Each pin has 1 MB, and those in flight count in part.
+  assert.ok(bytes >= pins * 1_000_000 && bytes <= (pins + settings.pinsAtOnce) * 1_000_000, `${bytes} bytes`)
+  await world.run(0.8 * leftMs)
+  assert.ok(moves()?.pinsLeft)
+  await world.run(0.4 * leftMs)
+  assert.deepEqual([moves(), world.moves, await world.short()], [undefined, pins + pinsLeft, 0])
+})

@@ -1,0 +1,18 @@
+/** Says how far the peers are with fetching pins, and the leader with moving them. */
+import type { Overview, Transfer } from '../../../src/types.ts'
+import { counted, estimateTexts, sizeOf } from '../../output.ts'
+
+/** A line for the moves, and one for each peer that has been fetching for a while. */
+export function describeTransfers({ moves, peers }: Pick<Overview, 'moves' | 'peers'>): readonly string[] {
+  return [
+    ...(moves ? [`Pins move to new holders: ${transferText(moves)}`] : []),
+    ...peers.flatMap(({ name, fetching }) => (fetching ? [`${name} is fetching: ${transferText(fetching)}`] : []))
+  ]
+}
+
+/** `120 of 500 pins, 1.2 GiB, 48.0 MiB/s, about 3m left` */
+export function transferText(transfer: Transfer): string {
+  const { pins, pinsLeft, bytes } = transfer
+  const count = pinsLeft === undefined ? `${counted(pins, 'pin')} so far` : `${pins} of ${counted(pins + pinsLeft, 'pin')}`
+  return [count, ...(bytes > 0 ? [sizeOf(bytes)] : []), ...estimateTexts(transfer)].join(', ')
+}
