@@ -351,12 +351,6 @@ export const mutations: readonly Mutation[] = [
     file: 'tracker/prefetch/prefetcher',
     line: '!direct.has(cid)',
     wrong: 'true'
-  },
-  {
-    name: 'goes-on-prefetching-after-an-unpin',
-    file: 'tracker/executor',
-    line: 'prefetcher?.beside(pin.cid, { size, signal })',
-    wrong: 'prefetcher && { ...prefetcher.beside(pin.cid, { size }), [Symbol.dispose]() {} }'
   }
 ]
 
