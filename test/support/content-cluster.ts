@@ -5,7 +5,7 @@
 import type { ClusterApi } from '../../src/api.ts'
 import { blockCid } from '../../src/content/blocks/cids.ts'
 import { linksOf } from '../../src/content/blocks/links.ts'
-import { emptied, type SavedState, savedPages } from '../../src/content/saved-state.ts'
+import { emptied, type SavedState, savedPages, stateUnder } from '../../src/content/saved-state.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Overview, PeerId, PeerStatus, Pin, PinStatus, Status } from '../../src/types.ts'
@@ -35,7 +35,7 @@ export class ContentCluster {
       const peers = this.peers.map(id => ({ id, name: id, role: 'follower', kuboError: '', freeBytes: 1e9 }))
       return { clusterId: 'cluster', peers } as unknown as Overview // the rest is not read
     },
-    saveState: () => streamOf(savedPages(this.state)),
+    saveState: ({ prefix = '' } = {}) => streamOf(savedPages(stateUnder(this.state, prefix))),
     restoreState: async ({ denyRules, lists }) => {
       this.before('restoreState')
       this.state = { ...this.state, lists: [...this.state.lists, ...lists] }
