@@ -48,6 +48,8 @@ const scanMax = 10_000
 const dutyCycle = 0.1
 /** After this many failures in a row, the fault is not in single pins. */
 const failedInRowMax = 50
+/** How often a fetch may stall or fail, or its peer not answer, before the move is taken back. */
+const fetchWaitsMax = 3
 /** The longest wait for an old holder to remove its copy. */
 const removalMs = 30_000
 const waitMs = 5_000
@@ -55,6 +57,8 @@ const waitMs = 5_000
 export class Balancer {
   readonly #parts: BalancerParts
   readonly #settings: RepinnerSettings
+  /** The progress at which a pass has last found nothing to move. */
+  #unevenAt = ''
 
   constructor(parts: BalancerParts, settings: RepinnerSettings) {
     this.#parts = parts
@@ -130,10 +134,19 @@ export class Balancer {
     return 0
   }
 
+  /** A report from the middle of a fetch can show a disk fuller than it is. So a balance ends uneven only if a later pass agrees. */
+  async #conclude(row: AgreedBalance, { isEven }: Leveller, { signal }: Step): Promise<number> {
+    const progress = JSON.stringify([row.startedAt, row.disks])
+    if (isEven || this.#unevenAt === progress) return this.#end(row, isEven ? 'even' : 'uneven', signal)
+    this.#unevenAt = progress
+    await this.#replace(row, { cursor: null, hasMoved: false }, signal)
+    return waitMs
+  }
+
   async #chooseMoves(row: AgreedBalance, step: Step): Promise<number> {
     const { pinset, clock } = this.#parts
     const before = this.#leveller(row)
-    if (!before.hasWork) return this.#end(row, before.isEven ? 'even' : 'uneven', step.signal)
+    if (!before.hasWork) return this.#conclude(row, before, step)
     const startedMs = clock.monotonicMs()
     const pins: Pin[] = []
     let cursor: Cid | null = null
@@ -147,7 +160,7 @@ export class Balancer {
     const sizes = await this.#measure(pins, step)
     // Pins of a peer that has just gone would be passed over.
     if (step.cancelled.aborted || this.#hindrance(row).reason !== '') return watchMs
-    if (cursor === null && !row.hasMoved) return this.#end(row, before.isEven ? 'even' : 'uneven', step.signal)
+    if (cursor === null && !row.hasMoved) return this.#conclude(row, before, step)
     const leveller = this.#leveller(row)
     const moves = pins.flatMap((pin, at) => {
       const move = sizes[at] ? leveller.moveOf(pin, sizes[at]) : null
@@ -221,9 +234,10 @@ export class Balancer {
 
   /** Waits for the new copy, and takes one of the two holders off the pin. */
   async #finish(move: Move, begun: Pin, step: Step & { readonly row: AgreedBalance; readonly fetch: Promise<void> }): Promise<Outcome> {
-    const { pinset, pins, view, isLeader } = this.#parts
+    const { pinset, pins, view, isLeader, clock } = this.#parts
     const { signal, cancelled } = step
     let { version } = begun
+    let waits = 1
     await step.fetch
     for (;;) {
       signal?.throwIfAborted()
@@ -234,8 +248,9 @@ export class Balancer {
       // An owner has asked for both copies meanwhile.
       if (pin.allocations.length <= (isPlacedByHand(pin) ? pin.replicationMax : pin.replicationMin)) return 'dropped'
       const isWhole = (await view.copy(move.to, pin, { signal })).status === 'pinned'
-      if (!isWhole && pin.version !== version && !cancelled.aborted) {
+      if (!isWhole && !cancelled.aborted && (pin.version !== version || waits++ < fetchWaitsMax)) {
         version = pin.version
+        await clock.sleep(idleMs, { signal })
         await this.#track(move, pin, step)
         continue
       }

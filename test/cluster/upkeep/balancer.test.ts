@@ -87,3 +87,14 @@ test('a peer that can fetch nothing ends the balance, and every pin keeps its ho
   assert.match(run.status()?.text ?? '', /ended early, because \d+ new copies in a row could not be fetched/)
   assert.deepEqual([run.counts(), await run.isTidy()], [[54, 54, 54, 0], true])
 })
+
+test('a disk that looks full for a moment does not end a balance', async () => {
+  using run = await begun()
+  const { world, empty } = run
+  for (let steps = 0; steps < 100 && world.moves < 8; steps++) await world.run(100)
+  empty.kubo.room = 20
+  await world.run(4_000)
+  empty.kubo.room = 60
+  await world.run(minute)
+  assert.equal(run.status()?.state, 'even')
+})
