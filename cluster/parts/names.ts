@@ -25,7 +25,7 @@ export function buildNames(
     publishing
   }: { peers: PeersParts; pins: PinsParts; copies: CopiesParts; publishing: PublishingParts }
 ) {
-  const labels = { rpc: network, kubo, members: () => peers.roster.peers }
+  const memberKubos = { rpc: network, kubo, members: () => peers.roster.peers }
   const { records } = publishing
   const { lookup } = records
   const names = new Names(
@@ -37,7 +37,7 @@ export function buildNames(
       },
       wait: copies.wait,
       resolve: (path, options) => resolvePath(paths, path, options),
-      memberWithKey: (label, options) => memberWithKey(labels, label, options),
+      memberWithKey: (label, options) => memberWithKey(memberKubos, label, options),
       highestSequence: async (id, { isThorough, signal }) =>
         isThorough ? (await lookup.search(id, { signal }))?.sequence : lookup.knownSequence(id, { signal }),
       requirePeers({ min: replicationMin, max: replicationMax }) {
@@ -63,7 +63,7 @@ export function buildNames(
     async measure(cid, options) {
       const pin = await pinset.get(cid)
       if (pin === undefined) throw new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned before it became a version`)
-      return (await sizesAtHolders(labels, [pin], options))[0] ?? null
+      return (await sizesAtHolders(memberKubos, [pin], options))[0] ?? null
     },
     isLeader: agreed.isLeader,
     onChange: () => later.parts.reporter.schedule()
@@ -77,7 +77,7 @@ export function buildNames(
     tracked,
     /** Answers other members, and subscribes to the names until the result is disposed of. */
     start(): Disposable {
-      serveKuboLabels(labels)
+      serveKuboLabels(memberKubos)
       records.keep(keptRecords)
       const subscriptions = new DisposableStack()
       subscriptions.use(pinset.onNameChange(onChange))
