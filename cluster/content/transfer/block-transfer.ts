@@ -81,7 +81,8 @@ export class BlockTransfer {
     while (left.size > 0) {
       for (const [member, searches] of Map.groupBy(left, ([, { members }]) => members.shift())) {
         const cids = searches.map(([cid]) => cid).filter(cid => left.has(cid))
-        if (member !== undefined) yield* this.#readFrom(member, cids, { left, failures, ahead, isUnverified: isUnverified || !!order.onlyOthers, signal })
+        if (member !== undefined)
+          yield* this.#readFrom(member, cids, { left, failures, ahead, isUnverified: isUnverified || !!order.onlyOthers, signal })
         else for (const [cid, { obstacles }] of searches) if (left.delete(cid)) yield verdictOf(cid, obstacles)
       }
     }
