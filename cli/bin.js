@@ -1,5 +1,5 @@
 #!/usr/bin/env sh
-':' //; case " $* " in *" daemon "* | *" import "* | *" backup "*) MALLOC_ARENA_MAX=2 exec node --min-semi-space-size=8 --max-semi-space-size=8 "$0" "$@" ;; esac; exec node "$0" "$@"
+':' //; _words= _value=; for _word; do case $_value$_word in --json | --no-* | --*=*) ;; -*) _value=: ;; :*) _value= ;; *) _words=$_words$_word/; [ "$_words" = state/ ] || break ;; esac; done; case $_words in daemon/ | backup/ | state/import/) MALLOC_ARENA_MAX=2 exec node --min-semi-space-size=8 --max-semi-space-size=8 "$0" "$@" ;; esac; exec node "$0" "$@"
 /**
  * Starts the command line on a Node.js that can run it: this one, or the one in the dependencies of a checkout. Written in JavaScript that
  * old versions understand. The second line is a command for the shell and a comment for Node.js, because not every `env` can pass options
@@ -15,8 +15,13 @@ import { setFlagsFromString } from 'node:v8'
 const source = new URL('./main.ts', import.meta.url)
 const isCheckout = existsSync(source)
 const isBundled = !isCheckout || isBundleCurrent()
+/** The arguments without options and their values. Before the command, only `--json` and `--no-json` have none. */
+const command = process.argv
+  .slice(2)
+  .filter((word, at, words) => !word.startsWith('-') && !/^-(?!-json$|-no-)[^=]*$/.test(words[at - 1] ?? ''))
+const isBackup = command[0] === 'backup'
 /** Whether this process runs long enough for the V8 flags below to pay off. */
-const isLong = ['daemon', 'import', 'backup'].some(word => process.argv.includes(word))
+const isLong = isBackup || command[0] === 'daemon' || (command[0] === 'state' && command[1] === 'import')
 /** The modules of Node.js that a peer loads. */
 const neededModules = 'child_process cluster dgram dns/promises fs/promises http2 https perf_hooks tty worker_threads zlib'
 const heapSizes = isLong ? ['--min-semi-space-size=8', '--max-semi-space-size=8'] : []
@@ -65,7 +70,6 @@ function setHeapFlags() {
   if (major === 24) setFlagsFromString('--no-separate-gc-phases')
   // Young buffers are collected when they have twice this size. With the default of Node 24 that is the limit for all buffers, so a stream
   // of blocks would cause a full collection every few MiB. The smaller the heap, the earlier that comes.
-  const isBackup = process.argv.includes('backup')
   if (major === 24) setFlagsFromString(`--scavenger-max-new-space-capacity-mb=${isBackup ? 2 : 8}`)
   // Started as `node bin.js`, without the sizes, the young generation of a backup would grow to 128 MiB.
   if (isBackup && !process.execArgv.some(word => heapSizes.includes(word))) setFlagsFromString('--semi-space-growth-factor=1')

@@ -1,13 +1,17 @@
 /** `-` and `--` mean here what they mean on every other command line, for every command that there is. */
+
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
+import { promisify } from 'node:util'
 import yargs from 'yargs'
 import { commandLine } from '../../cli/main.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { testCid } from '../support/cids.ts'
+import { bin } from '../support/command.ts'
 import { CommandHost } from '../support/command-host.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { openTestServer } from '../support/rest.ts'
@@ -101,4 +105,13 @@ suite('every command', () => {
       assert.match(err, /^flotilla: (.*--help|missing required argument)/, 'what stands behind it is no option')
     })
   }
+})
+
+test('the sizes of the heap go by the command, not by a value that looks like one', async () => {
+  const probe = encodeURIComponent('console.log(process.execArgv.length > 0); process.exit()')
+  const env = { PATH: `${dirname(process.execPath)}:${process.env.PATH}`, NODE_OPTIONS: `--import=data:text/javascript,${probe}` }
+  const isSized = async (line: string) => (await promisify(execFile)(bin, line.split(' '), { env })).stdout === 'true\n'
+  for (const line of ['daemon', '--json backup ls x', '--host h --no-json state import']) assert.ok(await isSized(line), line)
+  for (const line of ['pin add --name backup', '--host=h add daemon', '--host backup id', 'name import'])
+    assert.ok(!(await isSized(line)), line)
 })
