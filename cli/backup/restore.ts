@@ -4,15 +4,14 @@
  */
 import { text } from 'node:stream/consumers'
 import type { ClusterApi } from '../../src/api.ts'
-import { blockCid } from '../../src/content/blocks/cids.ts'
-import type { Root } from '../../src/content/blocks/frontier.ts'
+import { blockCid, rawCid } from '../../src/content/blocks/cids.ts'
 import type { BlockSink } from '../../src/content/blocks/types.ts'
 import { walk } from '../../src/content/blocks/walk.ts'
 import { isFault, refused } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, Pin } from '../../src/types.ts'
-import { describeMissing, type Filled, fillCluster, hasExpired, isWholeAndPinned } from '../state/fill.ts'
+import { type Filled, fillCluster, hasExpired, isWholeAndPinned, lacking } from '../state/fill.ts'
 import { isSameCluster } from './choose-snapshot.ts'
 import type { Meter } from './meter.ts'
 import { type LeftOut, pinsOfLines, pinsUnder } from './pins.ts'
@@ -23,7 +22,7 @@ import type { StoredBlocks } from './repository/stored-blocks.ts'
 import { ignoring } from './repository/target.ts'
 import { type LaterState, type OpenStateOptions, openState, type StateOutcome } from './saved-state.ts'
 
-type Cluster = Parameters<typeof fillCluster>[0] & Pick<ClusterApi, 'importPins' | 'restoreState'>
+type Cluster = Parameters<typeof fillCluster>[0] & Pick<ClusterApi, 'importPins' | 'restoreState' | 'denyRules'>
 
 export type Unrestored = LeftOut<Exclude<Filled['outcome'], 'pinned'>>
 
@@ -67,6 +66,7 @@ export async function restoreSnapshot(
 
   const { denied, ...before } = await state.restoreBefore(cluster, { signal })
   onState(before)
+  const trial = isTrial ? await trialSink(cluster, blocks, { denied, signal }) : undefined
   const restored = { pins: 0, added: 0 }
   const pin = async (batch: readonly Pin[]) => {
     let added = 0
@@ -80,13 +80,13 @@ export async function restoreSnapshot(
     }
   }
   const isRestored = async (cid: Cid) =>
-    isTrial
-      ? (await Array.fromAsync(inBackup(blocks, [{ cid }], { signal })))[0]?.missing.length === 0
+    trial
+      ? (await Array.fromAsync(walk([{ cid }], { sources: [], sink: trial, signal })))[0]?.missing.length === 0
       : isWholeAndPinned(cluster, cid, { signal })
   const onBlock: Parameters<typeof fillCluster>[2]['onBlock'] = block => meter.add(block, { signal })
   const fill = (pins: AsyncIterable<Pin> | Iterable<Pin>) =>
-    isTrial
-      ? tryFill(blocks, pins, { pin, nowMs: clock.wallMs(), signal })
+    trial
+      ? tryFill(trial, pins, { pin, nowMs: clock.wallMs(), signal })
       : fillCluster(cluster, pins, {
           sources: [blocks.source],
           pin,
@@ -190,16 +190,14 @@ async function* shardsFirst(
 
 /** As `fillCluster`, by the index alone: no pack is read, and `pin` only tries. */
 async function* tryFill(
-  blocks: StoredBlocks,
+  sink: BlockSink,
   pins: AsyncIterable<Pin> | Iterable<Pin>,
   { pin, nowMs, signal }: { readonly pin: (batch: readonly Pin[]) => Promise<void>; readonly nowMs: number } & Abortable
 ): AsyncGenerator<Filled> {
-  for await (const batch of batches(inBackup(blocks, pins, { signal }), 1_000)) {
+  for await (const batch of batches(walk(pins, { sources: [], sink, signal }), 1_000)) {
     const outcomes = batch.map(({ root, missing }): Filled => {
       if (hasExpired(root, nowMs)) return { root, missing: [], outcome: 'expired', reason: 'it has expired' }
-      return missing.length > 0
-        ? { root, missing, outcome: 'incomplete', reason: describeMissing(missing) }
-        : { root, missing, outcome: 'pinned', reason: '' }
+      return missing.length > 0 ? lacking(root, missing) : { root, missing, outcome: 'pinned', reason: '' }
     })
     await pin(outcomes.flatMap(({ root, outcome }) => (outcome === 'pinned' ? root : []))).catch(error => {
       if (!isFault(error, 'refused') || !error.fault.isDenied) throw error
@@ -208,17 +206,26 @@ async function* tryFill(
   }
 }
 
-function inBackup<R extends Root>(blocks: StoredBlocks, roots: AsyncIterable<R> | Iterable<R>, { signal }: Abortable) {
-  const sink: BlockSink = {
-    look: async wanted =>
-      wanted.map(({ cid }) => {
-        const block = blocks.findNow(cid)
+/** Has the blocks that a restore could send: those of the backup, unless a rule of the cluster or one in `denied` forbids them. */
+async function trialSink(
+  cluster: Cluster,
+  blocks: StoredBlocks,
+  { denied, signal }: { readonly denied: readonly Cid[] } & Abortable
+): Promise<BlockSink> {
+  const forbidden = new Set(denied.map(rawCid))
+  for await (const { cid } of cluster.denyRules({ signal })) forbidden.add(rawCid(cid))
+  return {
+    async look(wanted) {
+      const stored = await blocks.find(wanted.map(({ cid }) => cid))
+      return wanted.map(({ cid }, at) => {
+        const block = stored[at]
+        if (forbidden.size > 0 && forbidden.has(rawCid(cid))) return { cid, kind: 'denied', reason: 'it was taken down' }
         if (block === undefined) return { cid, kind: 'absent', reason: 'the backup does not have it' }
         return block.copies[0].isSound
           ? { cid, links: unpackLinks(block.links) }
           : { cid, kind: 'damaged', reason: 'it is damaged in the backup' }
-      }),
+      })
+    },
     put() {}
   }
-  return walk(roots, { sources: [], sink, signal })
 }

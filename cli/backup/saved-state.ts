@@ -138,7 +138,7 @@ type Restorer = Pick<ClusterApi, 'restoreState'>
 export interface OpenState {
   /**
    * Deny rules, which keep content out, and tokens, whose prefixes tell an import who owns a pin.
-   * @returns in `denied` the rules that could not be added: the caller must keep their content out
+   * @returns in `denied` the rules that could not be added, or were only tried: the caller must keep their content out
    */
   restoreBefore(api: Restorer, options?: Abortable): Promise<StateOutcome & { readonly denied: readonly Cid[] }>
   /**
@@ -168,7 +168,8 @@ export async function openState(document: unknown, options: OpenStateOptions): P
         if (!items.has(item.name) || item.status !== 'superseded') items.set(item.name, item)
     }
     const rules = [...items.values()]
-    return { rules, denied: rules.flatMap(({ name, status }) => (status === 'conflict' ? parseCid(name) : [])) }
+    const isLacked = ({ status }: RestoredItem) => status === 'conflict' || (options.isTrial && status === 'restored')
+    return { rules, denied: rules.filter(isLacked).map(({ name }) => parseCid(name)) }
   }
   if (document == null)
     return {

@@ -252,7 +252,8 @@ class Filler {
             await put(block, options)
           }
         }
-        for await (const { root, missing } of walk(group, { sources, sink, signal })) if (missing.length > 0) endIncomplete(root, missing)
+        for await (const { root: job, missing } of walk(group, { sources, sink, signal }))
+          if (missing.length > 0) job.result = lacking(job.root, missing)
       })
     for await (const some of batches(groups, kubosMax)) {
       // All end before an error is thrown, because the caller then closes the sources.
@@ -377,13 +378,14 @@ function isOpen({ result }: Job): boolean {
   return result === undefined
 }
 
-function end(job: Job, outcome: Filled['outcome'], reason = '', missing: readonly MissingBlock[] = []): void {
-  job.result = { root: job.root, outcome, missing, reason }
+function end(job: Job, outcome: Filled['outcome'], reason = ''): void {
+  job.result = { root: job.root, outcome, missing: [], reason }
 }
 
-function endIncomplete(job: Job, missing: readonly MissingBlock[]): void {
+/** The outcome of a pin without these blocks. */
+export function lacking(root: Pin, missing: readonly MissingBlock[]): Filled {
   const denied = missing.find(({ kind }) => kind === 'denied')
-  end(job, denied ? 'denied' : 'incomplete', describeMissing(denied ? [denied] : missing), missing)
+  return { root, missing, outcome: denied ? 'denied' : 'incomplete', reason: describeMissing(denied ? [denied] : missing) }
 }
 
 /** Names the first block, with its reason. */

@@ -30,20 +30,25 @@ export class ContentCluster {
   /** Called before these calls. It may throw. */
   before: (call: Call, peer?: PeerId) => void = () => {}
 
-  readonly api: Pick<ClusterApi, Call | 'overview' | 'saveState' | 'exportState' | 'allocation' | 'findBlocks' | 'cancel' | 'recover'> = {
+  readonly api: Pick<
+    ClusterApi,
+    Call | 'overview' | 'saveState' | 'exportState' | 'allocation' | 'findBlocks' | 'cancel' | 'recover' | 'denyRules'
+  > = {
     overview: async () => {
       const peers = this.peers.map(id => ({ id, name: id, role: 'follower', kuboError: '', freeBytes: 1e9 }))
       return { clusterId: 'cluster', peers } as unknown as Overview // the rest is not read
     },
     saveState: ({ prefix = '' } = {}) => streamOf(savedPages(stateUnder(this.state, prefix))),
-    restoreState: async ({ denyRules, lists }) => {
+    restoreState: async ({ denyRules, lists }, { isTrial = false } = {}) => {
       this.before('restoreState')
+      if (isTrial) return denyRules.map(({ cid }) => ({ kind: 'deny_rule', name: cid, status: 'restored', detail: '' }))
       this.state = { ...this.state, lists: [...this.state.lists, ...lists] }
       if (this.refusesRules)
         return denyRules.map(({ cid }) => ({ kind: 'deny_rule', name: cid, status: 'conflict', detail: 'was left out' }))
       for (const { cid } of denyRules) this.denied.add(cid)
       return []
     },
+    denyRules: () => streamOf([...this.denied].map(cid => ({ cid, reason: '', createdAt: 0, createdBy: '', state: 'removed', peers: [] }))),
     exportState: async () => ({
       index: 1,
       pins: streamOf([...this.pins.values()].sort((one, other) => Buffer.compare(cidBytes(one.cid), cidBytes(other.cid))))

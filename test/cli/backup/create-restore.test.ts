@@ -325,6 +325,22 @@ test('a dry run names what the backup lacks, reads no pack, and changes nothing'
   assert.ok(!world.target.calls.some(({ verb, name }) => verb === 'get' && name.startsWith('packs/')))
 })
 
+test('a dry run leaves out what a rule of the cluster or of a later snapshot denies, as the restore does', async () => {
+  using world = new World()
+  const { content, saved, fresh } = world
+  const [here, later] = [content.leaf('here'), content.leaf('later')]
+  const denied = [here, later].map(leaf => [world.pin(content.node([leaf])), 'denied']).sort()
+  world.trees(1)
+  const { id } = (await world.create()).snapshot
+  saved.state = { ...saved.state, denyRules: [{ cid: later, reason: 'court', createdAt: 1_000, createdBy: '' }] }
+  await world.create()
+  fresh.denied.add(here)
+  for (const isTrial of [true, false]) {
+    const { pins, unrestored } = await world.restore({ id, isTrial })
+    assert.deepEqual([pins, unrestored.sort(), fresh.denied.has(later)], [1, denied, !isTrial])
+  }
+})
+
 test('one small pin costs one range request', async () => {
   using world = new World()
   world.trees(10)
