@@ -138,12 +138,14 @@ export class LocalIndex implements AsyncDisposable {
       if (this.has(pack)) return
       const number = this.#nextNumber++
       await this.#putNumber(counterKey, this.#nextNumber)
-      for (let first = 0; first < entries.length; first += batchRows) {
-        const some = entries.slice(first, first + batchRows)
-        const known = await this.find(some.map(({ cid }) => cid))
+      // Sorted as a whole, so that each table is opened once for the pack.
+      const sorted = [...entries.entries()].sort(([, one], [, other]) => (one.cid < other.cid ? -1 : 1))
+      for (let first = 0; first < sorted.length; first += batchRows) {
+        const some = sorted.slice(first, first + batchRows)
+        const known = await this.find(some.map(([, { cid }]) => cid))
         const batch = this.#db.batch()
-        for (const [at, { cid, offset, size, links }] of some.entries()) {
-          const places = [...(known[at]?.places ?? []), { pack, ordinal: first + at, offset, size }]
+        for (const [at, [ordinal, { cid, offset, size, links }]] of some.entries()) {
+          const places = [...(known[at]?.places ?? []), { pack, ordinal, offset, size }]
           const row = Buffer.allocUnsafe(8 + placeBytes * places.length + links.length)
           let end = row.writeUInt32BE(places.length, 4)
           for (const place of places)

@@ -4,14 +4,16 @@
  * A pack is deleted only after a record has retired it, and a listing after that has shown no snapshot and no record that the plan does not
  * know. A create does the reverse (`draft.ts`). So one of the two gives way, whatever the locks say, and however long either is suspended.
  */
+
 import { flawOf } from '../../../src/content/blocks/verify.ts'
 import { refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
+import type { Cid } from '../../../src/types.ts'
 import { sizeOf } from '../../output.ts'
 import { manifestFile, type Pack, packFile, recordIds, type Snapshot, startFile, type Unfinished, viewOf, writeRecord } from './catalog.ts'
 import { idPattern, newId, type Verdict } from './documents.ts'
 import { inOrder } from './in-order.ts'
-import { sectionOf } from './index-file.ts'
+import { type Entry, sectionOf } from './index-file.ts'
 import { readIndex, readPack } from './pack-reader.ts'
 import { PackWriter } from './pack-writer.ts'
 import type { Repository } from './repository.ts'
@@ -179,16 +181,13 @@ class Pruning {
     try {
       for await (const [pack, bytes, index] of inOrder(packs, 2, load)) {
         let copiedBytes = 0
-        for await (const entries of batches(index?.entries ?? [], 2_000))
-          for (const stored of await this.#blocks.find(entries.map(({ cid }) => cid))) {
-            const copy = stored?.copies[0]
-            if (!stored || copy?.pack.name !== pack.name || !copy.isSound || !this.#survey.isUsed(copy)) continue
-            const [from, to] = sectionOf(copy)
-            const block = { cid: copy.cid, bytes: bytes?.subarray(copy.offset, to) ?? new Uint8Array() }
-            if (flawOf(block)) continue
-            await this.#writer.put(block, stored.links)
-            copiedBytes += to - from
-          }
+        for (const entry of await this.#usedOf(pack, index?.entries ?? [])) {
+          const [from, to] = sectionOf(entry)
+          const block = { cid: entry.cid, bytes: bytes?.subarray(entry.offset, to) ?? new Uint8Array() }
+          if (flawOf(block)) continue
+          await this.#writer.put(block, entry.links)
+          copiedBytes += to - from
+        }
         if (copiedBytes !== this.#survey.usage.get(pack.name)?.bytes) throw damageFound(`the pack ${pack.name} is damaged or gone`)
         onProgress(`${label}: ${sizeOf(this.#writer.written.bytes)} copied`)
       }
@@ -196,6 +195,17 @@ class Pruning {
     } finally {
       await this.#writer.settled()
     }
+  }
+
+  /** The entries of the sound copies that are in use, in their order. They are looked up sorted, which is faster in a large index. */
+  async #usedOf(pack: Pack, entries: readonly Entry[]): Promise<readonly Entry[]> {
+    const offsets = new Map<Cid, number>()
+    for await (const cids of batches(entries.map(({ cid }) => cid).sort(), 1_000))
+      for (const stored of await this.#blocks.find(cids)) {
+        const copy = stored?.copies[0]
+        if (copy?.pack.name === pack.name && copy.isSound && this.#survey.isUsed(copy)) offsets.set(copy.cid, copy.offset)
+      }
+    return entries.filter(({ cid, offset }) => offsets.get(cid) === offset)
   }
 
   async #delete(packs: readonly Pack[], orphans: readonly string[]): Promise<void> {

@@ -2,10 +2,15 @@
  * Walks the roots of snapshots through the index: which pins lack blocks, and which copies are in use. Unlike the walk of a backup it
  * remembers every block, in one byte, so that what many snapshots share is visited once; and it goes on below a damaged block, whose links
  * the index still has, so that a prune keeps what a repair will need.
+ *
+ * Blocks are marked in batches, because single lookups are slow in a large index. Only if a batch of roots has met a gap are these roots
+ * walked again, block by block, to tell which of them it belongs to.
  */
+
 import { blockCid, inlineBytes } from '../../../src/content/blocks/cids.ts'
 import { linksOf } from '../../../src/content/blocks/links.ts'
 import { tryParse } from '../../../src/errors.ts'
+import { batches } from '../../../src/runtime/batches.ts'
 import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { Snapshot } from './catalog.ts'
@@ -25,7 +30,14 @@ export interface Usage {
   marks: Uint8Array
 }
 
-const [used, expanded, broken] = [1, 2, 4]
+/** The links of a block were followed for a saved pin if it is `expanded`, and for a missing pin, whose gaps are no damage, if it is `kept`. */
+const [used, expanded, kept] = [1, 2, 4]
+/** Known only below roots that have met a gap. An expanded block without `broken` is whole once its batch of roots is done. */
+const [judged, broken] = [8, 16]
+/** Blocks that are sorted together, so that each table of the index is opened once for them. */
+const sortedMax = 16_384
+/** Blocks whose links are in memory at once. */
+const lookupsMax = 256
 /** Of the damaged blocks of one pin. */
 const namedBlocksMax = 10
 
@@ -60,11 +72,15 @@ export class Survey {
     this.#label = `snapshot ${snapshot.id}`
     if (!(await isReadable(target, snapshot, options))) return 'unreadable'
     let damagedPins = 0
-    for await (const root of this.#repository.roots(snapshot)) {
-      // What was saved of a missing pin is kept, but it promises nothing.
-      if (!(await this.#isBroken(root)) || root.missing !== undefined) continue
-      damagedPins++
-      onDamagedPin?.(root)
+    for await (const roots of batches(this.#repository.roots(snapshot), sortedMax)) {
+      let hasGap = false
+      for (const [flag, some] of Map.groupBy(roots, root => (root.isDirect ? used : isSaved(root) ? expanded : kept)))
+        if ((await this.#mark(some, flag)) && some.some(isSaved)) hasGap = true
+      for (const root of hasGap ? roots.filter(isSaved) : []) {
+        if (!(await this.#isBroken(root))) continue
+        damagedPins++
+        onDamagedPin?.(root)
+      }
     }
     return damagedPins
   }
@@ -85,6 +101,43 @@ export class Survey {
       for (const link of block ? unpackLinks(block.links) : (inline ?? [])) open.add(link)
     }
     return lacked
+  }
+
+  /** @param flag with `used` no link is followed @returns whether a block is lacking, or was known to be broken */
+  async #mark(roots: readonly Root[], flag: number): Promise<boolean> {
+    const open = roots.map(({ cid }) => blockCid(cid))
+    let hasGap = false
+    while (open.length > 0) {
+      const batch = open.splice(-sortedMax).sort()
+      const below: Cid[] = []
+      // Many links go first, and the rest of the batch waits, so that wide trees take little memory.
+      while (batch.length > 0 && below.length < sortedMax) {
+        if (this.#slicer.isOver) await this.#pause()
+        const cids = batch.splice(-lookupsMax)
+        const blocks = await this.#stored.find(cids)
+        for (const [at, cid] of cids.entries()) {
+          const block = blocks[at]
+          const before = block ? this.#use(block.copies[0], flag) : 0
+          const links = block ? (flag === used || before & flag ? [] : unpackLinks(block.links)) : inlineLinks(cid)
+          hasGap ||= block ? !this.#counts(block.copies[0]) || (before & broken) !== 0 : links === undefined
+          if (flag !== used) for (const link of links ?? []) below.push(link)
+        }
+      }
+      for (const cids of [batch, below]) for (const cid of cids) open.push(cid)
+    }
+    return hasGap
+  }
+
+  /** @returns the flags as they were */
+  #use(copy: Copy, flag: number): number {
+    const usage = this.#usageOf(copy)
+    const before = mark(usage, copy.ordinal, used | flag)
+    if (before & used) return before
+    const [from, to] = sectionOf(copy)
+    this.blocks++
+    if (copy.isSound) usage.bytes += to - from
+    else usage.hasDamagedBlock = true
+    return before
   }
 
   /** Depth first, with its own stack, because a chain may be millions of blocks long. */
@@ -119,16 +172,10 @@ export class Survey {
     }
     const [copy] = block.copies
     const isBroken = !this.#counts(copy)
-    const usage = this.#usageOf(copy)
-    const before = mark(usage, copy.ordinal, isDirect ? used : used | expanded)
-    if ((before & used) === 0) {
-      const [from, to] = sectionOf(copy)
-      this.blocks++
-      if (copy.isSound) usage.bytes += to - from
-      else usage.hasDamagedBlock = true
-    }
     if (isDirect) return isBroken
-    if (before & expanded) return (before & broken) !== 0
+    const usage = this.#usageOf(copy)
+    const before = mark(usage, copy.ordinal, judged)
+    if (before & judged) return (before & broken) !== 0
     // Links are taken from the end, so raw leaves go first, and a chain whose blocks also link to data still takes one frame.
     const links = unpackLinks(block.links).sort((one, other) => +one.startsWith('bafk') - +other.startsWith('bafk'))
     return { blocks: [usage, copy.ordinal], links, isBroken }
@@ -151,6 +198,11 @@ export class Survey {
     await this.#slicer.next()
     signal?.throwIfAborted()
   }
+}
+
+/** What was saved of a missing pin is kept, but it promises nothing. */
+function isSaved({ missing }: Root): boolean {
+  return missing === undefined
 }
 
 /** @returns the flags as they were */

@@ -140,6 +140,30 @@ test('in a chain, damage reaches the pins above it and none below', async () => 
   assert.deepEqual(damaged, new Set([6, 7, 8, 9, 10, 11]))
 })
 
+test('damage below a pin that an earlier snapshot lists as missing counts for the later one that has saved it', async () => {
+  using w = await world()
+  const { machine, target, content } = w
+  const late = content.leaf('late')
+  const root = content.node([late])
+  content.blocks.delete(late)
+  await machine.create(target, content, [root])
+  content.leaf('late')
+  await machine.create(target, content, [root])
+  w.damage(late)
+
+  assert.deepEqual(Object.values((await machine.check(target)).verdicts), [0, 0, 0, 1])
+})
+
+test('every block of a tree is marked whose levels have more links than one batch takes', async () => {
+  using machine = new Machine({ packBytes: 1 << 20 })
+  const [target, content] = [new MemoryTarget(), new Content()]
+  const shared = Array.from({ length: 70 }, (_, at) => content.leaf(`shared ${at}`))
+  const root = content.node(Array.from({ length: 300 }, (_, at) => content.node([...shared, content.leaf(`own ${at}`)])))
+  await machine.create(target, content, [root])
+
+  assert.equal((await machine.check(target)).blocks, content.blocks.size)
+})
+
 test('a pack that is put back from another copy counts again after a check', async () => {
   using w = await world()
   const sound = w.target.copy()
