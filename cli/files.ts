@@ -1,6 +1,6 @@
 /** File operations that several commands share. */
 import { randomBytes } from 'node:crypto'
-import { link, mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { link, mkdir, open, rename, rm, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 
 /** Makes a folder for secrets, which only its owner can read and which git ignores. An existing folder is not changed. */
@@ -28,18 +28,6 @@ export async function writeAtomically(
   } finally {
     await rm(temporary, { force: true })
   }
-}
-
-/** Makes a rename durable. Otherwise a power failure may bring the old file back. Windows cannot open a folder. */
-export async function syncFolder(folder: string): Promise<void> {
-  if (process.platform === 'win32') return
-  await using handle = await open(folder, 'r')
-  await handle.sync()
-}
-
-/** The text of a file; `undefined` if it does not exist. */
-export async function readIfExists(file: string): Promise<string | undefined> {
-  return readFile(file, 'utf8').catch(error => (codeOf(error) === 'ENOENT' ? undefined : Promise.reject(error)))
 }
 
 /** The code of a system error, such as `ENOENT`; empty for other errors. */

@@ -13,7 +13,8 @@ import { link, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ClusterError, cannotStart } from '../../src/errors.ts'
 import { reasonOfWrite } from '../../src/runtime/disk-fault.ts'
-import { codeOf, readIfExists } from '../files.ts'
+import { readIfExists } from '../../src/runtime/files.ts'
+import { codeOf } from '../files.ts'
 
 interface FolderLock extends AsyncDisposable {
   /** Releases the folder. A stale lock that was taken over is restored, because its process may run in another container. */

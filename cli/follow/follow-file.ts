@@ -11,8 +11,9 @@ import { z } from 'zod'
 import type { FollowStatus, WantedFollow } from '../../cluster/following/follower.ts'
 import { cannotStart, messageOf } from '../../src/errors.ts'
 import { isIpnsName } from '../../src/publications.ts'
+import { readIfExists } from '../../src/runtime/files.ts'
 import { environment, pathIn } from '../config/environment.ts'
-import { makePrivateFolder, readIfExists, writeAtomically } from '../files.ts'
+import { makePrivateFolder, writeAtomically } from '../files.ts'
 import { lockFolder } from '../folder/lock.ts'
 
 const follow = z.object({

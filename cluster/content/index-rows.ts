@@ -219,12 +219,6 @@ export function blockOf(cid: Uint8Array): Block {
   return { multihash: cid.subarray(end), codec: cid.subarray(1, end) }
 }
 
-/** A raw block has no links. */
-export function isRaw(cid: Cid): boolean {
-  const bytes = cidBytes(cid)
-  return bytes[0] === 1 && bytes[1] === 0x55
-}
-
 function labelKey(multihash: Uint8Array, label: Entry['label']): Uint8Array {
   return key('b/', Buffer.concat([multihash, Uint8Array.of(labels.indexOf(label))]))
 }

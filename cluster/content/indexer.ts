@@ -4,6 +4,7 @@
  *
  * Every job does the same: it reads the record and the entry of one CID, and removes the difference. So a job may be repeated, or be late.
  */
+import { isRaw } from '../../src/content/blocks/cids.ts'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit, Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
@@ -15,7 +16,7 @@ import type { Blocks } from '../kubo/blocks.ts'
 import { KuboError } from '../kubo/transport.ts'
 import { keyText } from '../state/keys.ts'
 import { type CopyRecord, isHeldCopy, type RecordChange, type Records } from '../tracker/records.ts'
-import { cidBytesMax, type Entry, type IndexRows, isRaw, type Label, type Phase } from './index-rows.ts'
+import { cidBytesMax, type Entry, type IndexRows, type Label, type Phase } from './index-rows.ts'
 import { Pace } from './pace.ts'
 
 export interface IndexerParts {

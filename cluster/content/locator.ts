@@ -2,7 +2,9 @@
  * Finds the members that can serve a CID from their own Kubos: a root in the pinset, any other block by asking the members. What they answer
  * is remembered only as the name of a pin, which is looked up in the pinset for each request.
  */
+
 import type { Location } from '../../src/content/api.ts'
+import { isRaw } from '../../src/content/blocks/cids.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
@@ -11,7 +13,7 @@ import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { HolderOrder } from './holder-order.ts'
-import { cidBytesMax, isRaw } from './index-rows.ts'
+import { cidBytesMax } from './index-rows.ts'
 import type { Answer, LookupQueues } from './lookup-queues.ts'
 import { type Finding, isPartOf } from './lookups.ts'
 

@@ -3,7 +3,7 @@
  * not descended into, so the work grows with the difference, not with the DAGs. Content that has moved to another depth may count as
  * different, so the result is an upper bound.
  */
-import { CID } from 'multiformats/cid'
+import { isRaw } from '../../src/content/blocks/cids.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Blocks } from '../kubo/blocks.ts'
@@ -32,7 +32,6 @@ interface Side {
 const readsMax = 8
 /** CIDs in memory, some 100 bytes each. */
 const seenMax = 1_000_000
-const rawCodec = 0x55
 
 export class DagDiff {
   readonly #kubo: DiffKubo
@@ -79,7 +78,7 @@ export class DagDiff {
     const sizes = await Promise.all(cids.map(cid => this.#kubo.blocks.size(cid, { isOffline: side === this.#old, signal })))
     side.level.length -= cids.length
     side.bytes += sizes.reduce((sum, size) => sum + size, 0)
-    side.measured.push(...cids.filter(cid => CID.parse(cid).code !== rawCodec))
+    side.measured.push(...cids.filter(cid => !isRaw(cid)))
   }
 
   async #descend(side: Side, { signal }: Abortable): Promise<void> {

@@ -1,9 +1,11 @@
 /** Finds, walks and removes the blocks in Kubo's own store, and reads MFS. Nothing here makes Kubo fetch a block. */
+
 import { z } from 'zod'
+import { isRaw } from '../../src/content/blocks/cids.ts'
 import { isFault } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
-import { cidBytes, parseCid, tryCid } from '../../src/text/codec.ts'
+import { parseCid, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { KuboError, type Transport } from './transport.ts'
 
@@ -21,7 +23,6 @@ const schemas = {
 }
 /** Kubo lacks the block, or would never store one with such a hash. */
 const absence = /could not find \w+$|insecure hash|digest too (small|large)|hashes must be at/
-const rawCodec = 0x55
 /** Subgraphs that a walk remembers, so that it does not enter a shared one again and again. */
 const visitedMax = 100_000
 
@@ -52,8 +53,7 @@ export class LocalBlocks {
       visited.set(cid, true)
       yield cid
       // `refs` is fast, but ends at the first missing block. Then each link is tried by itself.
-      if (cidBytes(cid)[1] !== rawCodec && !(yield* this.#refs(cid, options)))
-        for (const link of await this.#links(cid, options)) waiting.push(link)
+      if (!isRaw(cid) && !(yield* this.#refs(cid, options))) for (const link of await this.#links(cid, options)) waiting.push(link)
     }
   }
 

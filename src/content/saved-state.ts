@@ -26,6 +26,7 @@ export interface SavedPage extends SavedState {
   readonly done: boolean
 }
 
+/** Repeats the fields of the cluster's `AgreedToken` on purpose: this is a stored format, which must not change when that type does. */
 export interface SavedToken {
   readonly name: string
   /** SHA-256 of the secret, in hexadecimal. The secret cannot be derived from it. */

@@ -1,11 +1,13 @@
 /** A backup in a folder. A file is written to `tmp/`, synced and renamed, so a crash leaves it whole or absent. Only the owner can read it. */
+
 import { randomBytes } from 'node:crypto'
 import { link, mkdir, open, readdir, rename, rm, rmdir, stat, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { batches } from '../../../src/runtime/batches.ts'
 import { diskFaultOf, reasonOfWrite } from '../../../src/runtime/disk-fault.ts'
+import { syncFolder } from '../../../src/runtime/files.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
-import { codeOf, syncFolder } from '../../files.ts'
+import { codeOf } from '../../files.ts'
 import { type ByteRange, type ListedFile, type Target, TargetError } from './target.ts'
 
 export class FolderTarget implements Target {

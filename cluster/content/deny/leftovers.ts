@@ -2,6 +2,7 @@
  * Removes the blocks below a denied one, unless something else keeps them. They are listed on disk before the denied block goes, because
  * nothing leads to them afterwards.
  */
+import { isRaw } from '../../../src/content/blocks/cids.ts'
 import type { DenyRule } from '../../../src/content/deny.ts'
 import { ClusterError, messageOf, refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
@@ -9,7 +10,7 @@ import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
-import { asDagPb, asRaw, cidBytes, cidFromBytes, multihashOf } from '../../../src/text/codec.ts'
+import { asDagPb, cidBytes, cidFromBytes, multihashOf } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import { blockKey } from '../../state/deny-rules.ts'
@@ -100,7 +101,7 @@ export class Leftovers {
     const { store, blocks } = this.#parts
     const multihash = multihashOf(rule.cid)
     // The raw CID of a file or a folder names the same block, and hides its links.
-    const root = rule.cid === asRaw(rule.cid) ? asDagPb(rule.cid) : rule.cid
+    const root = isRaw(rule.cid) ? asDagPb(rule.cid) : rule.cid
     for await (const batch of batches(blocks.walk(root, options), 1_000)) {
       const below = batch.filter(cid => cid !== root && multihashOf(cid)[0] !== 0).map(cidBytes)
       const writes = below.map(value => ({ type: 'put', key: key(prefix, Buffer.concat([multihash, value])), value }) as const)
@@ -217,7 +218,7 @@ export class Leftovers {
       const outcome = await slice.remove(cid, mfsRoot)
       if (outcome === 'mfs changed' || (await blocks.mfsRoot(options)) !== mfsRoot) return 'mfs changed'
       // A raw block has one CID, so Kubo's own check holds.
-      isNeeded = outcome === 'removed' && cid !== asRaw(cid) && (await this.#isInNewPin(cid, plan, options))
+      isNeeded = outcome === 'removed' && !isRaw(cid) && (await this.#isInNewPin(cid, plan, options))
       return 'done'
     } finally {
       await (isNeeded ? saved.putBack(options) : saved.discard())

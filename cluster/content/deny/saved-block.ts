@@ -2,9 +2,13 @@
  * Keeps the block that is being removed in a file, until it is known that nothing needs it. Kubo's `block/rm` waits for running uploads, and
  * then overlooks those that have the block under the other version of its CID. So that can only be found out afterwards.
  */
-import { open, readFile, rm } from 'node:fs/promises'
+
+import { open, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { CID } from 'multiformats/cid'
+import { refused } from '../../../src/errors.ts'
+import { diskFaultOf, reasonOfWrite } from '../../../src/runtime/disk-fault.ts'
+import { readBytesIfExists, syncFolder } from '../../../src/runtime/files.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { asRaw, cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
@@ -24,20 +28,23 @@ export class SavedBlock {
     this.#file = file
   }
 
-  /** @throws Error if a block is saved already */
+  /** @throws ClusterError if the disk is full or fails, and {@link putBack} then drops what was written; Error if a block is saved already */
   async save(cid: Cid, options: Abortable): Promise<void> {
     const block = await this.#blocks.get(cid, { bytesMax: blockBytesMax, isOffline: true, ...options })
-    await using file = await open(this.#file, 'wx', 0o600)
-    await file.writeFile(Buffer.concat([cidBytes(asRaw(cid)), block]))
-    await file.sync()
-    if (process.platform === 'win32') return
-    await using folder = await open(dirname(this.#file), 'r')
-    await folder.sync()
+    try {
+      await using file = await open(this.#file, 'wx', 0o600)
+      await file.writeFile(Buffer.concat([cidBytes(asRaw(cid)), block]))
+      await file.sync()
+      await syncFolder(dirname(this.#file))
+    } catch (error) {
+      if (diskFaultOf(error) === null) throw error
+      throw refused(`a block is copied to the data folder while it is removed, and that has failed: ${reasonOfWrite(error, {})}`)
+    }
   }
 
   /** Stores the saved block in Kubo again, if there is one. @throws ClusterError if Kubo fails; the block then stays saved */
   async putBack({ signal }: Abortable): Promise<void> {
-    const bytes = await readFile(this.#file).catch(error => (error.code === 'ENOENT' ? undefined : Promise.reject(error)))
+    const bytes = await readBytesIfExists(this.#file)
     if (bytes === undefined) return
     const saved = blockIn(bytes)
     try {

@@ -20,6 +20,12 @@ export function blockCidOf(bytes: Uint8Array): Cid {
   return text as Cid
 }
 
+/** A raw block has no links. */
+export function isRaw(cid: Cid): boolean {
+  const bytes = cidBytes(cid)
+  return bytes[0] === 1 && bytes[1] === rawCodec
+}
+
 /** The same bytes without links. Kubo stores a block by its hash alone, so it finds it under this CID too. */
 export function rawCid(cid: Cid): Cid {
   return cid.startsWith('bafk') ? cid : blockCidOf(withCodec(rawCodec, multihashOf(cid)))
