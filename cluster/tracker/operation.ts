@@ -39,7 +39,7 @@ export interface Operation extends Facts {
 interface Facts {
   /** An upload has made Kubo's pin for the cluster, so it is ours whatever the record says. */
   readonly isAdopted: boolean
-  /** The CID had no operation in memory before, so it may still be counted as an evicted failure. False once its record was read. */
+  /** The CID had no operation in memory before, nor a deferred one, so it may be counted as an evicted failure. False once its record was read. */
   readonly mayBeEvicted: boolean
   /** What Kubo has lost of the pin. Empty if nothing is known to be missing. */
   readonly damage: string
@@ -194,7 +194,7 @@ function create(cid: Cid, pin: Wanted | null, replaced: Operation | undefined, h
     lastBlock: 0,
     nextAttempt: context.wallMs,
     isAdopted: replaced?.isAdopted ?? false,
-    mayBeEvicted: replaced === undefined,
+    mayBeEvicted: replaced === undefined && history.sinceMs === undefined,
     damage: '',
     size: replaced?.size,
     maxBytes: replaced?.maxBytes ?? 0,

@@ -112,7 +112,7 @@ export class Reconciler {
   #refillCursor: Cid | null = null
   /** Whether the present pass may have missed an operation, so that another must follow. */
   #needsAnotherPass = false
-  #droppedDuringSweep = { pins: 0, unpins: 0 }
+  #droppedDuringSweep = { pins: 0, unpins: 0, failures: 0 }
   #isSweepRequested = false
   #hasSwept = false
   #isCounting = false
@@ -144,7 +144,7 @@ export class Reconciler {
     return this.#isBehind
   }
 
-  /** Like {@link isBehind}, but also counts evicted failures. */
+  /** Like {@link isBehind}, but also counts evicted failures. If it is false, every wanted pin without an operation counts as pinned. */
   get isPartial(): boolean {
     return this.#isBehind || this.backlog.failures > 0
   }
@@ -166,11 +166,13 @@ export class Reconciler {
   /** Call it if a failed operation is evicted from memory. The next sweep retries it. */
   onEvicted(): void {
     this.backlog.failures++
+    this.#droppedDuringSweep.failures++
   }
 
   /** Call it if a CID whose failure was evicted has an operation again, or is no longer wanted. */
   onReadmitted(): void {
-    this.backlog.failures = Math.max(0, this.backlog.failures - 1)
+    // A CID may be reported twice, or without having been counted. So only a pass can tell that no failure is left.
+    if (this.backlog.failures > 0 && --this.backlog.failures === 0) this.#leaveToRefill()
   }
 
   requestSweep(): void {
@@ -219,9 +221,12 @@ export class Reconciler {
     // An operation has started meanwhile, or was dropped. In the second case the next pass finds it.
     if (!this.#reconciling.delete(cid) || isOwned(cid)) return
     if (pin === undefined && isInHold && record && isHeldCopy(record)) return
-    // It has failed since the merge read its record, and is already counted.
-    if (records.hasFailed(record)) return
     if (pin ? record && meets(record, pin) : !(record?.isOurs && record.isPinned)) return
+    if (records.hasFailed(record)) {
+      // It waits for the next sweep. Until then the count of failures is all that keeps it from being listed as pinned.
+      if (pin && this.backlog.failures === 0) this.onEvicted()
+      return
+    }
     if (pin && record?.error === cancelledError) {
       const isCancelled = record.version >= pin.version
       return schedule(cid, pin, { error: isCancelled ? record.error : '', attempts: 0, isCancelled })
@@ -316,11 +321,12 @@ export class Reconciler {
     const { kubo, records, isOwned, hasCapacity } = this.#parts
     const sweep = await records.nextSweep()
     for (const mode of modes) await this.#recordKuboPins(mode, sweep, signal)
+    // If the merge fails, a refill makes the whole pass.
+    this.#refillCursor = null
     this.#needsAnotherPass = false
-    this.#droppedDuringSweep = { pins: 0, unpins: 0 }
+    this.#droppedDuringSweep = { pins: 0, unpins: 0, failures: 0 }
     // The old backlog is reported until the sweep has seen everything.
     const counted = { pins: 0, unpins: 0, failures: 0, obsolete: 0 }
-    const failuresBefore = this.backlog.failures
     for await (const findings of batches(this.#merge({ sweep, signal }), batchMax)) {
       // Kubo may end its list early and without an error while it shuts down. A copy whose record is deleted would stay for good.
       for (const { cid, change } of findings)
@@ -334,15 +340,16 @@ export class Reconciler {
         if (difference !== 'failures' && hasCapacity()) await this.reconcile(cid)
         else counted[difference]++
       }
+      // The rest of the merge may take minutes.
+      this.#isBehind ||= counted.pins + counted.failures > 0
     }
     this.#hasSwept = true
     this.#isCounting = false
-    this.#refillCursor = null
     this.#isBehind = this.#needsAnotherPass || counted.pins + counted.unpins > 0
     this.backlog.pins = counted.pins + this.#droppedDuringSweep.pins
     this.backlog.unpins = counted.unpins + this.#droppedDuringSweep.unpins
     // Failures that were evicted during the sweep stay counted, because the merge may have read their records before that.
-    this.backlog.failures += counted.failures - failuresBefore
+    this.backlog.failures = counted.failures + this.#droppedDuringSweep.failures
   }
 
   /** Continues the pass over the backlog until memory is full again. */
@@ -352,8 +359,12 @@ export class Reconciler {
     for await (const finding of this.#merge({ after: this.#refillCursor ?? undefined, signal })) {
       const { cid, difference } = finding
       await this.#correct([finding])
-      // Failed operations are retried once after each sweep, not by a refill.
-      if (difference === undefined || difference === 'failures' || isOwned(cid)) continue
+      if (difference === undefined || isOwned(cid)) continue
+      if (difference === 'failures') {
+        // Failed operations are retried once after each sweep, not by a refill. But they have to be counted.
+        if (this.backlog.failures === 0) await this.reconcile(cid)
+        continue
+      }
       if (difference === 'obsolete') {
         this.onReadmitted()
         continue

@@ -114,8 +114,9 @@ export class Scheduler {
     return this.#operations.size <= 2
   }
 
-  isDeferred(cid: Cid): boolean {
-    return this.#deferred.has(cid)
+  /** The CIDs whose unpins will be repeated. */
+  get deferred(): ReadonlyMap<Cid, unknown> {
+    return this.#deferred
   }
 
   /** The progress of a running pin, or of one that was among the last to complete. */
@@ -137,6 +138,8 @@ export class Scheduler {
   /** See `Tracker.want`. */
   want(pin: Wanted): void {
     const { cid, origins } = pin
+    // While the repeated unpin ran, a refill would pass over the CID.
+    this.#deferred.delete(cid)
     if (!this.#fits(cid)) return this.#parts.backlog.drop(cid, 'pin')
     const before = this.#operations.get(cid)
     const after = this.dispatch(cid, { type: 'want', pin })

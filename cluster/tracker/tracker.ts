@@ -283,6 +283,10 @@ export class KuboTracker implements Tracker {
       const held = await this.#executor.ensurePinned({ cid, mode, name }, options)
       // With another mode or name, the pin would count as manual. And a sweep may have listed Kubo's pins before this one was made.
       if (isClaimed) await this.#records.updateAll([cid], (_, now) => now && { ...now, ...held, generation: this.#records.generation })
+    } catch (error) {
+      // Sweeps and refills have passed over the CID meanwhile.
+      this.review(cid)
+      throw error
     } finally {
       this.#keeping.splice(this.#keeping.indexOf(cid), 1)
     }
@@ -334,7 +338,7 @@ export class KuboTracker implements Tracker {
     const operation = this.#scheduler.operations.get(cid)
     const { kuboError } = this
     if (operation) return statusFromOperation(operation, clock.monotonicMs(), kuboError, this.#scheduler.rates.get(cid))
-    const isBehind = this.#reconciler.isBehind || (wanted === null && this.#scheduler.isDeferred(cid))
+    const isBehind = this.isPartial || (wanted === null && this.#scheduler.deferred.has(cid))
     return statusFromRecord(record, wanted, { isBehind, wallMs: clock.wallMs(), fetched: this.progressOf(cid), kuboError })
   }
 
@@ -445,9 +449,11 @@ export class KuboTracker implements Tracker {
     this.#scheduler.dispatch(cid, { type: 'learned', facts: { damage } })
   }
 
-  /** Replaces operations whose wanted pin has changed without notice. The reconciler skips CIDs that have an operation. */
+  /** Replaces operations, also deferred ones, whose wanted pin has changed without notice. The reconciler skips CIDs that have an operation. */
   async #refreshOperations(): Promise<void> {
-    const refreshed = [...this.#scheduler.operations.values()].map(async ({ cid, pin }) => {
+    const { operations, deferred } = this.#scheduler
+    const refreshed = [...operations.keys(), ...deferred.keys()].map(async cid => {
+      const pin = operations.get(cid)?.pin
       const wanted = await this.#parts.wantedPin(cid)
       if (wanted) this.want(wanted)
       else if (pin) this.release(cid, pin.version)
