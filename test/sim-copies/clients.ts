@@ -61,31 +61,31 @@ export class Clients {
   async finish(): Promise<void> {
     await Promise.all(this.#running)
     const { plan, log } = this.#world
-    if (plan.kinds.includes('drain')) for (const { id } of log.members) await this.#untilDone(peer => peer.setDuty(id, 'full'))
+    if (plan.kinds.includes('drain')) for (const { id } of log.members) await this.untilDone(peer => peer.setDuty(id, 'full'))
   }
 
   /** As `flotilla pin recover`. */
   async recoverAll(): Promise<void> {
     this.#world.note('call: recover all')
-    await this.#untilDone(peer => Array.fromAsync(peer.recoverAll()))
+    await this.untilDone(peer => Array.fromAsync(peer.recoverAll()))
   }
 
   async emptyTrash(): Promise<void> {
     this.#world.note('call: empty the whole trash')
-    await this.#untilDone(peer => Array.fromAsync(peer.emptyTrash()))
+    await this.untilDone(peer => Array.fromAsync(peer.emptyTrash()))
   }
 
   /** A copy that the list of statuses does not show as pinned. `null` if there is none. */
   async unfinished(): Promise<string | null> {
-    const statuses = await this.#untilDone(peer => Array.fromAsync(peer.statuses({ consistency: 'linearizable' })))
+    const statuses = await this.untilDone(peer => Array.fromAsync(peer.statuses({ consistency: 'linearizable' })))
     for (const { cid, peers } of statuses)
       for (const [id, { status, error }] of peers)
         if (status !== 'pinned' && status !== 'remote') return `${cid} is ${status} on ${id}: ${error}`
     if (this.#world.log.held.size === 0) return null
     // A held copy is no work and no failure, and does not count as a copy of a pin.
-    const [busy] = await this.#untilDone(peer => Array.fromAsync(peer.statuses({ filter: ['unpin_queued', 'unpinning', 'unpin_error'] })))
+    const [busy] = await this.untilDone(peer => Array.fromAsync(peer.statuses({ filter: ['unpin_queued', 'unpinning', 'unpin_error'] })))
     if (busy) return `${busy.cid} is still being unpinned`
-    const { copies } = await this.#untilDone(peer => peer.overview())
+    const { copies } = await this.untilDone(peer => peer.overview())
     const pinned = statuses.flatMap(({ peers }) => [...peers.values()]).filter(({ status }) => status === 'pinned').length
     return (copies.pinned ?? 0) === pinned ? null : `the overview counts ${copies.pinned} of ${pinned} copies`
   }
@@ -158,7 +158,9 @@ export class Clients {
       const check = this.#world.invariants.statusAsked('blocks')
       check(await peer.recover(cid, { signal }))
     },
-    collect: async ({ peer, target: { kubo }, random, signal }) => {
+    collect: async subject => {
+      const { peer, random, signal } = subject
+      const { kubo } = subject.target
       const content = random.any(files.slice(this.#world.plan.files))
       // Content that lies in one Kubo without a pin is pinned right before.
       if (content && random.chance(0.5) && kubo.isUp && !kubo.isCollecting) {
@@ -166,8 +168,10 @@ export class Clients {
         kubo.add(content, null)
         await peer.pin(content.cid, { replicationMin: 1, replicationMax: 1, signal })
       }
-      await this.#world.invariants.whileCollecting(Array.fromAsync(peer.collectGarbage({ signal })))
+      await this.#calls['collect all'](subject)
     },
+    'collect all': ({ peer, signal }) => this.#world.invariants.whileCollecting(Array.fromAsync(peer.collectGarbage({ signal }))),
+    'stop balance': ({ peer, signal }) => peer.stopBalance({ signal }),
     restore: async ({ peer, content: { cid }, random, signal }) => {
       const check = this.#world.invariants.restoreBegins()
       for await (const outcome of peer.restoreTrash({ cids: random.chance(0.6) ? [cid] : undefined, withExpired: true, signal }))
@@ -209,7 +213,7 @@ export class Clients {
   }
 
   /** Repeats a call on the leader while the cluster refuses it. */
-  async #untilDone<T>(call: (peer: Peer) => Promise<T>): Promise<T> {
+  async untilDone<T>(call: (peer: Peer) => Promise<T>): Promise<T> {
     const { members, log, clock } = this.#world
     for (let attempt = 1; ; attempt++) {
       const peer = members.find(({ id }) => id === log.leader)?.peer

@@ -16,6 +16,8 @@ import type { World } from './world.ts'
 export type Invariant =
   | 'the last good copy is never removed'
   | 'no copy is removed below the minimum'
+  | 'a move never takes a pin below its minimum'
+  | 'a balance ends, and leaves no move half done'
   | 'garbage collection takes nothing that a pin waits for'
   | 'a removed peer takes no last copy along'
   | 'a removed peer leaves its Kubo alone'
@@ -80,6 +82,8 @@ class Copy {
 }
 
 export class Invariants {
+  /** Set while only a balance and repairs change the holders of pins. */
+  isBalancing = false
   readonly #world: World
   readonly #copies = new Map<string, Copy>()
   /** All versions of each pin, the oldest first. `undefined` stands for none. */
@@ -89,7 +93,7 @@ export class Invariants {
   readonly #unpinning: Cid[] = []
   /** When the garbage collections that run were asked for. */
   readonly #collectionsMs: number[] = []
-  readonly #faults: { readonly fault: Fault; endMs: number }[] = []
+  readonly #faults: { readonly fault: Fault; readonly beganMs: number; endMs: number }[] = []
   readonly #removedMs = new Map<string, number>()
 
   constructor(world: World) {
@@ -99,7 +103,7 @@ export class Invariants {
   // ---- what happens ----
 
   faultBegins(fault: Fault): Disposable {
-    const lasting = { fault, endMs: Number.POSITIVE_INFINITY }
+    const lasting = { fault, beganMs: this.#nowMs, endMs: Number.POSITIVE_INFINITY }
     this.#faults.push(lasting)
     return { [Symbol.dispose]: () => (lasting.endMs = this.#nowMs) }
   }
@@ -139,6 +143,7 @@ export class Invariants {
       const text = after ? `${after.mode} '${after.name}' min ${after.replicationMin} on ${after.allocations.join() || 'all'}` : 'unpinned'
       this.#world.note(`agreed ${index}: ${cid} ${text}${after?.expireAt ? ` until ${(after.expireAt - epochMs) / 1_000}` : ''}`)
       this.#history.set(cid, [...(this.#history.get(cid) ?? []), { atMs: this.#nowMs, pin: after }])
+      if (this.isBalancing && before && after) this.#checkMove(before, after)
       if (after || this.#unpinning.includes(cid)) continue
       this.#world.count('expiries')
       if ((before?.expireAt ?? Number.POSITIVE_INFINITY) > epochMs + this.#nowMs)
@@ -195,6 +200,24 @@ export class Invariants {
     const what = `${command} of ${peer} has removed ${cid} from ${kubo.id}`
     if (others === 0) this.#world.fail('the last good copy is never removed', what)
     else if (others < minimum) this.#world.fail('no copy is removed below the minimum', `${what}, which leaves ${others} of ${minimum}`)
+  }
+
+  /** The holders that remain have the minimum of copies, or as many as there were. The old holder may remove its copy much later. */
+  #checkMove(before: Pin, after: Pin): void {
+    if (before.allocations.every(id => after.allocations.includes(id))) return
+    // A repair replaces a lost holder at once. Its absence is noticed a little earlier than the delay says.
+    const { repinDelayMs } = this.#world.plan
+    const recent = this.#faults.filter(({ endMs }) => endMs >= this.#nowMs - slowEvidenceMs)
+    if (recent.reduce((sum, { beganMs, endMs }) => sum + Math.min(endMs, this.#nowMs) - beganMs, 0) >= repinDelayMs - 5_000) return
+    this.#world.count('holders removed by a balance')
+    const { cid, mode, replicationMin } = after
+    const has = (kubo: Kubo) => this.#copy(kubo, cid).listed[mode].seemsTrueSince(this.#nowMs - this.#evidenceMs)
+    const copiesOf = (pin: Pin) => new Set(this.#holdersOf(pin).flatMap(({ kubo }) => (has(kubo) ? kubo : []))).size
+    if (copiesOf(after) < Math.min(replicationMin, copiesOf(before)))
+      this.#world.fail(
+        'a move never takes a pin below its minimum',
+        `the holders of ${cid} have ${copiesOf(after)} of ${replicationMin} copies`
+      )
   }
 
   /** The only excuse is a recent moment at which the CID was neither held nor allocated to this Kubo. */

@@ -19,7 +19,7 @@ export interface Request extends Call {
 
 type Command = (kubo: Kubo, request: Request) => Promise<void> | void
 
-const storageMaxBytes = 10_000_000_000
+const diskBytes = 100_000_000_000
 const progressMs = 500
 
 /** A command throws `CommandError` for an error that Kubo would send. */
@@ -27,9 +27,9 @@ export const commands: Readonly<Record<string, Command>> = {
   id: (kubo, { emit }) => emit({ ID: kubo.id, Addresses: [`/dns4/${kubo.id}/tcp/4001/p2p/${kubo.id}`], AgentVersion: 'kubo/0.43.1' }),
   version: (_, { emit }) => emit({ Version: '0.43.1' }),
   config: (_, { query, emit }) => emit({ Key: query.get('arg'), Value: {} }),
-  'repo/stat': (kubo, { emit }) => emit({ RepoSize: 1_000 * kubo.blocks.size, StorageMax: storageMaxBytes, NumObjects: 0 }),
+  'repo/stat': (kubo, { emit }) => emit({ RepoSize: 1_000 * kubo.blocks.size, StorageMax: kubo.storageMaxBytes, NumObjects: 0 }),
   'diag/sys'(kubo, { emit }) {
-    const freeBytes = kubo.isDiskFull ? 0 : 10 * storageMaxBytes
+    const freeBytes = kubo.isDiskFull ? 0 : diskBytes
     emit({ diskinfo: { free_space: freeBytes, total_space: freeBytes } })
   },
 

@@ -56,6 +56,7 @@ export class Kubo {
   /** As after SIGSTOP. */
   isFrozen = false
   isDiskFull = false
+  storageMaxBytes = 10_000_000_000
   /** Time in which one block arrives. */
   blockMs = 1
   /** Time that a garbage collection holds the lock. */

@@ -37,6 +37,8 @@ export class Member {
   latencyMs = 0
   /** How far its wall clock is ahead. */
   skewMs = 0
+  /** How often other peers have begun to connect to its carrier. */
+  dials = 0
   /** Called when its Kubo has run a `pin/add` or `pin/rm` for it. */
   onPinChanged: (() => void) | undefined
   readonly #world: World
@@ -69,6 +71,7 @@ export class Member {
       const connection = this.#connections.get(to)
       const other = world.members.find(({ id }) => id === to)
       if (connection === undefined || other === undefined || life.aborted) throw unreachable(to)
+      other.dials++
       await clock.sleep(1 + other.latencyMs, { signal })
       return { carrier: other.#carrier, lost: connection.signal }
     })

@@ -351,6 +351,30 @@ export const mutations: readonly Mutation[] = [
     file: 'tracker/prefetch/prefetcher',
     line: '!direct.has(cid)',
     wrong: 'true'
+  },
+  {
+    name: 'goes-on-prefetching-after-an-unpin',
+    file: 'tracker/executor',
+    line: 'prefetcher?.beside(pin.cid, { size, signal })',
+    wrong: 'prefetcher && { ...prefetcher.beside(pin.cid, { size }), [Symbol.dispose]() {} }'
+  },
+  {
+    name: 'goes-on-streaming-after-an-unpin',
+    file: 'tracker/prefetch/stream',
+    line: 'new Limit([signal])',
+    wrong: 'new Limit([])'
+  },
+  {
+    name: 'replaces-the-holder-before-the-copy-is-made',
+    file: 'upkeep/balancer',
+    line: '[...pin.allocations, move.to]',
+    wrong: 'pin.allocations.map(id => (id === move.from ? move.to : id))'
+  },
+  {
+    name: 'ends-a-move-whose-fetch-was-interrupted',
+    file: 'upkeep/balancer',
+    line: "(await view.copy(move.to, pin, { signal })).status === 'pinned'",
+    wrong: 'true'
   }
 ]
 

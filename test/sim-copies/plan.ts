@@ -22,13 +22,15 @@ export const calls = [
 ] as const
 /** Only where content is held. */
 export const trashCalls = ['restore', 'empty trash'] as const
+/** Only during a balance. */
+type BalanceCall = 'collect all' | 'stop balance'
 export const faults = [
   ...['kill peer', 'kill peer in a call', 'stop peer', 'cut', 'lag', 'slow link', 'wrong clock'],
   ...['kill kubo', 'freeze kubo', 'slow kubo', 'unknown errors', 'full disk', 'empty repository', 'lose block', 'move file'],
   ...['pin by hand', 'unpin by hand', 'collect by hand', 'provider leaves']
 ] as const
 
-export type Call = (typeof calls | typeof trashCalls)[number]
+export type Call = (typeof calls | typeof trashCalls)[number] | BalanceCall
 export type Fault = (typeof faults)[number]
 
 /** The faults that a profile draws from. */
@@ -63,8 +65,8 @@ export interface Plan {
   /** Number of files, of each of the two kinds, that most calls are about. */
   readonly files: number
   readonly steps: number
-  /** The run ends with content that is prefetched. */
-  readonly prefetches?: boolean
+  /** What the run ends with. */
+  readonly ending?: 'prefetches' | 'balance'
   /** Each step is one of these. Some are here several times. */
   readonly kinds: readonly (Call | Fault)[]
 }
@@ -87,6 +89,12 @@ export function planOf(random: Random, profile: string): Plan {
     steps: random.between(40, 100),
     kinds: ['pin', 'pin', 'move', 'move', 'move', ...calls.filter(() => random.chance(0.5)), ...someFaults, ...someFaults]
   }
+}
+
+/** The plan with its ending. A balance ends if a peer is lost, which few faults should last long enough for. */
+export function withEnding(plan: Plan, seed: number): Plan {
+  if (seed % 8 === 1) return { ...plan, ending: 'prefetches' }
+  return seed % 8 === 2 || seed % 16 === 8 ? { ...plan, ending: 'balance', repinDelayMs: 30_000 } : plan
 }
 
 /** The plan with holds, which end during the run or outlast it. */

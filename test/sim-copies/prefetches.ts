@@ -25,19 +25,26 @@ export async function runPrefetches(world: World, random: Random, run: { faults:
     source.kubo.add(content, null)
     return peer.pin(content.cid, { ...everywhere, mode })
   }
+  /** Unpins content as soon as its prefetch has begun. No block may come afterwards. */
+  const interrupt = async (content: Block, hasBegun: () => boolean) => {
+    await pin(content)
+    const isInTime = await world.until(hasBegun, { limitMs: 20_000, everyMs: 50 })
+    await invariants.whileUnpinning(content.cid, peer.unpin(content.cid))
+    await clock.sleep(500)
+    const before = blocksIn(content)
+    await clock.sleep(5_000)
+    if (blocksIn(content) > before) world.fail('only wanted blocks are fetched', `blocks of ${content.cid} have come after its unpin`)
+    if (isInTime) world.count(`unpins during the prefetch of a ${content.name === 'tree' ? 'tree' : 'chain'}`)
+  }
   const { tree, chain, largeBlocks, backlog } = prefetched
   try {
-    // The tree's first level has come, and the next is being prefetched.
     for (const kubo of others) kubo.blockMs = 1_500
-    await pin(tree)
-    await clock.sleep(random.between(7_500, 8_500))
-    await invariants.whileUnpinning(tree.cid, peer.unpin(tree.cid))
-    await clock.sleep(200)
-    const before = blocksIn(tree)
-    await clock.sleep(5_000)
-    if (blocksIn(tree) > before) world.fail('only wanted blocks are fetched', `blocks of ${tree.cid} have come after its unpin`)
-
+    await interrupt(tree, () => others.some(({ lists }) => lists.values().some(({ links }) => links.length > 100)))
     for (const kubo of world.kubos) kubo.blockMs = random.pick([40, 100])
+    const { dials } = source
+    source.latencyMs = 1_500
+    await interrupt(chain, () => source.dials > dials)
+
     source.latencyMs = 150
     for (const content of [tree, chain, largeBlocks]) await pin(content)
     await Promise.all(backlog.map((content, at) => pin(content, at % 2 === 0 ? 'direct' : 'recursive')))

@@ -1,6 +1,6 @@
 /** The part of the simulation of copies that runs with every change: a few seeds, and for each planted bug the seed that finds it. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { type Run, runSeeds } from '../sim/runs.ts'
 import { loadWorld } from './load.ts'
@@ -9,7 +9,8 @@ import { calls, faults, trashCalls } from './plan.ts'
 
 const cleanSeeds = 30
 const seedsMax = 500
-const page = readFileSync(new URL('README.md', import.meta.url), 'utf8')
+const pageUrl = new URL('README.md', import.meta.url)
+let page = readFileSync(pageUrl, 'utf8')
 const recorded = new Map([...page.matchAll(/^\| ([a-z-]+) \| (\d+) \|/gm)].map(([, name = '', seed]) => [name, Number(seed)]))
 const correct = await loadWorld()
 
@@ -30,7 +31,11 @@ test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every k
     'prefetched rounds',
     'imports of blocks',
     'streams of chain',
-    'streams of bulk'
+    'streams of bulk',
+    'unpins during the prefetch of a tree',
+    'unpins during the prefetch of a chain',
+    'holders removed by a balance',
+    'balances that ended even'
   ]
   assert.deepEqual(
     [...calls, ...trashCalls, ...faults, ...checks].filter(what => !happened.has(what)),
@@ -66,7 +71,12 @@ for (const [name, recordedSeed] of recorded) {
       const { failure } = await planted.simulate(seed)
       if (failure === null) continue
       assert.notEqual(failure.invariant, 'no unexpected error', failure.message)
-      if (seed !== recordedSeed) t.diagnostic(`update README.md: | ${name} | ${seed} | ${failure.invariant} |`)
+      const row = `| ${name} | ${seed} | ${failure.invariant} |`
+      if (page.includes(row)) return
+      assert.equal((await correct.simulate(seed)).failure, null, `seed ${seed} also fails without the planted bug`)
+      page = page.replace(new RegExp(`^\\| ${name} \\|.*`, 'm'), row)
+      if (process.env.WRITE_PAGES === '1') writeFileSync(pageUrl, page)
+      else t.diagnostic(`update README.md, by WRITE_PAGES=1: ${row}`)
       return
     }
     assert.fail(`not found in ${seedsMax} seeds`)

@@ -7,6 +7,7 @@ import { clockOf } from '../sim/clock.ts'
 import { Random } from '../sim/random.ts'
 import type { Run, RunOptions } from '../sim/runs.ts'
 import { MemoryNetwork } from '../support/memory-rpc.ts'
+import { runBalance } from './balances.ts'
 import { Clients } from './clients.ts'
 import { AgreedLog } from './consensus.ts'
 import { type Block, files, smallFiles, withNames } from './content.ts'
@@ -15,7 +16,7 @@ import { type Invariant, Invariants } from './invariants.ts'
 import { Kubo } from './kubo.ts'
 import { KuboServer } from './kubo-server.ts'
 import { Member } from './member.ts'
-import { type Call, calls, type Fault, type Plan, planOf, sequels, trashCalls, withHolds } from './plan.ts'
+import { type Call, calls, type Fault, type Plan, planOf, sequels, trashCalls, withEnding, withHolds } from './plan.ts'
 import { replace, takeOverPlatform } from './platform.ts'
 import { runPrefetches } from './prefetches.ts'
 import { hostOf, hosts } from './replaced.ts'
@@ -46,7 +47,7 @@ export async function simulate(seed: number, { profile = 'all', ticks, trace }: 
   const random = new Random(seed)
   const drawn = planOf(random, profile)
   const plan = seed % 4 === 0 ? withHolds(drawn, new Random(seed)) : drawn
-  const world = new World({ ...plan, steps: ticks ?? plan.steps, prefetches: seed % 8 === 1 }, random, trace)
+  const world = new World({ ...withEnding(plan, seed), steps: ticks ?? plan.steps }, random, trace)
   return { seed, ...(await world.run()) }
 }
 
@@ -158,6 +159,13 @@ export class World {
     if (error instanceof Error) this.#trace?.(error.stack ?? '')
   }
 
+  /** @returns whether the condition has become true in time */
+  async until(condition: () => boolean | Promise<boolean>, { limitMs, everyMs }: { limitMs: number; everyMs: number }): Promise<boolean> {
+    for (const endMs = this.agenda.now + limitMs; this.agenda.now < endMs; await this.clock.sleep(everyMs))
+      if (await condition()) return true
+    return false
+  }
+
   /** Runs `work` beside everything else. */
   spawn(work: Promise<unknown>): void {
     work.catch(error => this.crash(error))
@@ -230,7 +238,9 @@ export class World {
     await this.#converge(clients, faults)
     await runScript(this, steps.fork())
     await this.#converge(clients, faults)
-    if (plan.prefetches) await runPrefetches(this, steps.fork(), { faults, converge: () => this.#converge(clients, faults) })
+    const run = { clients, faults, converge: () => this.#converge(clients, faults) }
+    if (plan.ending === 'prefetches') await runPrefetches(this, steps.fork(), run)
+    if (plan.ending === 'balance') await runBalance(this, steps.fork(), run)
     if (plan.unpinDelayMs === 0) return
     await runScript(this, steps.fork(), holdScripts)
     await this.#converge(clients, faults)
