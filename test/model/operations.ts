@@ -23,6 +23,7 @@ import {
   prefixOf,
   type Reference,
   type Request,
+  type Site,
   sees,
   type Trashed,
   trashHours
@@ -68,7 +69,7 @@ export interface Context {
 }
 
 /** `undefined` if the operation is not possible now. */
-type Operation = (context: Context) => Step | undefined
+export type Operation = (context: Context) => Step | undefined
 
 /** With their weights. */
 export const operations = {
@@ -94,7 +95,7 @@ export const operations = {
   saveState: [1.5, saveState],
   restoreState: [2, restoreState],
   reportBackup: [1, reportBackup],
-  deploy: [10, deploy],
+  deploy: [8, deploy],
   deployTwice: [2, deployTwice],
   rollBack: [4, rollBack],
   changeKeep: [1.5, changeKeep],
@@ -107,6 +108,19 @@ export const operations = {
   removeCustomer: [1, removeCustomer],
   restart: [0.5, restart]
 } as const satisfies Readonly<Record<string, readonly [number, Operation]>>
+
+/**
+ * The beginnings of the first sequences. Some rules of names apply only after four or five particular steps on one name, which hardly ever
+ * come about by chance. The random steps then meet a name with a history.
+ */
+export const openings: readonly (readonly Operation[])[] = [
+  // The replaced version stays, although a newer one goes.
+  [setTo('A'), setTo('B'), onSite(rollBackStep), setTo('C')],
+  // A removed name keeps its key and its numbers, but no domain.
+  [setTo('A', domains[0]), setTo('B'), onSite((context, call) => keepStep(context, { ...call, keep: 1 })), onSite(removalStep), setTo('B')],
+  // There is no way back to an unpinned version, and the current content makes no new one.
+  [setTo('A'), setTo('B'), context => unpinStep({ ...context, who: 'ann' }, 'A', 'rest'), onSite(rollBackStep), setTo('B')]
+]
 
 // ---- pinning ----
 
@@ -243,10 +257,14 @@ function edit(context: Context): Step | undefined {
 
 // ---- unpinning ----
 
-function unpin({ world, model, random, who }: Context): Step {
+function unpin(context: Context): Step {
+  const { model, random, who } = context
   const file = (random.chance(0.8) && random.any(model.seenBy(who))?.file) || random.pick(files)
   // Without a pin of the cluster, an operator's call goes to the Kubo, which may or may not have a copy.
-  const port = model.isAwaitingSuccessor(file) ? 'rest' : random.pick(['rest', 'proxy'])
+  return unpinStep(context, file, model.isAwaitingSuccessor(file) ? 'rest' : random.pick(['rest', 'proxy']))
+}
+
+function unpinStep({ world, model, who }: Context, file: File, port: 'rest' | 'proxy'): Step {
   return {
     text: `unpins ${file} at ${port === 'rest' ? 9094 : 9095}`,
     run: () =>
@@ -483,17 +501,43 @@ function reportBackup({ world, model, random, who: drawn }: Context): Step {
 
 // ---- names ----
 
+interface SiteCall {
+  readonly who: Party
+  readonly site: Site
+  /** Whether the party may change the name. */
+  readonly isOwn: boolean
+}
+
+interface Deploy {
+  readonly who: Party
+  readonly label: string
+  readonly file: File
+  readonly domain?: string | undefined
+}
+
+function setTo(file: File, domain?: string): Operation {
+  return context => deployStep(context, { who: domain ? operator : 'ann', label: 'ann/site-ann', file, domain })
+}
+
+function onSite(stepOf: (context: Context, call: SiteCall) => Step): Operation {
+  return context => {
+    const [site] = context.model.sitesOf('ann')
+    return site && stepOf(context, { who: 'ann', site, isOwn: true })
+  }
+}
+
 /** The operator also deploys for customers. Most deploys go to a name that exists. */
 function deploy(context: Context): Step {
-  const { world, model, random } = context
+  const { model, random } = context
   const site = random.chance(0.7) ? random.any(model.sitesOf(operator)) : undefined
   const owner = site ? (customers.find(one => site.label.startsWith(prefixOf(one))) ?? operator) : context.who
   const who = random.chance(0.3) ? operator : owner
-  const [label, file, domain] = [
-    `${prefixOf(owner)}site-${owner}`,
-    anyFile(context),
-    random.chance(0.25) ? random.pick(domains) : undefined
-  ]
+  const label = `${prefixOf(owner)}site-${owner}`
+  return deployStep(context, { who, label, file: anyFile(context), domain: random.chance(0.25) ? random.pick(domains) : undefined })
+}
+
+function deployStep(context: Context, { who, label, file, domain }: Deploy): Step {
+  const { world, model } = context
   return {
     who,
     text: `sets ${label} to ${file}${domain ? ` with ${domain}` : ''}`,
@@ -531,10 +575,14 @@ function deployTwice(context: Context): Step | undefined {
 }
 
 function rollBack(context: Context): Step | undefined {
-  const { world, model, random } = context
-  const { who, site, isOwn } = anySite(context) ?? {}
-  if (who === undefined || site === undefined) return undefined
-  const to = random.chance(0.5) ? undefined : random.between(Math.max(1, site.lastNumber - 2), site.lastNumber)
+  const [{ random }, call] = [context, anySite(context)]
+  if (call === undefined) return undefined
+  const { lastNumber } = call.site
+  return rollBackStep(context, { ...call, to: random.chance(0.5) ? undefined : random.between(Math.max(1, lastNumber - 2), lastNumber) })
+}
+
+function rollBackStep(context: Context, { who, site, isOwn, to }: SiteCall & { readonly to?: number | undefined }): Step {
+  const { world, model } = context
   const name = isOwn ? site.label : (context.memory.names.get(site.label)?.id ?? '')
   return {
     who,
@@ -545,10 +593,11 @@ function rollBack(context: Context): Step | undefined {
 }
 
 function changeKeep(context: Context): Step | undefined {
-  const { world, model, random } = context
-  const { who, site, isOwn } = anySite(context) ?? {}
-  if (who === undefined || site === undefined || !isOwn) return undefined
-  const keep = random.between(1, 4)
+  const call = anySite(context)
+  return call?.isOwn ? keepStep(context, { ...call, keep: context.random.between(1, 4) }) : undefined
+}
+
+function keepStep({ world, model }: Context, { who, site, keep }: SiteCall & { readonly keep: number }): Step {
   return {
     who,
     text: `has ${site.label} keep ${keep}`,
@@ -558,9 +607,11 @@ function changeKeep(context: Context): Step | undefined {
 }
 
 function removeName(context: Context): Step | undefined {
-  const { world, model, memory } = context
-  const { who, site, isOwn } = anySite(context) ?? {}
-  if (who === undefined || site === undefined) return undefined
+  const call = anySite(context)
+  return call && removalStep(context, call)
+}
+
+function removalStep({ world, model, memory }: Context, { who, site, isOwn }: SiteCall): Step {
   return {
     who,
     text: `removes the name ${site.label} by its id`,
@@ -569,10 +620,7 @@ function removeName(context: Context): Step | undefined {
   }
 }
 
-async function setName(
-  { world, model }: Context,
-  { who, label, file, domain, via }: { who: Party; label: string; file: File; domain?: string | undefined; via: number }
-): Promise<Name> {
+async function setName({ world, model }: Context, { who, label, file, domain, via }: Deploy & { readonly via: number }): Promise<Name> {
   const options = { domains: domain ? [domain.toUpperCase()] : [], keep: model.sites.has(label) ? undefined : 2 }
   const progress = await world.list(who, () => world.client(who, [via]).setName(label, cidOf(file), options))
   return progress.at(-1)?.name ?? assert.fail('the last item has no name')
@@ -586,7 +634,7 @@ function requireLater({ memory }: Context, name: Name): void {
 }
 
 /** A name, and usually a party that may change it. */
-function anySite({ model, random, who: drawn }: Context) {
+function anySite({ model, random, who: drawn }: Context): SiteCall | undefined {
   const site = random.any(model.sitesOf(operator))
   const mayChange = (who: Party) => site !== undefined && model.sitesOf(who).includes(site)
   const who = random.chance(0.4) ? drawn : (customers.find(mayChange) ?? operator)

@@ -7,14 +7,14 @@ import { FeedCopy } from '../support/feed-copy.ts'
 import { runsFactor } from '../support/long-run.ts'
 import { until } from '../support/until.ts'
 import { type Engine, ModelCluster, peerNumbers } from './cluster.ts'
-import { Memory, operations } from './operations.ts'
+import { Memory, type Operation, openings, operations } from './operations.ts'
 import { broken, customers, type File, files, mostCopies, operator, type Party, parties } from './reference.ts'
 import { pinLine, pinLines, views } from './views.ts'
 import { World } from './world.ts'
 
 /** A step before its arguments are drawn. They depend on the model, so a sequence stays valid if steps are left out. */
 interface Draw {
-  readonly operation: keyof typeof operations
+  readonly operation: Operation
   readonly seed: number
 }
 
@@ -42,7 +42,11 @@ export async function runModel(engine: Engine, seed: number): Promise<void> {
       for (const peer of peerNumbers) await cluster.restart(peer)
       cluster.predecessors.clear()
     }
-    const draws = Array.from({ length: drawsInSequence }, () => anyDraw(random))
+    const opening = openings[number % sequences] ?? []
+    const draws = Array.from({ length: drawsInSequence }, (_, at) => ({
+      operation: opening[at] ?? anyOperation(random),
+      seed: random.next()
+    }))
     const failure = await failureOf(cluster, draws, patience.firstMs)
     if (failure === undefined) continue
     const { steps, message } = await shrunk(cluster, draws, failure)
@@ -51,21 +55,21 @@ export async function runModel(engine: Engine, seed: number): Promise<void> {
   }
 }
 
-function anyDraw(random: Random): Draw {
-  const names = Object.keys(operations) as Draw['operation'][]
-  const lots = names.flatMap(name => Array.from({ length: 2 * operations[name][0] }, () => name))
-  return { operation: random.any(lots) ?? 'pin', seed: random.next() }
+function anyOperation(random: Random): Operation {
+  const lots = Object.values(operations).flatMap(([weight, operation]) => Array.from({ length: 2 * weight }, () => operation))
+  return random.any(lots) ?? operations.pin[1]
 }
 
-/** Leaves out ever smaller parts for as long as the sequence still fails. */
+/** Leaves out ever smaller parts for as long as the same check fails. On a busy machine, others fail only for lack of patience. */
 async function shrunk(cluster: ModelCluster, all: readonly Draw[], first: Failure): Promise<Failure> {
   const endMs = performance.now() + shrinkMs
+  const checkOf = ({ message }: Failure) => message.split(/ at peer|\n/)[0]
   let [draws, failure] = [all.slice(0, first.length), first]
   for (let size = draws.length >> 1; size > 0; size >>= 1) {
     for (let at = 0; at < draws.length && performance.now() < endMs; ) {
       const fewer = draws.toSpliced(at, size)
       const next = await failureOf(cluster, fewer, patience.shrinkingMs)
-      if (next === undefined) at += size
+      if (next === undefined || checkOf(next) !== checkOf(first)) at += size
       else [draws, failure] = [fewer.slice(0, next.length), next]
     }
   }
@@ -94,7 +98,7 @@ async function failureOf(cluster: ModelCluster, draws: readonly Draw[], patience
       const random = new Random(seed)
       world.via = random.pick(peerNumbers)
       const drawn = random.pick(parties)
-      const step = operations[operation][1]({ world, model, memory, random, who: drawn })
+      const step = operation({ world, model, memory, random, who: drawn })
       if (step === undefined) continue
       const { who = drawn, isEventual = false } = step
       steps.push(`peer ${world.via}: ${who} ${step.text}`)
