@@ -1,4 +1,4 @@
-/** The figures of the bench of sizes as a table, as charts, and as the page in `docs`. */
+/** The figures of the bench of sizes as a table and as charts, for `docs/measurements.md`. */
 import type { Series } from './plot.ts'
 
 /** Of one size. Memory in MiB, as the kernel counts it (RSS). */
@@ -37,22 +37,22 @@ const share = (value: number) => `${Math.round(100 * value)} %`
 const withFailures = (ms: number, failed: number) => `${milliseconds(ms)}, ${failed} errors`
 
 const lines: readonly (readonly [name: string, value: (figures: Figures) => string])[] = [
-  ['`state import`, pins a second', f => whole(f.importPerSecond)],
-  ['commits a second, 64 clients', f => whole(f.commitsPerSecond)],
-  ['memory of a peer', f => `${f.memory} MiB`],
-  ['memory of a peer after a full list', f => `${f.memoryAfterList} MiB`],
-  ['full list of a peer that runs', f => seconds(f.listMs)],
-  ['start after kill -9, first byte of the full list', f => seconds(f.restartFirstMs)],
-  ['start after kill -9, last byte of the full list', f => seconds(f.restartMs)],
-  ['leader killed, longest wait for a commit', f => withFailures(f.killedMs, f.killedFailed)],
-  ['leader stopped, longest wait for a commit', f => withFailures(f.stoppedMs, f.stoppedFailed)],
-  ['a fourth peer joins beside 64 writers, until its full list', f => seconds(f.joinMs)],
-  ['rate of those writers meanwhile', f => share(f.joinShare)],
-  ['memory of the fourth peer', f => `${f.joinMemory} MiB`],
-  ['a fourth peer joins beside one writer, until its full list', f => seconds(f.quietJoinMs)],
-  ['rate of that writer meanwhile', f => share(f.quietShare)],
-  ['longest wait of that writer meanwhile', f => milliseconds(f.longestMs)],
-  ['of that, more than the longest without a join', f => milliseconds(f.delayMs)]
+  ['`state import`, pins/s', f => whole(f.importPerSecond)],
+  ['commits/s, 64 clients', f => whole(f.commitsPerSecond)],
+  ['peer memory', f => `${f.memory} MiB`],
+  ['peer memory after listing all pins', f => `${f.memoryAfterList} MiB`],
+  ['listing all pins', f => seconds(f.listMs)],
+  ['restart after kill -9, to first byte of the list', f => seconds(f.restartFirstMs)],
+  ['restart after kill -9, to last byte', f => seconds(f.restartMs)],
+  ['leader killed: longest commit', f => withFailures(f.killedMs, f.killedFailed)],
+  ['leader stopped: longest commit', f => withFailures(f.stoppedMs, f.stoppedFailed)],
+  ['fourth peer joins beside 64 writers', f => seconds(f.joinMs)],
+  ['their rate meanwhile', f => share(f.joinShare)],
+  ["the new peer's memory", f => `${f.joinMemory} MiB`],
+  ['fourth peer joins beside one writer', f => seconds(f.quietJoinMs)],
+  ['its rate meanwhile', f => share(f.quietShare)],
+  ['its longest commit', f => milliseconds(f.longestMs)],
+  ['of which due to the join', f => milliseconds(f.delayMs)]
 ]
 
 export function chartsOf(figures: readonly Figures[]): readonly Series[] {
@@ -65,20 +65,10 @@ export function chartsOf(figures: readonly Figures[]): readonly Series[] {
   ]
 }
 
-/** @param machine what it was measured on */
-export function pageOf(figures: readonly Figures[], machine: string): string {
+/** In Markdown, with a column for each size. */
+export function tableOf(figures: readonly Figures[]): string {
   const cells = figures.map(rowsOf)
-  const table = (cells[0] ?? []).map(([name], place) => `| ${[name, ...cells.map(rows => rows[place]?.[1])].join(' | ')} |`)
-  return `# How the cost grows
-
-Written by \`OUT=docs npm run bench:scale\`. Three peers, the load and a fourth peer share one machine: ${machine}. Their Kubos
-are stopped, so pins are agreed and wait. Pins have names and real hashes. Where a peer is started or a leader ends, the figure is the worst of all that
-were tried; memory is that of the largest peer.
-
-![Commits, memory, restart and join over the number of pins](scale.svg)
-
-| | ${figures.map(({ size }) => `${whole(size)} pins`).join(' | ')} |
-|---|${figures.map(() => '---|').join('')}
-${table.join('\n')}
-`
+  const rows = (cells[0] ?? []).map(([name], index) => `| ${[name, ...cells.map(column => column[index]?.[1])].join(' | ')} |`)
+  const head = `| | ${figures.map(({ size }) => `${whole(size)} pins`).join(' | ')} |`
+  return [head, `|---|${'---|'.repeat(figures.length)}`, ...rows].join('\n')
 }

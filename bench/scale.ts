@@ -2,7 +2,8 @@
  * How the cost grows with the number of pins: three peers on this machine, the Kubos stopped, so that pins are agreed and wait. For each size in turn:
  * import, commits, memory, full list, restart after kill -9, the gap where a leader is killed or stopped, and a fourth peer that joins under load.
  *
- * Environment: KUBO_BIN; SIZES (default 10000,100000,1000000); OUT, a folder that gets `scale.md` and `scale.svg`.
+ * Environment: KUBO_BIN; SIZES (default 10000,100000,1000000); OUT, a folder that gets `scale.svg`.
+ * It ends with the table for `docs/measurements.md`.
  */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { cpus, tmpdir } from 'node:os'
@@ -11,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { ensureKubo } from '../cli/up/kubo-binary.ts'
 import { plot } from './plot.ts'
 import { ScaleCluster, type Served } from './scale-cluster.ts'
-import { chartsOf, type Figures, pageOf, rowsOf } from './scale-page.ts'
+import { chartsOf, type Figures, rowsOf, tableOf } from './scale-page.ts'
 
 const sizes = (process.env.SIZES ?? '10000,100000,1000000').split(',').map(Number)
 const out = process.env.OUT
@@ -95,10 +96,8 @@ try {
     console.log(`${size} pins, ${Math.round((performance.now() - began) / 1_000)} s`)
     for (const [name, value] of rowsOf(figure)) console.log(`  ${name}: ${value}`)
   }
-  if (out !== undefined) {
-    await writeFile(join(out, 'scale.svg'), plot(sizes, chartsOf(figures)))
-    await writeFile(join(out, 'scale.md'), pageOf(figures, `${cpus().length} cores of ${cpus()[0]?.model.trim()}, Node ${process.version}`))
-  }
+  if (out !== undefined) await writeFile(join(out, 'scale.svg'), plot(sizes, chartsOf(figures)))
+  console.log(`\n${cpus().length} cores of ${cpus()[0]?.model.trim()}, Node ${process.version}\n\n${tableOf(figures)}`)
 } finally {
   await rm(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 })
 }

@@ -114,12 +114,12 @@ interface PublicationRow extends Metric {
 export const publicationGauges: Readonly<Record<string, PublicationRow>> = {
   flotilla_followers: {
     unit: 'followers',
-    help: 'Followers of a published pinset whose copies count, because they have lately shown blocks, by the label pinset; absent for two minutes after a start',
+    help: 'Followers of a published pinset whose copies count, because they have lately shown blocks, by the label pinset; absent for 80 seconds after a start',
     read: ({ copies }) => (copies.isSettling ? undefined : copies.proven)
   },
   flotilla_followers_pins_alone: {
     unit: 'pins',
-    help: 'Pins of a published pinset of which no follower has a copy, by the label pinset; absent for two minutes after a start',
+    help: 'Pins of a published pinset of which no follower has a copy, by the label pinset; absent for 80 seconds after a start',
     read: ({ copies }) => (copies.isSettling ? undefined : copies.alone)
   },
   flotilla_followers_report_age_seconds: {

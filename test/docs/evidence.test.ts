@@ -56,7 +56,7 @@ for (const path of ['test/scenarios.md', 'test/guarantees.md']) {
 
 test('what is promised to users has its evidence under the same name, and nothing else has', () => {
   const names = (path: string) => [...text(path).matchAll(/^(?:\*\*(.+?)\*\*|## .+)/gm)].map(([heading, name]) => name ?? heading)
-  assert.deepEqual(names('test/guarantees.md'), names('docs/guarantees.md'))
+  assert.deepEqual(names('test/guarantees.md'), names('docs/reference/guarantees.md'))
 })
 
 test('each scenario is on its page once, in order', () => {

@@ -37,7 +37,7 @@ const promptEvidenceMs = 2_000
 const slowEvidenceMs = 3 * requestTimeoutMs
 /** Until the peer has looked up an upload, if nothing is slow. */
 const uploadMs = 6_000
-/** docs/guarantees.md: lists notice a pin that was removed in Kubo within a minute. */
+/** docs/reference/guarantees.md: lists notice a pin that was removed in Kubo within a minute. */
 const recordsMs = 60_000
 const delaying: readonly Fault[] = ['freeze kubo', 'slow kubo', 'slow link']
 const modes = ['recursive', 'direct'] as const
@@ -256,7 +256,7 @@ export class Invariants {
     if (manual === null || (pin?.name === manual.name && (pin.mode === manual.mode || pin.mode === 'recursive'))) return
     copy.manual = null
     if (call === null) return
-    // docs/guarantees.md admits this: it was made between an upload and the peer's lookup, or between that and the peer's call.
+    // docs/reference/guarantees.md admits this: it was made between an upload and the peer's lookup, or between that and the peer's call.
     const sinceMs = call.receivedMs - this.#evidenceMs
     const isRace = manual.isAfterUpload || copy.lookupsMs.some(ms => ms >= sinceMs && ms <= manual.sinceMs)
     if (isRace) this.#world.count('manual pins lost in the admitted race')
@@ -270,7 +270,7 @@ export class Invariants {
   }
 
   /**
-   * docs/guarantees.md does not promise that the other copies are read before a peer is removed, so a listed one is enough.
+   * docs/reference/guarantees.md does not promise that the other copies are read before a peer is removed, so a listed one is enough.
    * @returns the check for the moment at which the removal has succeeded
    */
   removalBegins({ id, kubo }: Member, { force }: { readonly force: boolean }): () => void {
