@@ -92,12 +92,15 @@ function restoringOf({ self, isConnected, known }: Observed, { leader }: Consens
   return leader !== null && (leader === self || isConnected(leader)) ? known(leader)?.report.restoring : undefined
 }
 
-/** While the leader hands out pins a few at a time, the queue of a peer does not show what is left for it. */
+/**
+ * While the leader hands out pins a few at a time, the queue of a peer does not show what is left for it. Its time left then holds only
+ * if the moves end sooner.
+ * @param restoring `undefined` if the leader is not heard
+ */
 function withMoves(own: Transfer, restoring: Report['restoring']): Transfer {
-  if (!restoring?.moves && !restoring?.running) return own
-  const { pinsLeft: _, leftMs, ...done } = own
-  const movesMs = restoring.moves?.leftMs
-  return movesMs === undefined || own.bytesPerSecond === undefined ? done : { ...done, leftMs: Math.max(leftMs ?? 0, movesMs) }
+  if (restoring && !restoring.moves && !restoring.running && !restoring.hasMore) return own
+  const { pinsLeft: _, leftMs = 0, ...done } = own
+  return leftMs >= (restoring?.moves?.leftMs ?? Number.POSITIVE_INFINITY) ? { ...done, leftMs } : done
 }
 
 function roleOf(

@@ -156,6 +156,8 @@ const shape = z.object({
       running: z.number(),
       /** The progress of all moves. Absent unless they have gone on for some seconds. */
       moves: transfer.optional(),
+      /** A repair, a drain or a balance may give out more pins, also if none is moving now. */
+      hasMore: z.boolean().optional(),
       /** Pins that should get new holders, but that no other peer can take: their number, and the first few. */
       stuck: z.object({ count: z.number(), named: z.array(z.string()) }).optional()
     })

@@ -4,13 +4,12 @@
  */
 import { ClusterError, isFault } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import type { Remainder } from '../../src/runtime/estimates.ts'
 import { deadline } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
 import type { Attempt } from './executor.ts'
-import { isRunning, type Operation, stallMs } from './operation.ts'
+import { isRunning, type Operation } from './operation.ts'
 import type { Queue } from './queue.ts'
 
 export interface FetchMonitorParts {
@@ -77,17 +76,6 @@ export class FetchMonitor {
     const space = this.#parts.space?.()
     if (!space) return 0
     return Math.min(space.limitBytes, (space.diskBytes ?? Number.POSITIVE_INFINITY) - space.reserveBytes) - this.missingBytes
-  }
-
-  /** The fetches that make progress towards a known size. */
-  get sized(): Pick<Remainder, 'sized' | 'missingBytes'> {
-    const recentMs = this.#parts.clock.monotonicMs() - stallMs
-    const missing = [...this.#attempts].flatMap(attempt => {
-      const operation = attempt.operation()
-      const { state, error } = operation
-      return state.name === 'pinning' && error === '' && state.progressMs > recentMs ? (missingBytesOf(operation) ?? []) : []
-    })
-    return { sized: missing.length, missingBytes: missing.reduce((sum, bytes) => sum + bytes, 0) }
   }
 
   /** Watches an attempt until the result is disposed. */
@@ -239,6 +227,6 @@ export class FetchMonitor {
 }
 
 /** The bytes that a pin still has to fetch. `undefined` if its size is unknown. */
-function missingBytesOf({ size, maxBytes }: Operation): number | undefined {
+export function missingBytesOf({ size, maxBytes }: Operation): number | undefined {
   return size == null ? undefined : Math.max(0, size - maxBytes)
 }

@@ -247,7 +247,7 @@ export function ownsAttempt({ state }: Operation): boolean {
   return isRunning(state) || (state.name === 'cancelled' && state.wasRunning)
 }
 
-function isProgressing({ state }: Operation, { monotonicMs }: Context): boolean {
+export function isProgressing({ state }: Operation, { monotonicMs }: Pick<Context, 'monotonicMs'>): boolean {
   return state.name === 'pinning' && monotonicMs - state.progressMs < stallMs
 }
 

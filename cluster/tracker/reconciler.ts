@@ -134,9 +134,9 @@ export class Reconciler {
     return this.#comparedMs
   }
 
-  /** Whether a sweep has found the first missing pins, and has not counted them all yet. */
+  /** Whether {@link backlog} may lack many pins: a sweep is counting them, or is about to. */
   get isCounting(): boolean {
-    return this.#isCounting
+    return this.#isCounting || !this.#hasSwept || (this.#isBehind && this.backlog.pins + this.backlog.unpins === 0)
   }
 
   /** Whether there may be pins or unpins that are not in memory. */

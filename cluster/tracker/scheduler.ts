@@ -5,7 +5,7 @@
  */
 import { isFault, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { Rate, TransferMeter } from '../../src/runtime/estimates.ts'
+import { Rate, type Remainder, TransferMeter } from '../../src/runtime/estimates.ts'
 import type { Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
@@ -13,8 +13,8 @@ import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
 import { jittered, retryMinMs } from '../kubo/retries.ts'
 import { Watchers } from '../state/watchers.ts'
 import type { Attempt, Executor, Waiter } from './executor.ts'
-import { type FetchMonitor, Preempted } from './fetch-monitor.ts'
-import { isRunning, type Operation, type OperationEvent, ownsAttempt, statusOf, transition } from './operation.ts'
+import { type FetchMonitor, missingBytesOf, Preempted } from './fetch-monitor.ts'
+import { isProgressing, isRunning, type Operation, type OperationEvent, ownsAttempt, statusOf, transition } from './operation.ts'
 import type { Queue } from './queue.ts'
 import type { Reconciler } from './reconciler.ts'
 import type { Wanted } from './tracker-api.ts'
@@ -64,7 +64,7 @@ export class Scheduler {
   /** Called with each CID whose status or progress has changed. They must not throw. */
   readonly listeners = new Set<(cid: Cid) => void>()
   readonly #counts = { pin_queued: 0, pinning: 0, pin_error: 0, unpin_queued: 0, unpinning: 0, unpin_error: 0 }
-  /** Of the bytes of each running fetch. */
+  /** Of the bytes of each pin that has begun. It starts anew with each attempt. */
   readonly #rates = new Map<Cid, Rate>()
   /** Since the first of the pins that wait or run was queued. */
   #meter: TransferMeter | undefined
@@ -90,13 +90,7 @@ export class Scheduler {
 
   /** See `KuboTracker.fetching`. */
   get fetching(): Transfer | undefined {
-    if (this.#pinsLeft === 0) return undefined
-    const { monitor, backlog } = this.#parts
-    const { pinning } = this.#counts
-    const { sized, missingBytes } = monitor.sized
-    return this.#meter?.read(
-      backlog.isCounting ? undefined : { queued: this.#pinsLeft - pinning, sized, missingBytes, unsized: pinning - sized }
-    )
+    return this.#pinsLeft === 0 ? undefined : this.#meter?.read(this.#parts.backlog.isCounting ? undefined : this.#remainder())
   }
 
   /** Counts the bytes of pins that report no progress of their own. */
@@ -194,8 +188,29 @@ export class Scheduler {
     return this.#counts.pin_queued + this.#counts.pinning + this.#parts.backlog.backlog.pins
   }
 
+  /** Large pins count with their size also while they wait for their next turn, or are tried again: they are the ones that end last. */
+  #remainder(): Remainder {
+    const monotonicMs = this.#parts.clock.monotonicMs()
+    const { pinning } = this.#counts
+    const left = { queued: this.#pinsLeft - pinning, unsized: pinning, sized: 0, missingBytes: 0 }
+    for (const cid of this.#rates.keys()) {
+      const operation = this.#operations.get(cid)
+      if (operation === undefined) continue
+      const kind = isProgressing(operation, { monotonicMs }) ? 'unsized' : statusOf(operation) === 'pin_queued' ? 'queued' : undefined
+      if (kind === 'unsized' && statusOf(operation) === 'pin_error') left.unsized++
+      // Nothing is missing either if the root has stated too small a size.
+      const missingBytes = missingBytesOf(operation)
+      if (kind === undefined || !missingBytes) continue
+      left[kind]--
+      left.sized++
+      left.missingBytes += missingBytes
+    }
+    return left
+  }
+
   #measure(cid: Cid, { type }: OperationEvent, before: Operation | undefined, after: Operation | undefined): void {
-    if (after?.state.name !== 'pinning') this.#rates.delete(cid)
+    if (!after?.pin) this.#rates.delete(cid)
+    else if (after.state.name !== 'pinning' && this.#rates.has(cid)) this.#rates.set(cid, noRate)
     // Kubo first reads the blocks of earlier attempts, at the speed of its disk.
     else if (type === 'progress' && after.progress?.bytes === after.maxBytes)
       this.#rates.set(cid, (this.#rates.get(cid) ?? noRate).after(after.state.progressMs, after.maxBytes))

@@ -3,14 +3,27 @@
  * pins that are left are counted by a scan beside the moves, and only if these take time.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
-import { estimateAfterMs, TransferMeter } from '../../src/runtime/estimates.ts'
+import { estimateAfterMs, type Remainder, rounded, TransferMeter } from '../../src/runtime/estimates.ts'
 import { cidBytes } from '../../src/text/codec.ts'
-import type { Cid, Pin, Transfer } from '../../src/types.ts'
+import type { Cid, PeerId, Pin, Transfer } from '../../src/types.ts'
+import type { Copy } from '../copies/copy.ts'
 import type { Pinset } from '../state/pinset.ts'
 
 interface MoveProgressParts {
   readonly pinset: Pick<Pinset, 'list'>
   readonly clock: Clock
+}
+
+/** See `RepinnerSettings`. */
+interface Limits {
+  readonly pinsAtOnce: number
+  readonly bytesPerSecond: number
+}
+
+/** A pin that its new holders are fetching. The caller keeps both fields up to date. */
+export interface Move {
+  readonly meter: TransferMeter
+  readonly copies: Map<PeerId, Pick<Copy, 'status' | 'progress'>>
 }
 
 interface Count {
@@ -32,37 +45,51 @@ const dutyCycle = 0.1
 
 export class MoveProgress {
   readonly #parts: MoveProgressParts
+  readonly #limits: Limits
   #meter: TransferMeter | undefined
   #count: Count | undefined
-  #running = 0
+  readonly #running = new Set<Move>()
   /** When the last move ended, or the next may begin, on the monotonic clock. */
   #idleSinceMs = Number.NEGATIVE_INFINITY
 
-  constructor(parts: MoveProgressParts) {
+  constructor(parts: MoveProgressParts, limits: Limits) {
     this.#parts = parts
+    this.#limits = limits
   }
 
   /** `undefined` while nothing moves. @param balanceBytes what a running balance still has to move. It plans bytes, not pins */
   read(balanceBytes?: number): Transfer | undefined {
     const count = this.#count
+    const running = this.#running.size
     // A count that is used up while moves go on was too low.
     const queued = count?.isComplete && count.pins >= 0 ? count.pins : undefined
-    if (this.#running === 0 && (queued === 0 || this.#idleMs >= lingerMs)) return undefined
-    const moves = this.#meter?.read(queued === undefined ? undefined : { queued, unsized: this.#running, sized: 0, missingBytes: 0 })
-    if (count !== undefined || !balanceBytes || !moves?.bytesPerSecond) return moves
-    return { ...moves, leftMs: Math.ceil((1_000 * balanceBytes) / moves.bytesPerSecond) }
+    const isBalance = balanceBytes !== undefined && (count === undefined || queued === 0)
+    if (running === 0 && ((queued === 0 && !isBalance) || this.#idleMs >= lingerMs)) return undefined
+    const left = queued === undefined || balanceBytes !== undefined ? undefined : this.#remainder(queued)
+    const moves = this.#meter?.read(left)
+    if (moves === undefined) return undefined
+    if (isBalance && balanceBytes > 0) {
+      const leftMs = moves.bytesPerSecond && (1_000 * balanceBytes) / moves.bytesPerSecond
+      return this.#limited({ ...moves, ...rounded({ leftMs }) }, balanceBytes)
+    }
+    if (!queued || left === undefined) return moves
+    const pinBytes = (moves.bytes + left.missingBytes) / Math.max(1, moves.pins + left.sized)
+    // No pin waits for the bytes of the last ones.
+    return this.#limited(moves, pinBytes * (running + Math.max(0, queued - this.#limits.pinsAtOnce)))
   }
 
   /** A pin has got new holders. Call {@link end} once they have it, or have failed. */
-  begin(): TransferMeter {
-    if (this.#meter === undefined || (this.#running === 0 && this.#idleMs >= pauseMsMax)) this.#meter = new TransferMeter(this.#parts.clock)
-    this.#running++
-    return this.#meter
+  begin(holders: readonly PeerId[]): Move {
+    if (this.#meter === undefined || (this.#running.size === 0 && this.#idleMs >= pauseMsMax))
+      this.#meter = new TransferMeter(this.#parts.clock)
+    const move: Move = { meter: this.#meter, copies: new Map(holders.map(peer => [peer, { status: 'pin_queued', progress: null }])) }
+    this.#running.add(move)
+    return move
   }
 
   /** @param notBeforeMs when the limit of the rate allows the next move, on the monotonic clock */
-  end(notBeforeMs: number): void {
-    this.#running--
+  end(move: Move, notBeforeMs: number): void {
+    this.#running.delete(move)
     this.#idleSinceMs = Math.max(notBeforeMs, this.#parts.clock.monotonicMs())
   }
 
@@ -79,7 +106,7 @@ export class MoveProgress {
     this.#scan(this.#count, matches).catch(() => {})
   }
 
-  /** The search for pins to move has ended. */
+  /** The search for pins to move has ended, or looks for others now. */
   dropCount(): void {
     this.#count?.stop.abort()
     this.#count = undefined
@@ -87,6 +114,33 @@ export class MoveProgress {
 
   get #idleMs(): number {
     return this.#parts.clock.monotonicMs() - this.#idleSinceMs
+  }
+
+  #remainder(queued: number): Remainder {
+    const left = { queued, sized: 0, missingBytes: 0, unsized: 0 }
+    for (const { copies } of this.#running) {
+      const open = [...copies.values()].filter(({ status }) => status !== 'pinned')
+      if (open.every(({ status }) => status === 'pin_queued')) left.queued++
+      // A holder has a time left only while blocks arrive, and the size is known.
+      else if (open.some(({ progress }) => progress?.leftMs === undefined)) left.unsized++
+      else {
+        left.sized++
+        for (const { progress } of open) left.missingBytes += (progress?.size ?? 0) - (progress?.bytes ?? 0)
+      }
+    }
+    return left
+  }
+
+  /**
+   * Under a limit of the rate, pins move in bursts at full speed, with pauses between them. So the recent rate would promise too much.
+   * @param bytes that the limit has yet to allow
+   */
+  #limited(moves: Transfer, bytes: number): Transfer {
+    const { bytesPerSecond } = this.#limits
+    const pauseMs = Math.max(0, -this.#idleMs)
+    const isPaused = pauseMs > 0 && this.#running.size === 0
+    if (bytesPerSecond === 0 || (moves.leftMs === undefined && !isPaused)) return moves
+    return { ...moves, ...rounded({ leftMs: Math.max(moves.leftMs ?? 0, pauseMs + (1_000 * bytes) / bytesPerSecond) }) }
   }
 
   async #scan(count: Count, matches: (pin: Pin) => boolean): Promise<void> {

@@ -7,7 +7,6 @@
  */
 
 import { ClusterError, messageOf } from '../../src/errors.ts'
-import type { TransferMeter } from '../../src/runtime/estimates.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { formatDuration } from '../../src/text/codec.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
@@ -20,7 +19,7 @@ import { PinSearch, type PinSearchParts } from '../pins/pin-search.ts'
 import type { Cause, Pins } from '../pins/pins.ts'
 import { type Candidate, canTake, relocate } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { MoveProgress } from './move-progress.ts'
+import { type Move, MoveProgress } from './move-progress.ts'
 import type { UpkeepParts } from './upkeep.ts'
 
 export interface RepinnerParts extends Omit<UpkeepParts, 'pins'> {
@@ -92,7 +91,7 @@ export class Repinner {
   constructor(parts: RepinnerParts, settings: RepinnerSettings) {
     this.#parts = parts
     this.#settings = settings
-    this.#progress = new MoveProgress(parts)
+    this.#progress = new MoveProgress(parts, settings)
   }
 
   /** `undefined` while this peer does not lead. */
@@ -101,8 +100,10 @@ export class Repinner {
     const lost = this.#candidates.filter(({ isLost }) => isLost).map(({ id }) => id)
     const { summary } = this.#stuck
     const stuck = this.#isDegraded && summary.count > 0 ? { stuck: summary } : {}
-    const moves = this.#progress.read(this.#parts.balanceBytes?.())
-    return { delayMs: this.#settings.delayMs, lost, moved: this.#moved, running: this.#running.size, ...stuck, ...(moves && { moves }) }
+    const balanceBytes = this.#parts.balanceBytes?.()
+    const moves = this.#progress.read(balanceBytes)
+    const progress = { ...(moves && { moves }), ...((this.isRepairing || balanceBytes !== undefined) && { hasMore: true }) }
+    return { delayMs: this.#settings.delayMs, lost, moved: this.#moved, running: this.#running.size, ...stuck, ...progress }
   }
 
   /** Whether pins of a lost or drained member are getting new holders, or are about to. */
@@ -160,6 +161,7 @@ export class Repinner {
     this.#refreshMembers()
     const isSettled = this.#ledSinceMs !== null && nowMs - this.#ledSinceMs >= this.#settleMs
     this.#membersKey = isSettled && (this.#isDegraded || this.#isStable) ? [this.#isStable, ...this.#candidates.map(keyOf)].join() : ''
+    if (this.#membersKey !== before) this.#progress.dropCount()
     if (this.#membersKey === '' || (this.#membersKey === before && nowMs - this.#roundAtMs < roundMs)) return false
     this.#roundAtMs = nowMs
     this.#stage = this.#isDegraded ? 'short' : 'filling'
@@ -277,17 +279,17 @@ export class Repinner {
   /** Counts the pin as in flight until the new holders have it, or have failed. Resolves then, and never rejects. */
   trackFetch(pin: Pin, before: Pin, { signal }: Abortable): Promise<void> {
     const added = pin.allocations.filter(id => !before.allocations.includes(id))
-    const meter = this.#progress.begin()
-    const running = Promise.all(added.map(peer => this.#fetched(peer, pin, { meter, signal })))
+    const move = this.#progress.begin(added)
+    const running = Promise.all(added.map(peer => this.#fetched(peer, pin, { ...move, signal })))
       .then(copies => {
-        if (copies.every(({ isPinned }) => isPinned)) meter.add({ pins: 1 })
+        if (copies.every(({ isPinned }) => isPinned)) move.meter.add({ pins: 1 })
         this.#throttle(copies.reduce((sum, { bytes }) => sum + bytes, 0))
       })
       // This fails only if `signal` aborts.
       .catch(() => {})
       .finally(() => {
         this.#running.delete(running)
-        this.#progress.end(this.#throttledUntilMs)
+        this.#progress.end(move, this.#throttledUntilMs)
       })
     this.#running.add(running)
     return running
@@ -303,7 +305,7 @@ export class Repinner {
   async #fetched(
     peer: PeerId,
     pin: Pin,
-    { meter, signal }: { readonly meter: TransferMeter } & Abortable
+    { meter, copies, signal }: Move & Abortable
   ): Promise<{ readonly bytes: number; readonly isPinned: boolean }> {
     const { view, clock, pinset } = this.#parts
     let known = notStarted
@@ -311,6 +313,7 @@ export class Repinner {
     let bytes = 0
     for (;;) {
       const copy = await view.copy(peer, pin, { known, waitMs, signal })
+      copies.set(peer, copy)
       const added = (copy.progress?.bytes ?? 0) - bytes
       if (added > 0) meter.add({ bytes: added })
       bytes += Math.max(0, added)

@@ -51,7 +51,7 @@ export class Rate {
 export interface Remainder {
   /** Pins that have not begun. */
   readonly queued: number
-  /** Running pins of a known size, and the bytes that they still need. */
+  /** Pins that have begun and have a known size, and the bytes that they still need. */
   readonly sized: number
   readonly missingBytes: number
   /** Running pins of an unknown size, or without progress. */

@@ -19,6 +19,11 @@ export function fetchedText(progress: FetchProgress, nowMs = Date.now()): string
     .join(', ')
 }
 
+/** A copy that is tried again keeps the status `pin_error` until it is complete. */
+export function isFetching({ status, progress }: Pick<CopyProgress, 'status' | 'progress'>): boolean {
+  return status === 'pinning' || progress?.bytesPerSecond !== undefined
+}
+
 /** A line for each copy, with a bar if it fits. */
 export function copyLines(copies: readonly CopyProgress[], columns = Number.POSITIVE_INFINITY): readonly string[] {
   const width = Math.max(0, ...copies.map(copy => nameOf(copy).length))
@@ -48,7 +53,7 @@ function nameOf({ peer, peerName }: CopyProgress): string {
 }
 
 function stateOf({ status, error, progress }: CopyProgress): string {
-  const fetched = status === 'pinning' && progress !== null ? ` ${fetchedText(progress)}` : ''
+  const fetched = progress !== null && isFetching({ status, progress }) ? ` ${fetchedText(progress)}` : ''
   return `${status.replace('_', ' ')}${fetched}${error && `: ${error}`}`
 }
 

@@ -30,7 +30,7 @@ import { describeHeld } from '../health/held.ts'
 import { type RestrictedView, restrictedView } from '../health/restricted-view.ts'
 import { describeTransfers } from '../health/transfers.ts'
 import { noteOtherVersion } from './other-version.ts'
-import { fetchedText } from './progress.ts'
+import { fetchedText, isFetching } from './progress.ts'
 import { describeRequests } from './requests.ts'
 
 export const statusCommand = command({
@@ -241,7 +241,7 @@ function reasonOf({ error, nextAttempt }: PeerStatus): string {
 }
 
 function statusLabel(one: PeerStatus): string {
-  if (one.progress !== null && one.status === 'pinning') return `${one.status}, ${fetchedText(one.progress)}`
+  if (one.progress !== null && isFetching(one)) return `${one.status}, ${fetchedText(one.progress)}`
   return one.attemptCount > 1 ? `${one.status}, attempt ${one.attemptCount}` : one.status
 }
 

@@ -243,7 +243,10 @@ function copyGauge({ id, name }: Member, copy: PeerStatus | undefined, size: num
     kind: copyState,
     level: copyState === 'unreachable' ? 1 : fetched,
     top,
-    foot: error !== '' ? h('bdi', sanitize(`${error}.${next}`.replace('..', '.'))) : copyState === 'pinning' ? estimate || last : ''
+    foot:
+      error !== ''
+        ? h('bdi', sanitize(`${error}.${next}`.replace('..', '.')), estimate ? ` Trying again: ${estimate}.` : '')
+        : copyState === 'pinning' && (estimate || last)
   })
 }
 

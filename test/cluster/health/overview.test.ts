@@ -365,7 +365,10 @@ test('while the leader hands out pins, the short queue of a peer does not count 
     return overview(observed({ connected, reports: { a: leader, b: report({ fetching }) } })).peers[1]?.fetching
   }
   assert.deepEqual(shown({}), fetching)
-  assert.deepEqual(shown({ running: 4, moves: { ...done, leftMs: 90_000 } }), { ...done, leftMs: 90_000 })
+  assert.deepEqual(shown({ running: 4, moves: { ...done, leftMs: 90_000 } }), done)
+  assert.deepEqual(shown({ running: 4, moves: { ...done, leftMs: 1_000 } }), { ...done, leftMs: 4_000 })
+  assert.deepEqual(shown({ hasMore: true }), done, 'a new leader waits before it goes on')
+  assert.deepEqual(overview(observed({ connected: [b, c], reports: { b: report({ fetching }) } })).peers[1]?.fetching, done)
   assert.deepEqual(shown({ running: 4 }), done, 'a leader of 0.2.0 reports no time left')
   assert.equal(shown({}, [c]), undefined, 'the last figures of a silent peer are not shown')
 })

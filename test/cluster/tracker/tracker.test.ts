@@ -699,6 +699,7 @@ test('a long fetch has a rate and a time left, and neither once it has stalled',
   const enough = Promise.withResolvers<void>()
   // 100 bytes a line.
   world.fake.lineIntervalMs = 500
+  world.tracker.start()
   world.fake.sizes.set(cid, 10_000)
   world.fake.faults.set('pin/add', { type: 'slow', until: enough.promise })
   const progress = async () => (await world.status(cid)).progress
@@ -721,4 +722,23 @@ test('a long fetch has a rate and a time left, and neither once it has stalled',
   enough.resolve()
   await world.untilStatus(cid, 'pinned')
   assert.equal(world.tracker.fetching, undefined)
+})
+
+test('large pins count with their size while they wait for their next turn, and missed changes leave the rest unknown', async () => {
+  await using world = await TrackerWorld.open()
+  const enough = Promise.withResolvers<void>()
+  world.tracker.start()
+  for (const small of many(100)) world.want(small)
+  for (const large of many(12, 'large')) {
+    world.fake.sizes.set(large, 100_000)
+    world.fake.faults.set(`pin/add ${large}`, { type: 'slow', until: enough.promise })
+    world.want(large)
+  }
+  await world.clock.sleep(40_000)
+  // Eight run at 200 bytes a second each, and four have given way.
+  const { pinsLeft, leftMs = 0 } = world.tracker.fetching ?? {}
+  assert.ok(pinsLeft === 12 && leftMs > 700_000 && leftMs < 900_000, `${pinsLeft} pins in ${leftMs} ms`)
+  await world.tracker.recover({ hasMissedChanges: true })
+  assert.deepEqual(Object.keys(world.tracker.fetching ?? {}), ['pins', 'bytes', 'bytesPerSecond'])
+  enough.resolve()
 })

@@ -157,3 +157,26 @@ test('the leader says how many pins are left to move, and its time left comes tr
   await world.run(0.4 * leftMs)
   assert.deepEqual([moves(), world.moves, await world.short()], [undefined, pins + pinsLeft, 0])
 })
+
+test('under a limit of the rate the time left holds in a burst and in a pause, and a new leader says that more will move', async () => {
+  // A burst of 20 pins takes 10 s, and is followed by a pause of 200 s.
+  using world = await PlacementWorld.open({ ...settings, fetchMs: 5_000, delayMs: minute, bytesPerSecond: 100_000 })
+  await world.fill(250, { min: 2 })
+  const section = () => world.leader?.life?.repinner.reportSection
+  const [first, , , , lost] = world.members
+  assert.ok(first && lost)
+  world.kill(lost)
+  await world.run(minute)
+  const promisedMs: number[] = []
+  let elapsedMs = 0
+  for (; (await world.short()) > 0; elapsedMs += 4_000) {
+    await world.run(4_000)
+    const { leftMs } = section()?.moves ?? {}
+    if (leftMs !== undefined) promisedMs.push(elapsedMs + leftMs)
+  }
+  assert.ok(promisedMs.length > (0.8 * elapsedMs) / 4_000, `${promisedMs.length} estimates in ${elapsedMs} ms`)
+  for (const ms of promisedMs) assert.ok(ms > 0.8 * elapsedMs && ms < 2 * elapsedMs, `${ms} ms instead of ${elapsedMs}`)
+  world.kill(first)
+  await world.run(5_000)
+  assert.deepEqual([section()?.moves, section()?.hasMore], [undefined, true])
+})
