@@ -20,12 +20,20 @@ export function ownOverview(
   }
 }
 
+/**
+ * A reason without the address of a Kubo, see `kubo/transport.ts`. It goes by the text, because that is all that other peers send.
+ */
+export function withoutAddress(reason: string): string {
+  return reason.replace(/(Kubo does not answer at |Kubo at \S+ did not answer|what answers at \S+ is not Kubo).*/s, 'Kubo does not answer')
+}
+
 /** Names what is shown, so that a figure which is added later stays hidden. */
 function visiblePeer(peer: PeerHealth): PeerHealth {
   const { id, name, role, isVoter, duty, tags, lagEntries, appliedIndex, stateHash, kuboError, inspectionAgeMs, recordsAgeMs, silentMs } =
     peer
   return {
-    ...{ id, name, role, isVoter, lagEntries, appliedIndex, stateHash, kuboError, inspectionAgeMs, recordsAgeMs, silentMs },
+    ...{ id, name, role, isVoter, lagEntries, appliedIndex, stateHash, inspectionAgeMs, recordsAgeMs, silentMs },
+    kuboError: withoutAddress(kuboError),
     ...{ freeBytes: null, queued: 0, pinning: 0, failed: 0, pinned: 0, hasHiddenCounts: true },
     ...(duty && { duty }),
     ...(tags && { tags })

@@ -13,7 +13,7 @@ import { type TokenScope, underPrefix } from '../../src/tokens.ts'
 import type { TrashFilter } from '../../src/trash.ts'
 import type { Cid, ClusterEvent, IpfsPath, Pin, PinFilter, PinQuery, PinStatus, PinsPage, ShownPin } from '../../src/types.ts'
 import { withMatched } from '../state/pin-match.ts'
-import { ownOverview } from './own-overview.ts'
+import { ownOverview, withoutAddress } from './own-overview.ts'
 import { ownShortPage } from './own-short-page.ts'
 import type { OwnShortages } from './own-shortage.ts'
 import type { Owners } from './owners.ts'
@@ -45,7 +45,7 @@ export class OwnPins implements ClusterApi {
   // ---- changes ----
 
   pin(target: Cid | IpfsPath, options: PinCall = {}): Promise<AgreedPin> {
-    return this.#parts.api.pin(target, { ...options, scope: this.#scope })
+    return this.#parts.api.pin(target, { ...options, scope: this.#scope }).catch(throwVisible)
   }
 
   unpin(target: Cid | IpfsPath, options?: UnpinCall): Promise<Pin> {
@@ -124,7 +124,8 @@ export class OwnPins implements ClusterApi {
   async findPins(query: PinQuery & ListOptions = {}): Promise<PinsPage> {
     const scoped = this.#scoped(query)
     const page = query.shortage === undefined ? await this.#parts.api.findPins(scoped) : await this.#shortPage(query)
-    return query.owner === undefined ? page : { ...page, pins: page.pins.map(withMatched) }
+    const pins = page.pins.map(pin => ({ ...pin, copies: visibleCopies(pin.copies) }))
+    return { ...page, pins: query.owner === undefined ? pins : pins.map(withMatched) }
   }
 
   async #withCopies(cids: readonly Cid[], { signal }: Abortable): Promise<readonly ShownPin[]> {
@@ -186,7 +187,8 @@ export class OwnPins implements ClusterApi {
     // A hold may be that of another owner.
     const { heldUntil: _, ...status } = await this.#parts.api.status(cid, options)
     // Without any pin, a peer may still be removing its copy, and the owner may be waiting for that.
-    return agreed === undefined ? status : pin === undefined ? hidden(status, this.#parts.nowMs()) : visibleStatus(status, pin)
+    if (agreed === undefined) return { ...status, peers: visibleCopies(status.peers) }
+    return pin === undefined ? hidden(status, this.#parts.nowMs()) : visibleStatus(status, pin)
   }
 
   async *statuses(options: StatusesOptions = {}): AsyncIterable<PinStatus> {
@@ -217,7 +219,12 @@ export class OwnPins implements ClusterApi {
 
   async *follow(...[cid, options]: Parameters<ClusterApi['follow']>): ReturnType<ClusterApi['follow']> {
     await this.allocation(cid, { signal: options?.signal })
-    yield* this.#parts.api.follow(cid, { ...options, scope: this.#scope })
+    try {
+      for await (const step of this.#parts.api.follow(cid, { ...options, scope: this.#scope }))
+        yield { ...step, ...(step.copies && { copies: step.copies.map(visibleError) }) }
+    } catch (error) {
+      throwVisible(error)
+    }
   }
 
   async explain(cid: Cid, options?: Abortable): ReturnType<ClusterApi['explain']> {
@@ -228,8 +235,9 @@ export class OwnPins implements ClusterApi {
 
   // ---- the cluster ----
 
-  id(options?: Abortable): ReturnType<ClusterApi['id']> {
-    return this.#parts.api.id(options)
+  async id(options?: Abortable): ReturnType<ClusterApi['id']> {
+    const info = await this.#parts.api.id(options)
+    return { ...info, ipfs: visibleError(info.ipfs) }
   }
 
   version(options?: Abortable): Promise<string> {
@@ -288,7 +296,7 @@ export class OwnPins implements ClusterApi {
       }
       case 'copy': {
         const pin = await this.#own(item.cid)
-        return pin && { ...item, name: search && isOwn ? item.name : pin.name }
+        return pin && { ...item, copy: visibleError(item.copy), name: search && isOwn ? item.name : pin.name }
       }
       case 'event':
         return this.#isOwnEvent(item.event) ? item : undefined
@@ -388,7 +396,20 @@ export class OwnPins implements ClusterApi {
 }
 
 function visibleStatus(status: PinStatus, { name, metadata, origins, timestamp }: Pin): PinStatus {
-  return { ...status, name, metadata, origins, created: timestamp }
+  return { ...status, name, metadata, origins, created: timestamp, peers: visibleCopies(status.peers) }
+}
+
+function visibleCopies(copies: PinStatus['peers']): PinStatus['peers'] {
+  return new Map([...copies].map(([id, copy]) => [id, visibleError(copy)]))
+}
+
+function visibleError<T extends { readonly error: string }>(item: T): T {
+  return item.error === '' ? item : { ...item, error: withoutAddress(item.error) }
+}
+
+function throwVisible(error: unknown): never {
+  if (!(error instanceof ClusterError) || withoutAddress(error.message) === error.message) throw error
+  throw new ClusterError(error.fault, withoutAddress(error.message), { cause: error })
 }
 
 /** As if the CID were not pinned. */

@@ -9,7 +9,7 @@ import type { Upstream } from '../kubo/http/upstream.ts'
  * @throws the reason of `signal`
  */
 export async function detectHungKubo(
-  kubo: Pick<Upstream, 'post' | 'address'>,
+  kubo: Pick<Upstream, 'post'>,
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal }
 ): Promise<ClusterError> {
   const halfMs = timeoutMs / 2
@@ -20,7 +20,7 @@ export async function detectHungKubo(
       await kubo.post('version', { signal: AbortSignal.any([signal, AbortSignal.timeout(halfMs)]) })
     } catch {
       signal.throwIfAborted()
-      const message = `Kubo at ${kubo.address} has stopped answering during the upload: nothing was pinned`
+      const message = 'the Kubo of this peer has stopped answering during the upload: nothing was pinned'
       return new ClusterError({ code: 'kubo_unreachable' }, message)
     }
   }

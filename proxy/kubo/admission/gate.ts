@@ -113,7 +113,7 @@ export class Gate {
       return { isKuboUp: true, refusal, cors: headers.filter(([name]) => isCors(name)) }
     } catch (error) {
       if (!isFault(error, 'kubo_unreachable') && !(error instanceof DOMException)) throw error
-      if (!this.#hasOwnSecrets && !this.#isOpenToAll) throw unknownAccess(this.#upstream.address, error)
+      if (!this.#hasOwnSecrets && !this.#isOpenToAll) throw unknownAccess(error)
       return { isKuboUp: false, refusal: isForeign(sent, ports) ? forbidden : null, cors: [['Vary', 'Origin']] }
     }
   }
@@ -133,8 +133,9 @@ function lengthOf({ refusal, cors }: Admission): number {
   return headers.reduce((sum, [name, value]) => sum + name.length + value.length, refusal?.body.length ?? 0)
 }
 
-function unknownAccess(kubo: string, cause: unknown): ClusterError {
-  const message = `Kubo at ${kubo} does not answer, and only Kubo can say what this client may do: start it, or name the secrets of clients in flotilla.door_access`
+function unknownAccess(cause: unknown): ClusterError {
+  const message =
+    'the Kubo of this peer does not answer, and only Kubo can say what this client may do: start it, or name the secrets of clients in flotilla.door_access'
   return new ClusterError({ code: 'kubo_unreachable' }, message, { cause })
 }
 

@@ -56,8 +56,6 @@ export class Upstream implements Disposable {
   readonly #tlsName: string | null
   /** Port of Kubo's API, to translate browser origins; `null` for a Unix socket. */
   readonly port: number | null
-  /** Address for messages and logs. */
-  readonly address: string
   /** The `Authorization` header for calls of this peer, and of clients that the proxy has authorized. `null` if Kubo requires none. */
   readonly authorization: string | null
   /** Value of the `Host` header behind https, where one server may have many names. `null` keeps the header of the client. */
@@ -73,7 +71,6 @@ export class Upstream implements Disposable {
     this.#target = socketPath === null ? { host, port } : { path: socketPath }
     this.#tlsName = isTls ? host : null
     this.port = socketPath === null ? port : null
-    this.address = socketPath === null ? origin : `unix:${socketPath}`
     this.host = isTls ? url.host : null
     this.authorization = authorization
     this.#agent = isTls ? new TlsAgent({ keepAlive: true, maxFreeSockets: 64 }) : new KuboAgent(this.#target)
@@ -216,10 +213,12 @@ export class Upstream implements Disposable {
     throw this.unreachable(error)
   }
 
-  /** Turns an error of the network into a `ClusterError` with a message for people. */
+  /** Turns an error of the network into a `ClusterError`. Customers read it too, so it has no address; Node's messages would have one. */
   unreachable(error: unknown): ClusterError {
     if (error instanceof ClusterError) return error
-    return new ClusterError({ code: 'kubo_unreachable' }, `Kubo at ${this.address} does not answer: ${messageOf(error)}`, { cause: error })
+    const reason = (error as NodeJS.ErrnoException | undefined)?.code ?? messageOf(error)
+    const message = `the Kubo of this peer does not answer (${reason}): try again later; "flotilla health" tells its operator more`
+    return new ClusterError({ code: 'kubo_unreachable' }, message, { cause: error })
   }
 
   [Symbol.dispose](): void {

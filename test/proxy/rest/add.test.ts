@@ -303,7 +303,7 @@ test('an unreachable Kubo, a body that is no form, and a form without a file are
   await world.kubo[Symbol.asyncDispose]()
   const [status, text] = await message(await world.add())
   assert.equal(status, 502)
-  assert.match(text, /^Kubo at http:\/\/127\.0\.0\.1:\d+ does not answer: /)
+  assert.match(text, /^the Kubo of this peer does not answer \(E[A-Z]+\): \D+$/, 'a customer must not learn its address')
   assert.equal(world.cluster.pins.size, 0)
 })
 
