@@ -784,6 +784,8 @@ export interface ImportProgress {
   readonly pins: number
   readonly added: number
   readonly replaced: number
+  /** Those among `replaced` that only got more requests, such as that of another owner; missing if there are none. */
+  readonly extended?: number
   /** Existing pins that are equal or were kept. */
   readonly unchanged: number
   /** Expired pins that were left out; missing if there are none. */

@@ -193,8 +193,10 @@ async function showProgress(
   }
   if (json) return printJson(importProgressJson.write({ ...last, ...(notes.unknownFields && { unknownFields: notes.unknownFields }) }))
   const would = dryRun ? ' (dry run: nothing was changed)' : ''
+  const { pins, added, replaced, extended = 0, unchanged } = last
+  const gained = extended > 0 ? `, ${extended} with added requests` : ''
   printLine(
-    `${counted(last.pins, 'pin')}: ${last.added} added, ${last.replaced} replaced, ${last.unchanged} as they were${leftOut(last)}${would}`
+    `${counted(pins, 'pin')}: ${added} added${gained}, ${replaced - extended} replaced, ${unchanged} as they were${leftOut(last)}${would}`
   )
 }
 

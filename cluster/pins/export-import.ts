@@ -6,6 +6,7 @@
  * no change that was made meanwhile.
  */
 
+import { isDeepStrictEqual } from 'node:util'
 import type { ReadOptions } from '../../src/api.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
 import { hasRequests, type PinRequest, requestsOf, storedForm, withRequests } from '../../src/pin-requests.ts'
@@ -14,7 +15,7 @@ import type { Cid, ImportOptions, ImportProgress, Pin, StateExport } from '../..
 import type { Consensus } from '../consensus/consensus.ts'
 import { type Factors, factorsOf } from '../placement/replication.ts'
 import { isSameBytes } from '../state/keys.ts'
-import { decodeOperation, decodeResult, encodeOperation, type Merged, type PinOperation, type SingleChange } from '../state/operations.ts'
+import { decodeOperation, decodeResult, encodeOperation, type PinOperation, type SingleChange } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { recordOf } from '../state/record.ts'
 import { agreeSeveral, approximateBytes, inEntries } from './bulk-changes.ts'
@@ -65,11 +66,12 @@ export class ExportImport {
     const factors = options.replicationMin === undefined ? undefined : factorsOf(options, this.#defaults)
     const stop = new AbortController()
     const ended = signal === undefined ? stop.signal : AbortSignal.any([stop.signal, signal])
-    const tally = { added: 0, replaced: 0, unchanged: 0 }
+    const tally = { added: 0, replaced: 0, unchanged: 0, extended: 0 }
     const expired: Expired = { count: 0, first: [] }
     const progress = (done: boolean): ImportProgress => ({
       pins: tally.added + tally.replaced + tally.unchanged,
-      ...tally,
+      ...{ added: tally.added, replaced: tally.replaced, unchanged: tally.unchanged },
+      ...(tally.extended > 0 && { extended: tally.extended }),
       ...(expired.count > 0 && { expired: expired.count, expiredFirst: [...expired.first] }),
       done
     })
@@ -104,7 +106,7 @@ export class ExportImport {
     const send = () => {
       const entry = this.#importBatch(batch, options)
         .then(merged => {
-          for (const key of ['added', 'replaced', 'unchanged'] as const) tally[key] += merged[key]
+          for (const key of ['added', 'replaced', 'unchanged', 'extended'] as const) tally[key] += merged[key]
         })
         .catch(error => (failure ??= { error }))
         .then(() => void running.delete(entry))
@@ -144,7 +146,7 @@ export class ExportImport {
     throw new ClusterError({ code: 'refused', isDenied: true }, `${denied.first}: the import ${outcome} ${others}`)
   }
 
-  async #importBatch(batch: readonly Pin[], options: MergeOptions): Promise<Merged> {
+  async #importBatch(batch: readonly Pin[], options: MergeOptions): Promise<Tally> {
     const candidates = this.#parts.candidates()
     const pins = batch.map(pin => this.#withFactors(pin, options.factors))
     const records = pins.map(pin => recordOf(placed(pin, { before: undefined, candidates, isFilling: options.isFilling })))
@@ -155,7 +157,7 @@ export class ExportImport {
   }
 
   /** @param named for each pin, the holders that the import names, if the entry has others */
-  async #importEntry(entry: Uint8Array, named: readonly (Pin['allocations'] | undefined)[], options: MergeOptions): Promise<Merged> {
+  async #importEntry(entry: Uint8Array, named: readonly (Pin['allocations'] | undefined)[], options: MergeOptions): Promise<Tally> {
     const { consensus, pinset } = this.#parts
     const { isTrial, signal } = options
     const result = await this.#withRetry(async () => {
@@ -164,43 +166,47 @@ export class ExportImport {
       return pinset.dryRun(entry)
     }, signal)
     if (result.status !== 'merged') throw new Error('an import was answered as another operation')
-    if (result.unchanged === 0) return result
+    if (result.unchanged === 0) return { ...result, extended: 0 }
     const decoded = decodeOperation(entry)
     const pins =
       decoded.type === 'merge' ? decoded.records.map(({ pin }, at) => ({ ...pin, allocations: named[at] ?? pin.allocations })) : []
-    const replaced = await this.#withRetry(() => this.#mergeExisting(pins, options), signal)
-    return { added: result.added, replaced, unchanged: Math.max(0, result.unchanged - replaced) }
+    const { replaced, extended } = await this.#withRetry(() => this.#mergeExisting(pins, options), signal)
+    return { added: result.added, replaced, extended, unchanged: Math.max(0, result.unchanged - replaced) }
   }
 
   /** This peer has applied the entry of these pins, so it knows every change before it. @returns how many pins were changed */
-  async #mergeExisting(pins: readonly Pin[], options: MergeOptions): Promise<number> {
+  async #mergeExisting(pins: readonly Pin[], options: MergeOptions): Promise<Pick<Tally, 'replaced' | 'extended'>> {
     const { pinset, candidates } = this.#parts
-    let replaced = 0
+    const changed = { replaced: 0, extended: 0 }
     for (let open = pins; open.length > 0; ) {
       options.signal.throwIfAborted()
       const present = await Promise.all(open.map(({ cid }) => pinset.get(cid)))
       const peers = candidates()
-      const changes = open.flatMap((given, at): (Prepared & { readonly given: Pin })[] => {
+      const changes = open.flatMap((given, at): (Prepared & { readonly given: Pin; readonly isExtended: boolean })[] => {
         const before = present[at]
         const wanted = before && this.#onto(before, given, options)
-        const pin = wanted && placed(wanted, { before, candidates: peers })
+        const pin = wanted && placed(wanted.pin, { before, candidates: peers })
         if (before === undefined || pin === undefined || isSameBytes(recordOf(pin).bytes, recordOf(before).bytes)) return []
-        return [{ given, before, operation: { type: 'pin', pin: { ...pin, version: 0 }, basedOn: before.version } }]
+        const isExtended = wanted?.isExtended ?? false
+        return [{ given, before, isExtended, operation: { type: 'pin', pin: { ...pin, version: 0 }, basedOn: before.version } }]
       })
       const again: Pin[] = []
       for (const entry of inEntries(changes)) {
         const operations = entry.map(({ operation }) => operation)
         const areDone = options.isTrial ? entry.map(() => true) : await this.#propose(operations, options)
-        for (const [at, { given }] of entry.entries()) areDone[at] ? replaced++ : again.push(given)
+        for (const [at, { given, isExtended }] of entry.entries()) {
+          areDone[at] ? changed.replaced++ : again.push(given)
+          if (areDone[at] && isExtended) changed.extended++
+        }
       }
       open = again
     }
-    return replaced
+    return changed
   }
 
-  /** The existing pin with the requests of the imported one. `undefined` if it stays as it is. */
-  #onto(before: Pin, given: Pin, { existing }: MergeOptions): Pin | undefined {
-    if (before.type !== 'pin' || given.type !== 'pin') return existing === 'keep' ? undefined : given
+  /** The existing pin with the requests of the imported one. `undefined` if it stays as it is. `isExtended`: it only gains requests. */
+  #onto(before: Pin, given: Pin, { existing }: MergeOptions): { readonly pin: Pin; readonly isExtended?: boolean } | undefined {
+    if (before.type !== 'pin' || given.type !== 'pin') return existing === 'keep' ? undefined : { pin: given }
     const { prefixOf = () => undefined } = this.#parts
     const present = requestsOf(before)
     const resolve = (old: PinRequest, added: PinRequest): PinRequest => {
@@ -211,10 +217,14 @@ export class ExportImport {
     }
     const requests = merged(present, requestsOf(given), { prefixOf, resolve })
     if (requests.length === present.length && requests.every((request, at) => request === present[at])) return undefined
+    // A request may have been replaced by an equal one, or have given up the place of the base request.
+    const contentOf = (request?: PinRequest) => ({ ...request, key: '', isPlain: true })
+    const isExtended =
+      requests.length > present.length && present.every((old, at) => isDeepStrictEqual(contentOf(old), contentOf(requests[at])))
     const isShared = requests.length > 1 || existing === 'keep'
     const basis =
       isShared && (before.mode === 'recursive' || given.mode === 'direct') ? { ...before, allocations: given.allocations } : given
-    return withRequests(basis, requests)
+    return { pin: withRequests(basis, requests), isExtended }
   }
 
   /** @returns for each change whether it was applied */
@@ -282,13 +292,16 @@ interface MergeOptions {
   readonly signal: AbortSignal
 }
 
+/** See `ImportProgress`. */
+type Tally = Record<'added' | 'replaced' | 'unchanged' | 'extended', number>
+
 interface Expired {
   count: number
   readonly first: Cid[]
 }
 
 interface Merge extends MergeOptions {
-  readonly tally: { added: number; replaced: number; unchanged: number }
+  readonly tally: Tally
   readonly expired: Expired
 }
 

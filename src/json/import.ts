@@ -9,6 +9,7 @@ export const importProgressJson = object<ImportProgress>({
   added: field('added', count),
   replaced: field('replaced', count),
   unchanged: field('unchanged', count),
+  extended: optional('extended', count),
   expired: optional('expired', count),
   expiredFirst: optional('expired_first', textList(cid)),
   unknownFields: optional('unknown_fields', texts),

@@ -226,6 +226,7 @@ component(addedFileJson, 'Added', 'A file or a folder of an upload.', {
 component(importProgressJson, 'ImportProgress')
 describeFields(importProgressJson, {
   pins: 'pins that are agreed so far: the sum of the next three',
+  extended: 'those among `replaced` that only got more requests, such as that of another owner',
   expired: 'pins that were left out, because they have ended',
   expired_first: 'the first three of them',
   unknown_fields: 'fields of the pins that this version does not know, and has left out'

@@ -368,3 +368,15 @@ async function peerFolder() {
   await run('init')
   return { path, run, [Symbol.asyncDispose]: () => rm(path, { recursive: true, force: true }) }
 }
+
+test('a pin that only gets the request of another owner is not called replaced', async () => {
+  await using folder = await peerFolder()
+  const cluster = new MemoryCluster()
+  cluster.importPins = async function* (pins) {
+    for await (const _ of pins);
+    yield { pins: 3, added: 0, replaced: 3, extended: 2, unchanged: 0, done: true }
+  }
+  await using server = await openTestServer(cluster)
+  const { out } = await folder.run('state', 'import', '--host', server.url, { stdin: `{"cid":"${inline('a')}"}\n` })
+  assert.equal(out, '3 pins: 0 added, 2 with added requests, 1 replaced, 0 as they were\n')
+})

@@ -252,6 +252,19 @@ for (const engine of ['raft', 'etcd'] as const) {
       )
     })
 
+    test('an import says if a pin has only got the request of another owner', async () => {
+      await using opened = await open()
+      const { one, other } = opened
+      await one.pins.pin(cid, { name: 'operator' })
+      await one.pins.pin(cid, { scope: a })
+      const backup = await one.exported()
+      await one.pins.unpin(cid, { scope: a })
+      assert.deepEqual(await other.imported(backup), { pins: 1, added: 0, replaced: 1, extended: 1, unchanged: 0, done: true })
+      await one.pins.unpin(cid, { scope: a })
+      await one.pins.pin(cid, { name: 'renamed' })
+      assert.deepEqual(await other.imported(backup), { pins: 1, added: 0, replaced: 1, unchanged: 0, done: true })
+    })
+
     test('an old backup brings owners back, and undoes nothing that owners have done since', async () => {
       await using opened = await open()
       const { one, other, world } = opened
