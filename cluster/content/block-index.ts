@@ -91,6 +91,11 @@ export class LocalIndex implements BlockIndex {
     return status && { ...status, isCurrent: lagMs !== null && lagMs < reportedLagMs }
   }
 
+  /** Some of the copies that {@link status} counts as failed or damaged. */
+  get partlyIndexed(): readonly Cid[] {
+    return [...(this.#open?.rows.partlyIndexed ?? [])]
+  }
+
   /** See {@link Indexer.lagMs}. Also `null` while the index is not open. */
   get lagMs(): number | null {
     return this.#open?.indexer.lagMs ?? null

@@ -50,6 +50,7 @@ export interface BlockRow {
 export const cidBytesMax = 256
 /** Long enough that nobody can make two roots with the same id. */
 const idBytes = 16
+const notedMax = 100
 const countsKey = key('m/counts')
 const noValue = new Uint8Array()
 /** Not empty, because classic-level 3.0.0 leaks the allocation of each empty value (`DisposeSliceBuffer` in its binding.cc). */
@@ -58,6 +59,8 @@ const dagPb = Uint8Array.of(0x70)
 
 /** One caller at a time may change a copy. */
 export class IndexRows {
+  /** Some of the roots that are `failed` or `damaged`, as far as their entries were read or written since the start. */
+  readonly partlyIndexed = new Set<Cid>()
   readonly #store: Store
   readonly #counts: Record<keyof Counts, number> = { partial: 0, indexed: 0, failed: 0, damaged: 0, blocks: 0 }
 
@@ -82,7 +85,9 @@ export class IndexRows {
   /** Up to `limit` entries after the root `after`, by the bytes of their roots. */
   async entries(after: Uint8Array | undefined, limit: number): Promise<(readonly [root: Uint8Array, Entry])[]> {
     const rows = await this.#read(prefixRange('p/', after), limit)
-    return rows.map(([row, value]) => [row.subarray(2), decodeEntry(value)])
+    const entries = rows.map(([row, value]) => [row.subarray(2), decodeEntry(value)] as const)
+    for (const [root, entry] of entries) if (isPartly(entry)) this.#note(cidFromBytes(root), entry)
+    return entries
   }
 
   /**
@@ -197,11 +202,17 @@ export class IndexRows {
     return (await Array.fromAsync(this.#store.pages(range, { ...options, limit }))).flat()
   }
 
+  #note(root: Cid, entry: Entry | undefined): void {
+    if (!isPartly(entry)) this.partlyIndexed.delete(root)
+    else if (this.partlyIndexed.size < notedMax) this.partlyIndexed.add(root)
+  }
+
   /** Not forced to the disk: a crash loses only the last batches, and each leaves the rows consistent. */
   #write(root: Cid, { before, after }: Record<'before' | 'after', Entry | undefined>, ops: readonly WriteOp[]): Promise<void> {
     const row = key('p/', cidBytes(root))
     if (before) this.#counts[before.phase]--
     if (after) this.#counts[after.phase]++
+    this.#note(root, after)
     const entry: WriteOp = after ? { type: 'put', key: row, value: encodeEntry(after) } : { type: 'delete', key: row }
     const counts: WriteOp = { type: 'put', key: countsKey, value: Buffer.from(JSON.stringify(this.#counts)) }
     return this.#store.write([...ops, entry, counts], { sync: false })
@@ -217,6 +228,10 @@ export function blockOf(cid: Uint8Array): Block {
   if (cid[0] !== 1) return { multihash: cid, codec: dagPb }
   const end = 1 + varint.decode(cid, 1)[1]
   return { multihash: cid.subarray(end), codec: cid.subarray(1, end) }
+}
+
+function isPartly(entry: Entry | undefined): boolean {
+  return entry?.phase === 'failed' || entry?.phase === 'damaged'
 }
 
 function labelKey(multihash: Uint8Array, label: Entry['label']): Uint8Array {

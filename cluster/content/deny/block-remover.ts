@@ -3,6 +3,7 @@ import { ClusterError, isFault, refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../../src/runtime/lifetime.ts'
 import type { Cid } from '../../../src/types.ts'
+import { namesOf } from '../../health/names.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import type { KuboTracker } from '../../tracker/tracker.ts'
 import type { LocalIndex } from '../block-index.ts'
@@ -10,7 +11,7 @@ import type { LocalIndex } from '../block-index.ts'
 export interface BlockRemoverParts {
   readonly blocks: Pick<LocalBlocks, 'remove' | 'mfsRoot'>
   readonly tracker: Pick<KuboTracker, 'suspend'>
-  readonly index: Pick<LocalIndex, 'status' | 'lagMs'>
+  readonly index: Pick<LocalIndex, 'status' | 'lagMs' | 'partlyIndexed'>
   /** Resolves once this peer has applied everything that was committed before the call. */
   readonly readBarrier: (options: Abortable) => Promise<void>
   readonly clock: Clock
@@ -55,7 +56,7 @@ export class BlockRemover {
   get obstacle(): string {
     const { index, clock } = this.#parts
     if (this.#nextTryMs === undefined) return ''
-    if (partlyIndexed(index) > 0) return `${timedOut}, and has pins that are damaged or cannot be read: repair or remove them`
+    if (partlyIndexed(index) > 0) return `${timedOut}, and has pins that are damaged or cannot be read${mendingOf(index)}`
     return clock.monotonicMs() < this.#nextTryMs ? `${timedOut}, so it tries again later: one of its pins may lack blocks` : ''
   }
 
@@ -129,4 +130,10 @@ export class BlockRemover {
 /** The copies of which the index knows only a part. */
 export function partlyIndexed({ status }: Pick<LocalIndex, 'status'>): number {
   return status === null ? 0 : status.failed + status.damaged
+}
+
+/** Continues a sentence about these copies with their CIDs, and the way on. One in the trash is never repaired. */
+export function mendingOf(index: Pick<LocalIndex, 'status' | 'partlyIndexed'>): string {
+  const named = index.partlyIndexed.length === 0 ? '' : ` (${namesOf(index.partlyIndexed, partlyIndexed(index))})`
+  return `${named}: add their content to a Kubo again, or remove them with "flotilla pin rm CID" and "flotilla trash empty CID"`
 }

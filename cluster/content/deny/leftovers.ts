@@ -18,8 +18,8 @@ import { key, keyText, prefixRange } from '../../state/keys.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { Store } from '../../state/store.ts'
 import type { Tracker } from '../../tracker/tracker-api.ts'
-import type { BlockIndex } from '../index-api.ts'
-import { type BlockRemover, partlyIndexed, type Slice } from './block-remover.ts'
+import type { LocalIndex } from '../block-index.ts'
+import { type BlockRemover, mendingOf, partlyIndexed, type Slice } from './block-remover.ts'
 import type { Keepers } from './keepers.ts'
 import type { SavedBlock } from './saved-block.ts'
 
@@ -27,7 +27,7 @@ export interface LeftoversParts {
   readonly store: Pick<Store, 'rows' | 'write'>
   readonly pinset: Pick<Pinset, 'denyRules'>
   readonly blocks: Pick<LocalBlocks, 'has' | 'walk' | 'mfsRoot'>
-  readonly index: Pick<BlockIndex, 'status' | 'copiesWith'>
+  readonly index: Pick<LocalIndex, 'status' | 'copiesWith' | 'partlyIndexed'>
   readonly tracker: Pick<Tracker, 'operations'>
   readonly keepers: Pick<Keepers, 'below' | 'inManualPins'>
   readonly remover: Pick<BlockRemover, 'begin' | 'awaitIndex' | 'obstacle'>
@@ -259,7 +259,7 @@ export class Leftovers {
   async #requireIndex(options: Abortable): Promise<void> {
     const { index, remover } = this.#parts
     if (!(await remover.awaitIndex(options))) throw refused('its pins are not all indexed yet')
-    if (partlyIndexed(index) > 0) throw refused('it has pins that are damaged or cannot be read, and they may need these blocks')
+    if (partlyIndexed(index) > 0) throw refused(`they may be needed by pins that are damaged or cannot be read${mendingOf(index)}`)
   }
 
   #isDenied({ rows }: Leftover): boolean {

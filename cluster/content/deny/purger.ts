@@ -15,7 +15,7 @@ import { blockKey } from '../../state/deny-rules.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { KuboTracker } from '../../tracker/tracker.ts'
 import type { LocalIndex } from '../block-index.ts'
-import { type BlockRemover, partlyIndexed } from './block-remover.ts'
+import { type BlockRemover, mendingOf, partlyIndexed } from './block-remover.ts'
 import type { Keepers } from './keepers.ts'
 import type { Leftovers } from './leftovers.ts'
 import type { PinTakedown } from './pin-takedown.ts'
@@ -24,7 +24,7 @@ export interface PurgerParts {
   readonly pinset: Pick<Pinset, 'denyRules'>
   readonly blocks: Pick<LocalBlocks, 'has' | 'mfsRoot' | 'mfsCid'>
   readonly tracker: Pick<KuboTracker, 'kuboError' | 'kuboBackMs' | 'recover'>
-  readonly index: Pick<LocalIndex, 'status' | 'copiesWith'>
+  readonly index: Pick<LocalIndex, 'status' | 'copiesWith' | 'partlyIndexed'>
   readonly takedown: Pick<PinTakedown, 'request' | 'takeDown' | 'spares' | 'error'>
   readonly keepers: Keepers
   readonly remover: Pick<BlockRemover, 'begin' | 'awaitIndex' | 'obstacle'>
@@ -180,7 +180,7 @@ export class Purger {
       if (last?.state !== 'removed') {
         if (!isIndexed) return unindexed()
         if (partlyIndexed(index) > 0)
-          return pending('the block is gone, but pins that are damaged or cannot be read may contain it: repair or remove them')
+          return pending(`the block is gone, but pins that are damaged or cannot be read may contain it${mendingOf(index)}`)
       }
       this.#set(rule, 'removed')
       return false

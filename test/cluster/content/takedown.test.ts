@@ -211,6 +211,7 @@ class World implements AsyncDisposable {
       }),
       index: {
         status: indexStatus,
+        partlyIndexed: [folder],
         get lagMs() {
           if (world.unindexedMs !== null) return Math.max(1, clock.monotonicMs() - world.unindexedMs + 1)
           return indexStatus.isCurrent ? 0 : null
@@ -557,7 +558,7 @@ test('a block that is gone counts as removed only once every copy is indexed to 
   await world.setRule(true)
   for (const [status, state] of [
     [{}, /^pending: it is indexing/],
-    [{ isCurrent: true, failed: 1 }, /^pending: the block is gone, but pins that are damaged/],
+    [{ isCurrent: true, failed: 1 }, new RegExp(`^pending: the block is gone, but pins that are damaged.*\\(${folder}\\): .*trash empty`)],
     [{ failed: 0 }, /^removed/],
     [{ damaged: 1 }, /^removed/]
   ] as const) {
