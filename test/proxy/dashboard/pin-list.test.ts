@@ -2,14 +2,21 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Find, PinList } from '../../../proxy/dashboard/page/pin-list.ts'
-import { LargeCluster } from '../../support/large-cluster.ts'
+import { testCid } from '../../support/cids.ts'
 import { examplePin } from '../../support/pins.ts'
 
 const total = 1_204_318
 
 /** Pages of computed pins, and the number of calls. @param timeOf the timestamp at an index, which never grows */
 function world(timeOf: (index: number) => number) {
-  const largeCluster = new LargeCluster({ total })
+  const pinAt = (index: number) => ({
+    ...examplePin,
+    cid: testCid(index),
+    name: `${index}`,
+    timestamp: timeOf(index),
+    size: null,
+    copies: new Map()
+  })
   const counted = { calls: 0 }
   /** The first index that is not newer than `time`. */
   const placeAt = (time: number) => {
@@ -26,7 +33,7 @@ function world(timeOf: (index: number) => number) {
     const from = before === undefined ? 0 : placeAt(before)
     const start = order === 'oldest' ? total - limit : cursor === undefined ? from : Number(cursor)
     const end = Math.min(total, start + limit)
-    const pins = Array.from({ length: end - start }, (_, at) => ({ ...largeCluster.pinAt(start + at), timestamp: timeOf(start + at) }))
+    const pins = Array.from({ length: end - start }, (_, at) => pinAt(start + at))
     return {
       pins: order === 'oldest' ? pins.reverse() : pins,
       total: total - from,
@@ -36,7 +43,7 @@ function world(timeOf: (index: number) => number) {
   }
   const check = async (list: PinList, index: number) => {
     await list.load(index, index + 30)
-    for (let at = index; at < Math.min(total, index + 30); at++) assert.equal(list.at(at)?.name, largeCluster.nameAt(at), `index ${at}`)
+    for (let at = index; at < Math.min(total, index + 30); at++) assert.equal(list.at(at)?.name, `${at}`, `index ${at}`)
   }
   return { counted, find, check }
 }
