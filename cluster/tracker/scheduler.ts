@@ -210,7 +210,9 @@ export class Scheduler {
 
   #measure(cid: Cid, { type }: OperationEvent, before: Operation | undefined, after: Operation | undefined): void {
     if (!after?.pin) this.#rates.delete(cid)
-    else if (after.state.name !== 'pinning' && this.#rates.has(cid)) this.#rates.set(cid, noRate)
+    else if (after.state.name !== 'pinning') {
+      if (this.#rates.has(cid)) this.#rates.set(cid, noRate)
+    }
     // Kubo first reads the blocks of earlier attempts, at the speed of its disk.
     else if (type === 'progress' && after.progress?.bytes === after.maxBytes)
       this.#rates.set(cid, (this.#rates.get(cid) ?? noRate).after(after.state.progressMs, after.maxBytes))

@@ -29,6 +29,8 @@ export class Rate {
   }
 
   after(atMs: number, total: number): Rate {
+    // A long pause would make the time left far too long for a whole window.
+    if (atMs - (this.#samples.at(-1)?.atMs ?? atMs) >= this.#windowMs / 2) return new Rate(this.#windowMs, [{ atMs, total }])
     const samples = this.#samples.filter((_, at, all) => (all[at + 1]?.atMs ?? atMs) > atMs - this.#windowMs)
     const [before, last] = [samples.at(-2), samples.at(-1)]
     if (before && last && last.atMs - before.atMs < this.#windowMs / samplesMax) samples.pop()

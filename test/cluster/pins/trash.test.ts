@@ -260,8 +260,8 @@ for (const engine of ['raft', 'etcd'] as const) {
       const backup = await one.exported()
       await one.pins.unpin(cid, { scope: a })
       assert.deepEqual(await other.imported(backup), { pins: 1, added: 0, replaced: 1, extended: 1, unchanged: 0, done: true })
-      await one.pins.unpin(cid, { scope: a })
-      await one.pins.pin(cid, { name: 'renamed' })
+      await other.pins.unpin(cid, { scope: a })
+      await other.pins.pin(cid, { name: 'renamed' })
       assert.deepEqual(await other.imported(backup), { pins: 1, added: 0, replaced: 1, unchanged: 0, done: true })
     })
 

@@ -732,7 +732,7 @@ test('large pins count with their size while they wait for their next turn, and 
   for (const large of many(12, 'large')) {
     world.fake.sizes.set(large, 100_000)
     world.fake.faults.set(`pin/add ${large}`, { type: 'slow', until: enough.promise })
-    world.want(large)
+    world.want(large, { name: 'in no batch' })
   }
   await world.clock.sleep(40_000)
   // Eight run at 200 bytes a second each, and four have given way.

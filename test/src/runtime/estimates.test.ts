@@ -25,6 +25,7 @@ test('a rate leaves out what was there at first, and forgets an earlier speed', 
   assert.equal(run(0, 2_000, 100), undefined)
   assert.equal(run(2_100, 60_000, 100), 1_000)
   assert.equal(run(60_100, 82_000, 5), 50)
+  assert.equal(run(600_000, 604_000, 100), 1_000, 'after a stall')
 })
 
 test('many small pins are estimated by their number, also without bytes', () => {
