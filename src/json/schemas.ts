@@ -94,7 +94,7 @@ function ours(description: string): Meta {
 
 component(pinJson, 'Pin', 'A pin, as the peers have agreed on it.', {
   replication_factor_min: 'number of copies below which the cluster chooses new holders; -1 is every peer',
-  replication_factor_max: 'number of copies at first; -1 is every peer',
+  replication_factor_max: 'number of copies if there are enough peers; -1 is every peer',
   user_allocations: 'the preferred peers, only in the answer to the call that named them',
   expire_at: 'the end of the pin; the time in year 1 means never',
   pin_update: 'the pin whose options were taken over',

@@ -24,7 +24,7 @@ export const pinOptions = lazy(() =>
       otherNames: ['replication_factor_min']
     }),
     'replication-max': copies().meta({
-      description: 'number of copies at first; -1 for every peer',
+      description: 'number of copies if there are enough peers; -1 for every peer',
       absent: configuredDefault,
       unless: 'replication',
       otherNames: ['replication_factor_max']
