@@ -69,7 +69,10 @@ export class MoveProgress {
     const moves = this.#meter?.read(left)
     if (moves === undefined) return undefined
     if (isBalance && balanceBytes > 0) {
-      const leftMs = moves.bytesPerSecond && (1_000 * balanceBytes) / moves.bytesPerSecond
+      // A balance counts a pin only once it has moved.
+      const copies = [...this.#running].flatMap(move => [...move.copies.values()])
+      const missingBytes = copies.reduce((bytes, { progress }) => bytes - (progress?.bytes ?? 0), balanceBytes)
+      const leftMs = moves.bytesPerSecond && (1_000 * Math.max(0, missingBytes)) / moves.bytesPerSecond
       return this.#limited({ ...moves, ...rounded({ leftMs }) }, balanceBytes)
     }
     if (!queued || left === undefined) return moves

@@ -27,6 +27,6 @@ test('a large pin that moves last has a time left only if its holder has one', a
 
 test('a balance goes by its bytes, also beside the count of earlier moves', async () => {
   const moves = await lastMove({ size: 7_000, leftMs: 59_000 })
-  assert.deepEqual(moves.read(50_000), { pins: 0, bytes: 1_000, bytesPerSecond: 100, leftMs: 500_000 })
+  assert.deepEqual(moves.read(50_000), { pins: 0, bytes: 1_000, bytesPerSecond: 100, leftMs: 490_000 })
   assert.equal(moves.read(0)?.leftMs, undefined)
 })
