@@ -3,8 +3,8 @@
  * `pin add` (ten at a time, as both do). All three use the same Kubos, which are emptied in between. Far means 80 ms between the Kubos,
  * and between the peers. Kubos have their default Bitswap settings, except in the case `tuned-file`.
  *
- * Environment: KUBO_BIN; ANCHORS, the folder with ipfs-cluster; SCALE of the content (default 1); SYSTEMS, separated by commas; LIMIT, the
- * seconds after which a refill is ended, and its time projected (default 40); RECEIVERS of an upload, 1 or 2 (default).
+ * Environment: KUBO_BIN; ANCHORS, the folder with ipfs-cluster; SCALE of the content (default 1); SYSTEMS, separated by commas; RECEIVERS of
+ * an upload, 1 or 2 (default); LIMIT, the seconds after which the others are ended in a slow case, and their time is projected (default 12).
  */
 import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -25,7 +25,7 @@ import { until } from '../test/support/until.ts'
 import { cpuMs, settled } from './processes.ts'
 
 const scale = Number(process.env.SCALE ?? 1)
-const limitMs = 1_000 * Number(process.env.LIMIT ?? 40)
+const limitMs = 1_000 * Number(process.env.LIMIT ?? 12)
 const systems = process.env.SYSTEMS?.split(',') ?? ['pin add', ...(withoutIpfsCluster ? [] : ['ipfs-cluster']), 'flotilla']
 const scaled = (count: number) => Math.ceil(count * scale)
 const uploadReceivers = Number(process.env.RECEIVERS ?? 2)
@@ -36,7 +36,10 @@ interface Case {
   readonly isFar: boolean
   /** How many times as fast as `pin add` flotilla should be. */
   readonly goal?: number
+  /** The Kubos have 8 MiB under way to each node, as those that flotilla sets up. */
   readonly isTuned?: boolean
+  /** The systems that would take minutes, at an even pace. */
+  readonly projected?: readonly string[]
 }
 
 interface Content {
@@ -44,18 +47,20 @@ interface Content {
   readonly roots: readonly string[]
   /** The receivers have it already. */
   readonly known?: string
+  /** Of a single root whose time may be projected. */
+  readonly blocks?: number
 }
 
 const cases: Readonly<Record<string, Case>> = {
   'far-tree': { content: 'tree', isFar: true, goal: 2.5 },
   'far-file': { content: 'file', isFar: true, goal: 2 },
   'tuned-file': { content: 'file', isFar: true, isTuned: true },
-  'far-refill': { content: 'pins', isFar: true, goal: 4 },
-  'near-refill': { content: 'pins', isFar: false, goal: 1.5 },
-  chain: { content: 'chain', isFar: false, goal: 10 },
+  chain: { content: 'chain', isFar: false, goal: 10, projected: ['pin add', 'ipfs-cluster'] },
   'near-file': { content: 'file', isFar: false, goal: 0.9 },
   'near-tree': { content: 'tree', isFar: false, goal: 0.9 },
-  version: { content: 'version', isFar: true, goal: 0.9 }
+  version: { content: 'version', isFar: true, goal: 0.9 },
+  'far-refill': { content: 'pins', isFar: true, goal: 4, projected: ['pin add', 'ipfs-cluster'] },
+  'near-refill': { content: 'pins', isFar: false, goal: 1.5, projected: ['ipfs-cluster'] }
 }
 const chosen = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(cases)
 if (!chosen.every(name => name in cases)) throw new Error(`the cases are: ${Object.keys(cases).join(', ')}`)
@@ -99,13 +104,14 @@ const contents = {
     await using kubo = new Kubo({ api: source.address, requestTimeoutMs: 60_000, pinTimeoutMs: 60_000, unpinTimeoutMs: 60_000 })
     await kubo.batches.write([...dags.below(head)], {})
     await call(source, `pin/add?arg=${head}`)
-    return { title: `chain of ${scaled(2_000)} nodes`, roots: [head] }
+    return { title: `chain of ${scaled(2_000)} nodes`, roots: [head], blocks: dags.blocks.size }
   }
 }
 const made = new Map<string, Content>()
 
 const head = ['case', '', 'seconds', 'times as fast', 'goal', 'CPU s, peers', 'CPU s, Kubos', 'blocks by Bitswap', 'MB sent']
 const table = new Table({ head, style: { head: [], border: [], compact: true } })
+console.log(head.with(1, 'system').join(' | '))
 for (const name of chosen) {
   const one = cases[name] as Case // checked above
   const content = await contentOf(one.content)
@@ -122,7 +128,9 @@ for (const name of chosen) {
   }
 }
 console.log(table.toString())
-console.log('~ projected from the pins that were done at the limit. Blocks and MB are those of all receivers, until the end or the limit.')
+console.log(
+  '~ projected from the pins or blocks that were done at the limit. Blocks and MB are those of all receivers, until the end or the limit.'
+)
 
 async function contentOf(name: keyof typeof contents): Promise<Content> {
   const content = made.get(name) ?? (await contents[name]())
@@ -131,7 +139,7 @@ async function contentOf(name: keyof typeof contents): Promise<Content> {
 }
 
 /** In a refill one new peer joins a cluster that has the pins, and the time runs from its first pin. */
-async function measure(system: string, one: Case, { roots, known }: Content) {
+async function measure(system: string, one: Case, { roots, known, blocks }: Content) {
   const isRefill = roots.length > 1
   const receivers = [first, second].slice(0, isRefill ? 1 : uploadReceivers)
   const kubos = [source, ...receivers]
@@ -162,10 +170,15 @@ async function measure(system: string, one: Case, { roots, known }: Content) {
     await Promise.all(Array.from({ length: 10 }, work))
   }
   const pinInCluster = () => pinAll(cid => `http://127.0.0.1:${portOf(0, 0)}/pins/${cid}?replication-min=-1&replication-max=-1`)
-  const pinned = async (kubo: TestKubo) =>
-    isRefill
-      ? (await call(kubo, 'pin/ls?type=recursive&stream=true')).split('\n').length - 1
-      : Number((await kubo.call(`pin/ls?type=recursive&arg=${roots[0]}`)).status === 200)
+  // A list of all pins costs Kubo as much as hundreds of pins, so it is read only once a sample of them is there.
+  const samples = receivers.map(kubo => ({ kubo, left: roots.filter((_, at) => at % 50 === 0) }))
+  const hasSample = async ({ kubo, left }: (typeof samples)[number]) => {
+    while (left.length > 0 && (await kubo.call(`pin/ls?type=recursive&arg=${left.at(-1)}`)).status === 200) left.pop()
+    return left.length === 0
+  }
+  const all = new Set(roots)
+  const pinned = async () => (await call(first, 'pin/ls?type=recursive&stream=true')).split('"').filter(text => all.has(text)).length
+  const isWhole = async () => (await Promise.all(samples.map(hasSample))).every(Boolean) && (!isRefill || (await pinned()) === roots.length)
 
   if (system !== 'pin add') await startPeers(isRefill ? 1 : kubos.length)
   if (system !== 'pin add' && isRefill) await pinInCluster()
@@ -173,25 +186,30 @@ async function measure(system: string, one: Case, { roots, known }: Content) {
   await settled([...peers, ...kuboPids], 30_000)
   let started: Promise<unknown> = Promise.resolve()
   if (system !== 'pin add' && isRefill) await startPeers(2)
-  const before = { peersMs: cpuMs(peers), kubosMs: cpuMs(kuboPids), bytes: await forwardedBytes() }
+  const bytesBefore = await forwardedBytes()
+  const before = { peersMs: cpuMs(peers), kubosMs: cpuMs(kuboPids) }
   if (system === 'pin add') started = Promise.all(receivers.map(({ url }) => pinAll(cid => `${url}/api/v0/pin/add?arg=${cid}`)))
   else if (!isRefill) started = pinInCluster()
   let failure: unknown
   started.catch(error => (failure = error))
-  if (isRefill) await until('the refill begins', async () => (await pinned(first)) > 0, 300_000)
+  const early = isRefill ? await until('the refill begins', pinned, 300_000) : 0
   const startedMs = performance.now()
-  let share = 0
-  while (share < 1 && performance.now() - startedMs < (isRefill ? limitMs : 600_000)) {
+  const mayProject = one.projected?.includes(system)
+  let [ms, isDone] = [0, false]
+  while (!isDone && !(mayProject && ms >= limitMs)) {
     if (failure) throw failure
-    await sleep(isRefill ? 500 : 25)
-    share = Math.min(...(await Promise.all(receivers.map(pinned)))) / roots.length
+    if (ms > 600_000) throw new Error(`${system} has not finished in ten minutes`)
+    await sleep(10 + ms / 100)
+    ms = performance.now() - startedMs
+    isDone = await isWhole()
   }
-  const ms = performance.now() - startedMs
   const [peersMs, kubosMs] = [cpuMs(peers) - before.peersMs, cpuMs(kuboPids) - before.kubosMs]
+  const pins = isRefill && !isDone ? await pinned() : roots.length
   stop.abort()
   const received = await Promise.all(receivers.map(async kubo => JSON.parse(await call(kubo, 'bitswap/stat')).BlocksReceived as number))
-  const sent = { blocks: received.reduce((sum, blocks) => sum + blocks), bytes: (await forwardedBytes()) - before.bytes }
-  return { ms: ms / share, peersMs: peersMs / share, kubosMs: kubosMs / share, isProjected: share < 1, ...sent }
+  const sent = { blocks: received.reduce((sum, blocks) => sum + blocks), bytes: (await forwardedBytes()) - bytesBefore }
+  const share = blocks === undefined || isDone ? (pins - early) / roots.length : Math.min(...received) / blocks
+  return { ms: ms / share, peersMs: peersMs / share, kubosMs: kubosMs / share, isProjected: !isDone, ...sent }
 }
 
 /** Starts the Kubos again, the receivers empty, and connects them. Far Kubos announce only the addresses of their relays. */

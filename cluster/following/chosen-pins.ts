@@ -158,6 +158,11 @@ export class ChosenPins {
     return version === 0 ? undefined : { cid, mode: 'recursive', name: pinName, origins: [], timestamp: version, version }
   }
 
+  /** The largest size that a list claims for a chosen pin. 0 if it is not chosen. */
+  sizeOf(cid: Cid): number {
+    return Math.max(0, ...this.#pins.keys().map(slot => this.pinOf(slot, cid)?.size ?? 0))
+  }
+
   /** All desired pins in the order of their CID bytes, starting after `after`. */
   async *wanted({ after }: { after?: Cid | undefined }): AsyncIterable<Wanted> {
     let last: Cid | undefined

@@ -21,6 +21,8 @@ import { badResponse, type Transport } from './transport.ts'
 /** Calls of `block/get` at a time. So few blocks are not worth a list. */
 const getsMax = 8
 const answerBytesMax = 1 << 20
+/** What a block with SHA-256 adds to a list. */
+const linkBytes = 41
 
 export class BlockBatches {
   readonly #transport: Pick<Transport, 'bytes' | 'chunks'>
@@ -82,15 +84,24 @@ export class BlockBatches {
 
   /**
    * Has Bitswap ask for all these blocks at once, without their children, and returns when Kubo has them. The caller sets the time limit.
-   * @param cids in version 1
-   * @throws ClusterError
+   * Bitswap tells blocks apart by CID, so one that a running pin wants under another version or codec is sent twice.
+   * @throws ClusterError, also if a block is not valid in the codec of its CID
    */
   async fetch(cids: readonly Cid[], { signal }: Abortable): Promise<void> {
-    const list = await this.#putList(cids.map(rawCid), signal)
+    const list = await this.#putList(cids, signal)
     const answer = await this.#transport.bytes(`refs?arg=${list}`, { bytesMax: answerBytesMax, signal })
     // Kubo reports a failure as one of the lines.
     const [, error] = /"Err":"((?:[^"\\]|\\.)+)"/.exec(Buffer.from(answer).toString()) ?? []
     if (error !== undefined) throw badResponse(error)
+  }
+
+  /** About the bytes of these blocks, without their children. @param cids in version 1 @throws ClusterError, also if one is missing */
+  async sizeOf(cids: readonly Cid[], { signal }: Abortable): Promise<number> {
+    const list = await this.#putList(cids.map(rawCid), signal)
+    const answer = await this.#transport.bytes(`dag/stat?arg=${list}&progress=false&offline=true`, { bytesMax: answerBytesMax, signal })
+    const [, bytes] = /"TotalSize":(\d+)/.exec(Buffer.from(answer).toString()) ?? []
+    if (bytes === undefined) throw badResponse('Kubo has not said how large the blocks are')
+    return Number(bytes) - linkBytes * cids.length
   }
 
   async #putList(cids: readonly Cid[], signal: AbortSignal | undefined): Promise<Cid> {

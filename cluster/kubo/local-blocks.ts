@@ -18,6 +18,7 @@ const cidText = z.string().transform(parseCid)
 const schemas = {
   ref: z.object({ Ref: z.string(), Err: z.string().nullish() }),
   removed: z.object({ Error: z.string().nullish() }),
+  block: z.object({ Size: z.number().default(0) }),
   stat: z.object({ Hash: cidText }),
   entries: z.object({ Entries: z.array(z.object({ Name: z.string(), Hash: cidText })).nullish() })
 }
@@ -35,11 +36,15 @@ export class LocalBlocks {
 
   /** @throws ClusterError unless Kubo says yes or no */
   async has(cid: Cid, options: Abortable = {}): Promise<boolean> {
+    return (await this.sizeOf(cid, options)) !== null
+  }
+
+  /** The bytes of a block. `null` if Kubo lacks it. @throws as {@link has} */
+  async sizeOf(cid: Cid, options: Abortable = {}): Promise<number | null> {
     try {
-      await this.#transport.json(`block/stat?arg=${cid}&offline=true`, z.unknown(), options)
-      return true
+      return (await this.#transport.json(`block/stat?arg=${cid}&offline=true`, schemas.block, options)).Size
     } catch (error) {
-      if (isAbsent(error)) return false
+      if (isAbsent(error)) return null
       throw error
     }
   }

@@ -129,7 +129,11 @@ export class KuboTracker implements Tracker {
         ...parts.prefetchSources,
         ...{ tasks, clock: parts.clock, log: parts.log },
         spareBytes: () => monitor.spareBytes,
-        upcoming: options => queue.upcoming(options).flatMap(cid => this.#scheduler.operations.get(cid)?.pin ?? [])
+        upcoming: options => queue.upcoming(options),
+        isWanted: cid => {
+          const operation = this.#scheduler.operations.get(cid)
+          return operation?.pin?.mode === 'recursive' && operation.state.name !== 'cancelled'
+        }
       })
     const onBatchBytes = (bytes: number) => this.#scheduler.addBytes(bytes)
     const executor = new Executor(

@@ -53,13 +53,15 @@ async function untilFailed(cid: Cid): Promise<void> {
 }
 
 test('a round of Bitswap fetches the blocks of its list, and none below them', async () => {
-  const leaf = dags.leaf()
+  const leaf = dags.leaf(5_000)
   const nodes = [dags.node([leaf]), dags.node([leaf])]
   await upload(nodes.flatMap(node => [...dags.below(node)]))
 
   await ofReceiver.batches.fetch(nodes, {})
 
   assert.deepEqual(await Promise.all([...nodes, leaf].map(cid => ofReceiver.localBlocks.has(cid))), [true, true, false])
+  assert.equal(Math.round((await ofReceiver.batches.sizeOf(nodes, {})) / 1_000), 0)
+  assert.equal(Math.round((await ofSource.batches.sizeOf([leaf], {})) / 1_000), 5)
 })
 
 test('a chain comes from the other member as a stream, and ends whole although a garbage collection begins meanwhile', async () => {

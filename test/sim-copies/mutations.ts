@@ -348,9 +348,9 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'prefetches-below-a-direct-pin',
-    file: 'tracker/prefetch/prefetcher',
-    line: '!direct.has(cid)',
-    wrong: 'true'
+    file: 'tracker/tracker',
+    line: "operation?.pin?.mode === 'recursive'",
+    wrong: 'operation?.pin'
   },
   {
     name: 'goes-on-prefetching-after-an-unpin',

@@ -13,7 +13,7 @@ import {
 import { flawOf } from '../../../src/content/blocks/verify.ts'
 import { ClusterError, invalid, isFault, messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, Limit } from '../../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import type { KnownPeer } from '../../copies/enough-copies.ts'
 import { holds } from '../../placement/allocator.ts'
@@ -131,7 +131,7 @@ export class BlockTransfer {
   /** The nearest of a few likely members that have the block, if that is distant. */
   async farHolder({ cid, root }: WantedBlock, { signal }: Abortable): Promise<PeerId | undefined> {
     const { self, kubos, clock } = this.#parts
-    const probe = async (peer: PeerId, cids: readonly Cid[]) => {
+    const probe = async (peer: PeerId, cids: readonly Cid[], { signal }: Abortable) => {
       const startedMs = clock.monotonicMs()
       const found = await Array.fromAsync(kubos.ask(peer, { action: 'find', cids, ahead: 0 }, { signal }))
       if (found.filter(item => 'links' in item).length < cids.length) throw new Error('it lacks the block')
@@ -139,10 +139,12 @@ export class BlockTransfer {
     }
     const members = (await this.#ordersOf(new Set([root]))).get(root) ?? []
     const others = members.filter(member => member.id !== self && this.#absenceOf(member) === undefined).slice(0, probedMax)
-    const nearest = await Promise.any(others.map(({ id }) => probe(id, [cid]))).catch(() => undefined)
+    using race = new Limit([signal])
+    const nearest = await Promise.any(others.map(({ id }) => probe(id, [cid], race))).catch(() => undefined)
+    race.abort(new Error('another member has answered'))
     if (nearest === undefined || nearest.ms < farMs) return undefined
     // A busy Kubo or process can be a little late too.
-    return nearest.ms >= 3 * farMs || (await probe(nearest.peer, [])).ms >= farMs ? nearest.peer : undefined
+    return nearest.ms >= 3 * farMs || (await probe(nearest.peer, [], { signal })).ms >= farMs ? nearest.peer : undefined
   }
 
   async *#readFrom(

@@ -4,6 +4,7 @@
  */
 import { blockCid, inlineBytes, partsOf, rawCodec } from '../../../src/content/blocks/cids.ts'
 import { linksOf } from '../../../src/content/blocks/links.ts'
+import type { FoundBlock } from '../../../src/content/blocks/types.ts'
 import { tryParse } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
@@ -24,6 +25,8 @@ export const roundsMax = 3
 const roundBlocksMin = 10
 /** The most CIDs in each list. Further ones are left to `pin/add`. */
 const listedMax = 100_000
+/** A block that comes again after so many others is asked for again. */
+const seenMax = 20_000
 /** A level with fewer blocks is narrow: `pin/add` asks for all of it at once. */
 export const narrowBlocks = 32
 
@@ -33,7 +36,7 @@ export class Levels {
   /** Narrow levels in a row. */
   narrowLevels = 0
   readonly #parts: LevelsParts
-  readonly #seen = new Recent<Cid, true>(listedMax)
+  readonly #seen = new Recent<Cid, true>(seenMax)
   readonly #wanted: Cid[] = []
   /** Fetched blocks that may have links. They are read as late as possible, so the leaves of most DAGs never pass through this process. */
   readonly #unread: Cid[] = []
@@ -45,7 +48,12 @@ export class Levels {
   }
 
   get isDone(): boolean {
-    return this.#roundBlocks < roundBlocksMin || this.#wanted.length + this.#unread.length === 0
+    return this.#roundBlocks < roundBlocksMin || this.listed === 0
+  }
+
+  /** The number of {@link open} blocks. */
+  get listed(): number {
+    return this.#wanted.length + this.#unread.length
   }
 
   /** The blocks below which the rest of the DAG lies. */
@@ -63,9 +71,8 @@ export class Levels {
     try {
       while (errors.length === 0 && this.#roundBlocks >= roundBlocksMin && mayGoOn()) {
         signal.throwIfAborted()
-        const listed = this.#wanted.length + this.#unread.length
         // The next level is worth waiting for if this one is narrow, or a chain would look like many small rounds.
-        if (rounds.size >= roundsMax || (rounds.size > 0 && listed < narrowBlocks)) await Promise.race(rounds)
+        if (rounds.size >= roundsMax || (rounds.size > 0 && this.listed < narrowBlocks)) await Promise.race(rounds)
         else if (this.#wanted.length < this.#roundBlocks && this.#unread.length > 0 && (rounds.size === 0 || this.#wanted.length === 0))
           await this.#read(signal)
         else if (this.#wanted.length === 0) break
@@ -100,7 +107,7 @@ export class Levels {
   }
 
   async #read(signal: AbortSignal): Promise<void> {
-    for await (const links of linksIn(this.#parts.kubo, this.#unread.splice(0, roundBlocksMax), { signal }))
+    for await (const { links } of linksIn(this.#parts.kubo, this.#unread.splice(0, roundBlocksMax), { signal }))
       for (const link of links) this.#want(link)
   }
 
@@ -112,8 +119,8 @@ export class Levels {
 }
 
 /** The links of each of the blocks that Kubo has. A block that cannot be decoded has none here, and `pin/add` reports it. */
-export async function* linksIn(kubo: LevelsParts['kubo'], cids: readonly Cid[], options: Abortable): AsyncIterable<readonly Cid[]> {
-  for await (const block of kubo.read(cids, options)) yield tryParse(() => linksOf(block)) ?? []
+export async function* linksIn(kubo: LevelsParts['kubo'], cids: readonly Cid[], options: Abortable): AsyncIterable<FoundBlock> {
+  for await (const block of kubo.read(cids, options)) yield { cid: block.cid, links: tryParse(() => linksOf(block)) ?? [] }
 }
 
 export function mayHaveLinks(cid: Cid): boolean {

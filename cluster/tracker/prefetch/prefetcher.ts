@@ -2,25 +2,28 @@
  * Gets blocks into Kubo sooner than `pin/add` would: beside a slow fetch, and ahead of a backlog of pins. It pins nothing and decides
  * nothing. `pin/add` runs as without it, so whatever fails here only costs time.
  */
-import { blockCid } from '../../../src/content/blocks/cids.ts'
+import { blockCid, rawCid } from '../../../src/content/blocks/cids.ts'
 import { messageOf } from '../../../src/errors.ts'
+import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, Limit, type Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
+import { versionsOf } from '../../../src/text/codec.ts'
 import type { Cid, FetchProgress } from '../../../src/types.ts'
 import type { BlockBatches } from '../../kubo/block-batches.ts'
-import type { KuboPin } from '../../kubo/kubo-pin.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import { isFetchable, Levels, type LevelsParts, linksIn, mayHaveLinks, roundBlocksMax, roundsMax } from './levels.ts'
-import { type MemberBlocks, type StreamOptions, stream } from './stream.ts'
+import { largeBlockBytes, type MemberBlocks, type StreamOptions, stream } from './stream.ts'
 
 /** Where blocks come from. */
 export interface PrefetchSources {
-  readonly kubo: Pick<BlockBatches, 'read' | 'fetch'>
-  readonly localBlocks: Pick<LocalBlocks, 'has'>
+  readonly kubo: Pick<BlockBatches, 'read' | 'fetch' | 'sizeOf'>
+  readonly localBlocks: Pick<LocalBlocks, 'sizeOf'>
   /** Absent in a follower, which has no members, and does not trust its publishers. */
   readonly members?: () => MemberBlocks
   readonly isDenied?: (cid: Cid) => boolean
+  /** The size that a pin should have at most. Its prefetch ends there, and `pin/add` finds out how large it is. Absent: no limit. */
+  readonly bytesMax?: (pin: Cid) => number
   /** Prefetching pauses while the pins that it serves are faster than this. 0 or absent: no limit. */
   readonly bytesPerSecond?: number
 }
@@ -29,7 +32,9 @@ export interface PrefetcherParts extends PrefetchSources {
   /** Free bytes in Kubo beyond those that running pins will take. 0 if that is unknown. */
   readonly spareBytes: () => number
   /** Up to `count` of the pins that start next, each only once. None if fewer than `least` are new. */
-  readonly upcoming: (options: { readonly least: number; readonly count: number }) => readonly KuboPin[]
+  readonly upcoming: (options: { readonly least: number; readonly count: number }) => readonly Cid[]
+  /** Whether the blocks below the root of such a pin are still wanted. Not if it is direct, or was removed or cancelled meanwhile. */
+  readonly isWanted: (pin: Cid) => boolean
   readonly tasks: Pick<Tasks, 'run'>
   readonly clock: Clock
   readonly log: Log
@@ -45,15 +50,13 @@ export interface Fetch extends Disposable {
 const sampleMs = 400
 /** A fetch is left alone if it is faster than either. */
 const fastBlocksPerSecond = 400
-const fastBytesPerSecond = 32 << 20
+const fastBytesPerSecond = 16 << 20
 /** A fast fetch has slow moments too. So this many samples in a row must be slow, unless it has only so few blocks in all. */
 const slowSamplesMin = 3
 const crawlingBlocks = 64
-/** With larger blocks, Bitswap is limited by the bytes that a node has under way, so asking for more at once gains nothing. */
-const largeBlockBytes = 64 << 10
 /** A pin with fewer blocks so far is small, or has no source. */
 const blocksMin = 4
-/** Blocks that Bitswap may be ahead of `pin/add`, whose progress is what quotas and the checks of free space see. */
+/** Blocks that Bitswap may be ahead of `pin/add`, whose progress is what the checks of free space see. */
 const leadBlocksMax = 2_500
 /** Free space that prefetching leaves, for the blocks of that lead and of the backlog. */
 const spareBytesMin = 1 << 30
@@ -63,6 +66,8 @@ const narrowLevelsMax = 32
 /** Pins that are served at a time by each way. A stream takes up to five of the calls that this peer also has for backups. */
 const levelsMax = 4
 const streamsMax = 2
+/** A fetch with more open blocks keeps its turn while it pauses, so that only a few have long lists in memory. */
+const pausedBlocksMax = 2_000
 /** The time limit of a round. The blocks of `pin/add` may wait behind it, so it is well below the time after which a fetch has stalled. */
 export const roundMs = 4_000
 /** Fewer waiting pins are no backlog. */
@@ -76,14 +81,22 @@ const assumedBlockBytes = 256 << 10
 /** After an error the backlog is left alone for this time. Kubo may allow only some commands. */
 const pauseMs = 60_000
 
+/** The bytes that a prefetch may still get. Only rounds that are under way exceed it. */
+interface Allowance {
+  bytes: number
+}
+
 /** What is known of a fetch that has been slow. */
 interface SlowFetch {
   readonly pin: Cid
   readonly size: () => number | null | undefined
   readonly limit: Limit
   readonly levels: Levels
+  readonly allowance: Allowance
   progress: FetchProgress
   hasLargeBlocks: boolean
+  /** `fast`: its latest sample was. `slow`: it needs help. */
+  pace: 'fast' | 'unsure' | 'slow'
   isBusy: boolean
   hasFailed: boolean
   /** Each shape is tried once. */
@@ -95,8 +108,10 @@ interface SlowFetch {
 
 export class Prefetcher {
   readonly #parts: PrefetcherParts
-  readonly #levelsParts: LevelsParts
-  readonly #running = { levels: 0, streams: 0, rounds: 0 }
+  readonly #isDenied: LevelsParts['isDenied']
+  /** The fetches whose turn it is. */
+  readonly #turns = { levels: new Set<SlowFetch>(), streams: new Set<SlowFetch>() }
+  #rounds = 0
   readonly #backlogs = new Set<Limit>()
   /** Rounds that wait for their turn. */
   readonly #waiting: (() => void)[] = []
@@ -105,9 +120,8 @@ export class Prefetcher {
   #backlogPausedUntilMs = 0
 
   constructor(parts: PrefetcherParts) {
-    const { kubo, isDenied = () => false } = parts
     this.#parts = parts
-    this.#levelsParts = { kubo, isDenied, fetch: (cids, options) => this.#fetch(cids, options) }
+    this.#isDenied = parts.isDenied ?? (() => false)
   }
 
   /**
@@ -129,10 +143,11 @@ export class Prefetcher {
           sample = { nodes: progress.nodes, bytes: progress.bytes ?? 0, atMs }
           const isSlow = nodes / seconds < fastBlocksPerSecond && bytes / seconds < fastBytesPerSecond
           slowSamples = isSlow ? slowSamples + 1 : 0
-          const isCrawling = isSlow && progress.nodes < crawlingBlocks
+          const pace = !isSlow ? 'fast' : progress.nodes < crawlingBlocks || slowSamples >= slowSamplesMin ? 'slow' : 'unsure'
           // Once prefetching has made a fetch fast, it has to go on.
-          if (isCrawling || slowSamples >= slowSamplesMin) slow ??= this.#open(pin, progress, size, signal)
+          if (pace === 'slow') slow ??= this.#open(pin, progress, size, signal)
           if (slow) {
+            slow.pace = pace
             slow.hasLargeBlocks = bytes / nodes >= largeBlockBytes
             this.#charge(progress.bytes === null ? nodes * assumedBlockBytes : bytes, seconds * 1_000)
             this.#serve(slow)
@@ -140,9 +155,11 @@ export class Prefetcher {
         }
         return slow ? withStreamed(slow) : progress
       },
-      [Symbol.dispose]() {
-        slow?.limit.abort(new Error('the fetch has ended'))
-        slow?.limit[Symbol.dispose]()
+      [Symbol.dispose]: () => {
+        if (slow === undefined) return
+        slow.limit.abort(new Error('the fetch has ended'))
+        slow.limit[Symbol.dispose]()
+        this.#turns.levels.delete(slow)
       }
     }
   }
@@ -150,7 +167,7 @@ export class Prefetcher {
   /** Prefetches the pins that start next, if there are many. Call it a few times a second while pins run. */
   lookAhead(): void {
     const { upcoming, clock } = this.#parts
-    while (this.#backlogs.size < roundsMax && clock.monotonicMs() >= Math.max(this.#backlogPausedUntilMs, this.#throttledUntilMs)) {
+    while (this.#backlogs.size < roundsMax && clock.monotonicMs() >= this.#backlogPausedUntilMs && this.#mayFetch()) {
       const pins = upcoming({ least: backlogMin, count: roundBlocksMax })
       if (pins.length === 0) return
       this.#parts.tasks.run('prefetch of a backlog', stop => this.#serveBacklog(pins, stop))
@@ -163,8 +180,13 @@ export class Prefetcher {
   }
 
   #open(pin: Cid, progress: FetchProgress, size: SlowFetch['size'], signal: AbortSignal | undefined): SlowFetch {
+    const allowance = this.#allowanceOf([pin])
+    // As `pin/add` names them, so that Bitswap gets each block once. Below a root in version 0, links usually have that version too.
+    const nameOf = (cid: Cid) => (pin.startsWith('Qm') ? (versionsOf(cid).at(-1) ?? cid) : cid)
+    const fetch: LevelsParts['fetch'] = (cids, { signal }) => this.#fetch(cids, { nameOf, allowance, signal })
+    const levels = new Levels({ kubo: this.#parts.kubo, isDenied: this.#isDenied, fetch }, pin)
     return {
-      ...{ pin, size, progress, limit: new Limit([signal]), levels: new Levels(this.#levelsParts, pin), streamed: new Set() },
+      ...{ pin, size, progress, allowance, levels, limit: new Limit([signal]), streamed: new Set(), pace: 'slow' },
       ...{ hasLargeBlocks: false, isBusy: false, hasFailed: false, bulk: { nodes: 0, bytes: 0 }, total: { nodes: 0, bytes: 0 } }
     }
   }
@@ -173,12 +195,14 @@ export class Prefetcher {
   #serve(fetch: SlowFetch): void {
     const { pin, levels, limit, hasLargeBlocks } = fetch
     if (fetch.isBusy || fetch.hasFailed || limit.signal.aborted || !this.#mayFetch()) return
+    if (hasLargeBlocks && fetch.pace !== 'slow') return
     const shape = hasLargeBlocks ? 'bulk' : levels.narrowLevels >= chainLevels && !levels.isDone ? 'chain' : null
     const members = shape !== null && !fetch.streamed.has(shape) ? this.#parts.members?.() : undefined
     const way = members ? 'streams' : 'levels'
-    if (members ? this.#running.streams >= streamsMax : this.#running.levels >= levelsMax || !this.#suitsLevels(fetch)) return
+    const turns = this.#turns[way]
+    if ((!turns.has(fetch) && turns.size >= (members ? streamsMax : levelsMax)) || (!members && !this.#suitsLevels(fetch))) return
     fetch.isBusy = true
-    this.#running[way]++
+    turns.add(fetch)
     this.#parts.tasks.run('prefetch', async () => {
       try {
         if (members && shape) await this.#stream(fetch, members, shape)
@@ -188,16 +212,18 @@ export class Prefetcher {
         if (!limit.signal.aborted) this.#parts.log.debug({ cid: pin, way, reason: messageOf(error) }, 'prefetch failed')
       } finally {
         fetch.isBusy = false
-        this.#running[way]--
+        if (members || levels.listed <= pausedBlocksMax) turns.delete(fetch)
       }
       this.#serve(fetch)
     })
   }
 
-  #suitsLevels({ levels, progress, hasLargeBlocks, streamed }: SlowFetch): boolean {
+  #suitsLevels({ levels, progress, pace, allowance, hasLargeBlocks, streamed }: SlowFetch): boolean {
     const narrowMax = this.#parts.members && !streamed.has('chain') ? chainLevels : narrowLevelsMax
-    const isInReach = levels.taken - progress.nodes < leadBlocksMax
-    return !levels.isDone && !hasLargeBlocks && levels.narrowLevels < narrowMax && isInReach && this.#mayFetch()
+    const lead = levels.taken - progress.nodes
+    // A fast `pin/add` that is ahead passes blocks that are there. To follow it would only read them again.
+    const isInReach = lead < leadBlocksMax && (lead >= 0 || pace !== 'fast')
+    return !levels.isDone && !hasLargeBlocks && levels.narrowLevels < narrowMax && isInReach && allowance.bytes > 0 && this.#mayFetch()
   }
 
   async #stream(fetch: SlowFetch, members: MemberBlocks, shape: StreamOptions['shape']): Promise<void> {
@@ -218,34 +244,41 @@ export class Prefetcher {
       const waitMs = this.#throttledUntilMs - clock.monotonicMs()
       if (waitMs > sampleMs) await clock.sleep(waitMs, { signal })
     }
-    const mayGoOn = () => this.#hasSpace() && fetch.total.bytes < (fetch.size() ?? Number.POSITIVE_INFINITY)
+    // Bitswap may have gathered speed while the stream was prepared. If it slows down again, there is another try.
+    const isNeedless = () => shape === 'bulk' && blocks === 0 && fetch.pace === 'fast'
+    const mayGoOn = () => !isNeedless() && this.#hasSpace() && fetch.total.bytes < (fetch.size() ?? Number.POSITIVE_INFINITY)
     await stream(shape === 'bulk' ? [pin] : levels.open, { members, kubo, localBlocks, pin, shape, onBlock, mayGoOn, clock, signal })
+    if (isNeedless()) fetch.streamed.delete(shape)
   }
 
-  async #serveBacklog(pins: readonly KuboPin[], stop: AbortSignal): Promise<void> {
-    const { kubo, localBlocks, clock, log } = this.#parts
+  async #serveBacklog(pins: readonly Cid[], stop: AbortSignal): Promise<void> {
+    const { kubo, localBlocks, isWanted, clock, log } = this.#parts
     using limit = new Limit([stop])
     const { signal } = limit
     this.#backlogs.add(limit)
     try {
-      const isWanted = (cid: Cid) => isFetchable(cid, this.#levelsParts)
-      const direct = new Set(pins.filter(({ mode }) => mode === 'direct').map(({ cid }) => blockCid(cid)))
-      let level = pins.map(({ cid }) => blockCid(cid)).filter(isWanted)
+      const allowance = this.#allowanceOf(pins)
+      const isAllowed = (cid: Cid) => isFetchable(cid, { isDenied: this.#isDenied })
+      let level = pins.map(pin => ({ cid: blockCid(pin), pin })).filter(({ cid }) => isAllowed(cid))
       // Two samples tell content that is there already, which must not pay for a prefetch.
-      const samples = [level.at(-1), level.at(level.length >> 1)].filter(cid => cid !== undefined)
-      if ((await Promise.all(samples.map(cid => localBlocks.has(cid, { signal })))).every(Boolean)) return
-      for (let depth = 1; level.length > 0 && this.#hasSpace(); depth++) {
-        this.#charge(level.length * assumedBlockBytes, 0)
-        const parents: Cid[] = []
-        for (let at = 0; at < level.length; at += roundBlocksMax) {
-          const cids = level.slice(at, at + roundBlocksMax)
-          await this.#fetch(cids, { signal })
-          if (depth < smallDepthMax) parents.push(...cids.filter(cid => mayHaveLinks(cid) && !direct.has(cid)))
+      const samples = [level.at(-1), level.at(level.length >> 1)].filter(block => block !== undefined)
+      if (!(await Promise.all(samples.map(({ cid }) => localBlocks.sizeOf(cid, { signal })))).includes(null)) return
+      for (let depth = 1; level.length > 0; depth++) {
+        for await (const round of batches(level, roundBlocksMax)) {
+          if (allowance.bytes <= 0 || !this.#hasSpace()) return
+          const cids = round.flatMap(({ cid, pin }) => (depth === 1 || isWanted(pin) ? cid : []))
+          this.#charge(cids.length * assumedBlockBytes, 0)
+          // As raw, so that one block that Kubo cannot decode does not end it for all.
+          if (cids.length > 0) await this.#fetch(cids, { nameOf: rawCid, allowance, signal })
         }
-        const children = new Set<Cid>()
-        for await (const links of linksIn(kubo, parents, { signal }))
-          if (links.length <= smallLinksMax) for (const link of links.filter(isWanted)) children.add(link)
-        level = [...children].slice(0, smallBlocksMax)
+        if (depth === smallDepthMax) return
+        const parents = new Map(level.filter(({ cid, pin }) => mayHaveLinks(cid) && isWanted(pin)).map(({ cid, pin }) => [cid, pin]))
+        level = []
+        for await (const { cid, links } of linksIn(kubo, [...parents.keys()], { signal })) {
+          const pin = parents.get(cid)
+          if (pin && links.length <= smallLinksMax) level.push(...links.filter(isAllowed).map(cid => ({ cid, pin })))
+        }
+        level = level.slice(0, smallBlocksMax)
       }
     } catch (error) {
       if (signal.aborted) return
@@ -257,26 +290,37 @@ export class Prefetcher {
   }
 
   /** One round of Bitswap. The rounds of all prefetches take turns. @returns whether all blocks have come in time */
-  async #fetch(cids: readonly Cid[], { signal }: Abortable): Promise<boolean> {
+  async #fetch(
+    cids: readonly Cid[],
+    { nameOf, allowance, signal }: { readonly nameOf: (cid: Cid) => Cid; readonly allowance: Allowance } & Abortable
+  ): Promise<boolean> {
     const { kubo, clock } = this.#parts
-    if (this.#running.rounds < roundsMax) this.#running.rounds++
+    if (this.#rounds < roundsMax) this.#rounds++
     else await new Promise<void>(resolve => this.#waiting.push(resolve))
     using limit = new Limit([signal])
     using _timer = clock.every(roundMs, () => limit.abort(new Error('the blocks are late')))
     try {
       limit.signal.throwIfAborted()
       // A rule may have come while the round waited.
-      const allowed = cids.filter(cid => !this.#levelsParts.isDenied(cid))
-      await kubo.fetch(allowed, limit)
+      const allowed = cids.filter(cid => !this.#isDenied(cid))
+      await kubo.fetch(allowed.map(nameOf), limit)
+      const bytes = Number.isFinite(allowance.bytes) ? await kubo.sizeOf(allowed, limit) : 0
+      allowance.bytes -= bytes
       return true
     } catch (error) {
       if (signal?.aborted || !limit.signal.aborted) throw error
+      allowance.bytes -= cids.length * assumedBlockBytes
       return false
     } finally {
       const next = this.#waiting.shift()
       if (next) next()
-      else this.#running.rounds--
+      else this.#rounds--
     }
+  }
+
+  #allowanceOf(pins: readonly Cid[]): Allowance {
+    const { bytesMax = () => Number.POSITIVE_INFINITY } = this.#parts
+    return { bytes: pins.reduce((sum, pin) => sum + bytesMax(pin), 0) }
   }
 
   /** @param forMs the time that the bytes have taken already */

@@ -33,7 +33,7 @@ export type MemberBlocks = ConstructorParameters<typeof ClusterSink>[0] & {
 export interface StreamOptions {
   readonly members: MemberBlocks
   readonly kubo: Pick<BlockBatches, 'read'>
-  readonly localBlocks: Pick<LocalBlocks, 'has'>
+  readonly localBlocks: Pick<LocalBlocks, 'sizeOf'>
   /** The pin, which tells whose Kubos to ask first. */
   readonly pin: Cid
   /**
@@ -43,7 +43,7 @@ export interface StreamOptions {
   readonly shape: 'chain' | 'bulk'
   /** Awaited for each new block. */
   readonly onBlock: (bytes: number) => Promise<void>
-  /** Asked before each round. */
+  /** Asked before each round, and for each block. */
   readonly mayGoOn: () => boolean
   readonly clock: Clock
   readonly signal: AbortSignal
@@ -55,8 +55,12 @@ const firstAhead = 256
 const knownMax = 128
 /** It then begins again where the known blocks end, this often in all. */
 const passesMax = 4
-/** Large blocks in one call. Only these can come by Bitswap too, and each call costs four round trips. */
-const bulkBlocksMax = 96
+/** About so many large blocks are under way, in a stream or by Bitswap. */
+const gapBlocks = 48
+/** With larger blocks, Bitswap is limited by the bytes that a node has under way, so asking for more at once gains nothing. */
+export const largeBlockBytes = 64 << 10
+/** Large blocks in a row for which one is looked up. */
+const runBlocks = 16
 
 /** Ends at the first block that no member gives: content from outside the cluster would cost a call to each member for every round. */
 export async function stream(roots: readonly Cid[], options: StreamOptions): Promise<void> {
@@ -68,7 +72,7 @@ export async function stream(roots: readonly Cid[], options: StreamOptions): Pro
 }
 
 async function walkOnce(roots: readonly Cid[], options: StreamOptions): Promise<{ readonly hasMetKnown: boolean }> {
-  const { members, localBlocks, pin, onBlock, mayGoOn, clock, signal } = options
+  const { members, pin, onBlock, mayGoOn, clock, signal } = options
   const isChain = options.shape === 'chain'
   using limit = new Limit([signal])
   const end = new Error('the rest is left to Bitswap')
@@ -83,19 +87,13 @@ async function walkOnce(roots: readonly Cid[], options: StreamOptions): Promise<
       const blocks = wanted.map(({ cid }) => ({ cid, root: pin }))
       // A member with the last block is likely to have all. Nearby, Bitswap moves large blocks with a third of the CPU time.
       const first = isChain ? undefined : await (holder ??= members.farHolder(blocks[0] as WantedBlock, limit)) // a call wants a block
-      if (!isChain && first === undefined) return limit.abort(end)
+      if ((!isChain && first === undefined) || !mayGoOn()) return limit.abort(end)
       const ahead = isChain ? nextAhead : 0
       nextAhead = Math.min(aheadMax, 2 * nextAhead)
-      for await (const some of batches(blocks, isChain ? blocks.length : bulkBlocksMax)) {
-        // `pin/add` takes subtrees in any order, so it may have fetched some since the round began.
-        const areThere = some.length < blocks.length ? await Promise.all(some.map(({ cid }) => localBlocks.has(cid, { signal }))) : []
-        for await (const item of members.readBlocks(
-          some.filter((_, at) => !areThere[at]),
-          { ahead, first, signal }
-        )) {
-          if ('bytes' in item) yield item
-          else return limit.abort(end)
-        }
+      const read = (some: readonly WantedBlock[]) => members.readBlocks(some, { ahead, first, signal })
+      for await (const item of isChain ? read(blocks) : aroundPinAdd(blocks, read, options)) {
+        if ('bytes' in item && mayGoOn()) yield item
+        else return limit.abort(end)
       }
     }
   }
@@ -105,8 +103,11 @@ async function walkOnce(roots: readonly Cid[], options: StreamOptions): Promise<
     async look(wanted, call) {
       if (!mayGoOn() || knownInARow >= knownMax) limit.abort(end)
       limit.signal.throwIfAborted()
-      if (!isChain)
-        return (await kubo.look(wanted, call)).map(found => ('links' in found ? { ...found, links: found.links.toReversed() } : found))
+      if (!isChain) {
+        const { leaves, others } = await sample(wanted, options)
+        const found = await kubo.look(others, call)
+        return [...leaves, ...found.map(block => ('links' in block ? { ...block, links: block.links.toReversed() } : block))]
+      }
       // Only blocks that have come are looked up. Otherwise the walk would trail `pin/add` block by block, and never get to ask a member.
       if (wanted.length < narrowBlocks && !wanted.some(block => 'bytes' in block)) return []
       const known = await kubo.look(wanted, call)
@@ -126,6 +127,40 @@ async function walkOnce(roots: readonly Cid[], options: StreamOptions): Promise<
   }
   await kubo.flush({ signal })
   return { hasMetKnown: knownInARow >= knownMax }
+}
+
+/**
+ * Reads blocks in their order, and leaves out those that `pin/add` comes to meanwhile. It takes subtrees in any order, so it can be met
+ * several times. Only then a new call begins, which costs four round trips.
+ */
+async function* aroundPinAdd<Item>(
+  blocks: readonly WantedBlock[],
+  read: (blocks: readonly WantedBlock[]) => AsyncIterable<Item>,
+  options: StreamOptions
+): AsyncIterable<Item> {
+  const { localBlocks, signal } = options
+  for (let [asked, met] = [blocks, blocks.length]; asked.length > 0; met = asked.length) {
+    let count = 0
+    for await (const item of read(asked)) {
+      yield item
+      const later = ++count % runBlocks === 0 ? asked[count + gapBlocks] : undefined
+      if (later === undefined || (await localBlocks.sizeOf(later.cid, { signal })) === null) continue
+      met = count + gapBlocks
+      break
+    }
+    asked = (await sample(asked.slice(met), options)).others
+  }
+}
+
+/**
+ * Takes a run of blocks for `leaves` that Kubo has, if it has the last of them, and that is large. To read them all would cost nearly as much
+ * as to copy them. What a wrong guess leaves out, `pin/add` fetches.
+ */
+async function sample(blocks: readonly WantedBlock[], { localBlocks, signal }: StreamOptions) {
+  const runs = await Array.fromAsync(batches(blocks, runBlocks))
+  const sizes = await Promise.all(runs.map(run => run[runBlocks - 1]).map(last => last && localBlocks.sizeOf(last.cid, { signal })))
+  const { leaves = [], others = [] } = Object.groupBy(runs, (_, at) => ((sizes[at] ?? 0) >= largeBlockBytes ? 'leaves' : 'others'))
+  return { leaves: leaves.flat().map(({ cid }) => ({ cid, links: [] })), others: others.flat() }
 }
 
 /** Follows a chain as far as Kubo has it, thousands of blocks in a call. @returns the blocks below which the rest lies */

@@ -121,6 +121,23 @@ test('reading ahead ends at a denied block', async () => {
   assert.deepEqual(await world.read([top], 10), [top])
 })
 
+test('a holder is far only if no other answers soon, and the calls to the others end then', async () => {
+  await using world = open([a, b, c])
+  const { clock, dags, state, transfer } = world
+  const cid = dags.leaf()
+  const signals: AbortSignal[] = []
+  const farHolder = (ms: number) => {
+    state.before = (peer, _sent, signal) => {
+      if (peer === b) signals.push(signal)
+      return peer === b ? aborted(signal) : clock.sleep(ms)
+    }
+    return clock.settle(transfer.farHolder({ cid, root: cid }, {}))
+  }
+  assert.deepEqual([await farHolder(5), await farHolder(400)], [undefined, c])
+  await clock.advance(1)
+  assert.deepEqual([state.asked.includes(a), ...signals.map(({ aborted }) => aborted)], [false, true, true])
+})
+
 test('calls beyond the limit are refused until one has ended', async () => {
   await using world = open([a])
   const cid = world.dags.leaf()

@@ -1,14 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { KuboPin } from '../../../../cluster/kubo/kubo-pin.ts'
+import { encode, prepare } from '@ipld/dag-pb'
 import { Prefetcher, type PrefetcherParts, roundMs } from '../../../../cluster/tracker/prefetch/prefetcher.ts'
 import type { MemberBlocks } from '../../../../cluster/tracker/prefetch/stream.ts'
 import { Queue } from '../../../../cluster/tracker/queue.ts'
+import { blockCid, rawCid } from '../../../../src/content/blocks/cids.ts'
 import { linksOf } from '../../../../src/content/blocks/links.ts'
 import { Tasks } from '../../../../src/runtime/lifetime.ts'
 import { openLog } from '../../../../src/runtime/log.ts'
+import { otherVersionOf } from '../../../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../../../src/types.ts'
-import { Dags } from '../../../support/dags.ts'
+import { blockOf, Dags } from '../../../support/dags.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 
 const mib = 1 << 20
@@ -18,8 +20,10 @@ function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFa
   const clock = new ManualClock()
   const dags = new Dags()
   const stored = new Set<Cid>()
-  const seen = { rounds: 0, running: 0, wants: 0, wantsMax: 0, streamed: [] as Cid[] }
-  const waiting: KuboPin[] = []
+  const seen = { rounds: 0, running: 0, wants: 0, wantsMax: 0, asked: [] as Cid[], read: 0, streamed: [] as Cid[] }
+  const waiting: Cid[] = []
+  const unwanted = new Set<Cid>()
+  const sizeOf = (cid: Cid) => dags.blocks.get(cid)?.length ?? 0
   const blocksOf = (cids: readonly Cid[]) =>
     cids.filter(cid => stored.has(cid)).map(cid => ({ cid, bytes: dags.blocks.get(cid) as Uint8Array }))
   const members: MemberBlocks = {
@@ -29,13 +33,14 @@ function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFa
       for (const { cid } of wanted) if (!dags.blocks.has(cid)) yield { cid, kind: 'absent', reason: 'no peer has it' }
     },
     async *findBlocks(cids) {
+      seen.read += blocksOf(cids).length
       for (const block of blocksOf(cids)) yield { cid: block.cid, links: linksOf(block) }
     },
     async writeBlocks(blocks) {
       for (const { cid } of blocks) stored.add(cid)
       seen.streamed.push(...blocks.map(({ cid }) => cid))
     },
-    farHolder: async () => (isFar ? ('far' as PeerId) : undefined)
+    farHolder: (_, options) => clock.sleep(450, options).then(() => (isFar ? ('far' as PeerId) : undefined))
   }
   const prefetcher = new Prefetcher({
     kubo: {
@@ -43,10 +48,15 @@ function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFa
         for (const root of cids)
           for (const block of dags.below(root).take(ahead + 1)) {
             if (!stored.has(block.cid)) break
+            seen.read++
             yield block
           }
       },
-      async fetch(cids, options) {
+      sizeOf: async cids => cids.reduce((sum, cid) => sum + sizeOf(cid), 0),
+      async fetch(names, options) {
+        const byHash = new Map(dags.blocks.keys().map(cid => [rawCid(cid), cid]))
+        const cids = names.map(name => byHash.get(rawCid(blockCid(name))) ?? name)
+        seen.asked.push(...names)
         seen.rounds++
         seen.running++
         seen.wantsMax = Math.max(seen.wantsMax, (seen.wants += cids.length))
@@ -60,10 +70,11 @@ function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFa
         }
       }
     },
-    localBlocks: { has: async cid => stored.has(cid) },
+    localBlocks: { sizeOf: async cid => (stored.has(cid) ? sizeOf(cid) : null) },
     ...(isFar !== undefined && { members: () => members }),
     spareBytes: () => 1e12,
     upcoming: ({ count }) => waiting.splice(0, count),
+    isWanted: cid => !unwanted.has(cid),
     tasks: new Tasks((_, error) => assert.ifError(error)),
     clock,
     log: openLog({ level: 'silent', name: 'test' }),
@@ -84,11 +95,11 @@ function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFa
   const begin = async (root: Cid, nodes: number, bytes = nodes * 1_000) => {
     const fetch = prefetcher.beside(root, { size: () => null })
     await clock.advance(500)
-    store(root, nodes)
+    store(blockCid(root), nodes)
     fetch.onProgress({ nodes, bytes })
     return fetch
   }
-  return { clock, dags, stored, seen, waiting, prefetcher, store, begin }
+  return { clock, dags, stored, seen, waiting, unwanted, prefetcher, store, begin }
 }
 
 test('a slow tree is fetched in a few rounds, and fetches with many blocks or bytes a second are left alone', async () => {
@@ -123,7 +134,7 @@ test('a fetch that began fast is prefetched after three slow samples in a row', 
 test('all prefetches together ask for at most 600 blocks', async () => {
   const { clock, dags, stored, seen, waiting, prefetcher, store } = world()
   const roots = Array.from({ length: 4 }, () => dags.tree(1_000, 1))
-  waiting.push(...Array.from({ length: 600 }, () => ({ cid: dags.leaf(), mode: 'recursive' }) as const))
+  waiting.push(...Array.from({ length: 600 }, () => dags.leaf()))
   const fetches = roots.map(root => prefetcher.beside(root, { size: () => null }))
   await clock.advance(500)
   for (const root of roots) store(root, 10)
@@ -169,10 +180,11 @@ test('a block that is nowhere ends the prefetch after a few rounds, and a denied
 test('nothing is prefetched into a Kubo that is nearly full, or while the budget is used up', async () => {
   const full = world({ spareBytes: () => 500 * mib })
   using _intoFull = await full.begin(full.dags.tree(50, 1), 10)
-  full.waiting.push({ cid: full.dags.leaf(), mode: 'recursive' })
+  full.waiting.push(full.dags.leaf())
   full.prefetcher.lookAhead()
   await full.clock.advance(1_000)
-  assert.equal(full.seen.rounds, 0)
+  // The backlog waits until there is space, or until that is known.
+  assert.deepEqual([full.seen.rounds, full.waiting.length], [0, 1])
 
   const { clock, dags, stored, begin } = world({ bytesPerSecond: 10_000 })
   using fetch = await begin(dags.tree(50, 1), 20, 20_000)
@@ -224,10 +236,22 @@ test('large blocks are streamed only from far members, from the end, and count a
   const leaves = Array.from({ length: 20 }, () => dags.leaf(1_000))
   const root = dags.node(leaves)
   using fetch = await begin(root, 4, mib)
-  await clock.advance(300)
+  await clock.advance(750)
 
   assert.deepEqual(seen.streamed, leaves.slice(3).toReversed())
   assert.deepEqual(fetch.onProgress({ nodes: 5, bytes: mib + 1_000 }), { nodes: 21, bytes: mib + 17_000 })
+})
+
+test('a stream passes over the blocks that pin/add fetches meanwhile, and ends when Kubo runs out of space', async () => {
+  const { clock, dags, stored, seen, begin } = world({ isFar: true, spareBytes: (): number => (seen.streamed.length < 128 ? 1e12 : 0) })
+  const leaves = Array.from({ length: 400 }, () => dags.leaf(64 << 10))
+  using _fetch = await begin(dags.node(leaves), 4, mib)
+  await clock.advance(500)
+  for (const cid of leaves.slice(200, 320)) stored.add(cid)
+  await clock.advance(5_000)
+
+  assert.deepEqual(seen.streamed.slice(0, 128), [...leaves.slice(112, 208), ...leaves.slice(368)].toReversed())
+  assert.ok(seen.streamed.length < 140)
 })
 
 test('a stream keeps to the budget', async () => {
@@ -238,10 +262,11 @@ test('a stream keeps to the budget', async () => {
 })
 
 test('a backlog is prefetched with its small DAGs, unless Kubo has it already', async () => {
-  const { clock, dags, stored, seen, waiting, prefetcher } = world()
+  const { clock, dags, stored, seen, waiting, unwanted, prefetcher } = world()
   const small = Array.from({ length: 50 }, () => dags.tree(2, 2))
   const [large, direct] = [dags.tree(17, 1), dags.tree(2, 1)]
-  const pins = [{ cid: direct, mode: 'direct' } as const, ...[large, ...small].map(cid => ({ cid, mode: 'recursive' }) as const)]
+  const pins = [direct, large, ...small]
+  unwanted.add(direct)
   for (const rounds of [3, 3]) {
     waiting.push(...pins)
     prefetcher.lookAhead()
@@ -250,9 +275,89 @@ test('a backlog is prefetched with its small DAGs, unless Kubo has it already', 
   }
 })
 
+test('nothing more is prefetched of a waiting pin that is removed meanwhile', async () => {
+  const { clock, dags, stored, waiting, unwanted, prefetcher } = world()
+  const [kept, removed] = [dags.tree(2, 2), dags.tree(3, 2)]
+  waiting.push(kept, removed)
+  prefetcher.lookAhead()
+  await clock.advance(50)
+  unwanted.add(removed)
+  await clock.advance(1_000)
+  assert.equal(stored.size, 7 + 1)
+})
+
+test('a prefetch ends at the size that a list claims, also while pin/add sees none of it', async () => {
+  const { clock, dags, stored, waiting, prefetcher, begin } = world({ bytesMax: () => 150_000 })
+  using _fetch = await begin(dags.tree(2_000, 1, 1_000), 10)
+  await clock.advance(5_000)
+  assert.equal(stored.size, 1 + 600)
+
+  stored.clear()
+  waiting.push(dags.node([dags.node([dags.leaf()]), dags.leaf(200_000)]))
+  prefetcher.lookAhead()
+  await clock.advance(5_000)
+  assert.equal(stored.size, 3)
+})
+
+test('blocks are asked for in the version of the pin, so that Bitswap joins the wants with those of pin/add', async () => {
+  const { clock, dags, seen, begin } = world()
+  const node = (text: string, links: readonly Cid[] = []) =>
+    dags.add(blockOf(encode(prepare({ Data: text, Links: links.map(Hash => ({ Hash })) })), 0x70))
+  const [leaves, raw] = [['a', 'b', 'c', 'd'].map(text => otherVersionOf(node(text)) as Cid), dags.leaf()]
+  using _fetch = await begin(otherVersionOf(node('root', [...leaves, raw])) as Cid, 4)
+  await clock.advance(1_000)
+  assert.deepEqual(seen.asked, [...leaves, raw])
+})
+
+test('a prefetch does not follow a pin/add that hurries through known blocks', async () => {
+  const { clock, dags, seen, store, begin } = world()
+  const root = dags.tree(100, 2)
+  using fetch = await begin(root, 10)
+  store(root, 10_101)
+  await clock.advance(400)
+  fetch.onProgress({ nodes: 8_000, bytes: 8 * mib })
+  const before = seen.asked.length
+  await clock.advance(5_000)
+  assert.equal(seen.asked.length, before)
+})
+
+test('only four fetches have long lists of open blocks, also while they pause', async () => {
+  const { clock, dags, stored, begin } = world()
+  const leaves = Array.from({ length: 5_000 }, () => dags.leaf())
+  const fetches = []
+  for (let count = 0; count < 4; count++) fetches.push(await begin(dags.node(leaves), 10))
+  await clock.advance(10_000)
+  const before = stored.size
+
+  using fifth = await begin(dags.tree(100, 1), 10)
+  await clock.advance(1_000)
+  assert.equal(stored.size, before + 10)
+  fetches[0]?.[Symbol.dispose]()
+  fifth.onProgress({ nodes: 11, bytes: 11_000 })
+  await clock.advance(1_000)
+  assert.equal(stored.size, before + 101)
+})
+
+test('large blocks that Kubo has are not read for a stream, and none begins while Bitswap is fast', async () => {
+  const { clock, dags, stored, seen, begin } = world({ isFar: true })
+  const leaves = Array.from({ length: 96 }, () => dags.leaf(64 << 10))
+  for (const cid of leaves.slice(32)) stored.add(cid)
+  using _resumed = await begin(dags.node(leaves), 4, mib)
+  await clock.advance(1_000)
+  assert.equal(stored.size, 97 - 13)
+  assert.ok(seen.read < 16)
+
+  const tuned = world({ isFar: true })
+  using fetch = await tuned.begin(tuned.dags.tree(200, 1), 4, mib)
+  await tuned.clock.advance(400)
+  fetch.onProgress({ nodes: 50, bytes: 12 * mib })
+  await tuned.clock.advance(5_000)
+  assert.deepEqual(tuned.seen.streamed, [])
+})
+
 test('a suspension ends the prefetch of a backlog, and a Kubo that refuses it is left alone for a minute', async () => {
   const { clock, dags, stored, waiting, prefetcher } = world()
-  waiting.push({ cid: dags.leaf(), mode: 'recursive' })
+  waiting.push(dags.leaf())
   prefetcher.lookAhead()
   await clock.advance(50)
   prefetcher.interrupt()
@@ -260,9 +365,9 @@ test('a suspension ends the prefetch of a backlog, and a Kubo that refuses it is
   assert.equal(stored.size, 0)
 
   let calls = 0
-  const refusing = world({ localBlocks: { has: () => Promise.reject(new Error(`refused call ${++calls}`)) } })
+  const refusing = world({ localBlocks: { sizeOf: () => Promise.reject(new Error(`refused call ${++calls}`)) } })
   for (let second = 0; second < 90; second++) {
-    refusing.waiting.push({ cid: dags.leaf(), mode: 'recursive' })
+    refusing.waiting.push(dags.leaf())
     refusing.prefetcher.lookAhead()
     await refusing.clock.advance(1_000)
   }
