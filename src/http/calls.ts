@@ -339,7 +339,7 @@ async function failureOf(reply: HttpReply, server: Server, call: Call): Promise<
     return explained(error, server, call)
   }
   const failure = errorFromJson(tryParse(() => JSON.parse(body)))
-  if (failure === undefined) return failureOfProxy(reply.statusCode, server)
+  if (failure === undefined) return failureOfProxy(reply.statusCode, server, call)
   const reported = faultFromHeader(String(reply.headers[faultHeader] ?? ''))
   // A peer answers a wrong path with 404, too, which must not be read as "not pinned".
   if (reported === undefined && reply.statusCode === 404 && server.hasBasePath && !(await servesApi(server, call))) {
@@ -357,7 +357,7 @@ async function failureOf(reply: HttpReply, server: Server, call: Call): Promise<
 }
 
 /** An error page of a reverse proxy, or of another server than a peer. */
-function failureOfProxy(status: number, { label }: Server): ClusterError {
+function failureOfProxy(status: number, { label }: Server, { method = 'GET' }: Call): ClusterError {
   const unreachable: Fault = { code: 'peer_unreachable', peer: null }
   switch (status) {
     case 401:
@@ -368,8 +368,12 @@ function failureOfProxy(status: number, { label }: Server): ClusterError {
         `the server at ${label} refuses a request of this size: raise its limit (client_max_body_size in nginx)`
       )
     case 502:
-    case 504:
-      return new ClusterError(unreachable, `${label} answers ${status}: the reverse proxy got no answer from the peer`)
+    case 504: {
+      const message = `${label} answers ${status}: the reverse proxy got no answer from the peer`
+      // The proxy also answers so if the peer has died after the change.
+      if (method !== 'GET') return new ClusterError({ code: 'outcome_unknown' }, `${message}, so the call may have had its effect`)
+      return new ClusterError(unreachable, message)
+    }
     default:
       return new ClusterError(unreachable, `${label} answers ${status}, but not as a cluster peer does: is it the address of the REST API?`)
   }

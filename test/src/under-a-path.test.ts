@@ -53,6 +53,15 @@ test('a wrong path is not read as "not pinned", and the error pages of nginx are
   await assert.rejects(client.upload([new File(['0123456789'], 'a')]), { code: 'refused', message: /client_max_body_size/ })
 })
 
+test('a change that the reverse proxy answers with 502 has an unknown outcome, so a rollback is not simply repeated', {
+  skip
+}, async () => {
+  await using site = await openSite()
+  await using client = new FlotillaClient({ address: `${site.url}/down` })
+  await assert.rejects(client.pin(cid), { code: 'outcome_unknown', message: /answers 502/ })
+  await assert.rejects(client.rollBackName('books'), { code: 'outcome_unknown', message: /see its history first/ })
+})
+
 test('--host, FLOTILLA_HOST and "state import --from" take a path', { skip }, async () => {
   await using site = await openSite()
   await site.cluster.pin(cid)
