@@ -24,7 +24,7 @@ export const nameBytesMax = 200
  * The value of rows that consist of a key only. Not empty: classic-level 3.0.0 copies an empty value into memory that it never frees
  * (`DisposeSliceBuffer` in its binding).
  */
-const nothing = Buffer.alloc(1)
+export const nothing = Buffer.alloc(1)
 const zero = new Uint8Array(1)
 export const timeBytes = 8
 

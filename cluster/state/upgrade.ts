@@ -1,7 +1,7 @@
 /** Migrates folders of older formats, one format at a time. Each migration can be interrupted and restarted. */
 import { cidFromBytes } from '../../src/text/codec.ts'
 import { key, prefixRange } from './keys.ts'
-import { pins, secondaryKeys } from './pin-rows.ts'
+import { nothing, pins, secondaryKeys } from './pin-rows.ts'
 import { decodePin } from './record.ts'
 import type { Space } from './spaces.ts'
 import type { Range, Store, WriteOp } from './store.ts'
@@ -23,7 +23,7 @@ export async function indexPins(store: Store, applied: number): Promise<void> {
     const cid = row.subarray(pins.length)
     const pin = decodePin(cidFromBytes(cid), value)
     summary = { ...summary, count: summary.count + 1, hash: BigInt.asUintN(128, summary.hash + hashOf(cid, value)) }
-    for (const key of secondaryKeys(pin, cid)) writes.push({ type: 'put', key, value: new Uint8Array() })
+    for (const key of secondaryKeys(pin, cid)) writes.push({ type: 'put', key, value: nothing })
     if (writes.length < batchMax) continue
     await store.write(writes, { sync: false })
     writes = []

@@ -181,6 +181,8 @@ test('a folder of an older format is brought up to date at the next start, also 
     assert.deepEqual([world.pinset.count, world.pinset.hash], [2, hash])
     assert.deepEqual(await world.names({ order: 'oldest' }), ['a', 'b'])
     assert.deepEqual(await world.names({ name: 'a' }), ['a'])
+    const nameRows = await collect(world.state.rows(prefixRange('n/')))
+    assert.equal(nameRows.filter(([, value]) => value.length > 0).length, 2, 'an empty value would leak memory')
     assert.deepEqual(await readMarker(world.state), { index: 1, term: 7, configuration: { index: 0, configuration } })
     assert.equal((await folderIdentity(world.store))?.format, formatVersion)
     for (const prefix of ['s/', 'n/', 'd/', 'x/', 'p/', 'm/applied'])
