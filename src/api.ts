@@ -568,7 +568,8 @@ export interface ClusterApi extends NamesApi {
 
   /**
    * Reports the progress of a pin until enough peers have a copy. The first item comes at once, others after every change and at least
-   * every 500 ms, the last one with `done`. For a pin on every peer, peers that are down do not count.
+   * every 500 ms, the last one with `done`. For a pin on every peer, peers that are down do not count. The pin may have been made
+   * through another peer just before.
    *
    * @param options.isBlind the caller needs no counts of nodes and bytes, which makes pinning cheaper if Kubo already has the blocks
    * @throws ClusterError `pin_failed` as soon as too few peers without an error are left; `not_enough_peers` if for ten seconds fewer

@@ -4,7 +4,7 @@ import { takenDown } from '../../src/content/deny.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { hasRequests, mostCopies, ownRequests, requestsOf } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import { Wakeup } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin, PinProgress } from '../../src/types.ts'
 import { holds, isUnderReplicated } from '../placement/allocator.ts'
@@ -21,6 +21,8 @@ export interface WaitParts {
   readonly members: () => readonly KnownPeer[]
   /** @throws ClusterError `not_ready` while this peer has no state */
   readonly requireState: () => void
+  /** Resolves when this peer has applied all that any peer has acknowledged. */
+  readonly readBarrier: (options: Abortable) => Promise<void>
 }
 
 export interface WaitOptions extends FollowOptions {
@@ -75,11 +77,18 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
   signal?.addEventListener('abort', wake)
   const polls = new Map<PeerId, Promise<void>>()
   let underReplicatedSinceMs: number | undefined
+  let mayLag = true
   try {
     for (;;) {
       signal?.throwIfAborted()
       const woken = changed.reset()
       const pin = withOwnMinimum(await pinset.get(cid), options)
+      // Behind a load balancer, another peer may have acknowledged the pin a moment ago.
+      if (pin === undefined && mayLag && polls.size === 0) {
+        mayLag = false
+        await parts.readBarrier({ signal })
+        continue
+      }
       if (pin === undefined) {
         const rule = await pinset.denyRuleAgainst?.({ cid, mode: 'recursive' })
         throw rule ? takenDown(cid, rule.cid) : new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned`)

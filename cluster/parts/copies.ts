@@ -39,6 +39,7 @@ export function buildCopies(
   const index = new SearchIndex({ pinset })
   const finder = new PinFinder({ state, pinset, index })
   const readBarrier = (options: Abortable) => consensus.readBarrier(options)
+  const waitParts = { ...reader, readBarrier }
   const collection = new GarbageCollector({ kubo, tracker, pinset, statuses, isLost, isOurs: pin => holds(self, pin), readBarrier })
   const repositories = new Repositories({ rpc, kubo, collection, runs: new GcSessions({ collection, clock, tasks }), members })
   return {
@@ -54,7 +55,7 @@ export function buildCopies(
       cidsLike: (pattern, after) => cidsLike(state, pattern, after),
       ownersOf: pin => owners.ownersOf(pin)
     }),
-    wait: (cid: Cid, options?: WaitOptions) => waitForCopies(reader, cid, options),
+    wait: (cid: Cid, options?: WaitOptions) => waitForCopies(waitParts, cid, options),
     lost: new LostPins({ ...reader, tracker, isLost, members, onChange: () => later.parts.reporter.schedule() }),
     /** The feed is built later, because it needs the overview, which needs the other parts here. */
     openFeed(sources: { events: Events; overview: () => Overview }): Feed {

@@ -218,7 +218,9 @@ export class OwnPins implements ClusterApi {
   }
 
   async *follow(...[cid, options]: Parameters<ClusterApi['follow']>): ReturnType<ClusterApi['follow']> {
-    await this.allocation(cid, { signal: options?.signal })
+    const signal = options?.signal
+    // Behind a load balancer, another peer may have acknowledged the request a moment ago.
+    if ((await this.#own(cid, { signal })) === undefined) await this.allocation(cid, { consistency: 'linearizable', signal })
     try {
       for await (const step of this.#parts.api.follow(cid, { ...options, scope: this.#scope }))
         yield { ...step, ...(step.copies && { copies: step.copies.map(visibleError) }) }

@@ -3,6 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Copy } from '../../../cluster/copies/copy.ts'
 import { type WaitParts, waitForCopies } from '../../../cluster/copies/wait.ts'
+import { OwnPins, type OwnPinsParts } from '../../../cluster/pins/own-pins.ts'
+import { notPinned } from '../../../cluster/pins/request-edits.ts'
+import type { ClusterApi } from '../../../src/api.ts'
 import { requestsOf, withRequests } from '../../../src/pin-requests.ts'
 import type { PeerId, Pin } from '../../../src/types.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
@@ -27,7 +30,8 @@ test('a wait ends even if a peer answers at the moment of its end', { timeout: 5
     },
     clock: new ManualClock(),
     members: () => [first, second].map(id => ({ id, name: id, ipfsId: id, ipfsAddresses: [], isAlive: true })),
-    requireState: () => {}
+    requireState: () => {},
+    readBarrier: async () => {}
   }
   const seen: number[] = []
   for await (const { pinned } of waitForCopies(parts, pin.cid)) seen.push(pinned)
@@ -53,7 +57,8 @@ test('a caller waits for the copies of its own request, not for those that anoth
       view: { copy: async peer => copyOf(peer) },
       clock: new ManualClock(),
       members: () => [first, second].map(id => ({ id, name: id, ipfsId: id, ipfsAddresses: [], isAlive: true })),
-      requireState: () => {}
+      requireState: () => {},
+      readBarrier: async () => {}
     }
     const wantedBy = async (prefix?: string) => {
       const scope = prefix === undefined ? undefined : { name: prefix, prefix, pinsMax: null, bytesMax: null }
@@ -65,4 +70,34 @@ test('a caller waits for the copies of its own request, not for those that anoth
     pin = withRequests(pin, [{ ...base, replicationMin: 1, replicationMax: 1 }, ...requests])
     assert.equal(await wantedBy(), 1)
   }
+})
+
+test('a wait finds a pin that another peer has just acknowledged, as behind a load balancer', async () => {
+  const pin: Pin = { ...examplePin, name: 'a/file', expireAt: null, replicationMin: 1, replicationMax: 1, allocations: [first] }
+  let applied: Pin | undefined
+  let barriers = 0
+  const parts: WaitParts = {
+    pinset: { get: async () => applied, watch: () => ({ [Symbol.dispose]: () => {} }) },
+    view: { copy: async peer => copyOf(peer) },
+    clock: new ManualClock(),
+    members: () => [{ id: first, name: first, ipfsId: first, ipfsAddresses: [], isAlive: true }],
+    requireState: () => {},
+    readBarrier: async () => {
+      barriers++
+      applied = pin
+    }
+  }
+  const api: Pick<ClusterApi, 'allocation' | 'follow'> = {
+    follow: (cid, options) => waitForCopies(parts, cid, options),
+    async allocation(cid, { consistency } = {}) {
+      if (consistency === 'linearizable') await parts.readBarrier({})
+      return applied ?? Promise.reject(notPinned(cid))
+    }
+  }
+  const ownParts = { api, owners: { isUnder: () => false }, nowMs: () => 0 } as unknown as OwnPinsParts // a wait needs no more
+  for (const caller of [api, new OwnPins(ownParts, { name: 'a', prefix: 'a/', pinsMax: null, bytesMax: null })]) {
+    applied = undefined
+    for (const _ of ['lagging', 'caught up']) assert.equal((await Array.fromAsync(caller.follow(pin.cid))).at(-1)?.done, true)
+  }
+  assert.equal(barriers, 2, 'a peer that has the pin asks no other')
 })
