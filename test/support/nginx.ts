@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { killOnExit } from './kill-on-exit.ts'
 import { until } from './until.ts'
 
 /** The path of an installed nginx, if there is one. */
@@ -39,7 +40,7 @@ export class Nginx implements AsyncDisposable {
       ...['http {', 'access_log off;', ...temporary, ...servers, '}']
     ]
     await writeFile(join(folder, 'nginx.conf'), lines.join('\n'))
-    const child = spawn(program, ['-p', folder, '-c', join(folder, 'nginx.conf'), '-e', join(folder, 'errors')])
+    const child = killOnExit(spawn(program, ['-p', folder, '-c', join(folder, 'nginx.conf'), '-e', join(folder, 'errors')]))
     await until('nginx listens', () => existsSync(join(folder, 'pid')) || child.exitCode !== null)
     if (child.exitCode !== null) throw new Error(`nginx does not start: ${await readFile(join(folder, 'errors'), 'utf8')}`)
     return new Nginx(folder, child)

@@ -1,0 +1,195 @@
+/** Three machines, each a peer with its Kubo, and what an operator does with them. A new machine gets the addresses of the old one. */
+import { randomBytes } from 'node:crypto'
+import { readFile, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { FlotillaClient } from '../../src/client.ts'
+import { bin } from '../support/command.ts'
+import { type CommandOptions, flotilla, Kubo, Service, type Variables } from './programs.ts'
+import { offsets, type Proxies } from './proxies.ts'
+import { type Run, waitFor } from './run.ts'
+
+export interface Machine {
+  readonly peer: Service
+  readonly kubo: Kubo
+  readonly folder: string
+  /** Reaches this peer past the reverse proxy. */
+  readonly client: FlotillaClient
+}
+
+export const copies = 2
+
+/** Those of docs/production.md. Delays of minutes and days are shortened, so that a run sees their ends. */
+const settings: Variables = {
+  CLUSTER_MDNSINTERVAL: '0s',
+  CLUSTER_REPLICATIONFACTORMIN: String(copies),
+  CLUSTER_REPLICATIONFACTORMAX: String(copies),
+  CLUSTER_FLOTILLA_REQUIRETOKEN: 'true',
+  CLUSTER_FLOTILLA_ADMISSION: 'invitation',
+  CLUSTER_FLOTILLA_REPINDELAY: '15s',
+  CLUSTER_FLOTILLA_FOLLOWERINTERVAL: '10s',
+  CLUSTER_STATESYNCINTERVAL: '15s',
+  CLUSTER_RAFT_TRAILINGLOGS: '1000'
+}
+/** For when no member runs 0.2.0. */
+const laterSettings: Variables = { CLUSTER_FLOTILLA_UNPINDELAY: '30s', CLUSTER_GATEWAY_PINNEDONLY: 'true' }
+
+export class Cluster implements AsyncDisposable {
+  readonly machines: Machine[] = []
+  readonly proxies: Proxies
+  /** The operator's, through the reverse proxy. */
+  readonly client: FlotillaClient
+  readonly #run: Run
+  readonly #ports: readonly number[]
+  readonly #login: string
+  #made = 0
+
+  /** @param ports the first port of each peer */
+  constructor(run: Run, { proxies, ports }: { readonly proxies: Proxies; readonly ports: readonly number[] }) {
+    const password = randomBytes(12).toString('hex')
+    this.#run = run
+    this.#ports = ports
+    this.#login = `operator:${password}`
+    this.proxies = proxies
+    this.client = new FlotillaClient({ address: proxies.url('rest'), basicAuth: this.#login })
+    run.secrets.add(password).add(btoa(this.#login))
+  }
+
+  /** Runs a command through the reverse proxy, as the operator unless a token is given. */
+  command(words: readonly string[], options: CommandOptions = {}): Promise<string | undefined> {
+    const login = options.variables?.FLOTILLA_TOKEN ? {} : { FLOTILLA_BASIC_AUTH: this.#login }
+    const variables = { FLOTILLA_HOST: this.proxies.url('rest'), NODE_EXTRA_CA_CERTS: this.proxies.authorityFile, ...login }
+    return flotilla(this.#run, words, { ...options, variables: { ...variables, ...options.variables } })
+  }
+
+  /** Repeats a command that a fault has interrupted. */
+  async insist(...words: readonly string[]): Promise<string> {
+    return (await this.#run.insist(words.join(' '), signal => this.command(words, { signal }))) ?? ''
+  }
+
+  async found(program: string): Promise<void> {
+    for (const place of this.#ports.keys()) await this.#add(place, program, this.machines[0])
+    await this.isWhole()
+  }
+
+  /** Restarts one peer after the other: first with this version, then with the settings that need it on every member. */
+  async upgrade(pause: () => Promise<void>): Promise<void> {
+    for (const more of [{}, laterSettings])
+      for (const { peer } of this.machines) {
+        await this.#run.fault(async begin => {
+          begin(`${peer.name} ${more === laterSettings ? 'gets the settings of this version' : 'is upgraded'}`)
+          await peer.end('SIGTERM')
+          peer.command = [bin, 'daemon']
+          peer.variables = { ...peer.variables, ...more }
+          peer.start()
+          await this.isWhole()
+        })
+        if (more !== laterSettings) await pause()
+      }
+    this.#run.count('upgrades')
+  }
+
+  /** Empties a peer, and then balances the disks. Faults go on meanwhile. */
+  async drainAndBalance({ peer: { name }, client }: Machine): Promise<void> {
+    this.#run.say(`${name} is drained`)
+    await this.insist('peers', 'drain', name)
+    await waitFor(`${name} is empty`, async () => {
+      const { pinned } = (await client.overview()).peers.find(peer => peer.name === name) ?? {}
+      return pinned !== 0 && `it has ${pinned} copies`
+    })
+    this.#run.count('drains')
+    // Together, so that new pins do not fill the peer first, and no fault keeps it out of the balance.
+    await this.#run.fault(async () => {
+      await this.insist('peers', 'uncordon', name)
+      await this.insist('peers', 'balance', '--yes', '--include-older', '--no-wait')
+    })
+    await waitFor('the balance ends', async () => {
+      const status = await this.client.balance()
+      if (status?.endedAt === null) return status.text
+      this.#run.say(`balance: ${status?.text ?? 'nothing had to move'}`)
+      if (status && status.bytes > 0) this.#run.count('balances')
+    })
+  }
+
+  /** Destroys a machine, and replaces it as docs/failures.md says. Content with a single copy would rightly be lost, so there is none. */
+  async replace(place: number): Promise<void> {
+    await this.#run.fault(async begin => {
+      const [lost, member] = [this.machines[place], this.machines[(place + 1) % this.machines.length]] as [Machine, Machine]
+      await this.#run.withoutWrites(async () => {
+        await this.hasAllCopies()
+        begin(`${lost.peer.name} is lost with its disks, and replaced`)
+        await destroy(lost)
+      })
+      await this.insist('peers', 'rm', '--force', lost.peer.name)
+      await this.#add(place, bin, member)
+      await this.isWhole()
+      this.#run.count('replacements')
+    })
+  }
+
+  /** Waits until every peer reaches all peers, and all Kubos answer. */
+  async isWhole(): Promise<void> {
+    for (const { peer, client } of this.machines)
+      await waitFor(`${peer.name} sees a whole cluster`, async () => {
+        const { votersReached, leader, peers, problems } = await client.overview()
+        const areUp = peers.every(({ kuboError, freeBytes, lagEntries }) => kuboError === '' && freeBytes !== null && lagEntries !== null)
+        return !(areUp && leader !== null && votersReached === this.#ports.length) && `it reaches ${votersReached}. ${problems.join(' ')}`
+      })
+    for (const { kubo } of this.machines) await waitFor(`${kubo.service.name} answers`, () => kubo.call('id').then(() => false))
+  }
+
+  async hasAllCopies(): Promise<void> {
+    await waitFor('every pin has its copies', async () => {
+      for await (const { cid, peers } of this.client.statuses()) {
+        const statuses = Array.from(peers.values(), ({ status, error }) => `${status} ${error}`.trim())
+        if (statuses.filter(status => status === 'pinned').length < copies) return `${cid} is ${statuses.join(', ')}`
+      }
+    })
+  }
+
+  async destroyMachines(): Promise<void> {
+    await Promise.all(this.machines.splice(0).map(destroy))
+  }
+
+  /** Leaves the folders, for a look after a failure. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.machines.flatMap(({ peer, kubo }) => [peer.end('SIGKILL'), kubo.service.end('SIGKILL')]))
+  }
+
+  async #add(place: number, program: string, member: Machine | undefined): Promise<void> {
+    const number = this.#made++
+    const [name, kubo] = [`peer-${number}`, await Kubo.start(this.#run, `kubo-${number}`)]
+    const folder = join(this.#run.folder, 'data', name)
+    const at = (port: keyof typeof offsets) => `/ip4/127.0.0.1/tcp/${(this.#ports[place] ?? 0) + offsets[port]}`
+    const variables = {
+      ...settings,
+      ...(program === bin && laterSettings),
+      FLOTILLA_PATH: folder,
+      FLOTILLA_HOST: at('rest'),
+      CLUSTER_PEERNAME: name,
+      CLUSTER_LISTENMULTIADDRESS: at('peers'),
+      CLUSTER_RESTAPI_HTTPLISTENMULTIADDRESS: at('rest'),
+      CLUSTER_RESTAPI_BASICAUTHCREDENTIALS: this.#login,
+      CLUSTER_IPFSPROXY_LISTENMULTIADDRESS: at('ipfs'),
+      CLUSTER_PINSVCAPI_HTTPLISTENMULTIADDRESS: at('pinning'),
+      CLUSTER_GATEWAY_HTTPLISTENMULTIADDRESS: at('gateway'),
+      CLUSTER_GATEWAY_NODEMULTIADDRESS: `/ip4/127.0.0.1/tcp/${kubo.repository.gateway}`,
+      CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.repository.address
+    }
+    const printed = member && (await this.command(['peers', 'add'], { program, variables: member.peer.variables, printsSecret: true }))
+    const invitation = printed?.trim()
+    await flotilla(this.#run, ['init'], { program, variables: { ...variables, ...(invitation && { FLOTILLA_INVITATION: invitation }) } })
+    const json = async (file: string) => JSON.parse(await readFile(join(folder, file), 'utf8'))
+    for (const secret of [invitation, (await json('service.json')).cluster.secret, (await json('identity.json')).private_key])
+      if (secret) this.#run.secrets.add(secret)
+    const peer = new Service(this.#run, name, { command: [program, 'daemon'], variables })
+    const client = new FlotillaClient({ address: at('rest'), basicAuth: this.#login })
+    this.machines[place] = { peer, kubo, folder, client }
+    peer.start()
+    await waitFor(`${name} is ready`, async () => (await client.overview()).leader === null && 'it has no leader')
+  }
+}
+
+async function destroy({ peer, kubo, folder }: Machine): Promise<void> {
+  await Promise.all([peer.end('SIGKILL'), kubo.destroy()])
+  await rm(folder, { recursive: true })
+}

@@ -1,0 +1,147 @@
+/** What all parts of a soak share: its activities, the times of faults, and what it has found. */
+import { appendFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { messageOf } from '../../src/errors.ts'
+import { Random } from '../sim/random.ts'
+
+/** After a fault has healed, the reverse proxies take this long to use the peer again, and the Kubos to connect. */
+const graceMs = 10_000
+/** No fault lasts nearly as long, so whatever waits longer hangs. */
+export const hangMs = 150_000
+
+export class Run {
+  readonly folder: string
+  readonly random: Random
+  /** The run has failed if there are any. */
+  readonly findings: string[] = []
+  readonly counts = new Map<string, number>()
+  /** What no log may contain. */
+  readonly secrets = new Set<string>()
+  readonly #ending = new AbortController()
+  readonly #activities: Promise<void>[] = []
+  readonly #writes = new Set<Promise<void>>()
+  #pause: Promise<void> | undefined
+  #lastFault: Promise<unknown> = Promise.resolve()
+  #calmFromMs = 0
+
+  constructor(folder: string, seed: number) {
+    this.folder = folder
+    this.random = new Random(seed)
+  }
+
+  /** Prints a line of progress. */
+  say(text: string): void {
+    console.log(`${new Date(performance.now()).toISOString().slice(11, 19)} ${text}`)
+    this.note(text)
+  }
+
+  /** Writes a line only to the log of the run, with the time of day as in the logs of the peers. */
+  note(text: string): void {
+    appendFileSync(join(this.folder, 'logs/soak.log'), `${new Date().toISOString()} ${text}\n`)
+  }
+
+  fail(text: string): void {
+    this.findings.push(text)
+    this.say(`FINDING: ${text}`)
+  }
+
+  count(what: string, more = 1): void {
+    this.counts.set(what, (this.counts.get(what) ?? 0) + more)
+  }
+
+  /** Repeats `work` until {@link end}, with random pauses of `pauseMs` on average. */
+  every(pauseMs: number, work: (random: Random) => Promise<unknown>): void {
+    const random = this.random.fork()
+    const { signal } = this.#ending
+    const repeat = async () => {
+      while (await sleep(random.between(pauseMs / 2, 1.5 * pauseMs), true, { signal }).catch(() => false))
+        await work(random).catch(error => this.fail(messageOf(error)))
+    }
+    this.#activities.push(repeat())
+  }
+
+  /** Lets each activity finish its step. */
+  async end(): Promise<void> {
+    this.#ending.abort()
+    await Promise.all(this.#activities)
+  }
+
+  /** Runs a step that brings new content, once {@link withoutWrites} allows it. */
+  async write(work: () => Promise<void>): Promise<void> {
+    while (this.#pause) await this.#pause
+    const running = work()
+    this.#writes.add(running)
+    await running.finally(() => this.#writes.delete(running))
+  }
+
+  async withoutWrites(work: () => Promise<void>): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#pause = promise
+    await Promise.allSettled(this.#writes)
+    await work().finally(() => {
+      this.#pause = undefined
+      resolve()
+    })
+  }
+
+  /** Runs one fault at a time. Calls may fail from `begin` on, until shortly after `work` has healed the fault. */
+  fault(work: (begin: (what: string) => void) => Promise<void>): Promise<void> {
+    const begin = (what: string) => {
+      this.#calmFromMs = Number.POSITIVE_INFINITY
+      this.say(what)
+    }
+    const healed = this.#lastFault.then(async () => {
+      await work(begin).finally(() => {
+        if (this.#calmFromMs === Number.POSITIVE_INFINITY) this.#calmFromMs = performance.now() + graceMs
+      })
+    })
+    this.#lastFault = healed.catch(() => {}) // the caller gets the error
+    return healed
+  }
+
+  /** Waits until the last fault excuses nothing any more. */
+  async calm(): Promise<void> {
+    await this.#lastFault
+    await sleep(Math.max(0, this.#calmFromMs + 1 - performance.now()))
+  }
+
+  isCalmSince(timeMs: number): boolean {
+    return this.#calmFromMs <= timeMs
+  }
+
+  /** Makes a call. Its failure is a finding if there was no fault meanwhile, or if it hangs. */
+  async attempt<T>(what: string, call: (signal: AbortSignal) => Promise<T>): Promise<{ value: T } | { error: unknown }> {
+    const [beganMs, signal] = [performance.now(), AbortSignal.timeout(hangMs)]
+    try {
+      const value = await call(signal)
+      this.count(this.isCalmSince(beganMs) ? 'calls without a fault' : 'calls during a fault')
+      return { value }
+    } catch (error) {
+      if (signal.aborted) this.fail(`${what} hangs`)
+      else if (this.isCalmSince(beganMs)) this.fail(`${what} failed without a fault: ${messageOf(error)}`)
+      else this.note(`${what} failed: ${messageOf(error)}`)
+      this.count('failed calls')
+      return { error }
+    }
+  }
+
+  /** Repeats an {@link attempt} while a fault explains its failure. @throws Error if it does not succeed */
+  async insist<T>(what: string, call: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    for (const endMs = performance.now() + hangMs; ; await sleep(1_000)) {
+      const beganMs = performance.now()
+      const result = await this.attempt(what, call)
+      if ('value' in result) return result.value
+      if (this.isCalmSince(beganMs) || performance.now() > endMs) throw new Error(`${what} was given up: ${messageOf(result.error)}`)
+    }
+  }
+}
+
+/** Waits until `obstacle` returns nothing, and neither throws. @throws Error with the last obstacle */
+export async function waitFor(what: string, obstacle: () => Promise<string | false | undefined>, limitMs = hangMs): Promise<void> {
+  for (const endMs = performance.now() + limitMs; ; await sleep(500)) {
+    const reason = await obstacle().catch(messageOf)
+    if (!reason) return
+    if (performance.now() > endMs) throw new Error(`waited ${limitMs / 1_000} s in vain until ${what}: ${reason}`)
+  }
+}
