@@ -25,8 +25,8 @@ export function withWholeSizes(args: readonly string[]): readonly string[] {
   const joined: string[] = []
   const options = optionsIn(args)
   for (const arg of options) {
-    const followsNumber = /(^| )--(space|max-bytes)[ =][\d.]+$/.test(joined.slice(-2).join(' '))
-    joined.push(followsNumber && /^([kmgtp]i?b?|b)$/i.test(arg) ? `${joined.pop()}${arg}` : arg)
+    const followsNumber = /(^| )--(space|max-bytes|limit-rate)[ =][\d.]+$/.test(joined.slice(-2).join(' '))
+    joined.push(followsNumber && /^([kmgtp]i?b?|b)(\/s)?$/i.test(arg) ? `${joined.pop()}${arg}` : arg)
   }
   return [...joined, ...args.slice(options.length)]
 }

@@ -2,6 +2,7 @@
 
 import widthOf from 'string-width'
 import type { Json } from '../src/json/fields.ts'
+import { formatSize } from '../src/text/size.ts'
 import type { Transfer } from '../src/types.ts'
 
 /** Thrown by a command that has printed its own errors. */
@@ -76,16 +77,12 @@ export function section(title: string, rows: readonly (readonly string[])[]): re
 
 function isNumeric(cells: readonly (string | number | undefined)[]): boolean {
   const known = cells.filter(cell => cell !== '-')
-  return known.length > 0 && known.every(cell => typeof cell === 'number' || /^[\d.]+ [KMGTP]?i?B$/.test(cell ?? ''))
+  return known.length > 0 && known.every(cell => typeof cell === 'number' || /^[\d.]+ [kMGTP]?B$/.test(cell ?? ''))
 }
 
-/** `12.3 GiB`; `-` if it is unknown. */
+/** `12.3 GB`; `-` if it is unknown. */
 export function sizeOf(bytes: number | null): string {
-  if (bytes === null) return '-'
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
-  const power = Math.min(units.length - 1, Math.max(0, Math.floor(Math.log2(Math.max(1, bytes)) / 10)))
-  const value = bytes / 1024 ** power
-  return `${power === 0 ? value : value.toFixed(1)} ${units[power]}`
+  return bytes === null ? '-' : formatSize(bytes)
 }
 
 /** `12s`, `5m`, `3h`, `2d`: only the largest unit. */
@@ -96,7 +93,7 @@ export function roughly(ms: number): string {
   return seconds < 172_800 ? `${Math.floor(seconds / 3_600)}h` : `${Math.floor(seconds / 86_400)}d`
 }
 
-/** `48.0 MiB/s` and `about 3m left`, as far as they are known. */
+/** `48.0 MB/s` and `about 3m left`, as far as they are known. */
 export function estimateTexts({ bytesPerSecond, leftMs }: Pick<Transfer, 'bytesPerSecond' | 'leftMs'>): readonly string[] {
   const rate = bytesPerSecond === undefined ? [] : [`${sizeOf(Math.round(bytesPerSecond))}/s`]
   if (leftMs === undefined) return rate

@@ -1,5 +1,7 @@
 /** What the overview says about the content that the Kubos keep for `flotilla.unpin_delay`, and about that setting. */
+
 import { formatDuration } from '../../src/text/codec.ts'
+import { formatSize } from '../../src/text/size.ts'
 import type { HeldSpace, PeerHealth } from '../../src/types.ts'
 import { namedPeersMax } from './names.ts'
 import type { ReportOf } from './problem.ts'
@@ -22,8 +24,7 @@ export function heldSpace(pins: number, peers: readonly PeerHealth[], reportOf: 
 /** For a Kubo that runs out of space. */
 export function adviceForHeld(held: Report['held']): readonly string[] {
   if (held === undefined) return []
-  const mebibytes = Math.floor(held.bytes / 2 ** 20)
-  const size = mebibytes === 0 ? '' : ` (${held.unsized > 0 ? 'at least ' : ''}${mebibytes} MiB)`
+  const size = held.bytes === 0 ? '' : ` (${held.unsized > 0 ? 'at least ' : ''}${formatSize(held.bytes)})`
   return [
     `It keeps the content of ${removedPins(held.copies)}${size}: "flotilla trash empty --all" and then "flotilla ipfs gc" free that space for good`
   ]

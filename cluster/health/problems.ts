@@ -1,6 +1,8 @@
 /** Detects what is wrong with the cluster, worst first: as data, and as sentences that give the cause and what to do. */
+
 import { gatewayAdvice } from '../../src/kubo/gateway.ts'
 import { formatDuration } from '../../src/text/codec.ts'
+import { formatSize } from '../../src/text/size.ts'
 import type { BackupStatus, BalanceStatus, MachineDuty, PeerHealth, PeerId } from '../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'
 import { backupProblems } from './backup-problems.ts'
@@ -244,7 +246,7 @@ function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, { kuboDiskBytes
       adviceForSpace,
       ...adviceForHeld(held)
     )
-  const what = `${name}: the disk of its Kubo is full, ${Math.floor(diskBytes / 2 ** 20)} MiB are left, so it takes no new pins`
+  const what = `${name}: the disk of its Kubo is full, ${formatSize(diskBytes)} are left, so it takes no new pins`
   const advice = ['free up disk space, add a peer, or remove pins', ...adviceForHeld(held), adviceForOtherDisk]
   return detected('kubo-full', ofPeer(id, 'act', { free_bytes: diskBytes }), what, ...advice)
 }
@@ -298,7 +300,7 @@ const uncaughtError: PeerCheck = ({ id, name }, { strayError }) => {
 
 const nearlyFullDisk: PeerCheck = ({ id, name }, { scarceBytes: bytes }) => {
   if (bytes === undefined) return []
-  const what = `${name}: the disk of its data folder will be full soon, ${Math.floor(bytes / 2 ** 20)} MiB are free`
+  const what = `${name}: the disk of its data folder will be full soon, ${formatSize(bytes)} are free`
   return detected(
     'disk-nearly-full',
     ofPeer(id, 'act', { free_bytes: bytes }),

@@ -1,5 +1,6 @@
 /** Why a peer is not ready, and what to do about it. Errors and the health overview use the same sentence. */
 
+import { formatSize } from '../../src/text/size.ts'
 import { formatTime } from '../../src/text/time.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'
@@ -24,7 +25,7 @@ export function whyNotReady(status: ConsensusStatus, context: ReadinessContext):
     return `this peer cannot answer until ${until}: ${why}`
   }
   if (receivedBytes > 0)
-    return `this peer is receiving the state from another one, and cannot answer before it has all: ${mebibytes(receivedBytes)} MiB received so far`
+    return `this peer is receiving the state from another one, and cannot answer before it has all: ${formatSize(receivedBytes)} received so far`
   const target = Math.max(agreed, (leader && context.appliedBy(leader)) ?? 0)
   return `this peer is catching up, and cannot answer before it has: ${applied} of ${target} changes applied so far`
 }
@@ -34,8 +35,4 @@ function whyRemoved(removedAt: number, { self, removedMs }: ReadinessContext): s
     removedMs === null ? `by entry ${removedAt}` : `on ${formatTime(Math.floor(removedMs / 1_000) * 1_000)} (entry ${removedAt})`
   const advice = `"flotilla peers add --peer ${self}" on a member prints an invitation. Move the data folder aside here, and give that line to "flotilla init --join -"`
   return `this peer was removed from the cluster ${since}. It keeps its data and changes nothing: ask another peer. To let it in again, ${advice}`
-}
-
-function mebibytes(bytes: number): string {
-  return (bytes / 2 ** 20).toFixed(1)
 }

@@ -2,9 +2,11 @@
  * Watches the pins that Kubo is fetching. Moves stalled and long ones to their own lanes (`queue.ts`), and stops those that do not fit on
  * the disk. Size and providers are requested only for pins that take time.
  */
+
 import { ClusterError, isFault } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { deadline } from '../../src/runtime/lifetime.ts'
+import { formatSize } from '../../src/text/size.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
@@ -202,9 +204,8 @@ export class FetchMonitor {
     const missing = missingBytesOf(attempt.operation())
     const isTaken = await this.#parts.onNoSpace?.(attempt.operation().cid, missing ?? 0).catch(() => false)
     if (isTaken || diskBytes === null) return
-    const mebibytes = (bytes: number) => `${Math.floor(bytes / 2 ** 20)} MiB`
-    const need = missing === undefined ? '' : `, and this pin needs ${mebibytes(missing)} more`
-    const reason = `the disk of its Kubo has ${mebibytes(diskBytes)} left${need}: make room there, or add a peer`
+    const need = missing === undefined ? '' : `, and this pin needs ${formatSize(missing)} more`
+    const reason = `the disk of its Kubo has ${formatSize(diskBytes)} left${need}: make room there, or add a peer`
     attempt.abort(new ClusterError({ code: 'refused' }, reason))
   }
 

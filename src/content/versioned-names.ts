@@ -136,7 +136,7 @@ export const labelMax = 100
 export const versionTextMax = 200
 /** A file with a key, in any format. */
 export const keyFileBytesMax = 16 << 10
-export const defaultTrackedBytes = 10 * 2 ** 30
+export const defaultTrackedBytes = 10e9
 
 export function currentVersion<Version extends { readonly number: number }>(name: {
   readonly versions: readonly Version[]

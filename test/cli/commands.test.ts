@@ -185,7 +185,7 @@ test('the status screen fits into 80 columns and says what is wrong', async () =
   const { code, out } = await runner(server.url)('status')
   assert.equal(code, 0)
   assert.match(out, /peer-0 answers; peer-1 leads in term 4; 2 of 3 voters reached/)
-  assert.match(out, /peer-0 {2}voter +0 {2}11.5 GiB/)
+  assert.match(out, /peer-0 {2}voter +0 {2}12.3 GB/)
   assert.deepEqual(out.match(/^peer-\d(?= {2})/gm), ['peer-0', 'peer-1', 'peer-2'])
   assert.match(out, /Problems:\n- peer-2 has been silent/)
   assert.ok(out.split('\n').every(line => line.length <= 80))

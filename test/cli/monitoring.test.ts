@@ -54,7 +54,7 @@ test('metrics are listed by name, and those of a silent peer are alerts', async 
   await using server = await openTestServer(new SilentCluster())
   const run = runner(server.url)
   assert.equal((await run('health', 'metrics')).out, 'freespace\nping\npinqueue\n')
-  assert.match((await run('health', 'metrics', 'freespace')).out, /^PEER .*\npeer-0 .* 11\.5 GiB\npeer-1 .*\n$/)
+  assert.match((await run('health', 'metrics', 'freespace')).out, /^PEER .*\npeer-0 .* 12\.3 GB\npeer-1 .*\n$/)
   assert.match((await run('health', 'alerts')).out, /^peer-2 {2}ping has expired at .* UTC\n$/)
   const unknown = await run('health', 'metrics', 'speed')
   assert.deepEqual([unknown.code, unknown.out], [2, ''])

@@ -5,16 +5,16 @@ import { Random } from '../sim/random.ts'
 
 test('a table is as wide as its cells, numbers and sizes stand to the right, and no line ends in blanks', () => {
   const rows = [
-    ['peer-0', 5, '1.0 GiB'],
+    ['peer-0', 5, '1.0 GB'],
     ['a', 12, '-']
   ]
-  assert.deepEqual(tableOf(['NAME', 'LAG', 'FREE'], rows), ['NAME    LAG     FREE', 'peer-0    5  1.0 GiB', 'a        12        -'])
+  assert.deepEqual(tableOf(['NAME', 'LAG', 'FREE'], rows), ['NAME    LAG    FREE', 'peer-0    5  1.0 GB', 'a        12       -'])
   assert.deepEqual(tableOf(['NAME', 'LAG'], []), ['NAME  LAG'])
 })
 
 test('sizes are for people, also at the edges of their units', () => {
-  const sizes = [null, 0, 1_023, 1_024, 1_048_576, 5 * 2 ** 60].map(sizeOf)
-  assert.deepEqual(sizes, ['-', '0 B', '1023 B', '1.0 KiB', '1.0 MiB', '5120.0 PiB'])
+  const sizes = [null, 0, 999, 1_000, 1e6, 5e18].map(sizeOf)
+  assert.deepEqual(sizes, ['-', '0 B', '999 B', '1.0 kB', '1.0 MB', '5000.0 PB'])
 })
 
 test('times are shown in their largest unit, moments in UTC, and none where nothing is known', () => {

@@ -40,7 +40,7 @@ describe('customers of a running cluster', () => {
     await flotilla('token set ann --max-pins unlimited --for 1y')
     assert.equal((await old.pin(inline('second'))).allocations.length, 1)
     await until('the sizes are known', async () => ((await old.caller()).bytes ?? 0) >= 100_000)
-    assert.match(await flotilla('token show', first), /Pins +2 of unlimited\n +Bytes +97\.\d KiB of 9\.3 GiB.*\n +Copies +at most 1/)
+    assert.match(await flotilla('token show', first), /Pins +2 of unlimited\n +Bytes +100\.\d kB of 10\.0 GB.*\n +Copies +at most 1/)
 
     const feed = old.feed()[Symbol.asyncIterator]()
     await feed.next()

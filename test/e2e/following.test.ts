@@ -79,7 +79,7 @@ test('a follower whose Kubo has too little free space gets a warning, and so doe
   const shows = (text: RegExp) => until(`${text}`, async () => text.test((await follower.command('ls')).out), 30_000)
   await shows(/not held +1 pin, .*larger than all your space.*problem +your Kubo has room for only [\d.]+ .iB of it: "ipfs repo gc"/s)
   await follower.command('films', '--space', '1MB')
-  await shows(/of the 976\.6 KiB that you give(?!.*your Kubo has room).*problem +no pin fits into the space that you give/s)
+  await shows(/of the 1\.0 MB that you give(?!.*your Kubo has room).*problem +no pin fits into the space that you give/s)
 })
 
 test('options that a running follower cannot take on are refused', async () => {

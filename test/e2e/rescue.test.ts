@@ -167,7 +167,7 @@ describe('three Kubos, and the gateway of an old host', () => {
       const { cid, bytes } = await addTree(host)
       const { code, out, err } = await rescue([cid], '--content-from', gateway.url)
       assert.equal(code, 0, out + err)
-      assert.match(out, /^1 pin: 1 whole, 0 not whole; 1\.5 MiB in 37 blocks fetched$/m)
+      assert.match(out, /^1 pin: 1 whole, 0 not whole; 1\.[56] MB in 37 blocks fetched$/m)
       await assertWhole(cid)
       t.diagnostic(`${gateway.requests} requests, ${(gateway.sentBytes / bytes).toFixed(2)} times the bytes`)
       assert.ok(gateway.sentBytes < 2 * bytes, `${gateway.sentBytes} of ${bytes} bytes`)

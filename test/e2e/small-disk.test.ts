@@ -38,7 +38,7 @@ test('what does not fit on a small disk is held by others, and the Kubo on it go
   await until('health names the disk, or it has free space', async () => {
     const { peers, problems } = await client.overview()
     const free = peers.find(({ id }) => id === small)?.freeBytes ?? 0
-    return free > 0 || problems.some(problem => /^peer-2: the disk of its Kubo is full, \d+ MiB are left/.test(problem))
+    return free > 0 || problems.some(problem => /^peer-2: the disk of its Kubo is full, [\d.]+ [kM]?B are left/.test(problem))
   })
   assert.equal((await world.kubo(2).call('pin/ls')).status, 200)
 })

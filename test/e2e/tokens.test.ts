@@ -67,7 +67,7 @@ describe('tokens of a running cluster', () => {
     await until('the pin is gone', async () => !(await cluster.hasPin(0, cid)) && !(await cluster.hasPin(1, cid)))
 
     const listed = await flotilla(['token', 'ls'])
-    assert.match(listed, /^a +pin +a\/ +0 +0 B of 976\.6 KiB /m)
+    assert.match(listed, /^a +pin +a\/ +0 +0 B of 1\.0 MB /m)
     await assert.rejects(ipfs(a, 'add', '--quieter', program), /allows 1000000 bytes/)
     assert.ok(!listed.includes(a) && !listed.includes('flotilla_'))
   })

@@ -1,6 +1,8 @@
 /** Whether this peer can use etcd, how long clients wait if it cannot, and the explanation for operators. */
+
 import { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
+import { formatSize } from '../../../src/text/size.ts'
 import type { Outage } from '../consensus.ts'
 import { EtcdError, explainFailure } from './etcd-error.ts'
 import { IncompatibleStateError } from './mirror.ts'
@@ -83,7 +85,7 @@ export class Connectivity {
       const isTransient = error instanceof WatchGapError || (error instanceof EtcdError && error.isRefusal && isBrief)
       return { what: 'etcd cannot be used', until: 'etcd can be used', why, isTransient, missing: [] }
     }
-    const why = receivedBytes === undefined ? 'it has just started' : `${(receivedBytes / 2 ** 20).toFixed(1)} MiB so far`
+    const why = receivedBytes === undefined ? 'it has just started' : `${formatSize(receivedBytes)} so far`
     return { what: 'This peer reads the state from etcd', until: 'it has read the state from etcd', why, isTransient: true, missing: [] }
   }
 

@@ -1,4 +1,5 @@
 /** Formats numbers, sizes and times for display, in the browser's time zone. */
+import { scaledSize } from '../../../src/text/size.ts'
 import type { Transfer } from '../../../src/types.ts'
 
 export const formatCount: (n: number) => string = new Intl.NumberFormat('en').format
@@ -14,12 +15,9 @@ export function numberWord(n: number): string {
   return numberWords[n] ?? formatCount(n)
 }
 
-const units = ['B', 'kB', 'MB', 'GB', 'TB', 'PB']
-
 export function formatBytes(n: number): string {
-  const step = n < 1_000 ? 0 : Math.min(units.length - 1, Math.floor(Math.log10(n) / 3))
-  const value = n / 1_000 ** step
-  return `${value < 9.95 && step > 0 ? value.toFixed(1).replace('.0', '') : formatCount(Math.round(value))} ${units[step]}`
+  const { value, unit } = scaledSize(n)
+  return `${value < 9.95 && unit !== 'B' ? value.toFixed(1).replace('.0', '') : formatCount(Math.round(value))} ${unit}`
 }
 
 const [minuteMs, hourMs] = [60_000, 3_600_000]

@@ -77,7 +77,7 @@ export function removeDialog({ label, id, versions }: Name): void {
 export function trackDialog(): void {
   const input = (placeholder: string) => h('input', { type: 'text', required: true, spellcheck: 'false', placeholder })
   const [source, label] = [input('/ipns/k51… or docs.example'), input('mirror')]
-  const gigabytes = h('input', { type: 'number', min: 0.001, step: 'any', placeholder: (defaultTrackedBytes / 1e9).toFixed(1) })
+  const gigabytes = h('input', { type: 'number', min: 0.001, step: 'any', placeholder: String(defaultTrackedBytes / 1e9) })
   const submit = async () => {
     const text = source.value.trim()
     const path = typedTarget(/[/:]/.test(text) ? text : `/ipns/${text}`)

@@ -83,7 +83,7 @@ const trackOptions = lazy(() =>
     .omit({ ttl: true })
     .extend({
       source: parsed(parseTarget).meta({ description: '`/ipns/` with a key or a DNSLink domain', examples: ['/ipns/books.example'] }),
-      'max-bytes': count({ digitsMax: 16 }).meta({ description: 'larger versions are not pinned', absent: `${unchanged}; at first 10 GiB` })
+      'max-bytes': count({ digitsMax: 16 }).meta({ description: 'larger versions are not pinned', absent: `${unchanged}; at first 10 GB` })
     })
 )
 

@@ -280,21 +280,21 @@ test('held space is complete only if every peer has counted and sized its copies
 })
 
 test('a Kubo that is full, nearly full or drained says what it holds for the trash', () => {
-  const held = { copies: 2, bytes: 5 * 2 ** 20, unsized: 1 }
+  const held = { copies: 2, bytes: 5e6, unsized: 1 }
   for (const space of [{ freeBytes: 0 }, { freeBytes: 0, kuboDiskBytes: 1 }, { freeBytes: 1, maxBytes: 100 }])
     assert.match(
       overviewOf({ reports: { b: report({ held, ...space }) } }).problems.join(),
-      /2 removed pins \(at least 5 MiB\): "flotilla trash empty/
+      /2 removed pins \(at least 5\.0 MB\): "flotilla trash empty/
     )
   const { notes } = overview({ ...observed({ reports: { b: report({ held }) } }), dutyOf: () => 'drained' })
   assert.deepEqual(notes, ['peer-b is drained, but held content does not move: its Kubo still keeps that of 2 removed pins.'])
 })
 
 test('a peer whose own disk will be full soon is named, while it answers', () => {
-  const reports = { [b]: report({ scarceBytes: 300 * 2 ** 20 }) }
+  const reports = { [b]: report({ scarceBytes: 300e6 }) }
   assert.match(
     overviewOf({ reports }).problems.join(),
-    /^peer-b: the disk of its data folder will be full soon, 300 MiB are free\..* free up space there\.$/
+    /^peer-b: the disk of its data folder will be full soon, 300\.0 MB are free\..* free up space there\.$/
   )
   assert.doesNotMatch(overviewOf({ reports, connected: [c] }).problems.join(), /disk/)
 })

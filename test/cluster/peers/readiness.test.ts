@@ -32,7 +32,7 @@ function why(
 
 test('a peer that cannot serve says why, how far it is, and what helps', () => {
   assert.match(why({}), /catching up.*: 5 of 4000 changes applied so far$/)
-  assert.match(why({ receivedBytes: 3 << 20 }), /3\.0 MiB received so far$/)
+  assert.match(why({ receivedBytes: 3e6 }), /3\.0 MB received so far$/)
   assert.match(why({ members: [] }), /is starting$/)
   assert.match(why({ leader: null }), /An election is under way$/)
   assert.match(

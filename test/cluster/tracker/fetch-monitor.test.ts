@@ -77,7 +77,7 @@ test('nothing is fetched to a full disk, and what is there already is pinned', a
   world.want(cid)
   assert.match(
     (await world.untilStatus(cid, 'pin_error')).error,
-    /^the disk of its Kubo has 1 MiB left, and this pin needs \d MiB more: make room/
+    /^the disk of its Kubo has [12]\.\d MB left, and this pin needs \d\.\d MB more: make room/
   )
   diskBytes = 500
   const [missing, present] = [inline('missing'), inline('present')]
@@ -85,7 +85,7 @@ test('nothing is fetched to a full disk, and what is there already is pinned', a
   enough.resolve()
   world.want(missing)
   world.want(present)
-  assert.match((await world.untilStatus(missing, 'pin_error')).error, /^the disk of its Kubo has 0 MiB left: make room/)
+  assert.match((await world.untilStatus(missing, 'pin_error')).error, /^the disk of its Kubo has 500 B left: make room/)
   await world.untilStatus(present, 'pinned')
   assert.equal(world.fake.count(`pin/add ${missing}`), 0)
   diskBytes = 1e12

@@ -54,7 +54,7 @@ test('prune removes nothing without a rule, without consent, or in a dry run; wi
   assert.deepEqual([noRule.code, noConsent.code, dryRun.code], [2, 2, 0])
   const { kept, removed } = JSON.parse(dryRun.out)
   assert.deepEqual([kept[0].id, kept[0].rules, removed[0].id], [w.ids[1], ['last', 'daily'], w.ids[0]])
-  assert.match(refusal, /Remove 1 snapshot and [\d.]+ KiB\?.*nothing was changed\nexit 1/s)
+  assert.match(refusal, /Remove 1 snapshot and [\d.]+ kB\?.*nothing was changed\nexit 1/s)
   assert.deepEqual(files(), before)
   assert.match(await answeredOnTerminal('', asking, 'y'), /Removed 1 snapshot.*exit 0/s)
   assert.deepEqual(readdirSync(join(w.path, 'snapshots')), [w.ids[1]])
