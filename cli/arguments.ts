@@ -31,6 +31,11 @@ export function withWholeSizes(args: readonly string[]): readonly string[] {
   return [...joined, ...args.slice(options.length)]
 }
 
+/** The value of `--wait` is optional, and yargs would take the following CID for it. `true` also suits commands whose `--wait` is a flag. */
+export function withWaitValue(arg: string): string {
+  return arg === '--wait' ? '--wait=true' : arg
+}
+
 /** The arguments before `--`. */
 export function optionsIn(args: readonly string[]): readonly string[] {
   const end = args.indexOf('--')

@@ -5,6 +5,14 @@ import { ReadStream } from 'node:tty'
 import { refused } from '../src/errors.ts'
 import { visible } from './output.ts'
 
+/** `--yes` of a command that does nothing without a confirmation. */
+export const yesOption = {
+  alias: 'y',
+  type: 'boolean',
+  default: false,
+  describe: 'Do not ask for confirmation; required in scripts'
+} as const
+
 /** The keyboard of the process, if stdin is a list. */
 const controllingTerminal = '/dev/tty'
 

@@ -7,7 +7,7 @@ import type { Argv } from 'yargs'
 import yargs from 'yargs'
 import { ClusterError, invalid, isFault, messageOf } from '../src/errors.ts'
 import { withoutLogin } from '../src/secret.ts'
-import { endOfOptions, escapeArguments, optionsIn, unescapeText, unescapeValues, withWholeSizes } from './arguments.ts'
+import { endOfOptions, escapeArguments, optionsIn, unescapeText, unescapeValues, withWaitValue, withWholeSizes } from './arguments.ts'
 import type { Command } from './command.ts'
 import type { CommonOptions } from './connection.ts'
 import { Failed, noteLine, printJson } from './output.ts'
@@ -32,7 +32,7 @@ export async function main(args: readonly string[]): Promise<void> {
 
 export function commandLine(args: readonly string[], version: string) {
   return (
-    withCommands(withoutUnreadHelp(yargs(escapeArguments(withWholeSizes(args)).map(withDefaultLevel))))
+    withCommands(withoutUnreadHelp(yargs(escapeArguments(withWholeSizes(args)).map(withWaitValue))))
       .scriptName('flotilla')
       .option(endOfOptions, { type: 'boolean', hidden: true, global: true })
       .middleware(argv => void Object.assign(argv, unescapeValues(argv)), true)
@@ -150,11 +150,6 @@ function withoutLogins(message: string, args: readonly string[]): string {
   return values
     .flatMap(value => [value, value.toLowerCase()])
     .reduce((text, value) => text.replaceAll(value, () => withoutLogin(value)), message)
-}
-
-/** The value of `--wait` is optional. Without this change, yargs would read the following CID as its value. */
-function withDefaultLevel(arg: string): string {
-  return arg === '--wait' ? '--wait=min' : arg
 }
 
 /** `add <paths..>` is exported as `addCommand`. The names must differ, because `bundle.js` joins the modules. */

@@ -34,6 +34,10 @@ export function parseValidity(option: string, text: string): number {
   return endsAt - Date.now()
 }
 
+/** What {@link parsePastTime} reads, for the help. */
+export const pastTimeFormats =
+  'a time (2026-05-11T10:17:41Z), a date in the local time zone (2026-05-11), or a duration before now (2h, 3d)'
+
 /**
  * Parses a time in the past, or a duration before now.
  * @param edge whether a date means its first or its last moment
@@ -56,11 +60,8 @@ export function parseDurationOption(text: string, direction: 'future' | 'past' =
   const short = text
     .replace(/\s/g, '')
     .replace(/(?<=\d)(weeks?|days?|h(ou)?rs?|min(ute)?s?|sec(ond)?s?)(?![a-z])/gi, word => word.charAt(0).toLowerCase())
-  const [, weeks, days, rest = ''] = /^(?:(\d+(?:\.\d+)?)w)?(?:(\d+(?:\.\d+)?)d)?(.*)$/s.exec(short) ?? []
-  const wholeDays = Number(weeks ?? 0) * 7 + Number(days ?? 0)
-  const isOnlyDays = rest === '' && (weeks ?? days) !== undefined
   try {
-    return wholeDays * 86_400_000 + (isOnlyDays ? 0 : parseDuration(rest))
+    return parseDuration(short)
   } catch {
     throw invalid(`"${text}" is not a duration: expected text like 12h, 3d or 2w, or a date like 2027-05-11`)
   }

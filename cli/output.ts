@@ -5,6 +5,9 @@ import type { Json } from '../src/json/fields.ts'
 import { formatSize } from '../src/text/size.ts'
 import type { Transfer } from '../src/types.ts'
 
+/** The exit code of a command that has done what it could, and has named the rest. */
+export const incompleteExitCode = 3
+
 /** Thrown by a command that has printed its own errors. */
 export class Failed extends Error {
   override readonly name = 'Failed'

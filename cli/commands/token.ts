@@ -22,7 +22,7 @@ import {
   rights
 } from '../../src/tokens.ts'
 import { command, group } from '../command.ts'
-import { canAsk, confirm } from '../confirm.ts'
+import { canAsk, confirm, yesOption } from '../confirm.ts'
 import { type CommonOptions, connect } from '../connection.ts'
 import { parseSize, parseValidity } from '../option-values.ts'
 import {
@@ -111,8 +111,8 @@ const showCommand = command({
   }
 })
 
-const setCommand = command({
-  command: 'set <name>',
+const editCommand = command({
+  command: 'edit <name>',
   describe: 'Change the right, the validity or the limits of a token; its secret and its pins stay',
   builder: parser =>
     parser
@@ -123,7 +123,7 @@ const setCommand = command({
       .option('max-bytes', { type: 'string', describe: `Most bytes of these pins, such as 10GB, or "${unlimited}"` })
       .option('max-copies', { type: 'string', describe: `Most copies of each new pin, or "${unlimited}"` })
       .option('end-grace', { type: 'boolean', describe: 'End the previous secret now, see "token rotate --grace"' })
-      .example('$0 token set site --for 1y --max-bytes 50GB --max-pins unlimited', 'a larger plan for another year'),
+      .example('$0 token edit site --for 1y --max-bytes 50GB --max-pins unlimited', 'a larger plan for another year'),
   async handler({ name, may, 'end-grace': endsGrace, ...options }) {
     requireTokenName(name)
     const limit = (option: 'for' | 'max-pins' | 'max-bytes' | 'max-copies', parse: (option: string, text: string) => number) => {
@@ -165,14 +165,14 @@ const rotateCommand = command({
     if (options.json) return printJson(rotatedTokenJson.write(token))
     printLine(token.token.reveal())
     if (!token.graceUntil) noteLine('The previous secret has ended.')
-    else noteLine(`The previous secret is valid until ${momentOf(token.graceUntil)}, or until "flotilla token set ${name} --end-grace".`)
-    if (token.isExpired) noteLine(`The token has expired: "flotilla token set ${name} --for 90d" makes it valid again.`)
+    else noteLine(`The previous secret is valid until ${momentOf(token.graceUntil)}, or until "flotilla token edit ${name} --end-grace".`)
+    if (token.isExpired) noteLine(`The token has expired: "flotilla token edit ${name} --for 90d" makes it valid again.`)
     noteUnconfirmed(token, 'may accept only the previous secret')
   }
 })
 
 const removeCommand = command({
-  command: 'rm <name>',
+  command: ['rm <name>', 'remove <name>'],
   describe: 'End a token on all peers at once; by default its pins stay',
   builder: parser =>
     parser
@@ -182,7 +182,7 @@ const removeCommand = command({
         default: false,
         describe: 'Also move its pins into the trash. Repeat it if it is interrupted'
       })
-      .option('yes', { alias: 'y', type: 'boolean', default: false, describe: 'Do not ask at a terminal' }),
+      .option('yes', { ...yesOption, describe: 'Do not ask for confirmation on a terminal' }),
   async handler({ name, 'with-pins': withPins, yes, ...options }) {
     await using client = connect(options)
     if (withPins) return await removeWithPins(client, name, { ...options, yes })
@@ -192,7 +192,7 @@ const removeCommand = command({
   }
 })
 
-export const tokenCommand = group('token', [addCommand, listCommand, showCommand, setCommand, rotateCommand, removeCommand])
+export const tokenCommand = group('token', [addCommand, listCommand, showCommand, editCommand, rotateCommand, removeCommand])
 
 async function removeWithPins(
   client: FlotillaClient,

@@ -65,7 +65,7 @@ export function decimal({ least, most }: { least?: number; most?: number } = {})
   return numeric(`a number${rangeOf(least, most)}`, value => Number.isFinite(value) && isWithin(value, { least, most }))
 }
 
-/** Reads durations as Go writes them. @returns a type in milliseconds, at most 24 days */
+/** Reads durations as Go writes them, and days and weeks. @returns a type in milliseconds, at most 24 days */
 export function duration({ leastMs = 0 }: { leastMs?: number } = {}): Kind<number> {
   const parse = (value: unknown) => {
     const ms = typeof value === 'string' ? tryParse(() => parseDuration(value)) : undefined
@@ -78,6 +78,7 @@ export function duration({ leastMs = 0 }: { leastMs?: number } = {}): Kind<numbe
     fromJson: parse,
     fromText: value => parse(value.trim()),
     toJson: formatDuration,
+    doubt: ms => (ms === longestMs ? 'a longer duration than the limit, and counts as 24 days' : undefined),
     keepsOnEmptyText: true
   }
 }

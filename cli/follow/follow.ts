@@ -64,7 +64,7 @@ async function changeOne(folder: string, name: string, change: (follow: WantedFo
 }
 
 const removeCommand = command({
-  command: 'rm <name>',
+  command: ['rm <name>', 'remove <name>'],
   describe: 'End following; the pins stay as your own, or go with --remove',
   builder: parser =>
     parser

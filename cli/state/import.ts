@@ -6,13 +6,13 @@
 import { ClusterError, invalid } from '../../src/errors.ts'
 import { importProgressJson } from '../../src/json/import.ts'
 import { withoutLogin } from '../../src/secret.ts'
-import { parseDuration } from '../../src/text/codec.ts'
 import type { ImportOptions, ImportProgress } from '../../src/types.ts'
 import { command } from '../command.ts'
 import { environment, textIn } from '../config/environment.ts'
 import { type CommonOptions, connect } from '../connection.ts'
 import { openStopped } from '../folder/stopped-folder.ts'
 import { warnIfIndirect } from '../input-items.ts'
+import { parseDurationOption } from '../option-values.ts'
 import { counted, noteLine, ProgressLine, printJson, printLine } from '../output.ts'
 import { remotePins } from './import-remote.ts'
 import { type ImportSource, importSource, type SourceNotes } from './import-source.ts'
@@ -136,7 +136,7 @@ async function rescueOf({ contentFrom = [], contentTimeout, offline }: ImportCal
     return undefined
   }
   if (offline) throw invalid('--content-from needs a running cluster: leave out --offline')
-  const timeoutMs = parseDuration(contentTimeout ?? '30s')
+  const timeoutMs = parseDurationOption(contentTimeout ?? '30s')
   if (timeoutMs < 100 || timeoutMs > 86_400_000) throw invalid('--content-timeout is between 100ms and 24h')
   const { Rescue } = await import('./rescue.ts')
   return new Rescue(contentFrom, { timeoutMs })

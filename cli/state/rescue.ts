@@ -7,7 +7,7 @@ import { ClusterError } from '../../src/errors.ts'
 import { missingBlockJson } from '../../src/json/blocks.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import type { ImportOptions, Pin } from '../../src/types.ts'
-import { counted, Failed, noteLine, ProgressLine, printJson, printLine, sizeOf } from '../output.ts'
+import { counted, Failed, incompleteExitCode, noteLine, ProgressLine, printJson, printLine, sizeOf } from '../output.ts'
 import { type Filled, fillCluster } from './fill.ts'
 import { GatewayClient } from './gateway-client.ts'
 import { GatewaySource } from './gateway-source.ts'
@@ -80,7 +80,7 @@ export class Rescue implements AsyncDisposable {
     else printLine(tally.incomplete > 0 ? `# ${summary}` : summary)
     if (tally.incomplete === 0) return
     noteLine('run the command again, or with another gateway: it fetches only what is still missing')
-    throw new Failed()
+    throw new Failed(undefined, { exitCode: incompleteExitCode })
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -386,7 +386,7 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
   }
 
   previewDeny(cid: Cid, { waitMs, signal }: { readonly waitMs?: number | undefined } & Abortable = {}): AsyncIterable<DenyPreview> {
-    const query = queryOf({ 'wait-ms': waitMs })
+    const query = queryOf({ 'search-timeout': waitMs === undefined ? undefined : `${Math.round(waitMs)}ms` })
     return this.#calls.lines(`/deny/${cid}/preview`, { query, isRecent: true, isLast: isDone, signal }, denyPreviewJson)
   }
 
@@ -484,12 +484,12 @@ export class ClientCalls implements ClusterApi, AsyncDisposable {
   }
 
   async changeName(name: string, { withoutDomains, signal, ...settings }: NameEdit & Abortable): Promise<Name> {
-    const query = writeNameOptions(name, settings, { 'without-domains': withoutDomains })
+    const query = writeNameOptions(name, settings, { 'remove-domains': withoutDomains })
     return this.#calls.document('/names/edit', { ...nameCall(query, signal), isRepeatable: true }, nameJson)
   }
 
   async removeName(name: string, { forgetsKey, signal }: { readonly forgetsKey?: boolean | undefined } & Abortable = {}): Promise<Name> {
-    const query = writeNameOptions(name, {}, { 'forget-key': forgetsKey })
+    const query = writeNameOptions(name, {}, { 'delete-key': forgetsKey })
     return this.#calls.document('/names', { ...nameCall(query, signal), method: 'DELETE' }, nameJson)
   }
 

@@ -28,7 +28,7 @@ const state = choice(denyStates, 'unknown')
 
 export const peerDenyStateJson = object<PeerDenyState>({
   peer: field('peer', peerId),
-  peerName: field('peer_name', text),
+  peerName: field('peername', text),
   state: field('state', state),
   detail: field('detail', text),
   keptBy: field('kept_by', list(keeperJson)),

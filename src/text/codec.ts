@@ -187,7 +187,9 @@ export function isPath(target: Cid | IpfsPath): target is IpfsPath {
   return target.startsWith('/')
 }
 
-const unitMs: Readonly<Record<string, number>> = { ns: 1e-6, us: 1e-3, µs: 1e-3, μs: 1e-3, ms: 1, s: 1_000, m: 60_000, h: 3_600_000 }
+type Units = Readonly<Record<string, number>>
+const goUnitsMs: Units = { ns: 1e-6, us: 1e-3, µs: 1e-3, μs: 1e-3, ms: 1, s: 1_000, m: 60_000, h: 3_600_000 }
+const unitsMs: Units = { ...goUnitsMs, d: 86_400_000, w: 604_800_000 }
 
 /** A boolean as Go's `strconv.ParseBool` accepts it; `undefined` for any other text. */
 export function parseBoolean(text: string): boolean | undefined {
@@ -195,17 +197,28 @@ export function parseBoolean(text: string): boolean | undefined {
   return /^(0|f|F|FALSE|false|False)$/.test(text) ? false : undefined
 }
 
-/** A Go duration (`1h30m`, `200ms`, `0`) in milliseconds. @throws ClusterError `invalid` @see https://pkg.go.dev/time#ParseDuration */
+/** A duration of Go, or one with weeks and days of 24 hours (`2w`, `1d12h`), in milliseconds. @throws ClusterError `invalid` */
 export function parseDuration(text: string): number {
+  return durationIn(unitsMs, text)
+}
+
+/** Only what Kubo accepts: `1h30m`, `200ms`, `0`. @throws ClusterError `invalid` @see https://pkg.go.dev/time#ParseDuration */
+export function parseGoDuration(text: string): number {
+  return durationIn(goUnitsMs, text)
+}
+
+function durationIn(units: Units, text: string): number {
   if (text === '0') return 0
   // One number with its unit at a time: an expression for the whole text would backtrack, with quadratic time for long digits.
-  const part = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|μs|ms|s|m|h)/y
+  const part = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|μs|ms|[smhdw])/y
   const start = /^[+-]/.test(text) ? 1 : 0
   part.lastIndex = start
   let sum = 0
   let end = start
   for (let found = part.exec(text); found !== null; found = part.exec(text)) {
-    sum += Number(found[1]) * (unitMs[found[2] ?? ''] ?? 0)
+    const unitMs = units[found[2] ?? '']
+    if (unitMs === undefined) break
+    sum += Number(found[1]) * unitMs
     end = part.lastIndex
   }
   if (end === start || end < text.length) throw invalid(`"${shorten(text)}" is not a duration: expected text like 30s, 5m or 1h30m`)

@@ -168,10 +168,11 @@ test('pins are listed by name and by time', async () => {
   assert.deepEqual(await names('--name-prefix', 'site'), ['site', 'site-2'])
   assert.deepEqual(await names('--order', 'newest', '--limit', '2'), ['other', 'site-2'])
   assert.deepEqual(await names('--after', '2026-05-11T11:00:00Z', '--before', '2026-05-11T13:00:00+02:00'), ['site-2'])
-  assert.deepEqual(await run('pin', 'ls', '--after', 'noon'), {
+  assert.deepEqual(await names('--since', '2026-05-11T11:00:00Z', '--until', '2026-05-11T11:00:00Z', '--prefix', 'site'), ['site-2'])
+  assert.deepEqual(await run('pin', 'ls', '--since', 'noon'), {
     code: 2,
     out: '',
-    err: 'flotilla: --after takes a time like 2026-05-11T10:17:41Z, a date like 2026-05-11, or a duration like 2h or 3d, not "noon"\n'
+    err: 'flotilla: --since takes a time like 2026-05-11T10:17:41Z, a date like 2026-05-11, or a duration like 2h or 3d, not "noon"\n'
   })
   const unnamed = await run('pin', 'ls', '--name', '')
   assert.deepEqual([unnamed.code, unnamed.out], [2, ''], 'a variable that is not set must not list all pins')

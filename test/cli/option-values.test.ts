@@ -78,7 +78,7 @@ test('a dot in a size that can only be meant between thousands is refused', () =
 test('a time that cannot be meant is refused', () => {
   const wrong = [
     ['soon', /^"soon" is not a duration: expected text like 12h, 3d or 2w, or a date/],
-    ['1d2w', /is not a duration/],
+    ['1d2', /is not a duration/],
     ['2027-02-30', /is not a duration/],
     ['2020-01-01', /^--expire-in "2020-01-01" is in the past/],
     ['-5m', /is too short/],

@@ -37,7 +37,7 @@ describe('customers of a running cluster', () => {
     const cid = parseCid(await flotilla(`add --quieter --name page ${file}`, first))
     await using old = clientOf(first)
     await assert.rejects(old.pin(inline('second')), /allows 1 pin/)
-    await flotilla('token set ann --max-pins unlimited --for 1y')
+    await flotilla('token edit ann --max-pins unlimited --for 1y')
     assert.equal((await old.pin(inline('second'))).allocations.length, 1)
     await until('the sizes are known', async () => ((await old.caller()).bytes ?? 0) >= 100_000)
     assert.match(await flotilla('token show', first), /Pins +2 of unlimited\n +Bytes +100\.\d kB of 10\.0 GB.*\n +Copies +at most 1/)

@@ -182,7 +182,7 @@ describe('three Kubos, and the gateway of an old host', () => {
     await host.call(`block/rm?arg=${lost}`)
 
     const first = await rescue([whole, holed], ...from)
-    assert.equal(first.code, 1, first.out + first.err)
+    assert.equal(first.code, 3, first.out + first.err)
     assert.equal(first.out.split('\n')[0], `${holed}  # block ${lost}: ${gateway.url}: it answers 404 Not Found`)
     assert.match(first.out, /^# 2 pins: 1 whole, 1 not whole/m)
     assert.doesNotMatch(first.out + first.err + world.peer(0).process.output, /hunter/)

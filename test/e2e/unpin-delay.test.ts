@@ -148,7 +148,7 @@ describe(`${count} pins of a token, on Kubos that collect garbage by themselves`
 
     const { code, out } = await timed('the restore without content', 60_000, () => flotilla('trash', 'restore', '--by', 'shop', '--json'))
 
-    assert.equal(code, 1)
+    assert.equal(code, 3)
     const withContent = (state: string) =>
       new Set(outcomesOf(out).flatMap(({ request, content }) => (content === state ? request.cid : [])))
     assert.deepEqual([withContent('gone'), withContent('present')], [new Set(collected), new Set(spared)])

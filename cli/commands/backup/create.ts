@@ -7,9 +7,9 @@ import { readPassphrase } from '../../backup/passphrase.ts'
 import { reportBackup } from '../../backup/saved-state.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
-import { counted, Failed, noteLine, printJson, printLines, shellWord, sizeOf } from '../../output.ts'
+import { counted, Failed, incompleteExitCode, noteLine, printJson, printLines, shellWord, sizeOf } from '../../output.ts'
 import { openRepository, snapshotJson } from './repository.ts'
-import { incompleteExitCode, LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
+import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 
 const reportMs = 10_000
 

@@ -5,7 +5,7 @@ import type { Snapshot } from '../../backup/repository/catalog.ts'
 import type { PrunePlan } from '../../backup/repository/prune.ts'
 import { parsePolicy } from '../../backup/repository/retention.ts'
 import { command } from '../../command.ts'
-import { canAsk, confirm } from '../../confirm.ts'
+import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { counted, momentOf, noteLine, printJson, printLine, printLines, sizeOf, tableOf } from '../../output.ts'
 import { openRepository, snapshotJson, withTarget } from './repository.ts'
 
@@ -27,7 +27,7 @@ export const pruneCommand = command({
         describe: 'Leave no unused block, as after a takedown. Otherwise only packs that are less than half used are rewritten'
       })
       .option('dry-run', { type: 'boolean', default: false, describe: 'Show what would be removed, and remove nothing' })
-      .option('yes', { alias: 'y', type: 'boolean', default: false, describe: 'Do not ask; a script needs this' })
+      .option('yes', yesOption)
       .example('$0 backup prune /mnt/backup --keep daily=7,monthly=12', 'the last snapshot of each of 7 days and 12 months')
       .epilogue(
         'Periods are those of UTC, and count only if they have a snapshot. Each cluster and each prefix is counted by itself. ' +

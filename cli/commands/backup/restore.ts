@@ -6,9 +6,9 @@ import { restoreStateOptions, type StateOutcome } from '../../backup/saved-state
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { parsePastTime } from '../../option-values.ts'
-import { counted, Failed, momentOf, noteLine, printJson, printLines, sizeOf } from '../../output.ts'
+import { counted, Failed, incompleteExitCode, momentOf, noteLine, printJson, printLines, sizeOf } from '../../output.ts'
 import { openRepository } from './repository.ts'
-import { incompleteExitCode, LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
+import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 
 export const restoreCommand = command({
   command: 'restore <target>',

@@ -8,9 +8,6 @@ import { parseSize } from '../../option-values.ts'
 import { noteLine, type ProgressLine } from '../../output.ts'
 import { withTarget } from './repository.ts'
 
-/** The command has done what it could, and has named the rest. */
-export const incompleteExitCode = 3
-
 export function withTransfer<Options>(parser: Argv<Options>) {
   return withTarget(parser)
     .option('prefix', { type: 'string', nargs: 1, describe: 'Only pins, tokens and names that begin with this', coerce: parsePrefix })

@@ -9,12 +9,12 @@ import { targetsInFile } from '../../../src/pin-files/pin-files.ts'
 import { reportedTarget } from '../../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'
 import { command } from '../../command.ts'
-import { canAsk, confirm } from '../../confirm.ts'
+import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import { type InputItems, inputItems } from '../../input-items.ts'
 import { parseDurationOption } from '../../option-values.ts'
-import { counted, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
-import { awaitRemoval, notRemovedExitCode, RemovalReport } from './removal.ts'
+import { counted, incompleteExitCode, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
+import { awaitRemoval, RemovalReport } from './removal.ts'
 
 export const targetsOption = { type: 'string', array: true } as const
 
@@ -34,7 +34,7 @@ export const denyAddCommand = command({
       })
       .option('reason', { type: 'string', nargs: 1, describe: 'Why, such as the number of the complaint; only administrators see it' })
       .option('dry-run', { type: 'boolean', default: false, describe: 'List the pins and their owners, and change nothing' })
-      .option('yes', { alias: 'y', type: 'boolean', default: false, describe: 'Do not ask; a script needs this' })
+      .option('yes', yesOption)
       .option('search-timeout', {
         type: 'string',
         nargs: 1,
@@ -45,7 +45,7 @@ export const denyAddCommand = command({
       .example('$0 deny add --reason "phishing, case 1207" https://ipfs.io/ipfs/bafybei…/login.html', 'one file, and the pins with it')
       .example('$0 deny add --dry-run - < report.txt', 'whose pins a list of addresses would take down')
       .epilogue(
-        `Exit codes: 0 the blocks are removed from all peers; ${notRemovedExitCode} the rules are in force, but a Kubo has or may have the blocks; 1 a CID was not denied.`
+        `Exit codes: 0 the blocks are removed from all peers; ${incompleteExitCode} the rules are in force, but a Kubo has or may have the blocks; 1 a CID was not denied.`
       ),
   async handler({ reason = '', dryRun, yes, json, ...options }) {
     const searchMs = parseDurationOption(options.searchTimeout)

@@ -3,10 +3,8 @@ import type { FlotillaClient } from '../../../src/client.ts'
 import type { DenyState, Keeper, ListedDenyRule } from '../../../src/content/deny.ts'
 import { rulesFor } from '../../../src/content/takedown.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
-import { counted, Failed, ProgressLine, shellWord, tableOf } from '../../output.ts'
+import { counted, Failed, incompleteExitCode, ProgressLine, shellWord, tableOf } from '../../output.ts'
 
-/** The rules are in force, but a Kubo has or may have the blocks. */
-export const notRemovedExitCode = 3
 /** Polls after which a peer that does not answer is no longer waited for. */
 const unknownPollsMax = 3
 /** Commands that one peer is advised to run. */
@@ -82,7 +80,7 @@ export class RemovalReport {
 
   /** @throws Failed unless every peer has confirmed the removal */
   requireRemoved(): void {
-    if (!this.isRemoved) throw new Failed('blocks are left', { exitCode: notRemovedExitCode })
+    if (!this.isRemoved) throw new Failed('blocks are left', { exitCode: incompleteExitCode })
   }
 }
 

@@ -7,7 +7,7 @@ import { isPath } from '../../../src/text/codec.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { IpfsPath } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'
-import { canAsk, confirm } from '../../confirm.ts'
+import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import { parseDurationOption, parseSize } from '../../option-values.ts'
 import { ago, counted, momentOf, noteLine, printJson, printLine, printLines, roughly, shellWord, sizeOf, tableOf } from '../../output.ts'
@@ -104,7 +104,7 @@ const removeCommand = command({
     parser
       .positional('name', nameArgument)
       .option('delete-key', { type: 'boolean', default: false, describe: 'Also delete the key for good, also of a name removed earlier' })
-      .option('yes', { alias: 'y', type: 'boolean', default: false, describe: 'Do not ask; a script needs this' })
+      .option('yes', yesOption)
       .epilogue('Without --delete-key the cluster keeps the key, so a later deploy under the same label has the same IPNS name.'),
   async handler({ name: given, deleteKey: forgetsKey, yes, ...options }) {
     const label = labelOf(given)

@@ -5,7 +5,7 @@ import { invalid, isFault } from '../../../src/errors.ts'
 import { balancePlanJson, balanceStatusJson } from '../../../src/json/balance.ts'
 import type { BalancedPeer, BalancePlan, BalanceStatus } from '../../../src/types.ts'
 import { command } from '../../command.ts'
-import { canAsk, confirm } from '../../confirm.ts'
+import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import { counted, Failed, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, sizeOf, tableOf } from '../../output.ts'
 
@@ -19,7 +19,7 @@ export const balanceCommand = command({
   builder: parser =>
     parser
       .option('dry-run', { type: 'boolean', default: false, describe: 'Only show the plan, or the balance that is running' })
-      .option('yes', { type: 'boolean', default: false, describe: 'Start without asking' })
+      .option('yes', yesOption)
       .option('wait', { type: 'boolean', default: true, describe: 'Show progress until it ends; with --no-wait it goes on unwatched' })
       .option('include-older', {
         type: 'boolean',

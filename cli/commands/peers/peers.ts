@@ -35,7 +35,7 @@ const listCommand = command({
 })
 
 const removeCommand = command({
-  command: 'rm <peer>',
+  command: ['rm <peer>', 'remove <peer>'],
   describe: 'Remove a peer from the cluster, running or not; its pins move to others',
   builder: parser =>
     parser

@@ -10,7 +10,7 @@ import { type Pin, type PinFilter, pageLimitMax } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { forEachItem, inputItems, warnIfIndirect } from '../../input-items.ts'
-import { parsePastTime } from '../../option-values.ts'
+import { parsePastTime, pastTimeFormats } from '../../option-values.ts'
 import { momentOf, printJson, printLine, printLines } from '../../output.ts'
 import { pinExplainCommand } from './explain.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from './options.ts'
@@ -88,19 +88,18 @@ const listCommand = command({
       })
       .option('owner', { type: 'string', describe: 'Only the pins under the prefix of this token' })
       .option('name', { type: 'string', describe: 'Only pins with exactly this name' })
-      .option('name-prefix', { type: 'string', describe: 'Only pins whose names begin with this text, sorted by name' })
+      .option('name-prefix', { type: 'string', alias: 'prefix', describe: 'Only pins whose names begin with this text, sorted by name' })
       .option('search', {
         type: 'string',
         describe: 'Only pins with this text anywhere in their names; capital and small letters are the same'
       })
       .conflicts('search', ['name', 'name-prefix'])
-      .option('after', {
+      .option('since', { type: 'string', alias: 'after', describe: `Only pins added at this time or later: ${pastTimeFormats}` })
+      .option('until', {
         type: 'string',
-        describe:
-          'Only pins added at this time or later: a time (2026-05-11T10:17:41Z), a date in the local time zone (2026-05-11), or a duration before ' +
-          'now (2h, 3d)'
+        alias: 'before',
+        describe: 'Only pins added at this time or earlier; the same formats as --since'
       })
-      .option('before', { type: 'string', describe: 'Only pins added at this time or earlier; the same formats as --after' })
       .option('order', { choices: ['oldest', 'newest'] as const, describe: 'Sort by the time at which the pins were added' })
       .option('limit', { type: 'number', describe: 'Largest number of pins to list' })
       .example('$0 pin ls --order newest --limit 10', 'the latest ten pins'),
@@ -149,9 +148,9 @@ async function* searchResults(
 }
 
 type ListOptions = Pick<PinFilter, 'owner' | 'name' | 'namePrefix' | 'order' | 'limit'> &
-  Record<'search' | 'after' | 'before', string | undefined>
+  Record<'search' | 'since' | 'until', string | undefined>
 
-function filterOf({ owner, name, namePrefix, search, after, before, order, limit }: ListOptions): PinFilter {
+function filterOf({ owner, name, namePrefix, search, since, until, order, limit }: ListOptions): PinFilter {
   if (limit !== undefined && !(Number.isInteger(limit) && limit >= 0)) {
     throw invalid('--limit takes a number of pins')
   }
@@ -164,8 +163,8 @@ function filterOf({ owner, name, namePrefix, search, after, before, order, limit
     owner,
     name,
     namePrefix,
-    after: after === undefined ? undefined : parsePastTime('--after', after, 'start'),
-    before: before === undefined ? undefined : parsePastTime('--before', before, 'end'),
+    after: since === undefined ? undefined : parsePastTime('--since', since, 'start'),
+    before: until === undefined ? undefined : parsePastTime('--until', until, 'end'),
     order,
     limit
   }

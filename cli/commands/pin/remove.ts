@@ -11,7 +11,7 @@ import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { OwnedRequest, TrashedRequest } from '../../../src/trash.ts'
 import type { Cid, IpfsPath, Pin } from '../../../src/types.ts'
 import { command } from '../../command.ts'
-import { canAsk, confirm } from '../../confirm.ts'
+import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import { callsMax, forEachItem, type InputItems, inputItems } from '../../input-items.ts'
 import { counted, momentOf, noteLine, ProgressLine, printJson, printLine, shellWord } from '../../output.ts'
@@ -34,9 +34,7 @@ export const pinRemoveCommand = command({
       .option('request', { type: 'string', nargs: 1, describe: 'Remove only the request with this id, from "pin requests"' })
       .conflicts('owner', 'request')
       .option('yes', {
-        alias: 'y',
-        type: 'boolean',
-        default: false,
+        ...yesOption,
         describe: "On a terminal, do not ask before removing other owners' requests"
       })
       .example('$0 pin rm --owner alice bafybei…', 'the CID stays pinned if others want it')

@@ -12,6 +12,8 @@ const logMs = 30_000
 
 export const waitOption = {
   choices: ['min', 'all'] as const,
+  // yargs checks the choices afterwards.
+  coerce: (text: string) => (text === 'true' ? 'min' : text) as WaitLevel,
   describe: 'Wait for the minimum number of copies (--wait), or for all copies (--wait=all)'
 }
 

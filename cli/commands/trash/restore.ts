@@ -3,7 +3,7 @@ import type { FlotillaClient } from '../../../src/client.ts'
 import { refused } from '../../../src/errors.ts'
 import { restoreOutcomeJson } from '../../../src/json/trash.ts'
 import type { ContentState, RestoreOutcome, RestoreResult } from '../../../src/trash.ts'
-import { counted, Failed, noteLine, ProgressLine, printJson, printLine } from '../../output.ts'
+import { counted, Failed, incompleteExitCode, noteLine, ProgressLine, printJson, printLine } from '../../output.ts'
 import type { Selection } from './selection.ts'
 
 /** A restored request counts under the state of its content. */
@@ -59,7 +59,8 @@ export async function restore(
   }
   if (total + counts.missing === 0) throw refused(nothingSelected(selection))
   if (total > 0) for (const line of summaryOf(counts)) (json ? noteLine : printLine)(line)
-  if (counts.failed + counts.gone + counts.missing > 0 || counts.expired === total) throw new Failed()
+  if (counts.present + counts.gone + counts.unknown + counts.exists === 0) throw new Failed()
+  if (counts.failed + counts.gone + counts.missing > 0) throw new Failed(undefined, { exitCode: incompleteExitCode })
 }
 
 export function nothingSelected({ isAll }: Selection): string {

@@ -8,7 +8,7 @@ import { batches } from '../../../src/runtime/batches.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { TrashFilter } from '../../../src/trash.ts'
 import { inputItems } from '../../input-items.ts'
-import { parsePastTime } from '../../option-values.ts'
+import { parsePastTime, pastTimeFormats } from '../../option-values.ts'
 
 export type Filter = TrashFilter & Pick<OfOwner, 'owner'>
 
@@ -19,7 +19,7 @@ export interface Selection extends AsyncDisposable {
   readonly isAll: boolean
 }
 
-type TextOptions = 'namePrefix' | 'owner' | 'by' | 'since' | 'until'
+type TextOptions = 'namePrefix' | 'owner' | 'removedBy' | 'since' | 'until'
 type SelectionArguments = Readonly<Record<TextOptions, string | undefined> & Record<'cids' | 'entry', readonly string[] | undefined>>
 
 /** CIDs or entries in one call. Each call reads the whole trash. */
@@ -34,15 +34,15 @@ export function withFilters<T>(parser: Argv<T>) {
       describe: 'Only requests for these CIDs; - reads CIDs, or the entries that "trash ls --json" prints, from stdin'
     })
     .option('entry', { ...text, array: true, describe: 'Only this entry of "trash ls --long"; can be repeated' })
-    .option('name-prefix', { ...text, describe: 'Only requests whose names begin with this text' })
+    .option('name-prefix', { ...text, alias: 'prefix', describe: 'Only requests whose names begin with this text' })
     .option('owner', { ...text, describe: 'Only requests under the prefix of this token' })
-    .option('by', { ...text, describe: 'Only what this user or token has removed; "" for callers without a login, and for expiry' })
-    .option('since', {
+    .option('removed-by', {
       ...text,
-      describe:
-        'Only removals at this time or later: a time (2026-05-11T10:17:41Z), a date in the local time zone (2026-05-11), or a duration before now (2h, 3d)'
+      alias: 'by',
+      describe: 'Only what this user or token has removed; "" for callers without a login, and for expiry'
     })
-    .option('until', { ...text, describe: 'Only removals at this time or earlier; the same formats as --since' })
+    .option('since', { ...text, alias: 'after', describe: `Only removals at this time or later: ${pastTimeFormats}` })
+    .option('until', { ...text, alias: 'before', describe: 'Only removals at this time or earlier; the same formats as --since' })
 }
 
 /** Options of the commands that change the trash. */
@@ -53,7 +53,15 @@ export function withExplicitFilters<T>(parser: Argv<T>) {
 }
 
 /** @throws ClusterError `invalid` */
-export async function selectionOf({ cids = [], entry, namePrefix, owner, by, since, until }: SelectionArguments): Promise<Selection> {
+export async function selectionOf({
+  cids = [],
+  entry,
+  namePrefix,
+  owner,
+  removedBy,
+  since,
+  until
+}: SelectionArguments): Promise<Selection> {
   // An empty value mostly comes from an unset variable in a script.
   const empty = Object.entries({ 'name-prefix': namePrefix, owner }).find(([, value]) => value === '')
   if (empty !== undefined) throw invalid(`--${empty[0]} is empty: give it a value, or leave it out`)
@@ -62,7 +70,7 @@ export async function selectionOf({ cids = [], entry, namePrefix, owner, by, sin
     entries: entry,
     namePrefix,
     owner,
-    removedBy: by,
+    removedBy,
     since: since === undefined ? undefined : parsePastTime('--since', since, 'start'),
     until: until === undefined ? undefined : endOfSecond(parsePastTime('--until', until, 'end'), until)
   }

@@ -5,7 +5,7 @@ import { purgedJson, trashedJson } from '../../../src/json/trash.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { TrashedRequest } from '../../../src/trash.ts'
 import { command, group } from '../../command.ts'
-import { canAsk, confirm } from '../../confirm.ts'
+import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import { counted, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
 import { nothingSelected, restore } from './restore.ts'
@@ -39,7 +39,7 @@ const restoreCommand = command({
       .option('expired', { type: 'boolean', default: false, describe: 'Also restore requests whose expiry has passed, without an expiry' })
       .example('$0 trash restore --by cleanup-job --since 1h', 'undoes what one token has removed')
       .example('$0 trash restore --owner alice --dry-run', 'shows what would come back for one customer')
-      .epilogue('The exit code is 1 if a request has failed, if content is gone, or if nothing could be restored.'),
+      .epilogue('The exit code is 1 if nothing could be restored, and 3 if only a part was, or if content is gone.'),
   async handler(options) {
     await using selection = await selectionOf(options)
     requireExplicit(selection, options)
@@ -56,7 +56,7 @@ const emptyCommand = command({
   describe: 'Purge requests for good, and let the Kubos delete their content',
   builder: parser =>
     withExplicitFilters(parser)
-      .option('yes', { alias: 'y', type: 'boolean', default: false, describe: 'Do not ask; a script needs this' })
+      .option('yes', yesOption)
       .example('$0 trash empty --until 7d', 'purges what was removed more than a week ago'),
   async handler(options) {
     await using selection = await selectionOf(options)

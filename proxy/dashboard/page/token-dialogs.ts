@@ -92,7 +92,7 @@ export function changeTokenDialog(token: ListedToken, onDone: () => void): void 
     typeof graceUntil === 'number' &&
       h('div.choices', choice(endsGrace, 'End the old secret now', `Otherwise it is valid until ${formatDateTime(graceUntil)}.`))
   ]
-  formDialog(`Change ${sanitize(name, 60)}`, { content, command: 'flotilla token set', submitLabel: 'Save', submit })
+  formDialog(`Change ${sanitize(name, 60)}`, { content, command: 'flotilla token edit', submitLabel: 'Save', submit })
 }
 
 export function rotateDialog({ name }: ListedToken, onDone: () => void): void {

@@ -1,6 +1,6 @@
 /** One call of a command: its arguments and options, parsed as Kubo parses them, with Kubo's error messages. */
 import { tryParse } from '../../../src/errors.ts'
-import { parseDuration } from '../../../src/text/codec.ts'
+import { parseGoDuration } from '../../../src/text/codec.ts'
 import { isBaseName } from './cid-text.ts'
 
 /** Encodings of the answer that the proxy can write. Kubo refuses all others. */
@@ -117,7 +117,7 @@ function formatOf(encoding = 'json'): Format | undefined {
 
 /** `undefined` if Kubo cannot read it: Kubo then answers without running the command. */
 function timeoutOf(timeout: string | undefined): number | null | undefined {
-  return timeout === undefined ? null : tryParse(() => Math.max(0, parseDuration(timeout)))
+  return timeout === undefined ? null : tryParse(() => Math.max(0, parseGoDuration(timeout)))
 }
 
 function cidBaseOf(base: string | undefined, isUpgrade: boolean): string | null {

@@ -3,7 +3,7 @@ import { base58btc } from 'multiformats/bases/base58'
 import { z } from 'zod'
 import { currentVersion, type Name, pathOfVersion } from '../../../src/content/versioned-names.ts'
 import { tryParse } from '../../../src/errors.ts'
-import { cidFromBytes, formatDuration, parseDuration, parseTarget, tryPeerId } from '../../../src/text/codec.ts'
+import { cidFromBytes, formatDuration, parseGoDuration, parseTarget, tryPeerId } from '../../../src/text/codec.ts'
 import { readQuery } from '../http/target.ts'
 import { kuboError } from '../http/upstream.ts'
 import type { Call } from './call.ts'
@@ -118,7 +118,7 @@ function recordOptionsOf(call: Call) {
 }
 
 function durationOf(text: string | undefined, prefix: string): number | undefined {
-  const ms = text === undefined ? undefined : tryParse(() => parseDuration(text))
+  const ms = text === undefined ? undefined : tryParse(() => parseGoDuration(text))
   if (text !== undefined && ms === undefined) throw kuboError(`${prefix}time: invalid duration ${JSON.stringify(text)}`)
   return ms
 }

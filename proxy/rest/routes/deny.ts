@@ -3,11 +3,11 @@ import { z } from 'zod'
 import { denyReasonMax } from '../../../src/content/deny.ts'
 import { invalid } from '../../../src/errors.ts'
 import { denyPreviewJson, denyReasonJson, denyRuleJson, listedDenyRuleJson, resolvedJson } from '../../../src/json/deny.ts'
-import { isPath, parseCid, parseTarget } from '../../../src/text/codec.ts'
+import { isPath, parseCid, parseDuration, parseTarget } from '../../../src/text/codec.ts'
 import { sendLines } from '../../http/reply.ts'
 import { jsonBody } from '../json-body.ts'
 import { lazy } from '../lazy-schema.ts'
-import { count, parsed } from '../options/kinds.ts'
+import { parsed } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
 const listOptions = lazy(() =>
@@ -16,7 +16,11 @@ const listOptions = lazy(() =>
 
 const previewOptions = lazy(() =>
   z.object({
-    'wait-ms': count().meta({ description: 'after this time, what is indexed so far is searched', absent: 'it waits for the whole index' })
+    'search-timeout': parsed(parseDuration).meta({
+      description: 'after this time, such as `1m`, what is indexed so far is searched',
+      absent: 'it waits for the whole index',
+      examples: ['1m']
+    })
   })
 )
 
@@ -49,7 +53,7 @@ export const denyRoutes: readonly RestRoute[] = [
     answers: denyPreviewJson,
     isStream: true,
     answer: ({ api, params, options, signal }, reply) =>
-      sendLines(reply, api.previewDeny(parseCid(params.cid ?? ''), { waitMs: options['wait-ms'], signal }), denyPreviewJson.write)
+      sendLines(reply, api.previewDeny(parseCid(params.cid ?? ''), { waitMs: options['search-timeout'], signal }), denyPreviewJson.write)
   }),
   route({
     method: 'POST',

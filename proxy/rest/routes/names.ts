@@ -65,11 +65,11 @@ const rollBackOptions = lazy(() =>
 )
 
 const editOptions = lazy(() =>
-  settingsOptions().extend({ 'without-domains': list(parseDomain).meta({ description: 'domains to remove; only for administrators' }) })
+  settingsOptions().extend({ 'remove-domains': list(parseDomain).meta({ description: 'domains to remove; only for administrators' }) })
 )
 
 const removeOptions = lazy(() =>
-  nameOptions().extend({ 'forget-key': flag().meta({ description: '`true`: also deletes the key, for good', absent: 'the key is kept' }) })
+  nameOptions().extend({ 'delete-key': flag().meta({ description: '`true`: also deletes the key, for good', absent: 'the key is kept' }) })
 )
 
 const importOptions = lazy(() =>
@@ -161,7 +161,7 @@ export const nameRoutes: readonly RestRoute[] = [
     answers: nameJson,
     errors: { 409: `${missing[409]}, or a domain is taken` },
     async answer({ api, options, signal }) {
-      const edit = { ...settingsOf(options), withoutDomains: options['without-domains'], signal }
+      const edit = { ...settingsOf(options), withoutDomains: options['remove-domains'], signal }
       return nameJson.write(await api.changeName(required(options, 'name'), edit))
     }
   }),
@@ -176,7 +176,7 @@ export const nameRoutes: readonly RestRoute[] = [
     answers: nameJson,
     errors: missing,
     answer: async ({ api, options, signal }) =>
-      nameJson.write(await api.removeName(required(options, 'name'), { forgetsKey: options['forget-key'], signal }))
+      nameJson.write(await api.removeName(required(options, 'name'), { forgetsKey: options['delete-key'], signal }))
   }),
   route({
     method: 'POST',

@@ -35,7 +35,8 @@ const dutyOptions = lazy(() =>
       description:
         '`cordoned`: no new pins; `drained`: its pins also move to others; `maintenance`: its pins are not copied to others for a time; `full` ends all of these'
     }),
-    'for-ms': count().meta({ description: 'length of the `maintenance` in milliseconds' })
+    for: parsed(parseDuration).meta({ description: 'length of the `maintenance`, such as `2h`', examples: ['2h'] }),
+    'for-ms': count().meta({ description: 'the same in milliseconds, which a peer of version 0.2.0 understands too' })
   })
 )
 
@@ -125,7 +126,7 @@ export const peerRoutes: readonly RestRoute[] = [
     query: dutyOptions,
     errors: { 409: 'a member runs a version that does not support it' },
     answer: ({ api, params, options, signal }) =>
-      api.setDuty(parsePeerId(params.peer ?? ''), options.duty, { forMs: options['for-ms'], signal })
+      api.setDuty(parsePeerId(params.peer ?? ''), options.duty, { forMs: options.for ?? options['for-ms'], signal })
   }),
   route({
     method: 'GET',

@@ -37,16 +37,16 @@ test('set changes only what is named, and says in one sentence what is wrong wit
   await cluster.pin(testCid(1), { name: 'ann/site' })
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
-  const changed = await run('token', 'set', 'ann', '--max-pins', '0', '--for', 'unlimited')
+  const changed = await run('token', 'edit', 'ann', '--max-pins', '0', '--for', 'unlimited')
   assert.match(changed.out, /Pins +1 of 0\n.* of 1000 B.*\n.*\n +Valid +until it is removed/)
   assert.match(changed.err, /over its limit/)
   const own = (...words: string[]) => start(['token', ...words, '--host', server.url], { FLOTILLA_TOKEN: token.reveal() })
   const [shown, ...wrong] = await Promise.all([
     own('show', '--json'),
-    own('set', 'ann', '--max-pins', '9'),
-    run('token', 'set', 'ann'),
-    run('token', 'set', 'ann', '--max-pins', ''),
-    run('token', 'set', 'bob', '--max-pins', '1'),
+    own('edit', 'ann', '--max-pins', '9'),
+    run('token', 'edit', 'ann'),
+    run('token', 'edit', 'ann', '--max-pins', ''),
+    run('token', 'edit', 'bob', '--max-pins', '1'),
     run('token', 'rotate', 'ann', '--grace', '1y')
   ])
   const { max_pins, max_bytes, max_copies, expire_at, pins } = JSON.parse(shown.out)

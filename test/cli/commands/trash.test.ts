@@ -227,7 +227,7 @@ test('restore lists what is not back with its content, and fails if something is
   await b.client.pin(shared, { name: 'new' })
   cluster.contents.set(ofB, 'gone').set(own, 'unknown')
   const { code, out } = await run('trash', 'restore', '--all')
-  assert.equal(code, 1)
+  assert.equal(code, 3)
   assert.deepEqual(
     out.match(/^baf.*/gm)?.sort(),
     [`${shared}  already pinned  b/logo`, `${ofB}  restored, content gone  b/photo`, `${own}  restored, content unknown  site`].sort()
@@ -236,9 +236,9 @@ test('restore lists what is not back with its content, and fails if something is
 
   await removeAll()
   const json = await run('trash', 'restore', ofB, '--json')
-  assert.deepEqual([json.code, documentsIn(json.out).map(({ result, content }) => [result, content])], [1, [['restored', 'gone']]])
+  assert.deepEqual([json.code, documentsIn(json.out).map(({ result, content }) => [result, content])], [3, [['restored', 'gone']]])
   const absent = await run('trash', 'restore', own, ofB)
-  assert.deepEqual([absent.code, absent.err], [1, `flotilla: nothing in the trash matches ${ofB}\n`])
+  assert.deepEqual([absent.code, absent.err], [3, `flotilla: nothing in the trash matches ${ofB}\n`])
   assert.match((await run('trash', 'restore', '--by', 'nobody')).err, /^flotilla: nothing in the trash matches/)
 })
 
