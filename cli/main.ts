@@ -1,6 +1,6 @@
 /**
- * The command line: all commands, their common options and the exit codes (0: success, 1: failure, 2: usage error). A command's module is
- * loaded only when it runs.
+ * The command line: all commands, their common options and the exit codes (0: success, 1: failure, 2: usage error, 3: done in part).
+ * A command's module is loaded only when it runs.
  */
 
 import type { Argv } from 'yargs'
@@ -10,6 +10,7 @@ import { withoutLogin } from '../src/secret.ts'
 import { endOfOptions, escapeArguments, optionsIn, unescapeText, unescapeValues, withWaitValue, withWholeSizes } from './arguments.ts'
 import type { Command } from './command.ts'
 import type { CommonOptions } from './connection.ts'
+import { namesOf } from './declarations.ts'
 import { Failed, noteLine, printJson } from './output.ts'
 import { ownVersion } from './own-version.ts'
 
@@ -32,8 +33,10 @@ export async function main(args: readonly string[]): Promise<void> {
 
 export function commandLine(args: readonly string[], version: string) {
   return (
-    withCommands(withoutUnreadHelp(yargs(escapeArguments(withWholeSizes(args)).map(withWaitValue))))
+    withCommonOptions(withoutUnreadHelp(yargs(escapeArguments(withWholeSizes(args)).map(withWaitValue))))
       .scriptName('flotilla')
+      .usage(overview())
+      .command(commands.map(command => ({ ...command, describe: false as const })))
       .option(endOfOptions, { type: 'boolean', hidden: true, global: true })
       .middleware(argv => void Object.assign(argv, unescapeValues(argv)), true)
       .demandCommand(1, 'which command? See flotilla --help')
@@ -60,51 +63,76 @@ function withoutUnreadHelp(parser: Argv): Argv {
   return parser
 }
 
-/** In the order of the help. */
-const commands = [
-  lazy('up', 'Run a private cluster with its own Kubo daemons on this machine', () => import('./up/up.ts')),
-  lazy('init', 'Create the configuration and the identity of a peer: service.json, identity.json', () => import('./commands/init.ts')),
-  lazy('daemon', 'Run a peer until it is stopped', () => import('./daemon/daemon.ts')),
-  lazy('id', 'Show the contacted peer and its Kubo', () => import('./commands/peers/id.ts')),
-  lazy('version', 'Show the version of the contacted peer', () => import('./commands/version.ts')),
-  lazy('add <paths..>', 'Upload files and folders, and pin them', () => import('./commands/add/add.ts')),
-  lazy('deploy <folder>', 'Upload a site, wait for its copies, and switch its name to it', () => import('./commands/names/deploy.ts')),
-  lazy('name', 'Set, list, roll back, import and track names', () => import('./commands/names/name.ts')),
-  lazy('pin', 'Add, remove, update, list and repair pins', () => import('./commands/pin/pin.ts')),
-  lazy('trash', 'List, restore and purge removed pins', () => import('./commands/trash/trash.ts')),
-  lazy('deny', 'Take content down, and list and remove the rules that keep it out', () => import('./commands/deny/deny.ts')),
-  lazy('status [cid]', 'Show the state of the cluster, or the status of one pin on each peer', () => import('./commands/pin/status.ts')),
-  lazy('peers', 'List, invite, drain and remove members', () => import('./commands/peers/peers.ts')),
-  lazy('leave', 'Remove the contacted peer from the cluster, and stop it', () => import('./commands/peers/leave.ts')),
-  lazy('health', 'List problems; the exit code is 1 if there are any', () => import('./commands/health/health.ts')),
-  lazy('events', 'Show recent decisions of the peers, and problems that began or ended', () => import('./commands/health/events.ts')),
-  lazy('state', 'Export and import all pins', () => import('./state/state.ts')),
-  lazy('backup', 'Back up content and state to a folder or S3, and restore them', () => import('./commands/backup/backup.ts')),
-  lazy('publish [name]', 'Publish pins, so that anybody can hold copies', () => import('./commands/publish.ts')),
-  lazy('follow [link]', 'Hold a share of the pins that somebody else publishes, in your own Kubo', () => import('./follow/follow.ts')),
-  lazy('token', 'Make, change, list and remove tokens for the ports', () => import('./commands/token.ts')),
-  lazy('secret', 'Replace the secret of the cluster', () => import('./commands/secret.ts')),
-  lazy('ipfs', 'Run garbage collection in the Kubos of all peers', () => import('./commands/ipfs.ts')),
-  lazy('recover', 'Continue with one peer alone after the majority was lost for good', () => import('./commands/recover.ts'))
-]
+/** All commands by task, in the order of the help. A description fits on its line there. */
+export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
+  'Set up': [
+    lazy('up', 'Run a private cluster with its own Kubos on this machine', () => import('./up/up.ts')),
+    lazy('init', 'Create the configuration and the identity of a peer', () => import('./commands/init.ts')),
+    lazy('daemon', 'Run a peer until it is stopped', () => import('./daemon/daemon.ts')),
+    lazy('completion <shell>', 'Print the tab completion script for bash, zsh or fish', async () => ({
+      completionCommand: (await import('./completion/completion.ts')).completionOf(allCommands)
+    }))
+  ],
+  'Keep content': [
+    lazy('add <paths..>', 'Upload files and folders, and pin them', () => import('./commands/add/add.ts')),
+    lazy('pin', 'Add, remove, edit, list and repair pins', () => import('./commands/pin/pin.ts')),
+    lazy('trash', 'List, restore and purge removed pins', () => import('./commands/trash/trash.ts'))
+  ],
+  'Serve and share': [
+    lazy('deploy <folder>', 'Upload a site, wait for its copies, and switch its name to it', () => import('./commands/names/deploy.ts')),
+    lazy('name', 'Manage the IPNS names, domains and versions of sites', () => import('./commands/names/name.ts')),
+    lazy('deny', 'Take content down, and manage the deny rules', () => import('./commands/deny/deny.ts')),
+    lazy('publish [name]', 'Publish a pinset, so that volunteers can hold copies', () => import('./commands/publish.ts')),
+    lazy('follow [link]', 'Hold a share of a published pinset in your own Kubo', () => import('./follow/follow.ts'))
+  ],
+  'Back up and recover': [
+    lazy('backup', 'Back up content and state to a folder or S3, and restore them', () => import('./commands/backup/backup.ts')),
+    lazy('state', 'Export the pinset, or import pins from a file or another service', () => import('./state/state.ts')),
+    lazy('recover', 'Continue with one peer after the majority is permanently lost', () => import('./commands/recover.ts'))
+  ],
+  Monitor: [
+    lazy('status [cid]', 'Show the status of the cluster, or of one pin on each peer', () => import('./commands/pin/status.ts')),
+    lazy('health', 'List problems; the exit code is 1 if there are any', () => import('./commands/health/health.ts')),
+    lazy('events', 'Show recent decisions, and problems that began or ended', () => import('./commands/health/events.ts')),
+    lazy('id', 'Show the contacted peer and its Kubo', () => import('./commands/peers/id.ts')),
+    lazy('version', 'Show the version of the contacted peer', () => import('./commands/version.ts'))
+  ],
+  'Manage peers and access': [
+    lazy('peers', 'List, invite, drain, balance and remove members', () => import('./commands/peers/peers.ts')),
+    lazy('leave', 'Remove the contacted peer from the cluster, and stop it', () => import('./commands/peers/leave.ts')),
+    lazy('ipfs', 'Run garbage collection in the Kubos of all peers', () => import('./commands/ipfs.ts')),
+    lazy('token', 'Create, edit, rotate and revoke access tokens', () => import('./commands/token.ts')),
+    lazy('secret', 'Replace the secret of the cluster', () => import('./commands/secret.ts'))
+  ]
+}
 
-/** Adds the commands, and the options that all of them have. */
-export function withCommands(parser: Argv): Argv<CommonOptions> {
+const commands = Object.values(commandGroups).flat()
+
+/** The whole command line, as one command. */
+export const allCommands: Pick<Command, 'builder'> = { builder: parser => withCommonOptions(parser).command(commands) }
+
+function withCommonOptions(parser: Argv): Argv<CommonOptions> {
   return parser
-    .usage('$0 <command>\n\nKeeps IPFS pins replicated over a set of Kubo daemons.')
     .option('host', {
       type: 'string',
       global: true,
       describe: 'REST API of the peer to contact: multiaddress, URL or host:port [default: $FLOTILLA_HOST or /ip4/127.0.0.1/tcp/9094]'
     })
-    .option('json', { type: 'boolean', default: false, global: true, describe: 'Print JSON: one document, or one a line for lists' })
-    .command(commands)
-    .example('$0 up', 'three peers and three Kubos, to try it out')
-    .example('$0 pin add --name site --wait bafybei…', 'pin, and wait for the minimum number of copies')
-    .example('$0 status', 'peers, free space, queues and problems')
-    .epilogue(
-      'Login at the REST API: FLOTILLA_BASIC_AUTH=user:password, or FLOTILLA_TOKEN. Exit codes: 0 done, 1 failed, 2 mistake in the call.'
-    )
+    .option('json', { type: 'boolean', default: false, global: true, describe: 'Print JSON; for lists, one document per line' })
+    .epilogue('To log in, set FLOTILLA_TOKEN, or FLOTILLA_BASIC_AUTH=user:password.')
+    .epilogue('Exit codes: 0 done, 1 failed, 2 usage error, 3 done in part.')
+}
+
+/** The head of `flotilla --help`. yargs cannot group commands, so they are hidden from its own list. */
+function overview(): string {
+  const groups = Object.entries(commandGroups).map(([task, members]) =>
+    [`${task}:`, ...members.map(member => `  ${namesOf(member).join().padEnd(12)}${member.describe}`)].join('\n')
+  )
+  return [
+    'flotilla keeps, serves and backs up IPFS content behind the Kubo API.',
+    'Usage: $0 <command> [options]\nNew here? Try "$0 up". For details: "$0 <command> --help".',
+    ...groups
+  ].join('\n\n')
 }
 
 /** Refuses an option that is given twice, which yargs turns into an array. @param known yargs' option table, which its types describe wrongly */
@@ -163,6 +191,7 @@ function lazy<Usage extends string>(command: Usage, describe: string, load: () =
     describe,
     builder: async parser => {
       const { builder } = await definition()
+      parser.usage(`$0 ${command}\n\n${describe}`)
       return typeof builder === 'function' ? builder(parser) : parser
     },
     handler: async options => (await definition()).handler(options)

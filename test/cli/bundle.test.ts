@@ -31,15 +31,15 @@ const replace = async (file: string, old: string, text: string) => {
 
 test('processes that make it at the same time do not disturb each other', async () => {
   await Promise.all([make(), make(), make()])
-  await replace('dist/program/main.js', 'Keeps IPFS pins', 'The program keeps IPFS pins')
-  assert.match(await help(), /The program keeps IPFS pins/)
+  await replace('dist/program/main.js', 'flotilla keeps, serves', 'The program keeps, serves')
+  assert.match(await help(), /The program keeps, serves/)
 })
 
 test('after a change of a source, the source runs, and the next program has the change', async () => {
-  await replace('cli/main.ts', 'Keeps IPFS pins', 'Changed: keeps IPFS pins')
-  assert.match(await help(), /Changed: keeps IPFS pins/)
+  await replace('cli/main.ts', 'flotilla keeps, serves', 'Changed: keeps, serves')
+  assert.match(await help(), /Changed: keeps, serves/)
   await make()
-  assert.match(await help(), /Changed: keeps IPFS pins/)
+  assert.match(await help(), /Changed: keeps, serves/)
   // Only the program has this text now.
   await replace('dist/program/main.js', 'Changed: keeps', 'Made again: keeps')
   assert.match(await help(), /Made again: keeps/)
